@@ -49,9 +49,9 @@ func (c *ClusterRestored) read(r *reader) {
 func (c *ClusterRestored) bad() string {
 	switch {
 	case c.ClusterID == [16]byte{} || c.ClusterID == c.From || c.Name == "" || len(c.Name) > maxNameBytes || len(c.Source) > maxDetailBytes:
-		return "a restored cluster needs a new ID, a name and names of a sane length"
+		return fmt.Sprintf("a restored cluster requires a new ID, a name of 1 to %d bytes and a source of at most %d bytes", maxNameBytes, maxDetailBytes)
 	case len(c.Members) == 0 || len(c.Members) > maxMembers:
-		return "a cluster has one member or more, and a sane number of them"
+		return fmt.Sprintf("the cluster has %d members; it must have 1 to %d", len(c.Members), maxMembers)
 	}
 	for i := range c.Members {
 		if detail := badNode(&c.Members[i]); detail != "" {

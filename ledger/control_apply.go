@@ -49,7 +49,11 @@ func (c *Control) raiseFormat(x *Format) Outcome {
 	return o
 }
 
+// invalid rejects a command that no state could accept. A rejection's detail goes only to the
+// caller, so it may be reworded, unlike the detail of a record.
 func invalid(detail string) Outcome { return Outcome{Code: Invalid, Detail: detail} }
+
+func invalidf(format string, args ...any) Outcome { return invalid(fmt.Sprintf(format, args...)) }
 
 func (c *Control) record(r Record) {
 	r.Index, r.TimeMillis = c.index, c.now
@@ -63,11 +67,11 @@ func (c *Control) emitEvent(id string, from, to AgentStatus, reason string) {
 func (c *Control) clusterInit(x *ClusterInit) Outcome {
 	switch {
 	case x.Name == "" || len(x.Name) > maxNameBytes || x.Shards < 2 || len(x.Members) > maxMembers:
-		return invalid("a cluster needs a name, two shards or more, and a sane number of members")
+		return invalidf("a cluster requires a name of 1 to %d bytes, at least 2 shards and at most %d members", maxNameBytes, maxMembers)
 	case c.cluster.Name != "" && c.cluster.ID == x.ClusterID && c.cluster.Name == x.Name && c.cluster.Shards == x.Shards:
 		return Outcome{Replayed: true}
 	case c.cluster.Name != "":
-		return Outcome{Code: Exists, Detail: fmt.Sprintf("this is cluster %s, ID %x, with %d shards", c.cluster.Name, c.cluster.ID, c.cluster.Shards)}
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("the cluster is already initialized as %s, with ID %x and %d shards", c.cluster.Name, c.cluster.ID, c.cluster.Shards)}
 	}
 	for i := range x.Members {
 		if detail := badNode(&x.Members[i]); detail != "" {
@@ -91,7 +95,7 @@ func badNode(n *Node) string {
 	case n.RaftID == 0 || n.NodeID == "":
 		return "a node needs a raft ID and a node ID"
 	case max(len(n.NodeID), len(n.PeerAddr), len(n.APIAddr), len(n.GossipAddr), len(n.Version)) > maxNameBytes:
-		return "a node's name or address is too long"
+		return fmt.Sprintf("a node's ID, addresses and version must not exceed %d bytes each", maxNameBytes)
 	}
 	return ""
 }
@@ -116,12 +120,12 @@ func (c *Control) nodeUp(x *NodeUp) Outcome {
 		return invalid(detail)
 	}
 	if _, ok := c.Member(n.RaftID); len(c.members.rows) > 0 && !ok && !c.isRemoved(n.RaftID) {
-		return c.refuseMember(VerbNodeUp, n.NodeID, "", NotAdmitted, "raft ID %016x is no member of the cluster", n.RaftID)
+		return c.rejectAndRecord(VerbNodeUp, n.NodeID, "", NotAdmitted, "raft ID %016x is no member of the cluster", n.RaftID)
 	}
 	if code := c.checkNodeID(n); code != OK {
 		c.record(Record{Verb: VerbRefused, Actor: n.NodeID, Code: code, Detail: fmt.Sprintf("%s of raft ID %016x", VerbNodeUp, n.RaftID)})
 		if code == NodeRemoved {
-			return Outcome{Code: code, Detail: fmt.Sprintf("raft ID %016x was removed from the cluster and never returns", n.RaftID)}
+			return Outcome{Code: code, Detail: fmt.Sprintf("raft ID %016x was removed from the cluster and cannot rejoin; start a new node with an empty data directory", n.RaftID)}
 		}
 		return Outcome{Code: code, Detail: c.takenBy(n)}
 	}
@@ -157,10 +161,10 @@ func (c *Control) removeNode(raftID uint64) {
 
 func (c *Control) nodeRemove(x *NodeRemove) Outcome {
 	if len(x.By) > maxNameBytes {
-		return invalid("the caller name is too long")
+		return invalidf("the caller name exceeds %d bytes", maxNameBytes)
 	}
 	if len(c.members.rows) > 0 {
-		return invalid("members are removed step by step")
+		return invalid("a member's replicas must move before it is removed; use `quorate node remove`")
 	}
 	n := c.node(x.RaftID)
 	switch {
@@ -202,19 +206,19 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 func badRegistration(x *AgentRegister) string {
 	switch {
 	case x.ID == "" || len(x.ID) > maxNameBytes:
-		return "the agent's ID is missing or too long"
+		return fmt.Sprintf("the agent ID has %d bytes; it must have 1 to %d", len(x.ID), maxNameBytes)
 	case len(x.Manifest) > maxManifestBytes:
-		return "the manifest is too long"
+		return fmt.Sprintf("the manifest has %d bytes; the limit is %d", len(x.Manifest), maxManifestBytes)
 	case len(x.Capabilities) == 0 || len(x.Capabilities) > maxCapabilities:
-		return "an agent has one capability or more, and a sane number of them"
+		return fmt.Sprintf("the agent has %d capabilities; it must have 1 to %d", len(x.Capabilities), maxCapabilities)
 	}
 	for i := range x.Capabilities {
 		k := &x.Capabilities[i]
 		switch {
 		case k.Action == "" || k.Target == "" || max(len(k.Action), len(k.Target)) > maxNameBytes:
-			return "a capability's action or target is missing or too long"
+			return fmt.Sprintf("a capability's action and target must have 1 to %d bytes each", maxNameBytes)
 		case k.ConfidenceMillis > maxConfidence:
-			return "a confidence is above 1"
+			return fmt.Sprintf("the confidence of capability %s:%s exceeds 1", k.Action, k.Target)
 		}
 	}
 	return ""
@@ -222,14 +226,14 @@ func badRegistration(x *AgentRegister) string {
 
 func (c *Control) agentState(x *AgentState) Outcome {
 	if x.State < AgentHealthy || x.State > AgentOffline || len(x.Reason) > maxErrorBytes {
-		return invalid("no such state of an agent, or the reason is too long")
+		return invalidf("the agent state is unknown, or the reason exceeds %d bytes", maxErrorBytes)
 	}
 	a, ok := c.agents.value(x.ID)
 	switch {
 	case !ok:
 		return Outcome{Code: NotFound}
 	case x.Incarnation != 0 && x.Incarnation != a.Incarnation:
-		return Outcome{Code: NotDue, Detail: "the agent has registered again since"}
+		return Outcome{Code: NotDue, Detail: "the agent has a newer registration"}
 	case a.State == x.State:
 		return Outcome{Replayed: true}
 	}
@@ -252,7 +256,7 @@ func (c *Control) agentDeregister(x *AgentDeregister) Outcome {
 	c.tallies.remove(x.ID)
 	c.record(Record{Verb: VerbAgentDeregister, Agent: x.ID})
 	c.emitEvent(x.ID, a.State, AgentGone, "deregistered")
-	c.agentLeaves(x.ID)
+	c.withdrawEverywhere(x.ID)
 	return Outcome{}
 }
 
@@ -263,7 +267,7 @@ func (c *Control) restored(x *ClusterRestored) Outcome {
 	}
 	for i := range x.Members {
 		if c.node(x.Members[i].RaftID) != nil || c.isRemoved(x.Members[i].RaftID) {
-			return invalid(fmt.Sprintf("raft ID %016x was a node of the old cluster", x.Members[i].RaftID))
+			return invalidf("raft ID %016x belongs to the old cluster; a restored cluster requires new raft IDs", x.Members[i].RaftID)
 		}
 	}
 	c.record(Record{Verb: VerbClusterRestored, Detail: x.detail()})

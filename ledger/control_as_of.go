@@ -102,7 +102,7 @@ func (c *Control) RegisteredAfter(agent string, index uint64) bool {
 
 func (c *Control) agentDeregisterAsOf(x *AgentDeregisterAsOf) Outcome {
 	if c.RegisteredAfter(x.ID, x.AsOf) {
-		return Outcome{Code: NotDue, Detail: "the agent has registered again since"}
+		return Outcome{Code: NotDue, Detail: "the agent has a newer registration"}
 	}
 	return c.agentDeregister(&AgentDeregister{ID: x.ID})
 }

@@ -46,7 +46,7 @@ const maxScore = 1000
 
 func (p *Autonomy) key() string { return p.Fleet }
 
-func (p *Autonomy) flaw() string {
+func (p *Autonomy) validate() string {
 	if p.Score > maxScore {
 		return fmt.Sprintf("the score must not exceed %d (in thousandths)", maxScore)
 	}

@@ -13,14 +13,14 @@ import (
 
 // Budget limits.
 const (
-	MaxBudgets       = 1 << 8
-	maxShares        = 1 << 13 // one share per budget, agent and meter
-	openShareMillis  = 60_000  // lifetime of a node's MeterOpen share unless it draws again
-	minuteMillis     = 60_000
-	budgetWarns      = 80 // warning threshold, in percent
-	maxDrawnNodes    = 1 << 7
-	minNodeDrawBytes = 5
-	nano             = 1_000_000_000 // MeterNano units per currency unit
+	MaxBudgets        = 1 << 8
+	maxShares         = 1 << 13 // one share per budget, agent and meter
+	openShareMillis   = 60_000  // lifetime of a node's MeterOpen share unless it draws again
+	minuteMillis      = 60_000
+	budgetWarnPercent = 80 // warning threshold, in percent
+	maxDrawnNodes     = 1 << 7
+	minNodeDrawBytes  = 5
+	nano              = 1_000_000_000 // MeterNano units per currency unit
 )
 
 // Meter is a quantity that a budget limits. The values are part of the encoding.
@@ -151,7 +151,7 @@ func (c *Control) Shares() []*Share { return slices.Clone(c.shares.rows) }
 
 func (c *Control) budgetPut(x *BudgetPut) Outcome {
 	if x.Name == "" || strings.Contains(x.Name, "\x00") || max(len(x.Name), len(x.Credential), len(x.Fleet), len(x.Agent), len(x.By)) > maxNameBytes || x.Limits == [NumMeters]uint64{} {
-		return invalid("a budget needs a name and a limit")
+		return invalidf("a budget requires a name and at least one limit, and no name may exceed %d bytes", maxNameBytes)
 	}
 	now := x.Budget
 	now.Millis = c.now
@@ -160,7 +160,7 @@ func (c *Control) budgetPut(x *BudgetPut) Outcome {
 	case old == now:
 		return Outcome{Replayed: true}
 	case !known && c.budgets.full():
-		return invalid(fmt.Sprintf("the limit of %d budgets is reached; remove unused budgets", MaxBudgets))
+		return invalidf("the limit of %d budgets is reached; remove unused budgets", MaxBudgets)
 	}
 	c.budgets.put(&now)
 	c.record(Record{Verb: VerbBudgetPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})
@@ -191,11 +191,11 @@ func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
 	b := c.budgets.get(x.Budget)
 	switch {
 	case x.Meter == 0 || x.Meter >= meterEnd || len(x.Of) > maxNameBytes || strings.Contains(x.Of, "\x00"):
-		return invalid("no such meter or agent")
+		return invalid("the meter is unknown, or the agent ID is invalid")
 	case b == nil || b.Limits[x.Meter] == 0:
 		return Outcome{Code: NotFound, Detail: "the budget has no such limit"}
 	case x.Window != x.Meter.Window(c.now):
-		return Outcome{Code: NotDue, Detail: "another minute or day has begun"}
+		return Outcome{Code: NotDue, Detail: "the requested budget window is not the current one"}
 	}
 	s := Share{Budget: x.Budget, Of: x.Of, Meter: x.Meter, Window: x.Window}
 	old, has := c.shares.value(s.key())
@@ -210,7 +210,7 @@ func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
 	if !drew {
 		past := func(s *Share) bool { return s.Window != s.Meter.Window(c.now) }
 		if c.node(x.Node) == nil || len(s.Nodes) == maxDrawnNodes || !has && c.shares.full() && !c.shares.removeFunc(past) {
-			return invalid("no such node, or too many budgets are in use")
+			return invalid("the node is unknown, or too many budget shares are in use")
 		}
 		s.Nodes = slices.Insert(s.Nodes, k, NodeDraw{Node: x.Node})
 	}
@@ -245,7 +245,7 @@ func (s *Share) draw(x *BudgetDraw, k int, limit uint64, now int64) (got uint64)
 func (c *Control) recordBudgetThreshold(b *Budget, s *Share, got uint64) {
 	limit := b.Limits[s.Meter]
 	before := s.Drawn - got
-	for _, percent := range []uint64{100, budgetWarns} {
+	for _, percent := range []uint64{100, budgetWarnPercent} {
 		if at := limit/100*percent + limit%100*percent/100; s.Meter != MeterOpen && before < at && s.Drawn >= at {
 			c.record(Record{Verb: VerbBudgetSpent, Fleet: b.Fleet, Agent: s.Of, Detail: cut(fmt.Sprintf("%s: %d %% of %s are given out", b.Name, percent, s.Meter.Amount(limit)), maxDetailBytes)})
 			return

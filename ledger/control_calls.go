@@ -55,11 +55,11 @@ func (c *CallsMade) read(r *reader) {
 }
 
 func (x *Call) detail() string {
-	took := ""
+	usage := ""
 	if x.In+x.Out > 0 {
-		took = fmt.Sprintf(", %d tokens in, %d out", x.In, x.Out)
+		usage = fmt.Sprintf(", %d tokens in, %d out", x.In, x.Out)
 	}
-	return fmt.Sprintf("%s: %d for %s %s%s", x.Credential, x.Status, x.Method, x.Path, took)
+	return fmt.Sprintf("%s: %d for %s %s%s", x.Credential, x.Status, x.Method, x.Path, usage)
 }
 
 // callCount is the number of a node's last CallsMade.
@@ -72,7 +72,7 @@ func (x *callCount) hash(h uint64) uint64     { return mix(mix(h, x.node), x.num
 
 func (c *Control) callsMade(x *CallsMade) Outcome {
 	if len(x.Calls) > MaxCalls {
-		return invalid(fmt.Sprintf("more than %d calls", MaxCalls))
+		return invalidf("the batch has %d calls; the limit is %d", len(x.Calls), MaxCalls)
 	}
 	switch last := c.callCounts.get(raftName(x.Node)); {
 	case last != nil && x.Number <= last.number:

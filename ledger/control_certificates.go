@@ -135,27 +135,27 @@ func (x *Certificate) Worthless(cluster [16]byte, now int64) string {
 	case x.Lost != "":
 		return x.Lost
 	case x.Cluster != cluster:
-		return fmt.Sprintf("cluster %x gave it, which is no more", x.Cluster)
+		return fmt.Sprintf("it was issued by cluster %x, which a restore has replaced", x.Cluster)
 	case now >= x.EndMillis:
-		return "its time is over"
+		return "it has expired"
 	}
 	return ""
 }
 
-func (x *Certify) flaw() string {
+func (x *Certify) validate() string {
 	switch {
 	case x.Agent == "" || max(len(x.Agent), len(x.By)) > maxNameBytes || max(len(x.Model), len(x.Passed)) > MaxCertificateText:
-		return "the agent's name is missing, or a text is too long"
+		return fmt.Sprintf("an agent ID is required; names must not exceed %d bytes, and the model and the list of tests %d bytes each", maxNameBytes, MaxCertificateText)
 	case x.Tier == TierNone || x.Tier >= tierEnd:
-		return "there is no such tier"
+		return "the tier must be blueprint, ready or certified"
 	case x.LifeMillis <= 0 || x.LifeMillis > MaxCertificateMillis:
-		return "a certificate lives for up to a year"
+		return "a certificate's lifetime must be positive and at most 366 days"
 	}
 	return ""
 }
 
 func (c *Control) certify(x *Certify) Outcome {
-	if detail := x.flaw(); detail != "" {
+	if detail := x.validate(); detail != "" {
 		return invalid(detail)
 	}
 	a := c.agents.get(x.Agent)
@@ -163,11 +163,11 @@ func (c *Control) certify(x *Certify) Outcome {
 	case a == nil:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.Agent)}
 	case a.Incarnation != x.Incarnation:
-		return Outcome{Code: NotDue, Detail: "the agent has registered again since it was tested"}
+		return Outcome{Code: NotDue, Detail: "the agent registered again after it was tested"}
 	case c.keyOf(x.Agent) != x.Key:
-		return Outcome{Code: NotDue, Detail: "the agent has another key since it was tested"}
+		return Outcome{Code: NotDue, Detail: "the agent's key changed after it was tested"}
 	case c.certificates.get(x.Agent) == nil && c.certificates.full():
-		return invalid(fmt.Sprintf("the limit of %d agents with certificates is reached", MaxCertificates))
+		return invalidf("the limit of %d agents with certificates is reached", MaxCertificates)
 	}
 	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(a.Capabilities), Evidence: x.Evidence, Passed: x.Passed,
 		By: x.By, Cluster: c.cluster.ID, Millis: c.now, EndMillis: c.now + x.LifeMillis}
@@ -193,7 +193,7 @@ func (c *Control) notifyAgent(agent, reason string) {
 
 func (c *Control) certificateEnd(x *CertificateEnd) Outcome {
 	if max(len(x.Agent), len(x.By), len(x.Reason)) > maxNameBytes || x.Reason == "" {
-		return invalid("the reason is missing, or a text is too long")
+		return invalidf("a reason is required, and it and each name must not exceed %d bytes", maxNameBytes)
 	}
 	if old := c.certificates.get(x.Agent); old == nil || old.Lost != "" {
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no certificate", x.Agent)}
@@ -259,6 +259,6 @@ func (x *Certificate) read(r *reader) {
 	r.fixed(x.Cluster[:])
 	x.Record, x.Millis, x.EndMillis, x.Lost = r.uint(), r.int(), r.int(), r.string()
 	if x.Tier == TierNone || x.Tier >= tierEnd {
-		r.fail("no such tier of a certificate")
+		r.fail("unknown certificate tier")
 	}
 }

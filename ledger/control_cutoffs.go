@@ -35,12 +35,12 @@ func (c *CutoffPut) read(r *reader) {
 
 type storedCutoff struct {
 	CutoffPut
-	index uint64 // of its command
+	index uint64 // log index of the command that stored it
 }
 
 func (c *Control) cutoffPut(x *CutoffPut) Outcome {
 	if x.Cutoff == "" || len(x.Cutoff) > maxCutoffBytes {
-		return invalid("the cutoff is missing or too long")
+		return invalidf("the cutoff has %d bytes; it must have 1 to %d", len(x.Cutoff), maxCutoffBytes)
 	}
 	if old := c.cutoffs.get(string(x.Key[:])); old != nil {
 		return Outcome{Replayed: true, Detail: old.Cutoff}

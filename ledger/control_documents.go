@@ -96,9 +96,9 @@ func (c *Control) documentPut(x *DocumentPut) Outcome {
 	verb, _ := now.verbs()
 	switch {
 	case verb == "" || verb == VerbRestorePoint && c.journal.rules < Format3 || strings.HasSuffix(x.Name, "/") || len(x.Text) == 0:
-		return invalid("a document needs a class that is known, a name and a text")
+		return invalid("a document requires a known class, a name and content")
 	case max(len(x.Name), len(x.By)) > maxNameBytes || len(x.Text) > MaxDocumentBytes:
-		return invalid(fmt.Sprintf("a name is too long, or the text has more than %d bytes", MaxDocumentBytes))
+		return invalidf("a name exceeds %d bytes, or the content exceeds %d bytes", maxNameBytes, MaxDocumentBytes)
 	}
 	switch old := c.documents.get(x.Name); {
 	case old != nil && bytes.Equal(old.Text, x.Text):

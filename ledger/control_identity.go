@@ -126,15 +126,15 @@ func (c *Control) identityPut(x *IdentityPut) Outcome {
 	old, known := c.identities.value(x.Agent)
 	switch {
 	case x.Agent == "" || max(len(x.Agent), len(x.By)) > maxNameBytes || len(x.About) > maxIdentityAbout || x.Key == [32]byte{}:
-		return invalid("an identity needs an agent and a key, and what is said of it is bounded")
+		return invalidf("an identity requires an agent ID and a key; names must not exceed %d bytes, and metadata %d bytes", maxNameBytes, maxIdentityAbout)
 	case known && old.Key == x.Key && old.Status == IdentityActive:
 		return Outcome{Replayed: true}
 	case known && old.Status == IdentityRevoked:
-		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, and its ID never returns", x.Agent)}
+		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, and its ID cannot be reused; choose another ID", x.Agent)}
 	case known:
-		return Outcome{Code: Exists, Detail: fmt.Sprintf("agent %s has another key", x.Agent)}
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("agent %s already has a different key; rotate the key to replace it", x.Agent)}
 	case c.identities.full():
-		return invalid(fmt.Sprintf("the limit of %d identities is reached", MaxIdentities))
+		return invalidf("the limit of %d identities is reached", MaxIdentities)
 	}
 	return c.changeIdentity(&Identity{Agent: x.Agent, Key: x.Key, Status: IdentityActive, About: x.About, EndMillis: x.EndMillis, By: x.By, Millis: c.now},
 		VerbIdentityPut, fmt.Sprintf("ed25519:%x", x.Key))
@@ -144,7 +144,7 @@ func (c *Control) identityRotate(x *IdentityRotate) Outcome {
 	next, known := c.identities.value(x.Agent)
 	switch {
 	case len(x.By) > maxNameBytes || x.Key == [32]byte{}:
-		return invalid("a new key is missing, or the name of who asks is too long")
+		return invalidf("the new key is missing, or the caller name exceeds %d bytes", maxNameBytes)
 	case !known:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no identity", cut(x.Agent, maxNameBytes))}
 	case next.Key == x.Key:
@@ -152,7 +152,7 @@ func (c *Control) identityRotate(x *IdentityRotate) Outcome {
 	case next.Status != IdentityActive:
 		return Outcome{Code: BadState, Detail: fmt.Sprintf("the identity of agent %s is %s", x.Agent, next.Status)}
 	case next.Key != x.Old:
-		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s has another key by now", x.Agent)}
+		return Outcome{Code: BadState, Detail: fmt.Sprintf("the key of agent %s has changed; rotate from its current key", x.Agent)}
 	}
 	next.Old, next.OldUntilMillis, next.Key, next.By = next.Key, c.now+RotationGraceMilli, x.Key, x.By
 	return c.changeIdentity(&next, VerbIdentityRotate, fmt.Sprintf("ed25519:%x after ed25519:%x", next.Key, next.Old))
@@ -162,13 +162,13 @@ func (c *Control) identityState(x *IdentityState) Outcome {
 	next, known := c.identities.value(x.Agent)
 	switch {
 	case x.Status < IdentityActive || x.Status > IdentityRevoked || len(x.By) > maxNameBytes:
-		return invalid("there is no such state of an identity")
+		return invalidf("the status must be active, suspended or revoked, and the caller name must not exceed %d bytes", maxNameBytes)
 	case !known:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no identity", cut(x.Agent, maxNameBytes))}
 	case next.Status == x.Status:
 		return Outcome{Replayed: true}
 	case next.Status == IdentityRevoked:
-		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, for ever", x.Agent)}
+		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, which is permanent; create an identity with another ID", x.Agent)}
 	}
 	next.Status, next.Reason, next.By = x.Status, cut(x.Reason, maxDetailBytes), x.By
 	o := c.changeIdentity(&next, VerbIdentityState, next.Status.String()+": "+x.Reason)
@@ -195,6 +195,6 @@ func (x *Identity) read(r *reader) {
 	x.About, x.EndMillis, x.By = r.bytes(), r.int(), r.string()
 	x.Millis, x.ChangedMillis = r.int(), r.int()
 	if x.Status < IdentityActive || x.Status > IdentityRevoked {
-		r.fail("no such state of an identity")
+		r.fail("unknown identity status")
 	}
 }

@@ -39,7 +39,7 @@ func (c *Control) Keys() []Key { return c.keys.values() }
 
 func (c *Control) nodeKey(x *NodeKey) Outcome {
 	if x.RaftID == 0 || len(x.Key) > maxKeyTextBytes || strings.Count(x.Key, "+") < 2 || strings.ContainsAny(x.Key, " \n") {
-		return invalid("a key needs a raft ID and a text of name+id+key")
+		return invalidf("an audit key requires a raft ID and the form name+id+key, in at most %d bytes", maxKeyTextBytes)
 	}
 	node := c.node(x.RaftID)
 	old, have := c.keys.value(x.Key)
@@ -51,7 +51,7 @@ func (c *Control) nodeKey(x *NodeKey) Outcome {
 	case node == nil:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", x.RaftID)}
 	case c.keys.full():
-		return invalid("the cluster has had too many keys")
+		return invalidf("the limit of %d audit keys is reached", maxNodeKeys)
 	}
 	c.keys.put(&Key{RaftID: x.RaftID, Key: x.Key, EnteredMillis: c.now})
 	c.record(Record{Verb: VerbNodeKey, Actor: node.NodeID, Detail: x.Key})

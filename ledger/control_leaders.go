@@ -135,15 +135,15 @@ func (c *Control) recordLeader(verb string, l *Leadership, agent, detail string)
 func (c *Control) leaderStand(x *LeaderStand) Outcome {
 	switch {
 	case x.Fleet == "" || x.Agent == "" || max(len(x.Fleet), len(x.Agent)) > maxNameBytes:
-		return invalid("fleet or agent is missing or too long")
+		return invalidf("the fleet and the agent ID must have 1 to %d bytes each", maxNameBytes)
 	case x.Millis <= 0 || x.Millis > maxLeadMillis:
-		return invalid("the lease lasts no time, or too long")
+		return invalidf("the lease duration is %d ms; it must be 1 to %d ms", x.Millis, maxLeadMillis)
 	}
 	if c.agents.get(x.Agent) == nil {
-		return Outcome{Code: NotFound, Detail: "there is no agent " + x.Agent}
+		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.Agent)}
 	}
 	if c.leaderships.get(x.Fleet) == nil && c.leaderships.full() && !c.evictLeadership() {
-		return invalid(fmt.Sprintf("the limit of %d fleets with leaders is reached", MaxLedFleets))
+		return invalidf("the limit of %d fleets with leaders is reached", MaxLedFleets)
 	}
 	l := c.leadership(x.Fleet)
 	c.endLeader(l, false)
@@ -157,7 +157,7 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 		me.AskedMillis = l.Candidates[i].AskedMillis
 		l.Candidates[i] = me
 	case len(l.Candidates) >= maxCandidates:
-		return invalid(fmt.Sprintf("fleet %s has reached the limit of %d candidates", l.Fleet, maxCandidates))
+		return invalidf("fleet %s has reached the limit of %d candidates", l.Fleet, maxCandidates)
 	default:
 		l.Candidates = append(l.Candidates, me)
 		c.recordLeader(VerbLeaderStand, l, x.Agent, "")
@@ -187,14 +187,14 @@ func (l *Leadership) candidate(agent string) int {
 	return slices.IndexFunc(l.Candidates, func(x Candidate) bool { return x.Agent == agent })
 }
 
-// endLeader ends the leader's lease if it has expired or if now is set. If there are candidates, an
-// election is due immediately.
-func (c *Control) endLeader(l *Leadership, now bool) {
-	if l.Leader == "" || !now && l.EndMillis > c.now {
+// endLeader ends the leader's lease if it has expired or the leader resigned. If there are
+// candidates, an election is due immediately.
+func (c *Control) endLeader(l *Leadership, resigned bool) {
+	if l.Leader == "" || !resigned && l.EndMillis > c.now {
 		return
 	}
 	why := "its lease was not renewed"
-	if now {
+	if resigned {
 		why = "it resigned"
 	}
 	c.recordLeader(VerbLeaderEnd, l, l.Leader, why)
@@ -237,11 +237,11 @@ func (c *Control) leaderResign(x *LeaderResign) Outcome {
 	if c.leaderships.get(x.Fleet) == nil || x.Fleet == "" {
 		return Outcome{Replayed: true}
 	}
-	return Outcome{Replayed: !c.leaves(x.Fleet, x.Agent)}
+	return Outcome{Replayed: !c.withdraw(x.Fleet, x.Agent)}
 }
 
-// leaves removes an agent as a fleet's leader or candidate, and reports whether it was either.
-func (c *Control) leaves(fleet, agent string) bool {
+// withdraw removes an agent as a fleet's leader or candidate, and reports whether it was either.
+func (c *Control) withdraw(fleet, agent string) bool {
 	l := c.leadership(fleet)
 	i := l.candidate(agent)
 	if i >= 0 {
@@ -257,10 +257,10 @@ func (c *Control) leaves(fleet, agent string) bool {
 	return true
 }
 
-// agentLeaves removes a deregistered agent from the elections of all fleets.
-func (c *Control) agentLeaves(agent string) {
+// withdrawEverywhere removes a deregistered agent from the elections of all fleets.
+func (c *Control) withdrawEverywhere(agent string) {
 	for _, l := range slices.Clone(c.leaderships.rows) {
-		c.leaves(l.Fleet, agent)
+		c.withdraw(l.Fleet, agent)
 	}
 }
 

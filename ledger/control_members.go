@@ -146,7 +146,7 @@ func (m *Member) append(dst []byte) []byte {
 func (m *Member) read(r *reader) {
 	*m = Member{RaftID: r.uint(), NodeID: r.string(), State: MemberState(r.u8()), SinceMillis: r.int()}
 	if m.State < MemberJoining || m.State > MemberMaintenance {
-		r.fail("no such state of a member")
+		r.fail("unknown member state")
 	}
 }
 

@@ -13,11 +13,11 @@ func (c *Control) placementInit(x *PlacementInit) Outcome {
 	case len(c.members.rows) > 0:
 		return Outcome{Replayed: true}
 	case c.cluster.Name == "" || len(x.Members) == 0 || len(x.Members) > maxMembers:
-		return invalid("placement begins with the members of a cluster that is there")
+		return invalidf("placement requires an initialized cluster and 1 to %d members", maxMembers)
 	}
 	for _, id := range x.Members {
 		if c.node(id) == nil {
-			return invalid(fmt.Sprintf("raft ID %016x is no node of the cluster", id))
+			return invalidf("there is no node with raft ID %016x", id)
 		}
 	}
 	ids := slices.Clone(x.Members)
@@ -35,8 +35,9 @@ func (c *Control) placementInit(x *PlacementInit) Outcome {
 	return Outcome{}
 }
 
-// refuseMember rejects a membership command and records the rejection.
-func (c *Control) refuseMember(verb, who, by string, code Code, format string, args ...any) Outcome {
+// rejectAndRecord rejects a membership command and records the rejection. The detail is hashed into
+// the audit chain, so its wording may change only with a new format.
+func (c *Control) rejectAndRecord(verb, who, by string, code Code, format string, args ...any) Outcome {
 	detail := fmt.Sprintf(format, args...)
 	actor := by
 	if actor == "" {
@@ -48,13 +49,13 @@ func (c *Control) refuseMember(verb, who, by string, code Code, format string, a
 
 func (c *Control) nodeAdmit(x *NodeAdmit) Outcome {
 	if x.NodeID == "" || max(len(x.NodeID), len(x.PeerAddr), len(x.By)) > maxNameBytes {
-		return invalid("an admitted node needs a node ID, and names of a sane length")
+		return invalidf("a node ID is required, and names and addresses must not exceed %d bytes", maxNameBytes)
 	}
 	refuse := func(code Code, format string, args ...any) Outcome {
-		return c.refuseMember(VerbNodeAdmit, x.NodeID, x.By, code, format, args...)
+		return c.rejectAndRecord(VerbNodeAdmit, x.NodeID, x.By, code, format, args...)
 	}
 	if len(c.members.rows) == 0 {
-		return invalid("placement has not begun yet")
+		return invalid("the cluster is still forming; retry shortly")
 	}
 	if c.retired.get(x.NodeID) != nil {
 		return refuse(NodeRemoved, "node %s was removed from the cluster and never returns: give the new node another ID", x.NodeID)
@@ -80,7 +81,7 @@ func (c *Control) nodeUninvite(x *NodeUninvite) Outcome {
 	_, ok := c.invites.value(x.NodeID)
 	switch {
 	case max(len(x.NodeID), len(x.By)) > maxNameBytes:
-		return invalid("a name is too long")
+		return invalidf("the node ID or the caller name exceeds %d bytes", maxNameBytes)
 	case !ok:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("node %s is not admitted", cut(x.NodeID, maxDetailBytes))}
 	}
@@ -105,7 +106,7 @@ func (c *Control) nodeJoin(x *NodeJoin) Outcome {
 		return Outcome{Code: code, Detail: fmt.Sprintf(format, args...)}
 	}
 	if c.retired.get(n.NodeID) != nil || c.isRemoved(n.RaftID) {
-		return refuse(NodeRemoved, "this node was removed from the cluster and never returns: start a new one, with another ID and an empty data directory")
+		return refuse(NodeRemoved, "this node was removed from the cluster and cannot rejoin; start a new node with another ID and an empty data directory")
 	}
 	if code := c.checkNodeID(n); code != OK {
 		return refuse(code, "%s", c.takenBy(n))
@@ -131,7 +132,7 @@ func (c *Control) nodeState(x *NodeState) Outcome {
 		last = MemberMaintenance
 	}
 	if x.State < MemberActive || x.State > last || len(x.By) > maxNameBytes {
-		return invalid("no such state of a member, or a name is too long")
+		return invalidf("the member state is unknown, or the caller name exceeds %d bytes", maxNameBytes)
 	}
 	if c.isRemoved(x.RaftID) {
 		return Outcome{Code: NodeRemoved, Detail: fmt.Sprintf("raft ID %016x was removed from the cluster", x.RaftID)}
@@ -144,7 +145,7 @@ func (c *Control) nodeState(x *NodeState) Outcome {
 		return Outcome{Replayed: true}
 	}
 	if code, detail := c.checkMemberTransition(&m, x.State); code != OK {
-		return c.refuseMember(VerbNodeState+" "+x.State.String(), m.NodeID, x.By, code, "%s", detail)
+		return c.rejectAndRecord(VerbNodeState+" "+x.State.String(), m.NodeID, x.By, code, "%s", detail)
 	}
 	from := m.State
 	m.State, m.SinceMillis = x.State, c.now
@@ -154,7 +155,8 @@ func (c *Control) nodeState(x *NodeState) Outcome {
 	return Outcome{}
 }
 
-// checkMemberTransition returns the reason why a member cannot move to a state, or OK.
+// checkMemberTransition returns the reason why a member cannot move to a state, or OK. The reason
+// is recorded; see rejectAndRecord.
 func (c *Control) checkMemberTransition(m *Member, to MemberState) (Code, string) {
 	others := c.active(m.RaftID)
 	switch {

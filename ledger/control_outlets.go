@@ -106,9 +106,9 @@ func (x *Outlet) class() string {
 func (x *Outlet) bad() string {
 	switch {
 	case !strings.Contains(x.Name, "/") || len(x.About) == 0:
-		return "an outlet needs a class, a name, and what it is about"
+		return "a destination requires a name of the form CLASS/NAME and a configuration"
 	case max(len(x.Name), len(x.Fleet), len(x.By), len(x.Key)) > maxNameBytes || len(x.About) > maxOutletAbout || len(x.Sealed) > maxOutletSealed || len(x.Sent) > maxMembers:
-		return "a field of the destination is too long"
+		return fmt.Sprintf("a destination's names must not exceed %d bytes, its configuration %d and its encrypted secret %d", maxNameBytes, maxOutletAbout, maxOutletSealed)
 	}
 	return ""
 }
@@ -118,7 +118,7 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 		return invalid(detail)
 	}
 	if c.keyRetired(x.Key) {
-		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
+		return Outcome{Code: BadState, Detail: "the secret is encrypted with a retired cluster key"}
 	}
 	now := x.Outlet
 	now.Millis = c.now
@@ -135,7 +135,7 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 }
 
 func (c *Control) outletRemove(x *OutletRemove) Outcome {
-	old, o := c.outlets.removable(x.Name, x.By, "outlet")
+	old, o := c.outlets.removable(x.Name, x.By, "destination")
 	if old != nil {
 		c.outlets.remove(x.Name)
 		c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
@@ -147,9 +147,9 @@ func (c *Control) outletSent(x *OutletSent) Outcome {
 	now, known := c.outlets.value(x.Name)
 	switch {
 	case max(len(x.Sent.Mark), len(x.Sent.Why)) > maxOutletMark:
-		return invalid("a text is too long")
+		return invalidf("the delivery cursor or the last error exceeds %d bytes", maxOutletMark)
 	case !known:
-		return Outcome{Code: NotFound, Detail: "there is no such outlet"}
+		return Outcome{Code: NotFound, Detail: "there is no such destination"}
 	}
 	k, had := slices.BinarySearchFunc(now.Sent, x.Sent.Shard, func(s Sent, shard uint32) int { return int(int64(s.Shard) - int64(shard)) })
 	now.Sent = slices.Clone(now.Sent)
@@ -159,7 +159,7 @@ func (c *Control) outletSent(x *OutletSent) Outcome {
 	case had:
 		now.Sent[k] = x.Sent
 	case len(now.Sent) == maxMembers:
-		return invalid("an outlet has a place in each shard, and no more")
+		return invalidf("the limit of %d delivery cursors per destination is reached", maxMembers)
 	default:
 		now.Sent = slices.Insert(now.Sent, k, x.Sent)
 	}

@@ -97,13 +97,13 @@ func (c *Control) packPut(x *PackPut) Outcome {
 	old, known := c.packs.value(x.Name)
 	switch {
 	case x.Name == "" || max(len(x.Name), len(x.By)) > maxNameBytes || len(x.Text) == 0 || len(x.Text) > MaxPackTextBytes:
-		return invalid("the pack's name or text is missing or too long")
+		return invalidf("a rule pack requires a name of 1 to %d bytes and a text of 1 to %d bytes", maxNameBytes, MaxPackTextBytes)
 	case known && slices.Equal(old.Text, x.Text):
 		return Outcome{Replayed: true}
 	case known:
-		return Outcome{Code: Exists, Detail: fmt.Sprintf("pack %s is there with another text: give it a new version", x.Name)}
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("pack %s already exists with different content; use a new version", x.Name)}
 	case c.packs.full():
-		return invalid(fmt.Sprintf("the limit of %d rule packs is reached; remove one that no fleet is bound to", MaxPacks))
+		return invalidf("the limit of %d rule packs is reached; remove one that no fleet is bound to", MaxPacks)
 	}
 	c.packs.put(&Pack{Name: x.Name, Text: x.Text, By: x.By, Millis: c.now})
 	c.record(Record{Verb: VerbPackPut, Actor: x.By, Pack: x.Name, Detail: x.Name, RequestDigest: digest(x.Text)})
@@ -116,7 +116,7 @@ func (c *Control) packRemove(x *PackRemove) Outcome {
 	}
 	for _, b := range c.bindings.rows {
 		if slices.Contains(b.Packs, x.Name) {
-			return Outcome{Code: BadState, Detail: fmt.Sprintf("pack %s binds fleet %s: bind that to others first", x.Name, b.Fleet)}
+			return Outcome{Code: BadState, Detail: fmt.Sprintf("pack %s is bound to fleet %s; unbind it first", x.Name, b.Fleet)}
 		}
 	}
 	c.packs.remove(x.Name)
@@ -128,18 +128,18 @@ func (c *Control) fleetBind(x *FleetBind) Outcome {
 	old, known := c.bindings.value(x.Fleet)
 	switch {
 	case x.Fleet == "" || max(len(x.Fleet), len(x.By)) > maxNameBytes || len(x.Packs) > MaxFleetPacks:
-		return invalid(fmt.Sprintf("the fleet's name is missing, a name is too long, or there are more than %d packs", MaxFleetPacks))
+		return invalidf("a binding requires a fleet and at most %d packs, and names must not exceed %d bytes", MaxFleetPacks, maxNameBytes)
 	case slices.Equal(old.Packs, x.Packs):
 		return Outcome{Replayed: true}
 	case !known && c.bindings.full():
-		return invalid(fmt.Sprintf("the limit of %d fleets with rule packs is reached", MaxBoundFleets))
+		return invalidf("the limit of %d fleets with rule packs is reached", MaxBoundFleets)
 	}
 	for k, name := range x.Packs {
 		if c.packs.get(name) == nil {
 			return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no pack %s", cut(name, maxNameBytes))}
 		}
 		if slices.Contains(x.Packs[:k], name) {
-			return invalid("pack " + name + " is named twice")
+			return invalid("pack " + name + " is listed twice")
 		}
 	}
 	if len(x.Packs) == 0 {

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -49,13 +48,13 @@ func (c *Control) Permit(agent string) (Permit, bool) { return c.permits.value(a
 func (c *Control) agentPermit(x *AgentPermit) Outcome {
 	switch {
 	case x.Agent == "" || max(len(x.Agent), len(x.By)) > maxNameBytes:
-		return invalid("the agent's name is missing, or a name is too long")
+		return invalidf("an agent ID is required, and names must not exceed %d bytes", maxNameBytes)
 	case len(x.Capabilities) > MaxPermitCapabilities:
-		return invalid(fmt.Sprintf("a permit has at most %d capabilities", MaxPermitCapabilities))
+		return invalidf("the permit has %d capabilities; the limit is %d", len(x.Capabilities), MaxPermitCapabilities)
 	}
 	for _, s := range x.Capabilities {
 		if action, target, ok := strings.Cut(s, ":"); !ok || action == "" || target == "" || len(s) > 2*maxNameBytes+1 {
-			return invalid("a permit's capability is not ACTION:TARGET")
+			return invalidf("capability %.80q must have the form ACTION:TARGET, in at most %d bytes", s, maxCapabilityBytes)
 		}
 	}
 	old, known := c.permits.value(x.Agent)
@@ -63,7 +62,7 @@ func (c *Control) agentPermit(x *AgentPermit) Outcome {
 	case x.Remove && !known, !x.Remove && known && slices.Equal(old.Capabilities, x.Capabilities):
 		return Outcome{Replayed: true}
 	case !x.Remove && !known && c.permits.full():
-		return invalid(fmt.Sprintf("the limit of %d agents with permits is reached", MaxPermits))
+		return invalidf("the limit of %d agents with permits is reached", MaxPermits)
 	}
 	detail := "removed"
 	if x.Remove {

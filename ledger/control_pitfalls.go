@@ -19,7 +19,7 @@ const (
 	maxPitfallFixes    = 3       // per pitfall
 	pitfallFixed       = 256     // approximate bytes per pitfall, excluding text
 	pitfallDedupMillis = 10 * 60 * 1000
-	pitfallWorthMilli  = 7 * 24 * 3600 * 1000 // eviction bonus for each doubling of the report count
+	pitfallBonusMillis = 7 * 24 * 3600 * 1000 // eviction bonus for each doubling of the report count
 )
 
 // Pitfall is a known problem with a tool, and its fixes. All text is supplied by agents.
@@ -121,27 +121,27 @@ func (p *Pitfall) size() int {
 
 // evictionScore returns the pitfall's eviction score. The lowest score is evicted first.
 func (p *Pitfall) evictionScore() int64 {
-	return p.LastMillis + int64(bits.Len64(p.Reports))*pitfallWorthMilli
+	return p.LastMillis + int64(bits.Len64(p.Reports))*pitfallBonusMillis
 }
 
 func (c *Control) recordPitfall(p *Pitfall, verb, by, detail string) {
 	c.record(Record{Verb: verb, Fleet: p.Fleet, Agent: p.LastBy, Actor: by, Capability: p.Capability, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
 }
 
-func (x *PitfallReport) flaw() string {
+func (x *PitfallReport) validate() string {
 	switch {
 	case x.Fleet == "" || x.Tool == "" || x.Error == "" || x.Agent == "":
-		return "a pitfall needs a fleet, a tool, what went wrong, and who says so"
+		return "a pitfall requires a fleet, a tool, an error and the reporting agent"
 	case len(x.Tool) > MaxPitfallTool || max(len(x.Error), len(x.Fix)) > MaxPitfallText:
 		return fmt.Sprintf("the tool must not exceed %d bytes, and the error and the fix must not exceed %d bytes each", MaxPitfallTool, MaxPitfallText)
 	case max(len(x.Fleet), len(x.Agent), len(x.Session), len(x.Capability)) > maxNameBytes:
-		return "a name is too long"
+		return fmt.Sprintf("the fleet, agent, session or capability exceeds %d bytes", maxNameBytes)
 	}
 	return ""
 }
 
 func (c *Control) pitfallReport(x *PitfallReport) Outcome {
-	if detail := x.flaw(); detail != "" {
+	if detail := x.validate(); detail != "" {
 		return invalid(detail)
 	}
 	old := c.pitfalls.get(pitfallKey(x.Fleet, x.ID))
@@ -220,7 +220,7 @@ func (c *Control) pitfallRemove(x *PitfallRemove) Outcome {
 	old := c.pitfalls.get(pitfallKey(x.Fleet, x.ID))
 	switch {
 	case max(len(x.By), len(x.Reason)) > maxNameBytes:
-		return invalid("the caller name or the reason is too long")
+		return invalidf("the caller name or the reason exceeds %d bytes", maxNameBytes)
 	case old == nil:
 		return Outcome{Code: NotFound, Detail: "there is no such pitfall"}
 	}

@@ -1,11 +1,9 @@
 package ledger
 
-import "fmt"
-
 // policy is a per-fleet setting, such as [Retention] or [Autonomy]. Its key is the fleet.
 type policy[T any] interface {
 	controlRow[T]
-	flaw() string               // validation error; empty: valid
+	validate() string           // validation error; empty: valid
 	detail(removed bool) string // audit record text; also used to compare policies
 }
 
@@ -23,13 +21,13 @@ func setPolicy[T any, P policy[T]](t *controlTable[T, P], p P, x policyChange) O
 	old := t.get(fleet)
 	switch {
 	case fleet == "" || max(len(fleet), len(x.by)) > maxNameBytes:
-		return invalid("the fleet's name is missing, or a name is too long")
-	case p.flaw() != "":
-		return invalid(p.flaw())
+		return invalidf("a fleet is required, and names must not exceed %d bytes", maxNameBytes)
+	case p.validate() != "":
+		return invalid(p.validate())
 	case x.remove && old == nil, !x.remove && old != nil && P(old).detail(false) == p.detail(false):
 		return Outcome{Replayed: true}
 	case old == nil && t.full():
-		return invalid(fmt.Sprintf("the limit of %d fleets with %s is reached", t.limit, x.noun))
+		return invalidf("the limit of %d fleets with %s is reached", t.limit, x.noun)
 	case x.remove:
 		t.remove(fleet)
 	default:

@@ -53,9 +53,9 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	own := x.About == x.From
 	switch {
 	case x.About == "" || x.From == "" || max(len(x.About), len(x.From), len(x.By)) > maxNameBytes || len(x.Claims) > MaxClaimsBytes:
-		return invalid("an agent's name is missing, or something is too long")
+		return invalidf("both agent IDs are required; names must not exceed %d bytes, and claims %d bytes", maxNameBytes, MaxClaimsBytes)
 	case own && (x.Rating != 0 || len(x.Claims) == 0), !own && (x.Rating < minRating || x.Rating > maxRating || len(x.Claims) > 0):
-		return invalid("an agent makes claims of itself, and rates others from 1 to 5")
+		return invalid("an agent may either make claims about itself or rate another agent from 1 to 5")
 	}
 	if c.agents.get(x.About) == nil {
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.About)}

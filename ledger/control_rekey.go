@@ -81,13 +81,13 @@ func (c *Control) rekeyBegin(x *RekeyBegin) Outcome {
 	last := len(list) - 1
 	switch {
 	case x.From == "" || x.To == "" || x.From == x.To || max(len(x.From), len(x.To), len(x.By)) > maxNameBytes:
-		return invalid("a new key needs the hashes of both authorities")
+		return invalid("a key rotation requires the hashes of the old and the new CA, and they must differ")
 	case max(len(x.Old), len(x.Cross)) > maxRekeyDER:
-		return invalid("a certificate is too long")
+		return invalidf("a CA certificate exceeds %d bytes", maxRekeyDER)
 	case last >= 0 && list[last].To == x.To:
 		return Outcome{Replayed: true}
 	case last >= 0 && list[last].Stage == RekeyUse:
-		return Outcome{Code: BadState, Detail: "the key is being changed, and members sign with the new one already: wait for its end"}
+		return Outcome{Code: BadState, Detail: "a key rotation is in progress, and members already sign with the new key; wait until it finishes"}
 	case last >= 0 && list[last].Stage == RekeySpread:
 		list = list[:last] // no member has signed with the abandoned key
 	case len(list) == MaxRekeys:
@@ -104,15 +104,15 @@ func (c *Control) rekeyStep(x *RekeyStep) Outcome {
 	last := len(list) - 1
 	switch {
 	case last < 0 || list[last].To != x.To:
-		return Outcome{Code: NotFound, Detail: "the key is not being changed to that one"}
+		return Outcome{Code: NotFound, Detail: "no rotation to that key is in progress"}
 	case x.Stage <= list[last].Stage:
 		return Outcome{Replayed: true}
 	case x.Stage != list[last].Stage+1 || x.Stage > RekeyDone:
-		return Outcome{Code: BadState, Detail: "a new key goes through its stages one by one"}
+		return Outcome{Code: BadState, Detail: "a key rotation cannot skip a stage"}
 	}
 	k := &list[last]
-	if x.Stage == RekeyDone && c.sealedWith(k.From) {
-		return Outcome{Code: BadState, Detail: "secrets are still sealed with the old key"}
+	if x.Stage == RekeyDone && c.keyInUse(k.From) {
+		return Outcome{Code: BadState, Detail: "some secrets are still encrypted with the old key"}
 	}
 	k.Stage, k.Millis = x.Stage, c.now
 	c.rekeys.put(&rekeyHistory{list})
@@ -138,7 +138,7 @@ func (h *rekeyHistory) read(r *reader) {
 	for range r.count(7) {
 		k := Rekey{From: r.string(), To: r.string(), Old: r.bytes(), Cross: r.bytes(), Stage: RekeyStage(r.u8()), By: r.string(), Millis: r.int()}
 		if k.Stage < RekeySpread || k.Stage > RekeyDone {
-			r.fail("no such stage of a new key")
+			r.fail("unknown key rotation stage")
 		}
 		h.list = append(h.list, k)
 	}

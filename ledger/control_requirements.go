@@ -81,14 +81,14 @@ func (c *Control) fleetDemands(x *FleetDemands) Outcome {
 
 func (p *Demands) key() string { return p.Fleet }
 
-func (p *Demands) flaw() string {
+func (p *Demands) validate() string {
 	if len(p.List) > MaxDemands || len(p.Only) > maxNameBytes || p.EndMillis < 0 || p.EndMillis-p.SetMillis > MaxRetentionMillis {
 		return fmt.Sprintf("a fleet can have at most %d requirements, and the agent name and expiry time must be within their limits", MaxDemands)
 	}
 	for _, d := range p.List {
 		action, target, ok := strings.Cut(d.Capability, ":")
 		if !ok || action == "" || target == "" || len(d.Capability) > 2*maxNameBytes || d.Tier == TierNone || d.Tier >= tierEnd {
-			return "a demand has a capability, ACTION:TARGET, and a tier"
+			return fmt.Sprintf("requirement %.80q must have the form ACTION:TARGET and the tier blueprint, ready or certified", d.Capability)
 		}
 	}
 	return ""
@@ -98,17 +98,17 @@ func (p *Demands) detail(removed bool) string {
 	if removed {
 		return "demands: none"
 	}
-	var says []string
+	var parts []string
 	for _, d := range p.List {
-		says = append(says, d.Capability+" "+d.Tier.String())
+		parts = append(parts, d.Capability+" "+d.Tier.String())
 	}
 	if p.Only != "" {
-		says = append(says, "only for agent "+p.Only)
+		parts = append(parts, "only for agent "+p.Only)
 	}
 	if p.EndMillis != 0 {
-		says = append(says, fmt.Sprintf("until %d", p.EndMillis))
+		parts = append(parts, fmt.Sprintf("until %d", p.EndMillis))
 	}
-	return "demands: " + strings.Join(says, ", ")
+	return "demands: " + strings.Join(parts, ", ")
 }
 
 func (p *Demands) append(dst []byte) []byte {

@@ -32,9 +32,9 @@ func (c *SecretReseal) read(r *reader) {
 func (c *Control) secretReseal(x *SecretReseal) Outcome {
 	switch {
 	case x.Key == "" || len(x.Key) > maxNameBytes || len(x.Sealed) == 0 || len(x.Sealed) > maxSealedBytes:
-		return invalid("a secret is sealed with a key")
+		return invalidf("re-encryption requires a key hash and a ciphertext of 1 to %d bytes", maxSealedBytes)
 	case c.keyRetired(x.Key):
-		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
+		return Outcome{Code: BadState, Detail: "the secret is encrypted with a retired cluster key"}
 	}
 	same := func(sealed []byte) bool { return sha256.Sum256(sealed) == x.Was }
 	detail := cut(x.Name+": the same secret, sealed with "+x.Key, maxDetailBytes)
@@ -51,13 +51,13 @@ func (c *Control) secretReseal(x *SecretReseal) Outcome {
 		c.credentials.put(&now)
 		c.record(Record{Verb: VerbCredentialPut, Fleet: now.Fleet, Detail: detail})
 	} else {
-		return Outcome{Code: NotDue, Detail: "the secret is another by now"}
+		return Outcome{Code: NotDue, Detail: "the secret was replaced or deleted"}
 	}
 	return Outcome{}
 }
 
-// sealedWith reports whether any secret is still encrypted with the given cluster key.
-func (c *Control) sealedWith(key string) bool {
+// keyInUse reports whether any secret is still encrypted with the given cluster key.
+func (c *Control) keyInUse(key string) bool {
 	return slices.ContainsFunc(c.credentials.rows, func(x *Credential) bool { return x.Key == key }) ||
 		slices.ContainsFunc(c.outlets.rows, func(x *Outlet) bool { return x.Key == key }) ||
 		slices.ContainsFunc(c.resources.rows, func(x *Resource) bool { return x.Key == key })

@@ -46,7 +46,7 @@ func strictnessFlags(strict, across bool) (flags uint8) {
 func readStrictness(r *reader) (strict, across bool) {
 	flags := r.u8()
 	if flags > 3 {
-		r.fail("unknown flags of a rule for reservations")
+		r.fail("unknown reservation policy flags")
 	}
 	return flags&1 != 0, flags&2 != 0
 }
@@ -71,8 +71,8 @@ func (c *Control) fleetReservations(x *FleetReservations) Outcome {
 	return setPolicy(&c.strictness, &p, policyChange{"a reservation policy", VerbFleetReservations, x.By, x.Remove})
 }
 
-func (p *Strictness) key() string  { return p.Fleet }
-func (p *Strictness) flaw() string { return "" }
+func (p *Strictness) key() string      { return p.Fleet }
+func (p *Strictness) validate() string { return "" }
 
 func (p *Strictness) detail(removed bool) string {
 	if removed {

@@ -47,7 +47,7 @@ func (id ResourceID) append(dst []byte) []byte {
 
 func readResourceID(r *reader) ResourceID { return ResourceID{r.string(), r.string(), r.string()} }
 
-func (id ResourceID) flaw(by string) string {
+func (id ResourceID) validate(by string) string {
 	switch {
 	case id.Kind == "" || id.Name == "" || strings.Contains(id.Kind+id.Fleet+id.Name, "\x00"):
 		return "a resource needs a kind and a name, without NUL characters"
@@ -143,7 +143,7 @@ func (c *Control) Resources(kind string) []*Resource {
 	return slices.Clone(c.resources.withPrefix(kind))
 }
 
-func (x *ResourcePut) flaw() string {
+func (x *ResourcePut) validate() string {
 	switch {
 	case len(x.JSON) == 0 || len(x.JSON) > MaxResourceBytes:
 		return fmt.Sprintf("the JSON has %d bytes; it must have 1 to %d", len(x.JSON), MaxResourceBytes)
@@ -152,7 +152,7 @@ func (x *ResourcePut) flaw() string {
 	case (x.Key == "") != (len(x.Sealed) == 0), x.KeepSecret && x.Key != "":
 		return "a secret must be encrypted, and cannot be both kept and replaced"
 	}
-	return x.ResourceID.flaw(x.By)
+	return x.ResourceID.validate(x.By)
 }
 
 func revisionConflict(have uint64) Outcome {
@@ -160,7 +160,7 @@ func revisionConflict(have uint64) Outcome {
 }
 
 func (c *Control) resourcePut(x *ResourcePut) Outcome {
-	if detail := x.flaw(); detail != "" {
+	if detail := x.validate(); detail != "" {
 		return invalid(detail)
 	}
 	old, known := c.resources.value(x.key())
@@ -196,8 +196,8 @@ func (c *Control) resourcePut(x *ResourcePut) Outcome {
 func (c *Control) resourceDelete(x *ResourceDelete) Outcome {
 	old := c.resources.get(x.key())
 	switch {
-	case x.flaw(x.By) != "":
-		return invalid(x.flaw(x.By))
+	case x.validate(x.By) != "":
+		return invalid(x.validate(x.By))
 	case old == nil:
 		return Outcome{Code: NotFound, Detail: "there is no such resource"}
 	case x.Expect != AnyRevision && x.Expect != old.Revision:

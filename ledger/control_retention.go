@@ -67,10 +67,10 @@ func (c *Control) fleetRetention(x *FleetRetention) Outcome {
 
 func (p *Retention) key() string { return p.Fleet }
 
-func (p *Retention) flaw() string {
+func (p *Retention) validate() string {
 	bad := func(ms int64) bool { return ms != 0 && (ms < MinRetentionMillis || ms > MaxRetentionMillis) }
 	if bad(p.TaskMillis) || bad(p.KeyMillis) {
-		return fmt.Sprintf("a retention of %d and %d ms: want 0, for ever, or %d to %d", p.TaskMillis, p.KeyMillis, MinRetentionMillis, int64(MaxRetentionMillis))
+		return fmt.Sprintf("the task retention is %d ms and the key retention %d ms; each must be 0 (forever) or %d to %d ms", p.TaskMillis, p.KeyMillis, MinRetentionMillis, int64(MaxRetentionMillis))
 	}
 	return ""
 }
@@ -139,12 +139,12 @@ func (c *Control) fleetRecords(x *FleetRecords) Outcome {
 
 func (p *RecordRetention) key() string { return p.Fleet }
 
-func (p *RecordRetention) flaw() string {
+func (p *RecordRetention) validate() string {
 	switch {
 	case p.Millis != 0 && (p.Millis < MinRecordMillis || p.Millis > MaxRetentionMillis):
-		return fmt.Sprintf("records that live %d ms: want 0, for ever, or %d to %d", p.Millis, MinRecordMillis, int64(MaxRetentionMillis))
+		return fmt.Sprintf("the record retention is %d ms; it must be 0 (forever) or %d to %d ms", p.Millis, MinRecordMillis, int64(MaxRetentionMillis))
 	case p.Drop && p.Millis == 0:
-		return "records that live for ever are not dropped without an archive"
+		return "dropping records without an archive requires a finite record retention"
 	}
 	return ""
 }

@@ -242,7 +242,7 @@ func (a *Agent) read(r *reader) {
 	a.State, a.Reason, a.Incarnation = AgentStatus(r.u8()), r.string(), r.uint()
 	a.RegisteredMillis, a.UpdatedMillis, a.revision = r.int(), r.int(), readRevision(r)
 	if a.State < AgentHealthy || a.State > AgentOffline {
-		r.fail("no such state of an agent")
+		r.fail("unknown agent state")
 	}
 }
 
@@ -286,7 +286,7 @@ func (c *Control) restoreRow(key, value []byte) error {
 	if t, name := c.table(key[0]), string(key[1:]); t == nil {
 		r.fail("not a row of the control shard")
 	} else if t.restore(name, &r) != name {
-		r.fail("another row's key")
+		r.fail("the key does not match the value")
 	}
 	if err := r.end(); err != nil {
 		return fmt.Errorf("row %q: %w", key, err)

@@ -130,10 +130,10 @@ func (t *controlTable[T, P]) removeFunc(match func(*T) bool) bool {
 	return len(t.rows) < before
 }
 
-// removable returns the object that a command of caller by deletes, or nil and the rejection.
+// removable validates a delete command. It returns the object to delete, or nil and the rejection.
 func (t *controlTable[T, P]) removable(key, by, noun string) (*T, Outcome) {
 	if len(by) > maxNameBytes {
-		return nil, invalid("the caller name is too long")
+		return nil, invalidf("the caller name exceeds %d bytes", maxNameBytes)
 	}
 	if x := t.get(key); x != nil {
 		return x, Outcome{}
@@ -164,7 +164,8 @@ func (t *controlTable[T, P]) digest(h uint64) uint64 {
 	return h
 }
 
-// hashedBy returns the table's codec with another digest of a row, which a released format fixes.
+// hashedBy returns codec with a custom row hash, for a table whose released digest is not the hash
+// of its encoding.
 func (t *controlTable[T, P]) hashedBy(codec tableCodec, hash func(x *T, h uint64) uint64) tableCodec {
 	codec.digest = func(h uint64) uint64 {
 		for _, x := range t.rows {

@@ -78,7 +78,7 @@ func readTallies(r *reader) (list []Tally) {
 	return list
 }
 
-// TallyLog records how far the tallies reach.
+// TallyLog records which log entries the tallies include.
 type TallyLog struct {
 	SinceMillis int64    // when counting began
 	Upto        []uint64 // by shard: the last log index that is counted
@@ -144,7 +144,7 @@ func (c *ScoresPut) Append(dst []byte) []byte {
 
 func (c *ScoresPut) read(r *reader) { c.Tallies = readTallies(r) }
 
-// TallyLog returns how far the tallies reach, or nil before [TalliesImport] has completed. Callers
+// TallyLog returns the progress of the tallies, or nil before [TalliesImport] has completed. Callers
 // must not modify it.
 func (c *Control) TallyLog() *TallyLog { return c.tallyLog.get("") }
 
@@ -234,7 +234,7 @@ func (c *Control) talliesAdd(x *TalliesAdd) Outcome {
 	case x.Shard == ControlShard || x.Shard >= c.cluster.Shards || x.To <= x.From && len(x.Tallies) > 0:
 		return invalid("a batch of tallies needs a task shard and a range of log indexes")
 	case !imported || int(x.Shard) >= len(log.Upto) || log.Upto[x.Shard] != x.From:
-		return Outcome{Code: NotDue, Detail: "the shard is counted up to another log index"}
+		return Outcome{Code: NotDue, Detail: "the batch does not start at the shard's last counted log index"}
 	}
 	c.updateTallies(x.Tallies, func(t, x *Tally) { t.Counts = t.Plus(x.Counts) })
 	log.Upto = slices.Clone(log.Upto)

@@ -87,7 +87,7 @@ func (x *TokenPut) bad() string {
 	case x.Name == "" || len(x.Roles) == 0 || x.Hash == [32]byte{}:
 		return "a token needs a name, a role and a hash"
 	case long > maxNameBytes || len(x.Roles) > maxTokenRoles || len(x.Agents) > maxTokenAgents:
-		return fmt.Sprintf("a name is too long, or there are more than %d roles or %d agent patterns", maxTokenRoles, maxTokenAgents)
+		return fmt.Sprintf("a name exceeds %d bytes, or there are more than %d roles or %d agent patterns", maxNameBytes, maxTokenRoles, maxTokenAgents)
 	}
 	return ""
 }
@@ -101,11 +101,11 @@ func (c *Control) tokenPut(x *TokenPut) Outcome {
 		if old.detail() == t.detail() && old.EndMillis == t.EndMillis {
 			return Outcome{Replayed: true}
 		}
-		return Outcome{Code: Exists, Detail: "the token is there, and says something else"}
+		return Outcome{Code: Exists, Detail: "the token already exists with different settings"}
 	}
 	c.sweepTokens()
 	if c.tokens.full() {
-		return invalid(fmt.Sprintf("the limit of %d tokens is reached; revoke unused tokens", MaxTokens))
+		return invalidf("the limit of %d tokens is reached; revoke unused tokens", MaxTokens)
 	}
 	c.tokens.put(&t)
 	c.record(Record{Verb: VerbTokenPut, Actor: x.By, Fleet: x.Fleet, Detail: t.detail()})

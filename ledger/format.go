@@ -48,7 +48,7 @@ func (j *journal) raise(c *Format, index uint64, now int64) Outcome {
 // rejectNewerFormat rejects a command kind that requires a newer format than the shard's.
 func (j *journal) rejectNewerFormat(k kind) (Outcome, bool) {
 	if since := commands[k].since; since > j.rules {
-		return Outcome{Code: UpgradeNotFinished, Detail: fmt.Sprintf("shard %d has format %d, this needs %d", j.shard, j.rules, since)}, true
+		return Outcome{Code: UpgradeNotFinished, Detail: fmt.Sprintf("shard %d uses ledger format %d, but the command requires format %d", j.shard, j.rules, since)}, true
 	}
 	return Outcome{}, false
 }

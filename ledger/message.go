@@ -75,7 +75,7 @@ func (*MessagesDue) Append(dst []byte) []byte { return appendHead(dst, kindMessa
 
 func (*MessagesDue) read(*reader) {}
 
-func (c *MessageSend) flaw() string {
+func (c *MessageSend) validate() string {
 	switch {
 	case c.ID == "" || c.To == "" || c.From == "":
 		return "a message needs an ID, a receiver and a sender"

@@ -99,7 +99,7 @@ func (t *Tasks) MailboxRoom(c *MessageSend) Outcome {
 }
 
 func (t *Tasks) messageSend(c *MessageSend) Outcome {
-	if detail := c.flaw(); detail != "" {
+	if detail := c.validate(); detail != "" {
 		return Outcome{Code: Invalid, Detail: detail}
 	}
 	if o := t.MailboxRoom(c); o.Code != OK {

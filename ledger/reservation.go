@@ -94,7 +94,7 @@ func (r *Reservation) compare(o *Reservation) int {
 }
 
 // flaw returns a validation error that does not depend on ledger state, or "".
-func (r *Reservation) flaw(shard uint32) string {
+func (r *Reservation) validate(shard uint32) string {
 	patterns := 0
 	for i := range r.Things {
 		x := &r.Things[i]

@@ -139,7 +139,7 @@ func (t *Tasks) restoreBooking(name [16]byte, r *reader) {
 	b.Epoch, b.AskedMillis = r.uint(), r.int()
 	b.HeldMillis, b.EndMillis, b.Place = r.int(), r.int(), r.uint()
 	b.revision = readRevision(r)
-	if b.ID != name || b.flaw(t.shard) != "" || b.Epoch > s.epoch || b.Place > s.place {
+	if b.ID != name || b.validate(t.shard) != "" || b.Epoch > s.epoch || b.Place > s.place {
 		r.fail("not a reservation of this shard")
 	}
 	if r.err != nil {

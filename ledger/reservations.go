@@ -67,7 +67,7 @@ func (t *Tasks) decideReservation(c Command) Outcome {
 }
 
 func (t *Tasks) reserve(c *Reserve) Outcome {
-	if detail := c.flaw(t.shard); detail != "" {
+	if detail := c.validate(t.shard); detail != "" {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: detail}
 	}
 	s := &t.booked
