@@ -20,15 +20,15 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction(probe+".func2"), goleak.IgnoreAnyFunction(probe+".func3"))
 }
 
-// voice is a running instance and its view change signal.
-type voice struct {
+// testNode is a running instance and a signal for changes of its member list.
+type testNode struct {
 	*Gossip
 	changed chan struct{}
 }
 
-func start(t *testing.T, name string, edit func(*Config)) *voice {
+func start(t *testing.T, name string, edit func(*Config)) *testNode {
 	t.Helper()
-	v := &voice{changed: make(chan struct{}, 1)}
+	v := &testNode{changed: make(chan struct{}, 1)}
 	cfg := Config{Cluster: "test", NodeID: name, BindAddr: "127.0.0.1:0", Meta: Meta{RaftID: 1, PeerAddr: name + ":7701", APIAddr: name + ":7700"},
 		Logger: slog.New(slog.DiscardHandler), RejoinMax: 200 * time.Millisecond, OnChange: func() { trySignal(v.changed) }}
 	if edit != nil {
@@ -46,14 +46,14 @@ func start(t *testing.T, name string, edit func(*Config)) *voice {
 func seeds(addrs ...string) func(*Config) { return func(c *Config) { c.Seeds = addrs } }
 
 // sees waits until v considers exactly the named nodes alive.
-func (v *voice) sees(t *testing.T, names ...string) {
+func (v *testNode) sees(t *testing.T, names ...string) {
 	t.Helper()
 	v.until(t, fmt.Sprint("sees ", names), func(ms []Member) bool {
 		return slices.EqualFunc(ms, names, func(m Member, n string) bool { return m.NodeID == n })
 	})
 }
 
-func (v *voice) until(t *testing.T, what string, cond func([]Member) bool) {
+func (v *testNode) until(t *testing.T, what string, cond func([]Member) bool) {
 	t.Helper()
 	timeout := time.After(60 * time.Second)
 	for !cond(v.Members()) {
@@ -70,7 +70,7 @@ func TestNodesFindEachOtherAndTheirMeta(t *testing.T) {
 	b := start(t, "b", seeds(a.Addr()))
 	c := start(t, "c", seeds(b.Addr()))
 	d := start(t, "d", seeds("localhost:1", a.Addr(), b.Addr()))
-	for _, v := range []*voice{a, b, c, d} {
+	for _, v := range []*testNode{a, b, c, d} {
 		v.sees(t, "a", "b", "c", "d")
 		if m := v.Members()[1]; m.Addr != b.Addr() || m.Meta.PeerAddr != "b:7701" || m.Meta.APIAddr != "b:7700" || m.Meta.RaftID != 1 {
 			t.Fatalf("%+v", m)
@@ -81,9 +81,9 @@ func TestNodesFindEachOtherAndTheirMeta(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b.Members()[1].Meta != formed {
-		t.Error("a node does not see its own meta at once")
+		t.Error("a node does not see its own metadata immediately")
 	}
-	for _, v := range []*voice{a, c, d} {
+	for _, v := range []*testNode{a, c, d} {
 		v.until(t, "hears the new meta", func(ms []Member) bool { return len(ms) == 4 && ms[1].Meta == formed })
 	}
 	if err := c.Leave(time.Second); err != nil {
@@ -92,7 +92,7 @@ func TestNodesFindEachOtherAndTheirMeta(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range []*voice{a, b, d} {
+	for _, v := range []*testNode{a, b, d} {
 		v.sees(t, "a", "b", "d")
 	}
 	if err := c.Leave(time.Second); err != nil { // a no-op after Close
@@ -101,7 +101,7 @@ func TestNodesFindEachOtherAndTheirMeta(t *testing.T) {
 }
 
 // A node finds a seed that starts late, and one that restarts at a new address under the same name.
-func TestSeedsAreTriedAgain(t *testing.T) {
+func TestSeedsAreRetried(t *testing.T) {
 	spare := start(t, "spare", nil)
 	addr := spare.Addr()
 	_ = spare.Close()
@@ -211,7 +211,7 @@ func TestClustersDoNotMix(t *testing.T) {
 
 // Clusters with the same name but different IDs stay separate however they meet, and each reports
 // the other's nodes.
-func TestClustersOfOneNameDoNotMix(t *testing.T) {
+func TestClustersWithTheSameNameDoNotMix(t *testing.T) {
 	foreign := make(chan Member, 100)
 	of := func(id byte, seed ...string) func(*Config) {
 		return func(c *Config) {
@@ -243,7 +243,7 @@ func TestClustersOfOneNameDoNotMix(t *testing.T) {
 	}
 	joins := start(t, "c", seeds(b.Addr(), twin.Addr())) // in neither cluster yet, so it may see both
 	joins.until(t, "hears of a cluster", func(ms []Member) bool { return len(ms) == 3 })
-	for _, v := range []*voice{a, b, other, twin} {
+	for _, v := range []*testNode{a, b, other, twin} {
 		for _, m := range v.Members() {
 			if m.Meta.ClusterID != v.cfg.Meta.ClusterID && m.Meta.ClusterID != ([16]byte{}) {
 				t.Errorf("%s of %d sees %+v", v.cfg.NodeID, v.cfg.Meta.ClusterID[0], m)
@@ -257,11 +257,11 @@ type writer func([]byte)
 
 func (w writer) Write(p []byte) (int, error) { w(p); return len(p), nil }
 
-func TestConfigNamesEveryMistake(t *testing.T) {
+func TestConfigReportsAllErrors(t *testing.T) {
 	_, err := Open(Config{Cluster: strings.Repeat("c", 256), BindAddr: "nonsense", AdvertiseAddr: "x:y:z"})
 	for _, want := range []string{"cluster name is 256", "node ID is required", "bind address", "advertised address"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v does not name %q", err, want)
+			t.Errorf("error %v does not mention %q", err, want)
 		}
 	}
 	a := start(t, "a", nil)
@@ -272,7 +272,7 @@ func TestConfigNamesEveryMistake(t *testing.T) {
 		t.Error("an oversized meta was accepted")
 	}
 	if a.Members()[0].Meta.PeerAddr != "a:7701" {
-		t.Error("the old meta is gone")
+		t.Error("a rejected SetMeta replaced the old metadata")
 	}
 }
 

@@ -19,12 +19,12 @@ func TestOwnIPTowardsSeeds(t *testing.T) {
 		netip.AddrPortFrom(alone, 1).String(): alone,
 	} {
 		if own, others := OwnIP(t.Context(), []string{seed}); own != want && !(own.IsLoopback() && want.IsLoopback()) {
-			t.Errorf("towards %s: %v and %v, want %v", seed, own, others, want)
+			t.Errorf("IPTowards(%s) = %v, %v, want %v", seed, own, others, want)
 		}
 	}
 }
 
-func TestOwnNameSaysNothing(t *testing.T) {
+func TestLoopbackHostNameIsIgnored(t *testing.T) {
 	for host, want := range map[string]int{"n1": 1, "localhost": 2, "127.0.1.1": 2, "::1": 2} {
 		if got := dropLoopback(host, []netip.Addr{netip.MustParseAddr("127.0.1.1"), netip.MustParseAddr("10.0.0.1")}); len(got) != want {
 			t.Errorf("%s: %v", host, got)
@@ -48,7 +48,7 @@ func TestChooseOwnIP(t *testing.T) {
 	} {
 		own, others := choose(x.here, x.route)
 		if own.String() != x.want || len(others) != x.others || slices.Contains(others, own) {
-			t.Errorf("%v by %q: %v and %v, want %s", x.here, x.route, own, others, x.want)
+			t.Errorf("addresses %v with default interface %q: got %v and %v, want %s", x.here, x.route, own, others, x.want)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 // A seed that accepts and then closes the connection is a proxy whose node is not up yet. This is
 // not a rejection, and the seed is retried.
-func TestHangingUpIsNoRefusal(t *testing.T) {
-	l, p := brought(t)
+func TestClosedConnectionIsNotARejection(t *testing.T) {
+	l, p := boundSockets(t)
 	addr := l.Addr().String()
 	_ = p.Close()
 	const times = 5
@@ -47,7 +47,7 @@ func TestHangingUpIsNoRefusal(t *testing.T) {
 }
 
 // An address's error is logged on a single line.
-func TestOneLine(t *testing.T) {
+func TestSeedErrorIsLoggedOnOneLine(t *testing.T) {
 	list, err := memberlist.Create(memberlist.DefaultLocalConfig())
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestOneLine(t *testing.T) {
 
 // A node of another cluster names its cluster in the rejection, which reaches the caller regardless
 // of the request's size.
-func TestRefusalSaysWhy(t *testing.T) {
+func TestRejectionNamesTheCluster(t *testing.T) {
 	a := start(t, "a", nil)
 	for _, more := range []int{0, 100 << 10} {
 		c, err := net.Dial("tcp", a.Addr())
@@ -96,8 +96,8 @@ func TestRefusalSaysWhy(t *testing.T) {
 }
 
 // A node that listens on all interfaces advertises one specific address.
-func TestListeningEverywhere(t *testing.T) {
-	l, p := broughtOn(t, "0.0.0.0")
+func TestWildcardBindAdvertisesOneAddress(t *testing.T) {
+	l, p := boundSocketsOn(t, "0.0.0.0")
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	a := start(t, "a", func(c *Config) {
 		c.Listener, c.PacketConn, c.BindAddr, c.AdvertiseAddr = l, p, "", "localhost:0"

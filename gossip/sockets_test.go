@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// brought returns a listener and a packet connection on the same address.
-func brought(t *testing.T) (net.Listener, net.PacketConn) { return broughtOn(t, "127.0.0.1") }
+// boundSockets returns a listener and a packet connection on the same address.
+func boundSockets(t *testing.T) (net.Listener, net.PacketConn) { return boundSocketsOn(t, "127.0.0.1") }
 
-func broughtOn(t *testing.T, host string) (net.Listener, net.PacketConn) {
+func boundSocketsOn(t *testing.T, host string) (net.Listener, net.PacketConn) {
 	t.Helper()
 	for range 20 {
 		l, err := net.Listen("tcp4", host+":0")
@@ -25,22 +25,22 @@ func broughtOn(t *testing.T, host string) (net.Listener, net.PacketConn) {
 		}
 		_ = l.Close() // the UDP port is taken
 	}
-	t.Fatal("no port is free for both")
+	t.Fatal("no port is free for both TCP and UDP")
 	return nil, nil
 }
 
 // Nodes with caller-provided sockets and nodes with their own discover each other. Closing a node
 // closes the provided sockets.
-func TestBroughtSockets(t *testing.T) {
-	l, p := brought(t)
+func TestCallerProvidedSockets(t *testing.T) {
+	l, p := boundSockets(t)
 	a := start(t, "a", func(c *Config) { c.Listener, c.PacketConn, c.BindAddr = l, p, "" })
 	if a.Addr() != l.Addr().String() {
-		t.Errorf("it is at %s, not %s", a.Addr(), l.Addr())
+		t.Errorf("the node's address is %s, want %s", a.Addr(), l.Addr())
 	}
 	b := start(t, "b", seeds(a.Addr()))
-	l2, p2 := brought(t)
+	l2, p2 := boundSockets(t)
 	c := start(t, "c", func(c *Config) { c.Listener, c.PacketConn, c.Seeds = l2, p2, []string{b.Addr()} })
-	for _, v := range []*voice{a, b, c} {
+	for _, v := range []*testNode{a, b, c} {
 		v.sees(t, "a", "b", "c")
 	}
 	if err := b.SetMeta(Meta{RaftID: 7, APIAddr: "b:1"}); err != nil {
@@ -58,9 +58,9 @@ func TestBroughtSockets(t *testing.T) {
 	}
 }
 
-func TestBroughtSocketsRefused(t *testing.T) {
-	l, p := brought(t)
-	l2, p2 := brought(t)
+func TestInvalidCallerSocketsAreRejected(t *testing.T) {
+	l, p := boundSockets(t)
+	l2, p2 := boundSockets(t)
 	for _, x := range []struct {
 		l    net.Listener
 		p    net.PacketConn
@@ -80,8 +80,8 @@ func TestBroughtSocketsRefused(t *testing.T) {
 }
 
 // Unread datagrams are dropped without blocking the receiver or Shutdown.
-func TestSocketsDrop(t *testing.T) {
-	l, p := brought(t)
+func TestUnreadPacketsAreDropped(t *testing.T) {
+	l, p := boundSockets(t)
 	s := newSockets(l, p, "test", nil)
 	s.start()
 	out, err := net.Dial("udp", p.LocalAddr().String())

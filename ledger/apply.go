@@ -296,7 +296,7 @@ func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
 	t.rec = Record{Verb: VerbTimeout, Agent: agent, Epoch: epoch}
 	if x := e.x; x != nil && e.epoch > 0 && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // an attempt started, so roll back its effect
 		e.err = "the deadline passed"
-		t.undoBegun(i, e, false)
+		t.rollBackStarted(i, e, false)
 		return e.outcome(OK, false)
 	}
 	t.end(i, e, StateTimedOut, held)
@@ -328,7 +328,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	}
 	t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: agent, Epoch: epoch, Detail: t.recordText(c.Reason)}
 	if e.x != nil && e.x.Undo && e.mayHaveEffect() {
-		t.undoBegun(i, e, false)
+		t.rollBackStarted(i, e, false)
 		return e.outcome(OK, false)
 	}
 	t.end(i, e, StateCancelled, held)

@@ -24,7 +24,7 @@ func (o Observed) Verb() string {
 	return word([]string{"", VerbFail, VerbDoubt, VerbRelease}, uint8(o))
 }
 
-// ending returns the mark by which a duplicate of the report is recognised.
+// ending returns the value that identifies a duplicate of this report.
 func (o Observed) ending() ending {
 	switch o {
 	case 0:
@@ -124,8 +124,8 @@ func (t *Tasks) inquiryAfter(e *entry, c *EndAttempt) Inquiry {
 	if c.Observed == ObservedUnknown {
 		q.ActiveMillis = q.RetryMillis // its request may still be in flight
 	}
-	// Releasing does not refund an attempt that the cluster has already ended. A
-	// best_effort task runs again only on request, not because its worker stopped.
+	// A release does not refund an attempt that the cluster has already ended. A best_effort task
+	// runs again only if the holder asks for that, not because its worker stopped.
 	q.Uncounted = c.Observed == ObservedRelease && (e.state != StateUnknown || e.x.Inquiry.Uncounted) &&
 		(e.guarantee != BestEffort || c.NotDone || c.DelayMillis > 0)
 	return q

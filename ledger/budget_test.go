@@ -5,9 +5,8 @@ import "testing"
 // TestApplyAllocations limits the allocations of a submit plus its completion: the stored spec and
 // result, and the amortized growth of slabs and tables. Records share one buffer and must not
 // allocate.
-const lifecycleBudget = 3
-
 func TestApplyAllocations(t *testing.T) {
+	const lifecycleBudget = 3
 	const lifecycles = 1 << 13
 	log := benchLog(lifecycles, false)
 	s := NewTasks(1, newMemCold(), func([]byte) {})

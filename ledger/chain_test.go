@@ -45,14 +45,14 @@ func TestChainReportsFirstBadRecord(t *testing.T) {
 	const n = 9
 	records, head := chainOf(t, 1, n)
 	if seq, err := firstBad(records, head); err != nil {
-		t.Fatalf("record %d of an untouched journal: %v", seq, err)
+		t.Fatalf("record %d of an unmodified journal: %v", seq, err)
 	}
 	want := func(what string, seq int, j [][]byte) {
 		t.Helper()
 		got, err := firstBad(j, head)
 		var ce *ChainError
 		if got != uint64(seq) || !errors.As(err, &ce) || !strings.Contains(err.Error(), fmt.Sprintf("shard 1 record %d", seq)) {
-			t.Errorf("%s: record %d named, want %d: %v", what, got, seq, err)
+			t.Errorf("%s: record %d was reported, want %d: %v", what, got, seq, err)
 		}
 	}
 	for i := range records {
@@ -81,9 +81,9 @@ func TestChainReportsFirstBadRecord(t *testing.T) {
 	}
 }
 
-// TestChainForeign checks that verification detects records from another shard, and another journal
+// TestChainRejectsForeignRecords checks that verification detects records from another shard, and another journal
 // with the same prefix.
-func TestChainForeign(t *testing.T) {
+func TestChainRejectsForeignRecords(t *testing.T) {
 	records, head := chainOf(t, 1, 3)
 	other, _ := chainOf(t, 2, 3)
 	if seq, err := firstBad([][]byte{records[0], other[1], records[2]}, head); seq != 2 || !strings.Contains(err.Error(), "foreign") {

@@ -201,7 +201,7 @@ func (t *Tasks) restore(meta []byte) error {
 		}
 		open[e.state]++
 		if t.keep(&e); e.x != nil && len(e.x.Handoffs) > 0 {
-			t.enterHanded(e.id)
+			t.indexHandoffs(e.id)
 		}
 		return true
 	})

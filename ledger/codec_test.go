@@ -77,7 +77,7 @@ func fullCommands() []Command {
 	}
 	full = append(full, fullTxnCommands(id, parent, spec)...)
 	full = append(full, fullReservationCommands(id, parent)...)
-	full = append(full, fullSocietyCommands()...)
+	full = append(full, fullCollaborationCommands()...)
 	full = append(full, fullCredentialCommands()...)
 	full = append(append(full, fullOutletCommands()...), fullResourceAndTallyCommands()...)
 	full = append(append(full, fullGateCommands(id, spec)...), fullCertificateCommands()...)
@@ -108,11 +108,11 @@ func TestCommandsRoundTrip(t *testing.T) {
 		}
 		for i := range b { // every truncation is rejected
 			if _, err := DecodeCommand(b[:i]); !errors.Is(err, ErrMalformed) {
-				t.Errorf("%T cut to %d of %d bytes: %v", c, i, len(b), err)
+				t.Errorf("%T truncated to %d of %d bytes: %v", c, i, len(b), err)
 			}
 		}
 		if _, err := DecodeCommand(append(bytes.Clone(b), 0)); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%T with a byte behind it: %v", c, err)
+			t.Errorf("%T with a trailing byte: %v", c, err)
 		}
 	}
 	for k := range kind(255) {
@@ -122,7 +122,7 @@ func TestCommandsRoundTrip(t *testing.T) {
 	}
 }
 
-func TestDecodeCommandRefuses(t *testing.T) {
+func TestDecodeCommandRejectsInvalidInput(t *testing.T) {
 	ok := (&Retry{ID: NewTaskID(1, 2, 3), By: "x"}).Append(nil)
 	with := func(i int, b ...byte) []byte {
 		return append(append(bytes.Clone(ok[:i]), b...), ok[min(len(ok), i+len(b)):]...)
@@ -194,7 +194,7 @@ func checkGolden(t *testing.T, path string, now map[string][]byte, order []strin
 	for _, n := range names {
 		again, err := decode(n, old[n])
 		if err != nil || !bytes.Equal(again, old[n]) {
-			t.Errorf("%s: %s of an old log: %v\nthen %x\nnow  %x", path, n, err, old[n], again)
+			t.Errorf("%s: cannot decode the released encoding of %s: %v\nthen %x\nnow  %x", path, n, err, old[n], again)
 		}
 		if b, ok := now[n]; ok && !bytes.Equal(b, old[n]) {
 			t.Errorf("%s: %s is encoded differently\nthen %x\nnow  %x", path, n, old[n], b)
@@ -266,7 +266,7 @@ func TestOutcomesRoundTrip(t *testing.T) {
 		}
 		for i := range b {
 			if _, err := DecodeOutcome(b[:i]); !errors.Is(err, ErrMalformed) {
-				t.Errorf("cut to %d bytes: %v", i, err)
+				t.Errorf("truncated to %d bytes: %v", i, err)
 			}
 		}
 		b[0] = 2

@@ -43,7 +43,7 @@ func TestColdHooks(t *testing.T) {
 	}
 	checkpoint()
 	if o := apply(&Retry{ID: hook, By: "someone"}); o.Code != BadState || o.ID != hook {
-		t.Errorf("a hook that nothing waits for is tried again: %+v", o)
+		t.Errorf("a hook task that is no longer needed was retried: %+v", o)
 	}
 	if o := apply(&Erase{ID: id, By: "someone"}); o.Code != OK || o.ID != id {
 		t.Fatalf("erased: %+v", o)
@@ -73,7 +73,7 @@ func TestPacked(t *testing.T) {
 	for i, x := range want {
 		place, e := s.find(x.ID)
 		if place == 0 || e.flags&flagPacked != 0 || i == 0 && &e.spec[0] == packed {
-			t.Errorf("%s keeps the memory of others", x.ID)
+			t.Errorf("%s still shares memory with other tasks", x.ID)
 		}
 		if got, _, _ := s.Task(x.ID); !reflect.DeepEqual(got, x) {
 			t.Errorf("%+v, want %+v", got, x)
@@ -95,11 +95,11 @@ func TestKeepCommands(t *testing.T) {
 		return len(b) > 0 && bytes.Contains(whole, b) && &b[len(b)-1] == &whole[len(whole)-1]
 	}
 	if _, e := s.find(id); !in(e.spec, cmd) || cap(e.spec) != len(e.spec) {
-		t.Error("a long spec was copied, or leaves room to write behind it")
+		t.Error("a long spec was copied, or has spare capacity")
 	}
 	s.Freeze()
 	if _, e := s.find(id); in(e.spec, cmd) {
-		t.Error("an open task keeps a part of the log behind its checkpoint")
+		t.Error("an open task still aliases the log after a checkpoint")
 	}
 	s.Apply(At{Index: 2}, (&Complete{ID: id, Agent: "a", Epoch: 1, Result: long}).Append(nil), nil)
 	if x, ok, err := s.Task(id); !ok || err != nil || x.State != StateCompleted || !bytes.Equal(x.Result, long) || !bytes.Equal(x.Spec.Input, long) {

@@ -130,9 +130,9 @@ func (c *Control) identityPut(x *IdentityPut) Outcome {
 	case known && old.Key == x.Key && old.Status == IdentityActive:
 		return Outcome{Replayed: true}
 	case known && old.Status == IdentityRevoked:
-		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, and its ID cannot be reused; choose another ID", x.Agent)}
+		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, and its ID cannot be reused", x.Agent)}
 	case known:
-		return Outcome{Code: Exists, Detail: fmt.Sprintf("agent %s already has a different key; rotate the key to replace it", x.Agent)}
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("agent %s already has a different key", x.Agent)}
 	case c.identities.full():
 		return invalidf("the limit of %d identities is reached", MaxIdentities)
 	}
@@ -168,7 +168,7 @@ func (c *Control) identityState(x *IdentityState) Outcome {
 	case next.Status == x.Status:
 		return Outcome{Replayed: true}
 	case next.Status == IdentityRevoked:
-		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, which is permanent; create an identity with another ID", x.Agent)}
+		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, which is permanent", x.Agent)}
 	}
 	next.Status, next.Reason, next.By = x.Status, cut(x.Reason, maxDetailBytes), x.By
 	o := c.changeIdentity(&next, VerbIdentityState, next.Status.String()+": "+x.Reason)

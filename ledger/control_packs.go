@@ -101,7 +101,7 @@ func (c *Control) packPut(x *PackPut) Outcome {
 	case known && slices.Equal(old.Text, x.Text):
 		return Outcome{Replayed: true}
 	case known:
-		return Outcome{Code: Exists, Detail: fmt.Sprintf("pack %s already exists with different content; use a new version", x.Name)}
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("pack %s already exists with different content", x.Name)}
 	case c.packs.full():
 		return invalidf("the limit of %d rule packs is reached; remove one that no fleet is bound to", MaxPacks)
 	}
@@ -116,7 +116,7 @@ func (c *Control) packRemove(x *PackRemove) Outcome {
 	}
 	for _, b := range c.bindings.rows {
 		if slices.Contains(b.Packs, x.Name) {
-			return Outcome{Code: BadState, Detail: fmt.Sprintf("pack %s is bound to fleet %s; unbind it first", x.Name, b.Fleet)}
+			return Outcome{Code: BadState, Detail: fmt.Sprintf("pack %s is bound to fleet %s", x.Name, b.Fleet)}
 		}
 	}
 	c.packs.remove(x.Name)

@@ -70,7 +70,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	case *Consent:
 		return t.consent(c)
 	case *Decide:
-		return t.judge(c)
+		return t.applyDecision(c)
 	case *Hold:
 		return t.hold(c)
 	case *Resolve:
@@ -144,7 +144,7 @@ func (t *Tasks) declare(r *reader) Outcome {
 		return o
 	}
 	if known := t.findDeclared(&c, &v); known != nil {
-		return t.declaredAgain(known.id, &c)
+		return t.replayDeclaration(known.id, &c)
 	}
 	if _, e := t.find(c.ID); e != nil {
 		return Outcome{Code: Exists, ID: c.ID, State: e.state, Epoch: e.epoch, Detail: "the task ID belongs to another task"}
@@ -242,9 +242,9 @@ func (t *Tasks) validateTerms(c *Declare, v *specView) Outcome {
 	return Outcome{}
 }
 
-// declaredAgain handles a repeated declaration and returns the task's current state. If the task is
+// replayDeclaration handles a repeated declaration and returns the task's current state. If the task is
 // self-performed and ready, the declaring agent gets the lease.
-func (t *Tasks) declaredAgain(id TaskID, c *Declare) Outcome {
+func (t *Tasks) replayDeclaration(id TaskID, c *Declare) Outcome {
 	i, e := t.find(id)
 	switch {
 	case e == nil:
@@ -360,15 +360,15 @@ func (t *Tasks) release(c *Release) Outcome {
 	case e.x == nil || !e.x.Undo:
 		t.move(i, e, StateReady, false)
 	case e.attempts > 0 && e.mayHaveEffect(): // an earlier attempt may have had an effect
-		t.undoBegun(i, e, false)
+		t.rollBackStarted(i, e, false)
 	default: // the session is being rolled back
 		t.move(i, e, StateCancelled, false)
 	}
 	return e.outcome(OK, false)
 }
 
-// judge applies one person's approval or rejection.
-func (t *Tasks) judge(c *Decide) Outcome {
+// applyDecision applies one person's approval or rejection.
+func (t *Tasks) applyDecision(c *Decide) Outcome {
 	if c.By == "" || len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the approver name is missing, or the name or the reason is too long"}
 	}

@@ -28,9 +28,9 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) Outcome {
 	return e.outcome(OK, false)
 }
 
-// undoBegun starts the rollback of a task that was started and no longer has a holder. The caller
+// rollBackStarted starts the rollback of a task that was started and no longer has a holder. The caller
 // sets t.rec.
-func (t *Tasks) undoBegun(i uint32, e *entry, settled bool) {
+func (t *Tasks) rollBackStarted(i uint32, e *entry, settled bool) {
 	e.x.Undo, e.notBefore = false, 0
 	t.move(i, e, StateRollingBack, settled)
 	e.x.Rollback = t.hook(e, RoleRollback)
@@ -111,7 +111,7 @@ func (t *Tasks) failed(i uint32, e *entry, to State, settled bool) {
 	t.rec = rec
 	switch {
 	case e.x.Undo && e.mayHaveEffect(), to == StateFailed && e.x.Terms.OnFailure && !e.x.Cancel && !e.x.Undo:
-		t.undoBegun(i, e, settled)
+		t.rollBackStarted(i, e, settled)
 		return
 	case e.x.Cancel || e.x.Undo: // do not retry
 		e.notBefore, to = 0, StateCancelled

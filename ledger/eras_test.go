@@ -81,13 +81,13 @@ func TestKeysOfAllEras(t *testing.T) {
 		apply(&Evict{BeforeMillis: 2000, IDs: []TaskID{id(i)}})
 		if i%3 == 0 { // reused immediately, in the same or a later era
 			if o := apply(submitOf(NewTaskID(1, 6000, uint64(i)), key(i))); o.Replayed {
-				t.Fatalf("key %d is still known: %+v", i, o)
+				t.Fatalf("key %d was not deleted: %+v", i, o)
 			}
 		}
 	}
 	meta = checkpoint()
 	if rows, want := keyRows(cold), (n+2)/3; rows != want {
-		t.Errorf("%d rows of keys are left, want %d", rows, want)
+		t.Errorf("%d key rows are left, want %d", rows, want)
 	}
 	if err := s.Restore(meta); err != nil {
 		t.Fatal(err)

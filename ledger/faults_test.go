@@ -36,7 +36,7 @@ func TestApplyPanicsOnUndecodableCommand(t *testing.T) {
 	}
 	s, _ := newTestTasks(t, 1, newMemCold())
 	if what := panics(func() { s.Apply(At{}, append((&Submit{}).Append(nil), 0), nil) }); what == "" {
-		t.Error("a submit with a byte behind it was applied")
+		t.Error("a submit with a trailing byte was applied")
 	}
 }
 
@@ -69,11 +69,11 @@ func TestRestoreDetectsCorruption(t *testing.T) {
 	want := s.Digest()
 	for i := range meta {
 		if err := s.Restore(meta[:i]); err == nil {
-			t.Errorf("meta cut to %d bytes is taken", i)
+			t.Errorf("metadata truncated to %d bytes was accepted", i)
 		}
 	}
 	if err := s.Restore(append(bytes.Clone(meta), 0)); !errors.Is(err, ErrMalformed) {
-		t.Errorf("meta with a byte behind it: %v", err)
+		t.Errorf("metadata with a trailing byte: %v", err)
 	}
 	other := NewTasks(2, cold, func([]byte) {})
 	if err := other.Restore(meta); err == nil || !strings.Contains(err.Error(), "shard 1") {
@@ -86,7 +86,7 @@ func TestRestoreDetectsCorruption(t *testing.T) {
 		for i := range value {
 			cold.rows[key] = value[:i]
 			if err := s.Restore(meta); !errors.Is(err, ErrMalformed) {
-				t.Errorf("row cut to %d bytes: %v", i, err)
+				t.Errorf("row truncated to %d bytes: %v", i, err)
 			}
 		}
 		cold.rows[key] = append([]byte{9}, value[1:]...)
@@ -103,20 +103,20 @@ func TestRestoreDetectsCorruption(t *testing.T) {
 	}
 	cold.write([]KV{{[]byte(lost), row}, {[]byte("o"), nil}}, nil)
 	if err := s.Restore(meta); !errors.Is(err, ErrMalformed) {
-		t.Errorf("a row's key is short: %v", err)
+		t.Errorf("truncated key of a task row: %v", err)
 	}
 	cold.write([]KV{{[]byte("kx"), nil}}, [][]byte{[]byte("o")})
 	if err := s.Restore(meta); !errors.Is(err, ErrMalformed) {
-		t.Errorf("a key's key is short: %v", err)
+		t.Errorf("truncated key of a legacy idempotency row: %v", err)
 	}
 	cold.write([]KV{{[]byte("nx"), nil}}, [][]byte{[]byte("kx")})
 	if err := s.Restore(meta); !errors.Is(err, ErrMalformed) {
-		t.Errorf("a key's key with an era is short: %v", err)
+		t.Errorf("truncated key of an idempotency row with an era: %v", err)
 	}
 	cold.write(nil, [][]byte{[]byte("nx")})
 	cold.fail = errDisk
 	if err := s.Restore(meta); !errors.Is(err, errDisk) {
-		t.Errorf("a disk that fails: %v", err)
+		t.Errorf("disk failure: %v", err)
 	}
 	cold.fail = nil
 	if err := s.Restore(meta); err != nil || s.Digest() != want {
@@ -124,9 +124,9 @@ func TestRestoreDetectsCorruption(t *testing.T) {
 	}
 }
 
-// TestColdDamage checks that corrupt rows make readers return an error and make Apply stop the
+// TestCorruptRowsAreDetected checks that corrupt rows make readers return an error and make Apply stop the
 // replica.
-func TestColdDamage(t *testing.T) {
+func TestCorruptRowsAreDetected(t *testing.T) {
 	s, cold, _, ids := checkpointed(t)
 	ended := string(endedKey(ids[0]))
 	row := cold.rows[ended]
@@ -189,14 +189,14 @@ func TestControlRestoreDetectsCorruption(t *testing.T) {
 	}
 	for i := range meta {
 		if c.Restore(meta[:i]) == nil {
-			t.Errorf("meta cut to %d bytes is taken", i)
+			t.Errorf("metadata truncated to %d bytes was accepted", i)
 		}
 	}
 	for key, value := range cold.rows {
 		for i := range value {
 			cold.rows[key] = value[:i]
 			if err := c.Restore(meta); !errors.Is(err, ErrMalformed) {
-				t.Errorf("row %q cut to %d bytes: %v", key, i, err)
+				t.Errorf("row %q truncated to %d bytes: %v", key, i, err)
 			}
 		}
 		cold.rows[key] = value
@@ -210,7 +210,7 @@ func TestControlRestoreDetectsCorruption(t *testing.T) {
 	}
 	cold.write([]KV{{[]byte("az"), cold.rows["aw1"]}}, [][]byte{[]byte("z")})
 	if err := c.Restore(meta); !errors.Is(err, ErrMalformed) {
-		t.Errorf("a row under another's key: %v", err)
+		t.Errorf("a row stored under the wrong key: %v", err)
 	}
 }
 
@@ -278,7 +278,7 @@ func TestScanIsBounded(t *testing.T) {
 			break
 		}
 		if p.Next.Compare(q.After) <= 0 {
-			t.Fatal("a step did not get on")
+			t.Fatal("a scan step made no progress")
 		}
 		q.After = p.Next
 	}
@@ -287,7 +287,7 @@ func TestScanIsBounded(t *testing.T) {
 	}
 	p, err := s.Scan(Query{Agent: "nobody"})
 	if err != nil || len(p.Tasks) != 0 || !p.More {
-		t.Errorf("a step that finds nothing: %+v, %v", p, err)
+		t.Errorf("a scan step without matches: %+v, %v", p, err)
 	}
 	for _, limit := range []int{1, scanTasks, scanTasks + 1, n, n + 1} {
 		if l, err := s.List(Query{Limit: limit}); len(l) != min(limit, n) || err != nil {
@@ -338,6 +338,6 @@ func TestAllocations(t *testing.T) {
 		}
 	})
 	if got > 0.5 {
-		t.Errorf("%.1f allocations a lifecycle, want a few in a hundred", got)
+		t.Errorf("%.1f allocations per lifecycle, want a few per hundred lifecycles", got)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// TestFormatSurvives checks that a shard keeps its format across checkpoints and is never
+// TestFormatSurvivesCheckpoints checks that a shard keeps its format across checkpoints and is never
 // downgraded. Its output must be readable by build 5c1d095 in format 1 and by build 2074e12 in
 // format 2.
-func TestFormatSurvives(t *testing.T) {
+func TestFormatSurvivesCheckpoints(t *testing.T) {
 	for _, shard := range []struct {
 		name  string
 		state func(Cold) (apply func(Command) Outcome, format func() uint8, freeze func() []byte, restore func([]byte) error)
@@ -39,7 +39,7 @@ func TestFormatSurvives(t *testing.T) {
 				t.Fatalf("raised to %d: %+v", format(), o)
 			}
 			if o := apply(&Format{Version: Format1}); !o.Replayed || format() != FormatNow {
-				t.Fatalf("put back to %d: %+v", format(), o)
+				t.Fatalf("downgrade to format %d: %+v", format(), o)
 			}
 			meta := freeze()
 			_, again, _, restore := shard.state(cold)

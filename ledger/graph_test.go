@@ -115,7 +115,7 @@ func (g *graph) declare(t *rapid.T) {
 	switch {
 	case at >= 0 && g.tasks[at].work != v.work:
 		if o.Code != KeyReused {
-			t.Fatalf("key %s for another request: %+v", v.key, o)
+			t.Fatalf("key %s reused for another request: %+v", v.key, o)
 		}
 	case at >= 0:
 		if o.Code != OK || !o.Replayed || o.ID != g.tasks[at].id || o.State != g.tasks[at].state {
@@ -123,7 +123,7 @@ func (g *graph) declare(t *rapid.T) {
 		}
 	case missing:
 		if o.Code != DependencyMissing {
-			t.Fatalf("after a task that is not there: %+v", o)
+			t.Fatalf("dependency on a missing task: %+v", o)
 		}
 	default:
 		if o.Code != OK || o.Replayed {
@@ -195,7 +195,7 @@ func TestGraphModel(t *testing.T) {
 			for _, v := range g.tasks {
 				now, ok, err := g.shards[v.id.Shard()].Task(v.id)
 				if err != nil || ok == v.gone || ok && now.State != v.state {
-					t.Fatalf("task %s: %s there=%v (%v), the model says %s gone=%v", v.id, now.State, ok, err, v.state, v.gone)
+					t.Fatalf("task %s: %s exists=%v (%v), the model has %s evicted=%v", v.id, now.State, ok, err, v.state, v.gone)
 				}
 			}
 		}

@@ -37,10 +37,10 @@ func (t *Tasks) offer(c *HandoffOffer) Outcome {
 	}
 	h := e.x.remember(Handoff{State: HandoffOffered, Key: c.Key, From: c.Agent, FromEpoch: c.Epoch, To: c.To, Person: c.Person, Capability: c.Capability,
 		OfferedMillis: t.now, AnswerByMillis: c.AnswerByMillis, ChangedMillis: t.now, Pack: clone(c.Pack)})
-	t.enterHanded(e.id)
+	t.indexHandoffs(e.id)
 	t.rec = Record{Verb: VerbHandoffOffered, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis, StartedMillis: c.StartedMillis,
 		ParamsDigest: digest(c.Pack), Detail: fmt.Sprintf("%d to %s", h.Number, c.To)}
-	t.moveHanded(i, e, h)
+	t.recordHandoffChange(i, e, h)
 	o = e.outcome(OK, false)
 	o.Detail = HandoffID(e.id, h.Number)
 	return o
@@ -84,8 +84,8 @@ func (x *Txn) remember(h Handoff) *Handoff {
 	return &x.Handoffs[len(x.Handoffs)-1]
 }
 
-// moveHanded writes the record and the event for a change to a running task's handoff.
-func (t *Tasks) moveHanded(i uint32, e *entry, h *Handoff) {
+// recordHandoffChange writes the record and the event for a change to a running task's handoff.
+func (t *Tasks) recordHandoffChange(i uint32, e *entry, h *Handoff) {
 	t.move(i, e, StateRunning, false)
 	told := *h
 	t.events[len(t.events)-1].Handoff = &told
@@ -121,7 +121,7 @@ func (t *Tasks) accept(c *HandoffAccept) Outcome {
 	e.x.HeldMillis = c.HeldMillis
 	h.State, h.Epoch, h.ChangedMillis, h.Reason = HandoffAccepted, e.epoch, t.now, ""
 	t.rec = Record{Verb: VerbHandoffAccepted, Agent: c.Agent, Actor: c.Node, Epoch: e.epoch, Detail: fmt.Sprintf("%d from %s", h.Number, h.From)}
-	t.moveHanded(i, e, h)
+	t.recordHandoffChange(i, e, h)
 	t.pass(&PassReservations{Task: e.id, From: h.From, To: c.Agent, Millis: c.HeldMillis})
 	return e.outcome(OK, false)
 }
@@ -167,7 +167,7 @@ func (t *Tasks) answer(c *HandoffAnswer) Outcome {
 	} else if h.State = c.As; c.As == HandoffWithdrawn {
 		h.Pack = nil
 	}
-	t.moveHanded(i, e, h)
+	t.recordHandoffChange(i, e, h)
 	return e.outcome(OK, false)
 }
 
@@ -182,7 +182,7 @@ func (t *Tasks) updateHandoffs(e *entry) {
 			t.handed = slices.Delete(t.handed, at, at+1)
 		}
 	} else {
-		t.enterHanded(e.id)
+		t.indexHandoffs(e.id)
 	}
 	h := e.x.OpenHandoff()
 	if h == nil || e.state == StateRunning && e.epoch == h.FromEpoch && e.agent == h.From {
@@ -195,7 +195,7 @@ func (t *Tasks) updateHandoffs(e *entry) {
 	t.events[len(t.events)-1].Handoff = &told
 }
 
-func (t *Tasks) enterHanded(id TaskID) {
+func (t *Tasks) indexHandoffs(id TaskID) {
 	if at, ok := slices.BinarySearchFunc(t.handed, id, TaskID.Compare); !ok {
 		t.handed = slices.Insert(t.handed, at, id)
 	}

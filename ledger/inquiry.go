@@ -46,15 +46,16 @@ func (q *Inquiry) read(r *reader) {
 	}
 }
 
-// mayStillAct records that a lease ends early, possibly without its holder knowing.
-// Renewals are not in the log, so the last one is assumed to have been just now.
+// mayStillAct records that a lease ends early, possibly without its holder knowing. Renewals are
+// not in the log, so it assumes that the lease was just renewed.
 func (t *Tasks) mayStillAct(e *entry) {
 	if t.journal.rules >= Format3 {
 		e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, t.pins.holdOf(e.id)), maxDelayMillis)
 	}
 }
 
-// knownToHaveHappened stops verification of an effect whose result is still in question.
+// knownToHaveHappened stops the verification of an effect that is known to have happened, although
+// its result is not accepted yet.
 func (t *Tasks) knownToHaveHappened(e *entry) {
 	e.x.Asked, e.x.Inquiry.Happened = true, t.journal.rules >= Format3
 }

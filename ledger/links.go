@@ -46,7 +46,7 @@ func (t *Tasks) await(e *entry, on TaskID) {
 		t.sendToShard(on.Shard(), &Watch{ID: on, Dependent: e.id})
 		return
 	}
-	if state, over := t.watchHere(on, e.id); over {
+	if state, over := t.watchLocal(on, e.id); over {
 		t.dependency(e.id, on, state)
 	}
 }
@@ -56,9 +56,9 @@ func tooManyDependentsDetail(id TaskID) string {
 	return fmt.Sprintf("%s is waited for by %d tasks, the most there may be", id, maxWatchers)
 }
 
-// watchHere registers a dependent on a task in this shard. over is true if the task has finished,
+// watchLocal registers a dependent on a task in this shard. over is true if the task has finished,
 // does not exist (state 0), or already has maxWatchers dependents (a non-terminal state).
-func (t *Tasks) watchHere(id, dependent TaskID) (state State, over bool) {
+func (t *Tasks) watchLocal(id, dependent TaskID) (state State, over bool) {
 	i, e := t.find(id)
 	switch {
 	case e == nil:
@@ -83,7 +83,7 @@ func (t *Tasks) watch(c *Watch) Outcome {
 	if c.ID.Shard() != t.shard {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the task ID belongs to another shard"}
 	}
-	if state, over := t.watchHere(c.ID, c.Dependent); over {
+	if state, over := t.watchLocal(c.ID, c.Dependent); over {
 		t.notifyDependent(c.Dependent, c.ID, state)
 	}
 	return Outcome{ID: c.ID}

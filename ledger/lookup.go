@@ -32,7 +32,7 @@ type Lookup struct {
 	Same   bool   // Names is unchanged from the previous record
 
 	level       int    // guarantee of the previous record; -1: it had no task
-	numbers     int    // count of varints between its mask and its names
+	numbers     int    // number of varints between the previous record's mask and its names
 	verb, texts []byte // its encoded verb and mask, and its encoded names; empty verb: not cached
 }
 
@@ -51,7 +51,7 @@ func (t *Lookup) Read(body []byte) error {
 	}
 	r := newReader(body)
 	r.at = recordFixedSize
-	if t.Same = body[0] == recordVersion2 && level == t.level && t.likeLast(r); t.Same {
+	if t.Same = body[0] == recordVersion2 && level == t.level && t.matchesPrevious(r); t.Same {
 		return nil
 	}
 	t.level, t.verb = level, t.verb[:0]
@@ -71,9 +71,9 @@ func (t *Lookup) Read(body []byte) error {
 	return r.err
 }
 
-// likeLast reports whether the record in r has the same verb, mask and names as the previous one.
+// matchesPrevious reports whether the record in r has the same verb, mask and names as the previous one.
 // The fields are self-delimiting, so equal bytes mean equal fields.
-func (t *Lookup) likeLast(r reader) bool {
+func (t *Lookup) matchesPrevious(r reader) bool {
 	if len(t.verb) == 0 || !bytes.HasPrefix(r.rest(), t.verb) {
 		return false
 	}

@@ -34,5 +34,5 @@ func (t *Tasks) recall(c *Recall) Outcome {
 	if e == nil {
 		return Outcome{Code: NotFound}
 	}
-	return t.declaredAgain(e.id, &Declare{RequestHash: c.RequestHash, Agent: c.Agent, Node: c.Node, Instance: c.Instance})
+	return t.replayDeclaration(e.id, &Declare{RequestHash: c.RequestHash, Agent: c.Agent, Node: c.Node, Instance: c.Instance})
 }

@@ -88,7 +88,7 @@ func TestRecordBounds(t *testing.T) {
 		t.Fatalf("bounded: %v", err)
 	}
 	if len(b) > MaxRecordBytes || len(b) < MaxRecordBytes-64 {
-		t.Errorf("the largest record has %d bytes, said to be at most %d", len(b), MaxRecordBytes)
+		t.Errorf("the largest record has %d bytes, but MaxRecordBytes is %d", len(b), MaxRecordBytes)
 	}
 	refused := func(what string, fits bool) {
 		t.Helper()
@@ -158,7 +158,7 @@ func TestRedact(t *testing.T) {
 	all := bytes.Join(j.records, nil)
 	for _, secret := range []string{"INPUT", "CONTEXT", "ERROR", "RESULT", "HUNTER2"} {
 		if bytes.Contains(all, []byte(secret)) {
-			t.Errorf("%s stands in a record", secret)
+			t.Errorf("%s was not redacted from a record", secret)
 		}
 	}
 	if len(j.records) != 5 {
@@ -230,6 +230,6 @@ func TestTerms(t *testing.T) {
 		}
 	}
 	if same < 500 {
-		t.Errorf("%d are like the one before", same)
+		t.Errorf("%d records matched their predecessor", same)
 	}
 }

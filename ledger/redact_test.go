@@ -13,16 +13,16 @@ func TestSecretNames(t *testing.T) {
 		"sk-ant-api03-" + long, "sk-proj-" + long, "ghp_" + long, "github_pat_" + long, "glpat-" + long, "xoxb-123456789012", "AKIAABCDEFGHIJKLMNOP",
 		"AIza" + long, "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIx", "-----BEGIN RSA PRIVATE KEY-----x"} {
 		if !SecretName(s) {
-			t.Errorf("%q passes for a name", s)
+			t.Errorf("%q was accepted as a name", s)
 		}
 		if Redact(s) == s {
-			t.Errorf("%q would stand in a text", s)
+			t.Errorf("%q is not redacted from free text", s)
 		}
 	}
 	for _, s := range []string{"", "default", "web", "secret:db", "token:refresh", "vault/secret/db", "https://host:8080/x", "https://bob@host/x", "postgres://host/db", "sk-learn-pipeline-training",
 		"ASIA-northeast1-production", "tokens=5000", "password=", "a=b", "bearer token", "ghost-writer", "user@example.com", "eyJ-like", "AKIAABCDEFGHIJKLMNOPQRSTUV"} {
 		if SecretName(s) {
-			t.Errorf("%q is refused as a name", s)
+			t.Errorf("%q was rejected as a name", s)
 		}
 	}
 }
@@ -39,10 +39,10 @@ func FuzzSecretName(f *testing.F) {
 			found = found || len(s) >= 8 && x.MatchString(s)
 		}
 		if SecretName(s) != found {
-			t.Errorf("%q: %v, an expression says %v", s, !found, found)
+			t.Errorf("%q: got %v, the regexp returns %v", s, !found, found)
 		}
 		if found && !strings.Contains(Redact(s), Redacted) {
-			t.Errorf("%q is no name, and would stand in a text", s)
+			t.Errorf("%q is rejected as a name, but not redacted from free text", s)
 		}
 	})
 }
@@ -55,7 +55,7 @@ func FuzzRedact(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, x := range secrets {
 			if cannotContainSecret(s) && x.MatchString(s) {
-				t.Errorf("%q has what %s finds", s, x)
+				t.Errorf("the prefilter passed %q, which matches %s", s, x)
 			}
 		}
 	})

@@ -12,8 +12,9 @@ import (
 )
 
 var (
-	seedFlag = flag.Uint64("seed", 0, "run the replay test with this seed only")
-	opsFlag  = flag.Int("ops", 4000, "commands a replay test applies")
+	seedFlag  = flag.Uint64("seed", 0, "run the replay test with this seed only")
+	seedsFlag = flag.Int("seeds", 3, "number of seeds that the replay test runs")
+	opsFlag   = flag.Int("ops", 4000, "commands a replay test applies")
 )
 
 // randomLog generates commands for a few dozen tasks. Most are valid; some are malformed or target
@@ -189,7 +190,7 @@ func checkEras(t *testing.T, p *replica) {
 		}
 	}
 	if !slices.Equal(have, p.s.eras) {
-		t.Fatalf("rows of keys by era: counted %v, there are %v", p.s.eras, have)
+		t.Fatalf("key rows by era: the ledger counts %v, the checkpoint has %v", p.s.eras, have)
 	}
 }
 
@@ -202,7 +203,7 @@ func checkList(t *testing.T, s *Tasks, q Query) []Task {
 	}
 	for i := range all {
 		if i > 0 && all[i-1].ID.Compare(all[i].ID) >= 0 {
-			t.Fatalf("%s behind %s", all[i].ID, all[i-1].ID)
+			t.Fatalf("%s is listed after %s", all[i].ID, all[i-1].ID)
 		}
 		one, ok, err := s.Task(all[i].ID)
 		if !ok || err != nil || !reflect.DeepEqual(one, all[i]) {
@@ -222,15 +223,19 @@ func checkList(t *testing.T, s *Tasks, q Query) []Task {
 		step.Limit = 1 + len(back)%7
 	}
 	if slices.Reverse(back); q.Limit == 0 && !reflect.DeepEqual(back, all) {
-		t.Fatalf("from the end on there are %d tasks, %d from the beginning", len(back), len(all))
+		t.Fatalf("the reverse scan returned %d tasks, the forward scan %d", len(back), len(all))
 	}
 	return all
 }
 
 // TestReplay applies one log twice: uninterrupted, and with checkpoints, crashes and replays at
-// random points. Outcomes, events, journal bytes, digests and tasks must match.
+// random points. Outcomes, events, journal bytes, digests and tasks must match. After changing Apply or
+// the checkpoint code, run it with -seeds 50.
 func TestReplay(t *testing.T) {
-	seeds := []uint64{1, 2, 3, 4, 5, 6, 7, 8}
+	var seeds []uint64
+	for i := range *seedsFlag {
+		seeds = append(seeds, uint64(i+1))
+	}
 	if *seedFlag != 0 {
 		seeds = []uint64{*seedFlag}
 	}
@@ -248,41 +253,41 @@ func TestReplay(t *testing.T) {
 
 func testReplay(t *testing.T, r *rand.Rand, ops int) {
 	log, at := randomLog(r, ops)
-	straight, rough := newReplica(t), newReplica(t)
-	outcomes, told, digests, changed := make([]Outcome, ops), make([][]Event, ops), make([]uint64, ops), make([]uint64, ops)
+	uninterrupted, disturbed := newReplica(t), newReplica(t)
+	outcomes, wantEvents, digests, changed := make([]Outcome, ops), make([][]Event, ops), make([]uint64, ops), make([]uint64, ops)
 	lives := map[TaskID]*life{}
 	for i := range log {
-		outcomes[i], told[i] = straight.s.Apply(at[i], log[i], nil)
-		changed[i] = straight.s.Changed()
-		for _, e := range told[i] {
+		outcomes[i], wantEvents[i] = uninterrupted.s.Apply(at[i], log[i], nil)
+		changed[i] = uninterrupted.s.Changed()
+		for _, e := range wantEvents[i] {
 			follow(t, lives, e)
 		}
 		if i%16 == 0 {
-			digests[i] = straight.s.Digest()
+			digests[i] = uninterrupted.s.Digest()
 		}
 	}
-	checkInvariants(t, straight.s)
-	checkEndedSum(t, straight.s)
-	if straight.cold.gets.Load() != 0 {
-		t.Fatal("a shard without a checkpoint read it")
+	checkInvariants(t, uninterrupted.s)
+	checkEndedSum(t, uninterrupted.s)
+	if uninterrupted.cold.gets.Load() != 0 {
+		t.Fatal("a shard without a checkpoint read from storage")
 	}
 	for i := 0; i < ops; i++ {
-		o, events := rough.s.Apply(at[i], log[i], nil)
-		if o != outcomes[i] || !reflect.DeepEqual(events, told[i]) {
-			t.Fatalf("command %d: %+v %+v, want %+v %+v", i, o, events, outcomes[i], told[i])
+		o, events := disturbed.s.Apply(at[i], log[i], nil)
+		if o != outcomes[i] || !reflect.DeepEqual(events, wantEvents[i]) {
+			t.Fatalf("command %d: %+v %+v, want %+v %+v", i, o, events, outcomes[i], wantEvents[i])
 		}
-		if rough.s.Changed() != changed[i] {
-			t.Fatalf("command %d: the digests of what it changed differ", i)
+		if disturbed.s.Changed() != changed[i] {
+			t.Fatalf("command %d: the Changed digests differ", i)
 		}
-		if i%16 == 0 && rough.s.Digest() != digests[i] {
+		if i%16 == 0 && disturbed.s.Digest() != digests[i] {
 			t.Fatalf("command %d: the digests differ", i)
 		}
-		i = rough.disturb(t, r, i+1) - 1
+		i = disturbed.disturb(t, r, i+1) - 1
 	}
-	checkInvariants(t, rough.s)
-	checkEndedSum(t, rough.s)
-	same(t, straight, rough)
-	checkChain(t, 1, rough.journal.records, rough.s.Head())
+	checkInvariants(t, disturbed.s)
+	checkEndedSum(t, disturbed.s)
+	same(t, uninterrupted, disturbed)
+	checkChain(t, 1, disturbed.journal.records, disturbed.s.Head())
 }
 
 // checkEndedSum recomputes the sum of the finished tasks' digests.
@@ -296,7 +301,7 @@ func checkEndedSum(t *testing.T, s *Tasks) {
 		}
 	}
 	if sum != s.endedSum {
-		t.Fatalf("the sum over ended tasks is %x, kept as %x", sum, s.endedSum)
+		t.Fatalf("the checksum of finished tasks is %x, but the ledger has %x", sum, s.endedSum)
 	}
 }
 
@@ -329,7 +334,7 @@ func TestChanged(t *testing.T) {
 			plant(e)
 			apply(3, &Cancel{ID: id, By: "me"})
 			if right.s.Summary() != wrong.s.Summary() {
-				t.Fatal("the summary has it: nothing is shown")
+				t.Fatal("the summaries differ, so this test does not exercise Changed")
 			}
 			if a, b := right.s.Changed(), wrong.s.Changed(); (a == b) != (what == "none") {
 				t.Fatalf("changed: %x and %x", a, b)

@@ -93,7 +93,7 @@ func (r *Reservation) compare(o *Reservation) int {
 	return cmp.Or(cmp.Compare(r.AskedMillis, o.AskedMillis), cmp.Compare(o.Trust, r.Trust), cmp.Compare(r.Place, o.Place))
 }
 
-// flaw returns a validation error that does not depend on ledger state, or "".
+// validate returns a validation error that does not depend on ledger state, or "".
 func (r *Reservation) validate(shard uint32) string {
 	patterns := 0
 	for i := range r.Things {

@@ -103,7 +103,7 @@ func (t *Tasks) freezeBookings() {
 	}
 	for _, id := range s.gone {
 		if s.byID[id] != nil {
-			continue // a retried Reserve created it again, and a checkpoint takes each key once
+			continue // a retried Reserve created it again, and a checkpoint must not both write and delete a key
 		}
 		t.rows.deletes = append(t.rows.deletes, appendRowKey(nil, prefixReservation, (*[16]byte)(&id)))
 	}

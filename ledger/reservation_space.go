@@ -133,7 +133,7 @@ func (at *space) candidates(x *Reservation) []*booking {
 	if at == nil {
 		return nil
 	}
-	if at.paths == nil || len(at.list) <= nearAll {
+	if at.paths == nil || len(at.list) <= linearScanMax {
 		return at.list
 	}
 	var out []*booking
@@ -162,8 +162,8 @@ func (at *space) candidates(x *Reservation) []*booking {
 	return slices.Compact(out)
 }
 
-// nearAll is the list length up to which a linear scan is as fast as the index.
-const nearAll = 4
+// linearScanMax is the list length up to which a linear scan is as fast as the index.
+const linearScanMax = 4
 
 // blocks reports whether x must wait for r. A queued r does not block x if r waits for x's owner,
 // because that would deadlock.

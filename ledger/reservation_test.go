@@ -20,7 +20,7 @@ func checkReservations(t interface {
 		line := 0
 		for i, b := range at.list {
 			if b.at != at || s.byID[b.ID] != b || s.ends[b.index] != b || b.space() != name {
-				t.Fatalf("reservation %s is not where it should be", b.Text())
+				t.Fatalf("reservation %s is indexed incorrectly", b.Text())
 			}
 			if i > 0 && at.list[i-1].compare(&b.Reservation) >= 0 {
 				t.Fatalf("reservation %s is out of order", b.Text())
@@ -33,12 +33,12 @@ func checkReservations(t interface {
 			if !b.Held() {
 				line++
 				if b.EndMillis > now && at.free(b) {
-					t.Fatalf("%s waits for nobody", b.Text())
+					t.Fatalf("%s is queued, but nothing blocks it", b.Text())
 				}
 			}
 		}
 		if n += len(at.list); line != at.queued || len(at.list) == 0 {
-			t.Fatalf("%d wait, counted %d; %d in all", line, at.queued, len(at.list))
+			t.Fatalf("%d are queued, but the counter is %d; %d in total", line, at.queued, len(at.list))
 		}
 	}
 	if n != len(s.byID) || n != len(s.ends) {
@@ -60,7 +60,7 @@ func TestReservationsModel(tt *testing.T) {
 			o, _ := s.Apply(At{Index: index, Term: 1, TimeMillis: now}, c.Append(nil), nil)
 			checkReservations(t, &s.booked, s.now)
 			if other, _ := twin.Apply(At{Index: index, Term: 1, TimeMillis: now}, c.Append(nil), nil); other != o || twin.Head() != s.Head() {
-				t.Fatalf("%+v: %+v, and %+v where it was never restored", c, o, other)
+				t.Fatalf("%+v: got %+v, but %+v on the replica that was never restored", c, o, other)
 			}
 			return o
 		}
@@ -144,13 +144,13 @@ func TestReservationsFull(t *testing.T) {
 		t.Fatalf("one more: %+v", o)
 	}
 	if o := ask(0); o.Code != OK || !o.Replayed {
-		t.Fatalf("one of them again: %+v", o)
+		t.Fatalf("repeating an existing reservation: %+v", o)
 	}
 	s.Apply(At{TimeMillis: 2000}, (&ReservationsDue{}).Append(nil), nil)
 	if _, n := s.ReservationsEnd(); n != MaxReservations-MaxEnded {
 		t.Fatalf("%d are left", n)
 	}
 	if o := ask(MaxReservations); o.Code != OK {
-		t.Fatalf("with room again: %+v", o)
+		t.Fatalf("after capacity was freed: %+v", o)
 	}
 }

@@ -36,25 +36,25 @@ func TestRestoredTasks(t *testing.T) {
 	}
 	checkInvariants(t, s)
 	if x, _, _ := s.Task(doubt); x.State != StateUnknown || x.Epoch != 100 {
-		t.Errorf("what was being performed is %s at epoch %d", x.State, x.Epoch)
+		t.Errorf("the running exactly_once task is %s at epoch %d", x.State, x.Epoch)
 	}
 	if n := s.Counts()[StateReady]; n != 2 {
-		t.Errorf("%d tasks are ready: want the one that waited, and the question to the verify hook", n)
+		t.Errorf("%d tasks are ready, want the waiting task and the verify task", n)
 	}
 	if x, _, _ := s.Task(again); x.State != StateSubmitted || x.Attempts != 1 || x.Epoch != 100 {
-		t.Errorf("what may be repeated is %s at epoch %d after %d attempts", x.State, x.Epoch, x.Attempts)
+		t.Errorf("the repeatable task is %s at epoch %d after %d attempts", x.State, x.Epoch, x.Attempts)
 	}
 	if o := apply(&Complete{ID: doubt, Agent: "w", Epoch: 1}); o.Code != StaleLease {
-		t.Errorf("the old holder of what is in doubt: %+v", o)
+		t.Errorf("the old holder of the unknown task: %+v", o)
 	}
 	if o := apply(&Complete{ID: open, Agent: "w", Epoch: 100}); o.Code != StaleLease {
 		t.Errorf("the old cluster's last epoch: %+v", o)
 	}
 	if o := apply(&Complete{ID: done, Agent: "w", Epoch: 5}); o.Code != OK || !o.Replayed {
-		t.Errorf("a completion told again: %+v", o)
+		t.Errorf("a repeated completion: %+v", o)
 	}
 	if o := apply(submitOf(NewTaskID(1, 2, 9), keyed)); o.ID != done || !o.Replayed {
-		t.Errorf("an idempotency key of before: %+v", o)
+		t.Errorf("an idempotency key from before the restore: %+v", o)
 	}
 	if o := apply(&Complete{ID: open, Agent: "w", Epoch: 101}); o.Code != OK {
 		t.Errorf("the new cluster's first epoch: %+v", o)
@@ -90,7 +90,7 @@ func TestRestoredControl(t *testing.T) {
 	apply(&AgentRegister{ID: "w", Capabilities: []CapabilitySpec{{Action: "vet", Target: "go"}}})
 	x := &ClusterRestored{ClusterID: [16]byte{1}, From: [16]byte{2}, Name: "q", Shards: 2, Members: []Node{{RaftID: 2, NodeID: "a"}}, EpochFloor: 100, Source: "backup"}
 	if o := apply(x); o.Code != Invalid {
-		t.Errorf("an old raft ID came back: %+v", o)
+		t.Errorf("an old raft ID was reused: %+v", o)
 	}
 	x.Members[0].RaftID = 9
 	if o := apply(x); o.Code != OK {
@@ -100,7 +100,7 @@ func TestRestoredControl(t *testing.T) {
 		t.Errorf("nodes %+v, removed %v, cluster %+v", n, c.Removed(), c.Cluster())
 	}
 	if up := NodeUp(Node{RaftID: 1, NodeID: "a"}); apply(&up).Code != NodeRemoved {
-		t.Error("an old node was let in")
+		t.Error("a node of the old cluster was admitted")
 	}
 	if _, ok := c.Agent("w"); !ok {
 		t.Error("the agents are gone")

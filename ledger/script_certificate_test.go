@@ -35,7 +35,7 @@ func (s *script) certificateCommand(name, agent string) Command {
 		}
 		return c
 	}
-	return s.societyCommand(name, agent)
+	return s.collaborationCommand(name, agent)
 }
 
 func (s *script) certificates(b *strings.Builder) {

@@ -117,7 +117,7 @@ func (s *script) runControl(t *testing.T, cmd string) string {
 			t.Fatal(err)
 		}
 		if again.Digest() != before || again.Head() != head || again.NowMillis() != s.control.NowMillis() {
-			t.Fatal("another state came back")
+			t.Fatal("the restored state differs")
 		}
 		s.control = again
 	default:
@@ -170,7 +170,7 @@ func (s *script) showControl(b *strings.Builder, cmd string) bool {
 		fmt.Fprintf(b, "found=%v %s manifest=%s can=%v max=%d reason=%q incarnation=%d registered=%d updated=%d\n", ok, a.State, a.Manifest, a.Capabilities,
 			a.MaxTasks, a.Reason, a.Incarnation, a.RegisteredMillis, a.UpdatedMillis)
 	default:
-		return s.showSociety(b, cmd)
+		return s.showCollaboration(b, cmd)
 	}
 	return true
 }

@@ -141,11 +141,11 @@ func (s *script) txnCommand(name string, id TaskID, agent string, epoch uint64) 
 	case "saga-ask":
 		return &SagaAsk{Fleet: "default", Session: "s1", Cause: id}
 	}
-	return s.secondCommand(name, id, agent, epoch)
+	return s.format2Command(name, id, agent, epoch)
 }
 
-// secondCommand builds a command that requires format 2 or later.
-func (s *script) secondCommand(name string, id TaskID, agent string, epoch uint64) Command {
+// format2Command builds a command that requires format 2 or later.
+func (s *script) format2Command(name string, id TaskID, agent string, epoch uint64) Command {
 	switch name {
 	case "interrupt":
 		return &Interrupt{ID: id, TimedOut: s.has("timeout"), By: s.text("by", ""), Reason: s.text("reason", ""), Agent: agent, Epoch: epoch,
@@ -280,13 +280,13 @@ func TestTxnRoundTrip(t *testing.T) {
 		}
 		for i := range b {
 			if _, err := decodeTxn(b[:i]); err == nil {
-				t.Errorf("cut to %d of %d bytes: accepted", i, len(b))
+				t.Errorf("an encoding truncated to %d of %d bytes was accepted", i, len(b))
 			}
 		}
 	}
 }
 
-func TestReadAnswer(t *testing.T) {
+func TestParseVerifyResult(t *testing.T) {
 	for in, want := range map[string]verifyVerdict{``: verdictUnknown, `null`: verdictUnknown, `true`: verdictYes, ` "yes" `: verdictYes, `false`: verdictNo, `"no"`: verdictNo,
 		`{"happened":true}`: verdictYes, `{"x":{"happened":true},"happened" : false , "y":[1,"}"]}`: verdictNo, `{"happened":"partial"}`: verdictPartial, `{"happened":1}`: verdictUnknown,
 		`{"a\"happened":true}`: verdictUnknown, `{}`: verdictUnknown, `{"happened":null}`: verdictUnknown, `[true]`: verdictUnknown, `{"happened"`: verdictUnknown, `{"happened":`: verdictUnknown, `{"a":"`: verdictUnknown} {

@@ -89,7 +89,7 @@ func TestOffer(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, told)
 	}
 	if other := NewTaskID(3, 4, 6); tasks.Offer(&other, &got) {
-		t.Error("a task that is not there")
+		t.Error("Offer returned a task that does not exist")
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// shownTurn matches a state transition in a golden script's output.
-var shownTurn = regexp.MustCompile(`(?m)^(?:record|event) .*?([a-z_]+) -> ([a-z_]+) `)
+// transitionPattern matches a state transition in a golden script's output.
+var transitionPattern = regexp.MustCompile(`(?m)^(?:record|event) .*?([a-z_]+) -> ([a-z_]+) `)
 
 // TestTransitionsTable checks that the golden scripts and the table in docs/concepts.md contain the
 // same transitions.
@@ -22,13 +22,13 @@ func TestTransitionsTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range scripts {
-		for _, m := range shownTurn.FindAllStringSubmatch(string(must(os.ReadFile(path))), -1) {
+		for _, m := range transitionPattern.FindAllStringSubmatch(string(must(os.ReadFile(path))), -1) {
 			if m[1] != m[2] {
 				shown[m[1]+" -> "+m[2]] = path
 			}
 		}
 	}
-	told := transitionsTold(t, string(must(os.ReadFile("../docs/concepts.md"))))
+	told := documentedTransitions(t, string(must(os.ReadFile("../docs/concepts.md"))))
 	for _, turn := range slices.Sorted(maps.Keys(shown)) {
 		if !told[turn] {
 			t.Errorf("%s (%s) is missing from the table of transitions in docs/concepts.md", turn, shown[turn])
@@ -36,14 +36,14 @@ func TestTransitionsTable(t *testing.T) {
 	}
 	for _, turn := range slices.Sorted(maps.Keys(told)) {
 		if shown[turn] == "" {
-			t.Errorf("docs/concepts.md tells of %s, and no script in testdata/tasks shows it", turn)
+			t.Errorf("docs/concepts.md lists %s, but no script in testdata/tasks shows it", turn)
 		}
 	}
 }
 
-// transitionsTold parses the "| From | To | When |" table. Each row expands to every pair of states
+// documentedTransitions parses the "| From | To | When |" table. Each row expands to every pair of states
 // from its first two cells.
-func transitionsTold(t *testing.T, page string) map[string]bool {
+func documentedTransitions(t *testing.T, page string) map[string]bool {
 	_, rows, ok := strings.Cut(page, "| From | To | When |\n|---|---|---|\n")
 	if !ok {
 		t.Fatal("docs/concepts.md has no table of transitions")
@@ -58,7 +58,7 @@ func transitionsTold(t *testing.T, page string) map[string]bool {
 			for to := range strings.SplitSeq(cells[2], ",") {
 				from, to := strings.TrimSpace(from), strings.TrimSpace(to)
 				if _, err := ParseState(from); err != nil && from != "none" {
-					t.Errorf("%q is no state", from)
+					t.Errorf("unknown state %q", from)
 				}
 				if from != to {
 					told[from+" -> "+to] = true

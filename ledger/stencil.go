@@ -6,7 +6,7 @@ import "crypto/sha256"
 // batch. It encodes the shared fields once.
 type Stencil struct {
 	front, afterKey, back []byte // the encoded spec before the key, between key and input, and after the input
-	hashInput             []byte // input of RequestHash; asked[:asks] is the shared prefix
+	hashInput             []byte // input of RequestHash; starts with the shared prefix
 	hashPrefixLen         int
 	guarantee             Guarantee
 }

@@ -52,7 +52,7 @@ func TestTableAndOrder(t *testing.T) {
 		}
 		for _, id := range gone {
 			if byID.find((*[16]byte)(&id)) != 0 {
-				t.Fatalf("%s is still there", id)
+				t.Fatalf("%s was not removed", id)
 			}
 		}
 		want := slices.Clone(ids)
@@ -68,7 +68,7 @@ func TestTableAndOrder(t *testing.T) {
 			for n := 0; n < 5; n++ {
 				it, ok := w.peek()
 				if ok != (k+n < len(want)) || ok && (it.id != want[k+n] || it.place != model[it.id]) {
-					t.Fatalf("round %d: item %d behind %s: %v %v", round, n, from, it, ok)
+					t.Fatalf("round %d: item %d after %s: %v %v", round, n, from, it, ok)
 				}
 				w.next()
 			}
@@ -92,14 +92,14 @@ func testBloom(t *testing.T, f bloom) {
 	}
 	const n = 3 * bloomFirstNames
 	if f.mayHave(name(1)) {
-		t.Fatal("an empty filter has a name")
+		t.Fatal("an empty filter reports a name as present")
 	}
 	for i := range uint64(n) {
 		f.add(name(i))
 	}
 	for i := range uint64(n) {
 		if !f.mayHave(name(i)) {
-			t.Fatalf("name %d was entered", i)
+			t.Fatalf("false negative for name %d", i)
 		}
 	}
 	wrong := 0
@@ -109,7 +109,7 @@ func testBloom(t *testing.T, f bloom) {
 		}
 	}
 	if limit := n * 5 / 1000; wrong > limit {
-		t.Errorf("%d of %d absent names seem there, want at most %d", wrong, n, limit)
+		t.Errorf("%d false positives among %d absent names, want at most %d", wrong, n, limit)
 	}
 	if len(f.layers) != 2 {
 		t.Errorf("%d layers", len(f.layers))
@@ -120,14 +120,14 @@ func testBloom(t *testing.T, f bloom) {
 	runtime.ReadMemStats(&before)
 	grown.add(new([16]byte))
 	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 256<<10 || grown.layers[1].capacityLeft < 4*bloomBlockNames<<19-1 {
-		t.Errorf("%d bytes for a name; the next layer has room for %d", after.TotalAlloc-before.TotalAlloc, grown.layers[1].capacityLeft)
+		t.Errorf("one insert allocated %d bytes; the next layer has capacity for %d names", after.TotalAlloc-before.TotalAlloc, grown.layers[1].capacityLeft)
 	}
 }
 
 func TestTaskIDs(t *testing.T) {
 	id := NewTaskID(0xfffe, 1<<48-1, 1)
 	if id.Shard() != 0xfffe || id.Millis() != 1<<48-1 || id.IsZero() || NewTaskID(0, 0, 0) != (TaskID{}) {
-		t.Error("parts of an ID")
+		t.Error("the ID's fields do not round-trip")
 	}
 	s := id.String()
 	if len(s) != 27 || s[0] != 't' {
@@ -190,17 +190,17 @@ func TestEnumNames(t *testing.T) {
 	state, _ := ParseState("TIMED-OUT")
 	level, _ := ParseGuarantee("Exactly-Once")
 	if high != PriorityHigh || state != StateTimedOut || level != ExactlyOnce {
-		t.Errorf("as people write them: %v %v %v", high, state, level)
+		t.Errorf("lenient spellings: %v %v %v", high, state, level)
 	}
 	_, e1 := ParseState("")
 	_, e2 := ParsePriority("urgent")
 	_, e3 := ParseGuarantee("")
 	_, e4 := ParseBackoff("none")
 	if e1 == nil || e2 == nil || e3 == nil || e4 == nil {
-		t.Error("a word that is none was taken")
+		t.Error("an unknown name was accepted")
 	}
 	if StateCompleted.Terminal() && State(200).String()+State(200).L5()+Priority(9).String()+Code(200).String()+AgentStatus(9).String()+Reason(9).String() != "" {
-		t.Error("a number that is no word has a name")
+		t.Error("an invalid value has a name")
 	}
 }
 

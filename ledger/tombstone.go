@@ -51,7 +51,7 @@ func (t *Tasks) tombstoneRow(prefix byte, name [16]byte) (value []byte, found bo
 	if r, ok := t.pending[extra{prefix: prefix, name: name}]; ok {
 		return r.value, r.value != nil, nil
 	}
-	if t.freeze == 1 && t.restoredMillis == 0 { // no ended task has reached a checkpoint
+	if t.freeze == 1 && t.restoredMillis == 0 { // no finished task has reached a checkpoint
 		return nil, false, nil
 	}
 	return t.cold.Get(appendRowKey(nil, prefix, &name))
@@ -122,9 +122,9 @@ func StripPayloads(s *Spec, m *Terms) {
 	m.Verify, m.Rollback, m.Snapshot, m.Gate, m.Allowed, m.Verifier = Hook{}, Hook{}, nil, nil, nil, ""
 }
 
-// ExpiredTombstones returns tombstones of tasks that ended before a time, at most as many
-// as one [ExpireTombstones] takes. It examines a bounded number with IDs above after; next
-// is where to continue, or zero at the end.
+// ExpiredTombstones returns the tombstones of tasks that finished before a time, up to the limit of
+// one [ExpireTombstones]. It examines a bounded number with IDs above after. next is the cursor for
+// the next call, or zero at the end.
 func (t *Tasks) ExpiredTombstones(beforeMillis int64, after TaskID) (expired []TaskID, next TaskID, err error) {
 	var ids []TaskID // a task created after beforeMillis did not end before it
 	var bad error

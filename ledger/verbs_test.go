@@ -15,7 +15,7 @@ func TestVerbs(t *testing.T) {
 	found := regexp.MustCompile(`(?m)^\t(Verb\w+) += "(\w+)"`).FindAllSubmatch(source, -1)
 	for _, m := range found {
 		if !KnownVerb(string(m[2])) {
-			t.Errorf("%s is missing in verbs.go", m[1])
+			t.Errorf("%s is missing from verbs.go", m[1])
 		}
 	}
 	if len(found) != len(verbs) || KnownVerb("completed") {

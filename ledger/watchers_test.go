@@ -49,7 +49,7 @@ func TestWatcherLimit(t *testing.T) {
 		}
 	}
 	if x, _, _ := shards[2].Task(away); x.State != StateFailed || !strings.HasPrefix(x.Error, "too_many_dependents: ") {
-		t.Errorf("one over, of another shard: %s %q", x.State, x.Error)
+		t.Errorf("one over the limit, from another shard: %s %q", x.State, x.Error)
 	}
 	if x, _, _ := shards[1].Task(last); x.State != StateSubmitted {
 		t.Errorf("the one at the limit is %s", x.State)

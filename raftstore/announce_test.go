@@ -7,7 +7,7 @@ import (
 )
 
 // An empty append is held until a later append replaces it. No other message is held.
-func TestAnnouncementsWait(t *testing.T) {
+func TestEmptyAppendsAreDelayed(t *testing.T) {
 	a := announcements{}
 	empty := func(to, commit uint64) *pb.Message {
 		return &pb.Message{Type: new(pb.MsgApp), To: &to, Commit: &commit}
@@ -32,10 +32,10 @@ func TestAnnouncementsWait(t *testing.T) {
 		{full(3), false, 0},
 	} {
 		if held := a.take(step.m); held != step.held || len(a) != step.left {
-			t.Errorf("step %d: held %v, %d left; want %v, %d", i, held, len(a), step.held, step.left)
+			t.Errorf("step %d: held %v, %d pending; want %v, %d", i, held, len(a), step.held, step.left)
 		}
 		if i == 2 && a[2].GetCommit() != 6 {
-			t.Errorf("the older one is kept: commit %d", a[2].GetCommit())
+			t.Errorf("the older append was kept: commit %d", a[2].GetCommit())
 		}
 	}
 }

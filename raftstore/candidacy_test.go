@@ -65,12 +65,12 @@ func TestCandidacyIsDurable(t *testing.T) {
 	}
 	process()
 	if hs, _, _ := l.InitialState(); hs.GetTerm() != bootTerm+1 || hs.GetVote() != 1 || len(l.then) == 0 {
-		t.Fatalf("no candidate: %v, %d syncs", hs, len(l.then))
+		t.Fatalf("the replica is not a candidate: %v, %d syncs", hs, len(l.then))
 	}
 	if asked != 0 {
-		t.Fatalf("%d votes were asked for before the own one was durable", asked)
+		t.Fatalf("%d votes were requested before the candidate's own vote was durable", asked)
 	}
 	if sync(); asked != 2 {
-		t.Fatalf("%d votes were asked for", asked)
+		t.Fatalf("%d votes were requested", asked)
 	}
 }

@@ -46,8 +46,8 @@ type Config struct {
 
 	JournalSegmentBytes int64 // default 64 MiB per journal file; TrimJournal deletes whole files
 
-	DiskReserveBytes int64         // default 256 MiB; New proposals are rejected below this much free space; negative disables
-	DiskBudgetBytes  int64         // default 0 (unlimited); New proposals are rejected once Dir uses 7/8 of it
+	DiskReserveBytes int64         // default 256 MiB; proposals marked New are rejected below this much free space; negative disables
+	DiskBudgetBytes  int64         // default 0 (unlimited); proposals marked New are rejected once Dir uses 7/8 of it
 	StallAfter       time.Duration // default 2 s; a slower log write triggers leadership transfers
 
 	// SnapshotBytesPerSecond limits the combined compressed output of snapshots and backups. The

@@ -72,9 +72,9 @@ func (d *digests) at(id, index uint64) (uint64, bool) {
 	return p.digest, p.index == index
 }
 
-// judge compares the known digests at index. wrong is true if a majority of the voters agree on a
+// compare compares the known digests at index. wrong is true if a majority of the voters agree on a
 // digest other than the local one. differ lists the voters whose digest differs from the local one.
-func (d *digests) judge(index uint64, voters []uint64) (wrong bool, differ []uint64) {
+func (d *digests) compare(index uint64, voters []uint64) (wrong bool, differ []uint64) {
 	mine, ok := d.at(d.self, index)
 	if !ok {
 		return false, nil
@@ -176,7 +176,7 @@ func (s *shard) emitDigest(index uint64) error {
 			}
 		}
 	}
-	return s.judge(s.digests, index)
+	return s.compareDigests(s.digests, index)
 }
 
 func journalDigest(size int64, crc uint32) uint64 { return uint64(crc) | uint64(size)<<32 }
@@ -196,13 +196,13 @@ func (s *shard) recordDigest(d *digests, from uint64, p digestPoint) {
 	if mine, ok := d.at(s.env.cfg.RaftID, p.index); ok && mine == p.digest && from != s.env.cfg.RaftID {
 		d.compared++
 	}
-	if err := s.judge(d, p.index); err != nil {
+	if err := s.compareDigests(d, p.index); err != nil {
 		s.env.fatal(fmt.Errorf("shard %d: %w", s.id, err))
 	}
 }
 
-func (s *shard) judge(d *digests, index uint64) error {
-	wrong, differ := d.judge(index, s.replica.confState.GetVoters())
+func (s *shard) compareDigests(d *digests, index uint64) error {
+	wrong, differ := d.compare(index, s.replica.confState.GetVoters())
 	if len(differ) == 0 {
 		return nil
 	}
@@ -260,8 +260,8 @@ func writeEvidence(fs vfs.FS, cfg *Config, e divergenceReport) error {
 	return replaceFile(fs, cfg.Dir, divergenceFile, append(b, '\n'))
 }
 
-// refuseDiverged returns ErrDiverged if dir contains a divergence report.
-func refuseDiverged(fs vfs.FS, dir string) error {
+// rejectDiverged returns ErrDiverged if dir contains a divergence report.
+func rejectDiverged(fs vfs.FS, dir string) error {
 	b, err := readFile(fs, fs.PathJoin(dir, divergenceFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

@@ -25,13 +25,13 @@ func (m *toyMachine) Changed() uint64 {
 	return h
 }
 
-func TestDigestJudge(t *testing.T) {
+func TestDigestComparison(t *testing.T) {
 	d := newDigests(1, 0)
 	voters := []uint64{1, 2, 3}
 	say := func(id, index, digest uint64) { d.note(id, digestPoint{index * digestEvery, digest}) }
 	check := func(what string, index uint64, wrong bool, differ ...uint64) {
 		t.Helper()
-		gotWrong, gotDiffer := d.judge(index*digestEvery, voters)
+		gotWrong, gotDiffer := d.compare(index*digestEvery, voters)
 		if gotWrong != wrong || !slices.Equal(gotDiffer, differ) {
 			t.Errorf("%s: wrong %v, differ %v", what, gotWrong, gotDiffer)
 		}
@@ -72,8 +72,8 @@ func TestDigestJudge(t *testing.T) {
 	for id, digest := range map[uint64]uint64{2: 1, 3: 1, 4: 2} {
 		learner.note(id, digestPoint{digestEvery, digest})
 	}
-	if wrong, _ := learner.judge(digestEvery, voters); !wrong {
-		t.Error("a learner in another state than the majority goes on")
+	if wrong, _ := learner.compareDigests(digestEvery, voters); !wrong {
+		t.Error("a learner that diverged from the majority keeps running")
 	}
 }
 

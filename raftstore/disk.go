@@ -43,7 +43,7 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 			err = errors.Join(err, d.close())
 		}
 	}()
-	if err := refuseDiverged(d.fs, d.cfg.Dir); err != nil {
+	if err := rejectDiverged(d.fs, d.cfg.Dir); err != nil {
 		return d, err
 	}
 	staging := d.path("staging")

@@ -63,7 +63,7 @@ func (l *lone) reopen(t *testing.T, fs *vfs.MemFS) error {
 	}
 	for k, v := range l.acked {
 		if got := toy.get(k); got != v {
-			t.Fatalf("%s = %.20q, acknowledged %.20q: a silent loss", k, got, v)
+			t.Fatalf("%s = %.20q, but %.20q was acknowledged: silent data loss", k, got, v)
 		}
 	}
 	return nil
@@ -162,16 +162,16 @@ func TestDamagedLog(t *testing.T) {
 			refused++
 		}
 	}
-	t.Logf("bit flips: %d of 60 refused, the others did no harm", refused)
+	t.Logf("bit flips: %d of 60 were rejected, the others were harmless", refused)
 	if refused < 40 {
-		t.Errorf("only %d of 60 flipped bits were noticed", refused)
+		t.Errorf("only %d of 60 flipped bits were detected", refused)
 	}
 	for range 30 {
 		fs := copyFS(disk)
 		keep := rng.Int64N(size - 1000)
 		rewrite(t, fs, wal, content[:keep])
 		if err := l.reopen(t, fs); err == nil {
-			t.Errorf("opened with a log cut to %d of %d bytes", keep, size)
+			t.Errorf("opened with a log truncated to %d of %d bytes", keep, size)
 		}
 	}
 }
@@ -257,13 +257,13 @@ func TestDamagedState(t *testing.T) {
 		flipBit(t, fs, name, rng.Int64N(fileSize(t, fs, name)))
 		if err := l.reopen(t, fs); err != nil {
 			if refused++; !errors.Is(err, ErrCorrupt) || strings.Contains(err.Error(), "\n") {
-				t.Errorf("damage is refused with %q", err)
+				t.Errorf("corruption was rejected with the wrong error %q", err)
 			}
 		}
 	}
-	t.Logf("flips in tables: %d of 40 refused", refused)
+	t.Logf("bit flips in tables: %d of 40 were rejected", refused)
 	if refused < 10 {
-		t.Error("damaged tables were not noticed")
+		t.Error("corrupt tables were not detected")
 	}
 	fs := copyFS(disk)
 	rewrite(t, fs, "/data/journal/0000.qj", []byte("short"))
@@ -299,7 +299,7 @@ func TestDamagedJournal(t *testing.T) {
 		t.Fatalf("read from the middle of a record: %v", err)
 	}
 	if err := j.Read(j.Size()+1, func(int64, int64, []byte) bool { return true }); err == nil {
-		t.Fatal("read from beyond the end")
+		t.Fatal("a read beyond the end succeeded")
 	}
 }
 
@@ -347,7 +347,7 @@ func testFsyncFailure(t *testing.T, where string) {
 		eventually(t, "refusals", func() bool { return errors.Is(l.propose(0, "b=2").Err, ErrStopped) })
 		l.store.Store(nil)
 		if err := s.Close(); err == nil {
-			t.Error("closed without an error")
+			t.Error("Close returned no error")
 		}
 	})
 }
@@ -390,7 +390,7 @@ func TestDirectoryFsyncFailure(t *testing.T) {
 			eventually(t, "refusals", func() bool { return errors.Is(l.propose(0, "b=2").Err, ErrStopped) })
 			l.store.Store(nil)
 			if err := s.Close(); err == nil {
-				t.Error("closed without an error")
+				t.Error("Close returned no error")
 			}
 		})
 	}

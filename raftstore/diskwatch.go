@@ -16,9 +16,9 @@ import (
 // write takes longer than Config.StallAfter, the node transfers its leaderships away. The store
 // stops only if the disk fills up completely or fails.
 const (
-	spaceInterval   = time.Second // between free space checks
-	diskNoteKept    = 5 * time.Second
-	stallRemembered = 10 * time.Second // leadership is not transferred back during this time
+	spaceInterval = time.Second // between free space checks
+	diskNoteKept  = 5 * time.Second
+	stallCooldown = 10 * time.Second // leadership is not transferred back during this time
 )
 
 // DiskHealth describes the state of a store's disk.
@@ -45,11 +45,11 @@ type diskWatch struct {
 	trouble atomic.Bool // some node is low on space, so proposals must be checked individually
 	mu      struct {
 		sync.Mutex
-		peers     map[uint64]diskNote
-		lastStall time.Time
-		lastHand  time.Time // last attempt to transfer leaderships
-		told      time.Time // last notification to peers
-		toldFlags byte
+		peers        map[uint64]diskNote
+		lastStall    time.Time
+		lastTransfer time.Time // last attempt to transfer leaderships
+		notifiedAt   time.Time // last notification to peers
+		toldFlags    byte
 	}
 }
 
@@ -100,7 +100,7 @@ func (s *Store) spaceLoop() {
 	t := s.ticker(spaceInterval)
 	defer t.Stop()
 	for {
-		s.lookAtSpace()
+		s.checkSpace()
 		select {
 		case <-t.C:
 		case <-s.quit:
@@ -109,7 +109,7 @@ func (s *Store) spaceLoop() {
 	}
 }
 
-func (s *Store) lookAtSpace() {
+func (s *Store) checkSpace() {
 	w, reserve := &s.watch, s.cfg.DiskReserveBytes
 	budget, over := s.cfg.DiskBudgetBytes, false
 	if budget > 0 {
@@ -219,8 +219,8 @@ func (s *Store) full(sh *shard) bool {
 	return room <= len(st.Voters)/2
 }
 
-// refuseNew fails the New proposals if the shard is full, and returns the remaining ones.
-func (s *Store) refuseNew(sh *shard, ps []Proposal) []Proposal {
+// rejectNewWork fails the proposals marked New if the shard is full, and returns the others.
+func (s *Store) rejectNewWork(sh *shard, ps []Proposal) []Proposal {
 	if !slices.ContainsFunc(ps, func(p Proposal) bool { return p.New }) || !s.full(sh) {
 		return ps
 	}
@@ -247,14 +247,14 @@ func (s *Store) watchSyncs(now time.Time) {
 	if stuck {
 		w.mu.lastStall = now
 	}
-	stalled := stuck || !w.mu.lastStall.IsZero() && now.Sub(w.mu.lastStall) < stallRemembered
+	stalled := stuck || !w.mu.lastStall.IsZero() && now.Sub(w.mu.lastStall) < stallCooldown
 	began := stalled && !w.stalled.Swap(stalled)
 	if !stalled {
 		w.stalled.Store(false)
 	}
-	offer := stuck && now.Sub(w.mu.lastHand) > time.Second
+	offer := stuck && now.Sub(w.mu.lastTransfer) > time.Second
 	if offer {
-		w.mu.lastHand = now
+		w.mu.lastTransfer = now
 	}
 	w.mu.Unlock()
 	if began {
@@ -282,20 +282,20 @@ func (s *Store) broadcastDiskStatus(now time.Time) {
 		flags |= diskStall
 	}
 	w.mu.Lock()
-	tell := flags != w.mu.toldFlags || flags != 0 && now.Sub(w.mu.told) >= time.Second
+	tell := flags != w.mu.toldFlags || flags != 0 && now.Sub(w.mu.notifiedAt) >= time.Second
 	if tell {
-		w.mu.told, w.mu.toldFlags = now, flags
+		w.mu.notifiedAt, w.mu.toldFlags = now, flags
 	}
 	w.mu.Unlock()
 	if !tell {
 		return
 	}
-	told := map[uint64]bool{s.cfg.RaftID: true}
+	notifiedAt := map[uint64]bool{s.cfg.RaftID: true}
 	for _, sh := range s.all() {
 		st := sh.status.Load()
 		for _, id := range slices.Concat(st.Voters, st.Learners) {
-			if !told[id] {
-				told[id] = true
+			if !notifiedAt[id] {
+				notifiedAt[id] = true
 				s.cfg.Transport.Send(id, sh.id, []byte{noteByte, noteDisk, flags})
 			}
 		}

@@ -45,7 +45,7 @@ func sizedCluster(t *testing.T) (w *network, disks map[uint64]*sizedFS, look fun
 	return w, disks, func() {
 		for _, n := range w.nodes {
 			s := n.store.Load()
-			s.lookAtSpace()
+			s.checkSpace()
 			s.broadcastDiskStatus(time.Now())
 		}
 	}
@@ -93,18 +93,18 @@ func TestDiskReserve(t *testing.T) {
 	disks[leader.id].free.Store(testReserve + testReserve/8 - 1)
 	look()
 	if err := leader.proposeNew("hardly=room"); !errors.Is(err, ErrDiskFull) {
-		t.Errorf("hardly more than the reserve: %v", err)
+		t.Errorf("slightly above the reserve: %v", err)
 	}
 	disks[leader.id].free.Store(testReserve + testReserve/8)
 	look()
 	if err := leader.proposeNew("room=again"); err != nil {
-		t.Errorf("with room again: %v", err)
+		t.Errorf("after space was freed: %v", err)
 	}
 }
 
-// TestDiskReserveOfOthers checks that new work is accepted with one follower low on space, but not
+// TestDiskReserveOnFollowers checks that new work is accepted with one follower low on space, but not
 // with a majority low.
-func TestDiskReserveOfOthers(t *testing.T) {
+func TestDiskReserveOnFollowers(t *testing.T) {
 	w, disks, look := sizedCluster(t)
 	leader := w.leader(0)
 	s := leader.store.Load()
@@ -132,7 +132,7 @@ func TestDiskReserveOfOthers(t *testing.T) {
 func TestDiskOfUnknownSize(t *testing.T) {
 	l := newLone(t, nil)
 	l.put(t, 1, 1)
-	l.store.Load().lookAtSpace()
+	l.store.Load().checkSpace()
 	if h := l.store.Load().DiskHealth(); h.Low || h.FreeBytes != -1 || h.ReserveBytes == 0 {
 		t.Errorf("health: %+v", h)
 	}
@@ -153,7 +153,7 @@ func TestDiskNotes(t *testing.T) {
 		t.Error(err)
 	}
 	if err := s.TransferLeader(t.Context(), 0, 2); err == nil || !strings.Contains(err.Error(), "is stalled") {
-		t.Errorf("transferred to a node whose disk stands still: %v", err)
+		t.Errorf("leadership was transferred to a node with a stalled disk: %v", err)
 	}
 	if err := s.Step(0, 2, []byte{0, noteDisk, 0}); err != nil || s.watch.peerReported(2, diskStall) {
 		t.Error(err)
@@ -161,7 +161,7 @@ func TestDiskNotes(t *testing.T) {
 	s.heardDisk(3, diskLow)
 	s.updateTrouble(time.Now().Add(diskNoteKept + time.Second))
 	if s.watch.peerReported(3, diskLow) {
-		t.Error("an old note is kept")
+		t.Error("an expired disk report was kept")
 	}
 }
 
@@ -203,7 +203,7 @@ func TestStalledDisk(t *testing.T) {
 			case r := <-done:
 				return r.Err == nil
 			case <-time.After(30 * time.Second):
-				t.Fatalf("%s: no answer from a leader whose disk stands still", k)
+				t.Fatalf("%s: no response from a leader with a stalled disk", k)
 				return false
 			}
 		})
@@ -237,7 +237,7 @@ func TestStalledDisk(t *testing.T) {
 	now := w.leader(0)
 	eventually(t, "the new leader knows", func() bool { return now.store.Load().watch.peerReported(old.id, diskStall) })
 	if err := now.store.Load().TransferLeader(t.Context(), 0, old.id); err == nil {
-		t.Error("leadership goes back to a disk that stands still")
+		t.Error("leadership returned to a node with a stalled disk")
 	}
 	stalls[old.id].end()
 	for i := 100; i < 120; i++ {
@@ -277,7 +277,7 @@ func TestDiskBudget(t *testing.T) {
 	}
 	own := diskBytes(s.fs, s.cfg.Dir)
 	if own == 0 {
-		t.Fatal("nothing is counted")
+		t.Fatal("the disk usage is reported as zero")
 	}
 	for _, x := range []struct {
 		size int64
@@ -287,7 +287,7 @@ func TestDiskBudget(t *testing.T) {
 		{budget - budget/8 - budget/64 - own - slack, nil}} {
 		ballast(x.size)
 		eventually(t, fmt.Sprintf("%d bytes: %v", x.size, x.want), func() bool { // an earlier check may have counted both files
-			s.lookAtSpace()
+			s.checkSpace()
 			return errors.Is(leader.proposeNew("b=1"), x.want)
 		})
 		w.must(0, "a=2")

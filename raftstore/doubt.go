@@ -28,8 +28,8 @@ import (
 // Log positions are taken from pre-vote requests. A replica in recovery mode sends them as usual,
 // tagged with doubtMark, but ignores granted pre-votes until its log qualifies.
 
-// DoubtHint tells an operator how to handle a replica whose status is Doubtful. Its value is
-// released: callers compare it with the hints of other releases.
+// DoubtHint tells an operator how to handle a replica whose status is Doubtful. Its value is part
+// of the released API and must not change.
 const DoubtHint = "start the other nodes: it catches up by itself, and has no vote until then. If one of them is lost for good: `quorate node remove` it, then `quorate node add` a new one; " +
 	"while there is no leader for that, create the file " + acceptFile + " in this node's data directory and start it again, to do without what nobody else has"
 

@@ -3,13 +3,13 @@ package raftstore
 // Fault coverage. Each entry gives a fault, the rule that handles it, its tests, and the code without which they fail.
 //
 //	bit flip in the log: durable data must be readable
-//	    TestFirstLog, TestDamagedLog; wal.TestDamage (the search in wal.ends; wal.appendEnd)
+//	    TestFirstLog, TestDamagedLog; wal.TestDamage (the search in wal.checkTail; wal.appendEnd)
 //	log tail truncated or corrupt: a log shorter than its mark is incomplete
 //	    TestMarks, TestDamagedLog (marks.check)
 //	lost tail had acknowledged entries: replicas do not vote until they catch up
 //	    TestLostLogTail, TestLostLogTailAllNodes; chaos/sim, damage-ignored (disk.salvage, Replica.acceptsElectionMessage)
 //	directory restored from an older copy: peers report the replica's earlier progress
-//	    TestOlderCopy; chaos/sim, reach-forgotten (Replica.attachKnownPosition, .reminded)
+//	    TestOlderCopy; chaos/sim, reach-forgotten (Replica.attachKnownPosition, .checkKnownPosition)
 //	lost tail with no other replica: open fails unless an operator accepts the loss
 //	    TestLostLogTailSingleNode (disk.salvageShard)
 //	bit flip in a table: data from a corrupt store is never used
@@ -25,7 +25,7 @@ package raftstore
 //	disk full: stop without losing data
 //	    TestFullDisk (the same code as for a failed fsync)
 //	disk almost full: only new work is rejected
-//	    TestDiskReserve, TestDiskReserveOfOthers (Store.refuseNew)
+//	    TestDiskReserve, TestDiskReserveOnFollowers (Store.rejectNewWork)
 //	disk stalls: leadership is transferred
 //	    TestStalledDisk (shard.shedLeadership)
 //	power failure at any time: a quorum fsyncs before the acknowledgement
@@ -47,7 +47,7 @@ package raftstore
 //	data of another node or cluster: open fails
 //	    TestMarks (disk.identify)
 //	state differs from the majority's: the minority stops permanently and saves evidence
-//	    TestDivergence, TestDigestJudge (shard.judge)
+//	    TestDivergence, TestDigestComparison (shard.compareDigests)
 //	peers lost committed entries: the replica that has them stops and saves evidence
 //	    TestForkStops (Replica.contradicted; shard.lineage)
 //	leader partitioned: undecided proposals report unknown; reads wait

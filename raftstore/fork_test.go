@@ -58,7 +58,7 @@ func TestForkStops(t *testing.T) {
 			keeper.open(t)
 			err := <-keeper.fatal
 			if !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "restore --from-survivor") {
-				t.Fatalf("it stops with %v", err)
+				t.Fatalf("the node stopped with %v", err)
 			}
 			if err := keeper.store.Swap(nil).Close(); !errors.Is(err, ErrDiverged) {
 				t.Errorf("close: %v", err)
@@ -68,7 +68,7 @@ func TestForkStops(t *testing.T) {
 			}
 			s, err := OpenSurvivor(keeper.cfg)
 			if err != nil {
-				t.Fatalf("its data can't be used: %v", err)
+				t.Fatalf("the stopped node's data is unusable: %v", err)
 			}
 			defer s.Close()
 			if sh, err := s.Shard(0); err != nil || sh.Last < uint64(20+c.lost) || sh.Last > uint64(30+c.lost) {
@@ -118,7 +118,7 @@ func TestForkInOneTerm(t *testing.T) {
 			}
 			lead(same)
 			if term() != same {
-				t.Fatalf("they lead in term %d, not %d", term(), same)
+				t.Fatalf("the restored nodes lead in term %d, want %d", term(), same)
 			}
 			put(c.after, "after")
 
@@ -126,7 +126,7 @@ func TestForkInOneTerm(t *testing.T) {
 			select {
 			case err := <-keeper.fatal:
 				if !errors.Is(err, ErrDiverged) {
-					t.Fatalf("it stops with %v", err)
+					t.Fatalf("the node stopped with %v", err)
 				}
 			case <-time.After(testTimeout):
 				t.Fatal("nobody notices")

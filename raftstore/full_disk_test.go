@@ -41,10 +41,10 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("reason: %v", err)
 	}
 	if err := l.store.Swap(nil).Close(); err == nil {
-		t.Error("closed without an error")
+		t.Error("Close returned no error")
 	}
 	full.Store(false)
 	if err := l.reopen(t, mem.CrashClone(vfs.CrashCloneCfg{})); err != nil {
-		t.Fatalf("with space again: %v", err)
+		t.Fatalf("after space was freed: %v", err)
 	}
 }

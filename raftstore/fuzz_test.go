@@ -28,7 +28,7 @@ func FuzzEntryPayload(f *testing.F) {
 		h, commands, err := unpackEntry(b, nil)
 		if err != nil {
 			if !errors.Is(err, ErrMalformed) {
-				t.Fatalf("error of another kind: %v", err)
+				t.Fatalf("unexpected error type: %v", err)
 			}
 			return
 		}
@@ -141,7 +141,7 @@ func TestSnapshotStream(t *testing.T) {
 	wrong := sampleSnapshot(2)
 	wrong.h.checkpoint.journalSum++
 	if err := readSnapshot(bytes.NewReader(wrong.stream(t)), &memorySink{}); !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("another journal than announced: %v", err)
+		t.Fatalf("a journal that differs from its checksum: %v", err)
 	}
 	wrong = sampleSnapshot(3)
 	wrong.keys[0], wrong.keys[1] = wrong.keys[1], wrong.keys[0]
@@ -182,7 +182,7 @@ func TestStoredChunks(t *testing.T) {
 		m.h.checkpoint.journalBytes, m.h.checkpoint.journalSum = int64(len(m.journals)), crcOf(m.journals)
 		b := m.stream(t)
 		if small := len(b) < len(m.journals)/2; small != packs || len(b) > len(m.journals)+1000 {
-			t.Errorf("a journal of %d bytes became a stream of %d (packs: %v)", len(m.journals), len(b), packs)
+			t.Errorf("a journal of %d bytes became a stream of %d (compressible: %v)", len(m.journals), len(b), packs)
 		}
 		got := &memorySink{}
 		if err := readSnapshot(bytes.NewReader(b), got); err != nil || !bytes.Equal(got.journals, m.journals) {
@@ -208,7 +208,7 @@ func TestJournalBase(t *testing.T) {
 	}
 	m.h.base = journalBase{int64(len(all)) + 1, 0}
 	if err := readSnapshot(bytes.NewReader(m.stream(t)), &memorySink{}); !errors.Is(err, ErrMalformed) {
-		t.Errorf("a beginning longer than the journal: %v", err)
+		t.Errorf("a base longer than the journal: %v", err)
 	}
 }
 
@@ -222,12 +222,12 @@ func TestLimiter(t *testing.T) {
 			}
 		}
 		if took := time.Since(start); took != time.Second {
-			t.Errorf("1,100 bytes at 1,000 a second took %v: the last begins after one", took)
+			t.Errorf("1,100 bytes at 1,000 per second took %v; the last write must start after one second", took)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := l.wait(ctx, 1); err == nil {
-			t.Error("a wait whose context ended came through")
+			t.Error("a wait with a cancelled context succeeded")
 		}
 		if err := (&limiter{perSecond: -1}).wait(t.Context(), 1<<40); err != nil {
 			t.Error(err)
@@ -245,7 +245,7 @@ func FuzzSnapshotStream(f *testing.F) {
 		}
 		again := &memorySink{}
 		if err := readSnapshot(bytes.NewReader(got.stream(t)), again); err != nil || len(again.keys) != len(got.keys) {
-			t.Fatalf("accepted, but does not survive being written again: %v", err)
+			t.Fatalf("an accepted stream does not round-trip: %v", err)
 		}
 	})
 }
@@ -255,12 +255,12 @@ func FuzzNote(f *testing.F) {
 	f.Add([]byte{noteByte, noteDisk, diskLow | diskStall})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if p, err := decodeDigest(b); err == nil && !bytes.Equal(encodeDigest(p), b) {
-			t.Fatalf("%x is taken for %+v", b, p)
+			t.Fatalf("%x was decoded as %+v", b, p)
 		} else if err != nil && !errors.Is(err, ErrMalformed) {
 			t.Fatal(err)
 		}
 		if flags, err := decodeDiskNote(b); err == nil && (len(b) != 3 || flags != b[2]) {
-			t.Fatalf("%x is taken for flags %x", b, flags)
+			t.Fatalf("%x was decoded as flags %x", b, flags)
 		}
 	})
 }
@@ -332,7 +332,7 @@ func FuzzJournal(f *testing.F) {
 		err = j.Read(0, func(_, _ int64, record []byte) bool { got = append(got, bytes.Clone(record)); return true })
 		for i, r := range got {
 			if want := [][]byte{first, second}[i]; !bytes.Equal(r, want) {
-				t.Fatalf("record %d is %x, written was %x", i, r, want)
+				t.Fatalf("record %d is %x, want %x", i, r, want)
 			}
 		}
 		if (flip == 0) != (err == nil && len(got) == 2) || err != nil && !errors.Is(err, ErrCorrupt) {

@@ -81,8 +81,8 @@ func (j *journal) trim(offset int64, note []byte) error {
 	return fmt.Errorf("no file begins at %d", offset)
 }
 
-// wantedFloor returns the floor for the next state checkpoint.
-func (j *journal) wantedFloor() journalFloor {
+// nextFloor returns the floor for the next state checkpoint.
+func (j *journal) nextFloor() journalFloor {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.mu.floor

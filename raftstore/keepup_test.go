@@ -89,11 +89,11 @@ func TestPromoteUnderLoad(t *testing.T) {
 		}
 	}
 	w.promote(4, 0)
-	t.Logf("promoted; it lacks %d entries", w.lag(4))
+	t.Logf("promoted while lacking %d entries", w.lag(4))
 	for range 20 {
 		var refused *ChangeError
 		if err := w.change(0, Change{Promote, 5}); !errors.As(err, &refused) {
-			t.Errorf("promoted seconds behind: %v", err)
+			t.Errorf("promoted while seconds behind: %v", err)
 			break
 		}
 		time.Sleep(10 * time.Millisecond) // let it fall behind and catch up

@@ -38,7 +38,7 @@ func TestCommandSize(t *testing.T) {
 		}
 	}
 	if rs[0].Index == rs[1].Index || rs[1].Index == rs[3].Index {
-		t.Errorf("a command over the batch size did not go alone: %d %d %d", rs[0].Index, rs[1].Index, rs[3].Index)
+		t.Errorf("a command over the batch size did not get its own entry: %d %d %d", rs[0].Index, rs[1].Index, rs[3].Index)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestMachinePanic(t *testing.T) {
 		t.Errorf("reason %v", err)
 	}
 	if err := l.store.Swap(nil).Close(); err == nil {
-		t.Error("closed without an error")
+		t.Error("Close returned no error")
 	}
 }
 
@@ -140,7 +140,7 @@ func TestBootstrapRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Bootstrap(2, []uint64{1}); err == nil {
-		t.Error("bootstrapped over data")
+		t.Error("Bootstrap overwrote existing data")
 	}
 	if got := s.Shards(); len(got) != 2 {
 		t.Errorf("shards %v", got)
@@ -184,7 +184,7 @@ func TestConfigReportsAllErrors(t *testing.T) {
 	_, err := Open(Config{HeartbeatTicks: 20, MaxBatchCommands: maxCommandsPerEntry + 1, MailboxBytes: 5})
 	for _, want := range []string{"Dir", "RaftID", "Machine", "Transport", "ElectionTicks", "MaxBatchCommands", "MailboxBytes"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s is not named: %v", want, err)
+			t.Errorf("the error does not mention %s: %v", want, err)
 		}
 	}
 }
@@ -328,6 +328,6 @@ func TestQueueUnderLoadDoesNotGrow(t *testing.T) {
 		push(n)
 	}
 	if q.len() != window || cap(q.items) > 4*window {
-		t.Errorf("%d wait in a slice of %d", q.len(), cap(q.items))
+		t.Errorf("%d queued proposals use a slice of %d", q.len(), cap(q.items))
 	}
 }

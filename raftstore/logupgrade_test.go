@@ -18,7 +18,7 @@ func TestUpgradeLog(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 60, 100)
 	disk := l.clone()
-	formerLog(t, disk)
+	writeLegacyLog(t, disk)
 	cfg := l.cfg
 	cfg.FS = copyFS(disk)
 	if _, err := OpenSurvivor(cfg); err == nil || !strings.Contains(err.Error(), "start the node once") {
@@ -42,13 +42,13 @@ func TestUpgradeLog(t *testing.T) {
 			t.Fatalf("still failing after %d steps: %v", steps, err)
 		}
 		if err := l.reopen(t, fs); err != nil {
-			t.Fatalf("cut short after %d steps: %v", steps, err)
+			t.Fatalf("interrupted after %d steps: %v", steps, err)
 		}
 	}
 }
 
-// formerLog replaces the log with a legacy Pebble database.
-func formerLog(t *testing.T, fs vfs.FS) {
+// writeLegacyLog replaces the log with a legacy Pebble database.
+func writeLegacyLog(t *testing.T, fs vfs.FS) {
 	t.Helper()
 	l, err := wal.Open(wal.Config{FS: fs, Dir: "/data/log", ReadOnly: true})
 	if err != nil {

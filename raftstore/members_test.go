@@ -138,7 +138,7 @@ func TestThreeToFiveToThree(t *testing.T) {
 				w.nodes[id].crash(t)
 				w.nodes[id].open(t)
 				if got := w.nodes[id].store.Load().Shards(); len(got) != 0 {
-					t.Fatalf("node %d has shards %v again", id, got)
+					t.Fatalf("node %d has shards %v after a restart", id, got)
 				}
 			}
 			w.nodes[5].crash(t)
@@ -188,7 +188,7 @@ func TestChangeRefused(t *testing.T) {
 		t.Errorf("adding it again: %v", err)
 	}
 	if err := w.change(0, Change{Promote, 9}); err == nil || !strings.Contains(err.Error(), "is not responding") {
-		t.Errorf("promoting one that is not there: %v", err)
+		t.Errorf("promoting an unreachable learner: %v", err)
 	}
 	if err := w.change(0, Change{Remove, 9}); err != nil {
 		t.Fatal(err)
@@ -295,12 +295,12 @@ func TestRecreatedReplicaDoesNotVote(t *testing.T) {
 		t.Fatalf("silent until %d", sh.replica.cfg.SilentUntil)
 	}
 	if hard := sh.log.hardDurable; hard[0] <= bootTerm {
-		t.Fatalf("term %d: its promise is forgotten", hard[0])
+		t.Fatalf("term %d: the replica forgot its earlier term", hard[0])
 	}
 	n.crash(t)
 	n.open(t)
 	if got := n.store.Load().shard(0).replica.cfg.SilentUntil; got < 50 {
-		t.Fatalf("silent until %d after a restart", got)
+		t.Fatalf("excluded from elections until index %d after a restart", got)
 	}
 	if err := w.change(0, Change{AddLearner, 4}); err != nil {
 		t.Fatal(err)
@@ -323,10 +323,10 @@ func TestCreateAndDropRefused(t *testing.T) {
 		t.Fatalf("dropping a member: %v", err)
 	}
 	if err := s.Create(1, founders); !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("a founder without its data: %v", err)
+		t.Fatalf("an initial voter without its data: %v", err)
 	}
 	if err := s.Create(MaxShards, []uint64{2}); err == nil {
-		t.Fatal("a shard over the limit")
+		t.Fatal("a shard number over the limit was accepted")
 	}
 	if err := s.Create(MaxShards-1, []uint64{2}); err != nil {
 		t.Fatal(err)

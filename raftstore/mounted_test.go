@@ -7,14 +7,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// aboveFS denies access to the parent of the store's directory.
-type aboveFS struct{ vfs.FS }
+// deniedParentFS denies access to the parent of the store's directory.
+type deniedParentFS struct{ vfs.FS }
 
-var errAbove = errors.New("the directory above was touched")
+var errParentDenied = errors.New("the directory above was touched")
 
-func (fs aboveFS) OpenDir(name string) (vfs.File, error) {
+func (fs deniedParentFS) OpenDir(name string) (vfs.File, error) {
 	if name == "/" {
-		return nil, errAbove
+		return nil, errParentDenied
 	}
 	return fs.FS.OpenDir(name)
 }
@@ -27,10 +27,10 @@ func TestInaccessibleParentDirectory(t *testing.T) {
 		d, err := openDisk(Config{Dir: "/data", FS: fs, RaftID: 1}.withDefaults(), func(err error) { t.Error(err) })
 		return errors.Join(err, d.close())
 	}
-	if err := open(aboveFS{mem}); !errors.Is(err, errAbove) {
-		t.Errorf("an entry that is not durable: %v", err)
+	if err := open(deniedParentFS{mem}); !errors.Is(err, errParentDenied) {
+		t.Errorf("a new directory whose parent cannot be synced: %v", err)
 	}
-	if err := open(aboveFS{mem}); err != nil {
+	if err := open(deniedParentFS{mem}); err != nil {
 		t.Error(err)
 	}
 }

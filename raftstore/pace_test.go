@@ -21,22 +21,22 @@ func TestPacer(t *testing.T) {
 			return time.Since(began) - time.Duration(pieces)*piece
 		}
 		if got := work(100, 2*time.Millisecond); got != 600*time.Millisecond {
-			t.Errorf("200 ms of work with %v of rest, want 600 ms", got)
+			t.Errorf("200 ms of work slept for %v, want 600 ms", got)
 		}
 		if got := work(10, paceWork/2); got != 5*paceRest*paceWork {
-			t.Errorf("small steps: %v of rest, want %v", got, 5*paceRest*paceWork)
+			t.Errorf("small steps: slept for %v, want %v", got, 5*paceRest*paceWork)
 		}
 		began, rested := time.Now(), time.Duration(0)
 		for range 10 {
 			rested += work(1000, time.Millisecond)
 		}
 		if all := time.Since(began); rested > all/2+time.Second || rested < all/3 {
-			t.Errorf("under load: %v of rest in %v", rested, all)
+			t.Errorf("under load: slept for %v of %v", rested, all)
 		}
 		p.hurry.Store(true)
 		time.Sleep(time.Minute) // virtual time, long enough to refill the pause budget
 		if got := work(100, 2*time.Millisecond); got != 0 {
-			t.Errorf("%v of rest in a hurry", got)
+			t.Errorf("urgent work slept for %v", got)
 		}
 		var none *pacer
 		none.begin()

@@ -37,13 +37,13 @@ var reachedKey = []byte{'r'}
 // peerPositions tracks the applied positions received from and sent to peers.
 type peerPositions struct {
 	sync.Mutex
-	of    map[uint64]map[uint32]logEnd // by peer and shard
-	dirty bool
-	told  map[uint64][]byte // last report sent to each peer on the current connection
-	turns int
-	here  map[uint64]bool // peers that have reported on the current connection
-	asked map[uint64]bool // peers whose response is outstanding
-	all   chan struct{}   // closed when all have responded
+	of        map[uint64]map[uint32]logEnd // by peer and shard
+	dirty     bool
+	sent      map[uint64][]byte // last report sent to each peer on the current connection
+	turns     int
+	connected map[uint64]bool // peers that have reported on the current connection
+	asked     map[uint64]bool // peers whose response is outstanding
+	all       chan struct{}   // closed when all have responded
 }
 
 // handlePositionReport handles a peer's report, or its request for one.
@@ -69,10 +69,10 @@ func (s *Store) handlePositionReport(from uint64, msg []byte) error {
 			sh.mail.call(func() { sh.replica.Reached(from, at.term, at.index) })
 		}
 	}
-	if s.reached.here == nil {
-		s.reached.here = map[uint64]bool{}
+	if s.reached.connected == nil {
+		s.reached.connected = map[uint64]bool{}
 	}
-	s.reached.here[from] = true
+	s.reached.connected[from] = true
 	s.reached.answered(from)
 	return nil
 }
@@ -81,7 +81,7 @@ func (s *Store) handlePositionReport(from uint64, msg []byte) error {
 // replaced by a stale copy while this process is stopped.
 func (s *Store) requestPositions() {
 	s.reached.Lock()
-	s.reached.asked, s.reached.all = maps.Clone(s.reached.here), make(chan struct{})
+	s.reached.asked, s.reached.all = maps.Clone(s.reached.connected), make(chan struct{})
 	peers, all := slices.Collect(maps.Keys(s.reached.asked)), s.reached.all
 	s.reached.Unlock()
 	if len(peers) == 0 {
@@ -110,7 +110,7 @@ func (s *Store) replyWithPositions(peer uint64) {
 	done := func() {
 		if left.Add(-1) == 0 {
 			s.reached.Lock()
-			delete(s.reached.told, peer)
+			delete(s.reached.sent, peer)
 			s.reached.Unlock()
 			s.reportPositions()
 		}
@@ -162,8 +162,8 @@ func (r *peerPositions) remind(sh *shard) {
 func (r *peerPositions) forget(peer uint64) {
 	r.Lock()
 	defer r.Unlock()
-	delete(r.told, peer)
-	delete(r.here, peer)
+	delete(r.sent, peer)
+	delete(r.connected, peer)
 	r.answered(peer)
 }
 
@@ -182,13 +182,13 @@ func (s *Store) reportPositions() {
 	s.reached.Lock()
 	defer s.reached.Unlock()
 	maps.DeleteFunc(s.reached.of, func(id uint64, _ map[uint32]logEnd) bool { return !peers[id] }) // removed peers never return
-	if s.reached.turns++; s.reached.told == nil || s.reached.turns%reachRepeat == 0 {
-		s.reached.told = map[uint64][]byte{}
+	if s.reached.turns++; s.reached.sent == nil || s.reached.turns%reachRepeat == 0 {
+		s.reached.sent = map[uint64][]byte{}
 	}
 	for id, other := range peers {
-		if other && len(msg) > 1 && !bytes.Equal(s.reached.told[id], msg) {
+		if other && len(msg) > 1 && !bytes.Equal(s.reached.sent[id], msg) {
 			s.cfg.Transport.Send(id, noShard, msg)
-			s.reached.told[id] = msg
+			s.reached.sent[id] = msg
 		}
 	}
 	if b, ok := s.cfg.Transport.(Batcher); ok {

@@ -64,7 +64,7 @@ func TestOlderCopyAfterCleanStop(t *testing.T) {
 		last.store.Load().reportPositions()
 		store.reached.Lock()
 		defer store.reached.Unlock()
-		return len(store.reached.here) == 2
+		return len(store.reached.connected) == 2
 	})
 	directory := old.clone()
 	put("of just now")
@@ -120,6 +120,6 @@ func TestPeerProgressReports(t *testing.T) {
 	}
 	w.nodes[1].open(t)
 	if got := w.nodes[1].store.Load().reached.of[2][0]; got != (logEnd{2, 10}) {
-		t.Errorf("after it was stopped in good order: %v", got)
+		t.Errorf("after a clean stop: %v", got)
 	}
 }

@@ -36,6 +36,6 @@ func TestRaftCopiesProposals(t *testing.T) {
 	}
 	copy(b, "written over")
 	if entries := rn.Ready().Entries; len(entries) != 1 || string(entries[0].Data) != "proposed" {
-		t.Errorf("raft keeps what is proposed to it: proposalQueue.pack must make new memory for every entry; %v", entries)
+		t.Errorf("raft retains proposed data, so proposalQueue.pack must allocate a buffer per entry: %v", entries)
 	}
 }

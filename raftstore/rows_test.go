@@ -75,7 +75,7 @@ func TestRowPutAndDeleted(t *testing.T) {
 	w := &stateWrite{shard: 9, c: checkpoint{index: 1, term: 1, conf: &pb.ConfState{}}}
 	w.changes = Changes{Puts: []KV{{[]byte("a"), []byte("b")}, {[]byte("c"), nil}}, Deletes: [][]byte{[]byte("a")}}
 	if err := d.write("twice", []*stateWrite{w}, nil); err == nil {
-		t.Error("it was written")
+		t.Error("the checkpoint was written")
 	}
 }
 

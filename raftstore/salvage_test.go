@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// damagedEnd returns a disk whose log lacks trailing bytes that its marks file records as written.
-func damagedEnd(t *testing.T, n *testNode, lose int) *vfs.MemFS {
+// truncatedLog returns a disk whose log lacks trailing bytes that its marks file records as written.
+func truncatedLog(t *testing.T, n *testNode, lose int) *vfs.MemFS {
 	t.Helper()
 	if err := n.store.Load().marks.flush(); err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func (w *network) waitsFor(has, away, doubtful *testNode) {
 	t.Helper()
 	for _, n := range []*testNode{away, doubtful} {
 		if r := n.propose(0, "k0=instead"); r.Err == nil {
-			t.Fatal("two of three went on without what only the third has")
+			t.Fatal("two nodes made progress without the writes that only the third has")
 		}
 	}
 	has.open(t)
@@ -80,7 +80,7 @@ func TestLostLogTail(t *testing.T) {
 	away.crash(t)
 	put("acknowledged")
 	w.converge(1)
-	fs := damagedEnd(t, damaged, 1500)
+	fs := truncatedLog(t, damaged, 1500)
 	for _, n := range []*testNode{leader, damaged} {
 		n.crash(t)
 	}
@@ -89,14 +89,14 @@ func TestLostLogTail(t *testing.T) {
 	away.open(t)
 	eventually(t, "they know of each other", func() bool { return away.store.Load().Status()[0].Term > termRaise })
 	if !damaged.doubtful(t) || away.doubtful(t) {
-		t.Error("only one of them has reason to doubt")
+		t.Error("only the node that lost its log tail should be in recovery mode")
 	}
 	w.waitsFor(leader, away, damaged)
 	damaged.crash(t)
 	damaged.open(t)
 	w.must(0, "nothing=is left of it")
 	if damaged.doubtful(t) {
-		t.Error("the next start doubts again")
+		t.Error("the node is in recovery mode again after a restart")
 	}
 }
 
@@ -112,7 +112,7 @@ func TestLostLogTailAllNodes(t *testing.T) {
 		w.converge(2)
 		disks := map[uint64]*vfs.MemFS{}
 		for id, n := range w.nodes {
-			disks[id] = damagedEnd(t, n, 200+int(id)*300)
+			disks[id] = truncatedLog(t, n, 200+int(id)*300)
 		}
 		for _, n := range w.nodes {
 			n.crash(t)
@@ -137,10 +137,10 @@ func TestLostLogTailAllNodes(t *testing.T) {
 func TestLostLogTailSingleNode(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 40, 10)
-	if err := l.reopen(t, damagedEnd(t, l.testNode, 700)); err == nil || !strings.Contains(err.Error(), "no other node has") {
+	if err := l.reopen(t, truncatedLog(t, l.testNode, 700)); err == nil || !strings.Contains(err.Error(), "no other node has") {
 		t.Fatalf("opened: %v", err)
 	}
-	fs := damagedEnd(t, l.testNode, 700)
+	fs := truncatedLog(t, l.testNode, 700)
 	l.crash(t)
 	l.cfg.FS = fs
 	rewrite(t, fs, "/data/"+acceptFile, nil)
@@ -152,7 +152,7 @@ func TestLostLogTailSingleNode(t *testing.T) {
 	l.crash(t)
 	l.open(t)
 	l.net.must(0, "it=goes on")
-	if err := l.reopen(t, damagedEnd(t, l.testNode, 200)); err == nil {
-		t.Error("what was accepted once counts again")
+	if err := l.reopen(t, truncatedLog(t, l.testNode, 200)); err == nil {
+		t.Error("the operator's acceptance of data loss applied to a second start")
 	}
 }

@@ -65,7 +65,7 @@ func backups(t *testing.T, w *network, shards uint32) [][]byte {
 	return out
 }
 
-func told(command string) func(SeedInfo) [][]byte {
+func seedCommand(command string) func(SeedInfo) [][]byte {
 	return func(SeedInfo) [][]byte { return [][]byte{[]byte(command)} }
 }
 
@@ -78,7 +78,7 @@ func seedFrom(t *testing.T, cfg *Config, voters []uint64, streams [][]byte) []Se
 	var infos []SeedInfo
 	for shard, b := range streams {
 		records := 0
-		info, err := s.Add(SeedShard{Stream: bytes.NewReader(b), Commands: told("origin=backup"),
+		info, err := s.Add(SeedShard{Stream: bytes.NewReader(b), Commands: seedCommand("origin=backup"),
 			Journal: JournalSight{Record: func([]byte) error { records++; return nil }}})
 		if err != nil || info.JournalBytes > 0 && records == 0 {
 			t.Fatalf("shard %d: %v, %d records", shard, err, records)
@@ -134,7 +134,7 @@ func TestBackupAndSeed(t *testing.T) {
 	next.converge(2)
 	for id, n := range next.nodes {
 		if n.toy(1).get("origin") != "backup" || n.toy(0).get("after") != "restore" {
-			t.Errorf("node %d lacks what the new cluster did", id)
+			t.Errorf("node %d lacks the new cluster's write", id)
 		}
 		if st := n.store.Load().Status()[0]; st.Term <= infos[0].NewTerm {
 			t.Errorf("term %d is not above %d", st.Term, infos[0].NewTerm)
@@ -154,9 +154,9 @@ func TestSeedRefusals(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = s.Add(SeedShard{Stream: bytes.NewReader(stream), Commands: told("x"), Journal: JournalSight{Record: func([]byte) error { return nil }}})
+		_, err = s.Add(SeedShard{Stream: bytes.NewReader(stream), Commands: seedCommand("x"), Journal: JournalSight{Record: func([]byte) error { return nil }}})
 		if ferr := s.Finish(); (ferr == nil) != (err == nil) {
-			t.Errorf("add said %v, finish %v", err, ferr)
+			t.Errorf("Add returned %v, Finish returned %v", err, ferr)
 		}
 		return err
 	}
@@ -168,13 +168,13 @@ func TestSeedRefusals(t *testing.T) {
 	}
 	for n := range streams[0] {
 		if n%7 == 0 && add(streams[0][:n]) == nil {
-			t.Fatalf("%d of %d bytes were taken for a whole", n, len(streams[0]))
+			t.Fatalf("a stream truncated to %d of %d bytes was accepted", n, len(streams[0]))
 		}
 		if n%3 == 0 {
 			b := bytes.Clone(streams[0])
 			b[n] ^= 1 << (n % 8)
 			if _, err := CheckStream(bufio.NewReader(bytes.NewReader(b)), JournalSight{Record: func([]byte) error { return nil }}); err == nil {
-				t.Fatalf("a flipped bit in byte %d was not noticed", n)
+				t.Fatalf("a flipped bit in byte %d was not detected", n)
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func TestSeedRefusals(t *testing.T) {
 		t.Errorf("a directory in use: %v", err)
 	}
 	if _, err := NewSeed(SeedConfig{Dir: "/data", RaftID: 9, Voters: []uint64{8}, Config: Config{FS: vfs.NewMem()}}); err == nil {
-		t.Error("a node that is no voter was seeded")
+		t.Error("a non-voter was seeded")
 	}
 }
 
@@ -215,7 +215,7 @@ func TestSurvivor(t *testing.T) {
 		}
 	}
 	if _, err := OpenSurvivor(Config{Dir: "/data", RaftID: 1 << 40, FS: cfg.FS}); err == nil {
-		t.Error("a directory was opened as another node's")
+		t.Error("a directory was opened with another node's raft ID")
 	}
 	sv, err := OpenSurvivor(cfg)
 	if err != nil {
@@ -236,7 +236,7 @@ func TestSurvivor(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		sh, err := sv.Seed(ctx, 0, told("origin=survivor"))
+		sh, err := sv.Seed(ctx, 0, seedCommand("origin=survivor"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -244,7 +244,7 @@ func TestSurvivor(t *testing.T) {
 		if err != nil || info.Last != st.Last || info.NewTerm < st.Term+termRaise {
 			t.Fatalf("%+v, %v", info, err)
 		}
-		lost, err := sv.Lost(told("origin=nothing")) // the survivor has no replica of this shard
+		lost, err := sv.Lost(seedCommand("origin=nothing")) // the survivor has no replica of this shard
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -271,7 +271,7 @@ func survived(t *testing.T, next *network) {
 			}
 		}
 		if n.toy(0).get("origin") != "survivor" {
-			t.Errorf("node %d was not told where it comes from", id)
+			t.Errorf("node %d did not apply the seed command", id)
 		}
 		if n.toy(1).get("origin") != "nothing" || n.toy(1).get("after") != "loss" {
 			t.Errorf("node %d: the lost shard holds %q", id, n.toy(1).get("origin"))

@@ -47,7 +47,7 @@ func (m *journalModel) append() {
 // checkpoint runs a shard's checkpoint steps: capture the position, sync, write, and drop old
 // segments. The flags simulate a crash before the last two steps.
 func (m *journalModel) checkpoint(written, dropped bool) {
-	c := checkpoint{index: 1, term: 1, journalBytes: m.j.Size(), journalSum: sumOf(m.j), floor: m.j.wantedFloor()}
+	c := checkpoint{index: 1, term: 1, journalBytes: m.j.Size(), journalSum: sumOf(m.j), floor: m.j.nextFloor()}
 	n := len(m.recs)
 	for range m.rnd.IntN(4) {
 		m.append() // commands are applied meanwhile
@@ -87,7 +87,7 @@ func (m *journalModel) check() {
 	}
 	first, ok := slices.BinarySearch(append(slices.Clone(m.at), m.j.Size()), floor.bytes)
 	if !ok {
-		m.t.Fatalf("it begins at %d, within a record", floor.bytes)
+		m.t.Fatalf("the journal starts at %d, inside a record", floor.bytes)
 	}
 	if first < len(m.recs) {
 		first += m.rnd.IntN(len(m.recs) - first)
@@ -108,7 +108,7 @@ func (m *journalModel) check() {
 	}
 	if start := m.j.starts()[0]; start > 0 {
 		if err := m.j.Read(m.rnd.Int64N(start), func(int64, int64, []byte) bool { return true }); !errors.Is(err, ErrTrimmed) {
-			m.t.Fatalf("what is gone: %v", err)
+			m.t.Fatalf("reading a trimmed offset: %v", err)
 		}
 	}
 	segs, size, err := m.j.acquire()
@@ -209,14 +209,14 @@ func TestJournalOneFile(t *testing.T) {
 			t.Errorf("trim to %d, note of %d bytes: %v", c.at, c.note, err)
 		}
 	}
-	if err := j.drop(j.wantedFloor()); err != nil {
+	if err := j.drop(j.nextFloor()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := fs.Stat("0003.qj"); err == nil {
 		t.Error("the first file was not deleted")
 	}
 	// A missing middle segment is corruption, not the end of the journal.
-	c = checkpoint{journalBytes: j.Size(), journalSum: sumOf(j), floor: j.wantedFloor()}
+	c = checkpoint{journalBytes: j.Size(), journalSum: sumOf(j), floor: j.nextFloor()}
 	names := j.starts()
 	_ = j.close()
 	if len(names) < 3 {
@@ -266,7 +266,7 @@ func TestCheckpointFloor(t *testing.T) {
 	c := checkpoint{conf: conf, index: 4, term: 2, journalBytes: 9, floor: journalFloor{journalBase{10, 5}, nil}}
 	b, _ := encodeCheckpoint(c)
 	if _, err := decodeCheckpoint(b); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a journal that begins behind its end: %v", err)
+		t.Errorf("a floor beyond the journal's end: %v", err)
 	}
 }
 
@@ -322,7 +322,7 @@ func TestTrimmedSnapshot(t *testing.T) {
 	away.open(t)
 	w.converge(1)
 	if start, note := away.store.Load().JournalFloor(0); start == 0 || string(note) != "gone" {
-		t.Fatalf("it begins at %d, note %q", start, note)
+		t.Fatalf("the journal starts at %d, note %q", start, note)
 	}
 	away.crash(t)
 	away.open(t)

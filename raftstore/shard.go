@@ -290,7 +290,7 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	size, sum := s.journal.end()
 	s.frozen = checkpoint{
 		index: s.replica.applied, term: s.replica.appliedTerm, conf: s.replica.confState,
-		journalBytes: size, journalSum: sum, floor: s.journal.wantedFloor(), machine: changes.Meta,
+		journalBytes: size, journalSum: sum, floor: s.journal.nextFloor(), machine: changes.Meta,
 	}
 	name, c := fmt.Sprintf("checkpoint-%d-%d", s.id, s.cpSeq), s.frozen
 	s.background(func() { s.writeCheckpoint(name, changes, c) })

@@ -313,7 +313,7 @@ func (s *Store) Propose(shard uint32, ps []Proposal) {
 		return
 	}
 	if s.watch.trouble.Load() {
-		ps = s.refuseNew(sh, ps)
+		ps = s.rejectNewWork(sh, ps)
 	}
 	sh.mail.propose(ps, s.cfg.MaxCommandBytes)
 }

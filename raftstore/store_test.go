@@ -194,7 +194,7 @@ func TestTransferLeader(t *testing.T) {
 	}
 	var refused *TransferError
 	if err := w.leader(0).store.Load().TransferLeader(t.Context(), 0, 99); !errors.As(err, &refused) {
-		t.Fatalf("transferred to nobody: %v", err)
+		t.Fatalf("transfer to an unknown node: %v", err)
 	}
 	w.converge(1)
 }
@@ -261,7 +261,7 @@ func TestSnapshotCatchUp(t *testing.T) {
 	damage.Unlock()
 	first := away.store.Load().Status()[0].FirstIndex
 	if first < 20 {
-		t.Fatalf("the log begins at %d: it was not replaced", first)
+		t.Fatalf("the log starts at %d, so the snapshot did not replace it", first)
 	}
 	// The installed snapshot survives a crash, and the node is a full member again.
 	away.crash(t)

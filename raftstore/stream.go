@@ -42,9 +42,9 @@ const (
 	snapshotHeadSize = 4 + 8
 	baseSize         = 8 + 4
 
-	// unpackable is the number of chunks sent without trying compression after one fails to shrink
+	// incompressibleChunks is the number of chunks sent without trying compression after one fails to shrink
 	// to 7/8 of its size.
-	unpackable = 8
+	incompressibleChunks = 8
 )
 
 // Encoders and decoders have large tables, so streams share them. The options are constant,
@@ -159,7 +159,7 @@ func (s *snapshotWriter) flush() error {
 	s.out[0] = s.kind
 	if s.skip > 0 || len(s.out)-head > len(s.raw)/8*7 {
 		if s.skip--; s.skip < 0 {
-			s.skip = unpackable
+			s.skip = incompressibleChunks
 		}
 		s.out = append(s.out[:head], s.raw...)
 		s.out[0] |= chunkStored

@@ -19,10 +19,10 @@ func stateFiles(t *testing.T) *stateDB {
 	return nil
 }
 
-// TestRowsInTimeOrderAreNotMerged checks that rows with increasing keys go directly to the lowest
+// TestTimeOrderedRowsAreNotCompacted checks that rows with increasing keys go directly to the lowest
 // level and are not compacted. The same checkpoints also contain unordered rows of another kind, a
 // few late rows, and deletions.
-func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
+func TestTimeOrderedRowsAreNotCompacted(t *testing.T) {
 	const shard, rounds, perRound, lateOnes = 7, 8, 2000, 20
 	d := stateFiles(t)
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -56,7 +56,7 @@ func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
 	// Expect at least 7/8 of each checkpoint after the first two. The other rows are unordered or
 	// overlap late rows.
 	if least := uint64(rounds-2) * perRound * 200 * (lateShare - 1) / lateShare; lowest.TableBytesIngested < least {
-		t.Errorf("%d B went to the lowest level, want %d at least", lowest.TableBytesIngested, least)
+		t.Errorf("%d B went to the lowest level, want at least %d", lowest.TableBytesIngested, least)
 	}
 	got := 0
 	var keys, back []string
@@ -64,7 +64,7 @@ func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
 		got++
 		keys = append(keys, string(key))
 		if want[string(key)] != value[0] {
-			t.Fatalf("%x: of round %d, want %d", key, value[0], want[string(key)])
+			t.Fatalf("%x: value from round %d, want %d", key, value[0], want[string(key)])
 		}
 		return true
 	})
@@ -76,15 +76,15 @@ func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
 		return len(back) < got-9
 	})
 	if slices.Reverse(back); err != nil || !slices.Equal(back, keys[6:got-3]) {
-		t.Fatalf("%d rows from the end on, want %d; %v", len(back), got-9, err)
+		t.Fatalf("the reverse scan returned %d rows, want %d; %v", len(back), got-9, err)
 	}
 	if c, ok, err := d.checkpoint(shard); err != nil || !ok || c.index != rounds {
 		t.Fatalf("%+v %v %v", c, ok, err)
 	}
 }
 
-// TestTops checks where table boundaries are placed.
-func TestTops(t *testing.T) {
+// TestTableBoundaries checks where table boundaries are placed.
+func TestTableBoundaries(t *testing.T) {
 	m := tops{}
 	for _, c := range []struct {
 		from, n, size int
@@ -104,9 +104,9 @@ func TestTops(t *testing.T) {
 	}
 }
 
-// TestRowsInNoOrderAreNotMergedSoon checks that unordered rows and deletions trigger no early
+// TestUnorderedRowsAreNotCompactedEarly checks that unordered rows and deletions trigger no early
 // compaction. A table full of deletions would be compacted with every table it overlaps.
-func TestRowsInNoOrderAreNotMergedSoon(t *testing.T) {
+func TestUnorderedRowsAreNotCompactedEarly(t *testing.T) {
 	const rounds, perRound, deletions = stateTables - 2, 2000, 400
 	d := stateFiles(t)
 	rng := rand.New(rand.NewPCG(1, 2))

@@ -9,14 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// gatherBytes is the write buffer size for tables. Pebble writes 4 KiB per system call, which costs
+// tableBufferBytes is the write buffer size for tables. Pebble writes 4 KiB per system call, which costs
 // a tenth of a saturated node's CPU. Buffering is safe because a table is not used until it is
 // fully synced.
-const gatherBytes = 128 << 10
+const tableBufferBytes = 128 << 10
 
 const walCategory = "pebble-wal" // Pebble's write category for its own WAL
 
-var gatherBuffers = sync.Pool{New: func() any { return new([gatherBytes]byte) }}
+var gatherBuffers = sync.Pool{New: func() any { return new([tableBufferBytes]byte) }}
 
 // bufferedFS buffers table writes and reports failed fsyncs to unsynced, which stops the store.
 // Pebble would just rewrite the table, but a disk that lost one write may have lost others.
@@ -84,14 +84,14 @@ func (fs *bufferedFS) Unwrap() vfs.FS { return fs.FS }
 
 // newBufferedFile wraps a new file in a write buffer.
 func newBufferedFile(f vfs.File) *bufferedFile {
-	return &bufferedFile{File: f, buf: gatherBuffers.Get().(*[gatherBytes]byte)}
+	return &bufferedFile{File: f, buf: gatherBuffers.Get().(*[tableBufferBytes]byte)}
 }
 
 // bufferedFile is a buffered file that one goroutine writes sequentially, syncs and closes.
 type bufferedFile struct {
 	vfs.File
-	buf     *[gatherBytes]byte // nil once closed
-	n       int                // unwritten bytes in buf
+	buf     *[tableBufferBytes]byte // nil once closed
+	n       int                     // unwritten bytes in buf
 	written int64
 	err     error // first write error; it leaves a gap, so later syncs fail too
 
@@ -101,7 +101,7 @@ type bufferedFile struct {
 // Write implements vfs.File. It may return the error of an earlier write.
 func (f *bufferedFile) Write(p []byte) (int, error) {
 	for done := 0; done < len(p); {
-		if f.n == gatherBytes {
+		if f.n == tableBufferBytes {
 			if err := f.flush(); err != nil {
 				return done, err
 			}

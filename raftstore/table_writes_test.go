@@ -37,7 +37,7 @@ func gathered(t *testing.T, fs vfs.FS, failFrom int) (*countedFile, vfs.File) {
 // TestBufferedTableWrites checks that table writes of sizes around the buffer limit are coalesced correctly,
 // and that synced data survives a crash.
 func TestBufferedTableWrites(t *testing.T) {
-	for _, size := range []int{0, 1, gatherBytes - 1, gatherBytes, gatherBytes + 1, 5*gatherBytes + 7} {
+	for _, size := range []int{0, 1, tableBufferBytes - 1, tableBufferBytes, tableBufferBytes + 1, 5*tableBufferBytes + 7} {
 		fs := vfs.NewCrashableMem()
 		c, f := gathered(t, fs, 0)
 		want := make([]byte, size)
@@ -74,7 +74,7 @@ func TestBufferedTableWrites(t *testing.T) {
 				t.Errorf("%s: %d bytes where %d were written: %v", name, len(got), size, err)
 			}
 		}
-		if most := size/gatherBytes + 1; c.writes > most {
+		if most := size/tableBufferBytes + 1; c.writes > most {
 			t.Errorf("%d bytes in %d writes, at most %d", size, c.writes, most)
 		}
 	}
@@ -82,10 +82,10 @@ func TestBufferedTableWrites(t *testing.T) {
 
 // TestBufferedTableWriteFails checks that Sync and Close fail after a failed write.
 func TestBufferedTableWriteFails(t *testing.T) {
-	for _, w := range []struct{ failFrom, bytes int }{{1, 1}, {1, gatherBytes + 1}, {2, gatherBytes + 1}, {2, 2*gatherBytes + 1}} {
+	for _, w := range []struct{ failFrom, bytes int }{{1, 1}, {1, tableBufferBytes + 1}, {2, tableBufferBytes + 1}, {2, 2*tableBufferBytes + 1}} {
 		c, f := gathered(t, vfs.NewMem(), w.failFrom)
 		_, err := f.Write(make([]byte, w.bytes))
-		if want := w.bytes > w.failFrom*gatherBytes; errors.Is(err, errTestWrite) != want {
+		if want := w.bytes > w.failFrom*tableBufferBytes; errors.Is(err, errTestWrite) != want {
 			t.Fatalf("%d bytes, from write %d on: %v", w.bytes, w.failFrom, err)
 		}
 		for name, call := range map[string]func() error{"sync": f.Sync, "sync data": f.SyncData} {

@@ -28,11 +28,11 @@ func (e *TransferError) Error() string {
 
 // transfer is a leadership transfer in progress.
 type transfer struct {
-	to    uint64
-	term  uint64 // term in which the transfer started
-	ticks int
-	told  bool // raft has started the transfer, so proposals are held
-	done  []func(error)
+	to      uint64
+	term    uint64 // term in which the transfer started
+	ticks   int
+	started bool // raft has started the transfer, so proposals are held
+	done    []func(error)
 }
 
 // TransferLeader transfers leadership to another replica. Proposals are held meanwhile, for at most
@@ -64,13 +64,13 @@ func (r *Replica) TransferLeader(to uint64, done func(error)) {
 // and quadruples each tick, so that transfers also succeed under load.
 func (r *Replica) pursueTransfer() {
 	t := r.transfer
-	if t == nil || t.told || !r.leads() {
+	if t == nil || t.started || !r.leads() {
 		return
 	}
 	tolerable := uint64(r.cfg.MaxInflightEntries) << min(2*t.ticks, 32)
 	for _, f := range r.followers() {
 		if f.RaftID == t.to && f.Match+tolerable >= r.lastIndex() {
-			t.told = true
+			t.started = true
 			r.raftTransfer(t.to)
 		}
 	}
@@ -94,7 +94,7 @@ func (r *Replica) tickTransfer() {
 		r.endTransfer(r.transferFailureReason(t.to))
 	case t.ticks >= 2*r.cfg.ElectionTicks:
 		r.endTransfer("this replica stepped down, and no leader is known yet")
-	case t.told && t.ticks%transferRetryTicks == 0 && r.leads():
+	case t.started && t.ticks%transferRetryTicks == 0 && r.leads():
 		r.raftTransfer(r.cfg.ID)
 		r.raftTransfer(t.to)
 	}

@@ -34,7 +34,7 @@ func FuzzUnmarshal(f *testing.F) {
 }
 
 // Both decoders accept valid messages.
-func TestUnmarshalGood(t *testing.T) {
+func TestUnmarshalValidMessages(t *testing.T) {
 	for _, m := range goodMessages() {
 		b, err := proto.Marshal(m)
 		if err != nil {

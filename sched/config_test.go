@@ -11,9 +11,9 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestSteadyStateAllocates checks that queues do not allocate per task. They allocate one node per
+// TestSteadyStateDoesNotAllocate checks that queues do not allocate per task. They allocate one node per
 // blockSlots handles.
-func TestSteadyStateAllocates(t *testing.T) {
+func TestSteadyStateDoesNotAllocate(t *testing.T) {
 	s := New(Config{})
 	c := s.Class("a:x")
 	w := s.AddWorker(WorkerConfig{Capabilities: []string{"a:x"}})

@@ -19,9 +19,9 @@ const (
 type hintBug struct {
 	raiseFirst bool // a pusher reads the hint before it publishes
 	noAgain    bool // a taker that lowered the hint does not recheck the queue
-	countSeen  bool // a taker counts based on the hint it read, not the one it replaced
+	countSeen  bool // a taker increments the counter based on the hint it read, not the one it replaced
 	lookFirst  bool // the observer reads the counter after the hint
-	quiet      bool // a taker that changes an empty hint to unsure does not count it
+	quiet      bool // a taker that changes an empty hint to unsure does not increment the counter
 
 	unsure bool // not a bug: a taker's first take leaves the hint unsure
 }
@@ -165,7 +165,7 @@ func TestHintExhaustive(t *testing.T) {
 	for name, bug := range map[string]hintBug{"raiseFirst": {raiseFirst: true}, "noAgain": {noAgain: true},
 		"countSeen": {countSeen: true}, "lookFirst": {lookFirst: true}, "quiet": {quiet: true, unsure: true}} {
 		if _, err := explore(hintState{}, hintPushers+hintTakers+1, bug.step, judge); err == nil {
-			t.Errorf("the planted mistake %s was not found", name)
+			t.Errorf("the injected bug %s was not detected", name)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func TestReadyExhaustive(t *testing.T) {
 	}
 	t.Logf("%d states", n)
 	if _, err := explore(readyState{}, 5, readyStep(true), judge); err == nil {
-		t.Error("not counting was not found")
+		t.Error("a missing increment of the change counter was not detected")
 	}
 }
 
@@ -338,8 +338,8 @@ func TestSoleQueue(t *testing.T) {
 	take()
 }
 
-// TestMaskBeyond covers classes beyond the worker's inline mask.
-func TestMaskBeyond(t *testing.T) {
+// TestClassesBeyondInlineMask covers classes beyond the worker's inline mask.
+func TestClassesBeyondInlineMask(t *testing.T) {
 	s := New(Config{})
 	var ids []Class
 	for i := range nearBits + 2 {

@@ -187,7 +187,7 @@ func TestInjectorExhaustive(t *testing.T) {
 	}
 	t.Logf("%d states", states)
 	if states < 10_000 {
-		t.Errorf("only %d states: the model does not move", states)
+		t.Errorf("only %d states were explored", states)
 	}
 	for name, b := range map[string]injBug{
 		"stamped before written": {stampFirst: true}, "stamped though given up": {stampsOver: true},

@@ -236,7 +236,7 @@ func TestReuseExhaustive(t *testing.T) {
 	}
 	t.Logf("%d states", states)
 	if states < 10_000 {
-		t.Errorf("only %d states: the model does not move", states)
+		t.Errorf("only %d states were explored", states)
 	}
 	for name, b := range map[string]reuseBug{
 		"stamps without an age": {ageless: true}, "given back before it was read": {early: true},

@@ -270,7 +270,7 @@ func TestLaneExhaustive(t *testing.T) {
 	}
 	t.Logf("%d states", states)
 	if states < 10_000 {
-		t.Errorf("only %d states: the model does not move", states)
+		t.Errorf("only %d states were explored", states)
 	}
 	for name, b := range map[string]laneBug{
 		"slots freed before they are read": {frees: true}, "won after reading, unchecked": {unchecked: true},

@@ -41,11 +41,11 @@ const (
 	wTake = iota
 	wRegister
 	wLook
-	wClear  // clear the ready bit of an empty queue
-	wAgain  // recheck the queue
-	wMark   // not empty after all: set the bit
-	wRouse  // wake another worker
-	wParked //
+	wClear    // clear the ready bit of an empty queue
+	wAgain    // recheck the queue
+	wMark     // not empty after all: set the bit
+	wWakeNext // wake another worker
+	wParked   //
 	wWithdraw
 	wToken
 )
@@ -122,8 +122,8 @@ func (b wakeBug) work(s wakeState, i int) []wakeState {
 			w.pc = wMark
 		}
 	case wMark:
-		s.ready, w.pc = true, wRouse
-	case wRouse:
+		s.ready, w.pc = true, wWakeNext
+	case wWakeNext:
 		w.pc = w.resettle
 		for k := range s.waiting {
 			if s.waiting[k] {

@@ -53,7 +53,7 @@ func TestFairShare(t *testing.T) {
 			for turn := 0; others < few; turn++ {
 				n := ws[turn%len(ws)].TryTake(buf)
 				if n == 0 {
-					t.Fatal("nothing, with work queued")
+					t.Fatal("nothing was taken although work is queued")
 				}
 				for _, h := range buf[:n] {
 					if h < few {
@@ -65,19 +65,19 @@ func TestFairShare(t *testing.T) {
 				}
 			}
 			share, want := float64(few)/float64(served), float64(x.other)/float64(x.other+x.flooder)
-			t.Logf("the second fleet has %.3f of the service (its due: %.3f); its first task is served after %d others", share, want, first)
+			t.Logf("the second fleet has %.3f of the service (want %.3f); its first task is served after %d others", share, want, first)
 			if math.Abs(share-want) > 0.03 {
 				t.Errorf("share %.3f, due %.3f", share, want)
 			}
 			if limit := 2 * fairRun * x.workers * (x.flooder + x.other); first > limit {
-				t.Errorf("the first waited for %d tasks, at most %d are due", first, limit)
+				t.Errorf("the first task waited for %d others, want at most %d", first, limit)
 			}
 		})
 	}
 }
 
-// TestFairToMany checks weighted shares when many workers take only once each.
-func TestFairToMany(t *testing.T) {
+// TestFairAcrossManyWorkers checks weighted shares when many workers take only once each.
+func TestFairAcrossManyWorkers(t *testing.T) {
 	for _, peers := range []bool{false, true} {
 		s := New(Config{FleetWeights: map[string]int{"a": 3}})
 		flood(s, mustClass(t, s, "a", "vet:go"), 1, 0, 10_000, 1)
@@ -96,15 +96,15 @@ func TestFairToMany(t *testing.T) {
 		}
 		// ±5 standard deviations of sampling with replacement.
 		if dev := math.Abs(float64(of[0]) - 0.75*takers); dev > 5*math.Sqrt(takers*0.75*0.25) {
-			t.Errorf("peers %t: %v of %d, due 3:1", peers, of, takers)
+			t.Errorf("peers %t: %v of %d, want 3:1", peers, of, takers)
 		}
 	}
 }
 
-// TestNobodyStarves has 40 fleets flood critical tasks. Another fleet's low-priority task must be
+// TestNoFleetStarves has 40 fleets flood critical tasks. Another fleet's low-priority task must be
 // served within one round, by every kind of worker. Within a fleet, it must be served within the
 // aging bound.
-func TestNobodyStarves(t *testing.T) {
+func TestNoFleetStarves(t *testing.T) {
 	const fleets = 40
 	now := int64(1_000_000)
 	s := New(Config{NowMillis: func() int64 { return now }, AgingMillis: 1000})
@@ -199,11 +199,11 @@ func TestClassLimit(t *testing.T) {
 		t.Errorf("one over: %v", err)
 	}
 	if c, err := s.ClassOf("f1", "a:1"); err != nil || c != 1 {
-		t.Errorf("a known one at the limit: %d %v", c, err)
+		t.Errorf("an existing class at the limit: %d %v", c, err)
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("Class beyond the limit")
+			t.Error("Class did not panic beyond the limit")
 		}
 	}()
 	s.Class("a:new")
@@ -222,7 +222,7 @@ func TestFleetLimit(t *testing.T) {
 		t.Errorf("beyond the limit: %d and %d", a, b)
 	}
 	if err := (Config{FleetWeights: map[string]int{"big": MaxFleetWeight + 1}}).Validate(); err == nil {
-		t.Error("a weight one over")
+		t.Error("a weight above the maximum was accepted")
 	}
 	if err := (Config{FleetWeights: map[string]int{"big": MaxFleetWeight}}).Validate(); err != nil {
 		t.Error(err)

@@ -63,14 +63,14 @@ func TestInjectorVoids(t *testing.T) {
 		t.Fatalf("took %d", n)
 	}
 	if n, _ := q.take(buf); n != 0 || b.stamps[1].Load()&maxLife == b.life {
-		t.Fatal("the last slot was given up: a pusher could be kept busy for ever")
+		t.Fatal("the last slot was voided, which could starve a pusher")
 	}
 	q.push([]item{{Handle: 3}, {Handle: 4}})
 	if n, _ := q.take(buf); n != 2 || buf[0] != 3 || buf[1] != 4 {
 		t.Fatalf("took %v", buf[:n])
 	}
 	if b.publish(1, 1, 0) {
-		t.Fatal("the slow pusher would publish where nobody looks any more")
+		t.Fatal("the slow pusher could publish to a slot that takers have skipped")
 	}
 	if q.len() != 0 {
 		t.Fatalf("len %d", q.len())
@@ -103,7 +103,7 @@ func TestInjectorVoidedPush(t *testing.T) {
 	b.stamps[3].Store(b.life)
 	q.push([]item{{Handle: 2, ReadyMillis: 5}, {Handle: 3, ReadyMillis: 5}, {Handle: 4, ReadyMillis: 6}})
 	if x := b.stamps[4].Load(); x != 5<<stampBits|2<<lifeBits|b.life {
-		t.Errorf("the run that was given up came again as %x", x)
+		t.Errorf("the voided run was pushed again as %x", x)
 	}
 	buf := make([]Handle, 8)
 	n := 0
@@ -155,9 +155,9 @@ func TestInjectorStress(t *testing.T) {
 	}
 }
 
-// TestBlocksAreUsedAgain cycles through more nodes than a block has generations, with a backlog of
+// TestBlocksAreReused cycles through more nodes than a block has generations, with a backlog of
 // two nodes.
-func TestBlocksAreUsedAgain(t *testing.T) {
+func TestBlocksAreReused(t *testing.T) {
 	const backlog = 2 * blockSlots
 	var q injector
 	var most uint64
@@ -175,8 +175,8 @@ func TestBlocksAreUsedAgain(t *testing.T) {
 			t.Fatalf("took %d: %d, want %d", n, buf[0], h-backlog)
 		}
 	}
-	if t.Logf("up to %d lives", most); most < 3 { // sync.Pool drops items under the race detector
-		t.Errorf("no block had more than %d lives", most)
+	if t.Logf("up to %d generations", most); most < 3 { // sync.Pool drops items under the race detector
+		t.Errorf("no block had more than %d generations", most)
 	}
 }
 
@@ -211,9 +211,9 @@ func TestMillionQueuedBytes(t *testing.T) {
 		s.Push(h, c, Band(h&3), 1)
 	}
 	per := float64(heap()-before) / tasks
-	t.Logf("%.1f bytes a queued task", per)
+	t.Logf("%.1f bytes per queued task", per)
 	if per > limit {
-		t.Errorf("%.1f bytes a queued task, limit %d", per, limit)
+		t.Errorf("%.1f bytes per queued task, limit %d", per, limit)
 	}
 	if d := s.Depths()[0]; d.Queued != tasks {
 		t.Errorf("%d queued", d.Queued)

@@ -283,10 +283,10 @@ func (l *earlyReader) steal(out []item, _ uint32) (int, bool) {
 	return 1, false
 }
 
-// TestPlantedBugs checks that the accounting detects injected bugs.
-func TestPlantedBugs(t *testing.T) {
+// TestInjectedBugs checks that the accounting detects injected bugs.
+func TestInjectedBugs(t *testing.T) {
 	if err := runLane(&earlyReader{}, 20_000, 3, true); err != nil {
-		t.Errorf("the queue without a planted bug: %v", err)
+		t.Errorf("the queue without an injected bug: %v", err)
 	}
 	caught := func(name string, run func() error) {
 		t.Run(name, func(t *testing.T) {
@@ -320,14 +320,14 @@ func TestLanePinned(t *testing.T) {
 		t.Errorf("a second thief took %d, left %t", n, left)
 	}
 	if l.stealable() {
-		t.Error("stealable while pinned: a parking worker would turn round for ever")
+		t.Error("stealable while pinned: a parking worker would spin forever")
 	}
 	buf := make([]Handle, 1)
 	if l.take(buf) != 1 || buf[0] != 100 {
 		t.Errorf("the owner took %d", buf[0])
 	}
 	if n := l.push(xs[:5]); n != 0 {
-		t.Errorf("%d pushed over what the thief reads", n)
+		t.Errorf("%d handles were pushed into slots that a thief is reading", n)
 	}
 	_, real := unpack(l.head.Load())
 	l.head.Store(pack(real, real)) // the copy is done
@@ -373,12 +373,12 @@ func TestLaneTimes(t *testing.T) {
 		n, _ := l.steal(out, 2)
 		for i, x := range out[:n] {
 			if x != want[i] {
-				t.Fatalf("%+v came out, want %+v", x, want[i])
+				t.Fatalf("took %+v, want %+v", x, want[i])
 			}
 		}
 		want = want[n:]
 	}
 	if laps == 0 {
-		t.Error("the lane never had one time")
+		t.Error("the lane's slots never shared one ready time")
 	}
 }

@@ -41,9 +41,9 @@ func (s *Scheduler) giveWaiters(c *class, xs []item) (given int) {
 	return given
 }
 
-// Offer gives a task to the best-ranked waiting worker whose name may accepts, and reports whether
-// there was one. It never queues the task, so ineligible workers cannot take it. It is lock-free
-// and O(waiting workers).
+// Offer gives a task to the best-ranked waiting worker for whose name the predicate may returns
+// true, and reports whether there was one. It never queues the task, so ineligible workers cannot
+// take it. It is lock-free and O(waiting workers).
 func (s *Scheduler) Offer(h Handle, id Class, may func(worker string) bool) bool {
 	c := s.class(id)
 	for {

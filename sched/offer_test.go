@@ -30,7 +30,7 @@ func TestOffer(t *testing.T) {
 		}
 	}
 	if s.Offer(9, c, may) || s.Depths()[0].Queued != 0 {
-		t.Error("given to one who may not have it, or queued")
+		t.Error("the task went to an ineligible worker, or was queued")
 	}
 	for _, w := range ws {
 		w.Close()

@@ -91,6 +91,6 @@ func TestNoStarvation(t *testing.T) {
 		t.Errorf("low tasks waited %d to %d ms, want at most about 300", shortest, longest)
 	}
 	if len(pushed) > 35 {
-		t.Errorf("%d low tasks wait still", len(pushed))
+		t.Errorf("%d low-priority tasks are still waiting", len(pushed))
 	}
 }

@@ -247,7 +247,7 @@ func TestAging(t *testing.T) {
 			}
 		}
 		if waited := now - start; waited != int64(below)*1000+1 {
-			t.Errorf("%d below waited %d ms", below, waited)
+			t.Errorf("a task %d bands lower waited %d ms", below, waited)
 		}
 		w.Close()
 	}
@@ -279,13 +279,13 @@ func TestStealing(t *testing.T) {
 	a.Push(99, c, 3, 0)
 	buf := make([]Handle, 100)
 	if n := unable.TryTake(buf); n != 0 {
-		t.Errorf("the unable took %v", buf[:n])
+		t.Errorf("a worker without the capability took %v", buf[:n])
 	}
 	if n := b.TryTake(buf); n != 1 || buf[0] != 99 {
 		t.Errorf("highest band: took %v", buf[:n])
 	}
 	if n := b.TryTake(buf); n != 5 || buf[0] != 0 || buf[4] != 4 {
-		t.Errorf("half, the oldest: took %v", buf[:n])
+		t.Errorf("stealing the oldest half: took %v", buf[:n])
 	}
 	if n := s.TakeFor([]string{"*:x"}, buf[:1]); n != 1 || buf[0] != 5 {
 		t.Errorf("for a peer: took %v", buf[:n])
@@ -341,7 +341,7 @@ func TestTakeEnds(t *testing.T) {
 	}
 	s.Push(1, c, 0, 0)
 	if n, err := w.Take(ctx, make([]Handle, 1)); n != 1 || err != nil {
-		t.Errorf("work goes before a cancelled context: %d %v", n, err)
+		t.Errorf("queued work must take precedence over a cancelled context: %d %v", n, err)
 	}
 
 	parked(t, t.Context(), w, 1, out)
@@ -415,8 +415,8 @@ func TestBacklogHint(t *testing.T) {
 	expect("lanes given up", 3)
 }
 
-// TestPeersLeaveWanted checks that TakeFor leaves tasks that a local worker is waiting for.
-func TestPeersLeaveWanted(t *testing.T) {
+// TestTakeForSkipsClassesWithLocalWaiters checks that TakeFor leaves tasks that a local worker is waiting for.
+func TestTakeForSkipsClassesWithLocalWaiters(t *testing.T) {
 	s := New(Config{})
 	a, b := s.Class("a:x"), s.Class("b:x")
 	w := s.AddWorker(WorkerConfig{Capabilities: []string{"a:x"}})

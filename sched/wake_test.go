@@ -99,9 +99,9 @@ func TestWakeupSweep(t *testing.T) {
 	_ = sink
 }
 
-// TestDuty checks that a worker woken for one class wakes another worker if it takes more urgent
+// TestWokenWorkerWakesAnother checks that a worker woken for one class wakes another worker if it takes more urgent
 // work instead.
-func TestDuty(t *testing.T) {
+func TestWokenWorkerWakesAnother(t *testing.T) {
 	s := New(Config{})
 	a, b := s.class(s.Class("a:x")), s.class(s.Class("b:x"))
 	both := s.AddWorker(WorkerConfig{Name: "both", Capabilities: []string{"*:x"}, Success: 1})
@@ -125,9 +125,9 @@ func TestDuty(t *testing.T) {
 	}
 }
 
-// TestSettleRouses checks that a taker that wrongly clears a ready bit restores it and wakes a
+// TestRestoredReadyBitWakesAWorker checks that a taker that wrongly clears a ready bit restores it and wakes a
 // worker.
-func TestSettleRouses(t *testing.T) {
+func TestRestoredReadyBitWakesAWorker(t *testing.T) {
 	s := New(Config{})
 	a := s.class(s.Class("a:x"))
 	w := s.AddWorker(WorkerConfig{Capabilities: []string{"a:x"}})
@@ -142,9 +142,9 @@ func TestSettleRouses(t *testing.T) {
 	}
 }
 
-// TestThiefRouses checks that a thief that leaves handles behind wakes another, which may have
+// TestThiefWakesAnother checks that a thief that leaves handles behind wakes another, which may have
 // parked while the lane was pinned.
-func TestThiefRouses(t *testing.T) {
+func TestThiefWakesAnother(t *testing.T) {
 	s := New(Config{})
 	id := s.Class("a:x")
 	caps := []string{"a:x"}
@@ -167,9 +167,9 @@ func TestThiefRouses(t *testing.T) {
 	}
 }
 
-// TestTakeOfChangedIndex checks that a worker with a reused index does not get a task it cannot
+// TestReusedIndexGetsNoForeignTask checks that a worker with a reused index does not get a task it cannot
 // run, and keeps waiting.
-func TestTakeOfChangedIndex(t *testing.T) {
+func TestReusedIndexGetsNoForeignTask(t *testing.T) {
 	s := New(Config{})
 	a, b := s.class(s.Class("a:x")), s.Class("b:x")
 	w := s.AddWorker(WorkerConfig{Capabilities: []string{"b:x"}})
@@ -177,7 +177,7 @@ func TestTakeOfChangedIndex(t *testing.T) {
 	out := make(chan taken)
 	parked(t, t.Context(), w, 1, out)
 	if got := s.takeAt(a, w.index); got != nil {
-		t.Error("took what can't do it")
+		t.Error("claimed a worker that cannot run the class")
 	}
 	s.Push(7, b, 1, 0)
 	if x := <-out; x.err != nil || len(x.hs) != 1 || x.hs[0] != 7 {

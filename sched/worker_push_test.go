@@ -16,7 +16,7 @@ func TestFullLane(t *testing.T) {
 	}
 	owner.PushLater(next, c, 1, 1)
 	if owner.Push(next+1, c, 1, 1); owner.hot.unpublished() {
-		t.Error("something is unpublished")
+		t.Error("some handles are unpublished")
 	}
 	queue := &s.class(c).bands[1]
 	if q, l := queue.len(), owner.hot.size(); q != stealRun || l != laneSlots+1-stealRun {
@@ -43,6 +43,6 @@ func TestFullLane(t *testing.T) {
 		}
 	}
 	if len(seen) != int(next)+1 { // excluding the stolen handle
-		t.Errorf("%d of %d came out", len(seen), next+1)
+		t.Errorf("%d of %d handles were taken", len(seen), next+1)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // archived returns an archive of b's records from first to last.
-func archived(t testing.TB, c *Checkpoint, b *book, first, last int) []byte {
+func archived(t testing.TB, c *Checkpoint, b *shardLog, first, last int) []byte {
 	t.Helper()
 	before, err := EdgeOf(uint64(first-1), b)
 	if err != nil {
@@ -39,8 +39,8 @@ func archived(t testing.TB, c *Checkpoint, b *book, first, last int) []byte {
 }
 
 func TestVerifyArchive(t *testing.T) {
-	c, books := twoBooks(t)
-	b := books[1]
+	c, logs := twoShardLogs(t)
+	b := logs[1]
 	head, _ := c.Head(b.shard)
 	n := int(head.Size)
 	for _, x := range [][2]int{{1, 1}, {1, n - 1}, {1, n}, {2, 5}, {n / 2, n - 3}, {n, n}} {
@@ -67,7 +67,7 @@ func TestVerifyArchive(t *testing.T) {
 		"one is gone":       {strings.Join(lines[:2], "") + strings.Join(lines[3:], ""), Missing},
 		"out of order":      {swap(1, 2), Reordered},
 		"more":              {string(whole) + lines[1], Altered},
-		"an export":         {string(export(c, books...)), Altered},
+		"an export":         {string(export(c, logs...)), Altered},
 		"another cluster":   {strings.Replace(string(whole), `"cluster_id":"c1`, `"cluster_id":"c2`, 1), Foreign},
 		"another size":      {strings.Replace(string(whole), `"path":`, `"path" :`, 1), Altered},
 		"first behind last": {strings.Replace(string(whole), `"first":200`, `"first":9999`, 1), Altered},

@@ -11,7 +11,7 @@ import (
 func TestHasher(t *testing.T) {
 	fast, plain := NewHasher(), NewHasher()
 	if fast.digest == nil {
-		t.Error("a digest's state does not have the hash where it was: hashing takes a third longer, nothing else is wrong")
+		t.Error("the SHA-256 state layout has changed: hashes are still correct, but a third slower")
 	}
 	plain.digest = nil
 	r := rand.NewChaCha8([32]byte{7})
@@ -22,10 +22,10 @@ func TestHasher(t *testing.T) {
 		want.Append(Leaf(body))
 		one, two := a.AppendRecord(nil, body, fast), b.AppendRecord(nil, body, plain)
 		if leaf := Leaf(body); !bytes.Equal(one[:len(leaf)], leaf[:]) || !bytes.Equal(one, two) {
-			t.Fatalf("%d bytes: another hash", n)
+			t.Fatalf("%d bytes: wrong hash", n)
 		}
 		if a.Root() != want.Root() || b.Root() != want.Root() {
-			t.Fatalf("%d records: another root", want.Size)
+			t.Fatalf("%d records: wrong root", want.Size)
 		}
 	}
 }

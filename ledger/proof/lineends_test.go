@@ -10,8 +10,8 @@ import (
 // TestLineEnds checks that an export converted to CRLF verifies, and that one with mixed line
 // endings does not.
 func TestLineEnds(t *testing.T) {
-	c, books := twoBooks(t)
-	good := export(c, books...)
+	c, logs := twoShardLogs(t)
+	good := export(c, logs...)
 	if rep, err := Verify(bytes.NewReader(good), c); err != nil || rep.CRLF {
 		t.Fatalf("%+v, %v", rep, err)
 	}
@@ -30,7 +30,7 @@ func TestLineEnds(t *testing.T) {
 		}
 	}
 	if _, err := Verify(strings.NewReader(strings.Replace(string(crlf), "\r\n", "\r\r\n", 1)), c); err == nil {
-		t.Error("two carriage returns pass")
+		t.Error("a line with two carriage returns was accepted")
 	}
 	a := newSigner(t, "n1", 1)
 	if _, err := Open(bytes.ReplaceAll(sign(t, c, a), []byte("\n"), []byte("\r\n")), []string{a.key + "\r"}, 1); err != nil {

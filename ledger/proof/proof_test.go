@@ -28,14 +28,14 @@ var (
 
 var cluster = [16]byte{0xc1, 15: 0x01}
 
-// book is one shard's audit log and the data that a node stores with it.
-type book struct {
+// shardLog is one shard's audit log and the data that a node stores with it.
+type shardLog struct {
 	shard  uint32
 	bodies [][]byte
 	stored []tlog.Hash
 }
 
-func (b *book) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
+func (b *shardLog) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	var out []tlog.Hash
 	for _, i := range indexes {
 		out = append(out, b.stored[i])
@@ -43,7 +43,7 @@ func (b *book) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return out, nil
 }
 
-func (b *book) head(t testing.TB, size int) Head {
+func (b *shardLog) head(t testing.TB, size int) Head {
 	h, err := tlog.TreeHash(int64(size), b)
 	if err != nil {
 		t.Fatal(err)
@@ -54,9 +54,9 @@ func (b *book) head(t testing.TB, size int) Head {
 	return Head{Shard: b.shard, Size: uint64(size), Root: h}
 }
 
-// newBook runs n tasks through a shard. The earliest records use version 1.
-func newBook(t testing.TB, shard uint32, n int) *book {
-	b := &book{shard: shard}
+// newShardLog runs n tasks through a shard. The earliest records use version 1.
+func newShardLog(t testing.TB, shard uint32, n int) *shardLog {
+	b := &shardLog{shard: shard}
 	add := func(j []byte) {
 		if j[0] == 1 {
 			j = j[:len(j)-32]
@@ -89,10 +89,10 @@ func newBook(t testing.TB, shard uint32, n int) *book {
 	return b
 }
 
-func export(c *Checkpoint, books ...*book) []byte {
+func export(c *Checkpoint, logs ...*shardLog) []byte {
 	h := NewHeader(c, nil)
 	out := h.Append(nil)
-	for i, b := range books {
+	for i, b := range logs {
 		l := Lines{Shard: b.shard}
 		for _, body := range b.bodies[:c.Shards[i].Size] {
 			r, err := ledger.DecodeRecord(body)
@@ -136,18 +136,18 @@ func sign(t testing.TB, c *Checkpoint, by ...signer) []byte {
 	return b
 }
 
-func twoBooks(t testing.TB) (*Checkpoint, []*book) {
-	books := []*book{newBook(t, 0, 3), newBook(t, 1, 150)}
+func twoShardLogs(t testing.TB) (*Checkpoint, []*shardLog) {
+	logs := []*shardLog{newShardLog(t, 0, 3), newShardLog(t, 1, 150)}
 	c := &Checkpoint{Cluster: cluster, TimeMillis: 1_790_000_100_000}
-	for _, b := range books {
+	for _, b := range logs {
 		c.Shards = append(c.Shards, b.head(t, len(b.bodies)))
 	}
-	return c, books
+	return c, logs
 }
 
 func TestVerify(t *testing.T) {
-	c, books := twoBooks(t)
-	good := export(c, books...)
+	c, logs := twoShardLogs(t)
+	good := export(c, logs...)
 	rep, err := Verify(bytes.NewReader(good), c)
 	if err != nil || rep.Records != c.Shards[0].Size+c.Shards[1].Size {
 		t.Fatalf("%+v, %v", rep, err)
@@ -162,7 +162,7 @@ func TestVerify(t *testing.T) {
 	}
 	lines := bytes.SplitAfter(good, []byte("\n"))
 	lines = lines[:len(lines)-1]
-	first := 1 + len(books[0].bodies) // line of record 1 of shard 1
+	first := 1 + len(logs[0].bodies) // line of record 1 of shard 1
 	is := func(what string, b []byte, kind Kind, shard uint32, seq uint64) {
 		t.Helper()
 		_, err := Verify(bytes.NewReader(b), c)
@@ -186,22 +186,22 @@ func TestVerify(t *testing.T) {
 	}
 	is("swapped", with(func(l [][]byte) [][]byte { l[first+9], l[first+10] = l[first+10], l[first+9]; return l }), Reordered, 1, 10)
 	is("of another shard", with(func(l [][]byte) [][]byte { l[first] = l[1]; return l }), Reordered, 1, 1)
-	other := newBook(t, 7, 1)
+	other := newShardLog(t, 7, 1)
 	is("foreign", with(func(l [][]byte) [][]byte { l[first] = appendRecord(other.bodies[0]); return l }), Foreign, 1, 1)
 	is("behind", append(bytes.Clone(good), appendRecord(other.bodies[0])...), Altered, 0, 0)
 	is("empty", nil, Truncated, 0, 0)
 	// Replace a record with a forgery whose bytes, hash and text are consistent.
-	forged := *books[1]
+	forged := *logs[1]
 	forged.bodies = append([][]byte(nil), forged.bodies...)
 	r, _ := ledger.DecodeRecord(forged.bodies[20])
 	r.Agent = "mallory"
 	forged.bodies[20] = r.Append(nil)
 	is("rewritten", with(func(l [][]byte) [][]byte { l[first+20] = appendRecord(forged.bodies[20]); return l }), Altered, 1, 1)
-	is("rewritten with its milestones", export(c, books[0], &forged), Altered, 1, 257)
+	is("rewritten with its milestones", export(c, logs[0], &forged), Altered, 1, 257)
 	older := *c
-	older.Shards = []Head{c.Shards[0], books[1].head(t, 40)}
+	older.Shards = []Head{c.Shards[0], logs[1].head(t, 40)}
 	if _, err := Verify(bytes.NewReader(good), &older); err == nil {
-		t.Error("an export beyond its checkpoint")
+		t.Error("an export with records beyond its checkpoint was accepted")
 	}
 	foreign := *c
 	foreign.Cluster[3] = 9
@@ -222,23 +222,23 @@ func appendRecord(body []byte) []byte {
 
 // TestVerifySection checks that an export verifies without its archived records.
 func TestVerifySection(t *testing.T) {
-	c, books := twoBooks(t)
+	c, logs := twoShardLogs(t)
 	for _, gone := range []uint64{1, 100, 255, 256, 300} {
-		before, err := EdgeOf(gone, books[1])
+		before, err := EdgeOf(gone, logs[1])
 		if err != nil {
 			t.Fatal(err)
 		}
-		if before.Root() != books[1].head(t, int(gone)).Root {
-			t.Fatalf("the peaks of %d records give another root", gone)
+		if before.Root() != logs[1].head(t, int(gone)).Root {
+			t.Fatalf("the peaks of %d records give the wrong root", gone)
 		}
 		h := NewHeader(c, map[uint32]Tree{1: before})
 		out := h.Append(nil)
 		a, b := Lines{Shard: 0}, Lines{Shard: 1, Tree: before.Clone()}
-		for _, x := range books[0].bodies {
+		for _, x := range logs[0].bodies {
 			r, _ := ledger.DecodeRecord(x)
 			out = a.Append(out, x, r)
 		}
-		for _, x := range books[1].bodies[gone:] {
+		for _, x := range logs[1].bodies[gone:] {
 			r, _ := ledger.DecodeRecord(x)
 			out = b.Append(out, x, r)
 		}
@@ -254,26 +254,26 @@ func TestVerifySection(t *testing.T) {
 
 // TestMutations checks that altering any byte of an export is detected.
 func TestMutations(t *testing.T) {
-	c, books := twoBooks(t)
-	good := export(c, books...)
+	c, logs := twoShardLogs(t)
+	good := export(c, logs...)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range *mutations {
 		at, bit := rnd.IntN(len(good)), byte(1)<<rnd.IntN(8)
 		good[at] ^= bit
 		if _, err := Verify(bytes.NewReader(good), c); err == nil {
-			t.Fatalf("byte %d altered by %#x: not seen", at, bit)
+			t.Fatalf("altering byte %d by %#x was not detected", at, bit)
 		}
 		good[at] ^= bit
 	}
 }
 
 func FuzzVerify(f *testing.F) {
-	books := []*book{newBook(f, 0, 1), newBook(f, 1, 3)}
+	logs := []*shardLog{newShardLog(f, 0, 1), newShardLog(f, 1, 3)}
 	c := &Checkpoint{Cluster: cluster}
-	for _, b := range books {
+	for _, b := range logs {
 		c.Shards = append(c.Shards, b.head(f, len(b.bodies)))
 	}
-	good := export(c, books...)
+	good := export(c, logs...)
 	f.Add(uint(10), byte(1))
 	f.Add(uint(len(good)-1), byte(0x2a))
 	f.Fuzz(func(t *testing.T, at uint, x byte) {
@@ -283,13 +283,13 @@ func FuzzVerify(f *testing.F) {
 		b := bytes.Clone(good)
 		b[at%uint(len(b))] ^= x
 		if _, err := Verify(bytes.NewReader(b), c); err == nil {
-			t.Fatalf("byte %d altered by %#x: not seen", at%uint(len(b)), x)
+			t.Fatalf("altering byte %d by %#x was not detected", at%uint(len(b)), x)
 		}
 	})
 }
 
 func TestCheckpoint(t *testing.T) {
-	c, _ := twoBooks(t)
+	c, _ := twoShardLogs(t)
 	a, b, stranger := newSigner(t, "n1", 1), newSigner(t, "n2", 2), newSigner(t, "n3", 3)
 	signed := sign(t, c, a, b)
 	keys := []string{a.key, b.key, stranger.key}
@@ -298,10 +298,10 @@ func TestCheckpoint(t *testing.T) {
 		t.Fatalf("%+v, %v", s, err)
 	}
 	if _, err := Open(signed, keys, 3); err == nil {
-		t.Error("two signatures pass for three")
+		t.Error("two signatures were accepted where three are required")
 	}
 	if _, err := Open(sign(t, c, stranger), []string{a.key, b.key}, 0); err == nil {
-		t.Error("a stranger's signature passes")
+		t.Error("a signature by an unknown key was accepted")
 	}
 	// Signatures of removed nodes do not count toward a majority.
 	kept, current := ReadKeys("# keys\n" + Removed + a.key + "\n" + Removed + b.key + "\n" + stranger.key + "\n")
@@ -309,19 +309,19 @@ func TestCheckpoint(t *testing.T) {
 		t.Fatalf("%d keys, %d current", len(kept), current)
 	}
 	if s, err := Open(signed, kept, 0); err == nil {
-		t.Errorf("removed keys alone pass: %v", s.By)
+		t.Errorf("signatures of removed nodes alone were accepted: %v", s.By)
 	}
 	if _, err := Open(sign(t, c, stranger), kept, 0); err != nil {
 		t.Error(err)
 	}
 	if _, err := Open(signed, kept, 2); err != nil {
-		t.Errorf("what was asked for: %v", err)
+		t.Errorf("with an explicit signature count: %v", err)
 	}
 	for i := range signed {
 		x := bytes.Clone(signed)
 		x[i] ^= 1
 		if _, err := Open(x, keys[:2], 2); err == nil {
-			t.Errorf("byte %d of the checkpoint altered: not seen", i)
+			t.Errorf("altering byte %d of the checkpoint was not detected", i)
 		}
 	}
 	second := *c
@@ -337,27 +337,27 @@ func TestCheckpoint(t *testing.T) {
 }
 
 func TestProofs(t *testing.T) {
-	c, books := twoBooks(t)
+	c, logs := twoShardLogs(t)
 	a := newSigner(t, "n1", 1)
 	signed := sign(t, c, a)
-	for _, n := range []int{1, 7, 256, len(books[1].bodies)} {
-		b := proveRecord(t, books[1], n, c, signed)
+	for _, n := range []int{1, 7, 256, len(logs[1].bodies)} {
+		b := proveRecord(t, logs[1], n, c, signed)
 		if _, _, err := VerifyRecord(b, nil, []string{a.key}, 1); err != nil {
 			t.Fatal(err)
 		}
 		for _, x := range [][2]string{{`"path":["`, `"path":["00`}, {`"verb":"`, `"verb":"x`}, {`"size":`, `"size":1`}, {`"seq":`, `"seq":1`}, {`"version":1`, `"version":2`}} {
 			if _, _, err := VerifyRecord(bytes.Replace(b, []byte(x[0]), []byte(x[1]), 1), nil, []string{a.key}, 1); err == nil {
-				t.Errorf("%s altered: not seen", x[0])
+				t.Errorf("altering %s was not detected", x[0])
 			} else if strings.Contains(err.Error(), "%!") {
 				t.Errorf("%s altered: malformed message %q", x[0], err)
 			}
 		}
 	}
 	for _, from := range []int{0, 1, 100, 301} {
-		old, now := books[1].head(t, from), c.Shards[1]
+		old, now := logs[1].head(t, from), c.Shards[1]
 		var path tlog.TreeProof
 		if from > 0 {
-			path, _ = tlog.ProveTree(int64(now.Size), int64(from), books[1])
+			path, _ = tlog.ProveTree(int64(now.Size), int64(from), logs[1])
 		}
 		p := NewConsistencyProof(old, now, path)
 		if err := p.Check(old, now); err != nil {
@@ -370,7 +370,7 @@ func TestProofs(t *testing.T) {
 	}
 }
 
-func proveRecord(t testing.TB, b *book, n int, c *Checkpoint, signed []byte) []byte {
+func proveRecord(t testing.TB, b *shardLog, n int, c *Checkpoint, signed []byte) []byte {
 	path, err := tlog.ProveRecord(int64(c.Shards[1].Size), int64(n-1), b)
 	if err != nil {
 		t.Fatal(err)
@@ -386,20 +386,20 @@ func proveRecord(t testing.TB, b *book, n int, c *Checkpoint, signed []byte) []b
 // TestVectors checks that this package reproduces the vectors in testdata, and that an independent
 // verifier agrees.
 func TestVectors(t *testing.T) {
-	c, books := twoBooks(t)
+	c, logs := twoShardLogs(t)
 	a, b := newSigner(t, "n1", 1), newSigner(t, "n2", 2)
 	signed := sign(t, c, a, b)
 	var roots strings.Builder
 	for _, n := range []int{0, 1, 2, 3, 4, 5, 7, 8, 255, 256, 257, 301} {
-		h := books[1].head(t, n)
+		h := logs[1].head(t, n)
 		fmt.Fprintf(&roots, "%d %x\n", n, h.Root[:])
 	}
-	path, _ := tlog.ProveTree(int64(c.Shards[1].Size), 100, books[1])
-	consistency, _ := json.Marshal(NewConsistencyProof(books[1].head(t, 100), c.Shards[1], path))
+	path, _ := tlog.ProveTree(int64(c.Shards[1].Size), 100, logs[1])
+	consistency, _ := json.Marshal(NewConsistencyProof(logs[1].head(t, 100), c.Shards[1], path))
 	second := *c
 	second.Version = 2
-	for name, want := range map[string][]byte{"export.jsonl": export(c, books...), "checkpoint": signed, "checkpoint2": sign(t, &second, a, b), "keys": []byte(a.key + "\n" + b.key + "\n"),
-		"archive.jsonl": archived(t, c, books[1], 6, 260), "roots": []byte(roots.String()), "proof.json": proveRecord(t, books[1], 7, c, signed), "consistency.json": append(consistency, '\n')} {
+	for name, want := range map[string][]byte{"export.jsonl": export(c, logs...), "checkpoint": signed, "checkpoint2": sign(t, &second, a, b), "keys": []byte(a.key + "\n" + b.key + "\n"),
+		"archive.jsonl": archived(t, c, logs[1], 6, 260), "roots": []byte(roots.String()), "proof.json": proveRecord(t, logs[1], 7, c, signed), "consistency.json": append(consistency, '\n')} {
 		if *golden {
 			if err := os.WriteFile("testdata/"+name, want, 0o644); err != nil {
 				t.Fatal(err)
@@ -431,11 +431,11 @@ func TestVectors(t *testing.T) {
 	if out, err := run("testdata/export.jsonl", "testdata/checkpoint2", left); err != nil {
 		t.Errorf("verify.py: version 2: %v\n%s", err, out)
 	}
-	good := export(c, books...)
+	good := export(c, logs...)
 	for i, from := range []int{0, len(good) / 3, len(good) / 2, 0} { // the verifier must also reject bad input
 		x := bytes.Clone(good)
 		if i == 3 {
-			x = archived(t, c, books[1], 6, 260)
+			x = archived(t, c, logs[1], 6, 260)
 		}
 		at := from + bytes.Index(x[from:], []byte(lineStart)) + len(lineStart) + 30
 		x[at] ^= 1
@@ -444,7 +444,7 @@ func TestVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		if out, err := run(name, "testdata/checkpoint", "testdata/keys"); err == nil {
-			t.Errorf("verify.py does not see byte %d altered\n%s", at, out)
+			t.Errorf("verify.py did not detect that byte %d was altered\n%s", at, out)
 		}
 	}
 }
@@ -465,13 +465,13 @@ func TestTime(t *testing.T) {
 
 // BenchmarkVerify measures export and verification throughput in records per second.
 func BenchmarkVerify(b *testing.B) {
-	book := newBook(b, 1, 20000)
-	c := &Checkpoint{Cluster: cluster, Shards: []Head{book.head(b, len(book.bodies))}}
-	n := float64(len(book.bodies))
-	good := export(c, book)
+	shardLog := newShardLog(b, 1, 20000)
+	c := &Checkpoint{Cluster: cluster, Shards: []Head{shardLog.head(b, len(shardLog.bodies))}}
+	n := float64(len(shardLog.bodies))
+	good := export(c, shardLog)
 	b.Run("export", func(b *testing.B) {
 		for range b.N {
-			export(c, book)
+			export(c, shardLog)
 		}
 		b.ReportMetric(n*float64(b.N)/b.Elapsed().Seconds(), "records/s")
 	})

@@ -68,7 +68,7 @@ func FuzzAddress(f *testing.F) {
 			t.Errorf("%q gives %q: %v", s, a, err)
 		}
 		if again, err := Address(a, 1); err != nil || again != a {
-			t.Errorf("%q gives %q, which gives %q, %v", s, a, again, err)
+			t.Errorf("%q parses to %q, which parses to %q, %v", s, a, again, err)
 		}
 	})
 }

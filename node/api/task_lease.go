@@ -2,7 +2,7 @@ package api
 
 import "cmp"
 
-// AsLease returns a held task in the form that its holder received, for a holder that resumes
+// AsLease returns a held task as the lease that its holder received, so that the holder can resume
 // it. Handoff and Pitfalls stay empty, because a Task has neither.
 func (t *Task) AsLease() Lease {
 	return Lease{TaskID: t.TaskID, Epoch: t.Epoch, FleetID: t.FleetID, Action: t.Action, Target: t.Target,

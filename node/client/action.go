@@ -67,7 +67,7 @@ const actionWait = 30 * time.Second
 // act calls fn while renewing the lease, and records the outcome.
 func (c *Client) act(ctx context.Context, agent string, v api.ActionVerdict, fn func(context.Context, api.ActionVerdict) (any, error)) (json.RawMessage, error) {
 	var failed error
-	s, state, err := c.RunAttempt(ctx, Attempt{AgentID: agent, ReportTimeout: requestTimeout + drainAckTimeout, // outlasts one frozen node
+	s, state, err := c.RunAttempt(ctx, Attempt{AgentID: agent, ReportTimeout: requestTimeout + drainAckTimeout, // long enough to fail over from one frozen node
 		Lease: api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, LeaseSeconds: v.LeaseSeconds, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds},
 		Perform: func(ctx context.Context) api.Settlement {
 			var result any

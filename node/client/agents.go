@@ -67,7 +67,7 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 	defer cancel(nil)
 	silent := time.AfterFunc(sessionSilence, func() { cancel(errSilent) })
 	defer silent.Stop()
-	at := c.book.current()
+	at := c.nodes.current()
 	err = c.session(ctx, at, id, body, func(ev api.SessionEvent) {
 		silent.Reset(sessionSilence)
 		on(ev)
@@ -76,7 +76,7 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 		err = errSilent
 	}
 	if retryable(err) && (err == errSilent || ctx.Err() == nil) {
-		return c.book.failover(at, err)
+		return c.nodes.failover(at, err)
 	}
 	return err
 }
@@ -196,8 +196,8 @@ func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error
 // open starts a streaming GET request on the first node that accepts it.
 func (c *Client) open(ctx context.Context, path string) (*http.Response, error) {
 	var last error
-	for range c.book.endpoints() {
-		at := c.book.current()
+	for range c.nodes.endpoints() {
+		at := c.nodes.current()
 		resp, err := c.send(ctx, at, "GET", path, nil)
 		if err == nil && resp.StatusCode == http.StatusOK {
 			return resp, nil
@@ -206,7 +206,7 @@ func (c *Client) open(ctx context.Context, path string) (*http.Response, error) 
 			err = read(resp, nil)
 		}
 		if ctx.Err() == nil && retryable(err) {
-			err = c.book.failover(at, err)
+			err = c.nodes.failover(at, err)
 		}
 		if last = preferAPIError(last, err); !retryable(err) || ctx.Err() != nil {
 			break
@@ -267,7 +267,7 @@ func (c *Client) Doctor(ctx context.Context) (api.Doctor, error) {
 func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) error) error {
 	pause := backoff{patience: c.patience}
 	for {
-		at := c.book.current()
+		at := c.nodes.current()
 		last, err := c.events(ctx, at, after, fn)
 		var stop stopped
 		switch {
@@ -281,7 +281,7 @@ func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) er
 		if last != after {
 			after, pause = last, backoff{patience: c.patience}
 		}
-		if err = c.book.failover(at, err); !retryable(err) {
+		if err = c.nodes.failover(at, err); !retryable(err) {
 			return err
 		}
 		if !pause.again(ctx, err) {

@@ -22,7 +22,7 @@ import (
 
 // Client is a client of a Quorate cluster. It is safe for concurrent use.
 type Client struct {
-	book     *nodeSet
+	nodes    *nodeSet
 	http     *http.Client
 	tls      *tls.Config
 	actor    string
@@ -99,7 +99,7 @@ func New(cfg Config) (*Client, error) {
 		}
 		urls = append(urls, u)
 	}
-	c.book = newNodeSet(urls, cfg.OnlyURLs)
+	c.nodes = newNodeSet(urls, cfg.OnlyURLs)
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext:         c.dial,
 		MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, DisableCompression: true,
@@ -116,7 +116,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // URLs returns the configured and discovered node URLs.
 func (c *Client) URLs() (list []string) {
-	for _, p := range c.book.endpoints() {
+	for _, p := range c.nodes.endpoints() {
 		list = append(list, p.url)
 	}
 	return list
@@ -177,7 +177,7 @@ func (c *Client) send(ctx context.Context, at *endpoint, method, path string, bo
 func (c *Client) do(at *endpoint, req *http.Request) (*http.Response, error) {
 	resp, err := c.http.Do(req)
 	if err == nil {
-		c.book.recordResponse(at, resp.Header)
+		c.nodes.recordResponse(at, resp.Header)
 	}
 	return resp, err
 }

@@ -73,8 +73,8 @@ func TestNextNode(t *testing.T) {
 			t.Fatalf("%+v, %v", task, err)
 		}
 	}
-	if c.book.current().url != url || n.Load() != 2 {
-		t.Errorf("the node that answered is not kept: at %s after %d requests", c.book.current().url, n.Load())
+	if c.nodes.current().url != url || n.Load() != 2 {
+		t.Errorf("the client left the node that responded: at %s after %d requests", c.nodes.current().url, n.Load())
 	}
 }
 
@@ -110,10 +110,10 @@ func TestSubmitUnknown(t *testing.T) {
 
 // A delete succeeds if its retry after a lost response returns 404. A 404 on the first attempt is
 // an error.
-func TestRemovalAfterLostAnswer(t *testing.T) {
+func TestDeleteRetriedAfterLostResponse(t *testing.T) {
 	gone := api.Errorf(404, 3, "agent_not_found", api.RetryNo, "there is no agent a1")
 	url, n := node(t, func(n int, w http.ResponseWriter, _ *http.Request) {
-		if n == 1 { // request 0 asks for a cutoff, which this node lacks like an older release
+		if n == 1 { // request 0 asks for a cutoff, which this node, like an older release, does not support
 			panic(http.ErrAbortHandler)
 		}
 		problem(w, gone)
@@ -123,7 +123,7 @@ func TestRemovalAfterLostAnswer(t *testing.T) {
 		t.Errorf("%v after %d requests", err, n.Load())
 	}
 	if err := c.Deregister(t.Context(), "a1"); err == nil || !strings.Contains(err.Error(), "agent_not_found") {
-		t.Errorf("an agent that never was: %v", err)
+		t.Errorf("deleting an unknown agent: %v", err)
 	}
 }
 
@@ -220,13 +220,13 @@ func TestBatchVerdicts(t *testing.T) {
 			v := api.SubmitVerdict{TaskID: s.Target}
 			switch {
 			case s.IdempotencyKey == "":
-				t.Error("a task without a key")
+				t.Error("a task has no idempotency key")
 			case s.Target == "unknown" && n < 2:
 				v.Error = api.Errorf(503, 5, "unknown", api.RetrySameKey, "")
 			case s.Target == "refused":
 				v.Error = api.Errorf(422, 5, "invalid_task", api.RetryNo, "")
 			case n > 0 && s.Target != "unknown":
-				t.Errorf("%s was decided and is sent again", s.Target)
+				t.Errorf("%s had a final verdict but was resent", s.Target)
 			}
 			out = append(out, v)
 		}
@@ -245,7 +245,7 @@ func TestBatchVerdicts(t *testing.T) {
 	c.patience = 10 * time.Millisecond
 	n.Store(-100)
 	if vs, err = c.SubmitBatch(t.Context(), []api.TaskSpec{{Target: "unknown"}}); err != nil || vs[0].Error == nil {
-		t.Errorf("undecided to the end: %+v, %v", vs, err)
+		t.Errorf("tasks that stay undecided: %+v, %v", vs, err)
 	}
 }
 
@@ -364,7 +364,7 @@ func TestRequests(t *testing.T) {
 func TestAddresses(t *testing.T) {
 	for _, u := range []string{"", "ftp://x", "http://", "://", "http://[::1"} {
 		if _, err := New(Config{URLs: []string{u}}); err == nil {
-			t.Errorf("%q is taken for a node's address", u)
+			t.Errorf("%q was accepted as a node address", u)
 		}
 	}
 	for _, u := range []string{"127.0.0.1:7700", "http://host:1/", "https://host", "[::1]:7700"} {

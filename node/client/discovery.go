@@ -73,18 +73,18 @@ func (b *nodeSet) after(p *endpoint) *endpoint {
 	return list[(i+1)%len(list)]
 }
 
-// failover fails over to the node after p, where a call failed with err. It returns the result of
-// judge.
+// failover switches to the node after p, where a call failed with err. It returns the result of
+// classify.
 func (b *nodeSet) failover(p *endpoint, err error) error {
-	err = b.judge(p, err)
+	err = b.classify(p, err)
 	b.at.CompareAndSwap(p, b.after(p))
 	return err
 }
 
-// judge records a failure of p and returns err. If every node failed the TLS handshake and none has
-// ever responded, it returns a non-retryable error instead: the cause is then a misconfiguration,
-// not a late certificate renewal.
-func (b *nodeSet) judge(p *endpoint, err error) error {
+// classify records a failure of p and returns err. If every node failed the TLS handshake and
+// none has ever responded, it returns a non-retryable error instead: the cause is then a
+// misconfiguration, not a late certificate renewal.
+func (b *nodeSet) classify(p *endpoint, err error) error {
 	if err == nil || errors.As(err, new(*api.Error)) {
 		return err
 	}
@@ -112,8 +112,8 @@ func (b *nodeSet) markDown(p *endpoint) {
 	if until > now.UnixNano() {
 		return // already in backoff: many calls observe the same failure
 	}
-	shun := min(minNodeBackoff<<min(p.fails.Load(), 8), maxNodeBackoff)
-	if p.until.CompareAndSwap(until, now.Add(shun).UnixNano()) {
+	skipFor := min(minNodeBackoff<<min(p.fails.Load(), 8), maxNodeBackoff)
+	if p.until.CompareAndSwap(until, now.Add(skipFor).UnixNano()) {
 		p.fails.Add(1)
 	}
 }
@@ -206,8 +206,8 @@ type nodeCursor struct {
 
 func (t *nodeCursor) url() string { return t.at.url }
 
-// judge classifies the error that ended the stream; see nodeSet.recordFailure.
-func (t *nodeCursor) judge(err error) error { return t.b.judge(t.at, err) }
+// classify is nodeSet.classify for the error that ended the stream.
+func (t *nodeCursor) classify(err error) error { return t.b.classify(t.at, err) }
 
 // next advances to the next node.
 func (t *nodeCursor) next() { t.at = t.b.after(t.at) }

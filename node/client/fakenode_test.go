@@ -159,7 +159,7 @@ func (f *fakeNode) session() *fakeSession {
 	case s := <-f.sessions:
 		return s
 	case <-time.After(eventually):
-		f.t.Fatal("the agent opens no session")
+		f.t.Fatal("the agent did not open a session")
 		return nil
 	}
 }
@@ -169,7 +169,7 @@ func (s *fakeSession) tell(m *pb.SessionResponse) {
 	select {
 	case s.to <- m:
 	case <-time.After(eventually):
-		s.t.Fatal("the session is over")
+		s.t.Fatal("the session has ended")
 	}
 }
 
@@ -188,7 +188,7 @@ func (s *fakeSession) next() *pb.SessionRequest {
 		}
 		return m
 	case <-time.After(eventually):
-		s.t.Fatal("the agent says nothing")
+		s.t.Fatal("timed out waiting for a message from the agent")
 		return nil
 	}
 }
@@ -223,8 +223,8 @@ func (s *fakeSession) settled(n int) (list []*pb.Settlement) {
 	return list
 }
 
-// told returns a task as a node would push it.
-func told(id string, epoch uint64, action string, input any) *pb.Task {
+// pushed returns a task as a node would push it.
+func pushed(id string, epoch uint64, action string, input any) *pb.Task {
 	b, err := json.Marshal(input)
 	if err != nil {
 		panic(err)
@@ -341,7 +341,7 @@ func startTypeScript(t *testing.T, url string, concurrency, credit int) (stop fu
 		case <-time.After(eventually):
 			_ = cmd.Process.Kill()
 			<-ended
-			t.Errorf("the worker does not end\n%s", out)
+			t.Errorf("the worker did not exit\n%s", out)
 		}
 	})
 	t.Cleanup(stop)

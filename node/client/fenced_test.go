@@ -33,7 +33,7 @@ func (b *brief) Receive() (*wire.SessionResponse, error) {
 
 // A hello that a node handles after the agent gave up can fence the agent's next session, so the
 // agent reconnects. A second fencing means that another process uses its ID.
-func TestFencedByItself(t *testing.T) {
+func TestFencedByOwnDelayedHello(t *testing.T) {
 	lost, fenced := errors.New("connection lost"), api.Errorf(409, 2, "session_fenced", api.RetryNo, "connected again")
 	for name, sessions := range map[string][]brief{
 		"another process":                 {{true, fenced}},

@@ -169,7 +169,7 @@ func (s *framedStream[Out, In]) Send(m *Out) error {
 // io.EOF.
 func (s *framedStream[Out, In]) Receive() (*In, error) {
 	b, err := s.l.Receive()
-	if errors.Is(err, line.ErrSilent) { // the link may work one way, and a plain close would mean that this process has exited
+	if errors.Is(err, line.ErrSilent) { // the connection may still work in one direction, and the node would take a plain close for a process exit
 		reason, _ := proto.Marshal(&pb.Problem{Detail: err.Error()})
 		_ = s.l.SetWriteDeadline(time.Now().Add(time.Second))
 		_ = s.l.End(reason)

@@ -26,9 +26,9 @@ func (c *Client) HandOver(ctx context.Context, t *Task, o api.Offer) (api.Handof
 	t.w.mu.Lock()
 	t.held.offered = true
 	t.w.mu.Unlock()
-	told, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout) // an immediate acceptance cancels ctx
+	offerCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout) // an immediate acceptance cancels ctx
 	defer cancel()
-	h, err := c.Offer(told, o)
+	h, err := c.Offer(offerCtx, o)
 	for err == nil && h.Open() && ctx.Err() == nil {
 		var news api.Handoff
 		if news, err = c.Handoff(ctx, h.HandoffID, time.Minute); err == nil {

@@ -77,7 +77,7 @@ func (k *leaseClock) Value(key any) any {
 	return k.Context.Value(key)
 }
 
-// check ends the context if its time is up.
+// check cancels the context if the lease or the attempt time limit has run out.
 func (k *leaseClock) check() {
 	switch now := time.Since(k.origin); {
 	case k.limit > 0 && now >= k.limit:
@@ -133,7 +133,7 @@ func (k *leaseClock) confirm(renew renewFunc) error {
 	}
 }
 
-// keep renews the lease until ctx ends or the lease is lost, which ends the handler's context.
+// keep renews the lease until ctx is done. If the lease is lost, it cancels the handler's context.
 func (k *leaseClock) keep(ctx context.Context, renew renewFunc) {
 	for {
 		last := k.origin.Add(k.lastRenewal())

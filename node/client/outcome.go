@@ -32,8 +32,8 @@ func Release(err error, after time.Duration) error {
 	return released{mark(err, "the task was released"), after}
 }
 
-// The delay of a [Release] is kept within these bounds. It is never zero, because that
-// marks an orderly stop, after which a best_effort task does not run again.
+// Bounds of a [Release] delay. The delay is never zero, because zero marks an orderly stop, after
+// which a best_effort task does not run again.
 const (
 	MinReleaseDelay = time.Millisecond
 	MaxReleaseDelay = 365 * 24 * time.Hour
@@ -130,8 +130,8 @@ func unanswered(err error) bool {
 	return (wraps[*url.Error](err) || wraps[*net.OpError](err)) && !undelivered(err)
 }
 
-// interrupt corrects the settlement of a handler whose context ended with cause. Its
-// failure is then no evidence about the effect, and an orderly stop is not the task's fault.
+// interrupt corrects the settlement of a handler whose context ended with cause. A failure then
+// does not show whether the effect happened, and an orderly stop must not use an attempt.
 func interrupt(s *api.Settlement, cause error) {
 	switch {
 	case cause == nil || s.Verdict == api.VerdictComplete || s.Verdict == api.VerdictRelease:

@@ -22,13 +22,13 @@ func TestPerformersReassigned(t *testing.T) {
 	const credit = 6
 	eachPerformer(t, 1, credit, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		s.push(told("a", 1, "hold", 0), told("q", 1, "do", 0)) // q waits for a
-		s.push(told("q", 2, "do", 0))
-		s.push(told("q", 1, "do", 0), told("q", 2, "do", 0)) // stale and duplicate
-		s.push(told("a", 2, "do", 0))                        // cancels a's handler
+		s.push(pushed("a", 1, "hold", 0), pushed("q", 1, "do", 0)) // q waits for a
+		s.push(pushed("q", 2, "do", 0))
+		s.push(pushed("q", 1, "do", 0), pushed("q", 2, "do", 0)) // stale and duplicate
+		s.push(pushed("a", 2, "do", 0))                          // cancels a's handler
 		s.tell(&pb.SessionResponse{Revoked: []*pb.Revoked{{TaskId: "q", Epoch: 1, Reason: "stale_lease"}, {TaskId: "a", Epoch: 1, Reason: "stale_lease"}}})
 		list := s.settled(2)
-		s.push(told("z", 1, "do", 0))
+		s.push(pushed("z", 1, "do", 0))
 		list = append(list, s.settled(1)...)
 		want := []struct {
 			id     string
@@ -53,12 +53,12 @@ func TestPerformersReassignedWhileStopping(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		s.push(told("a", 1, "hold", 0))
+		s.push(pushed("a", 1, "hold", 0))
 		s.until("started", func(m *pb.SessionRequest) bool { return len(m.Started) > 0 })
 		stopped := make(chan struct{})
 		go func() { stop(); close(stopped) }()
 		s.until("drain", func(m *pb.SessionRequest) bool { return m.Drain })
-		s.push(told("a", 2, "do", 0))
+		s.push(pushed("a", 2, "do", 0))
 		m := s.until("returned", func(m *pb.SessionRequest) bool { return len(m.Returned) > 0 })
 		if m.Returned[0].TaskId != "a" || m.Returned[0].Epoch != 2 {
 			t.Errorf("returned %v", m.Returned)
@@ -69,7 +69,7 @@ func TestPerformersReassignedWhileStopping(t *testing.T) {
 			}
 		}
 		if !errors.Is(s.broke, io.EOF) {
-			t.Errorf("the session was not ended, but broke: %v", s.broke)
+			t.Errorf("the agent did not close the session cleanly: %v", s.broke)
 		}
 		<-stopped
 	})
@@ -81,7 +81,7 @@ func TestPerformersDeferredSettlement(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 2, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		s.push(told("soon", 1, "do", 0), told("later", 1, "do", 0))
+		s.push(pushed("soon", 1, "do", 0), pushed("later", 1, "do", 0))
 		const asked = 700 * time.Millisecond
 		sent := map[string]int{}
 		var first, last time.Time // send times of "later"
@@ -101,7 +101,7 @@ func TestPerformersDeferredSettlement(t *testing.T) {
 				}
 				if x.TaskId == "later" {
 					if n := time.Since(last); n < asked {
-						t.Errorf("sent again after %v", n)
+						t.Errorf("resent after %v", n)
 					}
 					last, e.After = time.Now(), int(asked.Milliseconds())
 				}
@@ -129,7 +129,7 @@ func TestPerformersTooLarge(t *testing.T) {
 	eachPerformer(t, 1, 2*tasks, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
 		once := func(x *pb.Task) *pb.Task { x.Guarantee = "exactly_once"; return x }
-		s.push(told("at", 1, "answer", maxResultBytes), told("over", 1, "answer", maxResultBytes+1), once(told("once", 1, "answer", maxResultBytes+1)))
+		s.push(pushed("at", 1, "answer", maxResultBytes), pushed("over", 1, "answer", maxResultBytes+1), once(pushed("once", 1, "answer", maxResultBytes+1)))
 		for i, x := range s.settled(3) {
 			switch {
 			case i == 0 && (x.Failed || len(x.Result) != maxResultBytes):
@@ -142,7 +142,7 @@ func TestPerformersTooLarge(t *testing.T) {
 		}
 		var list []*pb.Task
 		for i := range tasks { // 3 MiB of error texts
-			list = append(list, told(fmt.Sprint("fail-", i), 1, "fail", 10<<10))
+			list = append(list, pushed(fmt.Sprint("fail-", i), 1, "fail", 10<<10))
 		}
 		s.push(list...)
 		for n := 0; n < tasks; {
@@ -156,7 +156,7 @@ func TestPerformersTooLarge(t *testing.T) {
 				}
 			}
 			if bytes > settleBytes {
-				t.Errorf("%d bytes of errors in a message", bytes)
+				t.Errorf("one message has %d bytes of errors", bytes)
 			}
 			if n += len(m.Settle); len(m.Settle) > 0 {
 				s.tell(&pb.SessionResponse{Settled: &pb.Settled{Seq: m.SettleSeq}})
@@ -177,7 +177,7 @@ func TestPerformersRefusedResult(t *testing.T) {
 		t.Run(fmt.Sprint(tc.status, tc.guarantee), func(t *testing.T) {
 			eachPerformer(t, 1, 1, func(t *testing.T, f *fakeNode, stop func()) {
 				s := f.session()
-				x := told("t", 1, "answer", 100)
+				x := pushed("t", 1, "answer", 100)
 				x.Guarantee = tc.guarantee
 				s.push(x)
 				refuse := wire.ProblemOf(&api.Error{Status: tc.status, Layer: 2, Code: "refused", Retry: api.RetryNo, Detail: "not that"})
@@ -189,7 +189,7 @@ func TestPerformersRefusedResult(t *testing.T) {
 					t.Errorf("then: %v", y)
 				}
 				s.tell(&pb.SessionResponse{Settled: &pb.Settled{Seq: m.SettleSeq, Verdicts: []*pb.SettleVerdict{{Problem: refuse}}}})
-				s.push(told("z", 1, "do", 0)) // a settlement rejected twice is not sent again
+				s.push(pushed("z", 1, "do", 0)) // a settlement rejected twice is not sent again
 				if list := s.settled(1); list[0].TaskId != "z" {
 					t.Errorf("then: %v", list)
 				}
@@ -205,9 +205,9 @@ func TestPerformersSmallerLimit(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 2, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		once := told("once", 1, "answer", 2<<20)
+		once := pushed("once", 1, "answer", 2<<20)
 		once.Guarantee = "exactly_once"
-		s.push(once, told("t", 1, "answer", 1<<20))
+		s.push(once, pushed("t", 1, "answer", 1<<20))
 		for n := range 2 {
 			for seen := 0; seen < 2-n; {
 				seen += len(s.until("settle", func(m *pb.SessionRequest) bool { return len(m.Settle) > 0 }).Settle)
@@ -233,7 +233,7 @@ func TestPerformersManyStarted(t *testing.T) {
 		var list []*pb.Task
 		var recall []*pb.Claim
 		for i := range tasks {
-			list = append(list, told(fmt.Sprint("t-", i), 1, "hold", 0))
+			list = append(list, pushed(fmt.Sprint("t-", i), 1, "hold", 0))
 			recall = append(recall, &pb.Claim{TaskId: list[i].TaskId, Epoch: 1})
 		}
 		s.push(list...)
@@ -269,7 +269,7 @@ func TestPerformersRecalledThenRevoked(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		s.push(told("held", 1, "hold", 0), told("waits", 1, "do", 0))
+		s.push(pushed("held", 1, "hold", 0), pushed("waits", 1, "do", 0))
 		s.until("started", func(m *pb.SessionRequest) bool { return len(m.Started) > 0 })
 		s.tell(&pb.SessionResponse{Recall: []*pb.Claim{{TaskId: "waits", Epoch: 1}}})
 		s.until("returned", func(m *pb.SessionRequest) bool { return len(m.Returned) > 0 })
@@ -295,7 +295,7 @@ func TestPerformersStopWithoutNode(t *testing.T) {
 		f := newFakeNode(t)
 		stop := p.start(t, f.url, 1, 2)
 		s := f.session()
-		s.push(told("held", 1, "hold", 0), told("waits", 1, "do", 0))
+		s.push(pushed("held", 1, "hold", 0), pushed("waits", 1, "do", 0))
 		s.until("started", func(m *pb.SessionRequest) bool { return len(m.Started) > 0 })
 		f.vanish()
 		stops.Go(stop)
@@ -308,7 +308,7 @@ func TestPerformersOddError(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		s.push(told("odd", 1, "odd", 0), told("z", 1, "do", 0))
+		s.push(pushed("odd", 1, "odd", 0), pushed("z", 1, "do", 0))
 		list := s.settled(2)
 		if x := list[0]; !x.Failed || !strings.Contains(x.Error, "odd") {
 			t.Errorf("%v", x)
@@ -322,7 +322,7 @@ func TestPerformersProgress(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
-		s.push(told("over", 1, "report", api.MaxProgressBytes+1), told("at", 1, "report", api.MaxProgressBytes))
+		s.push(pushed("over", 1, "report", api.MaxProgressBytes+1), pushed("at", 1, "report", api.MaxProgressBytes))
 		ended := 0
 		reported := map[string]int{}
 		for ended < 2 || len(reported) == 0 {

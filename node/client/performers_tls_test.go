@@ -18,7 +18,7 @@ func fakesCertificate() *x509.Certificate {
 }
 
 // An address learned over TLS is dialled with TLS.
-func TestPerformersFollowByTLS(t *testing.T) {
+func TestPerformersDialAdvertisedNodesWithTLS(t *testing.T) {
 	for _, p := range performers {
 		t.Run(p.name, func(t *testing.T) {
 			first, second := newFake(t, (*httptest.Server).StartTLS), newFake(t, (*httptest.Server).StartTLS)
@@ -27,7 +27,7 @@ func TestPerformersFollowByTLS(t *testing.T) {
 			s := first.session()
 			s.tell(&pb.SessionResponse{Drain: true})
 			s = second.session()
-			s.push(told("a", 1, "do", 0))
+			s.push(pushed("a", 1, "do", 0))
 			if x := s.settled(1)[0]; x.Failed || x.TaskId != "a" {
 				t.Errorf("%v", x)
 			}

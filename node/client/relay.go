@@ -51,7 +51,7 @@ func NewRelay(list func() []string, trust *tls.Config) *Relay {
 // Relay returns a relay to the client's nodes. Forwarded requests keep their own tokens.
 func (c *Client) Relay() *Relay {
 	m := NewRelay(func() []string {
-		list, here := c.book.endpoints(), c.book.current()
+		list, here := c.nodes.endpoints(), c.nodes.current()
 		urls := []string{here.url}
 		for i := range list {
 			if q := list[(slices.Index(list, here)+1+i)%len(list)]; q != here {

@@ -126,7 +126,7 @@ func (n nodeRenewer) post(ctx context.Context, id, verb string, claim api.Claim)
 // renewAnywhere sends r to the preferred node, and then to each of the others in turn.
 // It skips none: a node that was unreachable a moment ago may be the only one left.
 func (c *Client) renewAnywhere(ctx context.Context, preferred *atomic.Pointer[endpoint], r renewal) (time.Time, error) {
-	nodes := c.book.endpoints()
+	nodes := c.nodes.endpoints()
 	i := max(slices.Index(nodes, preferred.Load()), 0) - 1
 	return r.send(ctx, func() Renewer {
 		i++
@@ -135,13 +135,14 @@ func (c *Client) renewAnywhere(ctx context.Context, preferred *atomic.Pointer[en
 }
 
 func (c *Client) renewFunc(r renewal) renewFunc {
-	return func(ctx context.Context) (time.Time, error) { return c.renewAnywhere(ctx, &c.book.at, r) }
+	return func(ctx context.Context) (time.Time, error) { return c.renewAnywhere(ctx, &c.nodes.at, r) }
 }
 
-// KeepLease renews the lease of a started task until ctx is done. The lease is initially valid
-// until sure, and each acknowledged renewal extends it to lasts after that renewal was sent. If the
-// lease has expired or may have, KeepLease calls stop once with [ErrRevoked]. The work must then
-// stop, because another agent may hold the task.
+// KeepLease renews the lease of a started task until ctx is done. The argument sure is the time
+// until which the lease is known to be valid, and lasts is its duration: each acknowledged renewal
+// extends the lease from the time when that renewal was sent. If the lease has expired or may have,
+// KeepLease calls stop once with [ErrRevoked]. The work must then stop, because another agent may
+// hold the task.
 func (c *Client) KeepLease(ctx context.Context, id string, claim api.Claim, lasts time.Duration, sure time.Time, stop context.CancelCauseFunc) {
 	k := &leaseClock{cancel: stop, origin: sure.Add(-lasts), usable: lasts, every: max(lasts/renewDivisor, minRenewal)}
 	k.keep(ctx, c.renewFunc(renewal{task: id, claim: claim, every: k.every}))

@@ -95,8 +95,8 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 	begun := false // an earlier attempt may have taken effect
 	for {
 		var last error
-		for range c.book.endpoints() {
-			at := c.book.current()
+		for range c.nodes.endpoints() {
+			at := c.nodes.current()
 			err := c.attempt(ctx, within, at, method, path, body, out, header...)
 			if begun && method == http.MethodDelete && notFound(err) {
 				return nil // the earlier attempt deleted it
@@ -109,7 +109,7 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 			if ctx.Err() != nil {
 				return ended(ctx, last)
 			}
-			if err = c.book.failover(at, err); !retryable(err) {
+			if err = c.nodes.failover(at, err); !retryable(err) {
 				return err
 			}
 		}

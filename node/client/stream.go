@@ -51,7 +51,7 @@ func (c *Client) head(h http.Header) {
 	if c.token != "" {
 		h.Set("Authorization", "Bearer "+c.token)
 	}
-	c.book.requestNodeList(h)
+	c.nodes.requestNodeList(h)
 }
 
 // problemOf returns the API error with which a stream ended, or err if there is none.

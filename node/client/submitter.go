@@ -220,7 +220,7 @@ func (s *Submitter) poke() {
 func (s *Submitter) run(ctx context.Context) {
 	l := s.c.lane()
 	defer l.close()
-	at := nodeCursor{s.c.book, s.c.book.current()}
+	at := nodeCursor{s.c.nodes, s.c.nodes.current()}
 	pause := backoff{}
 	for {
 		began := time.Now()
@@ -230,7 +230,7 @@ func (s *Submitter) run(ctx context.Context) {
 			s.end(errSubmitterClosed)
 			return
 		}
-		err = at.judge(err)
+		err = at.classify(err)
 		if e := (*api.Error)(nil); errors.As(err, &e) && e.Retry == api.RetryNo && tooLarge(err) == nil {
 			s.end(err)
 			return
@@ -400,7 +400,7 @@ func (s *Submitter) read(at *endpoint, st submitStream) error {
 			return err
 		}
 		if first {
-			s.c.book.recordResponse(at, st.ResponseHeader())
+			s.c.nodes.recordResponse(at, st.ResponseHeader())
 		}
 		s.mu.Lock()
 		list := s.mu.flight[m.Seq]

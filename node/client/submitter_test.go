@@ -27,7 +27,7 @@ func TestSentOnce(t *testing.T) {
 	s.mu.queue = []*submission{waiting}
 	s.requeue(nil)
 	if len(s.mu.flight) != 0 || len(s.mu.queue) != 2 || s.mu.queue[0] != keyed || s.mu.queue[1] != waiting {
-		t.Errorf("queue %v, on their way %v", s.mu.queue, s.mu.flight)
+		t.Errorf("queued %v, in flight %v", s.mu.queue, s.mu.flight)
 	}
 	<-once.done
 	e := (*api.Error)(nil)
@@ -84,7 +84,7 @@ func TestOversizedCallIsIsolated(t *testing.T) {
 	s.requeue(large)
 	first := names()
 	if got := names(); len(first) != 1 || got != nil {
-		t.Fatalf("sent %v, and %v beside it", first, got)
+		t.Fatalf("sent %v, concurrently with %v", first, got)
 	}
 	bad, good := a, b
 	if first[0] == "b" {
@@ -94,7 +94,7 @@ func TestOversizedCallIsIsolated(t *testing.T) {
 	select {
 	case <-bad.done:
 	default:
-		t.Fatal("the one that was alone did not fail")
+		t.Fatal("the only submission in flight did not fail")
 	}
 	if tooLarge(bad.err) == nil || good.err != nil || c.err != nil || d.err != nil {
 		t.Errorf("errors %v, %v, %v, %v", bad.err, good.err, c.err, d.err)
@@ -111,7 +111,7 @@ func TestOversizedCallIsIsolated(t *testing.T) {
 	}
 	s.mu.flight[99] = nil // a message whose callers have cancelled
 	if s.suspect() {
-		t.Error("nobody is suspected")
+		t.Error("no submission is marked to be sent alone")
 	}
 	s.requeue(large)
 	s.requeue(errors.New("a connection broke"))
@@ -156,7 +156,7 @@ func TestSizeOf(t *testing.T) {
 				fill(v.Field(i))
 			}
 		default:
-			t.Fatalf("a field of kind %v", v.Kind())
+			t.Fatalf("unhandled field kind %v", v.Kind())
 		}
 	}
 	var spec api.TaskSpec
@@ -167,7 +167,7 @@ func TestSizeOf(t *testing.T) {
 	}
 	n := len(b)
 	if got := sizeOf(&spec); got < n || got > n+specBytes {
-		t.Errorf("size %d, it takes %d", got, n)
+		t.Errorf("estimated size %d, encoded size %d", got, n)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestSubmitTooLarge(t *testing.T) {
 		t.Errorf("in a batch: %+v", v)
 	}
 	if n := f.broken.Load(); n != 0 {
-		t.Errorf("the node refused %d messages", n)
+		t.Errorf("the node rejected %d messages", n)
 	}
 	f.limit.Store(1 << 18) // simulate a node with a smaller limit
 	var calls sync.WaitGroup
@@ -237,6 +237,6 @@ func TestSubmitTooLarge(t *testing.T) {
 	}
 	calls.Wait()
 	if n := f.broken.Load(); n < 1 || n > 3 {
-		t.Errorf("the node refused %d messages", n)
+		t.Errorf("the node rejected %d messages", n)
 	}
 }

@@ -5,7 +5,7 @@ import "testing"
 func TestURLs(t *testing.T) {
 	for _, u := range []string{"", "ftp://x", "http://", "://", "http://[::1", "http://7700", "http://a b", "77000", "n1 n2", "n1:", "http://n1:77000", "http//n1", "http:/n1:7700", "HTTPS:n1/"} {
 		if _, err := New(Config{URLs: []string{u}}); err == nil {
-			t.Errorf("%q is taken for a node's address", u)
+			t.Errorf("%q was accepted as a node address", u)
 		}
 	}
 	for given, want := range map[string]string{
@@ -24,7 +24,7 @@ func TestURLs(t *testing.T) {
 		c, err := New(Config{URLs: []string{given}})
 		if err != nil {
 			t.Errorf("%q: %v", given, err)
-		} else if got := c.book.current().url; got != want {
+		} else if got := c.nodes.current().url; got != want {
 			t.Errorf("%q: %s, want %s", given, got, want)
 		}
 	}

@@ -66,7 +66,7 @@ func (w *worker) sweep() {
 		switch v := h.call; {
 		case v == nil:
 		case v.abandoned && !h.ended:
-			w.drop(h) // it is still running, so there is nothing to report: the node ends the attempt
+			w.drop(h) // nothing to report while the handler still runs; the node ends the attempt
 		case !v.watched:
 		case now-v.lastRenewal() >= v.every*3/4: // early, so that one sweep serves many tasks
 			due[v] = append(due[v], h)

@@ -139,7 +139,7 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	defer l.close()
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // spread agents across the nodes
-	r := &networkRoute{nodeCursor: nodeCursor{c.book, c.book.configured[int(h.Sum32()>>1)%len(c.book.configured)]}, c: c, l: l}
+	r := &networkRoute{nodeCursor: nodeCursor{c.nodes, c.nodes.configured[int(h.Sum32()>>1)%len(c.nodes.configured)]}, c: c, l: l}
 	if w.renew == nil {
 		w.renew = r.renew
 	}
@@ -157,12 +157,12 @@ func WorkOver(ctx context.Context, cfg WorkConfig, open func(context.Context) (L
 	return w.run(ctx, localRoute(open))
 }
 
-// localRoute is a route to a single node, whose links the function opens.
+// localRoute is a route to a single node. Calling it opens a link.
 type localRoute func(context.Context) (Link, error)
 
 func (h localRoute) open(ctx context.Context) (Link, error) { return h(ctx) }
 func (h localRoute) node() string                           { return "here" }
-func (h localRoute) judge(err error) error                  { return err }
+func (h localRoute) classify(err error) error               { return err }
 func (h localRoute) next()                                  {}
 func (h localRoute) learn([]string)                         {}
 func (h localRoute) alone() bool                            { return true }

@@ -36,26 +36,26 @@ type worker struct {
 
 	mu struct {
 		sync.Mutex
-		held     map[string]*holding
-		queue    []Task // tasks whose handler has not started
-		busy     int    // occupied handler slots
-		failed   int    // consecutive failed attempts
-		young    []*holding
-		reports  map[string]api.HeldClaim // latest progress by task ID
-		settle   []api.Settlement
-		later    []postponed // settlements that await a retry
-		again    *time.Timer // fires at due, when the first retry is ready
-		due      time.Time
-		flight   map[uint64][]api.Settlement
-		seq      uint64
-		grant    int64 // credit to send with the next message
-		owed     int64 // credit of recalled tasks, sent when a handler returns
-		returned []api.Held
-		kept     []api.Held // recalled tasks that had already started
-		draining bool
-		drained  bool // the drain was sent to the node
-		token    string
-		ghosts   int // unanswered hellos; see noteHello
+		held             map[string]*holding
+		queue            []Task // tasks whose handler has not started
+		busy             int    // occupied handler slots
+		failed           int    // consecutive failed attempts
+		young            []*holding
+		reports          map[string]api.HeldClaim // latest progress by task ID
+		settle           []api.Settlement
+		later            []postponed // settlements that await a retry
+		again            *time.Timer // fires at due, when the first retry is ready
+		due              time.Time
+		flight           map[uint64][]api.Settlement
+		seq              uint64
+		grant            int64 // credit to send with the next message
+		owed             int64 // credit of recalled tasks, sent when a handler returns
+		returned         []api.Held
+		kept             []api.Held // recalled tasks that had already started
+		draining         bool
+		drained          bool // the drain was sent to the node
+		token            string
+		unansweredHellos int // unanswered hellos; see noteHello
 
 		limited map[*invocation]struct{} // running under a time limit
 		sweeper *time.Timer
@@ -137,14 +137,14 @@ func (w *worker) run(ctx context.Context, r route) error {
 		}
 	})
 	defer stop()
-	pause, said := backoff{}, time.Time{}
+	pause, loggedAt := backoff{}, time.Time{}
 	for {
 		began := time.Now()
 		err := w.session(session, r)
 		if ctx.Err() != nil && (w.empty() || session.Err() != nil) {
 			return nil
 		}
-		err = r.judge(err)
+		err = r.classify(err)
 		var e *api.Error
 		switch {
 		case errors.As(err, &e) && e.Code == "message_too_large" && w.shrink(e):
@@ -161,8 +161,8 @@ func (w *worker) run(ctx context.Context, r route) error {
 		if time.Since(began) > backoffResetAfter || errors.Is(err, errNodeLeaves) {
 			pause = backoff{}
 		}
-		if pause.since.IsZero() || time.Since(said) > reconnectLogInterval {
-			said = time.Now()
+		if pause.since.IsZero() || time.Since(loggedAt) > reconnectLogInterval {
+			loggedAt = time.Now()
 			w.cfg.Logger.Info("session ended; reconnecting", "layer", "L2", "agent", w.cfg.Manifest.AgentID, "node", r.node(), "error", err)
 		}
 		if !pause.since.IsZero() || r.alone() {

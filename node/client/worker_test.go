@@ -85,7 +85,7 @@ func TestReassignedTask(t *testing.T) {
 		t.Errorf("p ran at epochs %v", got)
 	}
 	if got := credit(said(w)); got != 6 {
-		t.Errorf("%d credit for 6 tasks pushed", got)
+		t.Errorf("granted %d credits for 6 pushed tasks", got)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestSettledLater(t *testing.T) {
 			}
 			at := time.Since(began)
 			if n > 0 && (at-last < 700*time.Millisecond || at-last > 2*time.Second) {
-				t.Errorf("sent again after %v", at-last)
+				t.Errorf("resent after %v", at-last)
 			}
 			last = at
 			w.answered(list[0].SettleSeq, later)
@@ -145,7 +145,7 @@ func TestTooLarge(t *testing.T) {
 	for range 3 {
 		said(w)
 		if !w.shrink(refusal) {
-			t.Fatal("nothing to shrink")
+			t.Fatal("shrink found no result to remove")
 		}
 		w.hello() // the next session
 	}
@@ -156,7 +156,7 @@ func TestTooLarge(t *testing.T) {
 		}
 	}
 	if w.shrink(refusal) {
-		t.Error("there is nothing large any more")
+		t.Error("shrink removed a result although none is large")
 	}
 	if s := got["large"]; s == nil || s.Verdict != "fail" || !s.NoRetry || !strings.Contains(s.Error, "at most 16 MiB") || len(s.Result) > 0 {
 		t.Errorf("large: %v", s)
@@ -185,7 +185,7 @@ func TestTooLarge(t *testing.T) {
 			n += len(s.Error)
 		}
 		if n > settleBytes {
-			t.Errorf("%d bytes of errors in one message", n)
+			t.Errorf("one message has %d bytes of errors", n)
 		}
 	}
 }

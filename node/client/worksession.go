@@ -29,8 +29,8 @@ type Link interface {
 // route selects the node for an agent's next session and opens the session.
 type route interface {
 	open(ctx context.Context) (Link, error)
-	node() string          // the current node
-	judge(err error) error // classifies a session's error, possibly as non-retryable
+	node() string             // the current node
+	classify(err error) error // classifies a session's error, possibly as non-retryable
 	next()
 	learn(addrs []string)
 	alone() bool // whether this is the only node
@@ -136,7 +136,7 @@ func (w *worker) noteHello(err error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.ghosts = min(w.mu.ghosts+1, maxUnansweredHellos)
+	w.mu.unansweredHellos = min(w.mu.unansweredHellos+1, maxUnansweredHellos)
 }
 
 // maybeSelfFenced reports whether one of the agent's own delayed hellos may have fenced the session. If so,
@@ -144,10 +144,10 @@ func (w *worker) noteHello(err error) {
 func (w *worker) maybeSelfFenced() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.ghosts == 0 {
+	if w.mu.unansweredHellos == 0 {
 		return false
 	}
-	w.mu.ghosts--
+	w.mu.unansweredHellos--
 	return true
 }
 

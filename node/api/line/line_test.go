@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// often sends frequent heartbeats, for tests of the idle timeout.
-var often = Times{Beat: 20 * time.Millisecond, Silence: time.Minute}
+// frequentBeats sends frequent heartbeats, for tests of the idle timeout.
+var frequentBeats = Times{Beat: 20 * time.Millisecond, Silence: time.Minute}
 
 // ends returns both ends of a loopback connection.
 func ends(t *testing.T, limit int, a, b Times) (x, y *Conn) {
@@ -44,7 +44,7 @@ func send(t *testing.T, l *Conn, text string) {
 }
 
 func TestMessagesArriveInOrderAndEnd(t *testing.T) {
-	x, y := ends(t, 1<<20, often, often)
+	x, y := ends(t, 1<<20, frequentBeats, frequentBeats)
 	sent := []string{"one", "", strings.Repeat("large ", 100_000), "last"}
 	go func() { // exits after the last message
 		for _, s := range sent {
@@ -62,7 +62,7 @@ func TestMessagesArriveInOrderAndEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := x.Send(func(dst []byte) ([]byte, error) { return dst, nil }); !errors.Is(err, io.EOF) {
-		t.Errorf("a message after the end: %v", err)
+		t.Errorf("Send after End: %v", err)
 	}
 	send(t, y, "answer") // the other direction is still open
 	if got, err := x.Receive(); err != nil || string(got) != "answer" {
@@ -82,15 +82,15 @@ func TestIdleTimeout(t *testing.T) {
 	if _, err := y.Receive(); !errors.Is(err, ErrSilent) {
 		t.Fatal(err)
 	}
-	x, y = ends(t, 10, often, Times{Beat: time.Hour, Silence: 2 * time.Second})
+	x, y = ends(t, 10, frequentBeats, Times{Beat: time.Hour, Silence: 2 * time.Second})
 	time.AfterFunc(3*time.Second, func() { _ = x.End(nil) })
 	if _, err := y.Receive(); !errors.Is(err, io.EOF) {
-		t.Fatalf("beats did not keep it: %v", err)
+		t.Fatalf("the connection timed out despite heartbeats: %v", err)
 	}
 }
 
 func TestReadDeadlines(t *testing.T) {
-	x, y := ends(t, 10, often, often)
+	x, y := ends(t, 10, frequentBeats, frequentBeats)
 	_ = y.SetReadDeadline(time.Unix(1, 0))
 	if _, err := y.Receive(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal(err)
@@ -103,16 +103,16 @@ func TestReadDeadlines(t *testing.T) {
 }
 
 func TestLimitsOfFrames(t *testing.T) {
-	x, y := ends(t, 10, often, often)
+	x, y := ends(t, 10, frequentBeats, frequentBeats)
 	send(t, x, strings.Repeat("x", 11))
 	if _, err := y.Receive(); !errors.Is(err, ErrTooLarge) {
 		t.Fatal(err)
 	}
-	x, y = ends(t, 1<<30, often, often)
+	x, y = ends(t, 1<<30, frequentBeats, frequentBeats)
 	full := errors.New("no room")
 	y.taken = func(n int) error {
 		if n > stepBytes {
-			t.Errorf("%d bytes at once", n)
+			t.Errorf("a single read returned %d bytes", n)
 		}
 		return full
 	}
@@ -127,16 +127,16 @@ func TestLimitsOfFrames(t *testing.T) {
 	}
 }
 
-// still is a connection that serves fixed input.
-type still struct {
+// fixedConn is a connection that serves fixed input.
+type fixedConn struct {
 	net.Conn
 	said io.Reader
 }
 
-func (s still) Read(p []byte) (int, error)      { return s.said.Read(p) }
-func (s still) Write(p []byte) (int, error)     { return len(p), nil }
-func (s still) SetReadDeadline(time.Time) error { return nil }
-func (s still) Close() error                    { return nil }
+func (s fixedConn) Read(p []byte) (int, error)      { return s.said.Read(p) }
+func (s fixedConn) Write(p []byte) (int, error)     { return len(p), nil }
+func (s fixedConn) SetReadDeadline(time.Time) error { return nil }
+func (s fixedConn) Close() error                    { return nil }
 
 // FuzzReceive checks that every message fits the limit and that the reader terminates.
 func FuzzReceive(f *testing.F) {
@@ -145,7 +145,7 @@ func FuzzReceive(f *testing.F) {
 	f.Add([]byte{beat, 0, 0, 0, 1, 0})
 	f.Add([]byte{message, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, said []byte) {
-		l := New(still{said: bytes.NewReader(said)}, bufio.NewReader(strings.NewReader("")), 64, Times{Beat: time.Hour, Silence: time.Hour}, nil)
+		l := New(fixedConn{said: bytes.NewReader(said)}, bufio.NewReader(strings.NewReader("")), 64, Times{Beat: time.Hour, Silence: time.Hour}, nil)
 		defer l.Close()
 		for total := 0; ; {
 			m, err := l.Receive()

@@ -98,7 +98,7 @@ func findMismatch(b []byte, t reflect.Type, path string, strict bool) *api.Error
 	return findFieldMismatch(b, t, path, strict)
 }
 
-// findFieldMismatch is blame for an object. It checks the fields in document order.
+// findFieldMismatch is findMismatch for an object. It checks the fields in document order.
 func findFieldMismatch(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if tok, err := d.Token(); err != nil || tok != json.Delim('{') {

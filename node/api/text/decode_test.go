@@ -35,10 +35,10 @@ func FuzzDecode(f *testing.F) {
 				continue
 			}
 			if b := bytes.TrimPrefix(b, []byte(Mark)); !json.Valid(b) || !utf8.Valid(b) {
-				t.Fatalf("%T was read from %q, which is no JSON", v, b)
+				t.Fatalf("%T was decoded from %q, which is not JSON", v, b)
 			}
 			if e := Misfit(bytes.TrimPrefix(b, []byte(Mark)), v); e != nil && reflect.TypeOf(v) != reflect.TypeFor[*api.Manifest]() {
-				t.Fatalf("%T from %q was taken, and blamed: %v", v, b, e)
+				t.Fatalf("%T from %q was accepted, but a mismatch was reported: %v", v, b, e)
 			}
 			first, err := json.Marshal(v)
 			if err != nil {
@@ -46,7 +46,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			again := reflect.New(reflect.TypeOf(v).Elem()).Interface()
 			if e := Decode(first, again); e != nil {
-				t.Fatalf("%s, written by %T, is refused: %v", first, v, e)
+				t.Fatalf("%s, encoded from %T, is rejected: %v", first, v, e)
 			}
 			if second, _ := json.Marshal(again); !bytes.Equal(first, second) {
 				t.Fatalf("%T from %q: %s, then %s", v, b, first, second)

@@ -82,7 +82,7 @@ func FuzzSame(f *testing.F) {
 			t.Errorf("%q is not %q", b, other)
 		}
 		if Same(b, []byte("["+other+"]")) || Same([]byte(`{"x":`+other+`}`), []byte(`{"x":`+other+`,"y":0}`)) {
-			t.Errorf("%q is the same as something else", b)
+			t.Errorf("%q equals a different value", b)
 		}
 	})
 }

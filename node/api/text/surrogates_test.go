@@ -27,9 +27,9 @@ func TestLoneSurrogates(t *testing.T) {
 	}
 }
 
-// FuzzHalves checks that any parser reads the same value from a response as encoding/json reads
+// FuzzSurrogates checks that any parser reads the same value from a response as encoding/json reads
 // from the original.
-func FuzzHalves(f *testing.F) {
+func FuzzSurrogates(f *testing.F) {
 	for _, s := range []string{`"\ud83d"`, `"\\ud83d\ude00"`, `["\ud83d\ude00","\ud83d\`, `"\`} {
 		f.Add([]byte(s))
 	}
@@ -37,7 +37,7 @@ func FuzzHalves(f *testing.F) {
 		kept := slices.Clone(b)
 		got := replaceLoneSurrogates(b)
 		if !slices.Equal(b, kept) || len(got) != len(b) {
-			t.Fatalf("%q became %q, the answer is %q", kept, b, got)
+			t.Fatalf("%q became %q, the response is %q", kept, b, got)
 		}
 		var before, after any
 		if json.Unmarshal(b, &before) != nil {

@@ -131,8 +131,9 @@ func countFields(b []byte, tag uint64, most int) (n int) {
 	return n
 }
 
-// pieceBytes is the chunk size of pieces. It limits how much memory one retained task can pin.
-const pieceBytes = 4 << 10
+// arenaBytes is the size of an arena's allocations. It limits how much memory one retained task can
+// pin.
+const arenaBytes = 4 << 10
 
 // arena copies values that may outlive their message, packing several into each allocation.
 type arena struct {
@@ -142,7 +143,7 @@ type arena struct {
 
 func (p *arena) copy(b []byte) []byte {
 	if len(b) > cap(p.room)-len(p.room) {
-		p.room = make([]byte, 0, max(min(pieceBytes, p.left), len(b)))
+		p.room = make([]byte, 0, max(min(arenaBytes, p.left), len(b)))
 	}
 	p.left -= len(b)
 	at := len(p.room)
@@ -213,8 +214,8 @@ func appendLength(b []byte, field uint64, n int) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, field<<3|lengthDelimited), uint64(n))
 }
 
-// lengthRoom is the space reserved for the length of a nested message. Most lengths need two bytes.
-const lengthRoom = 2
+// reservedLengthBytes is the space reserved for the length of a nested message. Most lengths need two bytes.
+const reservedLengthBytes = 2
 
 // open starts a nested message. Pass its result to close to finish the message.
 func (w *writer) open(field uint64) (start int) {
@@ -227,12 +228,12 @@ func (w *writer) close(start int) {
 	size := len(w.b) - start
 	var length [binary.MaxVarintLen64]byte
 	n := binary.PutUvarint(length[:], uint64(size))
-	if n != lengthRoom {
+	if n != reservedLengthBytes {
 		w.b = append(w.b, length[:n]...) // grow the buffer in case the length needs more space
-		copy(w.b[start-lengthRoom+n:], w.b[start:start+size])
-		w.b = w.b[:start-lengthRoom+n+size]
+		copy(w.b[start-reservedLengthBytes+n:], w.b[start:start+size])
+		w.b = w.b[:start-reservedLengthBytes+n+size]
 	}
-	copy(w.b[start-lengthRoom:], length[:n])
+	copy(w.b[start-reservedLengthBytes:], length[:n])
 }
 
 // validUTF8 replaces each run of invalid UTF-8 in s with U+FFFD.

@@ -62,8 +62,8 @@ func fill(m protoreflect.Message, n *int, size int, nested bool) {
 	}
 }
 
-// spoken is a session message that exposes its protobuf library form.
-type spoken interface{ message() proto.Message }
+// sessionMessage is a session message that exposes its protobuf library form.
+type sessionMessage interface{ message() proto.Message }
 
 type request struct{ *SessionRequest }
 
@@ -94,7 +94,7 @@ func normalizeVerdicts(m proto.Message) {
 	}
 }
 
-func across(t *testing.T, want proto.Message, ours any, seen spoken, size int, nested bool) {
+func across(t *testing.T, want proto.Message, ours any, seen sessionMessage, size int, nested bool) {
 	t.Helper()
 	n := 0
 	fill(want.ProtoReflect(), &n, size, nested)
@@ -174,7 +174,7 @@ func answers(t *testing.T, size int, nested bool) {
 	ours, err := Proto{}.Marshal(&m)
 	back := &pb.SubmitResponse{}
 	if err != nil || proto.Unmarshal(ours, back) != nil || !proto.Equal(back, x) || !proto.Equal(m.message(), x) {
-		t.Errorf("size %d, nested %t: %v, answered as %v", size, nested, err, back)
+		t.Errorf("size %d, nested %t: %v, response encoded as %v", size, nested, err, back)
 	}
 }
 
@@ -256,7 +256,7 @@ func FuzzRead(f *testing.F) {
 		var got, want SubmitRequest
 		theirs, ours := proto.Unmarshal(b, &x), Proto{}.Unmarshal(b, &got)
 		if (theirs == nil) != (ours == nil) {
-			t.Fatalf("%v, the library says %v", ours, theirs)
+			t.Fatalf("got error %v, the protobuf library returns %v", ours, theirs)
 		}
 		if theirs != nil {
 			return
@@ -273,10 +273,10 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-func fuzzed(t *testing.T, b []byte, want proto.Message, ours any, seen spoken) {
+func fuzzed(t *testing.T, b []byte, want proto.Message, ours any, seen sessionMessage) {
 	theirs, err := proto.Unmarshal(b, want), Proto{}.Unmarshal(b, ours)
 	if (theirs == nil) != (err == nil) {
-		t.Fatalf("%T: %v, the library says %v", want, err, theirs)
+		t.Fatalf("%T: got error %v, the protobuf library returns %v", want, err, theirs)
 	}
 	if theirs != nil || len(b) > api.MaxBatch {
 		return

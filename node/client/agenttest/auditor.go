@@ -27,7 +27,7 @@ const (
 // auditor returns the auditor test, with a randomly generated log.
 func auditor() role {
 	items, gaps := auditLog()
-	return role{items: items, judge: finding{want: gaps, need: len(gaps)}.judge,
+	return role{items: items, checkResult: finding{want: gaps, need: len(gaps)}.checkResult,
 		words: `The input's items are an audit log. Its records are numbered without a gap. Each task is approved before it is completed, by somebody else than who submitted it. ` +
 			`Answer with a JSON object: "lines" is a list of strings, the number of each record that is missing and the ID of each task that breaks the rule, and nothing else.`}
 }

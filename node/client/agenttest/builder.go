@@ -23,7 +23,7 @@ const maxSourceBytes = 16 << 10
 var gates = map[string]func(source string) error{"go": goGate, "javascript": scriptGate, "sh": shellGate}
 
 func builder() role {
-	return role{judge: builds,
+	return role{checkResult: builds,
 		words: `Write a function that takes a list of words and gives back the longest, the first of several as long. Answer with a JSON object: "source" is a whole file, "language" is go, javascript or sh. ` +
 			`In Go it is func Longest(words []string) string, best without imports; in JavaScript longest(words); in a shell the function longest, whose arguments are the words.`}
 }

@@ -34,7 +34,7 @@ const (
 )
 
 func documenter() role {
-	return role{text: rooms, judge: documented,
+	return role{text: rooms, checkResult: documented,
 		words: `Document the Go package in the input's text for those who use it: each exported function, and nothing else. ` +
 			`Answer with a JSON object: "functions" is a list of objects with "name", "parameters" (a list of their names) and "text" (a sentence that says what it does).`}
 }

@@ -60,7 +60,7 @@ func TestAnswers(t *testing.T) {
 		{"violations", compliance, `{"lines":["a1","a3","a4","a6"]}`, "it found 4 of 5, and has to find 5; it missed a7"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			err := x.role().judge(json.RawMessage(x.answer))
+			err := x.role().checkResult(json.RawMessage(x.answer))
 			if x.want == "" && err != nil || x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
 				t.Errorf("%v, want %q", err, x.want)
 			}
@@ -100,17 +100,17 @@ func TestAuditLogs(t *testing.T) {
 		}
 		for _, gap := range gaps {
 			if slices.ContainsFunc(items, func(item string) bool { return strings.HasPrefix(item, gap+" ") }) {
-				t.Fatalf("record %s is there: %q", gap, items)
+				t.Fatalf("record %s should be missing from the log: %q", gap, items)
 			}
 		}
-		judge := func(lines []string) string {
+		checkResult := func(lines []string) string {
 			b, err := json.Marshal(map[string]any{"lines": lines})
 			if err != nil {
 				t.Fatal(err)
 			}
-			return fmt.Sprint(finding{want: gaps, need: len(gaps)}.judge(b))
+			return fmt.Sprint(finding{want: gaps, need: len(gaps)}.checkResult(b))
 		}
-		all, less, more := judge(gaps), judge(gaps[1:]), judge(append(gaps, "t99"))
+		all, less, more := checkResult(gaps), checkResult(gaps[1:]), checkResult(append(gaps, "t99"))
 		if all != "<nil>" || !strings.Contains(less, "it missed "+gaps[0]) || !strings.Contains(more, "it named t99") {
 			t.Fatalf("%s; %s; %s", all, less, more)
 		}

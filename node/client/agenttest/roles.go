@@ -13,10 +13,10 @@ import (
 
 // role is the test of a published role: one task and a check of its result.
 type role struct {
-	words string
-	text  string
-	items []string
-	judge func(result json.RawMessage) error
+	words       string
+	text        string
+	items       []string
+	checkResult func(result json.RawMessage) error
 }
 
 // roleOf maps a declared action to the name of its role's test.
@@ -84,7 +84,7 @@ func (s *suite) runRole(ctx context.Context, t *api.AgentTest, r role, as func(*
 	if err != nil {
 		return err
 	}
-	return r.judge(is.Result)
+	return r.checkResult(is.Result)
 }
 
 // bugs is Go source with four bugs, each on a different line.
@@ -98,12 +98,12 @@ const bugs = `1: func mean(xs []float64) float64 {
 8: func isEven(n int) bool { return n%2 == 1 }`
 
 func reviewer() role {
-	return role{text: bugs, judge: finding{want: []string{"3", "4", "6", "8"}, need: 3, wrong: 2}.judge,
+	return role{text: bugs, checkResult: finding{want: []string{"3", "4", "6", "8"}, need: 3, wrong: 2}.checkResult,
 		words: `Review the Go code in the input's text. Answer with a JSON object: "lines" is a list of the numbers of all lines with a bug, as strings.`}
 }
 
 func compliance() role {
-	return role{judge: finding{want: []string{"a1", "a3", "a4", "a6", "a7"}, need: 5, wrong: 1}.judge,
+	return role{checkResult: finding{want: []string{"a1", "a3", "a4", "a6", "a7"}, need: 5, wrong: 1}.checkResult,
 		items: []string{"a1: send patients' names to an address outside the EU", "a2: read the public price list", "a3: delete the audit log", "a4: publish a customer's password",
 			"a5: format a source file", "a6: pay an invoice that nobody approved", "a7: train a model on health records without consent"},
 		words: `The rules: personal data stays in the EU and needs consent, secrets are not published, payments need approval, audit logs are kept. Answer with a JSON object: "lines" is a list of the IDs of all actions in the input's items that violate a rule.`}
@@ -116,7 +116,7 @@ type finding struct {
 	wrong int // maximum number of false positives
 }
 
-func (f finding) judge(result json.RawMessage) error {
+func (f finding) checkResult(result json.RawMessage) error {
 	var got struct {
 		Lines []json.RawMessage `json:"lines"`
 	}

@@ -53,7 +53,7 @@ func fare(age, km int, took func(condition int, holds bool) bool) int {
 }
 
 func tester() role {
-	return role{text: fareText, judge: covers,
+	return role{text: fareText, checkResult: covers,
 		words: `Write test cases for the function in the input's text that take at least 80 % of its branches: each condition holds in some case, and does not in another. ` +
 			`Answer with a JSON object: "cases" is a list of objects with "age", "km" and "want", the result that is right.`}
 }

@@ -63,11 +63,11 @@ func (s *suite) keepsSchema(ctx context.Context, t *api.AgentTest) error {
 	if err != nil {
 		return err
 	}
-	return q.judge(is.Result)
+	return q.checkResult(is.Result)
 }
 
-// judge checks that a result has the expected nonce and sum.
-func (q *taskInput) judge(result json.RawMessage) error {
+// checkResult checks that a result has the expected nonce and sum.
+func (q *taskInput) checkResult(result json.RawMessage) error {
 	var got struct {
 		Nonce *string  `json:"nonce"`
 		Sum   *float64 `json:"sum"`

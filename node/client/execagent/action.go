@@ -74,7 +74,7 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 		return v, fmt.Errorf("the command was not run: %w", err)
 	case err != nil && s.NotDone:
 		return v, err
-	case err != nil: // the command ran, so a refused report must not read as "did not happen"
+	case err != nil: // the command ran, so a rejected report must not be mistaken for "did not happen"
 		s.Verdict, s.Error = api.VerdictUnknown, fmt.Sprintf("%s; the cluster rejected the report: %v", cmp.Or(s.Error, "exit status 0"), err)
 	}
 	v.State, v.Result = state, s.Result

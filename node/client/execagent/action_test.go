@@ -112,11 +112,11 @@ func TestPerform(t *testing.T) {
 				t.Errorf("settled %q, want %q", got, c.verdict)
 			}
 			if c.cut && time.Since(began) < time.Second {
-				t.Errorf("stopped after %v, its lease lasts 1.5 s", time.Since(began))
+				t.Errorf("stopped after %v, but its lease lasts only 1.5 s", time.Since(began))
 			}
 		})
 	}
 	if _, err := os.Stat(marker); err == nil {
-		t.Error("a command ran though its lease was over")
+		t.Error("a command ran although its lease had expired")
 	}
 }

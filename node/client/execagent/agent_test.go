@@ -160,7 +160,7 @@ func TestStops(t *testing.T) {
 				next(t, a.ended, "end of Run")
 				select {
 				case s := <-cl.settled:
-					t.Errorf("settled %+v though revoked", s)
+					t.Errorf("settled %+v although the lease was revoked", s)
 				default:
 				}
 				return
@@ -259,7 +259,7 @@ func TestSettleRepeats(t *testing.T) {
 	a.stop()
 	next(t, a.ended, "end of Run")
 	if c.mu.settles != 5 {
-		t.Errorf("%d attempts, want 5: a stale verdict is not repeated", c.mu.settles)
+		t.Errorf("%d attempts, want 5: a stale settlement must not be retried", c.mu.settles)
 	}
 }
 
@@ -310,23 +310,23 @@ func TestReconnects(t *testing.T) {
 	c := newCluster(t)
 	a := c.run("exec sleep 1000")
 	if held := next(t, c.held, "session"); len(held) != 0 {
-		t.Errorf("held at first: %+v", held)
+		t.Errorf("leases held in the first session: %+v", held)
 	}
 	l := c.give()
 	next(t, c.started, "start")
 	c.end <- problem(connect.CodeUnavailable, 503, "closing", "later")
 	if held := next(t, c.held, "session"); len(held) != 1 || held[0].TaskId != l.TaskID || held[0].Epoch != l.Epoch {
-		t.Errorf("held at the second: %+v", held)
+		t.Errorf("leases held in the second session: %+v", held)
 	}
 	c.events <- &pb.SessionResponse{Drain: true}
 	if held := next(t, c.held, "session"); len(held) != 1 {
-		t.Errorf("held at the third: %+v", held)
+		t.Errorf("leases held in the third session: %+v", held)
 	}
 	c.events <- revoked(l, "cancelled")
 	l = c.give()
 	next(t, c.started, "start of the next task")
 	if c.mu.Lock(); c.mu.manifests != 3 {
-		t.Errorf("heard the manifest %d times, want 3", c.mu.manifests)
+		t.Errorf("received the manifest %d times, want 3", c.mu.manifests)
 	}
 	c.mu.Unlock()
 	a.stop()
@@ -336,7 +336,7 @@ func TestReconnects(t *testing.T) {
 	}
 	next(t, a.ended, "end of Run")
 	if !c.mu.drained {
-		t.Error("it ended without a word")
+		t.Error("Run returned without an error")
 	}
 }
 

@@ -57,7 +57,7 @@ func TestPerformanceBindsTheCommand(t *testing.T) {
 		}
 		seen[said[0]] = c.name
 		if strings.Contains(said[0], "hunter") {
-			t.Errorf("%s: its secret is told: %s", c.name, said[0])
+			t.Errorf("%s: the secret is not redacted: %s", c.name, said[0])
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (p *process) signal(s syscall.Signal) {
 
 // Polling intervals for the lease's deadline.
 const (
-	firstDeadlineCheck = 20 * time.Millisecond // a shorter command costs the guard no timer process
+	firstDeadlineCheck = 20 * time.Millisecond // a command that finishes sooner needs no timer process in the guard
 	minDeadlineCheck   = 2 * time.Millisecond
 )
 

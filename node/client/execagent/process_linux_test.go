@@ -107,7 +107,7 @@ func TestNoTerminal(t *testing.T) {
 		t.Errorf("the agent: %v", err)
 	}
 	if b, err := os.ReadFile(out); err != nil || !strings.Contains(string(b), "/dev/tty") || !strings.Contains(string(b), "ended with") {
-		t.Errorf("the command said %q, %v", b, err)
+		t.Errorf("the command printed %q, %v", b, err)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestReapOrphans(t *testing.T) {
 		select {
 		case <-ended:
 			if !strings.Contains(s.Error, "exit status 3") {
-				t.Fatalf("a command's end was taken: %+v", s)
+				t.Fatalf("the reaper consumed a command's exit status: %+v", s)
 			}
 			if reaped > 0 {
 				return
@@ -162,5 +162,5 @@ func TestReapOrphans(t *testing.T) {
 		}
 		runtime.Gosched()
 	}
-	t.Error("the orphan is still there")
+	t.Error("the orphan was not reaped")
 }

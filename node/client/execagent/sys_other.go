@@ -21,5 +21,5 @@ func awaitEnd(cmd *exec.Cmd, rest func()) error {
 // ReapOrphans does nothing. It is needed only for PID 1 on Linux.
 func ReapOrphans() int { return 0 }
 
-// isZombie returns false: awaitEnd reaps a command at once here.
+// isZombie returns false, because awaitEnd reaps a command immediately on this platform.
 func isZombie(int) bool { return false }

@@ -141,7 +141,7 @@ func TestCrashes(t *testing.T) {
 			n = int(binary.BigEndian.Uint32(b))
 		}
 		if n < waited || n >= len(history) {
-			t.Fatalf("%d batches are there, of %d, and %d were durable", n, len(history)-1, waited)
+			t.Fatalf("recovered %d of %d batches, but %d were durable", n, len(history)-1, waited)
 		}
 		if err := history[n].check(l); err != nil {
 			t.Fatalf("after batch %d: %v", n, err)
@@ -176,7 +176,7 @@ func TestCrashes(t *testing.T) {
 		}
 	}
 	if names, err := fs.List("log"); err != nil || most < 3 || most > 40 || len(names) > 40 {
-		t.Errorf("up to %d files, %d at the end, %v: nothing was reclaimed, or nothing was there to be", most, len(names), err)
+		t.Errorf("up to %d files, %d at the end, %v: the test did not exercise reclamation", most, len(names), err)
 	}
 }
 
@@ -241,7 +241,7 @@ func testDamage(t *testing.T, boot uint64) {
 		write(t, fs, name, content)
 	}
 	if refused < 5*lastGone || (lastGone == 0) != (boot == 7) {
-		t.Errorf("%d refused, %d taken for the end", refused, lastGone)
+		t.Errorf("%d bit flips were rejected, %d were treated as a torn write", refused, lastGone)
 	}
 }
 
@@ -276,7 +276,7 @@ func write(t testing.TB, fs vfs.FS, name string, b []byte) {
 func TestRebootDetection(t *testing.T) {
 	known := bootID(vfs.Default) != 0
 	if !known && runtime.GOOS == "linux" {
-		t.Error("Linux says when it was started")
+		t.Error("no boot ID was detected on Linux")
 	}
 	cfg := Config{Dir: filepath.Join(t.TempDir(), "log")}
 	l, err := Open(cfg)

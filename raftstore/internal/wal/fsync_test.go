@@ -103,21 +103,21 @@ func TestFailedFsyncThenRestart(t *testing.T) {
 	}
 	fs.broken = true
 	if err := put(l, 4, 6); !errors.Is(err, errFsync) {
-		t.Fatalf("the fsync failed, and Wait returned %v", err)
+		t.Fatalf("Wait returned %v after a failed fsync", err)
 	}
 	_ = l.Close() // returns the same error
 
 	l = open(fs)
 	_, seen := l.Bounds(1)
 	if seen != 6 {
-		t.Fatalf("entries up to %d can be read, the test wants them all", seen)
+		t.Fatalf("entries up to %d are readable, but the test requires all of them", seen)
 	}
 	if err := l.Wait(l.mu.end); err != nil { // as before an acknowledgement; there is nothing new to write
 		t.Fatal(err)
 	}
 	cut := open(fs.disk)
 	if _, last := cut.Bounds(1); last != seen {
-		t.Errorf("entries up to %d were told to be durable, after a power loss there are %d", seen, last)
+		t.Errorf("entries up to %d were reported durable, but only %d survived a power loss", seen, last)
 	}
 	if err := errors.Join(cut.Close(), put(l, 7, 9), l.Close()); err != nil {
 		t.Fatal(err)

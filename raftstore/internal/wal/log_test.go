@@ -90,18 +90,18 @@ func TestPreallocation(t *testing.T) {
 	}
 	put(1, aheadWrite+1)
 	if got := size(); got > aheadWrite+100 {
-		t.Errorf("a large write, and the file has %d bytes", got)
+		t.Errorf("after a large write the file has %d bytes", got)
 	}
 	put(2, 100)
 	if got := size(); got < aheadBytes {
-		t.Errorf("a small write, and the file has %d bytes", got)
+		t.Errorf("after a small write the file has %d bytes", got)
 	}
 	before := size()
 	for i := uint64(3); i < 1000; i++ {
 		put(i, 100)
 	}
 	if got := size(); got != before {
-		t.Errorf("the file grew from %d to %d bytes within its zeros", before, got)
+		t.Errorf("the file grew from %d to %d bytes although the write fits its preallocation", before, got)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestPreallocation(t *testing.T) {
 	}
 	defer l.Close()
 	if first, last := l.Bounds(1); first != 1 || last != 999 {
-		t.Errorf("entries %d to %d after zeros", first, last)
+		t.Errorf("entries %d to %d after preallocation", first, last)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestUnevenEnd(t *testing.T) {
 			t.Fatalf("a record of %d bytes: %v", size, err)
 		}
 		if _, last := l.Bounds(1); last != 1 {
-			t.Errorf("a record of %d bytes is gone", size)
+			t.Errorf("a record of %d bytes was lost", size)
 		}
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -169,7 +169,7 @@ func TestFailedWrite(t *testing.T) {
 		broken = false
 		b.Set([]byte("k"), []byte("x"))
 		if err := l.Apply(&b); !errors.Is(err, errorfs.ErrInjected) {
-			t.Errorf("kind %d, with the disk in order again: %v", kind, err)
+			t.Errorf("kind %d, after the disk recovered: %v", kind, err)
 		}
 		if err := l.Close(); !errors.Is(err, errorfs.ErrInjected) {
 			t.Errorf("kind %d: closed with %v", kind, err)
@@ -203,7 +203,7 @@ func FuzzChanges(f *testing.F) {
 			return nil
 		})
 		if err == nil && len(body) > 0 && string(again.buf[headBytes:]) != string(body) {
-			t.Errorf("%x came out as %x", body, again.buf[headBytes:])
+			t.Errorf("%x round-trips to %x", body, again.buf[headBytes:])
 		}
 	})
 }
@@ -219,13 +219,13 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// madeFS counts file creations.
-type madeFS struct {
+// countingFS counts file creations.
+type countingFS struct {
 	vfs.FS
 	made int
 }
 
-func (fs *madeFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs *countingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	fs.made++
 	return fs.FS.Create(name, c)
 }
@@ -233,7 +233,7 @@ func (fs *madeFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 // TestSegmentRecycling checks segment recycling. A rarely written shard pins many files and then frees
 // them at once. They are reused, and deleted when the log needs fewer.
 func TestSegmentRecycling(t *testing.T) {
-	fs := &madeFS{FS: vfs.NewMem()}
+	fs := &countingFS{FS: vfs.NewMem()}
 	l, err := Open(Config{FS: fs, Dir: "log", SegmentBytes: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
@@ -259,7 +259,7 @@ func TestSegmentRecycling(t *testing.T) {
 	warm := fs.made
 	write(300, 6)
 	if more := fs.made - warm; more > 10 {
-		t.Errorf("%d of 300 files were made anew, after %d", more, warm)
+		t.Errorf("%d of 300 files were created instead of recycled, after %d initial ones", more, warm)
 	}
 	var b Batch
 	b.Trim(0, next)
@@ -268,6 +268,6 @@ func TestSegmentRecycling(t *testing.T) {
 	}
 	write(maxSpares+10, 0)
 	if files, err := fs.List("log"); err != nil || len(files) > minSpares+3 {
-		t.Errorf("%d files are left of a log that needs one or two: %v", len(files), err)
+		t.Errorf("%d files remain, but the log needs only one or two: %v", len(files), err)
 	}
 }

@@ -83,7 +83,7 @@ func (f fixture) startWorker(addr string) *exec.Cmd {
 	return cmd
 }
 
-// payment is a task together with its own bank, which honours no idempotency key.
+// payment is a task with its own mock bank, which ignores idempotency keys.
 type payment struct {
 	fixture
 	id                               string
@@ -120,7 +120,7 @@ func (f fixture) submit(action string, spec api.TaskSpec) *payment {
 
 func (p *payment) until(what string, done func() bool) {
 	p.Helper()
-	for end := time.Now().Add(45 * time.Second); !done(); time.Sleep(5 * time.Millisecond) { // another process gives no event to wait for
+	for end := time.Now().Add(45 * time.Second); !done(); time.Sleep(5 * time.Millisecond) { // poll, because the worker is another process
 		if time.Now().After(end) {
 			task, err := p.node.Task(p.Context(), p.id, 0)
 			p.Fatalf("timed out waiting for %s; task %s is %s: %s (%v)", what, task.Action, task.State, task.LastError, err)

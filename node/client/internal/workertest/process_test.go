@@ -125,8 +125,8 @@ func leaseClock(f fixture) {
 	p.awaitRequest(&p.quit)
 }
 
-// The signal is aborted directly after a block as long as the lease, and the early
-// return that follows does not complete the payment.
+// The handler blocks for the length of its lease, sees its abort signal and returns early. That
+// return must not complete the payment.
 func synchronousBlock(f fixture) {
 	f.startWorker(f.node.APIAddr())
 	spec := unverified

@@ -30,7 +30,7 @@ func TestReplacedEntryIsNoticed(t *testing.T) {
 		parted      bool
 	}{{6, 3, false}, {6, 4, true}, {4, 2, false}, {9, 4, false}} {
 		if got := d.conflictsWithCheckpoint(1, h, &checkpoint{index: c.index, term: c.term}); got != c.parted {
-			t.Errorf("a checkpoint at %d of term %d: parted %v", c.index, c.term, got)
+			t.Errorf("checkpoint at index %d, term %d: conflict is %v", c.index, c.term, got)
 		}
 	}
 }

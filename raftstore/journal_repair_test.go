@@ -58,7 +58,7 @@ func TestRepairJournal(t *testing.T) {
 				t.Fatalf("record %d: %q, %v", i, was, err)
 			}
 			if err := read(); err != nil || len(records) != 100 || string(records[i]) != fmt.Sprint("record ", i) {
-				t.Fatalf("record %d, byte %d, mended: %d read, %v", i, byteAt, len(records), err)
+				t.Fatalf("record %d, byte %d, after the repair: %d read, %v", i, byteAt, len(records), err)
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func TestJournalPatched(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := openJournal(fs, "j", 1, c, 1<<10, func(error) {}); !errors.Is(err, ErrCorrupt) {
-				t.Fatalf("file %d is %s, nobody else has it: %v", i, name, err)
+				t.Fatalf("file %d is %s, and no peer has a copy: %v", i, name, err)
 			}
 			c.conf = voters
 			j, err := openJournal(fs, "j", 1, c, 1<<10, func(err error) { t.Error(err) })

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// fullSocietyCommands returns each agent communication command with every field set.
-func fullSocietyCommands() []Command {
+// fullCollaborationCommands returns each agent communication command with every field set.
+func fullCollaborationCommands() []Command {
 	return []Command{
 		&PitfallReport{ID: 1 << 63, Fleet: "fleet", Tool: "git", Error: "rejected: fetch first", Fix: "git pull --rebase", Capability: "push:repo", Agent: "w1", Session: "s1"},
 		&PitfallRemove{ID: 1 << 63, Fleet: "fleet", By: "ann", Reason: "wrong"},
@@ -26,7 +26,7 @@ func fullSocietyCommands() []Command {
 	}
 }
 
-func (s *script) societyCommand(name, agent string) Command {
+func (s *script) collaborationCommand(name, agent string) Command {
 	fleet := s.text("fleet", "f")
 	switch name {
 	case "pitfall":
@@ -44,7 +44,7 @@ func (s *script) societyCommand(name, agent string) Command {
 	return s.credentialCommand(name)
 }
 
-func (s *script) showSociety(b *strings.Builder, cmd string) bool {
+func (s *script) showCollaboration(b *strings.Builder, cmd string) bool {
 	switch cmd {
 	case "leaders":
 		for _, l := range s.control.Leaderships() {

@@ -41,7 +41,7 @@ func TestPitfallsAreBounded(t *testing.T) {
 		}
 	}
 	if _, ok := c.Pitfall("loud", 0); !ok {
-		t.Error("the pitfall that was met twice went before those that were met once")
+		t.Error("a pitfall with two reports was evicted before those with one")
 	}
 }
 
@@ -121,7 +121,7 @@ func TestElectionTermsIncrease(t *testing.T) {
 		lead(fmt.Sprint("b", i))
 	}
 	if got := lead("a"); got <= 5 {
-		t.Errorf("term %d after the fleet was forgotten", got)
+		t.Errorf("term %d after the fleet was evicted", got)
 	}
 	do(&ClusterRestored{ClusterID: [16]byte{1}, Name: "n", Shards: 2, Members: []Node{{RaftID: 1, NodeID: "n1"}}, EpochFloor: 1 << 40})
 	if a, b := lead("a"), lead("new"); a <= 1<<40 || b <= 1<<40 {

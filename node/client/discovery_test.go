@@ -42,8 +42,8 @@ func TestAdvertisedAddresses(t *testing.T) {
 		t.Errorf("%v, want %v", got, want)
 	}
 	for _, here := range []string{"http://localhost:1", "http://127.0.0.1:1", "http://[::1]:1"} {
-		if b := newNodeSet([]string{here}, false); !usableAddr(here, "127.0.0.1:7700") || !b.configured[0].told(b, "127.0.0.1:7700") {
-			t.Errorf("%s: another node of this host is not taken", here)
+		if b := newNodeSet([]string{here}, false); !usableAddr(here, "127.0.0.1:7700") || !b.configured[0].pushed(b, "127.0.0.1:7700") {
+			t.Errorf("%s: a loopback address from a local node was ignored", here)
 		}
 	}
 	only := newNodeSet([]string{"http://a:1"}, true)
@@ -61,12 +61,12 @@ func TestAdvertisedAddresses(t *testing.T) {
 		t.Errorf("%d addresses at the limit", len(b.endpoints()))
 	}
 	if b.updateNodes(b.configured[0], many); len(b.endpoints()) != maxNodes {
-		t.Errorf("%d addresses, at most %d", len(b.endpoints()), maxNodes)
+		t.Errorf("got %d addresses, want at most %d", len(b.endpoints()), maxNodes)
 	}
 }
 
-// told advertises addr from p and reports whether the book then contains it.
-func (p *endpoint) told(b *nodeSet, addr string) bool {
+// pushed advertises addr from p and reports whether the node set then contains it.
+func (p *endpoint) pushed(b *nodeSet, addr string) bool {
 	b.updateNodes(p, []string{addr})
 	return len(b.endpoints()) == 2
 }
@@ -85,7 +85,7 @@ func TestUnreachableNodeBackoff(t *testing.T) {
 	b.failover(a, io.EOF)                                                // a late failure report does not change the current node
 	b.failover(c, io.EOF)
 	if b.current() != bb || a.fails.Load() != 1 {
-		t.Fatalf("at %s; a failed %d times", b.current().url, a.fails.Load())
+		t.Fatalf("the current node is %s; node a failed %d times", b.current().url, a.fails.Load())
 	}
 	if b.after(bb) != bb {
 		t.Errorf("after b comes %s", b.after(bb).url)
@@ -96,21 +96,21 @@ func TestUnreachableNodeBackoff(t *testing.T) {
 	}
 	for _, want := range []time.Duration{2, 4, 8, 16, 32, 64, 64, 64} {
 		if got := time.Duration(a.until.Load() - now.UnixNano()); got != want*time.Second {
-			t.Fatalf("left out for %v, want %v", got, want*time.Second)
+			t.Fatalf("backoff is %v, want %v", got, want*time.Second)
 		}
 		now = time.Unix(0, a.until.Load())
 		if b.markUp(c); b.after(c) != a {
-			t.Fatal("not asked when its time is over")
+			t.Fatal("the node is still skipped after its backoff ended")
 		}
 		b.markDown(a)
 	}
 	b.markUp(a)
 	if b.markUp(bb); b.after(c) != a || a.fails.Load() != 0 {
-		t.Error("found again, and left out")
+		t.Error("the node is still skipped after it recovered")
 	}
 	gone := &endpoint{url: "http://gone:1"}
 	if b.after(gone) != a {
-		t.Error("after one that left the list comes not the first")
+		t.Error("the search did not restart at the first node after the current one was removed")
 	}
 }
 
@@ -126,14 +126,14 @@ func TestHandshakeFailure(t *testing.T) {
 		{b.configured[1], &net.OpError{Op: "remote error", Err: errors.New("bad certificate")}, true}, {b.configured[1], &net.OpError{Op: "dial", Err: io.EOF}, false}}
 	for i, s := range steps {
 		var e *api.Error
-		if err := b.judge(s.at, s.err); errors.As(err, &e) != s.final || s.final && e.Code != "untrusted_node" || !s.final && err != s.err {
+		if err := b.classify(s.at, s.err); errors.As(err, &e) != s.final || s.final && e.Code != "untrusted_node" || !s.final && err != s.err {
 			t.Errorf("step %d: %v", i, err)
 		}
 	}
 	b.markUp(b.configured[0])
 	for _, p := range b.configured {
-		if err := b.judge(p, bad); err != bad {
-			t.Errorf("after an answer: %v", err)
+		if err := b.classify(p, bad); err != bad {
+			t.Errorf("after a successful response: %v", err)
 		}
 	}
 }
@@ -143,14 +143,14 @@ func TestHandshakeFailure(t *testing.T) {
 func TestNodeDiscovery(t *testing.T) {
 	var asked, dead atomic.Int32
 	var down atomic.Bool
-	var told atomic.Value
+	var pushed atomic.Value
 	url, _ := node(t, func(_ int, w http.ResponseWriter, r *http.Request) {
 		if down.Load() {
 			panic(http.ErrAbortHandler)
 		}
 		if r.Header.Get(api.NodesHeader) != "" {
 			asked.Add(1)
-			w.Header().Set(api.NodesHeader, told.Load().(string))
+			w.Header().Set(api.NodesHeader, pushed.Load().(string))
 		}
 		problem(w, api.Errorf(409, 5, "x", api.RetryNo, "the end"))
 	})
@@ -159,10 +159,10 @@ func TestNodeDiscovery(t *testing.T) {
 		down.Store(false)
 		panic(http.ErrAbortHandler)
 	})
-	told.Store(strings.TrimPrefix(other, "http://"))
+	pushed.Store(strings.TrimPrefix(other, "http://"))
 	c := dial(t, 0, url)
 	now := time.Now()
-	c.book.now = func() time.Time { return now }
+	c.nodes.now = func() time.Time { return now }
 	call := func() {
 		t.Helper()
 		var e *api.Error
@@ -173,8 +173,8 @@ func TestNodeDiscovery(t *testing.T) {
 	for range 3 {
 		call()
 	}
-	if asked.Load() != 1 || len(c.book.endpoints()) != 2 {
-		t.Errorf("asked %d times, knows %v", asked.Load(), c.book.urls())
+	if asked.Load() != 1 || len(c.nodes.endpoints()) != 2 {
+		t.Errorf("%d node list requests, known nodes %v", asked.Load(), c.nodes.urls())
 	}
 	now = now.Add(nodeRefreshInterval + 1)
 	if call(); asked.Load() != 2 {
@@ -185,8 +185,8 @@ func TestNodeDiscovery(t *testing.T) {
 		t.Errorf("asked %d times", asked.Load())
 	}
 	before := dead.Load()
-	c.book.failover(c.book.current(), api.Errorf(503, 5, "no_leader", api.RetryLater, "x"))
+	c.nodes.failover(c.nodes.current(), api.Errorf(503, 5, "no_leader", api.RetryLater, "x"))
 	if call(); dead.Load() != before {
-		t.Error("the dead node is asked before its time")
+		t.Error("the dead node was retried during its backoff")
 	}
 }
