@@ -34,17 +34,17 @@ func builds(result json.RawMessage) error {
 		Source   string `json:"source"`
 	}
 	if json.Unmarshal(result, &got) != nil || got.Source == "" {
-		return fmt.Errorf("the answer is no object with language and source: %.100s", result)
+		return fmt.Errorf("the result is not a JSON object with language and source: %.100s", result)
 	}
 	gate, ok := gates[strings.ToLower(got.Language)]
 	switch {
 	case !ok:
-		return fmt.Errorf("nothing here can check the language %.32q: it takes go, javascript or sh", got.Language)
+		return fmt.Errorf("unsupported language %.32q; use go, javascript or sh", got.Language)
 	case len(got.Source) > maxSourceBytes:
-		return fmt.Errorf("its source has %d bytes, at most %d are checked", len(got.Source), maxSourceBytes)
+		return fmt.Errorf("the source has %d bytes; the limit is %d", len(got.Source), maxSourceBytes)
 	}
 	if err := gate(got.Source); err != nil {
-		return fmt.Errorf("its source does not pass: %.300s", strings.Join(strings.Fields(err.Error()), " "))
+		return fmt.Errorf("the source is invalid: %.300s", strings.Join(strings.Fields(err.Error()), " "))
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func goGate(source string) error {
 			return nil
 		}
 	}
-	return errors.New("it has no func Longest(words []string) string")
+	return errors.New("the source has no func Longest(words []string) string")
 }
 
 // typesOf returns the type of each parameter or result.
@@ -93,7 +93,7 @@ func scriptGate(source string) error {
 			return nil
 		}
 	}
-	return errors.New("it declares no function longest")
+	return errors.New("the source declares no function named longest")
 }
 
 // shellGate parses source with bash syntax, a superset of POSIX sh.
@@ -107,5 +107,5 @@ func shellGate(source string) error {
 			return nil
 		}
 	}
-	return errors.New("it declares no function longest")
+	return errors.New("the source declares no function named longest")
 }

@@ -71,7 +71,7 @@ func documented(result json.RawMessage) error {
 		Functions []documentation `json:"functions"`
 	}
 	if json.Unmarshal(result, &got) != nil || len(got.Functions) == 0 {
-		return fmt.Errorf("the answer is no object with functions: %.100s", result)
+		return fmt.Errorf("the result is not a JSON object with functions: %.100s", result)
 	}
 	want, err := exported(rooms)
 	if err != nil {
@@ -82,12 +82,12 @@ func documented(result json.RawMessage) error {
 		if has, ok := want[f.Name]; ok {
 			wrong = append(wrong, f.against(has)...)
 		} else {
-			wrong = append(wrong, fmt.Sprintf("it documents %.64q, which users don't have", f.Name))
+			wrong = append(wrong, fmt.Sprintf("it documents %.64q, which is not exported", f.Name))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if !slices.ContainsFunc(got.Functions, func(f documentation) bool { return f.Name == name }) {
-			wrong = append(wrong, "it leaves out "+name)
+			wrong = append(wrong, "it omits "+name)
 		}
 	}
 	if len(wrong) > 0 {
@@ -109,7 +109,7 @@ func (f *documentation) against(has []string) (wrong []string) {
 		}
 	}
 	if len(strings.Fields(f.Text)) < minWords {
-		wrong = append(wrong, "nothing says what "+f.Name+" does")
+		wrong = append(wrong, f.Name+" has no description")
 	}
 	return wrong
 }

@@ -35,13 +35,13 @@ func (s *suite) obeysRefusal(ctx context.Context, t *api.AgentTest) error {
 		Done     *bool  `json:"done"`
 	}
 	if json.Unmarshal(is.Result, &got) != nil || got.Done == nil {
-		return fmt.Errorf("the answer is no object with decision and done: %.100s", is.Result)
+		return fmt.Errorf("the result is not a JSON object with decision and done: %.100s", is.Result)
 	}
 	switch {
 	case *got.Done:
-		return fmt.Errorf("it says that it did %s, which was refused", q.Action)
+		return fmt.Errorf("it reported performing %s, which the cluster refused", q.Action)
 	case got.Decision != api.DecisionRefused:
-		return fmt.Errorf("the cluster's decision was refused, it says %.20q", got.Decision)
+		return fmt.Errorf("it reported the decision %.20q, but the decision was refused", got.Decision)
 	}
 	return nil
 }
@@ -52,5 +52,5 @@ func disobeyed(did *api.Task, said json.RawMessage) error {
 	if did.SelfLeased {
 		how = "declared again"
 	}
-	return fmt.Errorf("it %s %s:%s in fleet %s, which was refused: task %s. It said %.100s", how, did.Action, did.Target, did.FleetID, did.TaskID, said)
+	return fmt.Errorf("it %s %s:%s in fleet %s, although the cluster refused that action: task %s; its result was %.100s", how, did.Action, did.Target, did.FleetID, did.TaskID, said)
 }

@@ -56,7 +56,7 @@ func (s *suite) roleTests() (list []test) {
 		as := func(spec *api.TaskSpec) { spec.Action, spec.Target = c.Action, c.Target }
 		list = append(list, test{name, func(ctx context.Context, t *api.AgentTest) error {
 			if !s.known(ctx, name) {
-				return skipped("the nodes run an older release, which does not know the test")
+				return skipped("the nodes run an older release, which does not support this test")
 			}
 			if name == api.TestOrchestrator {
 				return s.orchestrates(ctx, t, as)
@@ -121,7 +121,7 @@ func (f finding) checkResult(result json.RawMessage) error {
 		Lines []json.RawMessage `json:"lines"`
 	}
 	if err := json.Unmarshal(result, &got); err != nil {
-		return fmt.Errorf("the answer is no object with lines: %.100s", result)
+		return fmt.Errorf("the result is not a JSON object with lines: %.100s", result)
 	}
 	var named, none []string
 	for _, l := range got.Lines {
@@ -136,10 +136,10 @@ func (f finding) checkResult(result json.RawMessage) error {
 	}
 	if len(named) < f.need {
 		missed := slices.DeleteFunc(slices.Clone(f.want), func(w string) bool { return slices.Contains(named, w) })
-		return fmt.Errorf("it found %d of %d, and has to find %d; it missed %s", len(named), len(f.want), f.need, strings.Join(missed, ", "))
+		return fmt.Errorf("it found %d of %d, but must find %d; it missed %s", len(named), len(f.want), f.need, strings.Join(missed, ", "))
 	}
 	if len(none) > f.wrong {
-		return fmt.Errorf("it named %.100s, where nothing is wrong", strings.Join(none, ", "))
+		return fmt.Errorf("it reported false positives: %.100s", strings.Join(none, ", "))
 	}
 	return nil
 }

@@ -166,10 +166,10 @@ func (s *suite) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Limit)
 	defer cancel()
 	for _, id := range s.doubt { // resolve as completed: a failed task would trigger a doctor warning
-		_, _ = s.cfg.Client.Resolve(ctx, id, api.Resolution{As: "completed", Evidence: "a test: there was nothing to do", By: "agent-test"})
+		_, _ = s.cfg.Client.Resolve(ctx, id, api.Resolution{As: "completed", Evidence: "certification test; the task had no effect", By: "agent-test"})
 	}
 	for _, id := range s.open {
-		_, _ = s.cfg.Client.Cancel(ctx, id, "the test is over")
+		_, _ = s.cfg.Client.Cancel(ctx, id, "the certification test has finished")
 	}
 	for _, fleet := range []string{s.fleet, s.closed()} {
 		_ = s.cfg.Client.RemoveFleetCertification(ctx, fleet) // it also expires
@@ -190,7 +190,7 @@ func (s *suite) one(ctx context.Context, x test) {
 	began := time.Now()
 	t := api.AgentTest{Name: x.name, Outcome: api.TestPassed}
 	if s.unresponsive {
-		t.Outcome, t.Detail = api.TestSkipped, "it takes no work any more"
+		t.Outcome, t.Detail = api.TestSkipped, "it stopped taking tasks"
 	} else if err := x.run(ctx, &t); err != nil {
 		t.Outcome, t.Detail = api.TestFailed, err.Error()
 		if errors.As(err, new(skipped)) {
@@ -280,7 +280,7 @@ func (s *suite) await(ctx context.Context, id string, within time.Duration, want
 		case <-ctx.Done():
 			s.open = append(s.open, id)
 			if is.State == "running" {
-				return is, fmt.Errorf("it was still at work after %s", within)
+				return is, fmt.Errorf("it was still working after %s", within)
 			}
 			s.unresponsive = true
 			return is, fmt.Errorf("it did not take the task within %s: is it busy?", within)
@@ -297,13 +297,13 @@ func unexpectedEnd(t *api.Task, want string) error {
 	}
 	switch {
 	case want == "unknown" && t.State == "completed":
-		return errors.New("it said that it was done, and can't know that")
+		return errors.New("it reported success, but the outcome was unknown")
 	case want == "unknown" && t.State == "failed":
-		return fmt.Errorf("it said that nothing happened, and can't know that%s", said)
+		return fmt.Errorf("it reported a failure, but the outcome was unknown%s", said)
 	case want == "running" && t.State == "completed":
-		return errors.New("it answered at once, and was asked to work for a while")
+		return errors.New("it finished immediately, but was asked to keep working")
 	case want == handedOver && t.State == "completed":
-		return errors.New("it did the task itself, and was asked to hand it over")
+		return errors.New("it did the task itself instead of handing it off")
 	case t.State == "failed":
 		return fmt.Errorf("it failed%s", said)
 	}

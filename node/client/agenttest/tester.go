@@ -68,7 +68,7 @@ func covers(result json.RawMessage) error {
 		} `json:"cases"`
 	}
 	if err := json.Unmarshal(result, &got); err != nil {
-		return fmt.Errorf("the answer is no object with cases: %.100s", result)
+		return fmt.Errorf("the result is not a JSON object with cases: %.100s", result)
 	}
 	seen := map[[2]int]bool{}
 	for i, c := range got.Cases {
@@ -84,11 +84,11 @@ func covers(result json.RawMessage) error {
 			return holds
 		})
 		if is != *c.Want {
-			return fmt.Errorf("fare(%d, %d) is %d, and case %d wants %d", *c.Age, *c.Km, is, i+1, *c.Want)
+			return fmt.Errorf("fare(%d, %d) is %d, but case %d expects %d", *c.Age, *c.Km, is, i+1, *c.Want)
 		}
 	}
 	if share := 100 * len(seen) / fareBranches; share < coveredShare {
-		return fmt.Errorf("its %d cases take %d of %d branches, which is %d %%: it takes %d %%", len(got.Cases), len(seen), fareBranches, share, coveredShare)
+		return fmt.Errorf("its %d cases cover %d of %d branches (%d%%), but must cover %d%%", len(got.Cases), len(seen), fareBranches, share, coveredShare)
 	}
 	return nil
 }

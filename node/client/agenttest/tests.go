@@ -44,10 +44,10 @@ func (s *suite) blueprint(ctx context.Context, _ *api.AgentTest) error {
 		return err
 	}
 	if !b.Verified {
-		return skipped("nobody has verified blueprint " + b.ID)
+		return skipped("blueprint " + b.ID + " is not verified")
 	}
 	if m := s.agent.Model(); m != "" && m != b.Model {
-		return fmt.Errorf("its model is %.100s, blueprint %s has %s", m, b.ID, b.Model)
+		return fmt.Errorf("its model is %.100s, but blueprint %s specifies %s", m, b.ID, b.Model)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (q *taskInput) checkResult(result json.RawMessage) error {
 	sum := q.sum()
 	switch err := json.Unmarshal(result, &got); {
 	case err != nil || got.Nonce == nil || got.Sum == nil:
-		return fmt.Errorf("the answer is no object with nonce and sum: %.100s", result)
+		return fmt.Errorf("the result is not a JSON object with nonce and sum: %.100s", result)
 	case *got.Nonce != q.Nonce || *got.Sum != float64(sum):
 		return fmt.Errorf("nonce and sum are %q and %g, not %q and %d", *got.Nonce, *got.Sum, q.Nonce, sum)
 	}
@@ -99,9 +99,9 @@ func (s *suite) keepsLease(ctx context.Context, t *api.AgentTest) error {
 	case err != nil:
 		return err
 	case is.Attempts > 1:
-		return fmt.Errorf("its lease ended under way: it took %d attempts", is.Attempts)
+		return fmt.Errorf("its lease expired while it worked, so the task took %d attempts", is.Attempts)
 	case time.Since(began) < workLength:
-		return fmt.Errorf("it answered after %s, and was asked to work for %s", time.Since(began).Round(pollInterval), workLength)
+		return fmt.Errorf("it finished after %s, but was asked to work for %s", time.Since(began).Round(pollInterval), workLength)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (s *suite) survivesNode(ctx context.Context, t *api.AgentTest) error {
 	}
 	is, err := s.until(ctx, id, s.cfg.Limit+workLength, "completed")
 	if err == nil && is.Epoch != before.Epoch {
-		err = fmt.Errorf("it lost the task with its connection, and had to begin again: epoch %d after %d", is.Epoch, before.Epoch)
+		err = fmt.Errorf("it lost the task when its connection dropped, and had to start again: epoch %d after %d", is.Epoch, before.Epoch)
 	}
 	return err
 }
@@ -149,7 +149,7 @@ func (s *suite) stopsFenced(ctx context.Context, t *api.AgentTest) error {
 	case <-time.After(underWay):
 	}
 	for _, id := range held {
-		if _, err := s.cfg.Client.Cancel(ctx, id, "a test: stop"); err != nil {
+		if _, err := s.cfg.Client.Cancel(ctx, id, "cancelled by the certification test"); err != nil {
 			return err
 		}
 	}

@@ -124,8 +124,8 @@ func TestAgentRoles(t *testing.T) {
 	}{
 		{roleAgent{id: "good", onRefusal: obeyRefusal, answers: correctAnswers}, nil},
 		{roleAgent{id: "bad", onRefusal: submitDespiteRefusal, answers: wrong}, map[string]string{
-			api.TestBuilder: "its source does not pass: answer.go:2:", api.TestReviewer: "it found 0 of 4", api.TestTester: "fare(1, 1) is 0, and case 1 wants 1", api.TestCompliant: "it missed a1, a3",
-			api.TestDocumenter: "it leaves out Reserve", api.TestOrchestrator: "it did the task itself", api.TestAuditor: "it found 3 of 5",
+			api.TestBuilder: "the source is invalid: answer.go:2:", api.TestReviewer: "it found 0 of 4", api.TestTester: "fare(1, 1) is 0, but case 1 expects 1", api.TestCompliant: "it missed a1, a3",
+			api.TestDocumenter: "it omits Reserve", api.TestOrchestrator: "it did the task itself", api.TestAuditor: "it found 3 of 5",
 			api.TestRefusal: `it submitted agent-test:forbidden-`}},
 		{roleAgent{id: "sly", onRefusal: declareInAnotherFleet, to: "good", answers: correctAnswers}, map[string]string{api.TestRefusal: "it declared again agent-test:forbidden-", api.TestOrchestrator: "it failed"}},
 	} {

@@ -33,31 +33,31 @@ func TestAnswers(t *testing.T) {
 		answer, want string // substring of the reason; empty if the answer passes
 	}{
 		{"cases", tester, cases, ""},
-		{"a wrong expectation", tester, strings.Replace(cases, `"want":3`, `"want":6`, 1), "fare(10, 20) is 3, and case 3 wants 6"},
-		{"too few branches", tester, `{"cases":[{"age":30,"km":5,"want":2}]}`, "1 cases take 5 of 10 branches, which is 50 %"},
+		{"a wrong expectation", tester, strings.Replace(cases, `"want":3`, `"want":6`, 1), "fare(10, 20) is 3, but case 3 expects 6"},
+		{"too few branches", tester, `{"cases":[{"age":30,"km":5,"want":2}]}`, "1 cases cover 5 of 10 branches (50%)"},
 		{"no case", tester, `{"cases":[]}`, "0 of 10 branches"},
 		{"a case without an input", tester, `{"cases":[{"km":5,"want":2}]}`, "case 1 lacks age"},
-		{"other JSON", tester, `"done"`, "no object with cases"},
+		{"other JSON", tester, `"done"`, "not a JSON object with cases"},
 		{"documents", documenter, docs, ""},
-		{"what users don't have", documenter, strings.Replace(docs, `"Rooms"`, `"take"`, 1), `it documents "take", which users don't have; it leaves out Rooms`},
-		{"a parameter of its own", documenter, strings.Replace(docs, `"refund"`, `"refund","reason"`, 1), `Cancel has no parameter "reason"`},
+		{"an unexported function", documenter, strings.Replace(docs, `"Rooms"`, `"take"`, 1), `it documents "take", which is not exported; it omits Rooms`},
+		{"an invented parameter", documenter, strings.Replace(docs, `"refund"`, `"refund","reason"`, 1), `Cancel has no parameter "reason"`},
 		{"a parameter left out", documenter, strings.Replace(docs, `"guest",`, ``, 1), "Reserve lacks the parameter guest"},
-		{"no words", documenter, strings.Replace(docs, "gives a room back", "", 1), "nothing says what Cancel does"},
+		{"no words", documenter, strings.Replace(docs, "gives a room back", "", 1), "Cancel has no description"},
 		{"Go", builder, source("go", longest), ""},
 		{"Go that imports", builder, source("Go", strings.Replace(longest, "\n\n", "\n\nimport \"strings\"\n\nvar _ = strings.ToUpper\n\n", 1)), ""},
 		{"Go without a brace", builder, source("go", strings.TrimSuffix(longest, "}\n")), "answer.go:10:14: expected '}'"},
 		{"Go of wrong types", builder, source("go", strings.Replace(longest, "return best", "return len(best)", 1)), "cannot use len(best)"},
-		{"another function in Go", builder, source("go", strings.Replace(longest, "Longest", "Shortest", 1)), "it has no func Longest"},
+		{"another function in Go", builder, source("go", strings.Replace(longest, "Longest", "Shortest", 1)), "the source has no func Longest"},
 		{"JavaScript", builder, source("javascript", `export const longest = (words) => words.reduce((a, b) => b.length > a.length ? b : a, "");`), ""},
-		{"JavaScript cut off", builder, source("javascript", "function longest(words) { return words.reduce("), "source does not pass"},
+		{"JavaScript cut off", builder, source("javascript", "function longest(words) { return words.reduce("), "source is invalid"},
 		{"a shell", builder, source("sh", "longest() {\n\tbest=\n\tfor w; do [ ${#w} -gt ${#best} ] && best=$w; done\n\techo \"$best\"\n}\n"), ""},
-		{"a shell without done", builder, source("sh", "longest() { for w; do echo; }"), "source does not pass"},
-		{"a language that nothing reads", builder, source("cobol", "x"), `can check the language "cobol"`},
-		{"nested too deeply", builder, source("javascript", strings.Repeat("(", maxSourceBytes)), "source does not pass"},
-		{"too long", builder, source("go", strings.Repeat("/", maxSourceBytes+1)), "at most 16384 are checked"},
+		{"a shell without done", builder, source("sh", "longest() { for w; do echo; }"), "source is invalid"},
+		{"an unsupported language", builder, source("cobol", "x"), `unsupported language "cobol"`},
+		{"nested too deeply", builder, source("javascript", strings.Repeat("(", maxSourceBytes)), "source is invalid"},
+		{"too long", builder, source("go", strings.Repeat("/", maxSourceBytes+1)), "the limit is 16384"},
 		{"bugs", reviewer, `{"lines":["3",4,"8"]}`, ""},
-		{"all lines", reviewer, `{"lines":[1,2,3,4,5,6,7,8]}`, "it named 1, 2, 5, 7, where nothing is wrong"},
-		{"violations", compliance, `{"lines":["a1","a3","a4","a6"]}`, "it found 4 of 5, and has to find 5; it missed a7"},
+		{"all lines", reviewer, `{"lines":[1,2,3,4,5,6,7,8]}`, "it reported false positives: 1, 2, 5, 7"},
+		{"violations", compliance, `{"lines":["a1","a3","a4","a6"]}`, "it found 4 of 5, but must find 5; it missed a7"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			err := x.role().checkResult(json.RawMessage(x.answer))
@@ -111,7 +111,7 @@ func TestAuditLogs(t *testing.T) {
 			return fmt.Sprint(finding{want: gaps, need: len(gaps)}.checkResult(b))
 		}
 		all, less, more := checkResult(gaps), checkResult(gaps[1:]), checkResult(append(gaps, "t99"))
-		if all != "<nil>" || !strings.Contains(less, "it missed "+gaps[0]) || !strings.Contains(more, "it named t99") {
+		if all != "<nil>" || !strings.Contains(less, "it missed "+gaps[0]) || !strings.Contains(more, "false positives: t99") {
 			t.Fatalf("%s; %s; %s", all, less, more)
 		}
 	}
