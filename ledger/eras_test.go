@@ -3,12 +3,14 @@ package ledger
 import (
 	"fmt"
 	"os"
+	"runtime/debug"
 	"testing"
 )
 
 // TestMain shortens eras to 16 records so that every test spans many eras.
 func TestMain(m *testing.M) {
 	eraRecordsBits = 4
+	debug.SetGCPercent(400) // the heap is small, so the default would collect constantly
 	os.Exit(m.Run())
 }
 

@@ -51,7 +51,8 @@ func (t *Tasks) await(e *entry, on TaskID) {
 	}
 }
 
-// tooManyDependentsDetail returns the error detail for a task that has too many dependents.
+// tooManyDependentsDetail returns the error detail for a task that has too many dependents. The
+// text is also stored with a failed dependent, so it may change only with a new format.
 func tooManyDependentsDetail(id TaskID) string {
 	return fmt.Sprintf("%s is waited for by %d tasks, the most there may be", id, maxWatchers)
 }

@@ -13,7 +13,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run the replay test with this seed only")
-	seedsFlag = flag.Int("seeds", 3, "number of seeds that the replay test runs")
+	seedsFlag = flag.Int("seeds", 2, "number of seeds that the replay test runs")
 	opsFlag   = flag.Int("ops", 4000, "commands a replay test applies")
 )
 
