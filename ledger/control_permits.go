@@ -54,7 +54,7 @@ func (c *Control) agentPermit(x *AgentPermit) Outcome {
 	}
 	for _, s := range x.Capabilities {
 		if action, target, ok := strings.Cut(s, ":"); !ok || action == "" || target == "" || len(s) > 2*maxNameBytes+1 {
-			return invalidf("capability %.80q must have the form ACTION:TARGET, in at most %d bytes", s, maxCapabilityBytes)
+			return invalidf("capability %.80q must have the form ACTION:TARGET, in at most %d bytes", s, 2*maxNameBytes+1)
 		}
 	}
 	old, known := c.permits.value(x.Agent)
