@@ -72,7 +72,7 @@ func TestDigestComparison(t *testing.T) {
 	for id, digest := range map[uint64]uint64{2: 1, 3: 1, 4: 2} {
 		learner.note(id, digestPoint{digestEvery, digest})
 	}
-	if wrong, _ := learner.compareDigests(digestEvery, voters); !wrong {
+	if wrong, _ := learner.compare(digestEvery, voters); !wrong {
 		t.Error("a learner that diverged from the majority keeps running")
 	}
 }
