@@ -108,6 +108,7 @@ const (
 	kindBudgetPut
 	kindBudgetRemove
 	kindBudgetDraw
+	kindCredentialUpdate
 )
 
 // Outlet (outbound destination) commands.

@@ -147,6 +147,8 @@ var commands = [256]commandInfo{
 	kindTalliesImport:  onControl(Format3, (*Control).talliesImport),
 	kindTalliesAdd:     onControl(Format3, (*Control).talliesAdd),
 	kindScoresPut:      onControl(Format3, (*Control).scoresPut),
+
+	kindCredentialUpdate: onControl(Format3, (*Control).credentialUpdate),
 }
 
 // commandOf is a pointer to the command type T.

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,6 +49,25 @@ func (c *CredentialPut) Append(dst []byte) []byte {
 
 func (c *CredentialPut) read(r *reader) { c.Credential.read(r) }
 
+// CredentialUpdate is a [CredentialPut] with compare-and-swap. It is rejected with [Exists] unless
+// the stored credential has the expected digest.
+type CredentialUpdate struct {
+	Credential
+	Expect [32]byte // [CredentialDigest] of the credential that was read; zero if there was none
+}
+
+func (*CredentialUpdate) kind() kind { return kindCredentialUpdate }
+
+// Append implements Command.
+func (c *CredentialUpdate) Append(dst []byte) []byte {
+	return append(c.Credential.append(appendHead(dst, kindCredentialUpdate)), c.Expect[:]...)
+}
+
+func (c *CredentialUpdate) read(r *reader) {
+	c.Credential.read(r)
+	r.fixed(c.Expect[:])
+}
+
 // CredentialRemove deletes a credential.
 type CredentialRemove struct{ Name, By string }
 
@@ -62,6 +82,9 @@ func (c *CredentialRemove) read(r *reader) { c.Name, c.By = r.string(), r.string
 
 // Credentials returns the credentials, sorted by name. Callers must not modify them.
 func (c *Control) Credentials() []*Credential { return slices.Clone(c.credentials.rows) }
+
+// CredentialDigest returns the SHA-256 of all of a stored credential's fields.
+func CredentialDigest(x *Credential) [32]byte { return sha256.Sum256(x.append(nil)) }
 
 func (x *Credential) bad() string {
 	long, many := max(len(x.Name), len(x.Origin), len(x.Header), len(x.Fleet), len(x.Key), len(x.By)), 0
@@ -86,17 +109,33 @@ func (c *Control) keyRetired(key string) bool {
 }
 
 func (c *Control) credentialPut(x *CredentialPut) Outcome {
+	return c.storeCredential(&x.Credential, false)
+}
+
+func (c *Control) credentialUpdate(x *CredentialUpdate) Outcome {
+	var stored [32]byte
+	if old := c.credentials.get(x.Name); old != nil {
+		stored = CredentialDigest(old)
+	}
+	return c.storeCredential(&x.Credential, stored != x.Expect)
+}
+
+// storeCredential stores x unless it is stale, which means that it was derived from a credential
+// that has since changed. A retry of a command that was already applied succeeds even if stale.
+func (c *Control) storeCredential(x *Credential, stale bool) Outcome {
 	if detail := x.bad(); detail != "" {
 		return invalid(detail)
 	}
 	if c.keyRetired(x.Key) {
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
-	now := x.Credential
+	now := *x
 	old, known := c.credentials.value(x.Name)
 	switch now.Millis, old.Millis = c.now, c.now; {
 	case bytes.Equal(old.append(nil), now.append(nil)):
 		return Outcome{Replayed: true}
+	case stale:
+		return Outcome{Code: Exists, Detail: "the credential was changed or deleted after it was read"}
 	case !known && c.credentials.full():
 		return invalid(fmt.Sprintf("the limit of %d credentials is reached; remove unused credentials", MaxCredentials))
 	}

@@ -11,6 +11,7 @@ func fullCredentialCommands() []Command {
 	return []Command{
 		&CredentialPut{Credential{Name: "github", Origin: "https://api.example", Header: "Authorization: Bearer @-", Allow: []string{"GET /repos/**"}, Fleet: "fleet", Agents: []string{"w-*"},
 			Registered: true, Prices: []string{"m-*=3/15"}, Key: "sha256:01", Sealed: []byte{1, 2, 3}, By: "ann", Millis: 1_790_000_000_000}},
+		&CredentialUpdate{Credential{Name: "github", Allow: []string{"GET /a"}, Sealed: []byte{1}, Millis: 5}, [32]byte{1, 31: 2}},
 		&CredentialRemove{Name: "github", By: "ann"},
 		&SecretReseal{Name: "github", Was: [32]byte{1, 31: 2}, Key: "sha256:02", Sealed: []byte{4, 5}},
 		&CallsMade{Node: 1 << 40, Number: 7, Calls: []Call{{Millis: 1_790_000_000_000, Credential: "github", Actor: "ann", Agent: "w1", Fleet: "fleet",

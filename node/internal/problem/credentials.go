@@ -61,6 +61,8 @@ func RefusedCredential(name string, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
 		return NoCredential(name)
+	case ledger.Exists:
+		return revisionConflict.errorf("credential %.80q: %s", name, o.Detail)
 	case ledger.BadState:
 		return keyChanges.errorf("%s", o.Detail)
 	}

@@ -74,47 +74,6 @@ func purpose(x *ledger.Credential) string {
 	return strings.Join([]string{"credential", x.Name, x.Origin, x.Header}, "\x00")
 }
 
-// Put creates or updates a credential. Omitted settings keep their stored values unless in.Replace
-// is set. In-flight calls keep using the old secret.
-func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Credential, error) {
-	none := api.Credential{}
-	if n.ring == nil {
-		return none, problem.NoKeyForSecrets()
-	}
-	if err := n.Upgraded(ctx, "credentials"); err != nil {
-		return none, err
-	}
-	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
-		return none, problem.From(err)
-	}
-	old := (*n.all.Load())[in.Name]
-	if old != nil && !in.Replace {
-		inherit(&in, credentialToAPI(old.Credential))
-	}
-	if err := check(&in); err != nil {
-		return none, err
-	}
-	c := &ledger.CredentialPut{Credential: ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
-		Agents: in.Agents, Registered: in.While == api.WhileRegistered, Prices: in.Prices, CA: in.CA, By: in.By}}
-	key := n.ring.Now().Keys[0]
-	secret := in.Secret
-	if secret == "" {
-		if old == nil || purpose(old.Credential) != purpose(&c.Credential) || old.CA != in.CA {
-			return none, problem.InvalidCredential("the secret is required, unless you update a credential without changing its origin, CA or header")
-		}
-		var err error
-		if secret, err = n.secret(old); err != nil {
-			return none, err
-		}
-	}
-	c.Key, c.Sealed = key.Authority(), key.Seal([]byte(secret), purpose(&c.Credential))
-	if err := n.change(ctx, in.Name, c, problem.RefusedCredential); err != nil {
-		return none, err
-	}
-	c.Millis = n.LedgerMillis()
-	return credentialToAPI(&c.Credential), nil
-}
-
 // Remove deletes a credential. New calls can no longer use it.
 func (n *Credentials) Remove(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name

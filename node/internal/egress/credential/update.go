@@ -2,10 +2,83 @@ package credential
 
 import (
 	"cmp"
+	"context"
 	"strings"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
+
+// maxPutAttempts limits how often Put starts over because the credential changed concurrently.
+const maxPutAttempts = 16
+
+// Put creates or updates a credential. Omitted settings keep their stored values unless in.Replace
+// is set. In-flight calls keep using the old secret.
+func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Credential, error) {
+	if n.ring == nil {
+		return api.Credential{}, problem.NoKeyForSecrets()
+	}
+	if err := n.Upgraded(ctx, "credentials"); err != nil {
+		return api.Credential{}, err
+	}
+	for attempt := 1; ; attempt++ {
+		v, err := n.tryPut(ctx, in)
+		if err == nil || problem.From(err).Code != "revision_conflict" || attempt == maxPutAttempts {
+			return v, err
+		}
+	}
+}
+
+// tryPut merges in with the stored credential and writes the result. The write fails with
+// revision_conflict if the credential has changed in between, which it would otherwise undo.
+func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Credential, error) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return api.Credential{}, problem.From(err)
+	}
+	old := (*n.all.Load())[in.Name]
+	x, err := n.merge(in, old)
+	if err != nil {
+		return api.Credential{}, err
+	}
+	update := &ledger.CredentialUpdate{Credential: x}
+	if old != nil {
+		update.Expect = ledger.CredentialDigest(old.Credential)
+	}
+	var c ledger.Command = update
+	if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older formats have no compare-and-swap
+		c = &ledger.CredentialPut{Credential: x}
+	}
+	if err := n.change(ctx, in.Name, c, problem.RefusedCredential); err != nil {
+		return api.Credential{}, err
+	}
+	x.Millis = n.LedgerMillis()
+	return credentialToAPI(&x), nil
+}
+
+// merge validates in and returns the credential to store in place of old, which may be nil.
+func (n *Credentials) merge(in api.NewCredential, old *Parsed) (x ledger.Credential, err error) {
+	if old != nil && !in.Replace {
+		inherit(&in, credentialToAPI(old.Credential))
+	}
+	if err := check(&in); err != nil {
+		return x, err
+	}
+	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
+		Agents: in.Agents, Registered: in.While == api.WhileRegistered, Prices: in.Prices, CA: in.CA, By: in.By}
+	if in.Secret == "" {
+		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
+			return x, problem.InvalidCredential("the secret is required, unless you update a credential without changing its origin, CA or header")
+		}
+		if in.Secret, err = n.secret(old); err != nil {
+			return x, err
+		}
+	}
+	key := n.ring.Now().Keys[0]
+	x.Key, x.Sealed = key.Authority(), key.Seal([]byte(in.Secret), purpose(&x))
+	return x, nil
+}
 
 // inherit copies the stored settings that an update omits, so that replacing a secret lifts no
 // restriction. An empty list that is not nil clears its setting.

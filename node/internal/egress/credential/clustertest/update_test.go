@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"reflect"
+	"sync"
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
@@ -35,6 +36,31 @@ func TestUpdateKeepsOmittedSettings(t *testing.T) {
 		required.Replace = true
 		if got := put(required); got.FleetID != "" || got.Agents != nil || got.Prices != nil || got.While != api.WhileTask {
 			t.Errorf("replace kept settings: %+v", got)
+		}
+	})
+}
+
+// Replacing the secret must not restore the allowlist or fleet that a concurrent update replaced.
+func TestConcurrentUpdatesKeepEachOthersChanges(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		for round := range 6 {
+			wide := api.NewCredential{Name: "k", Origin: "https://api.example", Header: "X-Key: @-", Secret: "old", Allow: []string{"* /**"}, Replace: true}
+			if _, err := c.Admin.PutCredential(t.Context(), wide); err != nil {
+				t.Fatal(err)
+			}
+			narrow := []string{"GET /a"}
+			var updates sync.WaitGroup
+			for i, in := range []api.NewCredential{{Name: "k", Secret: "new"}, {Name: "k", Allow: narrow}, {Name: "k", FleetID: "prod"}} {
+				updates.Go(func() {
+					if _, err := c.Nodes[(round+i)%len(c.Nodes)].PutCredential(t.Context(), in); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			updates.Wait()
+			if got, err := c.Admin.Credential(t.Context(), "k"); err != nil || !reflect.DeepEqual(got.Allow, narrow) || got.FleetID != "prod" {
+				t.Fatalf("round %d: an update was lost: %+v, %v", round, got, err)
+			}
 		}
 	})
 }
