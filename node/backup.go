@@ -18,22 +18,17 @@ func (n *Node) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return c.Backup(ctx, shard, w)
-}
-
-// Backup streams a current snapshot of a shard that this node leads.
-func (n *core) Backup(ctx context.Context, shard uint32, w io.Writer) error {
-	if shard >= n.Shards {
+	if shard >= c.Shards {
 		return problem.NoShard(shard)
 	}
 	if shard == spec.ControlShard {
-		n.trust.Flush(ctx)
+		c.trust.Flush(ctx)
 	}
-	err := n.Store.Backup(ctx, shard, w)
-	var elsewhere *raftstore.NotLeaderError
+	err = c.Store.Backup(ctx, shard, w)
+	var notLeader *raftstore.NotLeaderError
 	switch {
-	case errors.As(err, &elsewhere), errors.Is(err, raftstore.ErrNoShard):
-		if leader, _ := n.Leaders.Of(shard); leader == 0 {
+	case errors.As(err, &notLeader), errors.Is(err, raftstore.ErrNoShard):
+		if leader, _ := c.Leaders.Of(shard); leader == 0 {
 			return problem.NoLeader(shard)
 		}
 		return problem.NotShardLeader(shard)

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
+	"github.com/quorate/quorate/node/internal/egress/remote"
 	"github.com/quorate/quorate/node/internal/egress/telemetry"
 	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/policy/quality"
@@ -58,6 +59,7 @@ type core struct {
 	secrets      *credential.Credentials
 	proxy        *proxy.Proxy
 	webhooks     *webhook.Service
+	remote       *remote.Service
 	ids          *identity.Identities
 
 	handoffs     *handoff.Handoffs
@@ -67,13 +69,45 @@ type core struct {
 	pitfalls     *pitfall.Pitfalls
 	messages     *message.Messages
 	leaders      *election.Leaders
-	spans        *telemetry.Telemetry // nil without an OTLP collector
+
+	services []any // in start order
 	*route.Router
 }
 
 // newCore opens the replicas of a formed cluster and creates the services that use them.
-func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal func(error)) (*core, error) {
+func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remote.Cluster, fatal func(error)) (*core, error) {
 	n := &core{Router: route.New(cfg.settings(), id, cfg.MaxPayloadBytes, peers, fatal)}
+	if err := n.createServices(cfg, self); err != nil {
+		return nil, err
+	}
+	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
+		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal, TickInterval: cfg.tick, ElectionTicks: cfg.electionTicks}
+	cfg.storeBudget(&sc, id.Shards)
+	if cfg.logRetain > 0 {
+		sc.LogRetainEntries, sc.LogRetainMax = cfg.logRetain, cfg.logRetain
+	}
+	store, err := raftstore.Open(sc)
+	if err != nil {
+		return nil, &unreadableDataError{id.NodeID, err}
+	}
+	n.Store = store
+	if store.Fresh() && !id.Joined {
+		voters := make([]uint64, len(id.Voters))
+		for i, v := range id.Voters {
+			voters[i] = v.RaftID
+		}
+		if err := store.Bootstrap(id.Shards, voters); err != nil {
+			store.Close()
+			return nil, err
+		}
+		n.MarkBootstrapped()
+	}
+	n.health.RegisterMetrics()
+	return n, nil
+}
+
+// createServices creates and registers the services. Remote agents lease tasks through self.
+func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	rank := cfg.ranking()
 	rank.NowMillis, rank.OnBacklog = n.LedgerMillis, func() {
 		select {
@@ -107,64 +141,41 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal fun
 	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
 	var err error
 	if n.audit, err = audit.New(n.Router); err != nil {
-		return nil, err
+		return err
 	}
 	n.webhooks = webhook.New(n.Router, n.audit, n.tasks, cfg.ring)
 	n.webhooks.RenderPush = a2a.Notification
-	if cfg.OTLPEndpoint != "" {
-		n.spans = telemetry.New(n.Router, n.audit, *cfg.spans())
-	}
+	n.remote = remote.New(n.Router, n.webhooks, self)
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.audit, n.tasks, n.agents, n.handoffs, n.members)
-	n.health.Checks = []func(context.Context, route.AddCheck){n.tokenService.CheckCallers, n.keys.Check, n.secrets.CheckSecrets, n.secrets.CheckBudgets, n.webhooks.Check, n.quality.Check, n.certificates.Check}
-	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
-		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal, TickInterval: cfg.tick, ElectionTicks: cfg.electionTicks}
-	cfg.storeBudget(&sc, id.Shards)
-	if cfg.logRetain > 0 {
-		sc.LogRetainEntries, sc.LogRetainMax = cfg.logRetain, cfg.logRetain
+
+	// Every service, in start order. The node starts each runner, includes each health.Checker in
+	// its health report, and looks up the handlers of operations here.
+	n.services = []any{n.agents, n.trust, n.resources, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
+		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
+		n.certificates, n.health}
+	if cfg.OTLPEndpoint != "" {
+		n.services = append(n.services, telemetry.New(n.Router, n.audit, *cfg.spans()))
 	}
-	store, err := raftstore.Open(sc)
-	if err != nil {
-		return nil, &unreadableDataError{id.NodeID, err}
-	}
-	n.Store = store
-	if store.Fresh() && !id.Joined {
-		voters := make([]uint64, len(id.Voters))
-		for i, v := range id.Voters {
-			voters[i] = v.RaftID
+	for _, s := range n.services {
+		if s, ok := s.(health.Checker); ok {
+			n.health.Checkers = append(n.health.Checkers, s)
 		}
-		if err := store.Bootstrap(id.Shards, voters); err != nil {
-			store.Close()
-			return nil, err
-		}
-		n.MarkBootstrapped()
 	}
-	n.health.Run()
-	return n, nil
+	return nil
 }
+
+// runner is a service with background loops.
+type runner interface{ Run() }
 
 // start starts the replicas and all services.
 func (n *core) start() {
 	n.BroadcastClock() // before any vote
 	n.Store.Start()
-	n.agents.Run()
-	n.trust.Run()
-	n.resources.Run()
-	n.tasks.Run()
-	n.audit.Run()
-	n.members.Run()
-	n.tokenService.Run()
-	n.keys.Run()
-	n.secrets.Run()
-	n.proxy.Run()
-	n.webhooks.Run()
-	n.handoffs.Run()
-	n.reserve.Run()
-	n.pitfalls.Run()
-	n.messages.Run()
-	n.leaders.Run()
-	if n.spans != nil {
-		n.spans.Run()
+	for _, s := range n.services {
+		if s, ok := s.(runner); ok {
+			s.Run()
+		}
 	}
 }
 

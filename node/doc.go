@@ -15,7 +15,7 @@
 //	policy/    rule packs, quality gates, compliance reports
 //	registry/  agent identities, trust, certification, blueprints
 //	collab/    reservations, messages, pitfalls, fleet leader election
-//	egress/    credential proxy, webhooks, telemetry, the outbound address filter
+//	egress/    credential proxy, webhooks, remote agents, telemetry, the outbound address filter
 //	server/    HTTP, streams, MCP, A2A, the console, /wwa
 //	ops        operation declarations and access rules
 //	problem    the error catalogue

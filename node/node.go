@@ -225,11 +225,10 @@ func (n *Node) form() {
 
 // join opens the replicas of a cluster this node is a member of.
 func (n *Node) join(id bootstrap.Identity) error {
-	c, err := newCore(n.cfg, id, n.peers, n.fail)
+	c, err := newCore(n.cfg, id, n.peers, n, n.fail)
 	if err != nil {
 		return err
 	}
-	c.webhooks.RunRemoteAgent = n.runRemoteAgent
 	n.core.Store(c)
 	return n.peers.SetCluster(id.ClusterID)
 }

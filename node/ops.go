@@ -23,8 +23,7 @@ func (n *Node) service(t reflect.Type) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range [...]any{c.tasks, c.agents, c.handoffs, c.reserve, c.pitfalls, c.messages, c.leaders, c.audit, c.health, c.members,
-		c.rules, c.quality, c.blueprints, c.tokenService, c.keys, c.secrets, c.webhooks, c.ids, c.registry, c.certificates, c.resources} {
+	for _, s := range c.services {
 		if reflect.TypeOf(s) == t {
 			return s, nil
 		}

@@ -40,6 +40,11 @@ func (n *Node) Register(ctx context.Context, m api.Manifest) (api.Agent, error) 
 	return on(n, func(c *core) (api.Agent, error) { return c.agents.Register(ctx, m) })
 }
 
+// AddRemoteAgent registers a remote A2A agent, which then receives tasks like any other agent.
+func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.RemoteAgent, error) {
+	return on(n, func(c *core) (api.RemoteAgent, error) { return c.remote.Add(ctx, in) })
+}
+
 // Heartbeat records that an agent is alive, with its reported status.
 func (n *Node) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
 	return on(n, func(c *core) (api.HeartbeatAck, error) { return c.agents.Heartbeat(ctx, id, h) })
@@ -61,7 +66,7 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	superseded, err := c.agents.Deregister(ctx, id, c.webhooks.DropAgent)
+	superseded, err := c.agents.Deregister(ctx, id, c.remote.Remove)
 	if superseded || err != nil && problem.From(err).Status != http.StatusNotFound { // on a retry, the agent may be gone while its reservations remain
 		return err
 	}

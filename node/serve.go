@@ -105,3 +105,11 @@ func (c *Config) http2Limits() *http.HTTP2Config {
 		MaxReceiveBufferPerConnection: 4<<20 - 1, WriteByteTimeout: 30 * time.Second,
 		SendPingTimeout: c.http2PingInterval(), PingTimeout: c.pingAfter*5/3 - c.http2PingInterval()}
 }
+
+// clusterID returns the cluster's ID, or zero until the node is a member.
+func (n *Node) clusterID() (id [16]byte) {
+	if c := n.core.Load(); c != nil {
+		id = c.ID.ClusterID
+	}
+	return id
+}

@@ -46,8 +46,8 @@ func (w *anonymousCallers) names() []string {
 	return slices.Sorted(maps.Keys(w.last))
 }
 
-// CheckCallers adds a health warning that lists recent callers without a token.
-func (n *Service) CheckCallers(_ context.Context, add route.AddCheck) {
+// Check adds a health warning that lists recent callers without a token.
+func (n *Service) Check(_ context.Context, add route.AddCheck) {
 	names := n.anonymous.names()
 	if len(names) == 0 {
 		return

@@ -32,7 +32,6 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	n.checkExecution(&c, add)
 	n.checkPeers(&c, add)
 	checkDiscovery(&c, add)
-	n.handoffs.Check(ctx, add)
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
@@ -44,8 +43,8 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	}
 	n.members.CheckHistories(ctx, add)
 	n.audit.CheckArchive(add)
-	for _, check := range n.Checks {
-		check(ctx, add)
+	for _, s := range n.Checkers {
+		s.Check(ctx, add)
 	}
 	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
 	return d, nil

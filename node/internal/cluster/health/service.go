@@ -22,7 +22,12 @@ type Health struct {
 	named    capabilityLabels // capability labels in metrics
 	ledger   ledgerCheckCache
 
-	Checks []func(context.Context, route.AddCheck) // additional checks from other services
+	Checkers []Checker // set before the node starts
+}
+
+// Checker is a service that adds its own checks to the health report.
+type Checker interface {
+	Check(context.Context, route.AddCheck)
 }
 
 // New returns a Health that reads from the given services.
@@ -32,5 +37,5 @@ func New(r *route.Router, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h
 	return n
 }
 
-// Run registers the metrics collector. Call it after the store is open.
-func (n *Health) Run() { n.Counters.Registry.MustRegister(gauges{n}) }
+// RegisterMetrics registers the metrics collector. Call it after the store is open.
+func (n *Health) RegisterMetrics() { n.Counters.Registry.MustRegister(gauges{n}) }

@@ -158,8 +158,8 @@ func (n *Credentials) costsHere(ctx context.Context, f api.CostFilter) (api.Cost
 	return out, nil
 }
 
-// CheckBudgets adds a health warning for budgets that are nearly spent.
-func (n *Credentials) CheckBudgets(_ context.Context, add route.AddCheck) {
+// checkBudgets adds a health warning for budgets that are nearly spent.
+func (n *Credentials) checkBudgets(add route.AddCheck) {
 	var names []string
 	now := n.LedgerMillis()
 	n.Control.View(func(c *ledger.Control) {

@@ -167,8 +167,14 @@ func (n *Credentials) reencrypt() {
 	}
 }
 
-// CheckSecrets adds a health warning for secrets that this node cannot decrypt.
-func (n *Credentials) CheckSecrets(_ context.Context, add route.AddCheck) {
+// Check adds the health checks of secrets and budgets.
+func (n *Credentials) Check(_ context.Context, add route.AddCheck) {
+	n.checkSecrets(add)
+	n.checkBudgets(add)
+}
+
+// checkSecrets adds a health warning for secrets that this node cannot decrypt.
+func (n *Credentials) checkSecrets(add route.AddCheck) {
 	var names []string
 	for _, x := range *n.all.Load() {
 		if _, err := n.secret(x); err != nil {

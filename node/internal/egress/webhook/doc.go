@@ -1,5 +1,5 @@
-// Package webhook delivers webhook events and A2A push notifications, and runs the workers of remote
-// agents. Each of these is a destination, stored as a [ledger.Outlet].
+// Package webhook delivers webhook events and A2A push notifications. Each webhook or subscription
+// is a destination, stored as a [ledger.Outlet]. Package remote adds its own class of destinations.
 //
 // Each shard's leader delivers that shard's events. It reads audit records from a cursor stored in
 // the control shard, so the next leader can resume. Events of one task are delivered in order;

@@ -159,7 +159,7 @@ func (n *Service) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook
 }
 
 func (n *Service) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record) error {
-	secret, err := n.open(x)
+	secret, err := n.Secret(x)
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func (n *Service) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err e
 	}
 	if len(x.Sealed) > 0 {
 		var text string
-		if text, err = n.open(x); err == nil {
+		if text, err = n.Secret(x); err == nil {
 			err = json.Unmarshal([]byte(text), &secret)
 		}
 	}

@@ -19,7 +19,8 @@ func (n *Service) seal(x *ledger.Outlet, secret string) {
 	x.Key, x.Sealed = r.Keys[0].Authority(), r.Keys[0].Seal([]byte(secret), purpose(x.Name))
 }
 
-func (n *Service) open(x *ledger.Outlet) (string, error) {
+// Secret returns a destination's secret in plaintext.
+func (n *Service) Secret(x *ledger.Outlet) (string, error) {
 	if x.Key == "" {
 		return string(x.Sealed), nil
 	}
@@ -46,7 +47,7 @@ func (n *Service) reseal() {
 		if len(x.Sealed) == 0 || x.Key == first {
 			continue
 		}
-		secret, err := n.open(x)
+		secret, err := n.Secret(x)
 		if err != nil {
 			continue // reported by `quorate doctor`
 		}

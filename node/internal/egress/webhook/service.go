@@ -24,10 +24,9 @@ const (
 	classWebhook = "webhook/"
 	classPush    = "push/"
 	classHost    = "host/"
-	classAgent   = "agent/"
 )
 
-// Service manages webhooks, push subscriptions, remote agents and the host allowlist.
+// Service manages webhooks, push subscriptions, other destinations and the host allowlist.
 type Service struct {
 	*route.Router
 	audit *audit.Audit
@@ -39,11 +38,11 @@ type Service struct {
 	public  *http.Client
 	private *http.Client
 
+	leaderWorkers map[string]func(context.Context, *ledger.Outlet) // by class; read-only after Run
+
 	// RenderPush renders the push notification for a task. mark identifies the status, and ended
 	// reports whether this is the final notification.
 	RenderPush func(t *api.Task) (mark string, body []byte, ended bool)
-	// RunRemoteAgent runs tasks on a remote agent until ctx is done.
-	RunRemoteAgent func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
 }
 
 // snapshot is an immutable copy of the destinations in the local replica.
@@ -62,6 +61,7 @@ const (
 // New returns the webhook service of r's node. It reads events from a and task status from t.
 func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Service {
 	n := &Service{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
+	n.leaderWorkers = map[string]func(context.Context, *ledger.Outlet){}
 	n.all.Store(&snapshot{})
 	route.Handle(r, route.MethodLogPosition, n.placeHere)
 	r.Control.Watch(ledger.TableOutlets, n.Changed)
@@ -162,9 +162,15 @@ func (n *Service) superviseWorkers() {
 	}
 }
 
+// classOf returns the name prefix of a destination.
+func classOf(x *ledger.Outlet) string {
+	class, _, _ := strings.Cut(x.Name, "/")
+	return class + "/"
+}
+
 func (n *Service) shardsOf(x *ledger.Outlet) []uint32 {
-	if strings.HasPrefix(x.Name, classAgent) {
-		return []uint32{spec.ControlShard} // exactly one node acts for a remote agent
+	if n.leaderWorkers[classOf(x)] != nil {
+		return []uint32{spec.ControlShard}
 	}
 	if strings.HasPrefix(x.Name, classPush) {
 		if p := new(push); json.Unmarshal(x.About, p) == nil {
@@ -183,13 +189,13 @@ func (n *Service) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32)
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
 		return
 	}
-	switch class, _, _ := strings.Cut(x.Name, "/"); class + "/" {
-	case classPush:
+	switch class := classOf(x); {
+	case class == classPush:
 		n.runPush(ctx, x, shard)
-	case classAgent:
-		n.runRemoteAgent(ctx, x)
-	case classWebhook:
+	case class == classWebhook:
 		n.runWebhook(ctx, x, shard)
+	case n.leaderWorkers[class] != nil:
+		n.leaderWorkers[class](ctx, x)
 	}
 }
 

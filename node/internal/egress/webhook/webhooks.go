@@ -101,7 +101,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	secret, err := in.Secret, error(nil)
 	switch {
 	case secret == "" && old != nil:
-		if secret, err = n.open(old); err != nil {
+		if secret, err = n.Secret(old); err != nil {
 			return none, err
 		}
 	case secret == "":

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/pitfall"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/egress/remote"
 	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/quality"
@@ -29,6 +30,6 @@ import (
 // New returns the table of all operations; see [ops.NewTable]. find may be nil if the table is only
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
-	return ops.NewTable(find, tasks.Ops, agents.Ops, handoff.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
+	return ops.NewTable(find, tasks.Ops, agents.Ops, remote.Ops, handoff.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, rules.Ops, quality.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/ops/catalog"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -20,22 +21,22 @@ func TestStates(t *testing.T) {
 		want string
 		says bool
 	}{
-		{api.Task{State: "submitted"}, stateSubmitted, false},
-		{api.Task{State: "ready"}, stateSubmitted, false},
-		{api.Task{State: "assigned"}, stateWorking, false},
-		{api.Task{State: "running", Progress: json.RawMessage(`"half"`)}, stateWorking, false},
-		{api.Task{State: "running", Progress: json.RawMessage(`{"input_required":""}`)}, stateWorking, false},
-		{api.Task{State: "running", Progress: json.RawMessage(`{"input_required":"which?"}`)}, stateInput, true},
-		{api.Task{State: "awaiting_approval"}, stateAuth, true},
-		{api.Task{State: "unknown"}, stateAuth, true},
-		{api.Task{State: "unknown", TaskTxn: api.TaskTxn{VerifyTaskID: "v"}}, stateWorking, false},
-		{api.Task{State: "rolling_back"}, stateWorking, false},
-		{api.Task{State: "completed"}, stateCompleted, false},
-		{api.Task{State: "failed", LastError: "why"}, stateFailed, true},
-		{api.Task{State: "timed_out"}, stateFailed, true},
-		{api.Task{State: "rolled_back"}, stateFailed, true},
-		{api.Task{State: "cancelled"}, stateCanceled, false},
-		{api.Task{State: "cancelled", LastError: "rejected by ann"}, stateRejected, true},
+		{api.Task{State: "submitted"}, a2awire.StateSubmitted, false},
+		{api.Task{State: "ready"}, a2awire.StateSubmitted, false},
+		{api.Task{State: "assigned"}, a2awire.StateWorking, false},
+		{api.Task{State: "running", Progress: json.RawMessage(`"half"`)}, a2awire.StateWorking, false},
+		{api.Task{State: "running", Progress: json.RawMessage(`{"input_required":""}`)}, a2awire.StateWorking, false},
+		{api.Task{State: "running", Progress: json.RawMessage(`{"input_required":"which?"}`)}, a2awire.StateInput, true},
+		{api.Task{State: "awaiting_approval"}, a2awire.StateAuth, true},
+		{api.Task{State: "unknown"}, a2awire.StateAuth, true},
+		{api.Task{State: "unknown", TaskTxn: api.TaskTxn{VerifyTaskID: "v"}}, a2awire.StateWorking, false},
+		{api.Task{State: "rolling_back"}, a2awire.StateWorking, false},
+		{api.Task{State: "completed"}, a2awire.StateCompleted, false},
+		{api.Task{State: "failed", LastError: "why"}, a2awire.StateFailed, true},
+		{api.Task{State: "timed_out"}, a2awire.StateFailed, true},
+		{api.Task{State: "rolled_back"}, a2awire.StateFailed, true},
+		{api.Task{State: "cancelled"}, a2awire.StateCanceled, false},
+		{api.Task{State: "cancelled", LastError: "rejected by ann"}, a2awire.StateRejected, true},
 	} {
 		if s := statusOf(&x.t); s.State != x.want || (statusText(&s) != "") != x.says {
 			t.Errorf("%s %s: %s %q", x.t.State, x.t.Progress, s.State, statusText(&s))
@@ -61,15 +62,15 @@ func TestMessagesAreInputs(t *testing.T) {
 		`[{"data":1},{"data":2}]`:                                                           `{"parts":[{"data":1},{"data":2}]}`,
 		`[{"text":"a"},{"raw":"aGk=","filename":"a.txt","mediaType":"text/plain"}]`:         `{"text":"a","parts":[{"text":"a"},{"raw":"aGk=","filename":"a.txt","mediaType":"text/plain"}]}`,
 	} {
-		m := message{MessageID: "m", Role: roleUser}
+		m := a2awire.Message{MessageID: "m", Role: a2awire.RoleUser}
 		if err := json.Unmarshal([]byte(parts), &m.Parts); err != nil {
 			t.Fatal(err)
 		}
-		s, err := specOf(&m, "a:b")
+		s, err := a2awire.SpecOf(&m, "a:b")
 		if err != nil || string(s.Input) != want {
 			t.Errorf("%s: %s %v", parts, s.Input, err)
 		}
-		shown := history(&api.Task{TaskSpec: s})
+		shown := a2awire.History(&api.Task{TaskSpec: s})
 		if b, err := json.Marshal(shown[0].Parts); err != nil || !text.Same(b, []byte(parts)) {
 			t.Errorf("%s is shown as %s", parts, b)
 		}
@@ -91,13 +92,13 @@ func manyFleets(context.Context, ops.None) (api.Overview, error) {
 // An agent card stays small regardless of the number of capabilities, and points to the host that
 // served it.
 func TestCardStaysSmall(t *testing.T) {
-	r := httptest.NewRequest("GET", "http://local:7799"+CardPath, nil)
+	r := httptest.NewRequest("GET", "http://local:7799"+a2awire.CardPath, nil)
 	r.Header.Set("X-Forwarded-Proto", "https")
 	w := httptest.NewRecorder()
 	table := catalog.New(nil)
 	agents.OverviewOp.Override(table, manyFleets)
 	New(table, Config{}).ServeHTTP(w, r)
-	var c card
+	var c a2awire.Card
 	if err := json.Unmarshal(w.Body.Bytes(), &c); err != nil || len(c.Skills) != maxSkills || w.Body.Len() > 10<<10 || c.Interfaces[0].URL != "https://local:7799/a2a" {
 		t.Errorf("%d skills in %d bytes, at %+v: %v", len(c.Skills), w.Body.Len(), c.Interfaces, err)
 	}

@@ -3,8 +3,6 @@ package a2a
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"net/http"
 	"strconv"
@@ -12,68 +10,19 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
-// card is an A2A agent card, which lists an agent's skills and endpoints.
-type card struct {
-	Name         string              `json:"name"`
-	Description  string              `json:"description"`
-	Version      string              `json:"version"`
-	Interfaces   []iface             `json:"supportedInterfaces"`
-	Capabilities capabilities        `json:"capabilities"`
-	Schemes      map[string]scheme   `json:"securitySchemes,omitempty"`
-	Requirements []map[string]scopes `json:"securityRequirements,omitempty"`
-	In           []string            `json:"defaultInputModes"`
-	Out          []string            `json:"defaultOutputModes"`
-	Skills       []skill             `json:"skills"`
-}
-
-type iface struct {
-	URL     string `json:"url"`
-	Binding string `json:"protocolBinding"`
-	Version string `json:"protocolVersion"`
-	Tenant  string `json:"tenant,omitempty"`
-}
-
-type capabilities struct {
-	Streaming bool `json:"streaming"`
-	Push      bool `json:"pushNotifications"`
-	Extended  bool `json:"extendedAgentCard"`
-}
-
-type scheme struct {
-	HTTP struct {
-		Scheme      string `json:"scheme"`
-		Description string `json:"description,omitempty"`
-	} `json:"httpAuthSecurityScheme,omitzero"`
-	Key struct {
-		Location string `json:"location"`
-		Name     string `json:"name"`
-	} `json:"apiKeySecurityScheme,omitzero"`
-}
-
-// scopes maps the name of a security scheme to its required scopes.
-type scopes map[string]struct {
-	List []string `json:"list"`
-}
-
-type skill struct {
-	ID          string   `json:"id"`
-	Name        string   `json:"name"`
-	Description string   `json:"description"`
-	Tags        []string `json:"tags"`
-}
-
 // maxSkills limits the skills on a card, because clients pass the whole card to a model.
 const maxSkills = 50
 
 // skillsOf returns the capabilities of the fleets visible to the caller, most common first, along
 // with the number omitted and the cluster's name.
-func (s *server) skillsOf(ctx context.Context) (list []skill, more int, name string, err error) {
+func (s *server) skillsOf(ctx context.Context) (list []a2awire.Skill, more int, name string, err error) {
 	o, err := agents.OverviewOp.Call(ctx, s.table, ops.None{})
 	if err != nil {
 		return nil, 0, "", err
@@ -95,25 +44,24 @@ func (s *server) skillsOf(ctx context.Context) (list []skill, more int, name str
 			if target == "*" {
 				about = "Send a message with metadata.skill " + strconv.Quote(text.Shown(action)+":TARGET") + ", for any target."
 			}
-			list = append(list, skill{ID: c, Name: text.Shown(action + " " + target), Description: about, Tags: []string{text.Shown(action)}})
+			list = append(list, a2awire.Skill{ID: c, Name: text.Shown(action + " " + target), Description: about, Tags: []string{text.Shown(action)}})
 		}
 	}
 	return list, more, o.Cluster, nil
 }
 
-// cardFor builds the agent card for a request. If stranger is true, the caller is not authorized to
-// see the skills.
-func (s *server) cardFor(ctx context.Context, r *http.Request, stranger bool) (*card, error) {
-	c := &card{Name: "Quorate", Version: cmp.Or(s.cfg.Version, "0"), Interfaces: []iface{{URL: origin(r) + Path, Binding: "JSONRPC", Version: Version}},
+// cardFor builds the agent card for a request. It omits the skills if the caller is unauthorized.
+func (s *server) cardFor(ctx context.Context, r *http.Request, unauthorized bool) (*a2awire.Card, error) {
+	c := &a2awire.Card{Name: "Quorate", Version: cmp.Or(s.cfg.Version, "0"), Interfaces: []a2awire.Interface{{URL: origin(r) + Path, Binding: "JSONRPC", Version: a2awire.Version}},
 		Description: "A fleet of agents. Each message becomes a task that one of the agents runs.",
 		In:          []string{"application/json", "text/plain"}, Out: []string{"application/json", "text/plain"}}
-	c.Capabilities = capabilities{Streaming: true, Push: true}
+	c.Capabilities = a2awire.Capabilities{Streaming: true, Push: true}
 	if s.cfg.Asks != nil && s.cfg.Asks() {
-		bearer := scheme{}
+		bearer := a2awire.Scheme{}
 		bearer.HTTP.Scheme, bearer.HTTP.Description = "Bearer", "An API token from quorate token create"
-		c.Schemes, c.Requirements, c.Capabilities.Extended = map[string]scheme{"token": bearer}, []map[string]scopes{{"schemes": {"token": {List: []string{}}}}}, true
+		c.Schemes, c.Requirements, c.Capabilities.Extended = map[string]a2awire.Scheme{"token": bearer}, []map[string]a2awire.Scopes{{"schemes": {"token": {List: []string{}}}}}, true
 	}
-	if !stranger {
+	if !unauthorized {
 		list, more, name, err := s.skillsOf(ctx)
 		if err != nil {
 			return nil, err
@@ -130,10 +78,10 @@ func (s *server) cardFor(ctx context.Context, r *http.Request, stranger bool) (*
 		if fleet := api.CallerOf(ctx).Fleet; fleet != "" {
 			about = "No agent is registered in fleet " + text.Shown(fleet) + ". Agents in other fleets may run its tasks; ask the cluster's operator for their skills."
 		}
-		if stranger {
+		if unauthorized {
 			about = "Call GetExtendedAgentCard with a token to list the skills."
 		}
-		c.Skills = []skill{{ID: "tasks", Name: "tasks", Description: about, Tags: []string{"tasks"}}}
+		c.Skills = []a2awire.Skill{{ID: "tasks", Name: "tasks", Description: about, Tags: []string{"tasks"}}}
 	}
 	return c, nil
 }
@@ -150,35 +98,26 @@ func origin(r *http.Request) string {
 	return proto + "://" + cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
 }
 
-// clusterHeader is sent with the card so that a cluster can recognize its own card at any address.
-const clusterHeader = "X-Quorate-Cluster"
-
-// clusterMark returns a hash that identifies a cluster without revealing its ID.
-func clusterMark(cluster [16]byte) string {
-	sum := sha256.Sum256(append([]byte("agent card of "), cluster[:]...))
-	return hex.EncodeToString(sum[:16])
-}
-
 // readCardOp is the operation that authorizes a caller to see the fleets' skills.
 var readCardOp = &ops.Operation{Name: "read_agent_card", Scope: ops.View, Bound: true}
 
 // wellKnown serves the public agent card. It omits the skills for unauthorized callers.
 func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
-	ctx, stranger := r.Context(), false
+	ctx, unauthorized := r.Context(), false
 	if s.cfg.Authenticator != nil {
 		in, leave, err := s.cfg.Authenticator.Enter(r, readCardOp)
 		if err == nil {
 			defer leave()
 			ctx = in
 		}
-		stranger = err != nil
+		unauthorized = err != nil
 	}
-	c, err := s.cardFor(ctx, r, stranger)
+	c, err := s.cardFor(ctx, r, unauthorized)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Vary", "Authorization")
 	if s.cfg.Cluster != nil {
 		if id := s.cfg.Cluster(); id != [16]byte{} {
-			w.Header().Set(clusterHeader, clusterMark(id))
+			w.Header().Set(a2awire.ClusterHeader, a2awire.ClusterMark(id))
 		}
 	}
 	if err != nil {
@@ -193,7 +132,7 @@ func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 
 func (s *server) extendedCard(ctx context.Context, c *call, _ *struct{}) error {
 	if s.cfg.Asks == nil || !s.cfg.Asks() {
-		return problem.RPCUnsupported("", "GET "+CardPath+" returns the full card", "this cluster has no extended agent card")
+		return problem.RPCUnsupported("", "GET "+a2awire.CardPath+" returns the full card", "this cluster has no extended agent card")
 	}
 	out, err := s.cardFor(ctx, c.r, false)
 	if err != nil {

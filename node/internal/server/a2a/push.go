@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -115,6 +116,6 @@ func Notification(t *api.Task) (mark string, body []byte, ended bool) {
 	st := statusOf(t)
 	h := sha256.Sum256([]byte(st.State + "\x00" + statusText(&st)))
 	none := 0
-	body, _ = json.Marshal(update{Task: render(t, &none)}) // cannot fail: plain fields and validated JSON
-	return hex.EncodeToString(h[:8]), body, st.ended()
+	body, _ = json.Marshal(a2awire.Update{Task: render(t, &none)}) // cannot fail: plain fields and validated JSON
+	return hex.EncodeToString(h[:8]), body, st.Ended()
 }

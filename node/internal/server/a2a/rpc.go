@@ -13,16 +13,14 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/server/limiter"
 )
 
-// HTTP paths of the A2A server.
-const (
-	Path     = "/a2a"
-	CardPath = "/.well-known/agent-card.json"
-)
+// Path is the HTTP path of the JSON-RPC endpoint.
+const Path = "/a2a"
 
 // Config configures the A2A server.
 type Config struct {
@@ -53,7 +51,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == CardPath {
+		if r.URL.Path == a2awire.CardPath {
 			s.wellKnown(w, r)
 			return
 		}
@@ -142,7 +140,7 @@ func (c *call) respond(result any) error {
 }
 
 // sendUpdate sends one update on a stream.
-func (c *call) sendUpdate(u *update) error {
+func (c *call) sendUpdate(u *a2awire.Update) error {
 	b, err := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Result: u})
 	if err != nil {
 		return err
@@ -216,8 +214,8 @@ func (s *server) do(ctx context.Context, c *call) error {
 	if req.JSONRPC != "2.0" {
 		return problem.BadRPC("jsonrpc is %.16q; must be 2.0", req.JSONRPC)
 	}
-	if v := requestVersion(c.r.Header.Get("A2A-Version"), req.Method); v != Version {
-		return problem.BadRPCVersion(text.Header(v, 16), Version)
+	if v := requestVersion(c.r.Header.Get("A2A-Version"), req.Method); v != a2awire.Version {
+		return problem.BadRPCVersion(text.Header(v, 16), a2awire.Version)
 	}
 	m, ok := methods[req.Method]
 	if !ok {
@@ -240,7 +238,7 @@ func requestVersion(header, method string) string {
 	case strings.Contains(method, "/"):
 		return "0.3"
 	}
-	return Version
+	return a2awire.Version
 }
 
 // authorize returns an error if the caller's roles do not permit all of the operations.

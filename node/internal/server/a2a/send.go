@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	messages "github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -18,9 +19,9 @@ import (
 )
 
 type sendParams struct {
-	Tenant        string          `json:"tenant"`
-	Message       *message        `json:"message"`
-	Metadata      json.RawMessage `json:"metadata"`
+	Tenant        string           `json:"tenant"`
+	Message       *a2awire.Message `json:"message"`
+	Metadata      json.RawMessage  `json:"metadata"`
 	Configuration struct {
 		HistoryLength     *int        `json:"historyLength"`
 		ReturnImmediately bool        `json:"returnImmediately"`
@@ -57,12 +58,12 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 
 // take submits a task for the message, or forwards the message to an existing task. If the message
 // names no skill, take returns a reply instead of a task.
-func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *message, err error) {
+func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a2awire.Message, err error) {
 	m := in.Message
 	if m == nil {
 		return t, nil, problem.BadMessage("message is missing")
 	}
-	if e := checkMessage(m); e != nil {
+	if e := a2awire.CheckMessage(m); e != nil {
 		return t, nil, e
 	}
 	if h := in.Configuration.HistoryLength; h != nil && *h < 0 {
@@ -90,7 +91,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 		reply, err = s.skillPrompt(ctx, m)
 		return t, reply, err
 	}
-	spec, err := specOf(m, skill)
+	spec, err := a2awire.SpecOf(m, skill)
 	if err != nil {
 		return t, nil, err
 	}
@@ -121,7 +122,7 @@ func (s *server) subscribeIfRequested(ctx context.Context, in *sendParams, id st
 }
 
 // skillPrompt returns a reply that lists the available skills, for a message that names none.
-func (s *server) skillPrompt(ctx context.Context, m *message) (*message, error) {
+func (s *server) skillPrompt(ctx context.Context, m *a2awire.Message) (*a2awire.Message, error) {
 	list, more, _, err := s.skillsOf(ctx)
 	if err != nil {
 		return nil, err
@@ -137,34 +138,34 @@ func (s *server) skillPrompt(ctx context.Context, m *message) (*message, error) 
 			say += ", and more"
 		}
 	}
-	return &message{MessageID: rand.Text(), ContextID: contextFor(m), Role: roleAgent, Parts: []part{textPart(say)}}, nil
+	return &a2awire.Message{MessageID: rand.Text(), ContextID: a2awire.ContextFor(m), Role: a2awire.RoleAgent, Parts: []a2awire.Part{a2awire.TextPart(say)}}, nil
 }
 
 // forwardFollowUp forwards a client's follow-up message to the agent that is running the task.
-func (s *server) forwardFollowUp(ctx context.Context, m *message) (api.Task, error) {
+func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.Task, error) {
 	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: m.TaskID})
 	if err != nil {
 		return t, err
 	}
-	if m.ContextID != "" && m.ContextID != contextOf(&t) {
-		return t, problem.BadMessage("message.contextId does not match the task; omit it or set it to %.80q", contextOf(&t))
+	if m.ContextID != "" && m.ContextID != a2awire.ContextOf(&t) {
+		return t, problem.BadMessage("message.contextId does not match the task; omit it or set it to %.80q", a2awire.ContextOf(&t))
 	}
 	st := statusOf(&t)
 	switch {
-	case st.ended():
+	case st.Ended():
 		return t, problem.RPCUnsupported(t.TaskID, "send a message with the same contextId and no taskId", "task %s has finished", t.TaskID)
 	case t.State == "awaiting_approval" || t.State == "unknown":
 		return t, problem.RPCUnsupported(t.TaskID, "use quorate task approve, quorate task resolve or the console", "task %s is waiting for a person's decision and does not accept messages", t.TaskID)
 	case t.State != "running" && t.State != "assigned":
 		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has started task %s", t.TaskID)
 	}
-	if st.State != stateInput {
+	if st.State != a2awire.StateInput {
 		if a, err := agents.GetOp.Unchecked(ctx, s.table, t.AgentID); err != nil || !a.Handoffs {
 			return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "the agent running task %s does not read messages", t.TaskID)
 		}
 	}
 	payload, err := json.Marshal(struct {
-		Parts    []part          `json:"parts"`
+		Parts    []a2awire.Part  `json:"parts"`
 		Metadata json.RawMessage `json:"metadata,omitempty"`
 	}{m.Parts, m.Metadata})
 	if err != nil {
@@ -181,12 +182,12 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 		return err
 	}
 	if reply != nil {
-		return c.respond(update{Message: reply})
+		return c.respond(a2awire.Update{Message: reply})
 	}
 	asked := bytes.Clone(t.Progress) // do not return on the input request that this message answers
 	waits := func() bool {
 		st := statusOf(&t)
-		return !st.ended() && (!st.interrupted() || in.Message.TaskID != "" && bytes.Equal(t.Progress, asked) && st.State == stateInput)
+		return !st.Ended() && (!st.Interrupted() || in.Message.TaskID != "" && bytes.Equal(t.Progress, asked) && st.State == a2awire.StateInput)
 	}
 	if !in.Configuration.ReturnImmediately && waits() {
 		leave, err := c.lasts()
@@ -203,7 +204,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			}
 		}
 	}
-	return c.respond(update{Task: render(&t, in.Configuration.HistoryLength)})
+	return c.respond(a2awire.Update{Task: render(&t, in.Configuration.HistoryLength)})
 }
 
 func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
@@ -212,7 +213,7 @@ func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
 		return err
 	}
 	if reply != nil {
-		return c.sendUpdate(&update{Message: reply})
+		return c.sendUpdate(&a2awire.Update{Message: reply})
 	}
 	return s.follow(ctx, c, t, in.Configuration.HistoryLength)
 }
@@ -224,10 +225,10 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 		return err
 	}
 	defer leave()
-	if err := c.sendUpdate(&update{Task: render(&t, messages)}); err != nil {
+	if err := c.sendUpdate(&a2awire.Update{Task: render(&t, messages)}); err != nil {
 		return nil // the client disconnected
 	}
-	for st := statusOf(&t); !st.ended(); {
+	for st := statusOf(&t); !st.Ended(); {
 		if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil || ctx.Err() != nil {
 			return err
 		}
@@ -239,11 +240,11 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 			continue
 		}
 		for _, a := range artifacts(&t) {
-			if c.sendUpdate(&update{Artifact: &artifactUpdate{TaskID: t.TaskID, ContextID: contextOf(&t), Artifact: a, LastChunk: true}}) != nil {
+			if c.sendUpdate(&a2awire.Update{Artifact: &a2awire.ArtifactUpdate{TaskID: t.TaskID, ContextID: a2awire.ContextOf(&t), Artifact: a, LastChunk: true}}) != nil {
 				return nil
 			}
 		}
-		if st = next; c.sendUpdate(&update{Status: &statusUpdate{TaskID: t.TaskID, ContextID: contextOf(&t), Status: st}}) != nil {
+		if st = next; c.sendUpdate(&a2awire.Update{Status: &a2awire.StatusUpdate{TaskID: t.TaskID, ContextID: a2awire.ContextOf(&t), Status: st}}) != nil {
 			return nil
 		}
 	}
@@ -251,7 +252,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 }
 
 // statusText returns the text of a status message.
-func statusText(s *status) string {
+func statusText(s *a2awire.Status) string {
 	if s.Message == nil || len(s.Message.Parts) == 0 || s.Message.Parts[0].Text == nil {
 		return ""
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -46,7 +47,7 @@ func (s *server) subscribe(ctx context.Context, c *call, in *taskParams) error {
 	if err != nil {
 		return err
 	}
-	if st := statusOf(&t); st.ended() {
+	if st := statusOf(&t); st.Ended() {
 		return problem.RPCUnsupported(t.TaskID, "call GetTask for its outcome", "task %s has finished and will have no more updates", t.TaskID)
 	}
 	return s.follow(ctx, c, t, nil)
@@ -57,7 +58,7 @@ func (s *server) cancel(ctx context.Context, c *call, in *taskParams) error {
 	if err != nil {
 		return err
 	}
-	if st := statusOf(&t); st.ended() {
+	if st := statusOf(&t); st.Ended() {
 		return problem.NotCancelable(t.TaskID, t.State)
 	}
 	if t, err = tasks.CancelOp.Call(ctx, s.table, ops.ID(in.ID, tasks.ReasonBody{Reason: "cancelled over A2A"})); err != nil {
@@ -81,10 +82,10 @@ type listParams struct {
 }
 
 type listResult struct {
-	Tasks    []*task `json:"tasks"`
-	Next     string  `json:"nextPageToken"`
-	PageSize int     `json:"pageSize"`
-	Total    int     `json:"totalSize"`
+	Tasks    []*a2awire.Task `json:"tasks"`
+	Next     string          `json:"nextPageToken"`
+	PageSize int             `json:"pageSize"`
+	Total    int             `json:"totalSize"`
 }
 
 const (
@@ -94,9 +95,9 @@ const (
 
 // states maps each A2A state to the task states that can correspond to it.
 var states = map[string][]string{
-	stateSubmitted: {"submitted", "ready"}, stateWorking: {"assigned", "running", "rolling_back", "unknown"}, stateInput: {"running"},
-	stateAuth: {"awaiting_approval", "unknown"}, stateCompleted: {"completed"}, stateFailed: {"failed", "timed_out", "rolled_back"},
-	stateCanceled: {"cancelled"}, stateRejected: {"cancelled"},
+	a2awire.StateSubmitted: {"submitted", "ready"}, a2awire.StateWorking: {"assigned", "running", "rolling_back", "unknown"}, a2awire.StateInput: {"running"},
+	a2awire.StateAuth: {"awaiting_approval", "unknown"}, a2awire.StateCompleted: {"completed"}, a2awire.StateFailed: {"failed", "timed_out", "rolled_back"},
+	a2awire.StateCanceled: {"cancelled"}, a2awire.StateRejected: {"cancelled"},
 }
 
 // pageCursor is a page cursor. It selects a batch of tasks by creation time (before), and a position in
@@ -181,7 +182,7 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 	if bad != nil {
 		return bad
 	}
-	out := listResult{Tasks: []*task{}, PageSize: size}
+	out := listResult{Tasks: []*a2awire.Task{}, PageSize: size}
 	var list []api.Task
 	for range maxBatchesPerPage {
 		found, next, err := s.listBatch(ctx, in, at.before)
@@ -218,7 +219,7 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 }
 
 // shown renders a task with the artifacts and history that the request asks for.
-func (s *server) shown(ctx context.Context, in *listParams, t *api.Task) *task {
+func (s *server) shown(ctx context.Context, in *listParams, t *api.Task) *a2awire.Task {
 	if in.Artifacts || *in.HistoryLength > 0 {
 		if whole, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: t.TaskID}); err == nil {
 			t = &whole

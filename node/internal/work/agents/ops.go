@@ -16,7 +16,6 @@ var Ops = &ops.Group{Tag: "Agents"}
 // registrar has the operations that also involve other services. The node implements it.
 type registrar interface {
 	Deregister(ctx context.Context, id string) error
-	AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.RemoteAgent, error)
 }
 
 // settleOne is the body of a request to complete, fail or release one task.
@@ -97,8 +96,6 @@ var (
 		ops.View, ops.ClusterWide, (*Agents).Agents, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_agent", "GET /v1/agents/{id}", "Get an agent.",
 		ops.View, ops.ClusterWide, (*Agents).Agent, ops.StaleReads)
-	_ = ops.Declare(Ops, "add_remote_agent", "POST /v1/agents/remote", "Register or update a remote agent that receives tasks over A2A 1.0.",
-		ops.Operate, ops.ClusterWide, registrar.AddRemoteAgent)
 	DeregisterOp = ops.Declare(Ops, "deregister_agent", "DELETE /v1/agents/{id}", "Deregister an agent and reassign its tasks.",
 		ops.Work, ops.ClusterWide.As(""), ops.NoOutput(registrar.Deregister), ops.Ending)
 	_ = ops.Declare(Ops, "heartbeats", "POST /v1/agents/heartbeats", "Send heartbeats for a batch of agents.",

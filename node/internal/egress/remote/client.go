@@ -1,4 +1,4 @@
-package a2a
+package remote
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/a2awire"
 )
 
 // queryTimeout limits every call except SendMessage.
@@ -90,7 +92,7 @@ func (c *Client) call(ctx context.Context, via http.RoundTripper, method string,
 }
 
 // send transmits m, beginning no later than startBy, and waits for the response until ctx ends.
-func (c *Client) send(ctx context.Context, m *message, startBy time.Time) (*remoteTask, error) {
+func (c *Client) send(ctx context.Context, m *a2awire.Message, startBy time.Time) (*remoteTask, error) {
 	b, err := c.call(ctx, c.sends, "SendMessage", map[string]any{"message": m, "configuration": map[string]any{"returnImmediately": true}}, startBy)
 	if err != nil {
 		return nil, err

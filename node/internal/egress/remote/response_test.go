@@ -1,4 +1,4 @@
-package a2a
+package remote
 
 import (
 	"encoding/json"

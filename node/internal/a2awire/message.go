@@ -1,6 +1,7 @@
-package a2a
+package a2awire
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -36,10 +37,10 @@ type taskContext struct {
 	A2A *messageOrigin `json:"a2a,omitempty"`
 }
 
-// input is the task input for a message that is not a single data part.
-type input struct {
+// Input is the task input for a message that is not a single data part.
+type Input struct {
 	Text  string `json:"text,omitempty"`
-	Parts []part `json:"parts,omitempty"`
+	Parts []Part `json:"parts,omitempty"`
 }
 
 const (
@@ -48,13 +49,13 @@ const (
 	keyPrefix      = "a2a:"
 )
 
-// checkMessage validates a client's message.
-func checkMessage(m *message) *api.Error {
+// CheckMessage validates a client's message.
+func CheckMessage(m *Message) *api.Error {
 	switch {
 	case m.MessageID == "" || len(m.MessageID) > maxMessageID:
 		return problem.BadMessage("message.messageId has %d bytes; must be a unique ID of 1 to %d bytes", len(m.MessageID), maxMessageID)
-	case m.Role != roleUser:
-		return problem.BadMessage("message.role is %.32q; must be %s", m.Role, roleUser)
+	case m.Role != RoleUser:
+		return problem.BadMessage("message.role is %.32q; must be %s", m.Role, RoleUser)
 	case len(m.Parts) == 0:
 		return problem.BadMessage("message.parts is empty")
 	}
@@ -78,9 +79,9 @@ func checkMessage(m *message) *api.Error {
 	return nil
 }
 
-// specOf converts a message to a task specification.
-func specOf(m *message, skill string) (api.TaskSpec, error) {
-	t := api.TaskSpec{IdempotencyKey: keyPrefix + m.MessageID, SessionID: contextFor(m)}
+// SpecOf converts a message to a task specification.
+func SpecOf(m *Message, skill string) (api.TaskSpec, error) {
+	t := api.TaskSpec{IdempotencyKey: keyPrefix + m.MessageID, SessionID: ContextFor(m)}
 	var err error
 	if t.Action, t.Target, err = api.SplitCapability(skill); err != nil || t.Target == "*" {
 		return t, problem.BadMessage("metadata.skill %.80q must have the form action:target, for example review:backend", skill)
@@ -96,7 +97,7 @@ func specOf(m *message, skill string) (api.TaskSpec, error) {
 		}
 	}
 	c := messageOrigin{MessageID: m.MessageID, Form: formParts, Metadata: m.Metadata, Extensions: m.Extensions, References: m.References}
-	in := input{Text: strings.Join(texts, "\n")}
+	in := Input{Text: strings.Join(texts, "\n")}
 	switch {
 	case len(data) == 1 && len(data)+len(texts) == len(m.Parts) && len(in.Text) <= maxDescription:
 		c.Form, t.Input, t.Description = formData, data[0], in.Text
@@ -114,9 +115,9 @@ func specOf(m *message, skill string) (api.TaskSpec, error) {
 	return t, err
 }
 
-// contextFor returns the message's context ID. The default is derived from the message ID, so a
+// ContextFor returns the message's context ID. The default is derived from the message ID, so a
 // resent message gets the same context.
-func contextFor(m *message) string {
+func ContextFor(m *Message) string {
 	if m.ContextID != "" {
 		return m.ContextID
 	}
@@ -124,27 +125,35 @@ func contextFor(m *message) string {
 	return "ctx-" + hex.EncodeToString(h[:12])
 }
 
-// history reconstructs the message that created t. It returns nil if t was not submitted over A2A.
-func history(t *api.Task) []message {
+// History reconstructs the message that created t. It returns nil if t was not submitted over A2A.
+func History(t *api.Task) []Message {
 	var c taskContext
 	if json.Unmarshal(t.Context, &c) != nil || c.A2A == nil {
 		return nil
 	}
-	m := message{MessageID: c.A2A.MessageID, ContextID: contextOf(t), TaskID: t.TaskID, Role: roleUser,
+	m := Message{MessageID: c.A2A.MessageID, ContextID: ContextOf(t), TaskID: t.TaskID, Role: RoleUser,
 		Metadata: c.A2A.Metadata, Extensions: c.A2A.Extensions, References: c.A2A.References}
 	if c.A2A.Form == formData {
 		if t.Description != "" {
-			m.Parts = append(m.Parts, textPart(t.Description))
+			m.Parts = append(m.Parts, TextPart(t.Description))
 		}
-		m.Parts = append(m.Parts, part{Data: t.Input, MediaType: "application/json"})
-		return []message{m}
+		m.Parts = append(m.Parts, Part{Data: t.Input, MediaType: "application/json"})
+		return []Message{m}
 	}
-	var in input
+	var in Input
 	if json.Unmarshal(t.Input, &in) != nil {
 		return nil // the input was erased
 	}
 	if m.Parts = in.Parts; m.Parts == nil {
-		m.Parts = []part{textPart(in.Text)}
+		m.Parts = []Part{TextPart(in.Text)}
 	}
-	return []message{m}
+	return []Message{m}
+}
+
+// ContextOf returns a task's A2A context ID: its session ID, or else its task ID.
+func ContextOf(t *api.Task) string { return cmp.Or(t.SessionID, t.TaskID) }
+
+// InputRequest is the progress report with which an agent requests input.
+type InputRequest struct {
+	Question string `json:"input_required"`
 }

@@ -1,4 +1,4 @@
-package a2a
+package remote
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/a2awire"
 )
 
 // Limits on a remote agent's responses.
@@ -37,8 +38,8 @@ type remoteTask struct {
 	result json.RawMessage
 }
 
-func (t *remoteTask) ended() bool       { return (&status{State: t.state}).ended() }
-func (t *remoteTask) interrupted() bool { return (&status{State: t.state}).interrupted() }
+func (t *remoteTask) ended() bool       { return (&a2awire.Status{State: t.state}).Ended() }
+func (t *remoteTask) interrupted() bool { return (&a2awire.Status{State: t.state}).Interrupted() }
 
 // remoteError is a JSON-RPC error, or HTTP status 401 or 403.
 type remoteError struct {
@@ -125,7 +126,7 @@ func (*skipped) UnmarshalJSON([]byte) error { return nil }
 // content is a message or an artifact. Like taskResponse, it declares only the fields in use, so
 // that a malformed timestamp or history cannot cause a result to be lost.
 type content struct {
-	Parts boundedList[part] `json:"parts"`
+	Parts boundedList[a2awire.Part] `json:"parts"`
 }
 
 type taskResponse struct {
@@ -154,10 +155,10 @@ func parseSent(result []byte) (*remoteTask, error) {
 		return nil, invalid("%.200v", err)
 	}
 	if !present(x.Task) {
-		if !slices.ContainsFunc(x.Message.Parts, func(p part) bool { return p.Text != nil || p.Data != nil || p.Raw != nil || p.URL != nil }) {
+		if !slices.ContainsFunc(x.Message.Parts, func(p a2awire.Part) bool { return p.Text != nil || p.Data != nil || p.Raw != nil || p.URL != nil }) {
 			return nil, invalid("want a task or a message with content")
 		}
-		return &remoteTask{state: stateCompleted, result: x.Message.result()}, nil
+		return &remoteTask{state: a2awire.StateCompleted, result: x.Message.result()}, nil
 	}
 	var ref taskRef
 	if json.Unmarshal(x.Task, &ref) != nil || !ref.valid() {
@@ -166,7 +167,7 @@ func parseSent(result []byte) (*remoteTask, error) {
 	if t, err := parseTask(x.Task, ref.ID); err == nil {
 		return t, nil
 	}
-	return &remoteTask{id: ref.ID, state: stateSubmitted}, nil // the task exists; GetTask may return a valid version
+	return &remoteTask{id: ref.ID, state: a2awire.StateSubmitted}, nil // the task exists; GetTask may return a valid version
 }
 
 // parseTask validates the result of GetTask for the task id.
@@ -179,7 +180,7 @@ func parseTask(result []byte, id string) (*remoteTask, error) {
 	switch {
 	case x.ID != id:
 		return nil, invalid("got task %.80q, want %.80q", x.ID, id)
-	case t.interrupted() || t.state == stateSubmitted || t.state == stateWorking:
+	case t.interrupted() || t.state == a2awire.StateSubmitted || t.state == a2awire.StateWorking:
 		return t, nil
 	case !t.ended():
 		return nil, invalid("unknown task state %.80q", t.state)
@@ -233,7 +234,7 @@ func (c *content) result() json.RawMessage {
 	if one := c.single(); one != nil || len(c.Parts) == 0 {
 		return one
 	}
-	return encode(map[string]any{"artifacts": []artifact{{ID: "message", Parts: c.Parts}}})
+	return encode(map[string]any{"artifacts": []a2awire.Artifact{{ID: "message", Parts: c.Parts}}})
 }
 
 func (c *content) text() string {

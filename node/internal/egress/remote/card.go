@@ -1,9 +1,8 @@
-package a2a
+package remote
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -33,16 +33,16 @@ const (
 	maxCard         = 1 << 20 // bytes
 )
 
-// ReadCard fetches and validates a remote agent's card. address is the card's URL or the agent's
+// readCard fetches and validates a remote agent's card. address is the card's URL or the agent's
 // origin. header is the header template for the token; if empty, it is taken from the card.
-// ReadCard rejects the card of the local cluster, whose ID is own, because tasks would loop.
-func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, header, token string) (r Remote, about string, err error) {
+// readCard rejects the card of the local cluster, whose ID is own, because tasks would loop.
+func readCard(ctx context.Context, client *http.Client, own [16]byte, address, header, token string) (r Remote, about string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {
 		return r, "", problem.BadCard("the address is not a valid URL")
 	}
 	if !strings.HasSuffix(u.Path, ".json") {
-		u = u.JoinPath(CardPath)
+		u = u.JoinPath(a2awire.CardPath)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
@@ -61,7 +61,7 @@ func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 	if a.StatusCode != http.StatusOK {
 		return r, "", problem.BadCard("%s returned HTTP status %d", u.Host, a.StatusCode)
 	}
-	if a.Header.Get(clusterHeader) == clusterMark(own) {
+	if a.Header.Get(a2awire.ClusterHeader) == a2awire.ClusterMark(own) {
 		return r, "", problem.BadCard("%s is this cluster, so tasks would loop; agents connected to this cluster need no address", u.Host)
 	}
 	return parseCard(b, u, header)
@@ -72,13 +72,15 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 	if len(b) > maxCard {
 		return r, "", problem.BadCard("the card of %s exceeds %d bytes", u.Host, maxCard)
 	}
-	var c card
+	var c a2awire.Card
 	if e := text.Take(b, &c); e != nil {
 		return r, "", problem.BadCard("%s did not return a valid agent card: %s", u.Host, e.Detail)
 	}
-	i := slices.IndexFunc(c.Interfaces, func(f iface) bool { return strings.EqualFold(f.Binding, "JSONRPC") && f.Version == Version })
+	i := slices.IndexFunc(c.Interfaces, func(f a2awire.Interface) bool {
+		return strings.EqualFold(f.Binding, "JSONRPC") && f.Version == a2awire.Version
+	})
 	if i < 0 {
-		return r, "", problem.BadCard("%s does not support A2A %s over JSON-RPC", u.Host, Version)
+		return r, "", problem.BadCard("%s does not support A2A %s over JSON-RPC", u.Host, a2awire.Version)
 	}
 	at, err := url.Parse(c.Interfaces[i].URL)
 	if err != nil || at.Scheme != u.Scheme || at.Host != u.Host { // send the token only to the configured host
@@ -87,7 +89,7 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 	if at.User != nil || at.Fragment != "" {
 		return r, "", problem.BadCard("the interface URL in the card of %s must not have a user name or a fragment", u.Host)
 	}
-	r = Remote{Card: u.String(), URL: at.String(), Tenant: c.Interfaces[i].Tenant, Header: cmp.Or(header, c.keyHeader())}
+	r = Remote{Card: u.String(), URL: at.String(), Tenant: c.Interfaces[i].Tenant, Header: cmp.Or(header, keyHeader(&c))}
 	for _, s := range c.Skills {
 		action, target, named := strings.Cut(s.ID, ":")
 		if !named {
@@ -103,7 +105,7 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 
 // keyHeader returns the header template for the agent's API key. It returns "" if the agent accepts
 // bearer tokens or declares no key header.
-func (c *card) keyHeader() (header string) {
+func keyHeader(c *a2awire.Card) (header string) {
 	for _, s := range c.Schemes {
 		if strings.EqualFold(s.HTTP.Scheme, "bearer") {
 			return ""
@@ -119,7 +121,7 @@ func (c *card) keyHeader() (header string) {
 }
 
 func setHeaders(r *http.Request, header, token string) {
-	r.Header.Set("A2A-Version", Version)
+	r.Header.Set("A2A-Version", a2awire.Version)
 	r.Header.Set("User-Agent", "quorate")
 	if token != "" {
 		name, value, _ := strings.Cut(cmp.Or(header, "Authorization: Bearer "+api.SecretMark), ":")
@@ -144,28 +146,28 @@ func (r *Remote) skillOf(l *api.Lease) string {
 }
 
 // messageOf builds the n-th message of a task. A task submitted over A2A keeps its parts.
-func (r *Remote) messageOf(l *api.Lease, n int) *message {
-	m := &message{MessageID: fmt.Sprintf("quorate-%s-%d", l.TaskID, n), ContextID: contextAt(l, n), Role: roleUser}
+func (r *Remote) messageOf(l *api.Lease, n int) *a2awire.Message {
+	m := &a2awire.Message{MessageID: fmt.Sprintf("quorate-%s-%d", l.TaskID, n), ContextID: contextAt(l, n), Role: a2awire.RoleUser}
 	t := api.Task{TaskID: l.TaskID, TaskSpec: api.TaskSpec{Input: l.Input, Context: l.Context, Description: l.Description}}
 	metadata := map[string]any{"skill": r.skillOf(l), "target": l.Target, "idempotency_key": cmp.Or(l.IdempotencyKey, l.TaskID)}
 	if l.Handoff != nil {
 		metadata["handoff"] = l.Handoff
 	}
-	if was := history(&t); was != nil {
+	if was := a2awire.History(&t); was != nil {
 		m.Parts = was[0].Parts
 	} else {
 		if present(l.Context) {
 			metadata["context"] = l.Context
 		}
 		if l.Description != "" {
-			m.Parts = append(m.Parts, textPart(l.Description))
+			m.Parts = append(m.Parts, a2awire.TextPart(l.Description))
 		}
 		if len(l.Input) > 0 {
-			m.Parts = append(m.Parts, partOf(l.Input))
+			m.Parts = append(m.Parts, a2awire.PartOf(l.Input))
 		}
 	}
 	if len(m.Parts) == 0 {
-		m.Parts = []part{textPart(l.Action + " " + l.Target)}
+		m.Parts = []a2awire.Part{a2awire.TextPart(l.Action + " " + l.Target)}
 	}
 	m.Metadata = encode(metadata)
 	return m
@@ -174,11 +176,3 @@ func (r *Remote) messageOf(l *api.Lease, n int) *message {
 // contextAt returns a context ID unique to message n of a task. It is used to look up the remote
 // task that the message started.
 func contextAt(l *api.Lease, n int) string { return fmt.Sprintf("quorate-%s-%d", l.TaskID, n) }
-
-// partOf converts a JSON string to a text part, and any other value to a data part.
-func partOf(b json.RawMessage) part {
-	if s := ""; json.Unmarshal(b, &s) == nil {
-		return textPart(s)
-	}
-	return part{Data: b, MediaType: "application/json"}
-}

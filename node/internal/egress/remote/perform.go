@@ -1,4 +1,4 @@
-package a2a
+package remote
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -64,7 +65,7 @@ func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
 		}
 	}
 	t, err := a.poll(ctx, id)
-	if !a.resumed && (notFound(err) || err == nil && t.ended() && t.state != stateCompleted) {
+	if !a.resumed && (notFound(err) || err == nil && t.ended() && t.state != a2awire.StateCompleted) {
 		if a.automatic { // the remote task may have acted after verification
 			return a.conclude(ctx, api.Settlement{Verdict: api.VerdictRelease, Error: "the remote task of an earlier attempt has ended; verifying again"})
 		}
@@ -101,7 +102,7 @@ func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 			delivered = true
 			id, listErr := a.find(ctx)
 			if id != "" { // ListTasks omits artifacts, so the task is fetched whatever its state
-				return a.follow(ctx, &remoteTask{id: id, state: stateSubmitted})
+				return a.follow(ctx, &remoteTask{id: id, state: a2awire.StateSubmitted})
 			}
 			if !a.repeatable() || errors.Is(err, errInvalid) || listErr != nil && !permanent(listErr) {
 				return a.unknown(err), nil
@@ -168,7 +169,7 @@ func (a *attempt) poll(ctx context.Context, id string) (*remoteTask, error) {
 // follow polls a remote task until it ends.
 func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, error) {
 	if t.id != "" && (t.id != a.at.Task || !a.resumed) {
-		if err := a.save(ctx, delivery{N: a.at.N, Sent: true, Task: t.id}); err != nil && t.state != stateCompleted {
+		if err := a.save(ctx, delivery{N: a.at.N, Sent: true, Task: t.id}); err != nil && t.state != a2awire.StateCompleted {
 			return api.Settlement{}, err
 		}
 	}
@@ -186,10 +187,10 @@ func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, er
 			return a.lost(ctx, err)
 		}
 	}
-	if t.state == stateCompleted {
+	if t.state == a2awire.StateCompleted {
 		return api.Settlement{Verdict: api.VerdictComplete, Result: t.result}, nil
 	}
-	return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NoRetry: t.state != stateFailed, Result: t.result,
+	return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NoRetry: t.state != a2awire.StateFailed, Result: t.result,
 		Error: cmp.Or(t.text, "the remote task ended in state "+t.state)})
 }
 
@@ -233,12 +234,12 @@ func (a *attempt) forwardReplies(ctx context.Context, id string) {
 	}
 	for ; len(a.replies) > 0; a.replies = a.replies[1:] {
 		m := &a.replies[0]
-		var in input
+		var in a2awire.Input
 		if json.Unmarshal(m.Message.Payload, &in) != nil || len(in.Parts) == 0 {
-			in.Parts = []part{partOf(m.Message.Payload)}
+			in.Parts = []a2awire.Part{a2awire.PartOf(m.Message.Payload)}
 		}
 		limited, cancel := context.WithTimeout(ctx, defaultSendTimeout)
-		_, err := a.client.send(limited, &message{MessageID: m.MessageID, TaskID: id, Role: roleUser, Parts: in.Parts}, time.Time{})
+		_, err := a.client.send(limited, &a2awire.Message{MessageID: m.MessageID, TaskID: id, Role: a2awire.RoleUser, Parts: in.Parts}, time.Time{})
 		cancel()
 		if errors.Is(err, errNotSent) {
 			return

@@ -1,4 +1,4 @@
-package a2a
+package remote
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -181,7 +182,7 @@ func (a *attempt) abort(ctx context.Context, cause error) api.Settlement {
 			}
 		}
 		a.client.cancel(ctx, id)
-		if t, err := a.client.get(ctx, id); err == nil && t.state == stateCompleted {
+		if t, err := a.client.get(ctx, id); err == nil && t.state == a2awire.StateCompleted {
 			s = api.Settlement{Verdict: api.VerdictComplete, Result: t.result}
 		}
 	})
@@ -271,7 +272,7 @@ func (a *attempt) progress(ctx context.Context, t *remoteTask) {
 	var b []byte
 	for limit := len(t.text); b == nil || len(b) > api.MaxProgressBytes; limit /= 2 {
 		if says := shorten(t.text, limit); t.interrupted() {
-			b = encode(inputRequest{cmp.Or(says, t.state)})
+			b = encode(a2awire.InputRequest{Question: cmp.Or(says, t.state)})
 		} else {
 			b = encode(map[string]string{"state": t.state, "says": says})
 		}

@@ -1,0 +1,64 @@
+package webhook
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// ClientFor returns an HTTP client for an address configured by an administrator. It can reach
+// private addresses only if the host is on the allowlist by its exact name.
+func (n *Service) ClientFor(address string) (*http.Client, error) {
+	if err := n.checkURL("url", address, true); err != nil {
+		return nil, err
+	}
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil, problem.InvalidWebhook("the address is not a valid URL")
+	}
+	if _, private := n.hosts().allows(u.Hostname()); private {
+		return n.private, nil
+	}
+	return n.public, nil
+}
+
+// RunOnControlLeader adds a class of destinations, whose names start with class. The control shard
+// leader calls run for each one, and cancels ctx when the destination or the leader changes. Call
+// it before [Service.Run].
+func (n *Service) RunOnControlLeader(class string, run func(ctx context.Context, x *ledger.Outlet)) {
+	n.leaderWorkers[class] = run
+}
+
+// PutDestination creates or updates the destination class+id, with settings stored as JSON. It
+// reports whether it encrypted a secret.
+func (n *Service) PutDestination(ctx context.Context, class, id, secret string, settings any) (encrypted bool, err error) {
+	x := ledger.Outlet{Name: class + id, By: api.CallerOf(ctx).Name}
+	if x.About, err = json.Marshal(settings); err != nil {
+		return false, problem.Internal(err)
+	}
+	n.seal(&x, secret)
+	return x.Key != "", n.change(ctx, id, &ledger.OutletPut{Outlet: x})
+}
+
+// Destination returns a destination from the local replica, or nil if it does not exist.
+func (n *Service) Destination(name string) *ledger.Outlet {
+	for _, x := range n.all.Load().destinations {
+		if x.Name == name {
+			return x
+		}
+	}
+	return nil
+}
+
+// RemoveDestination deletes a destination, if it exists.
+func (n *Service) RemoveDestination(ctx context.Context, name string) error {
+	if x := n.Destination(name); x != nil {
+		return n.remove(ctx, x)
+	}
+	return nil
+}
