@@ -22,7 +22,7 @@ func TestOffering(t *testing.T) {
 	brief := ledger.Brief{ID: id, Fleet: "f", Capability: "do:it", State: ledger.StateReady, LeaseMillis: 60_000}
 	d.Lead(3, func(func(ledger.Brief) bool) {})
 	if _, _, v := d.AdmitOffer(id, "w1", 2<<EpochTermShift|1, now); v != ClaimNotLeader {
-		t.Fatalf("a desk that does not know the leases before its term: %v", v)
+		t.Fatalf("a lease table without the leases of earlier terms: %v", v)
 	}
 	d.Open(3, nil, now)
 	d.Applied([]ledger.Event{{Brief: brief}})

@@ -69,7 +69,7 @@ func TestRecallOrder(t *testing.T) {
 
 // A lease moves only if the victim still holds it, has not started it, and the stealing agent can
 // run it. The move fences the old epoch.
-func TestDeskMove(t *testing.T) {
+func TestTableMove(t *testing.T) {
 	var pushed []sched.Handle
 	d := NewTable(1, func(list []Ready) {
 		for _, r := range list {
@@ -88,7 +88,7 @@ func TestDeskMove(t *testing.T) {
 	}
 	q := MoveRequest{From: "v", To: "t", Node: 7, FromLoad: .9, ToLoad: .1, Caps: []string{"do:it"}}
 	if _, _, ok := d.Move(&q, "n2", scriptStart); ok {
-		t.Fatal("a desk that leads nothing moved a lease")
+		t.Fatal("a follower moved a lease")
 	}
 	d.Lead(2, func(func(ledger.Brief) bool) {})
 	d.Open(2, nil, scriptStart)

@@ -11,35 +11,35 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// deskObjects is the allocation limit per task from ready to completed, in batches of 256. The
+// tableObjects is the allocation limit per task from ready to completed, in batches of 256. The
 // measured 0.04 comes from map growth and per-batch overhead.
-const deskObjects = 0.1
+const tableObjects = 0.1
 
-// BenchmarkDesk measures the lease table alone: tasks become ready, are leased and finish.
-func BenchmarkDesk(b *testing.B) {
-	x := newDeskRound()
+// BenchmarkTable measures the lease table alone: tasks become ready, are leased and finish.
+func BenchmarkTable(b *testing.B) {
+	x := newTableRound()
 	b.ReportAllocs()
-	for i := 0; i < b.N; i += deskRound {
+	for i := 0; i < b.N; i += tableRound {
 		x.round(b)
 	}
 }
 
-func TestDeskAllocations(t *testing.T) {
-	x := newDeskRound()
+func TestTableAllocations(t *testing.T) {
+	x := newTableRound()
 	for range 64 { // warm up the slots and maps
 		x.round(t)
 	}
-	if n := testing.AllocsPerRun(100, func() { x.round(t) }) / deskRound; n > deskObjects {
-		t.Errorf("%.2f objects a task, want at most %.2f", n, deskObjects)
+	if n := testing.AllocsPerRun(100, func() { x.round(t) }) / tableRound; n > tableObjects {
+		t.Errorf("%.2f objects a task, want at most %.2f", n, tableObjects)
 	} else {
 		t.Logf("%.2f objects a task", n)
 	}
 }
 
-const deskRound = 256
+const tableRound = 256
 
-// deskRounds runs tasks through the lease table, 256 at a time.
-type deskRounds struct {
+// tableRounds runs tasks through the lease table, 256 at a time.
+type tableRounds struct {
 	d       *Table
 	events  []ledger.Event
 	handles []sched.Handle
@@ -47,8 +47,8 @@ type deskRounds struct {
 	seq     uint64
 }
 
-func newDeskRound() *deskRounds {
-	x := &deskRounds{events: make([]ledger.Event, deskRound)}
+func newTableRound() *tableRounds {
+	x := &tableRounds{events: make([]ledger.Event, tableRound)}
 	x.d = NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			x.handles = append(x.handles, r.Handle)
@@ -60,7 +60,7 @@ func newDeskRound() *deskRounds {
 	return x
 }
 
-func (x *deskRounds) round(t testing.TB) {
+func (x *tableRounds) round(t testing.TB) {
 	for i := range x.events {
 		x.seq++
 		x.events[i] = ledger.Event{Brief: ledger.Brief{ID: ledger.NewTaskID(1, scriptStart, x.seq), Fleet: "f", Capability: "do:it", State: ledger.StateReady,
@@ -69,8 +69,8 @@ func (x *deskRounds) round(t testing.TB) {
 	x.handles = x.handles[:0]
 	x.d.Applied(x.events)
 	x.grants = x.d.LeaseTo(x.handles, "a", 1, scriptStart, x.grants[:0])
-	if len(x.grants) != deskRound {
-		t.Fatalf("%d of %d were leased", len(x.grants), deskRound)
+	if len(x.grants) != tableRound {
+		t.Fatalf("%d of %d were leased", len(x.grants), tableRound)
 	}
 	for i := range x.grants {
 		if _, _, _, v := x.d.AdmitSettlement(x.grants[i].ID, "a", x.grants[i].Epoch, scriptStart); v != ClaimValid {

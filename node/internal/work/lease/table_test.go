@@ -10,14 +10,14 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// TestDeskScript runs the golden scripts in testdata/desk against the lease table.
-func TestDeskScript(t *testing.T) {
-	datadriven.Walk(t, "testdata/desk", func(t *testing.T, path string) {
-		s := &deskScript{handles: map[ledger.TaskID]sched.Handle{}}
-		s.desk = NewTable(1, func(list []Ready) {
+// TestTableScript runs the golden scripts in testdata/table against the lease table.
+func TestTableScript(t *testing.T) {
+	datadriven.Walk(t, "testdata/table", func(t *testing.T, path string) {
+		s := &tableScript{handles: map[ledger.TaskID]sched.Handle{}}
+		s.table = NewTable(1, func(list []Ready) {
 			for _, r := range list {
 				i := uint32(r.Handle)
-				id := s.desk.mu.slots[i].brief.ID
+				id := s.table.mu.slots[i].brief.ID
 				s.handles[id] = r.Handle
 				fmt.Fprintf(&s.out, "push %s %s band %d\n", name(id), r.Capability, r.Band)
 			}
@@ -26,8 +26,8 @@ func TestDeskScript(t *testing.T) {
 	})
 }
 
-type deskScript struct {
-	desk    *Table
+type tableScript struct {
+	table   *Table
 	handles map[ledger.TaskID]sched.Handle
 	now     int64
 	out     strings.Builder
@@ -38,11 +38,11 @@ const scriptStart = 1_700_000_000_000
 func taskNamed(s string) ledger.TaskID { return ledger.NewTaskID(1, scriptStart, uint64(s[0])) }
 func name(id ledger.TaskID) string     { return string(rune(id[15])) }
 
-var verdictNames = map[claimVerdict]string{ClaimValid: "holds", ClaimStale: "stale", claimUnknown: "unknown", ClaimNotLeader: "no desk"}
+var verdictNames = map[claimVerdict]string{ClaimValid: "holds", ClaimStale: "stale", claimUnknown: "unknown", ClaimNotLeader: "not leader"}
 
-// deskArgs are a script line's arguments; times are milliseconds after the
+// scriptArgs are a script line's arguments; times are milliseconds after the
 // script's start.
-type deskArgs struct {
+type scriptArgs struct {
 	task, agent, state       string
 	epoch, term              uint64
 	now, notBefore, deadline int64
@@ -51,7 +51,7 @@ type deskArgs struct {
 	brief                    ledger.Brief
 }
 
-func parseDeskArgs(t *testing.T, d *datadriven.TestData) (a deskArgs) {
+func parseScriptArgs(t *testing.T, d *datadriven.TestData) (a scriptArgs) {
 	a.lease = 60_000
 	for _, arg := range d.CmdArgs {
 		for key, to := range map[string]any{"task": &a.task, "agent": &a.agent, "state": &a.state, "epoch": &a.epoch, "term": &a.term,
@@ -75,67 +75,67 @@ func parseDeskArgs(t *testing.T, d *datadriven.TestData) (a deskArgs) {
 	return a
 }
 
-func (s *deskScript) run(t *testing.T, d *datadriven.TestData) string {
+func (s *tableScript) run(t *testing.T, d *datadriven.TestData) string {
 	s.out.Reset()
 	defer func() {
-		if err := s.desk.checkHands(); err != nil {
+		if err := s.table.checkHands(); err != nil {
 			d.Fatalf(t, "%v", err)
 		}
 	}()
-	a := parseDeskArgs(t, d)
+	a := parseScriptArgs(t, d)
 	if a.now > 0 {
 		s.now = a.now
 	}
 	at, id, agent, epoch, brief := scriptStart+s.now, a.id, a.agent, a.epoch, a.brief
 	switch d.Cmd {
 	case "lead":
-		s.desk.Lead(a.term, func(fn func(ledger.Brief) bool) {
+		s.table.Lead(a.term, func(fn func(ledger.Brief) bool) {
 			if brief.State = ledger.StateReady; a.task != "" {
 				fn(brief)
 			}
 		})
 	case "follow":
-		s.desk.Follow()
+		s.table.Follow()
 	case "open", "late":
 		var reports []Report
 		if a.task != "" {
 			reports = append(reports, Report{ID: id, Agent: agent, Node: 9, Epoch: epoch})
 		}
-		map[string]func(uint64, []Report, int64){"open": s.desk.Open, "late": s.desk.RestoreLate}[d.Cmd](a.term, reports, at)
+		map[string]func(uint64, []Report, int64){"open": s.table.Open, "late": s.table.RestoreLate}[d.Cmd](a.term, reports, at)
 	case "event":
 		var err error
 		if brief.State, err = ledger.ParseState(a.state); err != nil {
 			t.Fatal(err)
 		}
-		s.desk.Applied([]ledger.Event{{Brief: brief}})
+		s.table.Applied([]ledger.Event{{Brief: brief}})
 	case "lease":
-		for _, g := range s.desk.LeaseTo([]sched.Handle{s.handles[id]}, agent, 9, at, nil) {
+		for _, g := range s.table.LeaseTo([]sched.Handle{s.handles[id]}, agent, 9, at, nil) {
 			fmt.Fprintf(&s.out, "granted %s epoch %s attempt %d\n", name(g.ID), epochText(g.Epoch), g.Attempt)
 		}
 	case "renew":
-		h, v := s.desk.Renew(&RenewRequest{ID: id, Agent: agent, Node: 9, Epoch: epoch}, at)
+		h, v := s.table.Renew(&RenewRequest{ID: id, Agent: agent, Node: 9, Epoch: epoch}, at)
 		fmt.Fprintf(&s.out, "%s", verdictNames[v])
 		if v == ClaimValid {
 			fmt.Fprintf(&s.out, " until %d", h.Expires-scriptStart)
 		}
 		s.out.WriteByte('\n')
 	case "settle":
-		_, _, _, v := s.desk.AdmitSettlement(id, agent, epoch, at)
+		_, _, _, v := s.table.AdmitSettlement(id, agent, epoch, at)
 		fmt.Fprintln(&s.out, verdictNames[v])
 	case "confirm":
-		s.desk.Confirm(id, epoch)
+		s.table.Confirm(id, epoch)
 	case "giveback":
-		if _, done := s.desk.GiveBack(id, epoch); !done {
+		if _, done := s.table.GiveBack(id, epoch); !done {
 			fmt.Fprintln(&s.out, "not done")
 		}
 	case "due":
-		cmds, asks := s.desk.Due(at)
+		cmds, asks := s.table.Due(at)
 		s.commands(cmds)
 		for _, u := range asks {
 			fmt.Fprintf(&s.out, "ask node %d about %s epoch %s\n", u.Node, name(u.ID), epochText(u.Epoch))
 		}
 	case "lost":
-		s.commands(s.desk.Lost(agent))
+		s.commands(s.table.Lost(agent))
 	default:
 		t.Fatalf("unknown command %s", d.Cmd)
 	}
@@ -149,7 +149,7 @@ func epochText(e uint64) string {
 	return fmt.Sprintf("%d (term %d, %d)", e, e>>EpochTermShift, e&(1<<EpochTermShift-1))
 }
 
-func (s *deskScript) commands(cmds []ledger.Command) {
+func (s *tableScript) commands(cmds []ledger.Command) {
 	for _, c := range cmds {
 		switch c := c.(type) {
 		case *ledger.Expire:

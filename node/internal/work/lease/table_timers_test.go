@@ -16,7 +16,7 @@ import (
 
 // In virtual time, every kind of timer fires at most one loop interval and one tick late. 100,000
 // pending timers need no goroutines.
-func TestDeskTimers(t *testing.T) {
+func TestTableTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		now := func() int64 { return time.Now().UnixMilli() }
@@ -70,7 +70,7 @@ func TestDeskTimers(t *testing.T) {
 		if runtime.NumGoroutine() > goroutines || d.mu.wheel.pending < 100_000 {
 			t.Errorf("%d goroutines for %d timers", runtime.NumGoroutine()-goroutines, d.mu.wheel.pending)
 		}
-		turnDesk(d, func() bool { return len(fired) < 5 && time.Since(begin) < 6*time.Hour }, func(id ledger.TaskID) {
+		runTimers(d, func() bool { return len(fired) < 5 && time.Since(begin) < 6*time.Hour }, func(id ledger.TaskID) {
 			if names[id] != "raised" {
 				seen(names[id])
 			}
@@ -84,9 +84,9 @@ func TestDeskTimers(t *testing.T) {
 	})
 }
 
-// turnDesk mimics deskLoop while more returns true, and calls proposed for each task that gets a
+// runTimers mimics the timer loop while more returns true, and calls proposed for each task that gets a
 // command.
-func turnDesk(d *Table, more func() bool, proposed func(ledger.TaskID)) {
+func runTimers(d *Table, more func() bool, proposed func(ledger.TaskID)) {
 	turn := time.NewTicker(TimerInterval)
 	defer turn.Stop()
 	for more() {
