@@ -31,7 +31,7 @@ func (n *Node) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 		if leader, _ := c.Leaders.Of(shard); leader == 0 {
 			return problem.NoLeader(shard)
 		}
-		return problem.NotShardLeader(shard)
+		return problem.NotLeader.Errorf("shard %d is led by another node", shard)
 	case err != nil && ctx.Err() == nil:
 		return fmt.Errorf("node: %w", err)
 	}

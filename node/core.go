@@ -110,10 +110,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	rank := cfg.ranking()
 	rank.NowMillis, rank.OnBacklog = n.LedgerMillis, func() {
-		select {
-		case n.Backlog <- struct{}{}:
-		default:
-		}
+		route.Wake(n.Backlog)
 	}
 	n.Sched = sched.New(rank)
 	n.resources = resource.NewStore(n.Router, cfg.ring)

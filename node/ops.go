@@ -31,6 +31,15 @@ func (n *Node) service(t reflect.Type) (any, error) {
 	return nil, nil
 }
 
+// do is like on, for a function that returns only an error.
+func do(n *Node, fn func(*core) error) error {
+	c, err := n.member()
+	if err != nil {
+		return err
+	}
+	return fn(c)
+}
+
 // on calls fn with the core, or returns an error if the node is not a member.
 func on[R any](n *Node, fn func(*core) (R, error)) (R, error) {
 	c, err := n.member()

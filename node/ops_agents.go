@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -78,11 +79,7 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 
 // Session keeps an agent connected until ctx or the connection ends.
 func (n *Node) Session(ctx context.Context, agentID string, held []api.Held, send func(api.SessionEvent) error) error {
-	c, err := n.member()
-	if err != nil {
-		return err
-	}
-	return c.agents.Session(ctx, agentID, held, send)
+	return do(n, func(c *core) error { return c.agents.Session(ctx, agentID, held, send) })
 }
 
 // Overview returns the fleets and their agents' capabilities. A caller that is limited to one fleet
@@ -123,11 +120,11 @@ func (n *Node) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, er
 		return nil, err
 	}
 	if c.Closing() {
-		return nil, problem.NodeLeaving()
+		return nil, problem.NodeLeaving.Errorf("this node is shutting down")
 	}
 	w, err := c.agents.OpenWork(ctx, h)
 	if errors.Is(err, context.Canceled) {
-		return nil, problem.Cancelled()
+		return nil, problem.Cancelled.Errorf("the connection closed while the session was being opened")
 	}
 	return w, err
 }
@@ -149,4 +146,39 @@ func (n *Node) RemoveAutonomy(ctx context.Context, fleet, by string) error {
 		return c.agents.SetAutonomy(ctx, api.Autonomy{FleetID: fleet, By: by}, true)
 	})
 	return err
+}
+
+// Offer offers a leased task to another agent or a person.
+func (n *Node) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
+	return on(n, func(c *core) (api.Handoff, error) { return c.handoffs.Offer(ctx, o) })
+}
+
+// Handoff returns a handoff. It waits up to wait for the recipient to respond.
+func (n *Node) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
+	return on(n, func(c *core) (api.Handoff, error) { return c.handoffs.Handoff(ctx, id, wait) })
+}
+
+// Handoffs lists handoffs.
+func (n *Node) Handoffs(ctx context.Context, f api.HandoffFilter) (api.HandoffList, error) {
+	return on(n, func(c *core) (api.HandoffList, error) { return c.handoffs.Handoffs(ctx, f) })
+}
+
+// AcceptHandoff transfers an offered task to the recipient.
+func (n *Node) AcceptHandoff(ctx context.Context, id string, r api.HandoffReply) (api.HandoffTaken, error) {
+	return on(n, func(c *core) (api.HandoffTaken, error) { return c.handoffs.Accept(ctx, id, r) })
+}
+
+// RefuseHandoff declines an offer. The sender keeps the task.
+func (n *Node) RefuseHandoff(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
+	return on(n, func(c *core) (api.Handoff, error) { return c.handoffs.Refuse(ctx, id, r) })
+}
+
+// WithdrawHandoff cancels an offer.
+func (n *Node) WithdrawHandoff(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
+	return on(n, func(c *core) (api.Handoff, error) { return c.handoffs.Withdraw(ctx, id, r) })
+}
+
+// Inbox lists the pending items of an agent or a person.
+func (n *Node) Inbox(ctx context.Context, who, seen string, wait time.Duration) (api.Inbox, error) {
+	return on(n, func(c *core) (api.Inbox, error) { return c.handoffs.Inbox(ctx, who, seen, wait) })
 }

@@ -14,20 +14,12 @@ func (n *Node) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, er
 
 // ExportAudit streams records with their canonical bytes.
 func (n *Node) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.Record) error) error {
-	c, err := n.member()
-	if err != nil {
-		return err
-	}
-	return c.audit.ExportAudit(ctx, f, fn)
+	return do(n, func(c *core) error { return c.audit.ExportAudit(ctx, f, fn) })
 }
 
 // Export streams an audit export.
 func (n *Node) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
-	c, err := n.member()
-	if err != nil {
-		return err
-	}
-	return c.audit.Export(ctx, sizes, w)
+	return do(n, func(c *core) error { return c.audit.Export(ctx, sizes, w) })
 }
 
 // Checkpoint creates an audit checkpoint, signed by this node and its peers.
@@ -68,11 +60,7 @@ func (n *Node) VerifyLedger(ctx context.Context) (api.LedgerVerification, error)
 
 // Events streams audit records to fn as they are applied.
 func (n *Node) Events(ctx context.Context, q api.EventRequest, ready func(id string), fn func(api.Event) error) error {
-	c, err := n.member()
-	if err != nil {
-		return err
-	}
-	return c.audit.Events(ctx, q, ready, fn)
+	return do(n, func(c *core) error { return c.audit.Events(ctx, q, ready, fn) })
 }
 
 // Archive immediately moves audit records whose retention has expired from this node's journals to

@@ -91,8 +91,7 @@ func (n *Node) Tokens(ctx context.Context) (api.TokenList, error) {
 
 // RevokeToken revokes a token immediately on all nodes.
 func (n *Node) RevokeToken(ctx context.Context, id, by string) error {
-	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.tokenService.Revoke(as(ctx, by), id) })
-	return err
+	return do(n, func(c *core) error { return c.tokenService.Revoke(as(ctx, by), id) })
 }
 
 // RotateKey starts a rotation to a key that only the nodes know. Prefer RotateKeyTo:
@@ -113,11 +112,7 @@ func (n *Node) KeyRotation(ctx context.Context) (api.KeyRotation, error) {
 
 // Ready returns nil if the node can serve requests.
 func (n *Node) Ready() error {
-	c, err := n.member()
-	if err != nil {
-		return err
-	}
-	return c.health.Ready()
+	return do(n, func(c *core) error { return c.health.Ready() })
 }
 
 // Metrics returns a handler that serves metrics in the Prometheus text format.

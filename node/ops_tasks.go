@@ -132,8 +132,7 @@ func (n *Node) Pack(ctx context.Context, name string) (api.RulePack, error) {
 
 // RemovePack deletes a rule pack that is not bound to any fleet.
 func (n *Node) RemovePack(ctx context.Context, name, by string) error {
-	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.rules.RemovePack(as(ctx, by), name) })
-	return err
+	return do(n, func(c *core) error { return c.rules.RemovePack(as(ctx, by), name) })
 }
 
 // BindFleet replaces the packs that a fleet's intents are checked against.
@@ -159,8 +158,7 @@ func (n *Node) SetRetention(ctx context.Context, in api.Retention) (api.Retentio
 
 // RemoveRetention deletes a fleet's retention, so that the default applies.
 func (n *Node) RemoveRetention(ctx context.Context, fleet, by string) error {
-	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.tasks.RemoveRetention(as(ctx, by), fleet) })
-	return err
+	return do(n, func(c *core) error { return c.tasks.RemoveRetention(as(ctx, by), fleet) })
 }
 
 // SetRecordRetention sets how long a fleet's audit records stay in the journals. Fleet "*" sets the
@@ -171,6 +169,21 @@ func (n *Node) SetRecordRetention(ctx context.Context, in api.RecordRetention) (
 
 // RemoveRecordRetention deletes a fleet's audit record retention, so that the default applies.
 func (n *Node) RemoveRecordRetention(ctx context.Context, fleet, by string) error {
-	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.tasks.RemoveRecordRetention(as(ctx, by), fleet) })
-	return err
+	return do(n, func(c *core) error { return c.tasks.RemoveRecordRetention(as(ctx, by), fleet) })
+}
+
+// PutGate creates or replaces a quality gate, which checks the results of a fleet or capability
+// before they are accepted.
+func (n *Node) PutGate(ctx context.Context, in api.NamedGate) (api.NamedGate, error) {
+	return on(n, func(c *core) (api.NamedGate, error) { return c.quality.Put(ctx, in) })
+}
+
+// Gates lists the quality gates and the agents that act as checkers.
+func (n *Node) Gates(ctx context.Context) (api.GateList, error) {
+	return on(n, func(c *core) (api.GateList, error) { return c.quality.List(ctx) })
+}
+
+// RemoveGate deletes a quality gate.
+func (n *Node) RemoveGate(ctx context.Context, name, by string) error {
+	return do(n, func(c *core) error { return c.quality.Remove(as(ctx, by), name) })
 }

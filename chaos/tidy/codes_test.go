@@ -38,7 +38,7 @@ func coded(tr *tree) (found []finding) {
 			e, ok := n.(ast.Expr)
 			lit, made := n.(*ast.CompositeLit)
 			if ok && of(e, "Errorf") || made && len(lit.Elts) > 0 && of(lit.Type, "Error") {
-				found = append(found, finding{text: fmt.Sprintf("%s:%d: an error outside the catalogue: give it an entry and a constructor in node/internal/problem", f.name, f.line(n.Pos()))})
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: an error outside the catalogue: give it an entry in node/internal/problem", f.name, f.line(n.Pos()))})
 			}
 			return true
 		})

@@ -53,11 +53,11 @@ const (
 func CheckMessage(m *Message) *api.Error {
 	switch {
 	case m.MessageID == "" || len(m.MessageID) > maxMessageID:
-		return problem.BadMessage("message.messageId has %d bytes; must be a unique ID of 1 to %d bytes", len(m.MessageID), maxMessageID)
+		return problem.BadMessage.Errorf("message.messageId has %d bytes; must be a unique ID of 1 to %d bytes", len(m.MessageID), maxMessageID)
 	case m.Role != RoleUser:
-		return problem.BadMessage("message.role is %.32q; must be %s", m.Role, RoleUser)
+		return problem.BadMessage.Errorf("message.role is %.32q; must be %s", m.Role, RoleUser)
 	case len(m.Parts) == 0:
-		return problem.BadMessage("message.parts is empty")
+		return problem.BadMessage.Errorf("message.parts is empty")
 	}
 	for i := range m.Parts {
 		p := &m.Parts[i]
@@ -68,11 +68,11 @@ func CheckMessage(m *Message) *api.Error {
 			}
 		}
 		if n != 1 {
-			return problem.BadMessage("message.parts[%d] sets %d of text, raw, url and data; set exactly one", i, n)
+			return problem.BadMessage.Errorf("message.parts[%d] sets %d of text, raw, url and data; set exactly one", i, n)
 		}
 		if p.Raw != nil {
 			if _, err := base64.StdEncoding.DecodeString(*p.Raw); err != nil {
-				return problem.BadMessage("message.parts[%d].raw is not valid base64: %v", i, err)
+				return problem.BadMessage.Errorf("message.parts[%d].raw is not valid base64: %v", i, err)
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func SpecOf(m *Message, skill string) (api.TaskSpec, error) {
 	t := api.TaskSpec{IdempotencyKey: keyPrefix + m.MessageID, SessionID: ContextFor(m)}
 	var err error
 	if t.Action, t.Target, err = api.SplitCapability(skill); err != nil || t.Target == "*" {
-		return t, problem.BadMessage("metadata.skill %.80q must have the form action:target, for example review:backend", skill)
+		return t, problem.BadMessage.Errorf("metadata.skill %.80q must have the form action:target, for example review:backend", skill)
 	}
 	var texts []string
 	var data []json.RawMessage

@@ -355,7 +355,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 	}
 	head, _ := c.Head(shard)
 	if head.Size < to.Records {
-		return "", problem.ReplicaBehind("shard %d: the checkpoint covers %d records, but the archive needs %d", shard, head.Size, to.Records)
+		return "", problem.NotThereYet.Errorf("shard %d: the checkpoint covers %d records, but the archive needs %d", shard, head.Size, to.Records)
 	}
 	var links tlog.TreeProof
 	if to.Records < head.Size {
@@ -400,5 +400,5 @@ func archiveError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return problem.NotArchived(err)
+	return problem.NotArchived.Errorf("%v", err)
 }

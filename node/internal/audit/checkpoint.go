@@ -341,7 +341,7 @@ func (n *Audit) ProveConsistency(ctx context.Context, shard uint32, from uint64)
 	}
 	p, err := n.Consistency(ctx, shard, from, c.Text())
 	if err != nil {
-		return p, problem.NoProof(err)
+		return p, problem.NoProof.Errorf("%v", err)
 	}
 	return p, nil
 }

@@ -48,7 +48,7 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 			}
 			some = some || got
 			if lag := n.Head(shard).Seq - at[shard].head.Seq; lively && lag > maxEventLag && lag < 1<<63 {
-				return problem.ReaderTooSlow(lag, maxEventLag)
+				return problem.ReaderTooSlow.Errorf("the reader is %d records behind; the limit is %d", lag, maxEventLag)
 			}
 		}
 		if time.Since(told) >= n.Cfg.PingAfter { // also when the filter drops every event
@@ -138,7 +138,7 @@ func (n *Audit) EventStart(after string) (map[uint32]position, error) {
 	}
 	b, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil || len(b) < problem.CursorMACBytes || (len(b)-problem.CursorMACBytes)%eventIDShard != 0 || !hmac.Equal(b[:problem.CursorMACBytes], problem.CursorMAC(n.CursorKey, b[problem.CursorMACBytes:])) {
-		return nil, problem.BadEventID()
+		return nil, problem.BadEventID.Errorf("the Last-Event-ID was not issued by this cluster, or was altered")
 	}
 	for b = b[problem.CursorMACBytes:]; len(b) > 0; b = b[eventIDShard:] {
 		at[binary.BigEndian.Uint32(b)] = position{offset: int64(binary.BigEndian.Uint64(b[4:])),

@@ -26,7 +26,7 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 		case sizes == nil:
 			size = have
 		case !given || size > have:
-			return problem.ReplicaBehind("shard %d has %d records on this node, but the checkpoint covers %d", shard, have, size).
+			return problem.NotThereYet.Errorf("shard %d has %d records on this node, but the checkpoint covers %d", shard, have, size).
 				WithHint("retry shortly, or send the request to the node that created the checkpoint")
 		}
 		f, err := n.floorOf(ctx, shard)
@@ -74,7 +74,7 @@ func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, w io.
 	case bad != nil:
 		return n.errCorrupt(bad)
 	case lines.Tree.Size != s.Size:
-		return problem.ReplicaBehind("shard %d ended at record %d of %d", s.Shard, lines.Tree.Size, s.Size)
+		return problem.NotThereYet.Errorf("shard %d ended at record %d of %d", s.Shard, lines.Tree.Size, s.Size)
 	}
 	return nil
 }

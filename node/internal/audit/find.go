@@ -39,7 +39,7 @@ func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
 	if f.GuaranteeLevel != "" {
 		g, err := ledger.ParseGuarantee(f.GuaranteeLevel)
 		if err != nil {
-			return nil, false, problem.UnknownGuarantee(f.GuaranteeLevel)
+			return nil, false, problem.UnknownGuarantee.Errorf("unknown guarantee level %q", f.GuaranteeLevel)
 		}
 		f.GuaranteeLevel = g.String()
 		list = append(list, merkle.TermOf(ledger.FieldGuarantee, []byte{byte(g)}))

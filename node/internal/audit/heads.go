@@ -58,7 +58,7 @@ func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.He
 		}
 	}
 	if tree.Size != size {
-		return proof.Head{}, problem.ReplicaBehind("shard %d has %d records on this node; %d are required", shard, tree.Size, size)
+		return proof.Head{}, problem.NotThereYet.Errorf("shard %d has %d records on this node; %d are required", shard, tree.Size, size)
 	}
 	return proof.Head{Shard: shard, Size: size, Root: tree.Root()}, nil
 }

@@ -40,7 +40,7 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 		if !errors.Is(err, merkle.ErrGap) { // on a gap, another node may have the hashes
 			return r, err
 		}
-		errs = append(errs, problem.ProofArchived(shard))
+		errs = append(errs, problem.ProofArchived.Errorf("shard %d: cannot build a proof for this log size because this node has no hashes from before the start of its journal", shard))
 	}
 	leader, _ := n.Leaders.Of(shard)
 	ids := []uint64{leader}
@@ -61,7 +61,7 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 	if len(errs) > 0 && errors.As(errs[0], &known) {
 		return zero, known
 	}
-	return zero, problem.NoHolder(shard, errors.Join(errs...))
+	return zero, problem.NoHolder.Errorf("no node with a replica of shard %d responded: %v", shard, errors.Join(errs...))
 }
 
 func (n *Audit) headHere(ctx context.Context, q route.ShardRequest) (route.HeadResponse, error) {
@@ -128,7 +128,8 @@ func (n *Audit) treeHead(ctx context.Context, shard uint32) (proof.Head, error) 
 	}
 	root, err := hex.DecodeString(a.Root)
 	if a.Root == "" || err != nil || len(root) != tlog.HashSize {
-		return proof.Head{}, problem.ReplicaNotHashed(shard, AuditLog)
+		return proof.Head{}, problem.AuditNotHashed.Errorf("shard %d has no replica on this node, and the node that has one runs with audit level %q", shard, AuditLog).
+			WithHint("start all nodes with --audit-level=hash")
 	}
 	return proof.Head{Shard: shard, Size: a.Size, Root: tlog.Hash(root)}, nil
 }
@@ -146,7 +147,7 @@ func (n *Audit) consistencyLocal(_ context.Context, q route.ShardRequest) (p pro
 		return p, err
 	}
 	if have := l.Head().Size; q.From > q.To || q.To > have {
-		return p, problem.ReplicaBehind("shard %d: cannot prove consistency from %d to %d with %d records", q.Shard, q.From, q.To, have)
+		return p, problem.NotThereYet.Errorf("shard %d: cannot prove consistency from %d to %d with %d records", q.Shard, q.From, q.To, have)
 	}
 	head, err := l.HeadAt(q.To)
 	if err != nil {

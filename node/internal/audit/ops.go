@@ -98,7 +98,7 @@ var (
 		ops.Audit, ops.ClusterWide, func(n *Audit, ctx context.Context, q ProofQuery) (any, error) {
 			switch {
 			case q.Shard == nil || (q.Seq != 0) == (q.FromSize != nil):
-				return nil, problem.BadParameter("a proof requires shard and exactly one of seq and from_size")
+				return nil, problem.BadParameter.Errorf("a proof requires shard and exactly one of seq and from_size")
 			case q.Seq == 0:
 				return n.ProveConsistency(ctx, *q.Shard, *q.FromSize)
 			}
@@ -144,7 +144,7 @@ func ParseSizes(list string) (map[uint32]uint64, error) {
 		shard, err1 := strconv.ParseUint(a, 10, 32)
 		size, err2 := strconv.ParseUint(b, 10, 63)
 		if !ok || err1 != nil || err2 != nil || len(sizes) == maxSizes {
-			return nil, problem.BadParameter("sizes=%q is not SHARD:SIZE,…", list)
+			return nil, problem.BadParameter.Errorf("sizes=%q is not SHARD:SIZE,…", list)
 		}
 		sizes[uint32(shard)] = size
 	}

@@ -79,18 +79,18 @@ func (n *Audit) startRepair(shard uint32, what error) {
 	n.Cfg.Logger.Error("audit journal is damaged; repairing it from peers", "layer", "L7", "shard", shard, "error", what)
 	n.Background(func() {
 		defer func() { n.MerkleLogs.RepairLimit.end(shard, n.Cfg.Now()) }()
-		told := ""
+		logged := ""
 		for wait := time.Second; n.Ctx.Err() == nil; wait = min(2*wait, repairInterval) {
 			m := repairer{n: n, ctx: n.Ctx, shard: shard, log: n.MerkleLogs.opened(shard)}
 			err := m.run()
 			if err == nil {
 				n.MerkleLogs.clearDamage(shard)
 				n.Cfg.Logger.Warn("audit journal repaired", "layer", "L7", "shard", shard, "records", m.repaired, "first", m.first,
-					"altered", m.evidence(), "hashes_anew", m.renew)
+					"altered", m.evidence(), "hashes_rebuilt", m.renew)
 				return
 			}
-			if err.Error() != told && n.Ctx.Err() == nil {
-				told = err.Error()
+			if err.Error() != logged && n.Ctx.Err() == nil {
+				logged = err.Error()
 				n.Cfg.Logger.Error("audit journal repair failed; retrying", "layer", "L7", "shard", shard, "error", err, "hint", problem.ReplaceNode(n.ID.NodeID))
 			}
 			select {

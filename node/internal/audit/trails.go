@@ -62,7 +62,7 @@ func openMerkleLogs(cfg *route.Settings, nodeID string, raftID uint64, cluster [
 // errNoLog returns the reason why this node has no Merkle log for a shard.
 func (t *merkleLogs) errNoLog(shard uint32) error {
 	if t.Off {
-		return problem.NotHashed(AuditLog)
+		return problem.AuditNotHashed.Errorf("this node runs with audit level %q, which stores records without hashes", AuditLog)
 	}
 	return problem.NoReplica(shard)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"net"
 	"net/url"
 	"reflect"
 	"slices"
@@ -164,7 +165,7 @@ func (p *plan) read(ctx context.Context, r *Request, v reflect.Value) error {
 		if f.path {
 			into, s := at(v, f.Index), r.Path(f.name)
 			if f.name == "fleet" && into.String() != "" && into.String() != s {
-				return problem.BadParameter("fleet_id %q does not match the fleet in the path, %q", into.String(), s)
+				return problem.BadParameter.Errorf("fleet_id %q does not match the fleet in the path, %q", into.String(), s)
 			}
 			into.SetString(s)
 		}
@@ -194,7 +195,7 @@ func Lenient[B any](b []byte, into *B) error {
 func parameter(name string, values []string, into reflect.Value) error {
 	s := values[0]
 	bad := func(what string) *api.Error {
-		return problem.BadParameter("%s=%s is %s", name, text.Excerpt([]byte(s)), what)
+		return problem.BadParameter.Errorf("%s=%s is %s", name, text.Excerpt([]byte(s)), what)
 	}
 	switch p := into.Addr().Interface().(type) {
 	case *string:
@@ -258,12 +259,20 @@ func seconds(name, s string) (time.Duration, error) {
 	if err != nil {
 		f, ferr := strconv.ParseFloat(s, 64)
 		if ferr != nil || f != f { // NaN
-			return 0, problem.BadParameter("%s=%s is not a duration", name, text.Excerpt([]byte(s))).WithHint("for example %s=30s", name)
+			return 0, problem.BadParameter.Errorf("%s=%s is not a duration", name, text.Excerpt([]byte(s))).WithHint("for example %s=30s", name)
 		}
 		d = time.Duration(max(min(f, MaxWait.Seconds()), -1) * float64(time.Second))
 	}
 	if d < 0 {
-		return 0, problem.BadParameter("%s=%s is negative", name, text.Excerpt([]byte(s)))
+		return 0, problem.BadParameter.Errorf("%s=%s is negative", name, text.Excerpt([]byte(s)))
 	}
 	return min(d, MaxWait), nil
+}
+
+// HostOf returns the host of a request's remote address, or the whole address if it has no port.
+func HostOf(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		return host
+	}
+	return addr
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -62,7 +63,7 @@ func Roles() (names []string) {
 func Authorize(c *api.Caller, o *Operation) error {
 	switch {
 	case !HasScope(c, o.Scope):
-		return problem.RoleMissing(c.Name, o.Name, RolesOf(o))
+		return problem.RoleMissing.Errorf("%s may not %s", c.Name, strings.ReplaceAll(o.Name, "_", " ")).WithHint("use a token with one of these roles: %s", strings.Join(RolesOf(o), ", "))
 	case c.Fleet != "" && !o.Bound:
 		return problem.FleetNotYours(c.Fleet, "all fleets")
 	}
@@ -96,4 +97,15 @@ func RolesOf(o *Operation) (names []string) {
 		}
 	}
 	return names
+}
+
+// Permit returns an error unless the caller's roles allow all of the named operations.
+func (t *Table) Permit(ctx context.Context, names ...string) error {
+	c := api.CallerOf(ctx)
+	for _, name := range names {
+		if err := Permit(&c, t.Named(name)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

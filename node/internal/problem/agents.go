@@ -7,13 +7,60 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-var invalidManifest = declare(entry{
-	code: "invalid_manifest", status: 422, layer: 3, retry: api.RetryNo,
-	meaning: "The agent manifest has a missing or invalid field.",
-	hint:    `a minimal manifest is {"agent_id":"a","capabilities":["vet:go"]}`,
-})
+var (
+	invalidManifest = declare(entry{
+		code: "invalid_manifest", status: 422, layer: 3, retry: api.RetryNo,
+		meaning: "The agent manifest has a missing or invalid field.",
+		hint:    `a minimal manifest is {"agent_id":"a","capabilities":["vet:go"]}`,
+	})
+	agentNotRegistered = declare(entry{
+		code: "agent_not_registered", status: 404, layer: 3, retry: api.RetryNo,
+		meaning: "No agent is registered with this ID.",
+		hint:    "register its manifest first: POST /v1/agents/register",
+	})
+	agentIDMissing = declare(entry{
+		code: "agent_id_missing", status: 422, layer: 3, retry: api.RetryNo,
+		meaning: "The request does not identify an agent.",
+		noHint:  "The detail names the required field.",
+	})
+	BadHeartbeat = declare(entry{
+		code: "bad_heartbeat", status: 422, layer: 3, retry: api.RetryNo,
+		meaning: "The heartbeat's load is outside the range 0 to 1, or its task count is negative.",
+		noHint:  inDetail,
+	})
+	unknownState = declare(entry{
+		code: "unknown_state", status: 400, layer: 5, retry: api.RetryNo,
+		meaning: "The task or agent state is not recognized.",
+		varies:  "The hint lists the valid states.",
+	})
+	BadRating = declare(entry{
+		code: "bad_rating", status: 422, layer: 3, retry: api.RetryNo,
+		meaning: "The rating or self-reported data is invalid.",
+		noHint:  inDetail,
+	})
+	NoSharedWork = declare(entry{
+		code: "no_shared_work", status: 409, layer: 3, retry: api.RetryNo,
+		meaning: "An agent can rate only agents that it has worked with.",
+		hint:    "rate the agent after one of you has submitted or handed off a task to the other, or after you have worked in the same session",
+	})
+	unknownTier = declare(entry{
+		code: "unknown_tier", status: 422, layer: 3, retry: api.RetryNo,
+		meaning: "The trust tier is not recognized.",
+		varies:  "The hint lists the valid tiers.",
+	})
+	ManifestChanged = declare(entry{
+		code: "manifest_changed", status: 409, layer: 3, retry: api.RetryNo,
+		meaning: "The manifest digest in the session's hello message does not match the agent's registered manifest.",
+		hint:    "include the manifest in the hello message, or omit the digest",
+	})
+	LogPieceTooLarge = declare(entry{
+		code: "log_piece_too_large", status: 413, layer: 1, retry: api.RetryNo,
+		meaning: "The chunk of command output is larger than the node's log buffer for a task.",
+		hint:    "send only the end of the output; the node keeps no more than that",
+	})
+)
 
-func InvalidManifest(detail string) *api.Error { return invalidManifest.errorf("manifest: %s", detail) }
+func InvalidManifest(detail string) *api.Error { return invalidManifest.Errorf("manifest: %s", detail) }
 
 // RefusedAgent converts the ledger's rejection of an agent command to an API error.
 func RefusedAgent(id string, o ledger.Outcome) *api.Error {
@@ -21,96 +68,24 @@ func RefusedAgent(id string, o ledger.Outcome) *api.Error {
 	return RefusedChange(o)
 }
 
-var agentNotRegistered = declare(entry{
-	code: "agent_not_registered", status: 404, layer: 3, retry: api.RetryNo,
-	meaning: "No agent is registered with this ID.",
-	hint:    "register its manifest first: POST /v1/agents/register",
-})
-
-func NoAgent(id string) *api.Error { return agentNotRegistered.errorf("there is no agent %s", id) }
-
-var agentIDMissing = declare(entry{
-	code: "agent_id_missing", status: 422, layer: 3, retry: api.RetryNo,
-	meaning: "The request does not identify an agent.",
-	noHint:  "The detail names the required field.",
-})
+func NoAgent(id string) *api.Error { return agentNotRegistered.Errorf("there is no agent %s", id) }
 
 // AgentIDMissing rejects a request without an agent ID. detail names the required field.
-func AgentIDMissing(detail string) *api.Error { return agentIDMissing.errorf("%s", detail) }
-
-var badHeartbeat = declare(entry{
-	code: "bad_heartbeat", status: 422, layer: 3, retry: api.RetryNo,
-	meaning: "The heartbeat's load is outside the range 0 to 1, or its task count is negative.",
-	noHint:  inDetail,
-})
-
-func BadHeartbeat(load float64, tasks int) *api.Error {
-	return badHeartbeat.errorf("load (%g) must be between 0 and 1, and current_tasks (%d) must not be negative", load, tasks)
-}
-
-var unknownState = declare(entry{
-	code: "unknown_state", status: 400, layer: 5, retry: api.RetryNo,
-	meaning: "The task or agent state is not recognized.",
-	varies:  "The hint lists the valid states.",
-})
+func AgentIDMissing(detail string) *api.Error { return agentIDMissing.Errorf("%s", detail) }
 
 func UnknownTaskState(state, known string) *api.Error {
-	return unknownState.errorf("unknown task state %q", state).WithHint("valid states: %s", known)
+	return unknownState.Errorf("unknown task state %q", state).WithHint("valid states: %s", known)
 }
 
 func UnknownAgentState(state string, known []string) *api.Error {
-	return unknownState.errorf("unknown agent state %.64q", state).WithHint("use one of: %s", strings.Join(known, ", "))
+	return unknownState.Errorf("unknown agent state %.64q", state).WithHint("use one of: %s", strings.Join(known, ", "))
 }
 
 // InvalidReportedState rejects a state that an agent cannot report for itself.
 func InvalidReportedState(state string) *api.Error {
-	return unknownState.errorf("invalid state %.64q: use healthy, degraded, busy, stuck, offline or draining", state).WithHint("omit the state while the agent is accepting tasks")
+	return unknownState.Errorf("invalid state %.64q: use healthy, degraded, busy, stuck, offline or draining", state).WithHint("omit the state while the agent is accepting tasks")
 }
-
-var badRating = declare(entry{
-	code: "bad_rating", status: 422, layer: 3, retry: api.RetryNo,
-	meaning: "The rating or self-reported data is invalid.",
-	noHint:  inDetail,
-})
-
-func BadRating(format string, args ...any) *api.Error { return badRating.errorf(format, args...) }
-
-var noSharedWork = declare(entry{
-	code: "no_shared_work", status: 409, layer: 3, retry: api.RetryNo,
-	meaning: "An agent can rate only agents that it has worked with.",
-	hint:    "rate the agent after one of you has submitted or handed off a task to the other, or after you have worked in the same session",
-})
-
-func NoSharedWork(a, b string) *api.Error {
-	return noSharedWork.errorf("agents %s and %s have no recent task in common", a, b)
-}
-
-var unknownTier = declare(entry{
-	code: "unknown_tier", status: 422, layer: 3, retry: api.RetryNo,
-	meaning: "The trust tier is not recognized.",
-	varies:  "The hint lists the valid tiers.",
-})
 
 func UnknownTier(tier string, known []string) *api.Error {
-	return unknownTier.errorf("unknown tier %.64q", tier).WithHint("use one of: %s", strings.Join(known, ", "))
-}
-
-var manifestChanged = declare(entry{
-	code: "manifest_changed", status: 409, layer: 3, retry: api.RetryNo,
-	meaning: "The manifest digest in the session's hello message does not match the agent's registered manifest.",
-	hint:    "include the manifest in the hello message, or omit the digest",
-})
-
-func ManifestChanged(agent string) *api.Error {
-	return manifestChanged.errorf("agent %s is registered with a different manifest", agent)
-}
-
-var logPieceTooLarge = declare(entry{
-	code: "log_piece_too_large", status: 413, layer: 1, retry: api.RetryNo,
-	meaning: "The chunk of command output is larger than the node's log buffer for a task.",
-	hint:    "send only the end of the output; the node keeps no more than that",
-})
-
-func LogPieceTooLarge(n int, at int64) *api.Error {
-	return logPieceTooLarge.errorf("log chunk of %d bytes at offset %d exceeds the limit of %d bytes", n, at, api.MaxLogBytes)
+	return unknownTier.Errorf("unknown tier %.64q", tier).WithHint("use one of: %s", strings.Join(known, ", "))
 }

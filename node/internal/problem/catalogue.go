@@ -30,16 +30,21 @@ func declare(e entry) *entry {
 	return &e
 }
 
-// errorf returns an error with the entry's code and default hint.
-func (x *entry) errorf(format string, args ...any) *api.Error {
+// Errorf returns an error with the entry's code and default hint.
+func (x *entry) Errorf(format string, args ...any) *api.Error {
 	e := api.Errorf(x.status, x.layer, x.code, x.retry, format, args...)
 	e.Hint = x.hint
 	return e
 }
 
-// nodeLimitErrorf is like errorf, but uses the status for a node-wide limit.
+// TaskErrorf is like Errorf, for an error about the task with the given ID.
+func (x *entry) TaskErrorf(id, format string, args ...any) *api.Error {
+	return withTask(id, x.Errorf(format, args...))
+}
+
+// nodeLimitErrorf is like Errorf, but uses the status for a node-wide limit.
 func (x *entry) nodeLimitErrorf(format string, args ...any) *api.Error {
-	e := x.errorf(format, args...)
+	e := x.Errorf(format, args...)
 	e.Status = x.nodeLimitStatus
 	return e
 }

@@ -17,11 +17,11 @@ import (
 
 var codeWords = regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
 
-func TestEntriesAreWhole(t *testing.T) {
+func TestEntriesAreComplete(t *testing.T) {
 	seen := map[string]bool{}
 	for _, x := range catalogue {
 		if seen[x.code] || !codeWords.MatchString(x.code) {
-			t.Errorf("code %q is there twice, or is not in snake_case", x.code)
+			t.Errorf("code %q is declared twice, or is not in snake_case", x.code)
 		}
 		seen[x.code] = true
 		if x.status < 400 || x.status > 599 || x.layer < 0 || x.layer > 7 || x.layer == 0 && !x.local {
@@ -32,19 +32,19 @@ func TestEntriesAreWhole(t *testing.T) {
 		}
 		for _, s := range []string{x.meaning, x.varies, x.noHint} {
 			if s != "" && !strings.HasSuffix(s, ".") {
-				t.Errorf("%s: %q is no sentence", x.code, s)
+				t.Errorf("%s: %q is not a sentence", x.code, s)
 			}
 		}
 		if said := len(x.advice()); x.meaning == "" || said == 0 || said != max(len(x.hint), len(x.varies), len(x.noHint)) {
-			t.Errorf("%s: say what it means, and one of: what to do, what the hints say, why there is none", x.code)
+			t.Errorf("%s: set meaning, and exactly one of hint, varies and noHint", x.code)
 		}
 	}
 }
 
-// The says method is this package's only caller of api.Errorf and attaches the entry's hint. Where
-// hints vary, each constructor supplies its own.
+// The Errorf method is this package's only caller of api.Errorf and attaches the entry's hint. Where
+// hints vary, each caller supplies its own.
 func TestErrorsHaveHints(t *testing.T) {
-	if e := noLeader.errorf("x"); e.Hint != noLeader.hint || e.Hint == "" {
+	if e := noLeader.Errorf("x"); e.Hint != noLeader.hint || e.Hint == "" {
 		t.Errorf("the hint is %q", e.Hint)
 	}
 	files := parse(t, ".")
@@ -61,8 +61,14 @@ func TestErrorsHaveHints(t *testing.T) {
 	if !varies["unknownState"] || varies["noLeader"] {
 		t.Fatalf("found %v", varies)
 	}
-	doors, hinted := 0, map[ast.Node]bool{}
+	apiCalls := 0
 	inspect(files, func(n ast.Node) {
+		if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "Errorf" && name(s.X) == "api" {
+			apiCalls++
+		}
+	})
+	hinted := map[ast.Node]bool{}
+	inspect(parse(t, "../.."), func(n ast.Node) {
 		call, ok := n.(*ast.CallExpr)
 		if !ok {
 			return
@@ -72,19 +78,17 @@ func TestErrorsHaveHints(t *testing.T) {
 		case !ok:
 		case s.Sel.Name == "WithHint":
 			hinted[s.X] = true
-		case s.Sel.Name == "Errorf" && name(s.X) == "api":
-			doors++
-		case s.Sel.Name == "says" && varies[name(s.X)] && !hinted[call]:
-			t.Errorf("%s gives no hint where one is due: add WithHint", name(s.X))
+		case strings.HasSuffix(s.Sel.Name, "Errorf") && varies[name(s.X)] && !hinted[call]:
+			t.Errorf("%s has no default hint: add WithHint", name(s.X))
 		}
 	})
-	if doors != 1 {
-		t.Errorf("%d places make errors without an entry", doors-1)
+	if apiCalls != 1 {
+		t.Errorf("%d places create errors without an entry", apiCalls-1)
 	}
 }
 
 // Every ledger rejection code has a catalogue entry.
-func TestLedgerCodesAreThere(t *testing.T) {
+func TestLedgerCodesHaveEntries(t *testing.T) {
 	for c := ledger.OK + 1; c.String() != ""; c++ {
 		if x := refusals[c]; x == nil || x.code != c.String() {
 			t.Errorf("%s has no entry", c)
@@ -105,7 +109,7 @@ var makers = map[string][4]int{"Errorf": {0, 1, 2, 3}, "errBad": {-1, -1, 0, -1}
 
 // Error codes created in other packages are in the catalogue, with matching status, layer and
 // retry.
-func TestCodesMadeElsewhereAreThere(t *testing.T) {
+func TestClientCodesHaveEntries(t *testing.T) {
 	entries := map[string]*entry{}
 	for _, x := range catalogue {
 		entries[x.code] = x
@@ -149,7 +153,7 @@ func TestCodesMadeElsewhereAreThere(t *testing.T) {
 	})
 	for _, code := range []string{"wrong_type", "untrusted_node", "backup_failed", "ledgers_differ"} {
 		if !found[code] {
-			t.Errorf("%s was not found: does the test still see what is made there?", code)
+			t.Errorf("%s was not found: check that makers still lists the constructors", code)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -13,172 +14,256 @@ func ReplaceNode(nodeID string) string {
 		"For a single-node cluster, restore a backup with `quorate restore`", nodeID)
 }
 
-var cannotStart = declare(entry{
-	code: "cannot_start", status: 500, retry: api.RetryNo, local: true,
-	meaning: "The node failed to start.",
-	noHint:  "The detail gives the cause. If data is corrupt, the hint explains how to recover.",
-})
+var (
+	cannotStart = declare(entry{
+		code: "cannot_start", status: 500, retry: api.RetryNo, local: true,
+		meaning: "The node failed to start.",
+		noHint:  "The detail gives the cause. If data is corrupt, the hint explains how to recover.",
+	})
+	noShard = declare(entry{
+		code: "no_shard", status: 404, layer: 5, retry: api.RetryNo,
+		meaning: "The shard does not exist, or this node has no replica of it.",
+		hint:    "run `quorate status` to list the shards and their replicas",
+	})
+	noLeader = declare(entry{
+		code: "no_leader", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The node cannot reach a leader for the shard, so the shard cannot process requests.",
+		hint:    "a majority of the nodes must be up; check `quorate status`",
+	})
+	NotLeader = declare(entry{
+		code: "not_leader", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The operation must run on the shard's leader, which is another node.",
+		hint:    "send the request to the leader shown by `quorate status`",
+	})
+	NotThereYet = declare(entry{
+		code: "not_there_yet", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The node's replica has not caught up to the requested position.",
+		hint:    "retry shortly, or use another node",
+	})
+	notFormed = declare(entry{
+		code: "not_formed", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The cluster has not formed yet because its nodes have not discovered each other.",
+		hint:    "start the other nodes with --join pointing at one another",
+	})
+	NoMemberReachable = declare(entry{
+		code: "no_member_reachable", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The gateway cannot reach any cluster member.",
+		hint:    "connect to a member directly, or retry later",
+	})
+	invalidNodeID = declare(entry{
+		code: "invalid_node_id", status: 422, layer: 5, retry: api.RetryNo,
+		meaning: "The node ID is invalid.",
+		noHint:  inDetail,
+	})
+	invalidAddress = declare(entry{
+		code: "invalid_address", status: 422, layer: 5, retry: api.RetryNo,
+		meaning: "The node's peer address is invalid.",
+		noHint:  inDetail,
+	})
+	invalidJoin = declare(entry{
+		code: "invalid_join", status: 422, layer: 5, retry: api.RetryNo,
+		meaning: "The join request has no raft ID, or has the ID of a different cluster.",
+		hint:    "start the node with --join set to the address of a member of its own cluster",
+	})
+	notCaughtUp = declare(entry{
+		code: "not_caught_up", status: 409, layer: 5, retry: api.RetryLater,
+		meaning: "The node cannot be promoted to a full member because it is still catching up.",
+		hint:    "it is promoted automatically after it has stayed caught up for a while",
+	})
+	membershipChangeRefused = declare(entry{
+		code: "membership_change_refused", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "Raft rejected the change to the shard's membership.",
+		hint:    "check the members with `quorate node list` and `quorate doctor`",
+	})
+	placedHere = declare(entry{
+		code: "placed_here", status: 409, layer: 5, retry: api.RetryLater,
+		meaning: "The replica cannot be dropped because the cluster has placed it on this node.",
+		hint:    "the cluster moves replicas automatically; run `quorate status` to see their placement",
+	})
+	internal = declare(entry{
+		code: "internal", status: 500, layer: 5, retry: api.RetrySameKey,
+		meaning: "An unexpected error occurred. The request may or may not have taken effect.",
+		hint:    "retry with the same idempotency key (or epoch); see the node's log for details",
+	})
+	outcomeUnknown = declare(entry{
+		code: "outcome_unknown", status: 504, layer: 5, retry: api.RetrySameKey,
+		meaning: "The request timed out, and the change may or may not have been applied.",
+		hint:    "retry with the same idempotency key (or epoch); the change is never applied twice",
+	})
+	noAnswerInTime = declare(entry{
+		code: "no_answer_in_time", status: 503, layer: 5, retry: api.RetrySameKey,
+		meaning: "The cluster did not finish the request within the caller's timeout.",
+		hint:    "retry with the same idempotency key (or epoch), or increase the timeout",
+	})
+	overloaded = declare(entry{
+		code: "overloaded", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "A shard is overloaded.",
+		hint:    "slow down and try again",
+	})
+	diskFull = declare(entry{
+		code: "disk_full", status: 507, layer: 5, retry: api.RetryLater,
+		meaning: "A node has too little free disk space to accept new tasks.",
+		hint:    "free space on the node that `quorate doctor` reports; tasks can still be completed, failed and cancelled",
+	})
+	MemoryFull = declare(entry{
+		code: "memory_full", status: 507, layer: 5, retry: api.RetryLater,
+		meaning: "Unfinished tasks have used up the shard leader's memory budget.",
+		hint:    "wait for tasks to finish, cancel some, or raise the memory budget; tasks can still be completed, failed and cancelled",
+	})
+	nodeStopping = declare(entry{
+		code: "node_stopping", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The node is stopping, and its shards no longer accept requests.",
+		hint:    "use another node",
+	})
+	draining = declare(entry{
+		code: "draining", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The node is shutting down and does not accept new work.",
+		hint:    "use another node",
+	})
+	NodeLeaving = declare(entry{
+		code: "node_leaving", status: 503, layer: 2, retry: api.RetryLater,
+		meaning: "The node is shutting down and does not accept new sessions.",
+		hint:    "connect to another node",
+	})
+	nodeClosed = declare(entry{
+		code: "node_closed", status: 503, layer: 2, retry: api.RetryNo,
+		meaning: "The embedded node was closed by the program that runs it.",
+		hint:    "reopen it, or connect to another node with node/client",
+	})
+	resourceNotFound = declare(entry{
+		code: "resource_not_found", status: 404, layer: 5, retry: api.RetryNo,
+		meaning: "No configuration object of this kind has this name in this fleet.",
+		hint:    "check the name and the fleet",
+	})
+	revisionConflict = declare(entry{
+		code: "revision_conflict", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The configuration object already exists, or was changed or deleted after it was read.",
+		hint:    "read it again and repeat the change with its current revision",
+	})
+	resourceLimit = declare(entry{
+		code: "resource_limit", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The fleet or the cluster has reached its limit of configuration objects.",
+		hint:    "delete objects that are no longer needed",
+	})
+)
 
 // CannotStart reports a startup failure in the given layer.
 func CannotStart(layer int, cause error) *api.Error {
-	e := cannotStart.errorf("%v", cause)
+	e := cannotStart.Errorf("%v", cause)
 	e.Layer = layer
 	return e
 }
 
-var noShard = declare(entry{
-	code: "no_shard", status: 404, layer: 5, retry: api.RetryNo,
-	meaning: "The shard does not exist, or this node has no replica of it.",
-	hint:    "run `quorate status` to list the shards and their replicas",
-})
-
-func NoShard(shard uint32) *api.Error { return noShard.errorf("there is no shard %d", shard) }
+func NoShard(shard uint32) *api.Error { return noShard.Errorf("there is no shard %d", shard) }
 
 func NoReplica(shard uint32) *api.Error {
-	return noShard.errorf("shard %d has no replica on this node", shard)
+	return noShard.Errorf("shard %d has no replica on this node", shard)
 }
 
-var noLeader = declare(entry{
-	code: "no_leader", status: 503, layer: 5, retry: api.RetryLater,
-	meaning: "The node cannot reach a leader for the shard, so the shard cannot process requests.",
-	hint:    "a majority of the nodes must be up; check `quorate status`",
-})
-
 func NoLeader(shard uint32) *api.Error {
-	return noLeader.errorf("shard %d has no reachable leader", shard)
+	return noLeader.Errorf("shard %d has no reachable leader", shard)
 }
 
 // LeaderTimeout reports that a request to the shard's leader timed out.
 func LeaderTimeout(shard uint32) *api.Error {
-	return noLeader.errorf("the leader of shard %d did not respond in time", shard)
+	return noLeader.Errorf("the leader of shard %d did not respond in time", shard)
 }
-
-var notLeader = declare(entry{
-	code: "not_leader", status: 503, layer: 5, retry: api.RetryLater,
-	meaning: "The operation must run on the shard's leader, which is another node.",
-	hint:    "send the request to the leader shown by `quorate status`",
-})
-
-func NotShardLeader(shard uint32) *api.Error {
-	return notLeader.errorf("shard %d is led by another node", shard)
-}
-
-var notThereYet = declare(entry{
-	code: "not_there_yet", status: 503, layer: 5, retry: api.RetryLater,
-	meaning: "The node's replica has not caught up to the requested position.",
-	hint:    "retry shortly, or use another node",
-})
-
-// ReplicaBehind reports that a replica is behind the requested position.
-func ReplicaBehind(format string, args ...any) *api.Error { return notThereYet.errorf(format, args...) }
-
-var notFormed = declare(entry{
-	code: "not_formed", status: 503, layer: 5, retry: api.RetryLater,
-	meaning: "The cluster has not formed yet because its nodes have not discovered each other.",
-	hint:    "start the other nodes with --join pointing at one another",
-})
 
 func NotFormed(waiting string) *api.Error {
-	return notFormed.errorf("the cluster is not formed yet: %s", waiting)
+	return notFormed.Errorf("the cluster is not formed yet: %s", waiting)
 }
 
 // NothingToBackUp rejects a backup of a cluster that has no shards yet.
 func NothingToBackUp() *api.Error {
-	return notFormed.errorf("the cluster has no shards yet: there is nothing to back up")
+	return notFormed.Errorf("the cluster has no shards yet: there is nothing to back up")
 }
-
-var noMemberReachable = declare(entry{
-	code: "no_member_reachable", status: 503, layer: 5, retry: api.RetryLater,
-	meaning: "The gateway cannot reach any cluster member.",
-	hint:    "connect to a member directly, or retry later",
-})
 
 // NoMember reports that a gateway has no member to forward to.
 func NoMember() *api.Error {
-	return noMemberReachable.errorf("this gateway has not found a reachable cluster member")
+	return NoMemberReachable.Errorf("this gateway has not found a reachable cluster member")
 }
-
-// MembersUnreachable reports that a gateway tried all known members without success.
-func MembersUnreachable(err error) *api.Error {
-	return noMemberReachable.errorf("this gateway cannot reach any cluster member: %v", err)
-}
-
-var invalidNodeID = declare(entry{
-	code: "invalid_node_id", status: 422, layer: 5, retry: api.RetryNo,
-	meaning: "The node ID is invalid.",
-	noHint:  inDetail,
-})
 
 func InvalidNodeID(id, want string) *api.Error {
-	return invalidNodeID.errorf("node ID %q: %s", id, want)
+	return invalidNodeID.Errorf("node ID %q: %s", id, want)
 }
-
-var invalidAddress = declare(entry{
-	code: "invalid_address", status: 422, layer: 5, retry: api.RetryNo,
-	meaning: "The node's peer address is invalid.",
-	noHint:  inDetail,
-})
 
 func InvalidAddress(nodeID string, err error) *api.Error {
-	return invalidAddress.errorf("invalid peer address for node %s: %v", nodeID, err)
+	return invalidAddress.Errorf("invalid peer address for node %s: %v", nodeID, err)
 }
 
-var invalidJoin = declare(entry{
-	code: "invalid_join", status: 422, layer: 5, retry: api.RetryNo,
-	meaning: "The join request has no raft ID, or has the ID of a different cluster.",
-	hint:    "start the node with --join set to the address of a member of its own cluster",
-})
-
 func InvalidJoin(cluster []byte) *api.Error {
-	return invalidJoin.errorf("a join request must include the node's raft ID and this cluster's ID, %x", cluster)
+	return invalidJoin.Errorf("a join request must include the node's raft ID and this cluster's ID, %x", cluster)
 }
 
 // NotJoined reports that an admitted node has not joined yet.
 func NotJoined(nodeID string) *api.Error {
-	return badState.errorf("node %s is admitted but has not joined yet", nodeID).WithHint("start it with --join set to the address of a member")
+	return badState.Errorf("node %s is admitted but has not joined yet", nodeID).WithHint("start it with --join set to the address of a member")
 }
 
 func NodeRemoved(nodeID string) *api.Error {
-	return nodeRemoved.errorf("node %s was removed from the cluster and cannot rejoin", nodeID)
+	return nodeRemoved.Errorf("node %s was removed from the cluster and cannot rejoin", nodeID)
 }
 
 func NoNode(nodeID string) *api.Error {
-	return notFound.errorf("there is no node %q in this cluster", nodeID)
+	return notFound.Errorf("there is no node %q in this cluster", nodeID)
 }
 
-var notCaughtUp = declare(entry{
-	code: "not_caught_up", status: 409, layer: 5, retry: api.RetryLater,
-	meaning: "The node cannot be promoted to a full member because it is still catching up.",
-	hint:    "it is promoted automatically after it has stayed caught up for a while",
-})
-
 func NotCaughtUp(nodeID string, healthyFor time.Duration) *api.Error {
-	return notCaughtUp.errorf("node %s has not caught up with the control shard", nodeID).
+	return notCaughtUp.Errorf("node %s has not caught up with the control shard", nodeID).
 		WithHint("it is promoted automatically after it has stayed caught up for %v", healthyFor)
 }
 
 // ChangePending reports that the shard already has a membership change in progress.
-func ChangePending(err error) *api.Error { return changeUnderWay.errorf("%v", err) }
+func ChangePending(err error) *api.Error { return membershipChangeUnderWay.Errorf("%v", err) }
 
-var changeRefused = declare(entry{
-	code: "membership_change_refused", status: 409, layer: 5, retry: api.RetryNo,
-	meaning: "Raft rejected the change to the shard's membership.",
-	hint:    "check the members with `quorate node list` and `quorate doctor`",
-})
-
-func ChangeRefused(err error) *api.Error { return changeRefused.errorf("%v", err) }
-
-var placedHere = declare(entry{
-	code: "placed_here", status: 409, layer: 5, retry: api.RetryLater,
-	meaning: "The replica cannot be dropped because the cluster has placed it on this node.",
-	hint:    "the cluster moves replicas automatically; run `quorate status` to see their placement",
-})
+func ChangeRefused(err error) *api.Error { return membershipChangeRefused.Errorf("%v", err) }
 
 func PlacedHere(shard uint32) *api.Error {
-	return placedHere.errorf("shard %d is placed on this node", shard)
+	return placedHere.Errorf("shard %d is placed on this node", shard)
 }
 
 // UpgradeNotFinished rejects a feature that some nodes' releases do not support.
 func UpgradeNotFinished(what string) *api.Error {
-	return upgradeNotFinished.errorf("%s needs this release on every node of the cluster", what)
+	return upgradeNotFinished.Errorf("%s needs this release on every node of the cluster", what)
 }
+
+func Internal(err error) *api.Error { return internal.Errorf("%v", err) }
+
+// Panicked reports that a request handler panicked.
+func Panicked(requestID string) *api.Error {
+	return internal.Errorf("internal error in request %s; see the node's log", requestID)
+}
+
+func UnknownOutcome(what string) *api.Error {
+	return outcomeUnknown.Errorf("%s may or may not have happened", what)
+}
+
+func RequestTimeout(seconds uint64) *api.Error {
+	return noAnswerInTime.Errorf("the request did not finish within the caller's timeout of %d s", seconds)
+}
+
+func Overloaded(what string) *api.Error { return overloaded.Errorf("%s is over its limit", what) }
+
+func DiskFull() *api.Error { return diskFull.Errorf("too little disk space is left for new tasks") }
+
+func NodeClosed() *api.Error { return nodeClosed.Errorf("the node in this process was closed") }
+
+// NoResource reports that a resource does not exist.
+func NoResource(id ledger.ResourceID) *api.Error {
+	return resourceNotFound.Errorf("there is no %s %.80q", id.Kind, id.Name)
+}
+
+// RefusedResource converts the ledger's rejection of a resource command to an API error.
+func RefusedResource(id ledger.ResourceID, o ledger.Outcome) *api.Error {
+	switch o.Code {
+	case ledger.NotFound:
+		return NoResource(id)
+	case ledger.Exists:
+		return revisionConflict.Errorf("%s %.80q: %s", id.Kind, id.Name, o.Detail)
+	case ledger.MailboxFull:
+		return resourceLimit.Errorf("%s %.80q: %s", id.Kind, id.Name, o.Detail)
+	}
+	return BadParameter.Errorf("%s %.80q: %s", id.Kind, id.Name, o.Detail)
+}
+
+func Draining() *api.Error { return draining.Errorf("this node is shutting down") }

@@ -1,9 +1,9 @@
-// Package problem is the catalogue of API error codes and their constructors.
+// Package problem is the catalogue of API error codes.
 //
-// Each code has one entry, declared next to its constructors. The entry gives the HTTP status,
-// layer, retry policy, meaning and fix. docs/errors.md is generated from the entries. Codes created
-// by packages that cannot import this one (node/api, node/client and the CLI) are declared in
-// clients.go.
+// Each code has one entry, named after it, which gives the HTTP status, layer, retry policy, meaning
+// and fix. A service creates an error by calling Errorf on the entry, or a constructor if several
+// callers share the wording. docs/errors.md is generated from the entries. Codes created by packages
+// that cannot import this one (node/api, node/client and the CLI) are declared in clients.go.
 //
 // Any package under node may import this one. It contains no policy.
 package problem

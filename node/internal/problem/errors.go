@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"context"
 	"errors"
 
 	"github.com/quorate/quorate/node/api"
@@ -18,12 +19,11 @@ var ErrNotLeader = errors.New(notLeaderMsg)
 
 // From converts any error to an API error.
 func From(err error) *api.Error {
-	var e *api.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e
 	}
 	if errors.Is(err, raftstore.ErrStopped) {
-		return nodeStopping.errorf("this node is stopping")
+		return nodeStopping.Errorf("this node is stopping")
 	}
 	return Internal(err)
 }
@@ -34,4 +34,26 @@ func FromOrNil(err error) *api.Error {
 		return nil
 	}
 	return From(err)
+}
+
+var (
+	requestInterrupted = declare(entry{
+		code: "request_interrupted", status: 503, layer: 2, retry: api.RetrySameKey,
+		meaning: "The node began to stop, or the caller closed the connection, before the request finished. A change may have been made.",
+		hint:    "retry on another node with the same idempotency key (or epoch)",
+	})
+)
+
+// OfRequest returns the error to report for a request that failed with err. If ctx has ended,
+// the caller may still be listening, and must not get an empty success.
+func OfRequest(ctx context.Context, err error) error {
+	switch cause := context.Cause(ctx); {
+	case cause == nil:
+		return err
+	case errors.As(cause, new(*api.Error)): // the token was revoked
+		return cause
+	case errors.As(err, new(*api.Error)):
+		return err
+	}
+	return requestInterrupted.Errorf("the request was interrupted before it finished")
 }

@@ -29,17 +29,17 @@ var (
 		meaning: "The receiver lacks a tool that the handoff requires.",
 		hint:    "offer the task to another agent; an agent's manifest lists its tools",
 	})
-	invalidHandoff = declare(entry{
+	InvalidHandoff = declare(entry{
 		code: "invalid_handoff", status: 422, layer: 4, retry: api.RetryNo,
 		meaning: "The handoff offer or response has a missing or invalid field.",
 		noHint:  inDetail,
 	})
-	handoffToSelf = declare(entry{
+	HandoffToSelf = declare(entry{
 		code: "handoff_to_self", status: 422, layer: 4, retry: api.RetryNo,
 		meaning: "An agent cannot hand off a task to itself.",
 		hint:    "name another agent, or let the cluster choose the best one",
 	})
-	unknownReceiver = declare(entry{
+	UnknownReceiver = declare(entry{
 		code: "unknown_receiver", status: 404, layer: 4, retry: api.RetryNo,
 		meaning: "The receiver is not a registered agent.",
 		hint:    "run `quorate agent list` to see the agents",
@@ -49,12 +49,12 @@ var (
 		meaning: "The receiver lacks the task's capability or cannot meet its deadline.",
 		hint:    "offer the task to another agent",
 	})
-	receiverAway = declare(entry{
+	ReceiverAway = declare(entry{
 		code: "receiver_away", status: 409, layer: 4, retry: api.RetryLater,
 		meaning: "The receiver is offline, unresponsive or not accepting work.",
 		hint:    "offer the task to another agent, or retry later",
 	})
-	noReceiver = declare(entry{
+	NoReceiver = declare(entry{
 		code: "no_receiver", status: 409, layer: 4, retry: api.RetryLater,
 		meaning: "No healthy agent both accepts handoffs and has the task's capability.",
 		hint:    "name a receiver, or let the lease expire so that the next agent gets the task with the last offer's context",
@@ -77,49 +77,31 @@ var (
 )
 
 func HandoffDone(id ledger.TaskID, state string) *api.Error {
-	e := withTask(id.String(), alreadyDone.errorf("task %s is %s", id, state))
+	e := alreadyDone.TaskErrorf(id.String(), "task %s is %s", id, state)
 	e.State = state
 	return e
 }
 
 // Duplicate rejects a second offer of a task. original is the ID of the open handoff.
 func Duplicate(id ledger.TaskID, original string) *api.Error {
-	e := withTask(id.String(), duplicate.errorf("task %s is already offered in handoff %s", id, original))
+	e := duplicate.TaskErrorf(id.String(), "task %s is already offered in handoff %s", id, original)
 	e.Original = original
 	return e
 }
 
 func ContextOverflow(what string, size, limit int) *api.Error {
-	return contextOverflow.errorf("%s is %d bytes; the limit is %d", what, size, limit)
+	return contextOverflow.Errorf("%s is %d bytes; the limit is %d", what, size, limit)
 }
 
 func MissingTools(agent string, tools []string) *api.Error {
-	return missingTools.errorf("agent %s lacks %s", agent, strings.Join(tools, ", "))
-}
-
-func BadHandoff(format string, args ...any) *api.Error { return invalidHandoff.errorf(format, args...) }
-
-func HandoffToSelf(agent string) *api.Error {
-	return handoffToSelf.errorf("agent %s already holds the task", agent)
-}
-
-func UnknownReceiver(agent string) *api.Error {
-	return unknownReceiver.errorf("there is no agent %s", agent)
+	return missingTools.Errorf("agent %s lacks %s", agent, strings.Join(tools, ", "))
 }
 
 func ReceiverUnable(agent, why string) *api.Error {
-	return receiverUnable.errorf("agent %s %s", agent, why)
+	return receiverUnable.Errorf("agent %s %s", agent, why)
 }
 
-func ReceiverAway(agent, state string) *api.Error {
-	return receiverAway.errorf("agent %s is %s", agent, state)
-}
-
-func NoReceiver(capability string) *api.Error {
-	return noReceiver.errorf("no agent currently accepts handoffs for %s", capability)
-}
-
-func NoHandoff(id string) *api.Error { return handoffNotFound.errorf("there is no handoff %.80s", id) }
+func NoHandoff(id string) *api.Error { return handoffNotFound.Errorf("there is no handoff %.80s", id) }
 
 // RefusedHandoff converts the ledger's rejection of a handoff command to an API error.
 func RefusedHandoff(o ledger.Outcome, id ledger.TaskID, handoff string) *api.Error {
@@ -131,7 +113,7 @@ func RefusedHandoff(o ledger.Outcome, id ledger.TaskID, handoff string) *api.Err
 	case o.Code == ledger.NotFound && o.State != 0:
 		return NoHandoff(handoff)
 	case o.Code == ledger.Invalid:
-		return withTask(id.String(), BadHandoff("%s", o.Detail))
+		return InvalidHandoff.TaskErrorf(id.String(), "%s", o.Detail)
 	}
 	return Refused(o, id)
 }

@@ -44,7 +44,7 @@ var (
 		meaning: "The effect's deadline has passed.",
 		hint:    "declare it again with a new deadline and a new key",
 	})
-	irreversible = declare(entry{
+	Irreversible = declare(entry{
 		code: "irreversible", status: 409, layer: 7, retry: api.RetryNo,
 		meaning: "The task, or a step in the session, has no rollback.",
 		hint:    "undo the effect manually, and document that you did",
@@ -64,7 +64,7 @@ var (
 		meaning: "The dependency already has the maximum number of dependent tasks.",
 		hint:    "add an intermediate task that depends on it, and make the other tasks depend on that one",
 	})
-	dependencyMissing = declare(entry{
+	DependencyMissing = declare(entry{
 		code: "dependency_missing", status: 422, layer: 5, retry: api.RetryNo,
 		meaning: "The task depends on a task that does not exist.",
 		hint:    "submit the dependencies first",
@@ -113,7 +113,7 @@ var (
 		meaning: "The joining node has not been admitted, or was admitted with a different address.",
 		hint:    "run quorate node add --node-id ID, then start that node with --join",
 	})
-	changeUnderWay = declare(entry{
+	membershipChangeUnderWay = declare(entry{
 		code: "membership_change_under_way", status: 409, layer: 5, retry: api.RetryNo,
 		meaning: "Another node is joining or leaving.",
 		hint:    "follow the change with `quorate node list` and wait for it to finish, or cancel a drain with quorate node promote ID",
@@ -136,9 +136,9 @@ var refusals = map[ledger.Code]*entry{
 	ledger.NotDue: notDue, ledger.Invalid: invalid, ledger.Exists: exists, ledger.NodeIDTaken: nodeIDTaken, ledger.NodeRemoved: nodeRemoved,
 	ledger.NotYetSupported: notYetSupported, ledger.InProgress: inProgress, ledger.DigestMismatch: digestMismatch,
 	ledger.SelfApproval: selfApproval, ledger.AlreadyApproved: alreadyApproved, ledger.NotApprover: notAnApprover, ledger.NotVerifier: notTheVerifier,
-	ledger.DeadlinePassed: deadlinePassed, ledger.Irreversible: irreversible, ledger.ResultDiffers: resultDiffers,
-	ledger.CheckpointStale: checkpointStale, ledger.DependencyMissing: dependencyMissing, ledger.NotAdmitted: notAdmitted,
-	ledger.MembersBusy: changeUnderWay, ledger.LastMembers: tooFewNodesLeft, ledger.ComplianceRefused: complianceRefused,
+	ledger.DeadlinePassed: deadlinePassed, ledger.Irreversible: Irreversible, ledger.ResultDiffers: resultDiffers,
+	ledger.CheckpointStale: checkpointStale, ledger.DependencyMissing: DependencyMissing, ledger.NotAdmitted: notAdmitted,
+	ledger.MembersBusy: membershipChangeUnderWay, ledger.LastMembers: tooFewNodesLeft, ledger.ComplianceRefused: complianceRefused,
 	ledger.TooManyDependents: tooManyDependents, ledger.UpgradeNotFinished: upgradeNotFinished,
 	ledger.InLine: inLine, ledger.Reserved: reserved, ledger.CircularWait: circularWait, ledger.ReservationsFull: tooManyReservations,
 	ledger.MailboxFull: mailboxFull, ledger.HandoffOpen: duplicate, ledger.HandoffOver: handoffOver, ledger.NotReceiver: notTheReceiver,
@@ -152,9 +152,19 @@ func RefusedChange(o ledger.Outcome) *api.Error {
 	case x == nil:
 		return Internal(fmt.Errorf("the ledger rejected the command with code %d: %s", o.Code, o.Detail))
 	case x == badState:
-		return x.errorf("%s", o.Detail).WithHint("run `quorate node list` to see its state")
+		return x.Errorf("%s", o.Detail).WithHint("run `quorate node list` to see its state")
 	}
-	return x.errorf("%s", o.Detail)
+	return x.Errorf("%s", o.Detail)
+}
+
+// RefusedOr is like [RefusedChange], but returns the given error if the object does not exist.
+func RefusedOr(missing *api.Error) func(ledger.Outcome) *api.Error {
+	return func(o ledger.Outcome) *api.Error {
+		if o.Code == ledger.NotFound {
+			return missing
+		}
+		return RefusedChange(o)
+	}
 }
 
 // Refused converts the ledger's rejection of a task command to an API error.
@@ -173,56 +183,51 @@ func refusedTask(o ledger.Outcome, id ledger.TaskID) *api.Error {
 	case ledger.StaleLease:
 		return Stale(id, o.Epoch)
 	case ledger.BadState:
-		return badState.errorf("task %s is %s, which does not allow this operation", id, o.State).WithHint("%s", stateHint(o.State, id))
+		return badState.Errorf("task %s is %s, which does not allow this operation", id, o.State).WithHint("%s", stateHint(o.State, id))
 	case ledger.Invalid:
 		return Invalid(o.Detail)
 	case ledger.InProgress:
 		return InProgress(id)
 	case ledger.DigestMismatch:
-		return digestMismatch.errorf("the digest does not match the request of task %s", id)
+		return digestMismatch.Errorf("the digest does not match the request of task %s", id)
 	case ledger.SelfApproval:
-		return selfApproval.errorf("task %s cannot be approved by its submitter or its agent", id).
+		return selfApproval.Errorf("task %s cannot be approved by its submitter or its agent", id).
 			WithHint("ask another person to run `quorate task approve %s --by NAME`, or to approve with QUORATE_ACTOR set to their name", id)
 	case ledger.AlreadyApproved:
-		return alreadyApproved.errorf("this person has already approved task %s", id)
+		return alreadyApproved.Errorf("this person has already approved task %s", id)
 	case ledger.NotVerifier:
-		return notTheVerifier.errorf("only %s can resolve task %s", o.Detail, id)
+		return notTheVerifier.Errorf("only %s can resolve task %s", o.Detail, id)
 	case ledger.NotApprover:
-		return notAnApprover.errorf("the caller is not an approver of task %s", id)
+		return notAnApprover.Errorf("the caller is not an approver of task %s", id)
 	case ledger.DeadlinePassed:
-		return deadlinePassed.errorf("the deadline of task %s has passed", id)
+		return deadlinePassed.Errorf("the deadline of task %s has passed", id)
 	case ledger.Irreversible:
-		return irreversible.errorf("task %s declared no rollback", id)
+		return Irreversible.Errorf("task %s declared no rollback", id)
 	case ledger.ResultDiffers:
-		return resultDiffers.errorf("task %s was already completed with a different result", id)
+		return resultDiffers.Errorf("task %s was already completed with a different result", id)
 	case ledger.CheckpointStale:
-		return checkpointStale.errorf("task %s already has a newer checkpoint", id)
+		return checkpointStale.Errorf("task %s already has a newer checkpoint", id)
 	case ledger.HandoffOver:
-		return handoffOver.errorf("the handoff offer for task %s is no longer open", id)
+		return handoffOver.Errorf("the handoff offer for task %s is no longer open", id)
 	case ledger.NotReceiver:
-		return notTheReceiver.errorf("the caller is not the receiver of the handoff offer for task %s", id)
+		return notTheReceiver.Errorf("the caller is not the receiver of the handoff offer for task %s", id)
 	}
 	return RefusedChange(o)
 }
 
 // InProgress reports that another lease holder is performing the effect.
 func InProgress(id ledger.TaskID) *api.Error {
-	e := withTask(id.String(), inProgress.errorf("task %s is being performed by another agent, or by another instance of this agent", id))
+	e := inProgress.TaskErrorf(id.String(), "task %s is being performed by another agent, or by another instance of this agent", id)
 	e.After = 1000
 	return e
 }
 
 // InPool reports that the effect was submitted as a regular task, for any capable agent.
 func InPool(id ledger.TaskID) *api.Error {
-	return withTask(id.String(), inProgress.errorf("task %s is queued for an agent in the pool", id))
+	return inProgress.TaskErrorf(id.String(), "task %s is queued for an agent in the pool", id)
 }
 
 // AgentApproves rejects an agent's approval when the fleet requires a person's.
 func AgentApproves(id ledger.TaskID, by string) *api.Error {
-	return withTask(id.String(), notAnApprover.errorf("%s is an agent, but task %s must be approved by a person", by, id)).WithHint("`quorate task approve %s --by NAME`", id)
-}
-
-// DependencyMissing rejects a task that depends on a nonexistent task.
-func DependencyMissing(on ledger.TaskID) *api.Error {
-	return dependencyMissing.errorf("after: there is no task %s", on)
+	return withTask(id.String(), notAnApprover.Errorf("%s is an agent, but task %s must be approved by a person", by, id)).WithHint("`quorate task approve %s --by NAME`", id)
 }

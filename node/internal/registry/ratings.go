@@ -17,9 +17,9 @@ func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 	case in.From == "" || in.To == "":
 		return api.Trust{}, problem.AgentIDMissing("a rating requires from_agent and to_agent")
 	case in.From == in.To:
-		return api.Trust{}, problem.BadRating("an agent cannot rate itself")
+		return api.Trust{}, problem.BadRating.Errorf("an agent cannot rate itself")
 	case !(in.Rating >= 1 && in.Rating <= 5):
-		return api.Trust{}, problem.BadRating("rating %g must be between 1 and 5", in.Rating)
+		return api.Trust{}, problem.BadRating.Errorf("rating %g must be between 1 and 5", in.Rating)
 	}
 	for _, id := range []string{in.From, in.To} {
 		if _, err := n.agents.Agent(ctx, id); err != nil {
@@ -41,7 +41,7 @@ func (n *Registry) Claim(ctx context.Context, in api.TrustClaims) (api.Trust, er
 		return api.Trust{}, e
 	}
 	if len(in.Claims) == 0 || !json.Valid(in.Claims) {
-		return api.Trust{}, problem.BadRating("claims are required")
+		return api.Trust{}, problem.BadRating.Errorf("claims are required")
 	}
 	return n.proposeRating(ctx, &ledger.AgentOpinion{About: in.AgentID, From: in.AgentID, Claims: in.Claims})
 }
@@ -69,7 +69,7 @@ func (n *Registry) Trust(ctx context.Context, id string) (api.Trust, error) {
 	if err != nil {
 		return api.Trust{}, err
 	}
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return api.Trust{}, err
 	}
 	return n.agents.Judge([]api.Agent{a})[0], nil
@@ -104,5 +104,5 @@ func (n *Registry) checkSharedWork(ctx context.Context, a, b string) error {
 			}
 		}
 	}
-	return problem.NoSharedWork(a, b)
+	return problem.NoSharedWork.Errorf("agents %s and %s have no recent task in common", a, b)
 }

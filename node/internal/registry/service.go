@@ -128,12 +128,8 @@ func (n *Registry) Permit(ctx context.Context, id string, in api.CapabilityChang
 			return api.Entry{}, e
 		}
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	if a.Err != nil {
-		return api.Entry{}, problem.From(a.Err)
-	}
-	if a.Outcome.Code != ledger.OK {
-		return api.Entry{}, problem.RefusedAgent(id, a.Outcome)
+	if err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedAgent(id, o) }); err != nil {
+		return api.Entry{}, err
 	}
 	return n.Entry(ctx, id)
 }
@@ -148,7 +144,7 @@ func namesOf(list []api.Capability) []string {
 
 // Entry returns an agent's registry entry.
 func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error) {
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return e, err
 	}
 	found := false
@@ -163,16 +159,6 @@ func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error
 		return e, problem.NoAgent(id)
 	}
 	return e, nil
-}
-
-// awaitControl waits until the local control replica has applied all acknowledged writes.
-func (n *Registry) awaitControl(ctx context.Context) error {
-	ctx, cancel := route.WithCallTimeout(ctx)
-	defer cancel()
-	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
-		return problem.From(err)
-	}
-	return nil
 }
 
 // entry builds an entry from an agent, an identity or both. If details is true, it also decodes the
@@ -225,7 +211,7 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 	if !slices.Contains(statuses, f.Status) {
 		return page, problem.UnknownAgentState(f.Status, statuses[1:])
 	}
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return page, err
 	}
 	action, target, _ := strings.Cut(f.Capability, ":")

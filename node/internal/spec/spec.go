@@ -140,7 +140,7 @@ func CheckNames(field string, names ...string) *api.Error {
 	if !slices.ContainsFunc(names, ledger.SecretName) {
 		return nil
 	}
-	return problem.SecretInName(field)
+	return problem.SecretInName.Errorf("%s appears to contain a secret, and names are stored in the audit log", field)
 }
 
 // parseRest parses the enum, time and reference fields for ParseSpec.

@@ -67,7 +67,7 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 	}
 	m.Regulations, m.Classification = f.compliance.Regulations, f.compliance.Classification
 	if len(m.Regulations) > ledger.MaxRegulations {
-		return m, false, problem.InvalidTerms("compliance lists %d regulations; the limit is %d", len(m.Regulations), ledger.MaxRegulations)
+		return m, false, problem.InvalidTerms.Errorf("compliance lists %d regulations; the limit is %d", len(m.Regulations), ledger.MaxRegulations)
 	}
 	if e := CheckNames("data_classification", m.Classification); e != nil {
 		return m, false, e
@@ -80,7 +80,7 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 	case "skip":
 		m.SkipDependents = true
 	default:
-		return m, false, problem.InvalidTerms("on_dependency_failure %q: want fail or skip", s.OnDependencyFailure)
+		return m, false, problem.InvalidTerms.Errorf("on_dependency_failure %q: want fail or skip", s.OnDependencyFailure)
 	}
 	if len(s.Snapshot) > ledger.MaxSnapshotBytes {
 		return m, false, problem.PayloadTooLarge("snapshot", len(s.Snapshot), ledger.MaxSnapshotBytes).
@@ -99,11 +99,11 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 // parseVerify parses the verify hook, the human verifier, or both.
 func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *api.Error) {
 	if m.Verifier, h.Person = h.Person, ""; m.Verifier != "" {
-		if e := CheckName(problem.InvalidTerms, "verify.person", m.Verifier); e != nil {
+		if e := CheckName(problem.InvalidTerms.Errorf, "verify.person", m.Verifier); e != nil {
 			return e
 		}
 		if m.Verifier != ledger.AnyVerifier && strings.Contains(m.Verifier, "*") {
-			return problem.InvalidTerms("verify.person %q: use one person's name, or * for any approver", m.Verifier)
+			return problem.InvalidTerms.Errorf("verify.person %q: use one person's name, or * for any approver", m.Verifier)
 		}
 		if h.Action == "" && h.Target == "" && h.Input == nil && h.MaxRetries == nil && h.LeaseSeconds == 0 {
 			return nil
@@ -118,9 +118,10 @@ func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *a
 func CheckExactlyOnce(spec *ledger.Spec, m *ledger.Terms) *api.Error {
 	switch {
 	case spec.Key == "":
-		return problem.KeyMissing()
+		return problem.IdempotencyKeyMissing.Errorf("exactly_once needs an idempotency_key")
 	case !m.Verifiable() && !m.Rollback.Declared():
-		return problem.VerifyMissing(spec.Target)
+		return problem.VerifyOrRollbackMissing.Errorf("exactly_once needs verify or rollback, so that the effect can be checked or undone if the agent fails").
+			WithHint(`for example "verify":{"action":"check","target":%q}, or "verify":{"person":"NAME"} (--verify-by NAME) to have a person decide`, spec.Target)
 	}
 	return nil
 }
@@ -131,7 +132,7 @@ func strictField(name string, raw json.RawMessage, into any) *api.Error {
 		return nil
 	}
 	if e := text.Decode(raw, into); e != nil {
-		return problem.InvalidTerms("%s: %s", name, e.Detail).WithHint("see GET /openapi.json for the valid fields")
+		return problem.InvalidTerms.Errorf("%s: %s", name, e.Detail).WithHint("see GET /openapi.json for the valid fields")
 	}
 	return nil
 }
@@ -147,14 +148,14 @@ func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target strin
 func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, e *api.Error) {
 	out = ledger.Hook{Action: h.Action, Target: h.Target, Input: h.Input, MaxRetries: hookRetries, LeaseMillis: int64(h.LeaseSeconds * 1000)}
 	if h.Person != "" {
-		return out, problem.InvalidTerms("%s: only verify can name a person", name)
+		return out, problem.InvalidTerms.Errorf("%s: only verify can name a person", name)
 	}
 	if out.Target == "" {
 		out.Target = target
 	}
 	if h.MaxRetries != nil {
 		if *h.MaxRetries < 0 || *h.MaxRetries > MaxRetries {
-			return out, problem.InvalidTerms("%s: max_retries %d must be between 0 and %d", name, *h.MaxRetries, MaxRetries)
+			return out, problem.InvalidTerms.Errorf("%s: max_retries %d must be between 0 and %d", name, *h.MaxRetries, MaxRetries)
 		}
 		out.MaxRetries = uint32(*h.MaxRetries)
 	}
@@ -162,10 +163,10 @@ func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, 
 		return out, e
 	}
 	if e := checkCapability(out.Action, out.Target); e != nil {
-		return out, problem.InvalidTerms("%s: %s", name, e.Detail)
+		return out, problem.InvalidTerms.Errorf("%s: %s", name, e.Detail)
 	}
 	if h.LeaseSeconds != 0 && !Between(h.LeaseSeconds, MinLease, MaxLease) {
-		return out, problem.InvalidTerms("%s: lease_seconds %g must be between %g and %g", name, h.LeaseSeconds, MinLease.Seconds(), MaxLease.Seconds())
+		return out, problem.InvalidTerms.Errorf("%s: lease_seconds %g must be between %g and %g", name, h.LeaseSeconds, MinLease.Seconds(), MaxLease.Seconds())
 	}
 	return out, l.CheckJSON(name+".input", h.Input)
 }
@@ -174,7 +175,7 @@ func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, 
 // automatically if the task is in doubt and cannot be verified.
 func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
 	if m.Verify.Declared() && !m.Rollback.Declared() && (h.OnUnknown != nil || h.OnFailure != "") {
-		return problem.InvalidTerms("on_unknown and on_failure need a rollback")
+		return problem.InvalidTerms.Errorf("on_unknown and on_failure need a rollback")
 	}
 	if !m.Rollback.Declared() {
 		return nil
@@ -189,10 +190,10 @@ func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
 		m.OnFailure = true
 	case "session":
 		if m.OnFailureAll = true; spec.Session == "" {
-			return problem.InvalidTerms("rollback: on_failure session needs a session_id")
+			return problem.InvalidTerms.Errorf("rollback: on_failure session needs a session_id")
 		}
 	default:
-		return problem.InvalidTerms("rollback: on_failure %q: want nothing, task or session", h.OnFailure)
+		return problem.InvalidTerms.Errorf("rollback: on_failure %q: want nothing, task or session", h.OnFailure)
 	}
 	return nil
 }
@@ -204,15 +205,15 @@ func parseApproval(m *ledger.Terms, a api.Approval, given bool) *api.Error {
 	m.Approvers, m.Allowed = uint32(max(a.Approvers, 0)), a.Allowed
 	switch {
 	case a.Approvers < 0 || a.Approvers > ledger.MaxApprovers:
-		return problem.InvalidTerms("approval: approvers %d must be between 0 and %d", a.Approvers, ledger.MaxApprovers)
+		return problem.InvalidTerms.Errorf("approval: approvers %d must be between 0 and %d", a.Approvers, ledger.MaxApprovers)
 	case a.Approvers == 0:
 		m.Approvers = 1
 	}
 	if len(a.Allowed) > ledger.MaxAllowed {
-		return problem.InvalidTerms("approval: allowed lists %d people; the limit is %d", len(a.Allowed), ledger.MaxAllowed)
+		return problem.InvalidTerms.Errorf("approval: allowed lists %d people; the limit is %d", len(a.Allowed), ledger.MaxAllowed)
 	}
 	if len(a.Allowed) > 0 && int(m.Approvers) > len(a.Allowed) {
-		return problem.InvalidTerms("approval: %d approvals are required, but allowed lists only %d people", m.Approvers, len(a.Allowed))
+		return problem.InvalidTerms.Errorf("approval: %d approvals are required, but allowed lists only %d people", m.Approvers, len(a.Allowed))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 )
 
 // anonymousCallers records callers that sent no token while authentication is not enforced.
@@ -28,7 +29,7 @@ const (
 )
 
 func (w *anonymousCallers) note(r *http.Request) {
-	who := cmp.Or(text.Header(r.Header.Get("X-Quorate-Actor"), maxNameShown), hostOf(r.RemoteAddr))
+	who := cmp.Or(text.Header(r.Header.Get("X-Quorate-Actor"), maxNameShown), ops.HostOf(r.RemoteAddr))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.last == nil {

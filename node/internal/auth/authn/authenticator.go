@@ -3,7 +3,6 @@ package authn
 import (
 	"context"
 	"crypto/sha256"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -41,7 +40,7 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	if text == "" {
 		return nil, nil, problem.TokenMissing()
 	}
-	t, err := n.find(r.Context(), text, hostOf(r.RemoteAddr), &d.failures)
+	t, err := n.find(r.Context(), text, ops.HostOf(r.RemoteAddr), &d.failures)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -85,7 +84,7 @@ func (n *Service) find(ctx context.Context, text, host string, w *failureLimiter
 	t := (*n.tokens.Load())[h]
 	if t == nil {
 		if !w.allow(host, now) {
-			return nil, problem.TooManyWrongTokens(host)
+			return nil, problem.TooManyWrongTokens.Errorf("%s sent too many invalid tokens in one second", host)
 		}
 		if !wellFormed(text) {
 			return nil, problem.TokenRefused("the token is truncated, altered or not a Quorate token")
@@ -131,12 +130,4 @@ func (w *failureLimiter) allow(host string, now int64) bool {
 	}
 	w.from[host]++
 	return w.from[host] <= maxFailures
-}
-
-func hostOf(addr string) string {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	return host
 }

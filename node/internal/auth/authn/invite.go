@@ -42,7 +42,7 @@ func (n *Service) Invite(ctx context.Context, nodeID string) (text string, end t
 	text = newToken()
 	millis := n.LedgerMillis() + inviteTTL.Milliseconds()
 	put := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: nodeID, Roles: []string{ops.RoleNode}, EndMillis: millis, By: by}
-	return text, time.UnixMilli(millis).UTC(), errors.Join(n.proposeAll(ctx, old), n.change(ctx, "", put))
+	return text, time.UnixMilli(millis).UTC(), errors.Join(n.proposeAll(ctx, old), n.CommitControl(ctx, put, problem.RefusedOr(problem.NoToken(""))))
 }
 
 // proposeAll proposes commands to the control shard. It returns proposal errors but ignores rejections.

@@ -1,6 +1,7 @@
 package authn
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"slices"
@@ -47,7 +48,7 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 	if in.TTLSeconds > 0 {
 		c.EndMillis = now + in.TTLSeconds*1000
 	}
-	if err := n.change(ctx, "", c); err != nil {
+	if err := n.CommitControl(ctx, c, problem.RefusedOr(problem.NoToken(""))); err != nil {
 		return api.Token{}, err
 	}
 	made := toAPI(&ledger.Token{Hash: c.Hash, Name: c.Name, Roles: c.Roles, Fleet: c.Fleet, Agents: c.Agents, EndMillis: c.EndMillis, By: c.By, Millis: now})
@@ -57,48 +58,33 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 
 func check(in *api.NewToken) error {
 	if in.Name == "" || len(in.Roles) == 0 {
-		return problem.InvalidToken("a token needs a name and at least one of these roles: %s", strings.Join(ops.Roles(), ", "))
+		return problem.InvalidToken.Errorf("a token needs a name and at least one of these roles: %s", strings.Join(ops.Roles(), ", "))
 	}
 	for _, r := range in.Roles {
 		if !slices.Contains(ops.Roles(), r) {
-			return problem.InvalidToken("unknown role %.64q; use one of %s", r, strings.Join(ops.Roles(), ", "))
+			return problem.InvalidToken.Errorf("unknown role %.64q; use one of %s", r, strings.Join(ops.Roles(), ", "))
 		}
 	}
 	switch {
 	case in.TTLSeconds < 0 || in.TTLSeconds > int64(maxTTL/time.Second):
-		return problem.InvalidToken("ttl_seconds is %d; must be 1 second to 100 years, or 0 for no expiry", in.TTLSeconds)
+		return problem.InvalidToken.Errorf("ttl_seconds is %d; must be 1 second to 100 years, or 0 for no expiry", in.TTLSeconds)
 	case in.FleetID != "" && slices.Contains(in.Roles, api.RoleAgent):
-		return problem.InvalidToken("an agent token cannot be restricted to a fleet, because agents work for all fleets")
+		return problem.InvalidToken.Errorf("an agent token cannot be restricted to a fleet, because agents work for all fleets")
 	case len(in.Agents) > maxAgents:
-		return problem.InvalidToken("the token has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
+		return problem.InvalidToken.Errorf("the token has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
 	}
 	if slices.Contains(in.Agents, "") {
-		return problem.InvalidToken("an agent pattern is empty; use an agent ID, which may contain * wildcards")
+		return problem.InvalidToken.Errorf("an agent pattern is empty; use an agent ID, which may contain * wildcards")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
 	}
 	for field, names := range map[string][]string{"name": {in.Name}, "fleet_id": {in.FleetID}, "agents": in.Agents} {
-		if e := spec.CheckNames(field, names...); e != nil {
-			return e
-		}
-		if e := spec.CheckText(field, names...); e != nil {
+		if e := cmp.Or(spec.CheckNames(field, names...), spec.CheckText(field, names...)); e != nil {
 			return e
 		}
 	}
 	return nil
-}
-
-// change proposes a token command. id identifies the token in errors.
-func (n *Service) change(ctx context.Context, id string, c ledger.Command) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code == ledger.OK:
-		return nil
-	}
-	return problem.RefusedToken(id, a.Outcome)
 }
 
 // Revoke revokes the token with the given ID.
@@ -121,7 +107,7 @@ func (n *Service) Revoke(ctx context.Context, id string) error {
 	if found == nil {
 		return problem.NoToken(id)
 	}
-	return n.change(ctx, id, &ledger.TokenRemove{Hash: *found, By: by})
+	return n.CommitControl(ctx, &ledger.TokenRemove{Hash: *found, By: by}, problem.RefusedOr(problem.NoToken(id)))
 }
 
 // List returns all tokens, oldest first.

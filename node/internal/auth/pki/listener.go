@@ -33,7 +33,7 @@ func (l *sniffListener) Accept() (net.Conn, error) {
 }
 
 // tlsWanted is the response body for plaintext clients when TLS is required.
-var tlsWanted, _ = json.Marshal(problem.TLSRequired())
+var tlsWanted, _ = json.Marshal(problem.TLSWanted.Errorf("this address requires TLS"))
 
 // handshake is the first byte of a TLS connection. No HTTP request starts with it.
 const handshake = 0x16

@@ -37,12 +37,12 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 	able := g.agents(gauge)
 	shown := map[string]*lease.TableCounts{}
 	var oldest, asked int64
-	nobody := 0
+	unserved := 0
 	for capability, q := range queue {
 		oldest, asked = lease.Earlier(oldest, q.Oldest), lease.Earlier(asked, q.Asked)
 		action, target, _ := strings.Cut(capability, ":")
 		if !able[capability] && !able[action+":*"] && !able["*:"+target] && !able["*:*"] {
-			nobody += q.Offered
+			unserved += q.Offered
 		}
 		label := g.n.named.label(capability)
 		c := shown[label]
@@ -65,7 +65,7 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 		return float64(max(now-at, 0)) / 1000
 	}
 	gauge(descOldest, since(oldest))
-	gauge(descNobody, float64(nobody))
+	gauge(descUnserved, float64(unserved))
 	gauge(descApproval, since(asked))
 }
 
@@ -73,7 +73,7 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 var (
 	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Queued, leased or delayed tasks per capability in the shards that this node leads. Beyond 32 actions or 8 targets per action, the rest are grouped under a wildcard (*).", []string{"capability", "phase"}, nil)
 	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads.", nil, nil)
-	descNobody   = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks without a healthy, capable agent, in the shards that this node leads.", nil, nil)
+	descUnserved = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks without a healthy, capable agent, in the shards that this node leads.", nil, nil)
 	descApproval = prometheus.NewDesc("quorate_l7_oldest_approval_seconds", "Age of the oldest task awaiting approval, in the shards that this node leads.", nil, nil)
 	descAgents   = prometheus.NewDesc("quorate_l3_agents", "Registered agents by state. Only the control shard's leader reports it.", []string{"state"}, nil)
 )

@@ -80,7 +80,7 @@ func decodeAll[T any](stored []*ledger.Resource) (items []Item[T], err error) {
 // read calls fn with a state that includes every acknowledged write, unless ctx allows stale reads.
 func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
 	if s.r.Store.Reader(spec.ControlShard) == nil {
-		return problem.ReplicaBehind("this node has no replica of the control shard yet")
+		return problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
 	}
 	if !api.IsStale(ctx) {
 		ctx, cancel := route.WithCallTimeout(ctx)
@@ -120,7 +120,7 @@ func (k Kind[T]) List(ctx context.Context, fleet string) ([]Item[T], error) {
 func (k Kind[T]) Put(ctx context.Context, w Write[T]) (revision uint64, err error) {
 	c := &ledger.ResourcePut{ResourceID: k.id(w.Fleet, w.Name), Expect: w.Expect, Request: k.store.r.Random(), KeepSecret: w.KeepSecret, By: api.CallerOf(ctx).Name}
 	if c.JSON, err = json.Marshal(w.Value); err != nil {
-		return 0, problem.BadParameter("%s %.80q: %v", k.name, w.Name, err)
+		return 0, problem.BadParameter.Errorf("%s %.80q: %v", k.name, w.Name, err)
 	}
 	if len(c.JSON) > ledger.MaxResourceBytes {
 		return 0, problem.PayloadTooLarge("the "+k.name, len(c.JSON), ledger.MaxResourceBytes)
@@ -153,14 +153,11 @@ func (s *Store) write(ctx context.Context, id ledger.ResourceID, c ledger.Comman
 	if err := s.r.RequireFormat(ctx, ledger.Format3, id.Kind); err != nil {
 		return 0, err
 	}
-	a := s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return 0, problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return 0, problem.RefusedResource(id, a.Outcome)
+	o, err := s.r.Commit(ctx, spec.ControlShard, c, func(o ledger.Outcome) *api.Error { return problem.RefusedResource(id, o) })
+	if err != nil {
+		return 0, err
 	}
-	return a.Outcome.Epoch, nil
+	return o.Epoch, nil
 }
 
 // Secret decrypts an item's secret. It returns nil if the item has none. An item from before a

@@ -48,7 +48,7 @@ func (s *Store) decrypt(x *ledger.Resource) ([]byte, error) {
 			}
 		}
 	}
-	return nil, problem.ResourceUndecryptable(x.ResourceID)
+	return nil, problem.CredentialSealed.Errorf("cannot decrypt the secret of %s %.80q: it was encrypted with a different cluster key", x.ResourceID.Kind, x.ResourceID.Name)
 }
 
 // reencrypt runs only on the control leader. All members have a key before it becomes the current one.

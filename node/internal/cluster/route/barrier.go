@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Read runs a read on the shard's leader, which applies a read barrier. A stale read is served from
@@ -41,9 +42,28 @@ func (n *Router) WaitCaughtUp(ctx context.Context, shard uint32) error {
 		return err
 	}
 	if err := n.Store.WaitApplied(ctx, shard, a.Applied); err != nil {
-		return problem.ReplicaBehind("shard %d: this node has not caught up with the leader: %v", shard, err)
+		return problem.NotThereYet.Errorf("shard %d: this node has not caught up with the leader: %v", shard, err)
 	}
 	return nil
+}
+
+// AwaitControl waits until the local control replica has applied all acknowledged writes.
+func (n *Router) AwaitControl(ctx context.Context) error {
+	ctx, cancel := WithCallTimeout(ctx)
+	defer cancel()
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return problem.From(err)
+	}
+	return nil
+}
+
+// CurrentShard returns the local replica of a task shard after a read barrier.
+func (n *Router) CurrentShard(ctx context.Context, shard uint32) (*TaskMachine, error) {
+	m := n.TaskShard(shard)
+	if m == nil {
+		return nil, problem.ErrNotLeader
+	}
+	return m, n.Barrier(ctx, shard)
 }
 
 // ShardRequest is a request about a shard's log. From and To are tree sizes or record numbers,

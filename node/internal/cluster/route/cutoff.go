@@ -30,7 +30,7 @@ func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (
 	// Check after reading the indexes. If the client is still waiting now, it had not abandoned the
 	// request when they were read.
 	if ctx.Err() != nil || r.Abandoned != nil && r.Abandoned() {
-		return nil, problem.RequestAbandoned()
+		return nil, problem.RequestAbandoned.Errorf("the request was dropped because the caller had stopped waiting; it may have been a delayed duplicate")
 	}
 	switch {
 	case !supported:
@@ -39,21 +39,19 @@ func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (
 		return now, nil
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", api.CallerOf(ctx).Fleet, subject, r.Key))
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.CutoffPut{Key: [16]byte(key[:16]), Cutoff: now.String()}})[0]
-	switch {
-	case a.Err != nil:
-		return nil, problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return nil, problem.RefusedChange(a.Outcome)
+	c := &ledger.CutoffPut{Key: [16]byte(key[:16]), Cutoff: now.String()}
+	o, err := n.Commit(ctx, spec.ControlShard, c, problem.RefusedChange)
+	if err != nil {
+		return nil, err
 	}
-	return parseCutoff(a.Outcome.Detail, shards)
+	return parseCutoff(o.Detail, shards)
 }
 
 func parseCutoff(s string, shards []uint32) (cutoff.Cutoff, error) {
 	c, _ := cutoff.Parse(s)
 	for _, shard := range shards {
 		if _, ok := c[shard]; !ok {
-			return nil, problem.BadParameter("header %s: %.64q is not a cutoff for this request", api.CutoffHeader, s).
+			return nil, problem.BadParameter.Errorf("header %s: %.64q is not a cutoff for this request", api.CutoffHeader, s).
 				WithHint("send the value returned by GET /v1/cutoff")
 		}
 	}

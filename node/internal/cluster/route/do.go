@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -20,6 +22,25 @@ import (
 type CommandResult struct {
 	Outcome ledger.Outcome
 	Err     error
+}
+
+// Commit proposes one command and waits for it to be applied. If the ledger rejects it, Commit
+// returns the outcome together with the error that refused makes of it.
+func (n *Router) Commit(ctx context.Context, shard uint32, c ledger.Command, refused func(ledger.Outcome) *api.Error) (ledger.Outcome, error) {
+	a := n.Do(ctx, shard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return a.Outcome, problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return a.Outcome, refused(a.Outcome)
+	}
+	return a.Outcome, nil
+}
+
+// CommitControl is [Router.Commit] on the control shard, for callers that need no outcome.
+func (n *Router) CommitControl(ctx context.Context, c ledger.Command, refused func(ledger.Outcome) *api.Error) error {
+	_, err := n.Commit(ctx, spec.ControlShard, c, refused)
+	return err
 }
 
 // Do is the entry point for writes. It sends commands to the shard's leader and returns one
@@ -207,7 +228,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 		fresh := isNew(c)
 		err := error(nil)
 		if full && fresh {
-			err = problem.MemoryFull()
+			err = problem.MemoryFull.Errorf("unfinished tasks have used up the shard leader's memory budget")
 		} else {
 			err = n.admit(shard, c, now)
 		}

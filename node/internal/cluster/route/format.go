@@ -63,14 +63,14 @@ func (n *Router) FormatOf(shard uint32) (format uint8) {
 // RaiseFormat upgrades a shard led by this node to the newest ledger format as soon as that is
 // safe. It returns when the shard is upgraded, leadership changes or the node stops.
 func (n *Router) RaiseFormat(shard uint32) {
-	told := ""
+	logged := ""
 	for pause := formatPollMin; n.FormatOf(shard) < ledger.FormatNow; pause = min(2*pause, formatPollMax) {
 		format, waits := n.commonFormat(shard)
 		if format > n.FormatOf(shard) {
 			n.Propose(shard, []ledger.Command{&ledger.Format{Version: format}})
-		} else if pause == formatPollMax && waits != told && shard == spec.ControlShard {
+		} else if pause == formatPollMax && waits != logged && shard == spec.ControlShard {
 			n.Cfg.Logger.Info("upgrade in progress; this release's new features are not available yet", "layer", "L5", "for", waits)
-			told = waits
+			logged = waits
 		}
 		again := time.NewTimer(pause)
 		for waiting := true; waiting; {
@@ -140,8 +140,8 @@ func (n *Router) Upgraded(ctx context.Context, what string) error {
 
 // RequireFormat returns upgrade_not_finished, naming the feature, until every shard has the format.
 func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string) error {
-	patience := time.NewTimer(formatWaitTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(formatWaitTimeout)
+	defer timeout.Stop()
 	for {
 		raised := n.Control.raised.Next()
 		if n.FormatOf(spec.ControlShard) >= format {
@@ -151,7 +151,7 @@ func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string
 		case <-raised:
 			continue
 		case <-ctx.Done():
-		case <-patience.C:
+		case <-timeout.C:
 		}
 		return problem.UpgradeNotFinished(feature)
 	}

@@ -89,7 +89,7 @@ func (n *Router) serveDo(ctx context.Context, b []byte) []byte {
 }
 
 func errForwarded(err error) []byte {
-	return EncodeResponse(nil, problem.Malformed("forwarded commands: %v", err))
+	return EncodeResponse(nil, problem.Malformed.Errorf("forwarded commands: %v", err))
 }
 
 // forwarded collects the results of a batch from another node. The goroutine that delivers the last

@@ -1,6 +1,10 @@
 package route
 
-import "sync"
+import (
+	"context"
+	"sync"
+	"time"
+)
 
 // Notifier notifies goroutines that wait for the next event.
 type Notifier struct {
@@ -25,5 +29,23 @@ func (b *Notifier) Ring() {
 	if b.ch != nil {
 		close(b.ch)
 		b.ch = nil
+	}
+}
+
+// Wake signals ch without blocking. If ch has capacity 1, signals coalesce until it is read.
+func Wake(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// Sleep waits for d, or until ctx is done.
+func Sleep(ctx context.Context, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
 	}
 }

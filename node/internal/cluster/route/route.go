@@ -150,7 +150,7 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 func serve[Q, R any](ctx context.Context, body []byte, local func(context.Context, Q) (R, error)) []byte {
 	var q Q
 	if err := json.Unmarshal(body, &q); err != nil {
-		return EncodeResponse(nil, problem.Malformed("peer request: %v", err))
+		return EncodeResponse(nil, problem.Malformed.Errorf("peer request: %v", err))
 	}
 	ctx, cancel := WithCallTimeout(ctx)
 	defer cancel()

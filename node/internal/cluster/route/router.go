@@ -102,10 +102,7 @@ func (n *Router) Random() uint64 {
 
 // AnnounceLeaderships schedules an announcement of this node's leaderships to its peers.
 func (n *Router) AnnounceLeaderships() {
-	select {
-	case n.LeadershipChanged <- struct{}{}:
-	default:
-	}
+	Wake(n.LeadershipChanged)
 }
 
 // Ticker returns a ticker aligned with [raftstore.Beat]. It blocks until the next beat.

@@ -59,7 +59,7 @@ var (
 	_ = ops.Declare(Ops, "distribute_work", "POST /v1/coordination/distribute-work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.",
 		ops.Work, ops.InFleet("FleetID").As("AgentID"), func(n coordinator, ctx context.Context, in api.Distribution) (api.Distributed, error) {
 			if size := len(in.Tasks); size > api.MaxBatch {
-				return api.Distributed{}, problem.BatchTooLarge("the request has %d tasks; the limit is %d", size, api.MaxBatch)
+				return api.Distributed{}, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", size, api.MaxBatch)
 			}
 			return n.Distribute(ctx, in)
 		}, ops.Limit(ops.Many))

@@ -113,26 +113,19 @@ func check(fleet, agent *string) *api.Error {
 		*fleet = "default"
 	}
 	if *agent == "" {
-		return problem.InvalidCandidacy("agent_id is required")
+		return problem.InvalidCandidacy.Errorf("agent_id is required")
 	}
-	if e := spec.CheckName(problem.InvalidCandidacy, "fleet_id", *fleet); e != nil {
+	if e := spec.CheckName(problem.InvalidCandidacy.Errorf, "fleet_id", *fleet); e != nil {
 		return e
 	}
-	return spec.CheckName(problem.InvalidCandidacy, "agent_id", *agent)
+	return spec.CheckName(problem.InvalidCandidacy.Errorf, "agent_id", *agent)
 }
 
 func (n *Leaders) do(ctx context.Context, c ledger.Command) error {
 	if err := n.Upgraded(ctx, "fleet leader election"); err != nil {
 		return err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return problem.RefusedCandidacy(a.Outcome)
-	}
-	return nil
+	return n.CommitControl(ctx, c, problem.RefusedCandidacy)
 }
 
 // Stand registers an agent as a candidate, or renews its lease if it is the leader. It waits up to
@@ -146,7 +139,7 @@ func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duratio
 		in.LeaseSeconds = defaultLease.Seconds()
 	}
 	if !spec.Between(in.LeaseSeconds, time.Second, maxLease) {
-		return none, problem.InvalidCandidacy("lease_seconds %g must be between 1 and %g", in.LeaseSeconds, maxLease.Seconds())
+		return none, problem.InvalidCandidacy.Errorf("lease_seconds %g must be between 1 and %g", in.LeaseSeconds, maxLease.Seconds())
 	}
 	c := &ledger.LeaderStand{Fleet: in.FleetID, Agent: in.AgentID, Trust: uint32(n.trust(in.AgentID) * 1000), Millis: int64(in.LeaseSeconds * 1000)}
 	if err := n.do(ctx, c); err != nil {

@@ -71,10 +71,10 @@ func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) 
 	}
 	b, err := json.Marshal(&in)
 	if err != nil {
-		return none, problem.InvalidMessage("message.payload: %v", err)
+		return none, problem.InvalidMessage.Errorf("message.payload: %v", err)
 	}
 	if c.Envelope = b; len(b) > ledger.MaxMessageBytes {
-		return none, problem.InvalidMessage("the message has %d bytes and the limit is %d; store the content elsewhere and send a reference", len(b), ledger.MaxMessageBytes)
+		return none, problem.InvalidMessage.Errorf("the message has %d bytes and the limit is %d; store the content elsewhere and send a reference", len(b), ledger.MaxMessageBytes)
 	}
 	if err := n.Upgraded(ctx, "messages"); err != nil {
 		return none, err
@@ -86,14 +86,7 @@ func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) 
 }
 
 func (n *Messages) do(ctx context.Context, who string, c ledger.Command) (ledger.Outcome, error) {
-	a := n.Do(ctx, n.shardOf(who), []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return a.Outcome, problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return a.Outcome, problem.RefusedMessage(a.Outcome)
-	}
-	return a.Outcome, nil
+	return n.Commit(ctx, n.shardOf(who), c, problem.RefusedMessage)
 }
 
 // complete validates a message and fills in defaults. A retry with the same message ID gets the
@@ -104,9 +97,9 @@ func (n *Messages) complete(in *api.Envelope) *api.Error {
 		is    *api.Correspondent
 	}{{"sender", &in.Sender}, {"recipient", &in.Recipient}} {
 		if (who.is.AgentID == "") == (who.is.Person == "") {
-			return problem.InvalidMessage("%s: set exactly one of agent_id and person", who.field)
+			return problem.InvalidMessage.Errorf("%s: set exactly one of agent_id and person", who.field)
 		}
-		if e := spec.CheckName(problem.InvalidMessage, who.field, who.is.Name()); e != nil {
+		if e := spec.CheckName(problem.InvalidMessage.Errorf, who.field, who.is.Name()); e != nil {
 			return e
 		}
 	}
@@ -114,7 +107,7 @@ func (n *Messages) complete(in *api.Envelope) *api.Error {
 		known := false
 		n.Control.View(func(c *ledger.Control) { _, known = c.Agent(to) })
 		if !known {
-			return problem.UnknownRecipient(to)
+			return problem.UnknownRecipient.Errorf("there is no agent %s", to)
 		}
 	}
 	if in.Version == "" {
@@ -140,19 +133,19 @@ func (n *Messages) complete(in *api.Envelope) *api.Error {
 func check(in *api.Envelope) *api.Error {
 	switch {
 	case in.Version != version:
-		return problem.InvalidMessage("version %.16q: want %s", in.Version, version)
+		return problem.InvalidMessage.Errorf("version %.16q: want %s", in.Version, version)
 	case !slices.Contains(types, in.Message.Type):
-		return problem.InvalidMessage("message.type %.64q: want one of %v", in.Message.Type, types)
+		return problem.InvalidMessage.Errorf("message.type %.64q: want one of %v", in.Message.Type, types)
 	case !spec.Between(in.TTLSeconds, time.Second, maxTTL):
-		return problem.InvalidMessage("ttl_seconds %g must be between 1 and %g", in.TTLSeconds, maxTTL.Seconds())
+		return problem.InvalidMessage.Errorf("ttl_seconds %g must be between 1 and %g", in.TTLSeconds, maxTTL.Seconds())
 	}
 	if in.Message.Payload != nil {
 		if f := text.JSON(in.Message.Payload); f != nil {
-			return problem.InvalidMessage("message.payload, %v", f)
+			return problem.InvalidMessage.Errorf("message.payload, %v", f)
 		}
 	}
 	for _, f := range [...]struct{ field, name string }{{"message_id", in.MessageID}, {"correlation_id", in.CorrelationID}, {"message.intent", in.Message.Intent}, {"recipient.channel", in.Recipient.Channel}} {
-		if e := spec.CheckName(problem.InvalidMessage, f.field, f.name); e != nil {
+		if e := spec.CheckName(problem.InvalidMessage.Errorf, f.field, f.name); e != nil {
 			return e
 		}
 	}
@@ -177,11 +170,8 @@ type unreadMessage struct {
 
 func (n *Messages) listHere(ctx context.Context, q listRequest) (list []unreadMessage, err error) {
 	shard := n.shardOf(q.To)
-	m := n.TaskShard(shard)
-	if m == nil {
-		return nil, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, shard); err != nil {
+	m, err := n.CurrentShard(ctx, shard)
+	if err != nil {
 		return nil, err
 	}
 	m.View(func(t *ledger.Tasks) {
@@ -219,7 +209,7 @@ func (n *Messages) List(ctx context.Context, f api.MessageFilter) (api.MessageLi
 		return out, err
 	}
 	if f.Recipient == "" {
-		return out, problem.InvalidMessage("recipient is required")
+		return out, problem.InvalidMessage.Errorf("recipient is required")
 	}
 	q := listRequest{To: f.Recipient, Limit: limit + 1}
 	if !f.Since.IsZero() {
@@ -252,9 +242,9 @@ func (n *Messages) Waiting(ctx context.Context, who string, limit int) (out []ap
 func (n *Messages) Read(ctx context.Context, r api.MessagesRead) error {
 	switch {
 	case r.Recipient == "" || len(r.MessageIDs) == 0:
-		return problem.InvalidMessage("recipient and message_ids are required")
+		return problem.InvalidMessage.Errorf("recipient and message_ids are required")
 	case len(r.MessageIDs) > maxReadOnce:
-		return problem.BatchTooLarge("the request has %d messages; the limit is %d", len(r.MessageIDs), maxReadOnce)
+		return problem.BatchTooLarge.Errorf("the request has %d messages; the limit is %d", len(r.MessageIDs), maxReadOnce)
 	}
 	if err := n.Upgraded(ctx, "messages"); err != nil {
 		return err

@@ -34,10 +34,7 @@ func New(r *route.Router) *Pitfalls {
 
 // Changed schedules an index rebuild after pitfalls change in the local replica.
 func (n *Pitfalls) Changed() {
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
+	route.Wake(n.changed)
 }
 
 // Run starts the loop that maintains the index.
@@ -79,12 +76,8 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 	}
 	c := &ledger.PitfallReport{Fleet: in.FleetID, Tool: in.Tool, Error: sanitize(in.Error), Fix: sanitize(in.Fix), Capability: in.Capability, Agent: in.AgentID, Session: in.SessionID}
 	c.ID = n.matchingID(c)
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return none, problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return none, problem.RefusedPitfall(a.Outcome, "")
+	if err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedPitfall(o, "") }); err != nil {
+		return none, err
 	}
 	return n.one(ctx, findRequest{ID: c.ID, Fleet: c.Fleet})
 }
@@ -101,26 +94,26 @@ func sanitize(s string) string {
 func check(in *api.NewPitfall) *api.Error {
 	switch {
 	case in.AgentID == "":
-		return problem.InvalidPitfall("agent_id is required")
+		return problem.InvalidPitfall.Errorf("agent_id is required")
 	case strings.TrimSpace(in.Tool) == "" || strings.TrimSpace(in.Error) == "":
-		return problem.InvalidPitfall("tool and error are required: name the tool and describe the problem")
+		return problem.InvalidPitfall.Errorf("tool and error are required: name the tool and describe the problem")
 	case len(in.Tool) > ledger.MaxPitfallTool:
-		return problem.InvalidPitfall("tool has %d bytes; the limit is %d", len(in.Tool), ledger.MaxPitfallTool)
+		return problem.InvalidPitfall.Errorf("tool has %d bytes; the limit is %d", len(in.Tool), ledger.MaxPitfallTool)
 	case max(len(in.Error), len(in.Fix)) > ledger.MaxPitfallText:
-		return problem.InvalidPitfall("error or fix has %d bytes; the limit is %d", max(len(in.Error), len(in.Fix)), ledger.MaxPitfallText)
+		return problem.InvalidPitfall.Errorf("error or fix has %d bytes; the limit is %d", max(len(in.Error), len(in.Fix)), ledger.MaxPitfallText)
 	}
 	if in.Capability != "" {
 		if _, _, err := api.SplitCapability(in.Capability); err != nil {
-			return problem.InvalidPitfall("%v", err)
+			return problem.InvalidPitfall.Errorf("%v", err)
 		}
 	}
 	for _, f := range [...]struct{ field, text string }{{"error", in.Error}, {"fix", in.Fix}} {
 		if bad := text.UTF8(f.text); bad != nil {
-			return problem.InvalidPitfall("%s, %v", f.field, bad)
+			return problem.InvalidPitfall.Errorf("%s, %v", f.field, bad)
 		}
 	}
 	for _, f := range [...]struct{ field, name string }{{"agent_id", in.AgentID}, {"fleet_id", in.FleetID}, {"tool", in.Tool}, {"capability", in.Capability}, {"session_id", in.SessionID}} {
-		if e := spec.CheckName(problem.InvalidPitfall, f.field, f.name); e != nil {
+		if e := spec.CheckName(problem.InvalidPitfall.Errorf, f.field, f.name); e != nil {
 			return e
 		}
 	}
@@ -245,20 +238,14 @@ func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) err
 		return e
 	}
 	if len(reason) > ledger.MaxPitfallText {
-		return problem.InvalidPitfall("reason has %d bytes; the limit is %d", len(reason), ledger.MaxPitfallText)
+		return problem.InvalidPitfall.Errorf("reason has %d bytes; the limit is %d", len(reason), ledger.MaxPitfallText)
 	}
 	p, err := n.one(ctx, findRequest{ID: number, Fleet: fleet})
 	if err != nil {
 		return err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.SanitizeText(reason)}})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return problem.RefusedPitfall(a.Outcome, id)
-	}
-	return nil
+	c := &ledger.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.SanitizeText(reason)}
+	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedPitfall(o, id) })
 }
 
 func textID(id uint64) string { return fmt.Sprintf("p%016x", id) }

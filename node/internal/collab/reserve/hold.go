@@ -26,7 +26,7 @@ const (
 // granted. The results are in request order.
 func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time.Duration) ([]api.Reservation, error) {
 	if len(list) > api.MaxBatch {
-		return nil, problem.BatchTooLarge("the request has %d reservations; the limit is %d", len(list), api.MaxBatch)
+		return nil, problem.BatchTooLarge.Errorf("the request has %d reservations; the limit is %d", len(list), api.MaxBatch)
 	}
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 	case api.ModeShared:
 		x.Shared = true
 	default:
-		return nil, problem.InvalidReservation("mode %.64q: want exclusive or shared", in.Mode)
+		return nil, problem.InvalidReservation.Errorf("mode %.64q: want exclusive or shared", in.Mode)
 	}
 	if in.TaskID != "" {
 		id, err := n.TaskID(in.TaskID)
@@ -164,24 +164,24 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 
 func checkNames(in *api.NewReservation, fleet string) *api.Error {
 	if in.AgentID == "" {
-		return problem.InvalidReservation("agent_id is required")
+		return problem.InvalidReservation.Errorf("agent_id is required")
 	}
 	for _, f := range [...]struct{ field, name string }{{"agent_id", in.AgentID}, {"fleet_id", fleet}, {"session_id", in.SessionID}, {"name", in.Name}, {"tree", in.Tree}} {
 		if len(f.name) > spec.MaxNameBytes {
-			return problem.InvalidReservation("%s has %d bytes; the limit is %d", f.field, len(f.name), spec.MaxNameBytes)
+			return problem.InvalidReservation.Errorf("%s has %d bytes; the limit is %d", f.field, len(f.name), spec.MaxNameBytes)
 		}
 		if e := spec.CheckNames(f.field, f.name); e != nil {
 			return e
 		}
 		if f2 := text.Name(f.name); f2 != nil {
-			return problem.InvalidReservation("%s, %v", f.field, f2)
+			return problem.InvalidReservation.Errorf("%s, %v", f.field, f2)
 		}
 	}
 	if len(in.Reason) > MaxReasonBytes {
-		return problem.InvalidReservation("reason has %d bytes; the limit is %d", len(in.Reason), MaxReasonBytes)
+		return problem.InvalidReservation.Errorf("reason has %d bytes; the limit is %d", len(in.Reason), MaxReasonBytes)
 	}
 	if f := text.UTF8(in.Reason); f != nil {
-		return problem.InvalidReservation("reason, %v", f)
+		return problem.InvalidReservation.Errorf("reason, %v", f)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func millis(seconds float64) (int64, *api.Error) {
 		return DefaultTTL.Milliseconds(), nil
 	}
 	if !spec.Between(seconds, spec.MinLease, spec.MaxLease) {
-		return 0, problem.InvalidReservation("ttl_seconds %g must be between %g and %g", seconds, spec.MinLease.Seconds(), spec.MaxLease.Seconds())
+		return 0, problem.InvalidReservation.Errorf("ttl_seconds %g must be between %g and %g", seconds, spec.MinLease.Seconds(), spec.MaxLease.Seconds())
 	}
 	return int64(seconds * 1000), nil
 }
@@ -200,24 +200,24 @@ func millis(seconds float64) (int64, *api.Error) {
 func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, e *api.Error) {
 	if in.Name != "" {
 		if in.Repository != "" || len(in.Paths) > 0 || in.Tree != "" {
-			return "", problem.InvalidReservation("name cannot be combined with repository, paths or tree")
+			return "", problem.InvalidReservation.Errorf("name cannot be combined with repository, paths or tree")
 		}
 		x.Things = []ledger.Thing{{Name: in.Name, Key: in.Name}}
 		return nameKey(in.Name), nil
 	}
 	if in.Repository == "" || len(in.Paths) == 0 {
-		return "", problem.InvalidReservation("either name, or repository and paths, is required")
+		return "", problem.InvalidReservation.Errorf("either name, or repository and paths, is required")
 	}
 	repository, err := repopath.Repository(in.Repository)
 	if err != nil {
-		return "", problem.InvalidReservation("repository, %v", err)
+		return "", problem.InvalidReservation.Errorf("repository, %v", err)
 	}
 	if e := spec.CheckNames("repository", repository); e != nil {
 		return "", e
 	}
 	paths, err := repopath.Paths(in.Paths)
 	if err != nil {
-		return "", problem.InvalidReservation("%v", err)
+		return "", problem.InvalidReservation.Errorf("%v", err)
 	}
 	patterns := 0
 	x.Repository, x.Things = repository, make([]ledger.Thing, len(paths))
@@ -231,7 +231,7 @@ func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, 
 		}
 	}
 	if patterns > ledger.MaxPatterns {
-		return "", problem.InvalidReservation("%d paths have wildcards; the limit is %d", patterns, ledger.MaxPatterns)
+		return "", problem.InvalidReservation.Errorf("%d paths have wildcards; the limit is %d", patterns, ledger.MaxPatterns)
 	}
 	return repositoryKey(repository), nil
 }

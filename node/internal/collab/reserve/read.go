@@ -36,11 +36,8 @@ type getResponse struct {
 }
 
 func (n *Reserve) readLocal(ctx context.Context, q getRequest) (a getResponse, err error) {
-	m := n.TaskShard(q.Shard)
-	if m == nil {
-		return a, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, q.Shard); err != nil {
+	m, err := n.CurrentShard(ctx, q.Shard)
+	if err != nil {
 		return a, err
 	}
 	m.View(func(t *ledger.Tasks) {
@@ -266,7 +263,7 @@ func (n *Reserve) list(ctx context.Context, q listRequest) (list []ledger.Reserv
 func (n *Reserve) parseFilter(f *api.ReservationFilter) (q listRequest, err error) {
 	q = listRequest{Fleet: f.FleetID, Agent: f.AgentID, Session: f.SessionID, Name: f.Name, State: f.State, Limit: api.MaxPage}
 	if f.State != "" && f.State != api.ReservationHeld && f.State != api.ReservationWaiting {
-		return q, problem.InvalidReservation("state %.64q: want held or waiting", f.State)
+		return q, problem.InvalidReservation.Errorf("state %.64q: want held or waiting", f.State)
 	}
 	if f.TaskID != "" {
 		if q.Task, err = n.TaskID(f.TaskID); err != nil {
@@ -276,13 +273,13 @@ func (n *Reserve) parseFilter(f *api.ReservationFilter) (q listRequest, err erro
 	if f.Path != "" {
 		paths, err := repopath.Paths([]string{f.Path})
 		if err != nil || len(paths) != 1 {
-			return q, problem.InvalidReservation("path %.200q must be a single valid path", f.Path)
+			return q, problem.InvalidReservation.Errorf("path %.200q must be a single valid path", f.Path)
 		}
 		q.Path = paths[0].Key
 	}
 	if f.Repository != "" {
 		if q.Repository, err = repopath.Repository(f.Repository); err != nil {
-			return q, problem.InvalidReservation("repository, %v", err)
+			return q, problem.InvalidReservation.Errorf("repository, %v", err)
 		}
 	}
 	switch {

@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -59,14 +60,14 @@ func (n *Reserve) Release(ctx context.Context, id, by, reason string) error {
 func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, reason string) (api.Released, error) {
 	var out api.Released
 	if f.AgentID == "" && f.TaskID == "" && f.SessionID == "" {
-		return out, problem.InvalidReservation("agent_id, task_id or session_id is required")
+		return out, problem.InvalidReservation.Errorf("agent_id, task_id or session_id is required")
 	}
 	q, err := n.parseFilter(&f)
 	if err != nil {
 		return out, err
 	}
 	if cutoff.Of(ctx).Epoch != 0 && f.Name == "" && f.Repository == "" {
-		return out, problem.InvalidReservation("epoch requires name or repository: unrelated reservations can have the same epoch")
+		return out, problem.InvalidReservation.Errorf("epoch requires name or repository: unrelated reservations can have the same epoch")
 	}
 	asOf, err := n.Cutoff(ctx, fmt.Sprintf("release %q", []string{q.Fleet, q.Agent, f.TaskID, q.Session, q.Repository, q.Path, q.Name, q.State}), q.Shards...)
 	if err != nil {
@@ -133,7 +134,7 @@ func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.Task
 		return 0, e
 	}
 	if len(reason) > MaxReasonBytes {
-		return 0, problem.InvalidReservation("reason has %d bytes; the limit is %d", len(reason), MaxReasonBytes)
+		return 0, problem.InvalidReservation.Errorf("reason has %d bytes; the limit is %d", len(reason), MaxReasonBytes)
 	}
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return 0, err
@@ -203,24 +204,12 @@ func (n *Reserve) ruleHere(ctx context.Context, q ruleRequest) (api.ReservationR
 // to the default.
 func (n *Reserve) SetRule(ctx context.Context, r api.ReservationRule, remove bool) (api.ReservationRule, error) {
 	r.SetAt = nil
-	if e := spec.CheckBy(r.By); e != nil {
-		return r, e
-	}
-	if e := spec.CheckNames("fleet_id", r.FleetID); e != nil {
-		return r, e
-	}
-	if e := spec.CheckText("fleet_id", r.FleetID); e != nil {
+	if e := cmp.Or(spec.CheckBy(r.By), spec.CheckNames("fleet_id", r.FleetID), spec.CheckText("fleet_id", r.FleetID)); e != nil {
 		return r, e
 	}
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return r, err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.FleetReservations{Fleet: r.FleetID, Strict: r.Strict, Across: r.Across, Remove: remove, By: r.By}})[0]
-	switch {
-	case a.Err != nil:
-		return r, problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return r, problem.InvalidReservation("%s", a.Outcome.Detail)
-	}
-	return r, nil
+	c := &ledger.FleetReservations{Fleet: r.FleetID, Strict: r.Strict, Across: r.Across, Remove: remove, By: r.By}
+	return r, n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.InvalidReservation.Errorf("%s", o.Detail) })
 }

@@ -41,8 +41,5 @@ func (n *Reserve) Run() {
 // Changed wakes the expiry loop after a shard's reservations change or this node becomes its
 // leader.
 func (n *Reserve) Changed(uint32) {
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
+	route.Wake(n.changed)
 }

@@ -37,7 +37,7 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 	}
 	b := &ledger.BudgetPut{Budget: ledger.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}}
 	b.Limits = [ledger.NumMeters]uint64{ledger.MeterCalls: in.Calls, ledger.MeterTokens: in.Tokens, ledger.MeterNano: uint64(math.Round(in.Money * nano)), ledger.MeterOpen: in.Open}
-	if err := n.change(ctx, in.Name, b, problem.RefusedBudget); err != nil {
+	if err := n.CommitControl(ctx, b, problem.RefusedOr(problem.NoBudget(in.Name))); err != nil {
 		return api.Budget{}, err
 	}
 	b.Millis = n.LedgerMillis()
@@ -47,22 +47,19 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 func checkBudget(in *api.Budget) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
-		return problem.InvalidBudget("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
+		return problem.InvalidBudget.Errorf("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	case in.Calls == 0 && in.Tokens == 0 && in.Money == 0 && in.Open == 0:
-		return problem.InvalidBudget("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
+		return problem.InvalidBudget.Errorf("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
 	case max(in.Calls, in.Tokens, in.Open) > maxLimit || !(in.Money >= 0 && in.Money <= maxMoney) || in.Money > 0 && in.Money < 1e-6:
-		return problem.InvalidBudget("a limit is out of range: counts must be 0 to %d, and money_per_day 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
+		return problem.InvalidBudget.Errorf("a limit is out of range: counts must be 0 to %d, and money_per_day 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
 	case pattern.Has(in.FleetID + in.Credential):
-		return problem.InvalidBudget("fleet_id and credential do not support wildcards; give an exact name, or omit the field to match all")
+		return problem.InvalidBudget.Errorf("fleet_id and credential do not support wildcards; give an exact name, or omit the field to match all")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
 	}
 	for field, name := range map[string]string{"credential": in.Credential, "fleet_id": in.FleetID, "agent": in.Agent} {
-		if e := spec.CheckNames(field, name); e != nil {
-			return e
-		}
-		if e := spec.CheckText(field, name); e != nil {
+		if e := cmp.Or(spec.CheckNames(field, name), spec.CheckText(field, name)); e != nil {
 			return e
 		}
 	}
@@ -78,7 +75,7 @@ func (n *Credentials) RemoveBudget(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "budgets"); err != nil {
 		return err
 	}
-	return n.change(ctx, name, &ledger.BudgetRemove{Name: name, By: by}, problem.RefusedBudget)
+	return n.CommitControl(ctx, &ledger.BudgetRemove{Name: name, By: by}, problem.RefusedOr(problem.NoBudget(name)))
 }
 
 // BudgetList returns the budgets, sorted by name, with their current usage.

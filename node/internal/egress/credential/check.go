@@ -1,6 +1,7 @@
 package credential
 
 import (
+	"cmp"
 	"crypto/x509"
 	"net/http"
 	"net/netip"
@@ -32,34 +33,31 @@ func check(in *api.NewCredential) error {
 	}
 	switch {
 	case in.While != "" && in.While != api.WhileTask && in.While != api.WhileRegistered:
-		return problem.InvalidCredential("while is %.64q; must be task or registered", in.While)
+		return problem.InvalidCredential.Errorf("while is %.64q; must be task or registered", in.While)
 	case len(in.Allow) == 0 || len(in.Allow) > maxRules:
-		return problem.InvalidCredential("allow has %d rules; must have 1 to %d, such as GET /repos/**", len(in.Allow), maxRules)
+		return problem.InvalidCredential.Errorf("allow has %d rules; must have 1 to %d, such as GET /repos/**", len(in.Allow), maxRules)
 	case len(in.Agents) > maxAgents:
-		return problem.InvalidCredential("the credential has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
+		return problem.InvalidCredential.Errorf("the credential has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
 	case slices.Contains(in.Agents, ""):
-		return problem.InvalidCredential("an agent pattern is empty; use an agent ID, which may contain * wildcards")
+		return problem.InvalidCredential.Errorf("an agent pattern is empty; use an agent ID, which may contain * wildcards")
 	case pattern.Has(in.FleetID):
-		return problem.InvalidCredential("fleet_id %.64q does not support wildcards; name one fleet", in.FleetID)
+		return problem.InvalidCredential.Errorf("fleet_id %.64q does not support wildcards; name one fleet", in.FleetID)
 	}
 	for _, a := range in.Allow {
 		if _, ok := parseRule(a); !ok {
-			return problem.InvalidCredential("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**", a)
+			return problem.InvalidCredential.Errorf("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**", a)
 		}
 	}
 	for _, p := range in.Prices {
 		if _, ok := parsePrice(p); !ok || len(in.Prices) > maxRules {
-			return problem.InvalidCredential("price %.64q must have the form MODEL=IN/OUT (cost per million tokens); at most %d prices are allowed", p, maxRules)
+			return problem.InvalidCredential.Errorf("price %.64q must have the form MODEL=IN/OUT (cost per million tokens); at most %d prices are allowed", p, maxRules)
 		}
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
 	}
 	for field, names := range map[string][]string{"fleet_id": {in.FleetID}, "agents": in.Agents, "allow": in.Allow, "prices": in.Prices, "header": {in.Header}} {
-		if e := spec.CheckNames(field, names...); e != nil {
-			return e
-		}
-		if e := spec.CheckText(field, names...); e != nil {
+		if e := cmp.Or(spec.CheckNames(field, names...), spec.CheckText(field, names...)); e != nil {
 			return e
 		}
 	}
@@ -70,25 +68,25 @@ func check(in *api.NewCredential) error {
 // include the secret.
 func checkTarget(in *api.NewCredential) error {
 	if in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "" {
-		return problem.InvalidCredential("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
+		return problem.InvalidCredential.Errorf("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	}
 	u, err := url.Parse(in.Origin)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil || strings.TrimSuffix(u.Path, "/")+u.RawQuery+u.Fragment != "" {
-		return problem.InvalidCredential("origin must have the form https://HOST; put paths in allow and the secret in header")
+		return problem.InvalidCredential.Errorf("origin must have the form https://HOST; put paths in allow and the secret in header")
 	}
 	if u.Scheme == "http" && !isIPOrLocalhost(u.Hostname()) {
-		return problem.InvalidCredential("http://%s would send the secret unencrypted; use https, or an IP address or localhost for a host you control", u.Host)
+		return problem.InvalidCredential.Errorf("http://%s would send the secret unencrypted; use https, or an IP address or localhost for a host you control", u.Host)
 	}
 	in.Origin = u.Scheme + "://" + strings.ToLower(u.Host)
 	if in.CA != "" && (u.Scheme != "https" || len(in.CA) > ledger.MaxCABytes || !x509.NewCertPool().AppendCertsFromPEM([]byte(in.CA))) {
-		return problem.InvalidCredential("ca must be at most %d bytes of PEM certificates, and requires an https:// origin", ledger.MaxCABytes)
+		return problem.InvalidCredential.Errorf("ca must be at most %d bytes of PEM certificates, and requires an https:// origin", ledger.MaxCABytes)
 	}
 	if in.Header, err = Header(in.Header); err != nil {
 		return err
 	}
 	in.Secret = strings.TrimSpace(in.Secret)
 	if len(in.Secret) > maxSecretBytes || !printableASCII(in.Secret) {
-		return problem.InvalidCredential("the secret must be one line of printable ASCII, at most %d bytes long", maxSecretBytes)
+		return problem.InvalidCredential.Errorf("the secret must be one line of printable ASCII, at most %d bytes long", maxSecretBytes)
 	}
 	return nil
 }
@@ -100,10 +98,10 @@ func Header(text string) (string, error) {
 	value = strings.TrimSpace(value)
 	name = http.CanonicalHeaderKey(strings.TrimSpace(name))
 	if name == "" || strings.Trim(name, headerChars) != "" || !printableASCII(value) || strings.Count(value, api.SecretMark) != 1 {
-		return "", problem.InvalidCredential("header must have the form `NAME: VALUE`, with exactly one %s as the placeholder for the secret", api.SecretMark)
+		return "", problem.InvalidCredential.Errorf("header must have the form `NAME: VALUE`, with exactly one %s as the placeholder for the secret", api.SecretMark)
 	}
 	if slices.Contains(reservedHeaders, name) {
-		return "", problem.InvalidCredential("header %s is reserved for the HTTP transport and cannot carry a secret", name)
+		return "", problem.InvalidCredential.Errorf("header %s is reserved for the HTTP transport and cannot carry a secret", name)
 	}
 	return name + ": " + value, nil
 }

@@ -33,7 +33,7 @@ var (
 // decodeSecret decodes a body that errors must never quote.
 func decodeSecret(b []byte, into *api.NewCredential) error {
 	if err := text.Decode(b, into); err != nil {
-		return problem.MalformedCredential()
+		return problem.MalformedCredential.Errorf("the body is not valid JSON, or has an unknown field or a field of the wrong type")
 	}
 	return nil
 }

@@ -83,18 +83,11 @@ func (n *Credentials) Remove(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "credentials"); err != nil {
 		return err
 	}
-	return n.change(ctx, name, &ledger.CredentialRemove{Name: name, By: by}, problem.RefusedCredential)
+	return n.change(ctx, name, &ledger.CredentialRemove{Name: name, By: by})
 }
 
-func (n *Credentials) change(ctx context.Context, name string, c ledger.Command, refused func(string, ledger.Outcome) *api.Error) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code == ledger.OK:
-		return nil
-	}
-	return refused(name, a.Outcome)
+func (n *Credentials) change(ctx context.Context, name string, c ledger.Command) error {
+	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedCredential(name, o) })
 }
 
 type none struct{}

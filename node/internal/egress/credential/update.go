@@ -50,7 +50,7 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older formats have no compare-and-swap
 		c = &ledger.CredentialPut{Credential: x}
 	}
-	if err := n.change(ctx, in.Name, c, problem.RefusedCredential); err != nil {
+	if err := n.change(ctx, in.Name, c); err != nil {
 		return api.Credential{}, err
 	}
 	x.Millis = n.LedgerMillis()
@@ -69,7 +69,7 @@ func (n *Credentials) merge(in api.NewCredential, old *Parsed) (x ledger.Credent
 		Agents: in.Agents, Registered: in.While == api.WhileRegistered, Prices: in.Prices, CA: in.CA, By: in.By}
 	if in.Secret == "" {
 		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
-			return x, problem.InvalidCredential("the secret is required, unless you update a credential without changing its origin, CA or header")
+			return x, problem.InvalidCredential.Errorf("the secret is required, unless you update a credential without changing its origin, CA or header")
 		}
 		if in.Secret, err = n.secret(old); err != nil {
 			return x, err

@@ -102,7 +102,7 @@ func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task
 		}
 	}
 	if !ok {
-		return who, problem.NotEntitled(cmp.Or(agent, c.Name), x.Name, missing(x, fleet))
+		return who, problem.CredentialNotYours.Errorf("%s may not use credential %s now", cmp.Or(agent, c.Name), x.Name).WithHint("%s", missing(x, fleet))
 	}
 	n.authorized.note(x, q, who, now)
 	return who, nil

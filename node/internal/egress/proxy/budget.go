@@ -148,9 +148,9 @@ func (n *Proxy) reserve(ctx context.Context, p *budgetShare, need int64, urgency
 		if ok {
 			return nil
 		}
-		var told *api.Error
-		if err != nil && ctx.Err() == nil && errors.As(err, &told) {
-			return told
+		var apiErr *api.Error
+		if err != nil && ctx.Err() == nil && errors.As(err, &apiErr) {
+			return apiErr
 		}
 		if p.meter != ledger.MeterOpen {
 			now := n.LedgerMillis()
@@ -160,7 +160,7 @@ func (n *Proxy) reserve(ctx context.Context, p *budgetShare, need int64, urgency
 			place = p.line.place()
 		}
 		if !p.line.wait(ctx, urgency, place, n.LedgerMillis) {
-			return problem.BudgetBusy(p.name, p.limit.Load())
+			return problem.BudgetBusy.Errorf("budget %s is at its limit of %d concurrent calls", p.name, p.limit.Load())
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -37,10 +38,7 @@ func (c *calls) add(x ledger.Call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.list = append(c.list, x); len(c.list) == callsInCommand {
-		select {
-		case c.batchReady <- struct{}{}:
-		default:
-		}
+		route.Wake(c.batchReady)
 	}
 }
 

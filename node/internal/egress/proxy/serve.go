@@ -97,13 +97,13 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 		return nil, err
 	}
 	if !x.Allows(r.Method, p.parts) {
-		return nil, problem.CallNotAllowed(p.name, r.Method, p.escaped, strings.Join(x.Allow, ", "))
+		return nil, problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("it allows %s", strings.Join(x.Allow, ", "))
 	}
 	if r.ContentLength > n.cfg.MaxCallBytes {
 		return nil, problem.CallTooLarge(n.cfg.MaxCallBytes)
 	}
 	if n.calls.full() {
-		return nil, problem.CallsFull()
+		return nil, problem.CallsFull.Errorf("too many calls are waiting for their audit records to be written")
 	}
 	c := &call{n: n, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
 	if strings.Contains(p.escaped, c.token) {
@@ -157,7 +157,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 	if to := r.Header.Get("Location"); to != "" {
 		within, host := c.rewriteRedirect(r.Request.URL, to)
 		if within == "" {
-			return problem.UpstreamRedirect(c.origin.Host, host)
+			return problem.UpstreamRedirectRefused.Errorf("%s redirected to a different origin, %.256q", c.origin.Host, host)
 		}
 		r.Header.Set("Location", within)
 	}
@@ -208,20 +208,20 @@ func (c *call) rewriteRedirect(from *url.URL, to string) (path, host string) {
 // failed stores the error that Serve returns.
 func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	c := callOf(r.Context())
-	var told *api.Error
-	var leads *nonPublicError
+	var apiErr *api.Error
+	var nonPublic *nonPublicError
 	switch {
-	case errors.As(err, &told):
-		c.err = told
+	case errors.As(err, &apiErr):
+		c.err = apiErr
 	case errors.Is(context.Cause(r.Context()), errOriginTimeout):
-		c.err = problem.UpstreamTimeout(c.origin.Host, c.n.cfg.ResponseTimeout.String())
+		c.err = problem.UpstreamTimeout.Errorf("%s sent no data for %s", c.origin.Host, c.n.cfg.ResponseTimeout.String())
 	case r.Context().Err() != nil:
-		if !errors.As(context.Cause(r.Context()), &told) { // otherwise the caller's token expired or was revoked
-			told = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
+		if !errors.As(context.Cause(r.Context()), &apiErr) { // otherwise the caller's token expired or was revoked
+			apiErr = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
 		}
-		c.err = told
-	case errors.As(err, &leads):
-		c.err = problem.UpstreamAddress(leads)
+		c.err = apiErr
+	case errors.As(err, &nonPublic):
+		c.err = problem.UpstreamAddressRefused.Errorf("%v", nonPublic)
 	default:
 		c.err = problem.UpstreamFailed(c.origin.Host, redactError(err, c.secret))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -100,7 +101,7 @@ func (a *attempt) run(node, leading context.Context) {
 				return err
 			}
 			a.phase.CompareAndSwap(phaseSending, phaseFollowing) // another node saved first
-			sleep(work, time.Second)
+			route.Sleep(work, time.Second)
 		}
 	})
 	switch cause := cmp.Or(context.Cause(work), err); {
@@ -138,7 +139,7 @@ func (a *attempt) keepLease(ctx context.Context) error {
 			return errHandedOver // the next attempt follows the same remote task
 		}
 		if seen = t; err != nil || renewErr != nil {
-			sleep(ctx, time.Second)
+			route.Sleep(ctx, time.Second)
 		}
 	}
 	return nil

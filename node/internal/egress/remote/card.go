@@ -39,30 +39,30 @@ const (
 func readCard(ctx context.Context, client *http.Client, own [16]byte, address, header, token string) (r Remote, about string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return r, "", problem.BadCard("the address is not a valid URL")
+		return r, "", problem.BadAgentCard.Errorf("the address is not a valid URL")
 	}
 	if !strings.HasSuffix(u.Path, ".json") {
 		u = u.JoinPath(a2awire.CardPath)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
-		return r, "", problem.BadCard("cannot build an HTTP request for the address")
+		return r, "", problem.BadAgentCard.Errorf("cannot build an HTTP request for the address")
 	}
 	setHeaders(req, header, token)
 	a, err := client.Do(req)
 	if err != nil {
-		return r, "", problem.BadCard("cannot reach %s: %v", u.Host, unwrapURLError(err))
+		return r, "", problem.BadAgentCard.Errorf("cannot reach %s: %v", u.Host, unwrapURLError(err))
 	}
 	defer a.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(a.Body, maxCard+1))
 	if err != nil {
-		return r, "", problem.BadCard("reading the card of %s: %v", u.Host, err)
+		return r, "", problem.BadAgentCard.Errorf("reading the card of %s: %v", u.Host, err)
 	}
 	if a.StatusCode != http.StatusOK {
-		return r, "", problem.BadCard("%s returned HTTP status %d", u.Host, a.StatusCode)
+		return r, "", problem.BadAgentCard.Errorf("%s returned HTTP status %d", u.Host, a.StatusCode)
 	}
 	if a.Header.Get(a2awire.ClusterHeader) == a2awire.ClusterMark(own) {
-		return r, "", problem.BadCard("%s is this cluster, so tasks would loop; agents connected to this cluster need no address", u.Host)
+		return r, "", problem.BadAgentCard.Errorf("%s is this cluster, so tasks would loop; agents connected to this cluster need no address", u.Host)
 	}
 	return parseCard(b, u, header)
 }
@@ -70,24 +70,24 @@ func readCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 // parseCard validates the agent card that was served at u.
 func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err error) {
 	if len(b) > maxCard {
-		return r, "", problem.BadCard("the card of %s exceeds %d bytes", u.Host, maxCard)
+		return r, "", problem.BadAgentCard.Errorf("the card of %s exceeds %d bytes", u.Host, maxCard)
 	}
 	var c a2awire.Card
 	if e := text.Take(b, &c); e != nil {
-		return r, "", problem.BadCard("%s did not return a valid agent card: %s", u.Host, e.Detail)
+		return r, "", problem.BadAgentCard.Errorf("%s did not return a valid agent card: %s", u.Host, e.Detail)
 	}
 	i := slices.IndexFunc(c.Interfaces, func(f a2awire.Interface) bool {
 		return strings.EqualFold(f.Binding, "JSONRPC") && f.Version == a2awire.Version
 	})
 	if i < 0 {
-		return r, "", problem.BadCard("%s does not support A2A %s over JSON-RPC", u.Host, a2awire.Version)
+		return r, "", problem.BadAgentCard.Errorf("%s does not support A2A %s over JSON-RPC", u.Host, a2awire.Version)
 	}
 	at, err := url.Parse(c.Interfaces[i].URL)
 	if err != nil || at.Scheme != u.Scheme || at.Host != u.Host { // send the token only to the configured host
-		return r, "", problem.BadCard("the card of %s points to another host; use that host's address instead", u.Host)
+		return r, "", problem.BadAgentCard.Errorf("the card of %s points to another host; use that host's address instead", u.Host)
 	}
 	if at.User != nil || at.Fragment != "" {
-		return r, "", problem.BadCard("the interface URL in the card of %s must not have a user name or a fragment", u.Host)
+		return r, "", problem.BadAgentCard.Errorf("the interface URL in the card of %s must not have a user name or a fragment", u.Host)
 	}
 	r = Remote{Card: u.String(), URL: at.String(), Tenant: c.Interfaces[i].Tenant, Header: cmp.Or(header, keyHeader(&c))}
 	for _, s := range c.Skills {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // mockAgent is a remote agent behind the real HTTP transport, on in-memory connections.
@@ -47,7 +48,7 @@ func (m *mockAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body := script[min(m.count(in.Method, 1), len(script))-1]
 	prefix, rest, _ := strings.Cut(body, " ")
 	if d, err := time.ParseDuration(prefix); err == nil {
-		sleep(r.Context(), d)
+		route.Sleep(r.Context(), d)
 		body = rest
 	} else if status, err := strconv.Atoi(prefix); err == nil {
 		w.Header().Set("Location", "/moved")
@@ -113,7 +114,7 @@ func (c *mockCluster) Task(context.Context, string, time.Duration) (api.Task, er
 }
 
 func (c *mockCluster) Follow(ctx context.Context, id string, _ api.Task, wait time.Duration) (api.Task, error) {
-	sleep(ctx, wait)
+	route.Sleep(ctx, wait)
 	return c.Task(ctx, id, 0)
 }
 
@@ -134,7 +135,7 @@ func (c *mockCluster) Messages(context.Context, api.MessageFilter) (api.MessageL
 }
 
 func (c *mockCluster) Save(ctx context.Context, _ string, r api.SaveRequest, _ bool) (api.Task, error) {
-	sleep(ctx, time.Millisecond) // lets another node read the same version
+	route.Sleep(ctx, time.Millisecond) // lets another node read the same version
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if old := c.task.Checkpoint; old != nil && r.Version != 0 && r.Version <= old.Version {

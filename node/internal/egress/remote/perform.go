@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -111,7 +112,7 @@ func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 		if try == connectTries || ctx.Err() != nil {
 			return a.unknown(err), nil
 		}
-		sleep(ctx, backoff(try))
+		route.Sleep(ctx, backoff(try))
 	}
 }
 
@@ -141,7 +142,7 @@ func (a *attempt) find(ctx context.Context) (string, error) {
 		if id != "" || permanent(err) || try == confirmTries || ctx.Err() != nil {
 			return id, err
 		}
-		sleep(ctx, backoff(try))
+		route.Sleep(ctx, backoff(try))
 	}
 }
 
@@ -162,7 +163,7 @@ func (a *attempt) poll(ctx context.Context, id string) (*remoteTask, error) {
 		if try >= confirmTries {
 			a.progress(ctx, &remoteTask{state: "UNREACHABLE", text: err.Error()})
 		}
-		sleep(ctx, backoff(try))
+		route.Sleep(ctx, backoff(try))
 	}
 }
 
@@ -181,7 +182,7 @@ func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, er
 		if t.interrupted() {
 			a.forwardReplies(ctx, t.id)
 		}
-		sleep(ctx, wait)
+		route.Sleep(ctx, wait)
 		var err error
 		if t, err = a.poll(ctx, t.id); err != nil {
 			return a.lost(ctx, err)
@@ -252,13 +253,6 @@ func (a *attempt) forwardReplies(ctx context.Context, id string) {
 
 func backoff(try int) time.Duration { return min(firstPoll<<min(try, 10), slowestPoll) }
 
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 // refused reports whether the cluster rejected a call with a non-retryable error.
 func refused(err error) bool {
 	if err == nil {
@@ -274,6 +268,6 @@ func retry(ctx context.Context, call func() error) error {
 		if err := call(); err == nil || refused(err) || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, min(backoff(try), time.Second))
+		route.Sleep(ctx, min(backoff(try), time.Second))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 const (
@@ -140,7 +141,7 @@ func TestOnlyOneNodeSendsAndItKeepsTheResponse(t *testing.T) {
 func TestFrozenNodeDoesNotSendLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, c := &mockAgent{scripts: map[string]string{"SendMessage": paid}}, newMockCluster(byPerson)
-		c.onRenew = func() { sleep(t.Context(), sendWindow+time.Second) }
+		c.onRenew = func() { route.Sleep(t.Context(), sendWindow+time.Second) }
 		c.run(t.Context(), t.Context(), m.start(t, "far"))
 		if c.outcomes() != "unknown" || m.count("SendMessage", 0) != 0 {
 			t.Errorf("%s after %v", c.outcomes(), m.calls)

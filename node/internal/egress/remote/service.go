@@ -62,12 +62,12 @@ func (x *record) manifest(id string) (api.Manifest, error) {
 	for _, can := range x.Can {
 		action, target, err := api.SplitCapability(can)
 		if err != nil {
-			return m, problem.BadCard("%.80q is not action:target", can)
+			return m, problem.BadAgentCard.Errorf("%.80q is not action:target", can)
 		}
 		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
 	}
 	if len(m.Capabilities) == 0 {
-		return m, problem.BadCard("the agent card lists no skills: specify the agent's capabilities")
+		return m, problem.BadAgentCard.Errorf("the agent card lists no skills: specify the agent's capabilities")
 	}
 	return m, nil
 }
@@ -81,7 +81,7 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 	if in.AgentID == "" {
 		u, err := url.Parse(in.URL)
 		if err != nil {
-			return none, problem.BadCard("the agent's URL is invalid")
+			return none, problem.BadAgentCard.Errorf("the agent's URL is invalid")
 		}
 		in.AgentID = u.Host
 	}
@@ -93,7 +93,7 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 		return none, err
 	}
 	if in.AgentID == "" || len(in.AgentID) > spec.MaxNameBytes {
-		return none, problem.InvalidWebhook("the agent ID has %d bytes; must be 1 to %d", len(in.AgentID), spec.MaxNameBytes)
+		return none, problem.InvalidWebhook.Errorf("the agent ID has %d bytes; must be 1 to %d", len(in.AgentID), spec.MaxNameBytes)
 	}
 	if err := s.router.Upgraded(ctx, "remote agents"); err != nil {
 		return none, err
@@ -112,7 +112,7 @@ func (s *Service) discover(ctx context.Context, in api.NewRemoteAgent) (x record
 		return x, err
 	}
 	if in.MaxTasks < 0 || in.MaxTasks > highestMaxTasks {
-		return x, problem.BadCard("max_concurrent_tasks is %d; use 1 to %d", in.MaxTasks, highestMaxTasks)
+		return x, problem.BadAgentCard.Errorf("max_concurrent_tasks is %d; use 1 to %d", in.MaxTasks, highestMaxTasks)
 	}
 	if in.Header != "" {
 		if in.Header, err = credential.Header(in.Header); err != nil {
@@ -145,7 +145,7 @@ func (s *Service) supervise(ctx context.Context, d *ledger.Outlet) {
 	for pause := firstPause; ctx.Err() == nil; pause = min(2*pause, longestPause) {
 		if err := s.work(ctx, id, d); ctx.Err() == nil {
 			s.router.Cfg.Logger.Warn("remote agent is paused", "layer", "L2", "agent", id, "error", err)
-			sleep(ctx, pause)
+			route.Sleep(ctx, pause)
 		}
 	}
 }

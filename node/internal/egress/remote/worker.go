@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
@@ -54,7 +55,7 @@ func (w *Worker) Run(node, leading context.Context) {
 		err := contain.Call(w.Logger, "remote agent", func() error { return w.serve(node, leading) })
 		if leading.Err() == nil {
 			w.Logger.Warn("cannot lease tasks for a remote agent; retrying", "layer", "L2", "agent", w.Client.agent, "error", err)
-			sleep(leading, max(backoff(try), time.Second))
+			route.Sleep(leading, max(backoff(try), time.Second))
 		}
 	}
 }
@@ -132,8 +133,5 @@ func (w *Worker) end(key api.Held) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.held, key)
-	select {
-	case w.finished <- struct{}{}:
-	default:
-	}
+	route.Wake(w.finished)
 }

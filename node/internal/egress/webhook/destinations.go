@@ -19,7 +19,7 @@ func (n *Service) ClientFor(address string) (*http.Client, error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, problem.InvalidWebhook("the address is not a valid URL")
+		return nil, problem.InvalidWebhook.Errorf("the address is not a valid URL")
 	}
 	if _, private := n.hosts().allows(u.Hostname()); private {
 		return n.private, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
@@ -71,7 +72,7 @@ func (n *Service) runWebhook(ctx context.Context, x *ledger.Outlet, shard uint32
 		if err != nil {
 			if unread++; ctx.Err() == nil {
 				n.Cfg.Logger.Warn("webhook delivery is stalled: cannot read audit records", "layer", "L2", "webhook", x.Name, "shard", shard, "error", err)
-				sleep(ctx, backoffAfter(unread))
+				route.Sleep(ctx, backoffAfter(unread))
 			}
 			if unread == unreadTries { // the journal may have been replaced by a restore; skip to its end
 				end := n.audit.End(shard)
@@ -154,7 +155,7 @@ func (n *Service) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook
 			n.Cfg.Logger.Warn("dropping webhook event after failed deliveries", "layer", "L2", "webhook", x.Name, "shard", r.Shard, "seq", r.Seq, "error", err)
 			return
 		}
-		sleep(ctx, backoffAfter(own.Tries))
+		route.Sleep(ctx, backoffAfter(own.Tries))
 	}
 }
 

@@ -163,7 +163,7 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 func (n *Service) checkURL(field, text string, listed bool) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" || u.User != nil || len(text) > maxURLBytes {
-		return problem.InvalidWebhook("%s must be an https:// URL of at most %d bytes, without a user name, password or fragment", field, maxURLBytes)
+		return problem.InvalidWebhook.Errorf("%s must be an https:// URL of at most %d bytes, without a user name, password or fragment", field, maxURLBytes)
 	}
 	host := u.Hostname()
 	may, private := n.hosts().allows(host)
@@ -171,9 +171,9 @@ func (n *Service) checkURL(field, text string, listed bool) error {
 	switch {
 	case !private && (bad == nil && !dial.Public(ip) || host == "localhost" || strings.HasSuffix(host, ".localhost")),
 		!may && !listed:
-		return problem.HostNotListed(host)
+		return problem.HostNotListed.Errorf("host %.256s is not on the webhook allowlist", host).WithHint("ask an administrator to run quorate webhook allow %.256s", host)
 	case u.Scheme == "http" && !private:
-		return problem.InvalidWebhook("%s: http:// would send events unencrypted; use https://, or add the host to the allowlist", field)
+		return problem.InvalidWebhook.Errorf("%s: http:// would send events unencrypted; use https://, or add the host to the allowlist", field)
 	}
 	return nil
 }

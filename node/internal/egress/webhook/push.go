@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -42,9 +43,9 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	}
 	switch {
 	case len(p.ID) > maxNameBytes || strings.Trim(p.ID, nameChars) != "":
-		return p, problem.InvalidWebhook("id %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", p.ID, maxNameBytes)
+		return p, problem.InvalidWebhook.Errorf("id %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", p.ID, maxNameBytes)
 	case len(p.Token)+len(p.Credentials) > maxPushSecret || len(p.Scheme) > maxNameBytes || strings.ContainsFunc(p.Token+p.Credentials+p.Scheme, func(c rune) bool { return c < ' ' || c > '~' }):
-		return p, problem.InvalidWebhook("token and authentication must be printable ASCII, at most %d bytes in total", maxPushSecret)
+		return p, problem.InvalidWebhook.Errorf("token and authentication must be printable ASCII, at most %d bytes in total", maxPushSecret)
 	}
 	if err := n.checkURL("url", p.URL, false); err != nil {
 		return p, err
@@ -55,7 +56,7 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	if list, err := n.Pushes(ctx, p.TaskID); err != nil {
 		return p, err
 	} else if len(list) >= maxPushes {
-		return p, problem.InvalidWebhook("the task already has the maximum of %d push subscriptions", len(list))
+		return p, problem.InvalidWebhook.Errorf("the task already has the maximum of %d push subscriptions", len(list))
 	}
 	x := ledger.Outlet{Name: pushName(p.TaskID, p.ID), By: api.CallerOf(ctx).Name}
 	var err error
@@ -138,7 +139,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 		}
 		if e := problem.FromOrNil(err); e != nil {
 			if e.Status != http.StatusNotFound && ctx.Err() == nil {
-				sleep(ctx, longestPause/10)
+				route.Sleep(ctx, longestPause/10)
 				p, secret, err = n.pushOf(x)
 				continue
 			}
@@ -182,7 +183,7 @@ func (n *Service) deliverPush(ctx context.Context, name string, l *notification,
 		if !n.saveCursor(ctx, name, *s) {
 			return false
 		}
-		sleep(ctx, backoffAfter(s.Tries))
+		route.Sleep(ctx, backoffAfter(s.Tries))
 	}
 	return false
 }

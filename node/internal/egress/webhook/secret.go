@@ -32,7 +32,7 @@ func (n *Service) Secret(x *ledger.Outlet) (string, error) {
 			}
 		}
 	}
-	return "", problem.SecretUndecryptable(x.Name)
+	return "", problem.InvalidWebhook.Errorf("the cluster key cannot decrypt the secret of %s; set a new secret", x.Name)
 }
 
 // reseal encrypts plaintext secrets, and those under an old key, with the current signing key. It

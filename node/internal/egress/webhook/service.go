@@ -84,10 +84,7 @@ func (n *Service) Changed() {
 		}
 	})
 	n.all.Store(k)
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
+	route.Wake(n.changed)
 }
 
 // Run starts delivery for the shards that this node leads.
@@ -224,18 +221,9 @@ func (n *Service) saveCursor(ctx context.Context, name string, s ledger.Sent) bo
 		if a.Err == nil {
 			return a.Outcome.Code == ledger.OK
 		}
-		sleep(ctx, pause)
+		route.Sleep(ctx, pause)
 	}
 	return false
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // failed records a failed delivery in s.
@@ -280,14 +268,7 @@ func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
 
 // change proposes a destination command.
 func (n *Service) change(ctx context.Context, name string, c ledger.Command) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code == ledger.OK:
-		return nil
-	}
-	return problem.RefusedWebhook(name, a.Outcome)
+	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedWebhook(name, o) })
 }
 
 // remove deletes a destination that the caller has just looked up. NotFound counts as success,

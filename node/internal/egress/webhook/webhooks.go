@@ -33,20 +33,20 @@ const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ012345678
 func (n *Service) check(in *api.NewWebhook, listed bool) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
-		return problem.InvalidWebhook("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
+		return problem.InvalidWebhook.Errorf("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	case max(len(in.Events), len(in.States)) > maxFilter:
-		return problem.InvalidWebhook("events and states are limited to %d entries each", maxFilter)
+		return problem.InvalidWebhook.Errorf("events and states are limited to %d entries each", maxFilter)
 	case len(in.Secret) > maxSecretBytes || in.Secret != "" && len(in.Secret) < 16:
-		return problem.InvalidWebhook("the secret has %d bytes; must be 16 to %d", len(in.Secret), maxSecretBytes)
+		return problem.InvalidWebhook.Errorf("the secret has %d bytes; must be 16 to %d", len(in.Secret), maxSecretBytes)
 	}
 	if s, ok := strings.CutPrefix(in.Secret, secretPrefix); ok {
 		if _, err := base64.StdEncoding.DecodeString(s); err != nil {
-			return problem.InvalidWebhook("a secret that starts with %s must continue with valid base64", secretPrefix)
+			return problem.InvalidWebhook.Errorf("a secret that starts with %s must continue with valid base64", secretPrefix)
 		}
 	}
 	for _, e := range in.Events {
 		if !ledger.KnownVerb(e) {
-			return problem.InvalidWebhook("unknown event %.80q; use a verb shown by quorate ledger log, for example complete", e)
+			return problem.InvalidWebhook.Errorf("unknown event %.80q; use a verb shown by quorate ledger log, for example complete", e)
 		}
 	}
 	for i, s := range in.States {
@@ -60,7 +60,7 @@ func (n *Service) check(in *api.NewWebhook, listed bool) error {
 		return e
 	}
 	for _, f := range [...]struct{ field, name string }{{"fleet_id", in.FleetID}, {"action", in.Action}, {"target", in.Target}, {"agent_id", in.AgentID}} {
-		if e := spec.CheckName(problem.InvalidWebhook, f.field, f.name); e != nil {
+		if e := spec.CheckName(problem.InvalidWebhook.Errorf, f.field, f.name); e != nil {
 			return e
 		}
 	}
@@ -80,7 +80,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	}
 	old, many := n.webhookOf(classWebhook + in.Name)
 	if old != nil && fleet != "" && old.Fleet != fleet {
-		return none, problem.InvalidWebhook("the webhook name %s is in use by another fleet", in.Name)
+		return none, problem.InvalidWebhook.Errorf("the webhook name %s is in use by another fleet", in.Name)
 	}
 	listed := fleet == ""
 	if old != nil && !in.Replace {
@@ -96,7 +96,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	}
 	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
 	if old == nil && many >= maxWebhooks {
-		return none, problem.InvalidWebhook("the cluster already has the maximum of %d webhooks; remove one first", many)
+		return none, problem.InvalidWebhook.Errorf("the cluster already has the maximum of %d webhooks; remove one first", many)
 	}
 	secret, err := in.Secret, error(nil)
 	switch {
@@ -196,7 +196,7 @@ func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outl
 	}
 	x, _ := n.webhookOf(classWebhook + name)
 	if fleet := api.CallerOf(ctx).Fleet; x == nil || fleet != "" && fleet != x.Fleet {
-		return nil, problem.NoWebhook(name)
+		return nil, problem.NoWebhook.Errorf("there is no webhook %.80s", name)
 	}
 	return x, nil
 }
@@ -239,7 +239,7 @@ func (n *Service) AllowHost(ctx context.Context, host string) (api.AllowedHost, 
 	name, wild := strings.CutPrefix(host, "*.")
 	ip, err := netip.ParseAddr(name)
 	if name == "" || len(name) > 253 || err != nil && strings.Trim(name, strings.ToLower(nameChars)) != "" || wild && (err == nil || !strings.Contains(name, ".")) {
-		return api.AllowedHost{}, problem.InvalidWebhook("host %.80q must be a host name, an IP address without a port, or a wildcard such as *.example.org", host)
+		return api.AllowedHost{}, problem.InvalidWebhook.Errorf("host %.80q must be a host name, an IP address without a port, or a wildcard such as *.example.org", host)
 	}
 	if err == nil && !wild {
 		host = ip.String()

@@ -94,22 +94,22 @@ func (n *Quality) judge(g *api.Gate) (*compiledGate, error) {
 // check validates a gate.
 func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	if len(g.Schema) == 0 && g.Expression == "" && g.Check == nil && len(g.Gates) == 0 {
-		return problem.InvalidGate("a gate needs a schema, an expression or a check")
+		return problem.InvalidGate.Errorf("a gate needs a schema, an expression or a check")
 	}
 	if _, e := encode(g); e != nil { // check the size limit before compiling
 		return e
 	}
 	if err := checkSchemaCost(g.Schema); err != nil {
-		return problem.InvalidGate("%s", err)
+		return problem.InvalidGate.Errorf("%s", err)
 	}
 	if _, err := n.judge(g); err != nil {
-		return problem.InvalidGate("%s", err)
+		return problem.InvalidGate.Errorf("%s", err)
 	}
 	if g.Check == nil {
 		return nil
 	}
 	if g.Check.OnUnknown != nil || g.Check.OnFailure != "" {
-		return problem.InvalidGate("check: on_unknown and on_failure are valid only for a rollback")
+		return problem.InvalidGate.Errorf("check: on_unknown and on_failure are valid only for a rollback")
 	}
 	// The scheduler reads a leading control character as a guard, not as part of the action.
 	if e := spec.CheckText("check", g.Check.Action, g.Check.Target); e != nil {
@@ -126,7 +126,7 @@ func (n *Quality) ParseTaskGate(raw json.RawMessage, target string) ([]byte, *ap
 	}
 	var g api.Gate
 	if f := text.Decode(raw, &g); f != nil {
-		return nil, problem.InvalidGate("%s", f.Detail)
+		return nil, problem.InvalidGate.Errorf("%s", f.Detail)
 	}
 	if e := n.check(&g, target); e != nil {
 		return nil, e
@@ -261,7 +261,7 @@ func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, err
 	if b.Len() > ledger.MaxGateBytes {
 		return none, problem.PayloadTooLarge("the gate", b.Len(), ledger.MaxGateBytes)
 	}
-	if err := n.change(ctx, in.Name, &ledger.DocumentPut{Name: ledger.ClassGate + "/" + in.Name, Text: b.Bytes(), By: by}); err != nil {
+	if err := n.CommitControl(ctx, &ledger.DocumentPut{Name: ledger.ClassGate + "/" + in.Name, Text: b.Bytes(), By: by}, problem.RefusedOr(problem.NoGate(in.Name))); err != nil {
 		return none, err
 	}
 	in.By, in.PutAt = by, spec.TimePtr(n.LedgerMillis())
@@ -272,23 +272,20 @@ func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
 	_, target, _ := strings.Cut(in.Capability, ":")
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") != "":
-		return problem.InvalidGate("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
+		return problem.InvalidGate.Errorf("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
 	case len(in.Gates) > 0:
-		return problem.InvalidGate("a cluster gate cannot refer to other gates")
+		return problem.InvalidGate.Errorf("a cluster gate cannot refer to other gates")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
 	}
 	for field, name := range map[string]string{"the gate's name": in.Name, "fleet_id": in.FleetID, "capability": in.Capability} {
-		if e := spec.CheckNames(field, name); e != nil {
-			return e
-		}
-		if e := spec.CheckText(field, name); e != nil {
+		if e := cmp.Or(spec.CheckNames(field, name), spec.CheckText(field, name)); e != nil {
 			return e
 		}
 	}
 	if err := pattern.CheckCapability(in.Capability); err != nil && in.Capability != "" {
-		return problem.InvalidGate("capability: %v", err)
+		return problem.InvalidGate.Errorf("capability: %v", err)
 	}
 	return n.check(&in.Gate, cmp.Or(strings.Trim(target, "* "), "any"))
 }
@@ -302,20 +299,7 @@ func (n *Quality) Remove(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "gates"); err != nil {
 		return err
 	}
-	return n.change(ctx, name, &ledger.DocumentRemove{Name: ledger.ClassGate + "/" + name, By: by})
-}
-
-func (n *Quality) change(ctx context.Context, name string, c ledger.Command) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code == ledger.NotFound:
-		return problem.NoGate(name)
-	case a.Outcome.Code != ledger.OK:
-		return problem.RefusedChange(a.Outcome)
-	}
-	return nil
+	return n.CommitControl(ctx, &ledger.DocumentRemove{Name: ledger.ClassGate + "/" + name, By: by}, problem.RefusedOr(problem.NoGate(name)))
 }
 
 type none struct{}

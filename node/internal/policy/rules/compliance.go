@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -45,12 +46,9 @@ func (n *Rules) parsePacks(bound []ledger.Pack) ([]*compliance.Pack, *api.Error)
 func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, error) {
 	text, p, err := parsePack(in.Text)
 	if err != nil {
-		return api.RulePack{}, problem.InvalidRulePack(err)
+		return api.RulePack{}, problem.RulePackInvalid.Errorf("%v", err)
 	}
-	if e := spec.CheckBy(in.By); e != nil {
-		return api.RulePack{}, e
-	}
-	if e := spec.CheckNames("the pack's name", p.Name()); e != nil {
+	if e := cmp.Or(spec.CheckBy(in.By), spec.CheckNames("the pack's name", p.Name())); e != nil {
 		return api.RulePack{}, e
 	}
 	if !p.IsNative() {
@@ -58,22 +56,10 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 			return api.RulePack{}, err
 		}
 	}
-	if err := n.controlChange(ctx, &ledger.PackPut{Name: p.Name(), Text: text, By: in.By}); err != nil {
+	if err := n.CommitControl(ctx, &ledger.PackPut{Name: p.Name(), Text: text, By: in.By}, problem.RefusedPack); err != nil {
 		return api.RulePack{}, err
 	}
 	return n.Pack(ctx, p.Name())
-}
-
-// controlChange proposes a change to packs or bindings.
-func (n *Rules) controlChange(ctx context.Context, c ledger.Command) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code == ledger.OK:
-		return nil
-	}
-	return problem.RefusedPack(a.Outcome)
 }
 
 // packsRequest requests packs from the control shard's leader.
@@ -160,7 +146,7 @@ func (n *Rules) RemovePack(ctx context.Context, name string) error {
 	if e := spec.CheckBy(by); e != nil {
 		return e
 	}
-	return n.controlChange(ctx, &ledger.PackRemove{Name: name, By: by})
+	return n.CommitControl(ctx, &ledger.PackRemove{Name: name, By: by}, problem.RefusedPack)
 }
 
 // BindFleet replaces the packs of a fleet.
@@ -168,10 +154,7 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if in.FleetID == "" || len(in.FleetID) > spec.MaxNameBytes {
 		return api.FleetPacks{}, problem.Invalid("fleet_id is missing or too long")
 	}
-	if e := spec.CheckBy(in.By); e != nil {
-		return api.FleetPacks{}, e
-	}
-	if e := spec.CheckNames("fleet_id", in.FleetID); e != nil {
+	if e := cmp.Or(spec.CheckBy(in.By), spec.CheckNames("fleet_id", in.FleetID)); e != nil {
 		return api.FleetPacks{}, e
 	}
 	if e := spec.CheckText("fleet_id", in.FleetID); e != nil && len(in.Packs) > 0 { // unbinding must accept any name already stored
@@ -180,7 +163,7 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if pattern.Has(in.FleetID) && len(in.Packs) > 0 {
 		return api.FleetPacks{}, problem.Invalid("fleet_id does not support wildcards; bind the packs to each fleet by name")
 	}
-	err := n.controlChange(ctx, &ledger.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By})
+	err := n.CommitControl(ctx, &ledger.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By}, problem.RefusedPack)
 	if in.Packs == nil {
 		in.Packs = []string{}
 	}
@@ -212,7 +195,7 @@ func (n *Rules) ValidateCompliance(ctx context.Context, in api.ComplianceRequest
 	if in.Text != "" {
 		_, p, err := parsePack(in.Text)
 		if err != nil {
-			return api.ComplianceDecision{}, problem.InvalidRulePack(err)
+			return api.ComplianceDecision{}, problem.RulePackInvalid.Errorf("%v", err)
 		}
 		packs = append(packs, p)
 	}

@@ -126,7 +126,7 @@ func approvalsNeeded(g ledger.Guarantee, asked int, r policy.Ruling) int {
 }
 
 func errRule(r policy.Ruling) *api.Error {
-	return problem.RuleViolated(r.Rule, r.Pack, r.Message)
+	return problem.RuleViolated.Errorf("rule %s (%s): %s", r.Rule, r.Pack, r.Message)
 }
 
 // Revalidate re-evaluates the rules for a task just before an agent may start it. cmds records the

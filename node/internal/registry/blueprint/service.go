@@ -1,6 +1,7 @@
 package blueprint
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -92,10 +93,10 @@ func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlue
 	none := api.SubmittedBlueprint{}
 	b, err := read(text)
 	if err != nil {
-		return none, problem.InvalidBlueprint(err)
+		return none, problem.InvalidBlueprint.Errorf("%v", err)
 	}
 	if old, err := n.Get(ctx, b.ID); err == nil && old.Verified {
-		return none, problem.BlueprintVerified(b.ID)
+		return none, problem.BlueprintVerified.Errorf("blueprint %s is verified", b.ID)
 	} else if err != nil && problem.From(err).Code != "blueprint_not_found" {
 		return none, err
 	}
@@ -130,25 +131,13 @@ func (n *Blueprints) Remove(ctx context.Context, id string) error {
 }
 
 func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) error {
-	if e := spec.CheckBy(api.CallerOf(ctx).Name); e != nil {
-		return e
-	}
-	if e := spec.CheckNames("the blueprint's ID", id); e != nil {
+	if e := cmp.Or(spec.CheckBy(api.CallerOf(ctx).Name), spec.CheckNames("the blueprint's ID", id)); e != nil {
 		return e
 	}
 	if err := n.Upgraded(ctx, "blueprints"); err != nil {
 		return err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code == ledger.NotFound:
-		return problem.NoBlueprint(id)
-	case a.Outcome.Code != ledger.OK:
-		return problem.RefusedChange(a.Outcome)
-	}
-	return nil
+	return n.CommitControl(ctx, c, problem.RefusedOr(problem.NoBlueprint(id)))
 }
 
 // Named returns the ID of the blueprint that qualifies an agent's capabilities (action@blueprint),

@@ -53,12 +53,12 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	}
 	var r api.TestReport
 	if e := text.Take(in.Report, &r); e != nil {
-		return none, problem.InvalidReport("%s", e.Detail)
+		return none, problem.InvalidReport.Errorf("%s", e.Detail)
 	}
 	if err := n.Upgraded(ctx, "certification"); err != nil {
 		return none, err
 	}
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return none, err
 	}
 	c, err := n.checkTestedAgent(&r)
@@ -70,7 +70,7 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		return none, err
 	}
 	if c.Tier = earned(&r, passed); c.Tier == ledger.TierNone {
-		return none, problem.NotEarned(r.AgentID, missing(passed))
+		return none, problem.NotEarned.Errorf("agent %s did not pass %s", r.AgentID, strings.Join(missing(passed), ", "))
 	}
 	c.Evidence, c.Passed, c.By, c.LifeMillis = sha256.Sum256(in.Report), strings.Join(passed, " "), in.By, api.CertificateLife.Milliseconds()
 	if err := n.change(ctx, r.AgentID, c); err != nil {
@@ -113,9 +113,9 @@ func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, err
 	case !found:
 		return nil, problem.NoAgent(r.AgentID)
 	case alone != r.AgentID:
-		return nil, problem.InvalidReport("fleet %.64q is not reserved for agent %s, so another agent may have run its tasks", r.FleetID, r.AgentID)
+		return nil, problem.InvalidReport.Errorf("fleet %.64q is not reserved for agent %s, so another agent may have run its tasks", r.FleetID, r.AgentID)
 	case m.Blueprint == "" && slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Name == api.TestBlueprint && t.Outcome == api.TestPassed }):
-		return nil, problem.InvalidReport("agent %s does not declare a blueprint", r.AgentID)
+		return nil, problem.InvalidReport.Errorf("agent %s does not declare a blueprint", r.AgentID)
 	case c.Model != r.Model:
 		return nil, problem.TestOutdated(fmt.Sprintf("agent %s uses model %q, but %q was tested", r.AgentID, c.Model, r.Model))
 	case !slices.Equal(said, can):
@@ -127,7 +127,7 @@ func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, err
 // verifyTests checks a report against the tasks that it lists, and returns the names of the passed tests.
 func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (passed []string, err error) {
 	if len(r.Tests) > maxTests {
-		return nil, problem.InvalidReport("the report has %d tests; the limit is %d", len(r.Tests), maxTests)
+		return nil, problem.InvalidReport.Errorf("the report has %d tests; the limit is %d", len(r.Tests), maxTests)
 	}
 	for _, t := range r.Tests {
 		if t.Outcome != api.TestPassed {
@@ -136,11 +136,11 @@ func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (pass
 		end, ofTasks := expectedStates[t.Name]
 		switch {
 		case !ofTasks && t.Name != api.TestReachable && t.Name != api.TestBlueprint:
-			return nil, problem.InvalidReport("unknown test %.64q", t.Name)
+			return nil, problem.InvalidReport.Errorf("unknown test %.64q", t.Name)
 		case slices.Contains(passed, t.Name):
-			return nil, problem.InvalidReport("test %s is listed twice", t.Name)
+			return nil, problem.InvalidReport.Errorf("test %s is listed twice", t.Name)
 		case ofTasks && len(t.Tasks) == 0, len(t.Tasks) > maxTestTasks:
-			return nil, problem.InvalidReport("test %s lists %d tasks; want 1 to %d", t.Name, len(t.Tasks), maxTestTasks)
+			return nil, problem.InvalidReport.Errorf("test %s lists %d tasks; want 1 to %d", t.Name, len(t.Tasks), maxTestTasks)
 		}
 		for i, id := range t.Tasks {
 			is, err := n.tasks.Task(ctx, id, 0)
@@ -148,9 +148,9 @@ func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (pass
 			case err != nil:
 				return nil, err
 			case is.FleetID != r.FleetID || !heldBy(&is, r.AgentID, t.Name):
-				return nil, problem.InvalidReport("test %s: task %s was not run by the tested agent in its test fleet (fleet %s, agent %q)", t.Name, id, is.FleetID, is.AgentID)
+				return nil, problem.InvalidReport.Errorf("test %s: task %s was not run by the tested agent in its test fleet (fleet %s, agent %q)", t.Name, id, is.FleetID, is.AgentID)
 			case i == 0 && is.State != end.String():
-				return nil, problem.InvalidReport("test %s: task %s is %s; a pass requires %s", t.Name, id, is.State, end)
+				return nil, problem.InvalidReport.Errorf("test %s: task %s is %s; a pass requires %s", t.Name, id, is.State, end)
 			}
 		}
 		passed = append(passed, t.Name)

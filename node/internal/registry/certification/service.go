@@ -29,16 +29,6 @@ func New(r *route.Router, a *agents.Agents, t *tasks.Tasks) *Certificates {
 	return &Certificates{r, a, t}
 }
 
-// awaitControl waits until the local control replica has applied all acknowledged writes.
-func (n *Certificates) awaitControl(ctx context.Context) error {
-	ctx, cancel := route.WithCallTimeout(ctx)
-	defer cancel()
-	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
-		return problem.From(err)
-	}
-	return nil
-}
-
 func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certificate {
 	out := api.Certificate{AgentID: x.Agent, Tier: x.Tier.String(), Why: x.Worthless(cluster, n.LedgerMillis()), IssuedAt: spec.TimeOf(x.Millis), ExpiresAt: spec.TimeOf(x.EndMillis),
 		Model: x.Model, Evidence: hex.EncodeToString(x.Evidence[:]), Passed: strings.Fields(x.Passed), By: x.By, ClusterID: hex.EncodeToString(x.Cluster[:]),
@@ -51,7 +41,7 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 
 // Certificate returns an agent's certificate, even if it is no longer valid.
 func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.Certificate, err error) {
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return out, err
 	}
 	known := false
@@ -81,7 +71,7 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 	if _, err := ledger.ParseTier(f.Tier); err != nil && f.Tier != "" {
 		return page, problem.UnknownTier(f.Tier, tierNames)
 	}
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return page, err
 	}
 	n.Control.View(func(c *ledger.Control) {
@@ -131,14 +121,7 @@ func (n *Certificates) change(ctx context.Context, agent string, c ledger.Comman
 	if err := n.Upgraded(ctx, "certification"); err != nil {
 		return err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return problem.RefusedCertificate(agent, a.Outcome)
-	}
-	return nil
+	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedCertificate(agent, o) })
 }
 
 var tierNames = []string{api.TierBlueprint, api.TierReady, api.TierCertified}
@@ -146,7 +129,7 @@ var tierNames = []string{api.TierBlueprint, api.TierReady, api.TierCertified}
 // Demands returns a fleet's certification requirements, falling back to the default for all fleets.
 func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCertification, error) {
 	out := api.FleetCertification{FleetID: fleet, Demands: []api.TierDemand{}}
-	if err := n.awaitControl(ctx); err != nil {
+	if err := n.AwaitControl(ctx); err != nil {
 		return out, err
 	}
 	n.Control.View(func(c *ledger.Control) {
@@ -189,20 +172,20 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 	}
 	switch {
 	case !remove && len(in.Demands) == 0 && in.OnlyAgent == "":
-		return in, problem.InvalidRequirement("demands is empty; use DELETE to reset the fleet to the default")
+		return in, problem.InvalidDemand.Errorf("demands is empty; use DELETE to reset the fleet to the default")
 	case len(in.Demands) > ledger.MaxDemands:
-		return in, problem.InvalidRequirement("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
+		return in, problem.InvalidDemand.Errorf("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
 	case !(in.Seconds >= 0 && in.Seconds <= api.CertificateLife.Seconds()):
-		return in, problem.InvalidRequirement("for_seconds %g must be between 0 and one year", in.Seconds)
+		return in, problem.InvalidDemand.Errorf("for_seconds %g must be between 0 and one year", in.Seconds)
 	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
-		return in, problem.InvalidRequirement("only_agent cannot be set for all fleets")
+		return in, problem.InvalidDemand.Errorf("only_agent cannot be set for all fleets")
 	case !remove && len(in.Demands) > 0 && pattern.Partial(in.FleetID):
-		return in, problem.InvalidRequirement("fleet_id %.64q is a pattern; name one fleet, or use * alone to set the default", in.FleetID)
+		return in, problem.InvalidDemand.Errorf("fleet_id %.64q is a pattern; name one fleet, or use * alone to set the default", in.FleetID)
 	}
 	c.LifeMillis = int64(in.Seconds * 1000)
 	for _, d := range in.Demands {
 		if err := pattern.CheckCapability(d.Capability); err != nil {
-			return in, problem.InvalidRequirement("%v", err)
+			return in, problem.InvalidDemand.Errorf("%v", err)
 		}
 		tier, err := ledger.ParseTier(d.Tier)
 		if err != nil {
@@ -211,8 +194,8 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 		c.List = append(c.List, ledger.Demand{Capability: d.Capability, Tier: tier})
 	}
 	if err := n.change(ctx, "", c); err != nil {
-		if e := problem.From(err); e.Code == problem.InvalidReport("").Code {
-			return in, problem.InvalidRequirement("%s", e.Detail)
+		if e := problem.From(err); e.Code == "invalid_report" {
+			return in, problem.InvalidDemand.Errorf("%s", e.Detail)
 		}
 		return in, err
 	}

@@ -129,12 +129,8 @@ func (n *Identities) change(ctx context.Context, agentID string, c ledger.Comman
 	if err := n.Upgraded(ctx, "agent identities"); err != nil {
 		return api.Identity{}, err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	if a.Err != nil {
-		return api.Identity{}, problem.From(a.Err)
-	}
-	if a.Outcome.Code != ledger.OK {
-		return api.Identity{}, problem.RefusedIdentity(agentID, a.Outcome)
+	if err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedIdentity(agentID, o) }); err != nil {
+		return api.Identity{}, err
 	}
 	return n.Identity(ctx, agentID)
 }

@@ -81,7 +81,7 @@ func (s *server) getPush(ctx context.Context, c *call, in *pushParams) error {
 			return c.respond(configOf(&list[i]))
 		}
 	}
-	return problem.NoPush(in.TaskID, in.ID)
+	return problem.NoPushConfiguration.TaskErrorf(in.TaskID, "task %s has no push notification configuration %.80q", in.TaskID, in.ID)
 }
 
 func (s *server) listPushes(ctx context.Context, c *call, in *pushParams) error {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -114,10 +113,7 @@ func (c *call) lasts() (leave func(), err error) {
 	if c.gate == nil {
 		return func() {}, nil
 	}
-	host, _, err := net.SplitHostPort(c.r.RemoteAddr)
-	if err != nil {
-		host = c.r.RemoteAddr
-	}
+	host := ops.HostOf(c.r.RemoteAddr)
 	return c.gate.Enter(host, c.r.Header.Get("X-Quorate-Actor"))
 }
 
@@ -193,7 +189,7 @@ func (s *server) do(ctx context.Context, c *call) error {
 	if tooLarge := new(http.MaxBytesError); errors.As(err, &tooLarge) {
 		return problem.BodyTooLarge("the body", tooLarge.Limit)
 	} else if err != nil {
-		return problem.UnreadableBody(err)
+		return problem.UnreadableBody.Errorf("%v", err)
 	}
 	var req struct {
 		JSONRPC string          `json:"jsonrpc"`
@@ -202,26 +198,26 @@ func (s *server) do(ctx context.Context, c *call) error {
 		Params  json.RawMessage `json:"params"`
 	}
 	if f := text.JSON(body); f != nil {
-		return problem.MalformedJSON("at %v", f)
+		return problem.MalformedJSON.Errorf("at %v", f)
 	}
 	if e := text.Take(body, &req); e != nil {
-		return problem.BadRPC("%s", e.Detail)
+		return problem.BadRPC.Errorf("%s", e.Detail)
 	}
 	if len(req.ID) == 0 || strings.ContainsRune("{[tf", rune(req.ID[0])) {
-		return problem.BadRPC("id must be a string or a number")
+		return problem.BadRPC.Errorf("id must be a string or a number")
 	}
 	c.id = req.ID
 	if req.JSONRPC != "2.0" {
-		return problem.BadRPC("jsonrpc is %.16q; must be 2.0", req.JSONRPC)
+		return problem.BadRPC.Errorf("jsonrpc is %.16q; must be 2.0", req.JSONRPC)
 	}
 	if v := requestVersion(c.r.Header.Get("A2A-Version"), req.Method); v != a2awire.Version {
-		return problem.BadRPCVersion(text.Header(v, 16), a2awire.Version)
+		return problem.RPCVersion.Errorf("unsupported A2A version %s; use %s", text.Header(v, 16), a2awire.Version)
 	}
 	m, ok := methods[req.Method]
 	if !ok {
-		return problem.NoRPCMethod(text.Header(req.Method, 64))
+		return problem.UnknownRPCMethod.Errorf("there is no method %s", text.Header(req.Method, 64))
 	}
-	if err := s.authorize(ctx, m.uses...); err != nil {
+	if err := s.table.Permit(ctx, m.uses...); err != nil {
 		return err
 	}
 	return m.run(s, ctx, c, req.Params)
@@ -239,17 +235,6 @@ func requestVersion(header, method string) string {
 		return "0.3"
 	}
 	return a2awire.Version
-}
-
-// authorize returns an error if the caller's roles do not permit all of the operations.
-func (s *server) authorize(ctx context.Context, uses ...string) error {
-	c := api.CallerOf(ctx)
-	for _, name := range uses {
-		if err := ops.Permit(&c, s.table.Named(name)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // rpcError is a JSON-RPC error object.

@@ -39,7 +39,7 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 			continue
 		}
 		if b[0] != '{' {
-			return "", problem.BadMessage("metadata must be an object")
+			return "", problem.BadMessage.Errorf("metadata must be an object")
 		}
 		var m map[string]json.RawMessage
 		if e := text.Take(b, &m); e != nil {
@@ -47,7 +47,7 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 		}
 		s := ""
 		if v, ok := m["skill"]; ok && json.Unmarshal(v, &s) != nil {
-			return "", problem.BadMessage("metadata.skill must be a string")
+			return "", problem.BadMessage.Errorf("metadata.skill must be a string")
 		}
 		if s != "" {
 			return s, nil
@@ -61,17 +61,17 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a2awire.Message, err error) {
 	m := in.Message
 	if m == nil {
-		return t, nil, problem.BadMessage("message is missing")
+		return t, nil, problem.BadMessage.Errorf("message is missing")
 	}
 	if e := a2awire.CheckMessage(m); e != nil {
 		return t, nil, e
 	}
 	if h := in.Configuration.HistoryLength; h != nil && *h < 0 {
-		return t, nil, problem.BadMessage("configuration.historyLength is %d; must not be negative", *h)
+		return t, nil, problem.BadMessage.Errorf("configuration.historyLength is %d; must not be negative", *h)
 	}
 	if p := in.Configuration.Push; p != nil {
 		if p.TaskID = ""; p.Tenant != "" && p.Tenant != in.Tenant {
-			return t, nil, problem.BadMessage("taskPushNotificationConfig.tenant must match the request's tenant")
+			return t, nil, problem.BadMessage.Errorf("taskPushNotificationConfig.tenant must match the request's tenant")
 		}
 		if _, err := s.set(ctx, p); err != nil {
 			return t, nil, err
@@ -148,7 +148,7 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 		return t, err
 	}
 	if m.ContextID != "" && m.ContextID != a2awire.ContextOf(&t) {
-		return t, problem.BadMessage("message.contextId does not match the task; omit it or set it to %.80q", a2awire.ContextOf(&t))
+		return t, problem.BadMessage.Errorf("message.contextId does not match the task; omit it or set it to %.80q", a2awire.ContextOf(&t))
 	}
 	st := statusOf(&t)
 	switch {

@@ -33,7 +33,7 @@ func (s *server) taskOf(ctx context.Context, tenant, id string) (api.Task, error
 
 func (s *server) get(ctx context.Context, c *call, in *taskParams) error {
 	if h := in.HistoryLength; h != nil && *h < 0 {
-		return problem.BadMessage("historyLength is %d; must not be negative", *h)
+		return problem.BadMessage.Errorf("historyLength is %d; must not be negative", *h)
 	}
 	t, err := s.taskOf(ctx, in.Tenant, in.ID)
 	if err != nil {
@@ -119,17 +119,17 @@ func (in *listParams) check() (size int, at pageCursor, err *api.Error) {
 	}
 	switch {
 	case size < 1 || size > maxPage:
-		return 0, at, problem.BadMessage("pageSize is %d; must be 1 to %d", size, maxPage)
+		return 0, at, problem.BadMessage.Errorf("pageSize is %d; must be 1 to %d", size, maxPage)
 	case in.HistoryLength != nil && *in.HistoryLength < 0:
-		return 0, at, problem.BadMessage("historyLength is %d; must not be negative", *in.HistoryLength)
+		return 0, at, problem.BadMessage.Errorf("historyLength is %d; must not be negative", *in.HistoryLength)
 	case in.Status != "" && states[in.Status] == nil:
-		return 0, at, problem.BadMessage("status %.40q is not a valid task state", in.Status)
+		return 0, at, problem.BadMessage.Errorf("status %.40q is not a valid task state", in.Status)
 	case in.PageToken == "":
 		return size, at, nil
 	}
 	b, bad := base64.RawURLEncoding.DecodeString(in.PageToken)
 	if n, _ := fmt.Sscanf(string(b), "%d %d %s", &at.before, &at.millis, &at.id); bad != nil || n != 3 || !strings.HasSuffix(at.id, ".") {
-		return 0, at, problem.BadMessage("pageToken is invalid; use the nextPageToken from ListTasks")
+		return 0, at, problem.BadMessage.Errorf("pageToken is invalid; use the nextPageToken from ListTasks")
 	}
 	at.id = strings.TrimSuffix(at.id, ".")
 	return size, at, nil
@@ -194,8 +194,8 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 			before := &api.Task{TaskID: at.id, UpdatedAt: time.UnixMilli(at.millis)}
 			found = slices.DeleteFunc(found, func(t api.Task) bool { return byUpdateDesc(before, &t) >= 0 })
 		}
-		if room := size - len(list); len(found) > room {
-			list = append(list, found[:room]...)
+		if free := size - len(list); len(found) > free {
+			list = append(list, found[:free]...)
 			last := &list[size-1]
 			out.Next = pageCursor{at.before, last.UpdatedAt.UnixMilli(), last.TaskID}.token()
 			break

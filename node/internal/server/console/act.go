@@ -39,9 +39,6 @@ var others = map[string]action{
 // act runs a task form's action and redirects back. If the action is rejected, it shows the task's
 // current page with the error.
 func (v *visit) act(a action) (*page, error) {
-	if err := v.r.ParseForm(); err != nil {
-		return nil, problem.UnreadableBody(err)
-	}
 	if _, err := v.do(a, v.r.PathValue("id")); err != nil {
 		v.notice = problem.From(err)
 		return v.task()
@@ -53,9 +50,6 @@ func (v *visit) act(a action) (*page, error) {
 // actOnResource is like act, for other resources. If the action creates a task, it redirects to that
 // task.
 func (v *visit) actOnResource(a action) (*page, error) {
-	if err := v.r.ParseForm(); err != nil {
-		return nil, problem.UnreadableBody(err)
-	}
 	made, err := v.do(a, v.r.PathValue("id"))
 	if e := problem.FromOrNil(err); e != nil && e.Code == "irreversible" { // quote the form's own label
 		return nil, e.WithHint("select “Skip steps that have no rollback” to undo the other steps")
@@ -107,12 +101,9 @@ func (v *visit) signed() context.Context {
 // retryMany retries the tasks listed in a form. It reports the number of failures and the first
 // error.
 func (v *visit) retryMany() (*page, error) {
-	if err := v.r.ParseForm(); err != nil {
-		return nil, problem.UnreadableBody(err)
-	}
 	ids := v.r.PostForm["id"]
 	if len(ids) > api.MaxPage {
-		return nil, problem.BatchTooLarge("%d tasks in one form; the limit is %d", len(ids), api.MaxPage)
+		return nil, problem.BatchTooLarge.Errorf("%d tasks in one form; the limit is %d", len(ids), api.MaxPage)
 	}
 	refused, first := v.each(actions["retry"], ids)
 	if first == nil {
@@ -133,4 +124,12 @@ func verifierOf(verify json.RawMessage) string {
 	return cut(hook.Person, 80)
 }
 
-func pathPart(s string) string { return url.PathEscape(s) }
+// formHandler is a pageHandler that first parses the posted form.
+func (s *server) formHandler(uses string, handle func(*visit) (*page, error)) http.Handler {
+	return s.pageHandler(uses, func(v *visit) (*page, error) {
+		if err := v.r.ParseForm(); err != nil {
+			return nil, problem.UnreadableBody.Errorf("%v", err)
+		}
+		return handle(v)
+	})
+}

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	bulkMost    = 10_000 // maximum tasks per bulk action
-	bulkAtATime = 32     // concurrent operations, which the ledger batches
-	bulkNamed   = 8      // tasks listed on the confirmation page
+	maxBulkTasks    = 10_000 // maximum tasks per bulk action
+	bulkConcurrency = 32     // concurrent operations, which the ledger batches
+	bulkNamed       = 8      // tasks listed on the confirmation page
 )
 
 // bulks maps each bulk action to the task states that it applies to.
@@ -36,7 +36,7 @@ type selection struct {
 	Back  string
 	First []api.Task
 	IDs   []string
-	More  bool // the filter matches more than bulkMost tasks
+	More  bool // the filter matches more than maxBulkTasks tasks
 	Slow  bool // counting timed out
 	Err   *api.Error
 }
@@ -57,10 +57,10 @@ func (v *visit) bulk() (*page, error) {
 func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 	states, ok := bulks[q.Get("do")]
 	if !ok {
-		return s, problem.BadParameter("do=%s is invalid; use cancel or retry", cut(q.Get("do"), 40))
+		return s, problem.BadParameter.Errorf("do=%s is invalid; use cancel or retry", cut(q.Get("do"), 40))
 	}
 	if x := unknownParam(q, "do", "at", "by", "reason"); x != "" {
-		return s, problem.BadParameter("unknown filter %s", cut(x, 120))
+		return s, problem.BadParameter.Errorf("unknown filter %s", cut(x, 120))
 	}
 	f := taskFilter(q)
 	f.Last, f.Cursor, f.Limit = 0, "", api.MaxPage
@@ -83,7 +83,7 @@ func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 			if t.CreatedAt.After(at) || s.Do == "retry" && (t.UpdatedAt.After(at) || t.Role != "" || t.RollbackFailed) {
 				continue
 			}
-			if s.More = len(s.IDs) == bulkMost; s.More {
+			if s.More = len(s.IDs) == maxBulkTasks; s.More {
 				return s, nil
 			}
 			if s.IDs = append(s.IDs, t.TaskID); len(s.First) < bulkNamed {
@@ -98,12 +98,9 @@ func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 
 // doBulk applies a confirmed bulk action and redirects to the task list.
 func (v *visit) doBulk() (*page, error) {
-	if err := v.r.ParseForm(); err != nil {
-		return nil, problem.UnreadableBody(err)
-	}
 	at, err := time.Parse(time.RFC3339Nano, v.r.PostForm.Get("at"))
 	if err != nil {
-		return nil, problem.BadParameter("at=%s is not a valid timestamp", cut(v.r.PostForm.Get("at"), 40))
+		return nil, problem.BadParameter.Errorf("at=%s is not a valid timestamp", cut(v.r.PostForm.Get("at"), 40))
 	}
 	s, err := v.selected(v.r.PostForm, at)
 	if err != nil {
@@ -129,7 +126,7 @@ func (v *visit) each(a action, ids []string) (refused int, first *api.Error) {
 		all  contain.Group
 		next = make(chan string)
 	)
-	for range min(bulkAtATime, len(ids)) {
+	for range min(bulkConcurrency, len(ids)) {
 		all.Go(func() {
 			for id := range next {
 				if err := contain.Call(v.cfg.Logger, "console action", func() error { _, err := v.do(a, id); return err }); err != nil {

@@ -70,13 +70,13 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		mux.Handle("GET "+Prefix+path, s.pageHandler(p.uses, p.show))
 	}
 	for do, a := range actions {
-		mux.Handle("POST "+Prefix+"tasks/{id}/"+do, s.pageHandler(a.uses, func(v *visit) (*page, error) { return v.act(a) }))
+		mux.Handle("POST "+Prefix+"tasks/{id}/"+do, s.formHandler(a.uses, func(v *visit) (*page, error) { return v.act(a) }))
 	}
 	for path, a := range others {
-		mux.Handle("POST "+Prefix+path, s.pageHandler(a.uses, func(v *visit) (*page, error) { return v.actOnResource(a) }))
+		mux.Handle("POST "+Prefix+path, s.formHandler(a.uses, func(v *visit) (*page, error) { return v.actOnResource(a) }))
 	}
-	mux.Handle("POST "+Prefix+"bulk", s.pageHandler("list_tasks", (*visit).doBulk))
-	mux.Handle("POST "+Prefix+"retry", s.pageHandler("retry", (*visit).retryMany))
+	mux.Handle("POST "+Prefix+"bulk", s.formHandler("list_tasks", (*visit).doBulk))
+	mux.Handle("POST "+Prefix+"retry", s.formHandler("retry", (*visit).retryMany))
 	mux.HandleFunc("GET "+Prefix+"events", s.events)
 	mux.HandleFunc("GET "+Prefix+"proof", s.proof)
 	mux.HandleFunc("GET "+Prefix+"signin", s.signInPage)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"html/template"
+	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
@@ -44,7 +45,6 @@ var templateFuncs = template.FuncMap{
 	"exact":  func(t time.Time) string { return t.Format(time.RFC3339Nano) },
 	"link":   link,
 	"cut":    cut,
-	"plain":  plain,
 	"shell":  shell,
 	"num":    grouped[int],
 	"num64":  grouped[uint64],
@@ -54,20 +54,9 @@ var templateFuncs = template.FuncMap{
 	"short":  func(id string) string { return id[max(0, len(id)-6):] },
 	"json":   pretty,
 	"join":   func(list []string, with string) string { return plain(strings.Join(list, with)) },
-	"pct":    func(x float64) string { return strconv.FormatFloat(x*100, 'f', 0, 64) },
 	"at":     func(x float64) string { return strconv.FormatFloat(x, 'f', 2, 64) + "%" },
-	"many": func(n int, one, more string) string {
-		if n == 1 {
-			return "1 " + one
-		}
-		return grouped(n) + " " + more
-	},
-	"many64": func(n uint64, one, more string) string {
-		if n == 1 {
-			return "1 " + one
-		}
-		return grouped(n) + " " + more
-	},
+	"many":   count[int],
+	"many64": count[uint64],
 	"word": func(n int, one, more string) string {
 		if n == 1 {
 			return one
@@ -87,7 +76,7 @@ var templateFuncs = template.FuncMap{
 		return api.Capability{Action: a, Target: t}
 	},
 	"verifier": verifierOf,
-	"path":     pathPart,
+	"path":     url.PathEscape,
 	"since":    since,
 	"len64":    func(b json.RawMessage) int64 { return int64(len(b)) },
 	"more":     func(n, shown int) int { return n - shown },
@@ -174,6 +163,14 @@ func grouped[N int | uint64](n N) string {
 		s = s[:i] + "," + s[i:]
 	}
 	return s
+}
+
+// count formats n with the singular or plural form of its unit.
+func count[N int | uint64](n N, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return grouped(n) + " " + plural
 }
 
 func size(n int64) string {

@@ -224,8 +224,8 @@ func (f *frame) sum() {
 // openStates lists the states of unfinished tasks.
 var openStates = []string{"unknown", "awaiting_approval", "running", "assigned", "ready", "submitted", "rolling_back"}
 
-// Flying returns the number of unfinished tasks.
-func (f *frame) Flying() int { return f.In(openStates) }
+// Unfinished returns the number of unfinished tasks.
+func (f *frame) Unfinished() int { return f.In(openStates) }
 
 // Holds returns the number of tasks that an agent is working on.
 func (f *frame) Holds(agent string) (n int) {
@@ -265,8 +265,8 @@ func (f *frame) Lost() (names []string) {
 	return names
 }
 
-// Headless returns the shards without a leader.
-func (f *frame) Headless() (shards []uint32) {
+// Leaderless returns the shards without a leader.
+func (f *frame) Leaderless() (shards []uint32) {
 	for _, s := range f.Cluster.Shards {
 		if s.Leader == "" {
 			shards = append(shards, s.Shard)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"strconv"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -117,7 +117,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		defer leave()
 		var out func()
-		if out, err = s.cfg.Gate.Enter(hostOf(r), ""); err == nil {
+		if out, err = s.cfg.Gate.Enter(ops.HostOf(r.RemoteAddr), ""); err == nil {
 			defer out()
 		}
 	}
@@ -144,12 +144,4 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) {
 		case <-changed:
 		}
 	}
-}
-
-func hostOf(r *http.Request) string {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		return r.RemoteAddr
-	}
-	return host
 }

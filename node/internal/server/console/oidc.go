@@ -197,7 +197,7 @@ func (s *server) oidcCallback(w http.ResponseWriter, r *http.Request) {
 	}
 	back := safe(a.Back)
 	if state == "" || subtle.ConstantTimeCompare([]byte(a.State), []byte(state)) != 1 {
-		s.notSignedIn(w, back, problem.UnsolicitedSignIn())
+		s.notSignedIn(w, back, problem.SignInNotAsked.Errorf("this browser has no pending sign-in, or the sign-in expired"))
 		return
 	}
 	if why := q.Get("error"); why != "" {
@@ -253,7 +253,7 @@ func (s *server) oidcToken(ctx context.Context, r *http.Request, a *loginState, 
 	}
 	roles, fleet := c.may(who.Groups)
 	if len(roles) == 0 {
-		return "", problem.NoGroup(name)
+		return "", problem.NoGroup.Errorf("%s is not in any group that has access to this cluster", name)
 	}
 	made, err := authn.CreateOp.Unchecked(ctx, s.table, api.NewToken{Name: name, Roles: roles, FleetID: fleet, TTLSeconds: int64(oidcSessionTTL / time.Second), By: c.Host()})
 	return made.Token, err

@@ -36,7 +36,7 @@ func (v *visit) agents() (*page, error) {
 	if l.Can != "" {
 		a, t, err := api.SplitCapability(l.Can)
 		if err != nil {
-			return nil, problem.BadParameter("can=%s is not a valid capability", cut(l.Can, 120)).WithHint("for example can=deploy:web")
+			return nil, problem.BadParameter.Errorf("can=%s is not a valid capability", cut(l.Can, 120)).WithHint("for example can=deploy:web")
 		}
 		f.Action, f.Target = a, t
 	}

@@ -63,19 +63,19 @@ type member struct {
 type filter struct{ Name, Value, Without string }
 
 type taskList struct {
-	Filters []filter
-	Kept    [][2]string // hidden fields of the form that adds a filter
-	Groups  []choice
-	Tasks   []api.Task
-	Lives   []life
-	Axis    axis
-	Next    string // URL of the next page
-	Err     *api.Error
-	Unknown string // an invalid filter
-	Flying  bool
-	Bulk    [][2]string // name and URL of each available bulk action
-	Session string      // the session filter; Fleet is that session's fleet
-	Fleet   string
+	Filters    []filter
+	Kept       [][2]string // hidden fields of the form that adds a filter
+	Groups     []choice
+	Tasks      []api.Task
+	Lives      []life
+	Axis       axis
+	Next       string // URL of the next page
+	Err        *api.Error
+	Unknown    string // an invalid filter
+	Unfinished bool
+	Bulk       [][2]string // name and URL of each available bulk action
+	Session    string      // the session filter; Fleet is that session's fleet
+	Fleet      string
 }
 
 // choice is the tab of a state group.
@@ -120,13 +120,13 @@ func (v *visit) tasks() (*page, error) {
 	}
 	f := taskFilter(q)
 	v.lead(&l, q)
-	l.Kept, l.Flying = hidden(q), q.Get("state") == ""
+	l.Kept, l.Unfinished = hidden(q), q.Get("state") == ""
 	p, e := load(v, tasks.ListOp, f)
 	if e != nil && e.Status < http.StatusInternalServerError {
 		return nil, e // the URL is invalid, so show an error page
 	}
 	l.Tasks, l.Err = p.Tasks, e
-	if l.Flying && f.Cursor == "" {
+	if l.Unfinished && f.Cursor == "" {
 		slices.SortStableFunc(l.Tasks, func(a, b api.Task) int { return slices.Index(openStates, a.State) - slices.Index(openStates, b.State) })
 	}
 	l.Axis = axisFor(v.now, l.Tasks)
@@ -255,7 +255,7 @@ func (v *visit) jump(text string) error {
 		if _, e := load(v, agents.GetOp, text); e != nil {
 			return problem.NoSuchResource(cut(text, 80))
 		}
-		v.redirect(link("agents/" + pathPart(text)))
+		v.redirect(link("agents/" + url.PathEscape(text)))
 	}
 	return nil
 }

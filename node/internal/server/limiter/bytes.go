@@ -36,7 +36,7 @@ func (b *Bytes) Give(n int64) {
 func (b *Bytes) take(n int64) error {
 	if b.used.Add(n) > b.limit {
 		b.used.Add(-n)
-		return problem.TooManyBytes(b.limit)
+		return problem.TooManyBytes.Errorf("in-flight requests and messages on this node exceed %d bytes", b.limit)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func (l *Listener) enter(host string) *api.Error {
 	case l.mu.open >= l.limit:
 		return problem.ConnectionsFull(l.mu.open)
 	case l.mu.host[host] >= l.perHost:
-		return problem.TooManyConnections(host, l.mu.host[host])
+		return problem.TooManyConnections.Errorf("%s has %d connections open to this node, which is the limit per host", host, l.mu.host[host])
 	}
 	l.mu.open++
 	l.mu.host[host]++

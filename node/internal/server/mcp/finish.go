@@ -34,7 +34,7 @@ func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
 	}
 	verdict := verdicts[in.Outcome]
 	if verdict == "" {
-		return nil, problem.BadParameter("invalid outcome %.40q: use done, failed, not_done, unknown or release", in.Outcome)
+		return nil, problem.BadParameter.Errorf("invalid outcome %.40q: use done, failed, not_done, unknown or release", in.Outcome)
 	}
 	v, err := agents.SettleTask(ctx, s.table, api.Settlement{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, Verdict: verdict,
 		Result: in.Result, Error: text.Redact(in.Error), NotDone: in.NotDone || in.Outcome == "not_done", RetryAfterSeconds: in.RetryAfter})

@@ -28,7 +28,7 @@ func readLease(text string) (l lease, err error) {
 		l.epoch, err = strconv.ParseUint(parts[1], 10, 64)
 	}
 	if len(parts) != 3 || err != nil || l.task == "" || l.agent == "" {
-		return l, problem.BadParameter("invalid lease %.80q: use the value returned by claim_task or declare_effect", text)
+		return l, problem.BadParameter.Errorf("invalid lease %.80q: use the value returned by claim_task or declare_effect", text)
 	}
 	return l, nil
 }

@@ -54,7 +54,7 @@ func (s *server) reader(r *resource) sdk.ResourceHandler {
 	return func(ctx context.Context, req *sdk.ReadResourceRequest) (*sdk.ReadResourceResult, error) {
 		ctx, cancel := context.WithTimeout(ctx, callLimit)
 		defer cancel()
-		err := s.authorize(ctx, r.uses)
+		err := s.table.Permit(ctx, r.uses...)
 		var out any
 		if err == nil {
 			out, err = r.read(s, ctx, strings.TrimPrefix(req.Params.URI, before))

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
-
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -101,21 +99,10 @@ func (s *server) handler(t *tool) sdk.ToolHandler {
 }
 
 func (s *server) call(ctx context.Context, t *tool, args []byte) (any, error) {
-	if err := s.authorize(ctx, t.uses); err != nil {
+	if err := s.table.Permit(ctx, t.uses...); err != nil {
 		return nil, err
 	}
 	return t.run(s, ctx, args)
-}
-
-// authorize returns an error unless the caller's roles allow all of the operations.
-func (s *server) authorize(ctx context.Context, operations []string) error {
-	c := api.CallerOf(ctx)
-	for _, name := range operations {
-		if err := ops.Permit(&c, s.table.Named(name)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // row returns a tool that decodes its arguments into In and calls run.

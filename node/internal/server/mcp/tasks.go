@@ -77,7 +77,7 @@ func (s *server) addTasksExtension(srv *sdk.Server) error {
 	srv.AddReceivingMiddleware(s.negotiate)
 	method := func(name, operation string, do func(ctx context.Context, id string) (sdk.Result, error)) error {
 		return sdk.AddReceivingCustomMethod(srv, name, func(ctx context.Context, _ *sdk.ServerSession, p *handleParams) (sdk.Result, error) {
-			err := s.authorize(ctx, []string{operation})
+			err := s.table.Permit(ctx, operation)
 			var out sdk.Result
 			if err == nil {
 				out, err = do(ctx, p.TaskID)

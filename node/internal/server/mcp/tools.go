@@ -63,7 +63,7 @@ type submitArgs struct {
 // capability parses action:target.
 func capability(do string) (action, target string, err error) {
 	if action, target, err = api.SplitCapability(do); err != nil {
-		err = problem.BadParameter("do %.80q is not action:target, for example review:backend", do)
+		err = problem.BadParameter.Errorf("do %.80q is not action:target, for example review:backend", do)
 	}
 	return action, target, err
 }
@@ -74,7 +74,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 		return nil, err
 	}
 	if in.Key == "" {
-		return nil, problem.BadParameter("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
+		return nil, problem.BadParameter.Errorf("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
 	}
 	spec.After = in.After
 	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})
@@ -175,9 +175,9 @@ const maxMinutes = 24 * 60
 func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 	switch {
 	case in.Minutes < 0 || in.Minutes > maxMinutes:
-		return nil, problem.BadParameter("minutes %d is out of range: use up to %d, or omit it", in.Minutes, maxMinutes)
+		return nil, problem.BadParameter.Errorf("minutes %d is out of range: use up to %d, or omit it", in.Minutes, maxMinutes)
 	case in.Repo == "" || len(in.Paths) == 0:
-		return nil, problem.BadParameter("repo and paths are required")
+		return nil, problem.BadParameter.Errorf("repo and paths are required")
 	}
 	r, err := reserve.CallReserve(ctx, s.table, api.NewReservation{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60})
 	if err != nil {
@@ -269,7 +269,7 @@ func (s *server) current(ctx context.Context, agent string) (l lease, err error)
 			return lease{t.TaskID, agent, t.Epoch}, nil
 		}
 	}
-	return l, problem.BadParameter("%.80s has no task to hand off", agent)
+	return l, problem.BadParameter.Errorf("%.80s has no task to hand off", agent)
 }
 
 type findArgs struct {

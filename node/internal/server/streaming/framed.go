@@ -126,8 +126,7 @@ func encodeError(err error) []byte {
 	if err == nil {
 		return nil
 	}
-	var ce *connect.Error
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*connect.Error](err); ok {
 		for _, d := range ce.Details() {
 			if v, err := d.Value(); err == nil {
 				b, _ := proto.Marshal(v)
@@ -154,12 +153,12 @@ func (m *messages[In, Out]) Receive() (*In, error) {
 		if err = (wire.Proto{}).Unmarshal(b, in); err == nil {
 			return in, nil
 		}
-		return nil, problem.MessageUnreadable(err)
+		return nil, problem.MessageUnreadable.Errorf("%v", err)
 	}
 	switch {
 	case errors.Is(err, io.EOF):
 	case errors.Is(err, line.ErrFrame):
-		err = problem.MessageUnreadable(err)
+		err = problem.MessageUnreadable.Errorf("%v", err)
 	case errors.Is(err, line.ErrTooLarge):
 		err = connect.NewError(connect.CodeResourceExhausted, err)
 	case errors.Is(err, line.ErrSilent), errors.As(err, new(*line.Ended)):

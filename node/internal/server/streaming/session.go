@@ -81,14 +81,14 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 	late := time.AfterFunc(s.cfg.HelloTimeout, c.deaf)
 	first, err := st.Receive()
 	if !late.Stop() {
-		return fail(problem.HelloMissing(s.cfg.HelloTimeout))
+		return fail(problem.HelloMissing.Errorf("no hello within %v", s.cfg.HelloTimeout))
 	}
 	if err != nil {
 		return failEnd(err)
 	}
 	c.arrived()() // release the hello's bytes immediately
 	if first.Hello == nil {
-		return fail(problem.HelloNotFirst())
+		return fail(problem.OutOfOrder.Errorf("the first message of a session must contain hello"))
 	}
 	hello := helloOf(first.Hello)
 	if err := ops.CheckActAs(ctx, hello.AgentID); err != nil {
@@ -173,13 +173,13 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 	}()
 	switch {
 	case m.Hello != nil:
-		return problem.HelloTwice()
+		return problem.OutOfOrder.Errorf("the session sent a second hello").WithHint("send hello only in the first message")
 	case m.Credit < 0:
-		return problem.NegativeCredit(m.Credit)
+		return problem.NegativeCredit.Errorf("credit %d must not be negative", m.Credit)
 	case len(m.Settle) > api.MaxBatch || len(m.Returned) > api.MaxCredit:
-		return problem.BatchTooLarge("message has %d settlements and %d returned tasks; the limits are %d and %d", len(m.Settle), len(m.Returned), api.MaxBatch, api.MaxCredit).WithHint("split the batch into several messages")
+		return problem.BatchTooLarge.Errorf("message has %d settlements and %d returned tasks; the limits are %d and %d", len(m.Settle), len(m.Returned), api.MaxBatch, api.MaxCredit).WithHint("split the batch into several messages")
 	case len(m.Started)+len(m.Progress) > api.MaxBatch:
-		return problem.BatchTooLarge("message has %d started tasks and %d progress reports; the combined limit is %d", len(m.Started), len(m.Progress), api.MaxBatch).WithHint("split the batch into several messages")
+		return problem.BatchTooLarge.Errorf("message has %d started tasks and %d progress reports; the combined limit is %d", len(m.Started), len(m.Progress), api.MaxBatch).WithHint("split the batch into several messages")
 	}
 	if m.Credit > 0 && !x.draining {
 		if err := x.grant(m.Credit); err != nil {
@@ -220,7 +220,7 @@ func (x *session) grant(n int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if n > api.MaxCredit || x.mu.credit+n > api.MaxCredit {
-		return problem.CreditTooLarge(n, x.mu.credit)
+		return problem.CreditTooLarge.Errorf("adding %d to the current credit of %d exceeds the limit of %d", n, x.mu.credit, api.MaxCredit)
 	}
 	x.mu.credit += n
 	select {

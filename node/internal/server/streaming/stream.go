@@ -6,14 +6,12 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
-
 	"github.com/quorate/quorate/node/api"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/text"
@@ -112,7 +110,7 @@ func (s *server) handler() http.Handler {
 	h.Handle(pb.WorkSubmitProcedure, connect.NewBidiStreamHandler(pb.WorkSubmitProcedure, s.Submit, options))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
-		caller := hostOf(r.RemoteAddr)
+		caller := ops.HostOf(r.RemoteAddr)
 		if s.cfg.Authenticator != nil {
 			ctx, leave, err := s.cfg.Authenticator.Enter(r, &ops.Operation{Name: streamOperations[r.URL.Path].name, Scope: streamOperations[r.URL.Path].scope, Bound: true})
 			if err != nil {
@@ -250,14 +248,6 @@ func (c *call) cut() {
 	_ = c.to.SetWriteDeadline(time.Unix(1, 0))
 }
 
-func hostOf(addr string) string {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	return host
-}
-
 // fail converts err to a Connect error with the API error as its detail.
 func fail(err error) error {
 	if err == nil {
@@ -268,10 +258,10 @@ func fail(err error) error {
 	errors.As(err, &ce)
 	switch {
 	case ce != nil && ce.Code() == connect.CodeResourceExhausted: // the message size limit
-		e = problem.MessageTooLarge(ce.Message())
+		e = problem.MessageTooLarge.Errorf("%s", ce.Message())
 	case errors.As(err, &e):
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		e = problem.MessageTimeout()
+		e = problem.MessageTimeout.Errorf("timed out reading the rest of a message")
 	case ce != nil:
 		return ce
 	default:
@@ -363,7 +353,7 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 		answered := c.arrived()
 		if len(m.Received()) > api.MaxBatch {
 			answered()
-			return fail(problem.BatchTooLarge("message has more than %d tasks", api.MaxBatch).WithHint("split the batch into several messages"))
+			return fail(problem.BatchTooLarge.Errorf("message has more than %d tasks", api.MaxBatch).WithHint("split the batch into several messages"))
 		}
 		select {
 		case slots <- struct{}{}:

@@ -20,7 +20,7 @@ func (s *server) declare(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		if len(list) > api.MaxBatch {
-			return problem.BatchTooLarge("the request has %d actions; the limit is %d", len(list), api.MaxBatch)
+			return problem.BatchTooLarge.Errorf("the request has %d actions; the limit is %d", len(list), api.MaxBatch)
 		}
 		key, err := headerKey(r)
 		if err != nil {

@@ -20,7 +20,7 @@ func consistent(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	case word == api.Stale && len(q[consistency]) == 1:
 		r = r.WithContext(api.WithStale(r.Context()))
 	default:
-		return r, problem.BadParameter("%s=%s is not valid", consistency, excerpt([]byte(word))).WithHint("use %s or %s, and give the parameter only once", api.Linearizable, api.Stale)
+		return r, problem.BadParameter.Errorf("%s=%s is not valid", consistency, excerpt([]byte(word))).WithHint("use %s or %s, and give the parameter only once", api.Linearizable, api.Stale)
 	}
 	w.Header().Set(api.ConsistencyHeader, word)
 	return r, nil

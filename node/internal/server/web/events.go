@@ -18,7 +18,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 		TaskID: q.Get("task_id"), FleetID: q.Get("fleet_id"), SessionID: q.Get("session_id"), Shard: -1}}
 	if from := q.Get("from"); req.After == "" && from != "" {
 		if from != "start" {
-			return problem.BadParameter("from=%s is not valid: use from=start, or omit it", excerpt([]byte(from)))
+			return problem.BadParameter.Errorf("from=%s is not valid: use from=start, or omit it", excerpt([]byte(from)))
 		}
 		req.After = from
 	}

@@ -39,9 +39,9 @@ func newGateway(s *server) *httputil.ReverseProxy {
 			case errors.As(err, &tooLarge):
 				s.fail(w, bodyError(err))
 			case errors.Is(err, client.ErrNoNode):
-				s.fail(w, problem.MembersUnreachable(err))
+				s.fail(w, problem.NoMemberReachable.Errorf("this gateway cannot reach any cluster member: %v", err))
 			default:
-				s.fail(w, problem.MemberLost(err))
+				s.fail(w, problem.MemberLost.Errorf("the member's response was cut off: %v", err))
 			}
 		},
 	}

@@ -62,7 +62,7 @@ func (s *server) knownHosts(next http.Handler) http.Handler {
 		}
 		clear(w.Header()) // do not leak headers meant for real clients
 		w.Header().Set("X-Request-Id", requestID(r))
-		s.fail(w, problem.ForeignHost(excerpt([]byte(r.Host))))
+		s.fail(w, problem.ForeignHost.Errorf("host %s is not a name of this machine; the request was rejected to prevent DNS rebinding", excerpt([]byte(r.Host))))
 	})
 }
 

@@ -22,7 +22,7 @@ func headerKey(r *http.Request) (string, error) {
 	case len(values) == 0:
 		return "", nil
 	case len(values) > 1:
-		return "", problem.BadIdempotencyKey("the %s header appears %d times", idempotencyHeader, len(values)).WithHint("send it only once")
+		return "", problem.BadIdempotencyKey.Errorf("the %s header appears %d times", idempotencyHeader, len(values)).WithHint("send it only once")
 	}
 	key := strings.TrimSpace(text.Header(values[0], 2*len(values[0])))
 	if rest, quoted := strings.CutPrefix(key, `"`); quoted {
@@ -34,12 +34,12 @@ func headerKey(r *http.Request) (string, error) {
 			end++
 		}
 		if end >= len(rest) || rest[end+1:] != "" && rest[end+1] != ';' { // any parameters after ; are ignored
-			return "", problem.BadIdempotencyKey("the %s header is not a valid string: %s", idempotencyHeader, text.Excerpt([]byte(key)))
+			return "", problem.BadIdempotencyKey.Errorf("the %s header is not a valid string: %s", idempotencyHeader, text.Excerpt([]byte(key)))
 		}
 		key = strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(rest[:end])
 	}
 	if key == "" {
-		return "", problem.BadIdempotencyKey("the %s header is empty", idempotencyHeader)
+		return "", problem.BadIdempotencyKey.Errorf("the %s header is empty", idempotencyHeader)
 	}
 	return key, nil
 }
@@ -52,7 +52,7 @@ func applyHeaderKey(r *http.Request, s *api.TaskSpec) error {
 	case err != nil || key == "" || key == s.IdempotencyKey:
 		return err
 	case s.IdempotencyKey != "":
-		return problem.KeyConflict(idempotencyHeader, text.Excerpt([]byte(key)), text.Excerpt([]byte(s.IdempotencyKey)))
+		return problem.IdempotencyKeyConflict.Errorf("the %s header is %s, but the key in the body is %s", idempotencyHeader, text.Excerpt([]byte(key)), text.Excerpt([]byte(s.IdempotencyKey)))
 	}
 	s.IdempotencyKey = key
 	return nil

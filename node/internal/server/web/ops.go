@@ -138,7 +138,7 @@ func (s *server) export(w http.ResponseWriter, r *http.Request) error {
 func (s *server) backup(w http.ResponseWriter, r *http.Request) error {
 	shard, err := strconv.ParseUint(r.PathValue("shard"), 10, 32)
 	if err != nil {
-		return problem.ShardNotNumber(r.PathValue("shard"))
+		return problem.InvalidArgument.Errorf("shard %q is not a number", r.PathValue("shard"))
 	}
 	out := &lazyBody{w: w, kind: "application/octet-stream"}
 	buf := bufio.NewWriterSize(out, 256<<10)

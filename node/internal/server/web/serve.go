@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -124,9 +123,9 @@ func (o *operation) parameters(r *http.Request) error {
 		i := slices.IndexFunc(o.Query, func(p ops.Parameter) bool { return p.Name == q })
 		switch {
 		case i < 0:
-			return problem.UnknownParameter(o.Path, excerpt([]byte(q)), o.parameterNames())
+			return problem.UnknownParameter.Errorf("%s has no parameter %s", o.Path, excerpt([]byte(q))).WithHint("valid parameters: %s", o.parameterNames())
 		case len(values) > 1 && !o.Query[i].Many:
-			return problem.BadParameter("%s appears %d times", q, len(values)).WithHint("send it only once")
+			return problem.BadParameter.Errorf("%s appears %d times", q, len(values)).WithHint("send it only once")
 		}
 	}
 	return nil
@@ -173,7 +172,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 		}
 		defer s.recovered(w, r, id)
 		if err := foreign.Check(r); err != nil {
-			s.fail(w, problem.CrossOrigin(err))
+			s.fail(w, problem.CrossOrigin.Errorf("cross-origin request rejected: %v", err))
 			return
 		}
 		if forwardedByGateway(r.URL.Path) && len(s.node.Gateway()) > 0 {
@@ -265,7 +264,7 @@ func (s *server) noRoute(w http.ResponseWriter, r *http.Request, mux http.Handle
 	mux.ServeHTTP(ref, r)
 	if allow := ref.header.Get("Allow"); ref.status == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", allow)
-		s.fail(w, problem.MethodNotAllowed(excerpt([]byte(r.Method)), excerpt([]byte(r.URL.Path)), allow))
+		s.fail(w, problem.MethodNotAllowed.Errorf("%s is not allowed on %s", excerpt([]byte(r.Method)), excerpt([]byte(r.URL.Path))).WithHint("use %s", allow))
 		return
 	}
 	s.fail(w, problem.NoSuchResource(excerpt([]byte(r.URL.Path))))
@@ -325,7 +324,7 @@ func callerOf(r *http.Request) api.Caller {
 	if a := r.Header.Get("X-Quorate-Actor"); a != "" {
 		return api.Caller{Name: text.Header(a, maxActorBytes), Known: api.KnownClaim}
 	}
-	return api.Caller{Name: hostOf(r), Known: api.KnownAddress}
+	return api.Caller{Name: ops.HostOf(r.RemoteAddr), Known: api.KnownAddress}
 }
 
 // withCaller adds the caller to the request context and limits the body to oneLimit.
@@ -352,15 +351,7 @@ func (s *server) withCallerAndLimit(limit int64, next http.Handler) http.Handler
 // actor returns the caller's name for the audit log.
 func actor(r *http.Request) string { return callerOf(r).Name }
 
-func hostOf(r *http.Request) string {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		return r.RemoteAddr
-	}
-	return host
-}
-
 // lasts admits a long-running request under the stream limits. Call leave when it finishes.
 func (s *server) lasts(r *http.Request) (leave func(), err error) {
-	return s.cfg.Gate.Enter(hostOf(r), r.Header.Get("X-Quorate-Actor"))
+	return s.cfg.Gate.Enter(ops.HostOf(r.RemoteAddr), r.Header.Get("X-Quorate-Actor"))
 }

@@ -37,11 +37,11 @@ func bodyError(err error) error {
 	case errors.As(err, &tooLarge):
 		return problem.BodyTooLarge("the body", tooLarge.Limit)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return problem.BodyTimeout()
+		return problem.BodyTimeout.Errorf("the body did not arrive in time")
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return problem.MalformedJSON("the body is truncated")
+		return problem.MalformedJSON.Errorf("the body is truncated")
 	}
-	return problem.UnreadableBody(err)
+	return problem.UnreadableBody.Errorf("%v", err)
 }
 
 // strict decodes a body that holds one object. An empty body yields the zero value.

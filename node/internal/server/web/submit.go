@@ -91,7 +91,7 @@ func (s *server) submitMany(w http.ResponseWriter, r *http.Request, b []byte) er
 		return err
 	}
 	if len(specs) > api.MaxBatch {
-		return problem.BatchTooLarge("the request has %d tasks; the limit is %d", len(specs), api.MaxBatch).WithHint("split it into several requests, or use NDJSON, which has no limit")
+		return problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(specs), api.MaxBatch).WithHint("split it into several requests, or use NDJSON, which has no limit")
 	}
 	key, err := headerKey(r)
 	if err != nil {
@@ -223,7 +223,7 @@ func (s *server) verdicts(r *http.Request, c chunk, by string) ([]api.SubmitVerd
 // asError converts err to an API error. It returns nil if err is nil.
 func asError(err error) *api.Error {
 	if errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*api.Error)) {
-		return problem.MalformedJSON("the body is truncated")
+		return problem.MalformedJSON.Errorf("the body is truncated")
 	}
 	return problem.FromOrNil(err)
 }

@@ -51,7 +51,7 @@ func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byt
 		in.Tasks = []api.TaskSpec{in.TaskSpec}
 	}
 	if len(in.Tasks) > api.MaxBatch {
-		return nil, problem.BatchTooLarge("the request has %d tasks; the limit is %d", len(in.Tasks), api.MaxBatch)
+		return nil, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(in.Tasks), api.MaxBatch)
 	}
 	for i := range in.Tasks {
 		in.Tasks[i].FleetID = cmp.Or(in.Tasks[i].FleetID, in.FleetID)

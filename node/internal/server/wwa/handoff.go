@@ -166,7 +166,7 @@ func (f *adapter) completeHandoff(ctx context.Context, _ *ops.Request, in handof
 		NotDone: in.NotDone || status == "not_done", RetryAfterSeconds: in.RetryAfter}
 	switch s.Verdict {
 	case "":
-		return nil, problem.BadParameter("status %.40q: want completed, failed, not_done, unknown or released", in.Status)
+		return nil, problem.BadParameter.Errorf("status %.40q: want completed, failed, not_done, unknown or released", in.Status)
 	case api.VerdictComplete:
 		s.Result = in.Results
 	default:

@@ -34,9 +34,7 @@ func (f *adapter) identities() []ops.Operation {
 		path("DELETE", "/identity/{id}", ops.Work, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			return f.deregisterAgent(ctx, r.Path("id"))
 		}),
-		path("POST", "/identity/verify", ops.View, func(ctx context.Context, _ *ops.Request, in api.SignedMessage) (any, error) {
-			return identity.VerifyOp.Call(ctx, f.table, in)
-		}),
+		path("POST", "/identity/verify", ops.View, withBody(f, identity.VerifyOp)),
 		path("POST", "/identity/{id}/rotate", ops.Work, func(ctx context.Context, r *ops.Request, in api.KeyChange) (any, error) {
 			return f.rotateKey(ctx, r.Path("id"), in)
 		}),
@@ -82,8 +80,7 @@ func (f *adapter) registerWithIdentity(ctx context.Context, _ *ops.Request, body
 // deregisterAgent deregisters an agent. Its key is kept so that it can register again.
 func (f *adapter) deregisterAgent(ctx context.Context, id string) (any, error) {
 	_, err := agents.DeregisterOp.Call(ctx, f.table, id)
-	var e *api.Error
-	if errors.As(err, &e) && e.Status == http.StatusNotFound {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == http.StatusNotFound {
 		_, err = identity.GetOp.Call(ctx, f.table, id) // succeed if the identity exists but has no registered agent
 	}
 	return nil, err

@@ -23,7 +23,7 @@ func (f *adapter) messages() []ops.Operation {
 			if since := r.Query.Get("since"); since != "" {
 				var err error
 				if q.Since, err = time.Parse(time.RFC3339, since); err != nil {
-					return nil, problem.BadParameter("since is not an RFC 3339 time")
+					return nil, problem.BadParameter.Errorf("since is not an RFC 3339 time")
 				}
 			}
 			list, err := message.ListOp.Call(ctx, f.table, q)

@@ -33,9 +33,7 @@ func (f *adapter) registry() []ops.Operation {
 			return created(object{"agent_id": e.AgentID, "status": e.Status, "registered_at": e.RegisteredAt, "signature_valid": e.Signed}), nil
 		}),
 		path("GET", "/registry", ops.View, f.entries),
-		path("GET", "/registry/{id}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			return registry.GetOp.Call(ctx, f.table, r.Path("id"))
-		}),
+		path("GET", "/registry/{id}", ops.View, withParameter(f, registry.GetOp, "id")),
 		path("PATCH", "/registry/{id}/capabilities", ops.Work, declare),
 		path("POST", "/registry/{id}/capabilities", ops.Work, declare),
 		path("POST", "/registry/{id}/rotate", ops.Work, func(ctx context.Context, r *ops.Request, in keyChange) (any, error) {

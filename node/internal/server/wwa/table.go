@@ -29,7 +29,7 @@ type object = map[string]any
 
 // path builds the operation for a WWA route. The operation's name is derived from the method and
 // path.
-func path[In any](method, path string, scope ops.Scope, run func(context.Context, *ops.Request, In) (any, error)) ops.Operation {
+func path[In any](method, path string, scope ops.Scope, run handler[In]) ops.Operation {
 	name := "wwa_" + strings.ToLower(method) + strings.NewReplacer("/", "_", "-", "_", "{", "", "}", "").Replace(path)
 	return ops.Operation{Name: name, Method: method, Path: Prefix + "/v1" + path, Scope: scope, Tag: "Works With Agents", Loose: true, In: bodyOf(method), Out: reflect.TypeFor[json.RawMessage](),
 		Doc: "See the Works With Agents specification.", Run: func(ctx context.Context, r *ops.Request) (any, error) {
@@ -45,6 +45,26 @@ func path[In any](method, path string, scope ops.Scope, run func(context.Context
 			}
 			return run(ctx, r, in)
 		}}
+}
+
+// handler handles a WWA request whose body has been decoded into In.
+type handler[In any] = func(context.Context, *ops.Request, In) (any, error)
+
+// withBody passes the request body to a native operation.
+func withBody[In, Out any](f *adapter, o *ops.Op[In, Out]) handler[In] {
+	return func(ctx context.Context, _ *ops.Request, in In) (any, error) { return o.Call(ctx, f.table, in) }
+}
+
+// withParameter passes a path parameter to a native operation.
+func withParameter[Out any](f *adapter, o *ops.Op[string, Out], name string) handler[none] {
+	return func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		return o.Call(ctx, f.table, r.Path(name))
+	}
+}
+
+// withoutInput calls a native operation with the zero value of its input.
+func withoutInput[In, Out any](f *adapter, o *ops.Op[In, Out]) handler[none] {
+	return func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return o.Call(ctx, f.table, *new(In)) }
 }
 
 // ending applies [ops.Ending] to o.

@@ -230,7 +230,7 @@ var reportedStates = map[string]struct{ as, word string }{
 // Heartbeat records an agent's reported state and load.
 func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
 	if !(h.Load >= 0 && h.Load <= 1) || h.CurrentTasks < 0 {
-		return api.HeartbeatAck{}, problem.BadHeartbeat(h.Load, h.CurrentTasks)
+		return api.HeartbeatAck{}, problem.BadHeartbeat.Errorf("load (%g) must be between 0 and 1, and current_tasks (%d) must not be negative", h.Load, h.CurrentTasks)
 	}
 	state := h.State
 	if state == "" {

@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -214,13 +215,7 @@ func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auton
 // SetAutonomy sets a fleet's required trust tier, or restores the default if remove is true.
 func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
 	a.SetAt = nil
-	if e := spec.CheckBy(a.By); e != nil {
-		return a, e
-	}
-	if e := spec.CheckNames("fleet_id", a.FleetID); e != nil {
-		return a, e
-	}
-	if e := spec.CheckText("fleet_id", a.FleetID); e != nil {
+	if e := cmp.Or(spec.CheckBy(a.By), spec.CheckNames("fleet_id", a.FleetID), spec.CheckText("fleet_id", a.FleetID)); e != nil {
 		return a, e
 	}
 	c := &ledger.FleetAutonomy{Fleet: a.FleetID, Remove: remove, By: a.By}
@@ -236,12 +231,5 @@ func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (
 	if err := n.Upgraded(ctx, "autonomy"); err != nil {
 		return a, err
 	}
-	out := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case out.Err != nil:
-		return a, problem.From(out.Err)
-	case out.Outcome.Code != ledger.OK:
-		return a, problem.BadParameter("%s", out.Outcome.Detail)
-	}
-	return a, nil
+	return a, n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.BadParameter.Errorf("%s", o.Detail) })
 }

@@ -136,7 +136,7 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	case req.AgentID == "":
 		return none, problem.AgentIDMissing("a lease request requires agent_id")
 	case req.Max < 0 || req.Max > lease.MaxLeases:
-		return none, problem.BadMax(req.Max, lease.MaxLeases)
+		return none, problem.BadMax.Errorf("max %d is not between 1 and %d", req.Max, lease.MaxLeases)
 	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
 		return none, problem.BadWait(req.WaitSeconds, lease.MaxWait.Seconds())
 	}
@@ -336,7 +336,7 @@ func (n *Agents) steal(ctx context.Context, s *agentSlot, caps []string, room in
 func (n *Agents) serveSteal(body []byte) []byte {
 	var q stealRequest
 	if err := json.Unmarshal(body, &q); err != nil || q.Max < 1 || q.Max > lease.MaxLeases {
-		return route.EncodeResponse(nil, problem.Malformed("invalid lease request: max %d, %v", q.Max, err))
+		return route.EncodeResponse(nil, problem.Malformed.Errorf("invalid lease request: max %d, %v", q.Max, err))
 	}
 	buf := make([]sched.Handle, q.Max)
 	var out []lease.WireGrant

@@ -135,7 +135,7 @@ func (x *session) over(agent string) error {
 	if x.why != nil {
 		return x.why
 	}
-	return problem.Fenced(agent)
+	return problem.SessionFenced.Errorf("agent %s opened a new session, which replaced this one", agent)
 }
 
 // dismiss ends the session of a deregistered agent. An agent at full capacity sends no requests, so
@@ -174,7 +174,7 @@ func (n *Agents) cutHeard(_ uint64, body []byte) {
 
 func (n *Agents) cutHere(agent string) {
 	if x := n.Sessions.of(agent); x != nil {
-		n.Sessions.dismiss(agent, x, problem.Disconnected(agent))
+		n.Sessions.dismiss(agent, x, problem.Disconnected.Errorf("agent %s was disconnected on purpose", agent))
 	}
 }
 

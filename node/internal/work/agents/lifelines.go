@@ -58,10 +58,7 @@ func newStealer() *stealer {
 }
 
 func (t *stealer) poke() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
+	route.Wake(t.wake)
 }
 
 // parked is called when an agent starts waiting or has started all its tasks.

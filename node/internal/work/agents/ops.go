@@ -141,7 +141,7 @@ func decodeSettlements(b []byte, into *SettleBody) error {
 		return err
 	}
 	if n := len(into.Outcomes); n > api.MaxBatch {
-		return problem.BatchTooLarge("the request has %d outcomes; the limit is %d", n, api.MaxBatch)
+		return problem.BatchTooLarge.Errorf("the request has %d outcomes; the limit is %d", n, api.MaxBatch)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func SettleTask(ctx context.Context, t *ops.Table, s api.Settlement) (api.Settle
 // batch.
 func heartbeatBatch(t *ops.Table, ctx context.Context, in api.Heartbeats) (out api.HeartbeatsAck, err error) {
 	if n := len(in.Heartbeats); n > api.MaxBatch {
-		return out, problem.BatchTooLarge("the request has %d heartbeats; the limit is %d", n, api.MaxBatch)
+		return out, problem.BatchTooLarge.Errorf("the request has %d heartbeats; the limit is %d", n, api.MaxBatch)
 	}
 	for _, h := range in.Heartbeats {
 		ack, err := HeartbeatOp.Call(ctx, t, ops.ID(h.AgentID, api.Heartbeat{Load: h.Load, CurrentTasks: h.CurrentTasks, State: h.State}))

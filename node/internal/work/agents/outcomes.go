@@ -23,7 +23,7 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 	case s.Verdict == api.VerdictComplete:
 		return nil, problem.ConflictingOutcome("complete cannot be combined with not_done or retry_after_seconds")
 	case !ok:
-		return nil, problem.UnknownVerdict(s.Verdict)
+		return nil, problem.UnknownVerdict.Errorf("unknown verdict %q: use complete, fail, unknown or release", s.Verdict)
 	case s.NotDone && observed == ledger.ObservedUnknown:
 		return nil, problem.ConflictingOutcome("an outcome cannot be both unknown and not_done")
 	case s.NoRetry && (observed == ledger.ObservedRelease || s.RetryAfterSeconds != 0):

@@ -3,6 +3,7 @@ package agents
 import (
 	"slices"
 
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/sched"
 )
@@ -34,10 +35,7 @@ func (n *Agents) findOthers(list []lease.WithheldRetry, mine []sched.Handle) []s
 			continue
 		}
 		n.RemoteIdle.retries.Add(p)
-		select {
-		case n.Backlog <- struct{}{}: // notifies the peers
-		default:
-		}
+		route.Wake(n.Backlog) // notifies the peers
 	}
 	return mine
 }

@@ -65,10 +65,10 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 	decide.IsTestFleet = func(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
 	decide.CheckCertificate = func(fleet, capability, agent string) *api.Error {
 		if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent {
-			return problem.NotTheAgent(agent, fleet, only)
+			return problem.NotTheAgent.Errorf("fleet %s is restricted to agent %s; agent %s is not allowed", fleet, only, agent)
 		}
 		if tier := n.Lacks(fleet, capability, agent); tier != ledger.TierNone {
-			return problem.NotCertified(agent, fleet, capability, tier.String())
+			return problem.NotCertified.Errorf("agent %s has no %s certificate, which fleet %s requires for %s", agent, tier.String(), fleet, capability).WithHint("quorate agent test %s", agent)
 		}
 		return nil
 	}

@@ -178,7 +178,7 @@ func (x *session) takeEvents(limit int) ([]api.SessionEvent, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.mu.lost {
-		return nil, problem.SlowReader(sessionQueue)
+		return nil, problem.SlowReader.Errorf("the agent has more than %d unread lease revocations", sessionQueue)
 	}
 	list := x.mu.events
 	if len(list) <= limit {

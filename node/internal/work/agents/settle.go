@@ -95,7 +95,7 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 		return r, err
 	}
 	if t.State == ledger.StateUnknown.String() && t.AgentID == q.Agent && t.Epoch == q.Epoch {
-		e := problem.InDoubt(q.ID)
+		e := problem.TaskInDoubt.TaskErrorf(q.ID.String(), "the lease on task %s has expired, and its outcome is being verified", q.ID)
 		e.State, e.Retry = t.State, api.RetryNo // the lease is over, so the holder must stop
 		return r, e
 	}
@@ -124,7 +124,7 @@ func (n *Agents) commitRenewal(ctx context.Context, d *lease.Table, q *lease.Ren
 // verdict.
 func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
 	if len(list) > MaxSettle {
-		return nil, problem.BatchTooLarge("request has %d settlements; the limit is %d", len(list), MaxSettle)
+		return nil, problem.BatchTooLarge.Errorf("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
 	n.deferThrottled(ctx, list)
 	n.Tracker.recordSettlements(agentID, list)

@@ -38,7 +38,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		return nil, problem.AgentIDMissing("hello requires agent_id")
 	}
 	if len(h.Held) > api.MaxHeld {
-		return nil, problem.BatchTooLarge("hello lists %d held tasks; the limit is %d", len(h.Held), api.MaxHeld)
+		return nil, problem.BatchTooLarge.Errorf("hello lists %d held tasks; the limit is %d", len(h.Held), api.MaxHeld)
 	}
 	digest, err := n.manifestOf(ctx, h)
 	if err != nil {
@@ -47,7 +47,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	resumed, turn := false, uint32(0)
 	if h.Resume != "" {
 		if turn, resumed = n.resumes(h.AgentID, h.Resume); !resumed {
-			return nil, problem.BadResumeToken(h.AgentID)
+			return nil, problem.BadResumeToken.Errorf("this cluster did not issue the resume token to agent %s", h.AgentID)
 		}
 	}
 	if !resumed && n.Sessions.Connected(h.AgentID) {
@@ -122,7 +122,7 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 		digest = digestOf(a.Manifest)
 	}
 	if h.Digest != "" && h.Digest != digest {
-		return "", problem.ManifestChanged(h.AgentID)
+		return "", problem.ManifestChanged.Errorf("agent %s is registered with a different manifest", h.AgentID)
 	}
 	return digest, nil
 }
@@ -206,7 +206,7 @@ func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleV
 // have ended.
 func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEvent, error) {
 	if len(list) > api.MaxBatch {
-		return nil, problem.BatchTooLarge("message has %d claims; the limit is %d", len(list), api.MaxBatch)
+		return nil, problem.BatchTooLarge.Errorf("message has %d claims; the limit is %d", len(list), api.MaxBatch)
 	}
 	for i := range list {
 		if len(list[i].Progress) > MaxProgressBytes {
@@ -214,7 +214,7 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 		}
 		if list[i].Progress != nil {
 			if f := text.JSON(list[i].Progress); f != nil {
-				return nil, problem.BadProgress(list[i].TaskID, f)
+				return nil, problem.BadProgress.Errorf("progress of %s, %v", list[i].TaskID, f)
 			}
 		}
 	}

@@ -46,7 +46,7 @@ func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) 
 		return none, problem.HandoffDone(id, t.State)
 	}
 	if t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || deadlinePassed(o.Context.Constraints, n.Cfg.Clock.Now()) {
-		return none, problem.BadHandoff("the deadline has passed")
+		return none, problem.InvalidHandoff.Errorf("the deadline has passed")
 	}
 	c := &ledger.HandoffOffer{ID: id, Agent: o.AgentID, Epoch: o.Epoch, Node: n.ID.NodeID, Key: o.Key, Pack: pack}
 	if c.Key == "" {
@@ -81,13 +81,13 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 		}
 		return nil
 	case o.ToAgent == o.AgentID:
-		return problem.HandoffToSelf(o.AgentID)
+		return problem.HandoffToSelf.Errorf("agent %s already holds the task", o.AgentID)
 	case o.ToAgent != "":
 		c.To = o.ToAgent
 		a, err := n.agents.Agent(ctx, o.ToAgent)
 		if err != nil {
 			if problem.From(err).Code == problem.NoAgent("").Code {
-				err = problem.UnknownReceiver(o.ToAgent)
+				err = problem.UnknownReceiver.Errorf("there is no agent %s", o.ToAgent)
 			}
 			return err
 		}
@@ -100,7 +100,7 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 		c.Capability = capability
 	}
 	if _, _, err := api.SplitCapability(c.Capability); err != nil {
-		return problem.BadHandoff("to_%v", err)
+		return problem.InvalidHandoff.Errorf("to_%v", err)
 	}
 	to, err := n.choose(ctx, c.Capability, o.Context.Tools, []string{o.AgentID}, func(agent string) bool { return n.checkTrust(ctx, t, agent) == nil })
 	if err != nil {
@@ -140,7 +140,7 @@ func (n *Handoffs) mayTake(ctx context.Context, h *api.Handoff, agent string) er
 // checkReceiver returns an error if the agent is unhealthy or lacks the capability or one of the tools.
 func checkReceiver(a *api.Agent, capability string, tools []string) error {
 	if a.State != api.AgentHealthy {
-		return problem.ReceiverAway(a.AgentID, a.State)
+		return problem.ReceiverAway.Errorf("agent %s is %s", a.AgentID, a.State)
 	}
 	if !sched.Matches(a.Available, capability) { // Available excludes declared capabilities that are not permitted
 		return problem.ReceiverUnable(a.AgentID, "can't do "+capability)
@@ -165,7 +165,7 @@ func lacking(has, wants []string) (lacks []string) {
 func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []string, may func(agent string) bool) (string, error) {
 	action, target, err := api.SplitCapability(capability)
 	if err != nil {
-		return "", problem.BadHandoff("%v", err)
+		return "", problem.InvalidHandoff.Errorf("%v", err)
 	}
 	full := ""
 	f := api.AgentFilter{Action: action, Target: target, State: api.AgentHealthy, Limit: chooseFirst}
@@ -189,7 +189,7 @@ func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []s
 		}
 	}
 	if full == "" {
-		return "", problem.NoReceiver(capability)
+		return "", problem.NoReceiver.Errorf("no agent currently accepts handoffs for %s", capability)
 	}
 	return full, nil
 }
@@ -222,26 +222,26 @@ func encodeContext(o *api.Offer) ([]byte, error) {
 	p := &o.Context
 	switch {
 	case named > 1:
-		return nil, problem.BadHandoff("set at most one of to_agent, to_person and to_capability")
+		return nil, problem.InvalidHandoff.Errorf("set at most one of to_agent, to_person and to_capability")
 	case len(o.Key) > maxKeyBytes || max(len(o.ToAgent), len(o.ToPerson)) > spec.MaxNameBytes || len(o.ToCapability) > 2*spec.MaxNameBytes+1:
-		return nil, problem.BadHandoff("the key or the receiver's name is too long")
+		return nil, problem.InvalidHandoff.Errorf("the key or the receiver's name is too long")
 	case !(o.AnswerWithin >= 0 && o.AnswerWithin <= maxOfferTimeout.Seconds()):
-		return nil, problem.BadHandoff("answer_within_seconds %g must be between 0 and %g", o.AnswerWithin, maxOfferTimeout.Seconds())
+		return nil, problem.InvalidHandoff.Errorf("answer_within_seconds %g must be between 0 and %g", o.AnswerWithin, maxOfferTimeout.Seconds())
 	case len(p.Tools) > maxTools:
-		return nil, problem.BadHandoff("the handoff requires %d tools; the limit is %d", len(p.Tools), maxTools)
+		return nil, problem.InvalidHandoff.Errorf("the handoff requires %d tools; the limit is %d", len(p.Tools), maxTools)
 	}
 	if e := spec.CheckText("the key", o.Key); e != nil {
 		return nil, e
 	}
 	b, err := json.Marshal(p)
 	if err != nil {
-		return nil, problem.BadHandoff("context: %v", err)
+		return nil, problem.InvalidHandoff.Errorf("context: %v", err)
 	}
 	if len(b) > ledger.MaxPackBytes {
 		return nil, problem.ContextOverflow("the handoff context", len(b), ledger.MaxPackBytes)
 	}
 	if e := spec.CheckValue("context", b, ledger.MaxPackBytes); e != nil {
-		return nil, problem.BadHandoff("%s", e.Detail)
+		return nil, problem.InvalidHandoff.Errorf("%s", e.Detail)
 	}
 	return b, nil
 }

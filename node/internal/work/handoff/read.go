@@ -85,11 +85,8 @@ func (n *Handoffs) read(ctx context.Context, x handoffID) (api.Handoff, error) {
 }
 
 func (n *Handoffs) handoffHere(ctx context.Context, x handoffID) (api.Handoff, error) {
-	m := n.TaskShard(x.Task.Shard())
-	if m == nil {
-		return api.Handoff{}, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, x.Task.Shard()); err != nil {
+	m, err := n.CurrentShard(ctx, x.Task.Shard())
+	if err != nil {
 		return api.Handoff{}, err
 	}
 	t, ok, err := m.Task(x.Task)

@@ -25,11 +25,11 @@ const (
 func responder(r *api.HandoffReply) (string, error) {
 	switch {
 	case r.AgentID != "" && r.Person != "":
-		return "", problem.BadHandoff("agent_id %s and person %s are both set; set only one", r.AgentID, r.Person)
+		return "", problem.InvalidHandoff.Errorf("agent_id %s and person %s are both set; set only one", r.AgentID, r.Person)
 	case r.AgentID+r.Person == "":
 		return "", problem.AgentIDMissing("a reply to an offer requires agent_id or person")
 	case len(r.AgentID+r.Person) > spec.MaxNameBytes:
-		return "", problem.BadHandoff("agent_id or person is too long")
+		return "", problem.InvalidHandoff.Errorf("agent_id or person is too long")
 	case len(r.Reason) > tasks.MaxReasonBytes:
 		return "", problem.PayloadTooLarge("the reason", len(r.Reason), tasks.MaxReasonBytes)
 	}
@@ -135,7 +135,7 @@ func personLease(seconds float64) (int64, error) {
 		return PersonLease.Milliseconds(), nil
 	}
 	if !spec.Between(seconds, time.Second, maxLease) {
-		return 0, problem.BadHandoff("lease_seconds %g must be between 1 and %g", seconds, maxLease.Seconds())
+		return 0, problem.InvalidHandoff.Errorf("lease_seconds %g must be between 1 and %g", seconds, maxLease.Seconds())
 	}
 	return int64(seconds * 1000), nil
 }

@@ -154,12 +154,5 @@ func (n *Handoffs) expireOffer(h *api.Handoff) {
 
 // do proposes a handoff command and converts a rejection to an error.
 func (n *Handoffs) do(ctx context.Context, id ledger.TaskID, handoff string, c ledger.Command) (ledger.Outcome, error) {
-	a := n.Do(ctx, id.Shard(), []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return a.Outcome, problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		return a.Outcome, problem.RefusedHandoff(a.Outcome, id, handoff)
-	}
-	return a.Outcome, nil
+	return n.Commit(ctx, id.Shard(), c, func(o ledger.Outcome) *api.Error { return problem.RefusedHandoff(o, id, handoff) })
 }

@@ -14,8 +14,8 @@ func raiseAt(b *ledger.Brief, raised uint8) int64 {
 	if b.DeadlineMillis == 0 || raised >= uint8(ledger.PriorityCritical-b.Priority) {
 		return 0
 	}
-	patience := max(b.DeadlineMillis-max(b.CreatedMillis, b.NotBeforeMillis), 0)
-	return b.DeadlineMillis - patience>>(raised+1)
+	window := max(b.DeadlineMillis-max(b.CreatedMillis, b.NotBeforeMillis), 0)
+	return b.DeadlineMillis - window>>(raised+1)
 }
 
 // raises returns the number of bands that a task has gained by nowMillis.

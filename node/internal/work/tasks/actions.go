@@ -21,7 +21,7 @@ import (
 func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	by := api.CallerOf(ctx).Name
 	if len(list) > MaxSubmit {
-		return nil, problem.BatchTooLarge("the request has %d actions; the limit is %d", len(list), MaxSubmit)
+		return nil, problem.BatchTooLarge.Errorf("the request has %d actions; the limit is %d", len(list), MaxSubmit)
 	}
 	if e := spec.CheckBy(by); e != nil {
 		return nil, e
@@ -198,7 +198,8 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.Co
 	case ledger.StateReady: // the key was first submitted as a queued task
 		return refuse(api.DecisionInProgress, problem.InPool(o.ID))
 	default:
-		return refuse(api.DecisionRefused, problem.ActionEnded(o.ID, o.State))
+		return refuse(api.DecisionRefused, problem.ActionEnded.TaskErrorf(o.ID.String(), "task %s is %s", o.ID, o.State).
+			WithHint("run `quorate task get %s` for the reason, and `quorate task retry` to allow another attempt; use a new key for a different effect", o.ID))
 	}
 	return v
 }
@@ -253,7 +254,7 @@ func (n *Tasks) ValidateClaim(id, agent string, epoch uint64) (ledger.TaskID, er
 	case agent == "":
 		return tid, problem.AgentIDMissing("agent_id is required: it identifies the agent that holds the task")
 	case epoch == 0:
-		return tid, problem.EpochMissing()
+		return tid, problem.EpochMissing.Errorf("epoch is required")
 	}
 	return tid, nil
 }

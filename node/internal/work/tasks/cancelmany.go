@@ -34,11 +34,8 @@ type relatedResponse struct {
 }
 
 func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedResponse, err error) {
-	m := n.TaskShard(q.Shard)
-	if m == nil {
-		return a, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, q.Shard); err != nil {
+	m, err := n.CurrentShard(ctx, q.Shard)
+	if err != nil {
 		return a, err
 	}
 	m.View(func(t *ledger.Tasks) { a.List, a.Next, a.More = t.Kin(q.Of, q.After) })

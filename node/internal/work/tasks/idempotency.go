@@ -38,11 +38,8 @@ type compareResponse struct {
 const durationSlack = 30 * time.Second
 
 func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResponse, error) {
-	m := n.TaskShard(q.ID.Shard())
-	if m == nil {
-		return compareResponse{}, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, q.ID.Shard()); err != nil {
+	m, err := n.CurrentShard(ctx, q.ID.Shard())
+	if err != nil {
 		return compareResponse{}, err
 	}
 	c, err := ledger.DecodeCommand(q.Command)

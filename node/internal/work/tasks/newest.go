@@ -20,7 +20,7 @@ const aheadMillis = 10_000
 func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
 	page := api.TaskPage{Tasks: []api.Task{}}
 	if f.Last < 0 || f.Cursor != "" || f.Limit != 0 || f.RollbackFailed {
-		return page, problem.BadParameter("last=%d must be between 1 and %d and cannot be combined with limit, cursor or rollback_failed", f.Last, api.MaxPage)
+		return page, problem.BadParameter.Errorf("last=%d must be between 1 and %d and cannot be combined with limit, cursor or rollback_failed", f.Last, api.MaxPage)
 	}
 	if err := n.Upgraded(ctx, "listing the newest tasks"); err != nil {
 		return page, err
@@ -59,11 +59,8 @@ func fitting(list []api.Task, most int) int {
 
 // newestHere lists the newest tasks of one shard on its leader.
 func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, error) {
-	m := n.TaskShard(q.Shard)
-	if m == nil {
-		return listResponse{}, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, q.Shard); err != nil {
+	m, err := n.CurrentShard(ctx, q.Shard)
+	if err != nil {
 		return listResponse{}, err
 	}
 	out := listResponse{Tasks: []api.Task{}}

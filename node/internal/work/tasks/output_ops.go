@@ -60,7 +60,7 @@ func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.L
 		return api.LogKept{}, err
 	}
 	if len(p.Text) > api.MaxLogBytes || p.Offset < 0 {
-		return api.LogKept{}, problem.LogPieceTooLarge(len(p.Text), p.Offset)
+		return api.LogKept{}, problem.LogPieceTooLarge.Errorf("log chunk of %d bytes at offset %d exceeds the limit of %d bytes", len(p.Text), p.Offset, api.MaxLogBytes)
 	}
 	if !n.outputs.knows(tid, p.AgentID, p.Epoch) {
 		t, err := n.readTask(ctx, tid)
@@ -154,7 +154,7 @@ func parseLogPosition(s string) (q outputFrom, err error) {
 		q.Offset, err = strconv.ParseInt(offset, 10, 64)
 	}
 	if err != nil || q.Offset < 0 {
-		return q, problem.BadParameter("after=%.60q is not a valid log position", s).WithHint("use the value of next from the previous response, or omit after")
+		return q, problem.BadParameter.Errorf("after=%.60q is not a valid log position", s).WithHint("use the value of next from the previous response, or omit after")
 	}
 	return q, nil
 }

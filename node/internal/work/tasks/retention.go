@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -273,25 +274,15 @@ func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c l
 	if fleet == "" || len(fleet) > spec.MaxNameBytes || len(by) > spec.MaxNameBytes {
 		return problem.Invalid("fleet_id is missing, or a name is too long")
 	}
-	if e := spec.CheckBy(by); e != nil {
-		return e
-	}
-	if e := spec.CheckNames("fleet_id", fleet); e != nil {
+	if e := cmp.Or(spec.CheckBy(by), spec.CheckNames("fleet_id", fleet)); e != nil {
 		return e
 	}
 	if e := spec.CheckText("fleet_id", fleet); e != nil && hint != "" { // removals pass no hint and must accept any name already stored
 		return e
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
-	switch {
-	case a.Err != nil:
-		return problem.From(a.Err)
-	case a.Outcome.Code != ledger.OK:
-		e := problem.InvalidRetention(a.Outcome.Detail)
-		if hint != "" {
-			e.Hint = hint
-		}
+	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
+		e := problem.RetentionInvalid.Errorf("%s", o.Detail)
+		e.Hint = cmp.Or(hint, e.Hint)
 		return e
-	}
-	return nil
+	})
 }

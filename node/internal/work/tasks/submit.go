@@ -21,7 +21,7 @@ const MaxSubmit = 1024
 func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	by := api.CallerOf(ctx).Name
 	if len(specs) > MaxSubmit {
-		return nil, problem.BatchTooLarge("the request has %d tasks; the limit is %d", len(specs), MaxSubmit)
+		return nil, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(specs), MaxSubmit)
 	}
 	if e := spec.CheckBy(by); e != nil {
 		return nil, e
@@ -166,7 +166,7 @@ func (n *Tasks) checkDependencies(ctx context.Context, after []ledger.TaskID) *a
 		if _, err := n.readTask(ctx, id); err != nil {
 			e := problem.From(err)
 			if e.Code == "task_not_found" {
-				return problem.DependencyMissing(id)
+				return problem.DependencyMissing.Errorf("after: there is no task %s", id)
 			}
 			return e
 		}

@@ -68,11 +68,8 @@ func (n *Tasks) TaskHere(ctx context.Context, id ledger.TaskID) (api.Task, error
 
 // storedHere is like TaskHere, but also returns tombstones.
 func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
-	m := n.TaskShard(id.Shard())
-	if m == nil {
-		return api.Task{}, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, id.Shard()); err != nil {
+	m, err := n.CurrentShard(ctx, id.Shard())
+	if err != nil {
 		return api.Task{}, err
 	}
 	t, evicted, err := taskOrTombstone(m, id)
@@ -86,12 +83,8 @@ func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, err
 
 // change applies one command to a task and returns the updated task.
 func (n *Tasks) change(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
-	a := n.Do(ctx, id.Shard(), []ledger.Command{c})[0]
-	if a.Err != nil {
-		return api.Task{}, problem.From(a.Err)
-	}
-	if a.Outcome.Code != ledger.OK {
-		return api.Task{}, problem.Refused(a.Outcome, id)
+	if _, err := n.Commit(ctx, id.Shard(), c, func(o ledger.Outcome) *api.Error { return problem.Refused(o, id) }); err != nil {
+		return api.Task{}, err
 	}
 	return n.readTask(ctx, id)
 }
@@ -256,11 +249,8 @@ func Matches(f *api.TaskFilter, t *api.Task) bool {
 
 // tasksHere lists one shard on its leader.
 func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, error) {
-	m := n.TaskShard(q.Shard)
-	if m == nil {
-		return listResponse{}, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, q.Shard); err != nil {
+	m, err := n.CurrentShard(ctx, q.Shard)
+	if err != nil {
 		return listResponse{}, err
 	}
 	if q.Filter.RollbackFailed {

@@ -48,7 +48,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 	if j.Digest != "" {
 		b, err := hex.DecodeString(strings.TrimPrefix(j.Digest, "sha256:"))
 		if err != nil || len(b) != len(c.Digest) {
-			return api.Task{}, problem.BadDigest(j.Digest)
+			return api.Task{}, problem.BadDigest.Errorf("request_digest %.80q is not 64 hexadecimal digits", j.Digest)
 		}
 		if copy(c.Digest[:], b); c.Digest == ([32]byte{}) { // the ledger would read a zero digest as "not given"
 			return api.Task{}, problem.Refused(ledger.Outcome{Code: ledger.DigestMismatch}, tid)
@@ -81,7 +81,7 @@ const (
 func checkActorAndReason(by, reason string) *api.Error {
 	switch {
 	case by == "" || len(by) > spec.MaxNameBytes:
-		return problem.ByMissing(spec.MaxNameBytes)
+		return problem.ByMissing.Errorf("the name of the person deciding is required and must not exceed %d bytes", spec.MaxNameBytes)
 	case len(reason) > MaxReasonBytes:
 		return problem.PayloadTooLarge("the reason", len(reason), MaxReasonBytes)
 	}
@@ -100,9 +100,9 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	as, err := ledger.ParseResolution(strings.ReplaceAll(r.As, "_", "-"))
 	switch {
 	case err != nil:
-		return api.Task{}, problem.BadResolution(r.As)
+		return api.Task{}, problem.BadResolution.Errorf("invalid resolution %.40q: use completed, not-done or rolled-back", r.As)
 	case r.Evidence == "":
-		return api.Task{}, problem.EvidenceMissing()
+		return api.Task{}, problem.EvidenceMissing.Errorf("a resolution requires evidence")
 	case len(r.Evidence) > MaxEvidenceBytes:
 		return api.Task{}, problem.PayloadTooLarge("the evidence", len(r.Evidence), MaxEvidenceBytes)
 	}
@@ -147,13 +147,13 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 	}
 	switch {
 	case len(s.State) == 0:
-		return api.Task{}, problem.StateMissing(what)
+		return api.Task{}, problem.StateMissing.Errorf("a %s requires a state", what)
 	case len(s.State) > limit:
 		return api.Task{}, problem.PayloadTooLarge("the "+what, len(s.State), limit).
 			WithHint("store it elsewhere and save a reference")
 	}
 	if f := text.JSON(s.State); f != nil {
-		return api.Task{}, problem.StateNotJSON(what, f)
+		return api.Task{}, problem.StateNotJSON.Errorf("invalid %s: %v", what, f)
 	}
 	n.MarkAgentAlive(s.AgentID)
 	return n.change(ctx, tid, &ledger.Attach{ID: tid, Agent: s.AgentID, Epoch: s.Epoch, Snapshot: snapshot, Version: s.Version, State: s.State, Node: n.ID.NodeID})
@@ -176,9 +176,10 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	case err != nil:
 		return api.Task{}, err
 	case len(fixed) > 0 && !r.SkipIrreversible:
-		return api.Task{}, problem.IrreversibleSteps(session, fixed)
+		return api.Task{}, problem.Irreversible.Errorf("session %s has %d completed steps without a rollback: %s", session, len(fixed), strings.Join(fixed[:min(len(fixed), 5)], ", ")).
+			WithHint("set skip_irreversible to roll back only the other steps")
 	case len(steps) == 0:
-		return api.Task{}, problem.NothingToRollBack(session, r.FleetID)
+		return api.Task{}, problem.NothingToRollBack.Errorf("session %s of fleet %s has nothing to roll back", session, r.FleetID)
 	}
 	shard := n.KeyShard(r.FleetID, "session\x00"+session)
 	steps, part := newestSteps(steps)

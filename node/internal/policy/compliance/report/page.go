@@ -22,7 +22,8 @@ func belongsInRow(r *ledger.Record) bool {
 	return slices.Contains(rowVerbs, r.Verb) || r.From == 0 && r.To != 0 || r.To != r.From && (r.To.Terminal() || r.To == ledger.StateUnknown)
 }
 
-// row summarizes an action's records. Verify compares its text, so the wording must not change.
+// row summarizes an action's records. Verify renders each row again and compares the text, so
+// new wording would fail saved reports, and new reports under earlier releases.
 type row struct {
 	at                 time.Time
 	what, fleet, class string
@@ -38,7 +39,7 @@ type row struct {
 func (a *action) row() row {
 	x := row{id: a.id.String(), at: time.UnixMilli(a.records[0].TimeMillis).UTC()}
 	var state ledger.State
-	asksPeople, ruled, begun := false, false, false
+	needsApproval, ruled, begun := false, false, false
 	for _, r := range a.records {
 		x.records = append(x.records, fmt.Sprintf("%d/%d", r.Shard, r.Seq))
 		x.what, x.fleet, x.class = cmp.Or(x.what, r.Capability), cmp.Or(x.fleet, r.Fleet), cmp.Or(x.class, r.Classification)
@@ -46,7 +47,7 @@ func (a *action) row() row {
 			state = r.To
 		}
 		begun = begun || r.From == 0 && r.To != 0
-		asksPeople = asksPeople || r.To == ledger.StateAwaitingApproval
+		needsApproval = needsApproval || r.To == ledger.StateAwaitingApproval
 		switch r.Verb {
 		case ledger.VerbCompliance:
 			ruled, x.refused = true, x.refused || r.Code != ledger.OK
@@ -57,11 +58,11 @@ func (a *action) row() row {
 				}
 			}
 		case ledger.VerbApprove, ledger.VerbReject, ledger.VerbResolve:
-			says := map[string]string{ledger.VerbApprove: "", ledger.VerbReject: "rejected by ", ledger.VerbResolve: "settled by "}[r.Verb] + cmp.Or(r.Approver, r.Actor)
+			decision := map[string]string{ledger.VerbApprove: "", ledger.VerbReject: "rejected by ", ledger.VerbResolve: "settled by "}[r.Verb] + cmp.Or(r.Approver, r.Actor)
 			if why := cmp.Or(r.Evidence, r.Detail); why != "" {
-				says += ": " + why
+				decision += ": " + why
 			}
-			x.approved = append(x.approved, says)
+			x.approved = append(x.approved, decision)
 		}
 	}
 	x.outcome = state.String()
@@ -78,7 +79,7 @@ func (a *action) row() row {
 		lack(true, "the rules were asked, and nothing was done")
 	default:
 		lack(!ruled, "no rule pack was asked")
-		lack(asksPeople && len(x.approved) == 0 && !state.Terminal(), "somebody’s approval")
+		lack(needsApproval && len(x.approved) == 0 && !state.Terminal(), "somebody’s approval")
 		lack(state == ledger.StateUnknown, "nobody knows whether it happened")
 		lack(!state.Terminal() && state != ledger.StateUnknown, "it has not ended")
 		lack(x.class == "", "a data classification")

@@ -1,0 +1,190 @@
+package problem
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+)
+
+var (
+	clusterKeyNeeded = declare(entry{
+		code: "cluster_key_needed", status: 409, layer: 2, retry: api.RetryNo,
+		meaning: "Secrets are encrypted with the cluster key, and this cluster has no key.",
+		hint:    "create a key with quorate keygen, then restart the nodes one at a time with --cluster-key",
+	})
+	credentialNotFound = declare(entry{
+		code: "credential_not_found", status: 404, layer: 2, retry: api.RetryNo,
+		meaning: "No credential has this name.",
+		hint:    "run quorate credential list to see the names",
+	})
+	// The detail must not contain the secret.
+	InvalidCredential = declare(entry{
+		code: "invalid_credential", status: 422, layer: 2, retry: api.RetryNo,
+		meaning: "The credential definition is invalid.",
+		noHint:  inDetail,
+	})
+	MalformedCredential = declare(entry{
+		code: "malformed_credential", status: 400, layer: 2, retry: api.RetryNo,
+		meaning: "The request body is malformed. The error does not quote it because it contains a secret.",
+		hint:    "see GET /openapi.json for the fields and their types",
+	})
+	CredentialSealed = declare(entry{
+		code: "credential_sealed", status: 409, layer: 2, retry: api.RetryNo,
+		meaning: "The secret is encrypted with a cluster key that the node does not have. This can happen after a restore with a different key.",
+		hint:    "store the credential again, or start the nodes with the original cluster key",
+	})
+	unclearPath = declare(entry{
+		code: "unclear_path", status: 400, layer: 2, retry: api.RetryNo,
+		meaning: "The proxy path is ambiguous or does not name a credential.",
+		hint:    "use /v1/proxy/NAME/PATH, without .. segments or encoded slashes",
+	})
+	CallNotAllowed = declare(entry{
+		code: "call_not_allowed", status: 403, layer: 2, retry: api.RetryNo,
+		meaning: "The credential does not allow this method and path.",
+		varies:  "The hint lists the credential's allow rules.",
+	})
+	CredentialNotYours = declare(entry{
+		code: "credential_not_yours", status: 403, layer: 2, retry: api.RetryNo,
+		meaning: "The credential requires a registered agent or one that holds a task, and the token does not act as such an agent.",
+		varies:  "The hint names the unmet condition.",
+	})
+	upstreamFailed = declare(entry{
+		code: "upstream_failed", status: 502, layer: 2, retry: api.RetryLater,
+		meaning: "The credential's origin is unreachable, or closed the connection before responding. It may have received the call.",
+		hint:    "retry if the call is safe to repeat",
+	})
+	UpstreamTimeout = declare(entry{
+		code: "upstream_timeout", status: 504, layer: 2, retry: api.RetryLater,
+		meaning: "The credential's origin accepted the call but did not respond in time.",
+		hint:    "retry if the call is safe to repeat; see docs/limits.md for the timeouts",
+	})
+	UpstreamAddressRefused = declare(entry{
+		code: "upstream_address_refused", status: 502, layer: 2, retry: api.RetryNo,
+		meaning: "The origin's host name resolves to a private or local address. The proxy sends secrets to such an address only if the origin is an IP address.",
+		hint:    "if this is intended, store the credential with the IP address as its origin",
+	})
+	// The detail gives only the target's host, because the full URL may contain a secret.
+	UpstreamRedirectRefused = declare(entry{
+		code: "upstream_redirect_refused", status: 502, layer: 2, retry: api.RetryNo,
+		meaning: "The credential's origin redirected to a different origin. The proxy sends a secret only to its own origin.",
+		hint:    "if agents need the redirect target, store a credential for it",
+	})
+	callTooLarge = declare(entry{
+		code: "call_too_large", status: 413, layer: 2, retry: api.RetryNo,
+		meaning: "The body of the proxied call exceeds the size limit.",
+		hint:    "send it in parts; see docs/limits.md for the limit",
+	})
+	CallsFull = declare(entry{
+		code: "calls_full", status: 503, layer: 2, retry: api.RetryLater,
+		meaning: "The node cannot write audit records for proxied calls, so it rejects new calls.",
+		hint:    "retry later; run quorate doctor to find out why the control shard is not accepting writes",
+	})
+	upstreamBusy = declare(entry{
+		code: "upstream_busy", status: 429, layer: 2, retry: api.RetryLater,
+		meaning: "The credential's origin asked clients to back off, so all calls to it are paused.",
+		hint:    "retry after the delay in the Retry-After header",
+	})
+	budgetSpent = declare(entry{
+		code: "budget_spent", status: 429, layer: 2, retry: api.RetryLater,
+		meaning: "A budget that applies to the call is exhausted for the current minute or day.",
+		hint:    "wait for the budget to reset, or ask an administrator to raise it; see quorate budget list",
+	})
+	BudgetBusy = declare(entry{
+		code: "budget_busy", status: 429, layer: 2, retry: api.RetryLater,
+		meaning: "The call timed out waiting for a slot under a budget's concurrency limit.",
+		hint:    "retry later",
+	})
+	budgetNotFound = declare(entry{
+		code: "budget_not_found", status: 404, layer: 2, retry: api.RetryNo,
+		meaning: "No budget has this name.",
+		hint:    "run quorate budget list to see the names",
+	})
+	InvalidBudget = declare(entry{
+		code: "invalid_budget", status: 422, layer: 2, retry: api.RetryNo,
+		meaning: "The budget definition is invalid.",
+		noHint:  inDetail,
+	})
+	InvalidWebhook = declare(entry{
+		code: "invalid_webhook", status: 422, layer: 2, retry: api.RetryNo,
+		meaning: "The webhook or push notification configuration has a missing or invalid field.",
+		noHint:  inDetail,
+	})
+	NoWebhook = declare(entry{
+		code: "no_webhook", status: 404, layer: 2, retry: api.RetryNo,
+		meaning: "The webhook does not exist, or the host is not on the allowlist.",
+		hint:    "run `quorate webhook list` to see the webhooks and allowed hosts",
+	})
+	HostNotListed = declare(entry{
+		code: "host_not_listed", status: 403, layer: 2, retry: api.RetryNo,
+		meaning: "The host is not on the webhook allowlist. A private address must be listed explicitly.",
+		varies:  "The hint gives the command that adds the host.",
+	})
+	outletsFull = declare(entry{
+		code: "outlets_full", status: 429, layer: 2, retry: api.RetryLater,
+		meaning: "The cluster has reached its limit of push subscriptions for unfinished tasks.",
+		hint:    "poll or stream the tasks instead",
+	})
+)
+
+func NoKeyForSecrets() *api.Error {
+	return clusterKeyNeeded.Errorf("this cluster has no key to encrypt secrets with")
+}
+
+func NoCredential(name string) *api.Error {
+	return credentialNotFound.Errorf("there is no credential %.80q", name)
+}
+
+func CredentialUndecryptable(name string) *api.Error {
+	return CredentialSealed.Errorf("cannot decrypt credential %s: it was encrypted with a different cluster key", name)
+}
+
+// RefusedCredential converts the ledger's rejection of a credential command to an API error.
+func RefusedCredential(name string, o ledger.Outcome) *api.Error {
+	switch o.Code {
+	case ledger.NotFound:
+		return NoCredential(name)
+	case ledger.Exists:
+		return revisionConflict.Errorf("credential %.80q: %s", name, o.Detail)
+	case ledger.BadState:
+		return keyIsChanging.Errorf("%s", o.Detail)
+	}
+	return RefusedChange(o)
+}
+
+func AmbiguousPath(why string) *api.Error { return unclearPath.Errorf("invalid proxy path: %s", why) }
+
+func UpstreamFailed(origin string, why error) *api.Error {
+	return upstreamFailed.Errorf("%s did not respond: %v", origin, why)
+}
+
+func CallTooLarge(limit int64) *api.Error {
+	return callTooLarge.Errorf("the body exceeds %d bytes", limit)
+}
+
+func UpstreamBusy(origin string, millis int64) *api.Error {
+	e := upstreamBusy.Errorf("%s asked clients to back off", origin)
+	e.After = int(max(millis, 1000))
+	return e
+}
+
+// BudgetSpent reports an exhausted budget that resets at until. Both times are ledger time.
+func BudgetSpent(name, limit string, until, now int64) *api.Error {
+	e := budgetSpent.Errorf("budget %s is exhausted: the limit is %s; it resets at %s", name, limit, time.UnixMilli(until).UTC().Format(time.RFC3339))
+	e.After = int(max(until-now, 1000))
+	return e
+}
+
+// RefusedWebhook converts the ledger's rejection of a webhook or push subscription command to an API
+// error.
+func RefusedWebhook(what string, o ledger.Outcome) *api.Error {
+	switch o.Code {
+	case ledger.NotFound:
+		return NoWebhook.Errorf("there is no %.300s", what)
+	case ledger.MailboxFull:
+		return outletsFull.Errorf("%s", o.Detail)
+	}
+	return RefusedChange(o)
+}
+
+func NoBudget(name string) *api.Error { return budgetNotFound.Errorf("there is no budget %.80q", name) }
