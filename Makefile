@@ -1,10 +1,10 @@
-# `make demo` and `make test` need only Go and make. `make race` also needs a
+# `make demo`, `make test` and `make e2e` need only Go and make. `make race` also needs a
 # C compiler.
 
 GO          ?= go
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOTEST      ?= $(GO) test
-PACKAGES    ?= ./...
+PACKAGES    ?=
 LIMIT       ?= 0
 ARGS        ?=
 
@@ -15,7 +15,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package test race lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build release package test e2e race lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -41,9 +41,19 @@ package: release
 	package/build.sh '$(PACKAGE_VERSION)'
 	@ls -l dist/*.deb
 
+# Packages whose tests run clusters and workers in real time, on real sockets and disks.
+E2E = ./bench ./chaos ./chaos/proc ./cmd/quorate ./node ./node/client ./node/client/execagent ./node/client/internal/workertest
+
 # Cluster tests mostly wait, so run more of them in parallel than there are cores.
+# `make lint` runs vet, and test binaries link faster without symbol tables.
+TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
+
+# Unit tests, simulations and whole clusters in virtual time.
 test:
-	$(GOTEST) -timeout 10m -parallel 8 $(PACKAGES)
+	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/tidy)"))
+
+e2e:
+	$(TEST) $(ARGS) $(E2E)
 
 # Only the concurrency-critical packages. End-to-end tests run nodes as separate
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,

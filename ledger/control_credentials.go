@@ -96,7 +96,7 @@ func (x *Credential) bad() string {
 	}
 	switch {
 	case x.Name == "" || x.Origin == "" || x.Header == "" || x.Key == "" || len(x.Sealed) == 0:
-		return "a credential needs a name, an origin, a header and a sealed secret"
+		return "a credential needs a name, an origin, a header and an encrypted secret"
 	case len(x.CA) > MaxCABytes || long > maxNameBytes || many > maxCredentialSet || len(x.Sealed) > maxSealedBytes:
 		return fmt.Sprintf("a credential field is too long, or a list has more than %d entries", maxCredentialSet)
 	}
@@ -127,7 +127,7 @@ func (c *Control) storeCredential(x *Credential, stale bool) Outcome {
 		return invalid(detail)
 	}
 	if c.keyRetired(x.Key) {
-		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
+		return Outcome{Code: BadState, Detail: "the secret is encrypted with a retired cluster key; retry the request"}
 	}
 	now := *x
 	old, known := c.credentials.value(x.Name)
