@@ -1,15 +1,17 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"runtime"
-	"sync"
+	"slices"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
 	qclient "github.com/quorate/quorate/node/client"
@@ -52,91 +54,51 @@ type ActionsReport struct {
 	Refused             int64     `json:"refused_or_lost"`
 }
 
-func (c ActionsConfig) withDefaults() (ActionsConfig, error) {
-	if c.Duration == 0 {
-		c.Duration = 10 * time.Second
-	}
-	if c.WarmUp == 0 {
-		c.WarmUp = 2 * time.Second
-	}
-	if c.Batch == 0 {
-		c.Batch = 128
-	}
-	if c.Agents == 0 {
-		c.Agents = 6
-		if c.Rate == 0 {
-			c.Agents = 12
-		}
-	}
-	if c.Out == nil {
-		c.Out = io.Discard
-	}
-	if c.Batch < 1 || c.Batch > api.MaxBatch || c.Agents < 1 || c.Agents > 1024 || c.Rate < 0 || c.Rate > maxRate || c.Duration < 0 || c.Duration > maxDuration {
-		return c, errors.New("bench: actions: batch and agents must be 1 to 1024, rate at most 1000000, and duration at most 1h")
-	}
-	return c, nil
-}
-
 // Actions measures exactly_once actions on three node processes.
 func Actions(ctx context.Context, cfg ActionsConfig) (ActionsReport, error) {
-	cfg, err := cfg.withDefaults()
-	if err != nil {
+	cfg.Duration, cfg.WarmUp, cfg.Batch = cmp.Or(cfg.Duration, 10*time.Second), cmp.Or(cfg.WarmUp, 2*time.Second), cmp.Or(cfg.Batch, 128)
+	if cfg.Rate == 0 {
+		cfg.Agents = cmp.Or(cfg.Agents, 12)
+	}
+	cfg.Agents = cmp.Or(cfg.Agents, 6)
+	if err := errors.Join(within("batch", cfg.Batch, 1, api.MaxBatch), within("agents", cfg.Agents, 1, 1024),
+		within("rate", cfg.Rate, 0, maxRate), within("duration", cfg.Duration, 0, maxDuration)); err != nil {
 		return ActionsReport{}, err
 	}
-	return report(ctx, proc.Config{Binary: cfg.Binary, Shards: -1, Args: []string{"--auto-approve", "bench:action"}}, cfg.Profile, cfg.Out, cfg.JSON, func(c *callers) (ActionsReport, error) {
-		return (&actions{cfg: cfg, callers: c}).run(ctx)
+	nodes := proc.Config{Binary: cfg.Binary, Shards: -1, Args: []string{"--auto-approve", "bench:action"}}
+	return onNodes(ctx, nodes, output{cfg.Profile, cfg.JSON, cfg.Out}, func(cluster *proc.Cluster) (ActionsReport, error) {
+		clients, err := dial(cluster, cfg.Agents, qclient.Config{Patience: callTimeout})
+		if err != nil {
+			return ActionsReport{}, err
+		}
+		defer clients.close()
+		m := &actions{cfg: cfg, callers: newCallers(cluster)}
+		got, err := m.run(ctx, cfg.Agents, cfg.WarmUp, cfg.Duration, func(ctx context.Context, i int) { m.agent(ctx, clients[i], fmt.Sprint("bench-", i+1)) })
+		return ActionsReport{Rate: cfg.Rate, Batch: cfg.Batch, Agents: cfg.Agents, Seconds: got.seconds, Confirmed: got.completed, PerSecond: got.perSecond,
+			Go: m.takeLag.quantiles(), Latency: m.endLag.quantiles(), NodesCoreMicros: got.nodesMicros,
+			GeneratorCoreMicros: got.generatorMicros, Cores: runtime.NumCPU(), Refused: m.refused.Load()}, err
 	})
 }
 
 // actions is the state shared by the agents of one run.
 type actions struct {
 	*callers
-	cfg    ActionsConfig
-	goLag  latencies
-	endLag latencies
-}
-
-func (m *actions) run(ctx context.Context) (ActionsReport, error) {
-	work, stop := context.WithCancel(ctx)
-	defer stop()
-	var agents sync.WaitGroup
-	urls := m.cluster.URLs()
-	for i := range m.cfg.Agents {
-		c, err := qclient.New(qclient.Config{URLs: startingAt(urls, i), Patience: callTimeout})
-		if err != nil {
-			return ActionsReport{}, err
-		}
-		defer c.Close()
-		agents.Go(func() { m.agent(work, c, fmt.Sprint("bench-", i+1)) })
-	}
-	got, err := m.measure(ctx, m.cfg.WarmUp, m.cfg.Duration, &m.endLag)
-	stop()
-	agents.Wait()
-	if err != nil {
-		return ActionsReport{}, err
-	}
-	return ActionsReport{Rate: m.cfg.Rate, Batch: m.cfg.Batch, Agents: m.cfg.Agents, Seconds: got.seconds, Confirmed: got.completed, PerSecond: got.perSecond,
-		Go: m.goLag.quantiles(), Latency: m.endLag.quantiles(), NodesCoreMicros: got.nodesMicros,
-		GeneratorCoreMicros: got.generatorMicros, Cores: runtime.NumCPU(), Refused: m.refused.Load()}, nil
+	cfg ActionsConfig
 }
 
 // take returns an agent's next batch of actions and their scheduled times. In an open loop, it
 // waits until one is due.
 func (m *actions) take(ctx context.Context) (first int64, dues []time.Duration) {
 	if m.cfg.Rate == 0 {
-		dues = make([]time.Duration, m.cfg.Batch)
-		now := m.since()
-		for i := range dues {
-			dues[i] = now
-		}
+		dues = slices.Repeat([]time.Duration{m.Since()}, m.cfg.Batch)
 		return m.next.Add(int64(len(dues))) - int64(len(dues)), dues
 	}
 	due := func(seq int64) time.Duration { return time.Duration(seq * int64(time.Second) / int64(m.cfg.Rate)) }
 	for {
-		next, now := m.next.Load(), m.since()
+		next, now := m.next.Load(), m.Since()
 		ready := int64(now.Seconds()*float64(m.cfg.Rate)) - next + 1
 		if ready <= 0 {
-			if !pause(ctx, due(next)-now) {
+			if !harness.Sleep(ctx, due(next)-now) {
 				return 0, nil
 			}
 			continue
@@ -166,15 +128,13 @@ func (m *actions) agent(ctx context.Context, c *qclient.Client, id string) {
 		}
 		verdicts, err := c.DeclareBatch(ctx, list)
 		if err != nil {
-			if ctx.Err() != nil {
-				return
+			if ctx.Err() == nil {
+				m.refused.Add(int64(len(list)))
 			}
-			if m.refused.Add(int64(len(list))); !pause(ctx, retryPause) {
-				return
-			}
+			harness.Sleep(ctx, retryPause)
 			continue
 		}
-		m.record(&m.goLag, dues)
+		m.Taken(dues)
 		settle := make([]api.Settlement, 0, len(verdicts))
 		for _, v := range verdicts {
 			if v.Decision == api.DecisionGo {
@@ -186,32 +146,21 @@ func (m *actions) agent(ctx context.Context, c *qclient.Client, id string) {
 		done, err := c.Settle(context.WithoutCancel(ctx), id, settle) // confirm every approved action, even during shutdown
 		for _, v := range done {
 			if v.Error == nil {
-				m.done.Add(1)
+				m.completed.Add(1)
 			} else {
 				m.refused.Add(1)
 			}
 		}
 		if err == nil {
-			m.record(&m.endLag, dues[:len(done)])
+			m.record(&m.endLag, m.Since(), dues[:len(done)])
 		}
 	}
 }
 
 func (r ActionsReport) print(out io.Writer) {
-	load := "closed loop"
-	if r.Rate > 0 {
-		load = fmt.Sprintf("open loop, %d/s", r.Rate)
-	}
-	fmt.Fprintf(out, "three nodes, exactly_once: intent with its lease, and confirmation, each fsynced on a quorum; %d agents, batches of up to %d, %s; %d cores\n", r.Agents, r.Batch, load, r.Cores)
+	fmt.Fprintf(out, "three nodes, exactly_once: intent with its lease, and confirmation, each fsynced on a quorum; %d agents, batches of up to %d, %s; %d cores\n", r.Agents, r.Batch, describeLoop(r.Rate), r.Cores)
 	fmt.Fprintf(out, "  actions               %.0f /s (%d in %.1f s)\n", r.PerSecond, r.Confirmed, r.Seconds)
-	for _, l := range []struct {
-		name string
-		q    Quantiles
-	}{{"go", r.Go}, {"confirmed", r.Latency}} {
-		fmt.Fprintf(out, "  %-21s p50 %.1f  p99 %.1f  p99.9 %.1f  max %.1f ms after it was due\n", l.name, l.q.P50Millis, l.q.P99Millis, l.q.P999Millis, l.q.MaxMillis)
-	}
-	fmt.Fprintf(out, "  CPU per action        nodes %.1f core-µs, generator %.1f core-µs\n", r.NodesCoreMicros, r.GeneratorCoreMicros)
-	if r.Refused > 0 {
-		fmt.Fprintf(out, "  refused or lost       %d\n", r.Refused)
-	}
+	r.Go.printSinceDue(out, "go")
+	r.Latency.printSinceDue(out, "confirmed")
+	printCost(out, "action", r.NodesCoreMicros, r.GeneratorCoreMicros, r.Refused)
 }

@@ -1,70 +1,40 @@
 package bench
 
 import (
-	"bufio"
-	"encoding/json"
+	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"text/tabwriter"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 func saveLines(path string, lines []SuiteLine) error {
-	f, err := os.Create(filepath.Clean(path))
-	if err != nil {
-		return fmt.Errorf("bench: %w", err)
+	var b bytes.Buffer
+	if err := harness.WriteLines(&b, lines...); err != nil {
+		return err
 	}
-	enc := json.NewEncoder(f)
-	for _, l := range lines {
-		if err := enc.Encode(l); err != nil {
-			_ = f.Close() // report the first error
-			return fmt.Errorf("bench: %s: %w", path, err)
-		}
-	}
-	if err := f.Close(); err != nil {
-		return fmt.Errorf("bench: %w", err)
-	}
-	return nil
+	return os.WriteFile(path, b.Bytes(), 0o666)
 }
 
-// readSuite reads a file written by saveLines or by Suite's JSON output.
-func readSuite(path string) ([]SuiteLine, error) {
-	f, err := os.Open(filepath.Clean(path))
-	if err != nil {
-		return nil, fmt.Errorf("bench: %w", err)
+func (l SuiteLine) check() error {
+	if len(l.Runs) == 0 || l.Metric == "" {
+		return errors.New("no runs; expected output of `quorate bench suite`")
 	}
-	defer f.Close()
-	var lines []SuiteLine
-	in := bufio.NewScanner(f)
-	in.Buffer(nil, 1<<20)
-	for n := 1; in.Scan(); n++ {
-		var l SuiteLine
-		if err := json.Unmarshal(in.Bytes(), &l); err != nil {
-			return nil, fmt.Errorf("bench: %s: line %d: %w", path, n, err)
-		}
-		if len(l.Runs) == 0 || l.Metric == "" {
-			return nil, fmt.Errorf("bench: %s: line %d has no runs; expected output of `quorate bench suite`", path, n)
-		}
-		lines = append(lines, l)
-	}
-	if err := in.Err(); err != nil {
-		return nil, fmt.Errorf("bench: %s: %w", path, err)
-	}
-	return lines, nil
+	return nil
 }
 
 // Compare prints the change in each metric common to two Suite result files, and whether it exceeds
 // the noise. Both files must come from the same machine under the same conditions. Across machines,
 // only the ratios reported by bench/peers are comparable.
 func Compare(out io.Writer, before, after string) error {
-	old, err := readSuite(before)
-	if err != nil {
-		return err
-	}
-	now, err := readSuite(after)
-	if err != nil {
+	old, errBefore := harness.ReadLines(before, SuiteLine.check)
+	now, errAfter := harness.ReadLines(after, SuiteLine.check)
+	if err := cmp.Or(errBefore, errAfter); err != nil {
 		return err
 	}
 	t := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
@@ -91,8 +61,5 @@ func Compare(out io.Writer, before, after string) error {
 	if !found {
 		return fmt.Errorf("bench: %s and %s have no metric in common", before, after)
 	}
-	if err := t.Flush(); err != nil {
-		return fmt.Errorf("bench: %w", err)
-	}
-	return nil
+	return t.Flush()
 }

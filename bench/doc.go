@@ -14,7 +14,7 @@
 //   - [Embedded]: lifecycles with the load in the leader's process, as in a program that embeds a
 //     node.
 //   - [Skew]: load sent to one node compared with balanced load, on the same cluster.
-//   - [Submits]: closed-loop submissions over HTTP or streams.
+//   - [Submits], [Reservations] and [Actions]: the throughput of one kind of request.
 //   - [Calls]: the overhead of the credential proxy.
 //   - [Idle]: the resource use of idle nodes and agents.
 //   - [Curve]: lifecycles at several rates. Like Lifecycle, it can plot to SVG or PNG.

@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	builtIn   string // removed by TestMain
-	buildOnce = sync.OnceValues(func() (string, error) { return proc.Build(context.Background(), builtIn) })
+	buildDir  string // removed by TestMain
+	buildOnce = sync.OnceValues(func() (string, error) { return proc.Build(context.Background(), buildDir) })
 )
 
 // executable builds quorate from this source tree once and returns its path.
@@ -31,24 +31,24 @@ func executable(t *testing.T) string {
 
 func TestMain(m *testing.M) {
 	var err error
-	if builtIn, err = os.MkdirTemp("", "bench"); err != nil {
+	if buildDir, err = os.MkdirTemp("", "bench"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	code := m.Run()
-	_ = os.RemoveAll(builtIn)
+	_ = os.RemoveAll(buildDir)
 	os.Exit(code)
 }
 
-// TestLifecycleForReal briefly benchmarks three real nodes, at full speed and then at a fixed rate
+// TestLifecycleOnProcesses briefly benchmarks three real nodes, at full speed and then at a fixed rate
 // with a kill. It checks that nothing is lost and that metrics are reported. Their values depend on
 // the machine and are not checked.
-func TestLifecycleForReal(t *testing.T) {
+func TestLifecycleOnProcesses(t *testing.T) {
 	t.Parallel()
 	binary := executable(t)
 	for _, cfg := range []LifecycleConfig{
-		{Duration: time.Second, WarmUp: 200 * time.Millisecond},
-		{Duration: 3 * time.Second, WarmUp: 200 * time.Millisecond, Rate: 500, Kill: true},
+		{Duration: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond},
+		{Duration: 2 * time.Second, WarmUp: 200 * time.Millisecond, Rate: 500, Kill: true},
 	} {
 		var out bytes.Buffer
 		cfg.Binary, cfg.JSON, cfg.Out = binary, true, &out
@@ -69,8 +69,8 @@ func TestLifecycleForReal(t *testing.T) {
 	}
 }
 
-// TestIdleForReal checks that idle metrics are reported.
-func TestIdleForReal(t *testing.T) {
+// TestIdleOnProcesses checks that idle metrics are reported.
+func TestIdleOnProcesses(t *testing.T) {
 	t.Parallel()
 	binary := executable(t)
 	r, err := Idle(t.Context(), IdleConfig{Binary: binary, Shards: 2, Settle: time.Millisecond, Duration: 200 * time.Millisecond})
@@ -78,7 +78,7 @@ func TestIdleForReal(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	if _, err := Idle(t.Context(), IdleConfig{Binary: binary, Duration: maxDuration + 1}); err == nil {
-		t.Error("a measurement of more than an hour was begun")
+		t.Error("a duration of more than an hour was accepted")
 	}
 }
 
@@ -92,7 +92,7 @@ func TestEdgePresetIsSmall(t *testing.T) {
 	}
 	for _, n := range r.Nodes {
 		if n.OwnMiB > 32 || n.OwnMiB < 5 {
-			t.Errorf("%s has %.1f MiB resident, %.1f of its own", n.NodeID, n.RSSMiB, n.OwnMiB)
+			t.Errorf("%s has %.1f MiB resident, %.1f excluding the executable; want 5 to 32", n.NodeID, n.RSSMiB, n.OwnMiB)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestIdleAgents(t *testing.T) {
 		t.Errorf("%+v, %v: %s", r, err, out.Bytes())
 	}
 	if _, err := Idle(t.Context(), IdleConfig{Binary: binary, Agents: maxAgents + 1}); err == nil {
-		t.Error("one agent over the limit was connected")
+		t.Error("an agent count over the limit was accepted")
 	}
 }
 
@@ -131,7 +131,7 @@ func TestSubmits(t *testing.T) {
 	}
 	if _, err := Submits(t.Context(), SubmitsConfig{Connections: maxAgents + 1, Batch: maxBatch + 1, PayloadBytes: maxPayload + 1, Via: "mail", Duration: -1}); err == nil ||
 		strings.Count(err.Error(), "want") != 5 {
-		t.Errorf("not every mistake is told at once: %v", err)
+		t.Errorf("the error does not list all five invalid settings: %v", err)
 	}
 }
 
@@ -147,6 +147,7 @@ func TestActions(t *testing.T) {
 
 // TestCalls checks that every call succeeds and is recorded, and that metrics are reported.
 func TestCalls(t *testing.T) {
+	t.Parallel()
 	r, err := Calls(t.Context(), CallsConfig{Binary: executable(t), Duration: 100 * time.Millisecond, Connections: 4, Streams: 8})
 	if err != nil || r.PerSecond <= 0 || r.ThroughMillis <= 0 || r.Recorded < 100 {
 		t.Errorf("%+v, %v", r, err)

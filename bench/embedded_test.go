@@ -6,20 +6,20 @@ import (
 )
 
 func TestEmbeddedLimits(t *testing.T) {
-	if _, err := (EmbeddedConfig{Duration: maxDuration, WarmUp: maxDuration, Window: maxWindow}).checked(); err != nil {
+	if _, err := (EmbeddedConfig{Duration: maxDuration, WarmUp: maxDuration, Window: maxWindow}).withDefaults(); err != nil {
 		t.Errorf("at the limits: %v", err)
 	}
 	for _, cfg := range []EmbeddedConfig{{Duration: maxDuration + 1}, {WarmUp: maxDuration + 1}, {Window: maxWindow + 1}, {Duration: -1}} {
 		if _, err := Embedded(t.Context(), cfg); err == nil {
-			t.Errorf("%+v was taken", cfg)
+			t.Errorf("%+v was accepted", cfg)
 		}
 	}
 }
 
-// TestEmbeddedForReal benchmarks an in-process leader with two followers. It checks that tasks
+// TestEmbeddedOnProcesses benchmarks an in-process leader with two followers. It checks that tasks
 // complete and that CPU usage is reported.
-func TestEmbeddedForReal(t *testing.T) {
-	r, err := Embedded(t.Context(), EmbeddedConfig{Binary: executable(t), Duration: time.Second, WarmUp: 200 * time.Millisecond, Window: 512})
+func TestEmbeddedOnProcesses(t *testing.T) {
+	r, err := Embedded(t.Context(), EmbeddedConfig{Binary: executable(t), Duration: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond, Window: 512})
 	if err != nil {
 		t.Fatal(err)
 	}

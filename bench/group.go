@@ -1,7 +1,7 @@
 package bench
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 )
 
@@ -73,7 +74,7 @@ type member struct {
 	name string
 	cmd  *exec.Cmd
 	in   io.WriteCloser
-	out  *bufio.Scanner
+	out  *json.Decoder
 	log  string
 }
 
@@ -122,41 +123,31 @@ func startMember(command []string, a GroupArgs) (*member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
-	m.out = bufio.NewScanner(out)
-	m.out.Buffer(nil, 1<<20) // a histogram is some tens of kilobytes
+	m.out = json.NewDecoder(out)
 	if err := m.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
 	return m, nil
 }
 
-// ask sends a command and waits for the response. If ctx is done first, it kills the process, whose
+// request sends a command and waits for the response. If ctx is done first, it kills the process, whose
 // responses would be out of sync.
-func (m *member) ask(ctx context.Context, o groupCommand) (groupResponse, error) {
-	var a groupResponse
-	b, err := json.Marshal(o)
-	if err != nil {
-		return a, fmt.Errorf("bench: %w", err)
-	}
+func (m *member) request(ctx context.Context, command groupCommand) (groupResponse, error) {
+	var resp groupResponse
 	stop := context.AfterFunc(ctx, func() { _ = m.cmd.Process.Kill() })
 	defer stop()
-	if _, err = m.in.Write(append(b, '\n')); err == nil {
-		if m.out.Scan() {
-			err = json.Unmarshal(m.out.Bytes(), &a)
-		} else if err = m.out.Err(); err == nil {
-			err = io.ErrUnexpectedEOF
-		}
+	err := json.NewEncoder(m.in).Encode(command)
+	if err == nil {
+		err = m.out.Decode(&resp)
 	}
-	if ctx.Err() != nil {
-		err = ctx.Err()
-	}
-	if err == nil && a.Error != "" {
-		err = errors.New(a.Error)
+	err = cmp.Or(ctx.Err(), err)
+	if err == nil && resp.Error != "" {
+		err = errors.New(resp.Error)
 	}
 	if err != nil {
-		return a, fmt.Errorf("bench: %s: %s: %w; end of its log:\n%s", m.name, o.Do, err, proc.LogTail(m.log, 2048))
+		return resp, fmt.Errorf("bench: %s: %s: %w; end of its log:\n%s", m.name, command.Do, err, proc.LogTail(m.log, 2048))
 	}
-	return a, nil
+	return resp, nil
 }
 
 // balance waits until every shard has its intended leader.
@@ -164,27 +155,27 @@ func (g *Group) balance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, electWait)
 	defer cancel()
 	for {
-		right := 0
+		balanced := 0
 		for i, m := range g.members {
-			if _, err := m.ask(ctx, groupCommand{Do: "balance"}); err != nil {
+			if _, err := m.request(ctx, groupCommand{Do: "balance"}); err != nil {
 				return err
 			}
-			a, err := m.ask(ctx, groupCommand{Do: "leads"})
+			resp, err := m.request(ctx, groupCommand{Do: "leads"})
 			if err != nil {
 				return err
 			}
-			for _, shard := range a.Leads {
+			for _, shard := range resp.Leads {
 				if int(shard)%len(g.members) == i {
-					right++
+					balanced++
 				}
 			}
 		}
-		if right == g.cfg.Shards {
+		if balanced == g.cfg.Shards {
 			return nil
 		}
 		// Elections and transfers are asynchronous, so poll.
-		if !pause(ctx, retryPause) {
-			return fmt.Errorf("bench: only %d of %d shards have their intended leader after %v", right, g.cfg.Shards, electWait)
+		if !harness.Sleep(ctx, retryPause) {
+			return fmt.Errorf("bench: only %d of %d shards have their intended leader after %v", balanced, g.cfg.Shards, electWait)
 		}
 	}
 }
@@ -206,30 +197,30 @@ func (g *Group) Load(ctx context.Context, spec LoadSpec) (LoadReport, error) {
 		return rep, fmt.Errorf("bench: cannot divide %d clients evenly among %d processes", spec.Clients, loaders)
 	}
 	spec.Clients /= loaders
-	answers := make([]groupResponse, len(g.members))
+	responses := make([]groupResponse, len(g.members))
 	errs := make([]error, len(g.members))
 	var wg sync.WaitGroup
 	for i, m := range g.members {
-		wg.Go(func() { answers[i], errs[i] = m.ask(ctx, groupCommand{Do: "load", Load: &spec}) })
+		wg.Go(func() { responses[i], errs[i] = m.request(ctx, groupCommand{Do: "load", Load: &spec}) })
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
 		return rep, err
 	}
-	hist := hdrhistogram.New(1, maxLatency.Microseconds(), latencyDigits)
+	hist := newHistogram()
 	var acked int64
 	var cpu time.Duration
-	for _, a := range answers {
-		if a.Load == nil {
+	for _, resp := range responses {
+		if resp.Load == nil {
 			return rep, errors.New("bench: a process responded without a result")
 		}
-		rep.PerSecond += float64(a.Load.Acked) / a.Load.Seconds
-		acked += a.Load.Acked
-		cpu += a.Load.CPU
-		if len(a.Load.Hist) == 0 {
+		rep.PerSecond += float64(resp.Load.Acked) / resp.Load.Seconds
+		acked += resp.Load.Acked
+		cpu += resp.Load.CPU
+		if len(resp.Load.Hist) == 0 {
 			continue
 		}
-		h, err := hdrhistogram.Decode(a.Load.Hist)
+		h, err := hdrhistogram.Decode(resp.Load.Hist)
 		if err != nil {
 			return rep, fmt.Errorf("bench: histogram: %w", err)
 		}

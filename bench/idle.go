@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
 	qclient "github.com/quorate/quorate/node/client"
@@ -51,116 +51,78 @@ type IdleNode struct {
 	OwnMiB      float64 `json:"own_mib"` // RSS excluding the mapped executable
 }
 
-// check applies the defaults, validates cfg and returns the nodes' arguments.
-func (cfg *IdleConfig) check() ([]string, error) {
+// Idle measures the CPU and memory use of three idle node processes.
+func Idle(ctx context.Context, cfg IdleConfig) (IdleReport, error) {
 	var args []string
 	if cfg.Preset != "" {
 		args = []string{"--preset", cfg.Preset}
 		cfg.Shards = cmp.Or(cfg.Shards, 1)
 	}
-	cfg.Shards = cmp.Or(cfg.Shards, 4)
-	cfg.Settle, cfg.Duration = cmp.Or(cfg.Settle, 5*time.Second), cmp.Or(cfg.Duration, 20*time.Second)
-	if cfg.Duration > maxDuration || cfg.Settle > maxDuration {
-		return nil, fmt.Errorf("bench: duration %v, settle %v: want at most %v", cfg.Duration, cfg.Settle, maxDuration)
-	}
-	if cfg.Agents < 0 || cfg.Agents > maxAgents {
-		return nil, fmt.Errorf("bench: idle: agents %d: want 0 to %d", cfg.Agents, maxAgents)
-	}
-	if cfg.Sessions < 0 || cfg.Sessions > maxAgents {
-		return nil, fmt.Errorf("bench: idle: sessions %d: want 0 to %d", cfg.Sessions, maxAgents)
-	}
-	if cfg.Beating < 0 || cfg.Beating > maxBeating {
-		return nil, fmt.Errorf("bench: idle: heartbeats of %d agents: want 0 to %d", cfg.Beating, maxBeating)
-	}
-	return args, nil
-}
-
-// Idle measures the CPU and memory use of three idle node processes.
-func Idle(ctx context.Context, cfg IdleConfig) (IdleReport, error) {
-	args, err := cfg.check()
-	if err != nil {
+	cfg.Shards, cfg.Settle, cfg.Duration = cmp.Or(cfg.Shards, 4), cmp.Or(cfg.Settle, 5*time.Second), cmp.Or(cfg.Duration, 20*time.Second)
+	if err := errors.Join(within("duration", max(cfg.Duration, 0), 0, maxDuration), within("settle", max(cfg.Settle, 0), 0, maxDuration),
+		within("agents", cfg.Agents, 0, maxAgents), within("sessions", cfg.Sessions, 0, maxAgents),
+		within("heartbeat agents", cfg.Beating, 0, maxHeartbeatAgents), within("heartbeats per request", cfg.Together, 0, api.MaxBatch)); err != nil {
 		return IdleReport{}, err
 	}
-	if cfg.Profile != "" {
-		args = append(args, "--profile", cfg.Profile)
-	}
-	if cfg.Together < 0 || cfg.Together > api.MaxBatch {
-		return IdleReport{}, fmt.Errorf("bench: idle: %d heartbeats per request: want at most %d", cfg.Together, api.MaxBatch)
-	}
-	c, err := proc.Start(ctx, proc.Config{Binary: cfg.Binary, Shards: cfg.Shards, Args: args})
-	if err != nil {
-		return IdleReport{}, fmt.Errorf("bench: %w", err)
-	}
-	defer c.Close()
-	r := IdleReport{TaskShards: cfg.Shards, Agents: cfg.Agents, Sessions: cfg.Sessions, Beating: cfg.Beating}
-	if err := sessions(ctx, c, cfg.Sessions); err != nil {
-		return r, err
-	}
-	disconnect, err := connectIdleAgents(ctx, c, cfg.Agents)
-	if err != nil {
-		return r, err
-	}
-	defer disconnect()
-	silence, err := startHeartbeats(ctx, c, cfg.Beating, cfg.Together)
-	if err != nil {
-		return r, err
-	}
-	defer silence()
-	if !pause(ctx, cfg.Settle) {
-		return r, ctx.Err()
-	}
-	before, err := cpus(c)
-	if err != nil {
-		return r, err
-	}
-	start, self := time.Now(), selfCPU()
-	if !pause(ctx, cfg.Duration) {
-		return r, ctx.Err()
-	}
-	self = selfCPU() - self
-	after, err := cpus(c)
-	if err != nil {
-		return r, err
-	}
-	r.Seconds = time.Since(start).Seconds()
-	r.GeneratorPercent = 100 * self.Seconds() / r.Seconds
-	for i, n := range c.Nodes() {
-		rss, err := n.Process().RSS()
-		own, err2 := n.Process().OwnRSS()
-		if err = errors.Join(err, err2); err != nil {
-			return r, fmt.Errorf("bench: %w", err)
-		}
-		r.Nodes = append(r.Nodes, IdleNode{n.ID, 100 * (after[i] - before[i]).Seconds() / r.Seconds, float64(rss) / (1 << 20), float64(own) / (1 << 20)})
-	}
-	if cfg.Beating > 0 {
-		if r.BestMillis, err = bestAgent(ctx, c); err != nil {
-			return r, err
-		}
-	}
-	if cfg.Profile != "" {
-		if err := c.Stop(ctx); err != nil { // nodes write their profiles at shutdown
-			return r, fmt.Errorf("bench: %w", err)
-		}
-	}
-	return r, r.print(cfg)
+	nodes := proc.Config{Binary: cfg.Binary, Shards: cfg.Shards, Args: args}
+	return onNodes(ctx, nodes, output{cfg.Profile, cfg.JSON, cfg.Out}, func(c *proc.Cluster) (IdleReport, error) { return measureIdle(ctx, cfg, c) })
 }
 
-// sessionHolds is the duration of a session's lease and file reservation.
-const sessionHolds = 15 * time.Minute
-
-// sessions registers n coding agents the way their hooks do. Each holds a task and reserves one
-// file in a shared repository.
-func sessions(ctx context.Context, c *proc.Cluster, n int) error {
-	q, err := qclient.New(qclient.Config{URLs: c.URLs()})
+func measureIdle(ctx context.Context, cfg IdleConfig, c *proc.Cluster) (IdleReport, error) {
+	r := IdleReport{TaskShards: cfg.Shards, Agents: cfg.Agents, Sessions: cfg.Sessions, Beating: cfg.Beating}
+	clients, err := dial(c, len(c.Nodes()), qclient.Config{})
 	if err != nil {
-		return fmt.Errorf("bench: %w", err)
+		return r, err
 	}
-	defer q.Close()
+	defer clients.close()
+	var agents sync.WaitGroup
+	defer agents.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := startSessions(ctx, clients[0], cfg.Sessions); err != nil {
+		return r, err
+	}
+	if err := connectIdleAgents(ctx, &agents, c, cfg.Agents); err != nil {
+		return r, err
+	}
+	if err := startHeartbeats(ctx, &agents, clients, cfg.Beating, cfg.Together); err != nil {
+		return r, err
+	}
+	m := NewMeter(MeterConfig{})
+	harness.Sleep(ctx, cfg.Settle)
+	before, errBefore := m.mark(c.Nodes())
+	harness.Sleep(ctx, cfg.Duration)
+	after, errAfter := m.mark(c.Nodes())
+	if err := cmp.Or(ctx.Err(), errBefore, errAfter); err != nil {
+		return r, err
+	}
+	r.Seconds = (after.at - before.at).Seconds()
+	r.GeneratorPercent = 100 * (after.self - before.self).Seconds() / r.Seconds
+	for i, n := range c.Nodes() {
+		rss, err := n.Process().RSS()
+		own, errOwn := n.Process().OwnRSS()
+		if err = errors.Join(err, errOwn); err != nil {
+			return r, fmt.Errorf("bench: %w", err)
+		}
+		r.Nodes = append(r.Nodes, IdleNode{n.ID, 100 * (after.byNode[i] - before.byNode[i]).Seconds() / r.Seconds, float64(rss) / (1 << 20), float64(own) / (1 << 20)})
+	}
+	if cfg.Beating > 0 {
+		r.BestMillis, err = bestAgent(ctx, clients)
+	}
+	return r, err
+}
+
+// sessionLease is the duration of a session's lease and file reservation.
+const sessionLease = 15 * time.Minute
+
+// startSessions registers n coding agents the way their hooks do. Each holds a task and reserves one
+// file in a shared repository.
+func startSessions(ctx context.Context, q *qclient.Client, n int) error {
 	for i := range n {
 		id := fmt.Sprintf("session-%d", i+1)
-		_, err := q.Register(ctx, api.Manifest{AgentID: id, Capabilities: []api.Capability{{Action: "continue", Target: id}}})
+		_, err := q.Register(ctx, manifest(id, "continue:"+id))
 		if err == nil {
-			_, err = q.Submit(ctx, api.TaskSpec{Action: "continue", Target: id, LeaseSeconds: sessionHolds.Seconds()})
+			_, err = q.Submit(ctx, api.TaskSpec{Action: "continue", Target: id, LeaseSeconds: sessionLease.Seconds()})
 		}
 		var got api.Leases
 		if err == nil {
@@ -170,7 +132,7 @@ func sessions(ctx context.Context, c *proc.Cluster, n int) error {
 			err = fmt.Errorf("%s has no task", id)
 		}
 		if err == nil {
-			_, err = q.Reserve(ctx, api.NewReservation{AgentID: id, TaskID: got.Tasks[0].TaskID, Repository: "example.org/shop", Paths: []string{id + ".go"}, TTLSeconds: sessionHolds.Seconds()}, 0)
+			_, err = q.Reserve(ctx, api.NewReservation{AgentID: id, TaskID: got.Tasks[0].TaskID, Repository: "example.org/shop", Paths: []string{id + ".go"}, TTLSeconds: sessionLease.Seconds()}, 0)
 		}
 		if err != nil {
 			return fmt.Errorf("bench: sessions: %w", err)
@@ -179,65 +141,45 @@ func sessions(ctx context.Context, c *proc.Cluster, n int) error {
 	return nil
 }
 
-// connectIdleAgents connects n idle agents, each on its own connection, and waits until the nodes report all
-// of them.
-func connectIdleAgents(ctx context.Context, c *proc.Cluster, n int) (disconnect func(), err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	disconnect = func() {
-		cancel()
-		running.Wait()
+// connectIdleAgents connects n idle agents, each on its own connection, and waits until the nodes
+// report all of them. They disconnect when ctx is done.
+func connectIdleAgents(ctx context.Context, running *sync.WaitGroup, c *proc.Cluster, n int) error {
+	clients, err := dial(c, n, qclient.Config{})
+	if err != nil {
+		return err
 	}
-	urls := c.URLs()
-	for i := range n {
-		q, err := qclient.New(qclient.Config{URLs: startingAt(urls, i)})
-		if err != nil {
-			disconnect()
-			return nil, fmt.Errorf("bench: %w", err)
-		}
+	for i, q := range clients {
 		running.Go(func() {
 			defer q.Close()
-			_ = q.Work(ctx, api.Manifest{AgentID: fmt.Sprintf("idle-%d", i+1), Capabilities: []api.Capability{{Action: "bench", Target: "task"}}},
-				func(context.Context, *qclient.Task) (any, error) { return nil, nil })
+			_ = q.Work(ctx, manifest(fmt.Sprint("idle-", i+1), capability), func(context.Context, *qclient.Task) (any, error) { return nil, nil })
 		})
 	}
 	for connected := 0; connected < n; {
-		if !pause(ctx, 10*retryPause) {
-			disconnect()
-			return nil, fmt.Errorf("bench: %w", ctx.Err())
-		}
+		harness.Sleep(ctx, 10*retryPause)
 		connected = 0
-		for _, u := range urls {
-			m, err := scrape(ctx, http.DefaultClient, u, "quorate_l3_agent_sessions")
+		for _, node := range c.Nodes() {
+			m, err := scrape(ctx, node, "quorate_l3_agent_sessions")
 			if err != nil {
-				disconnect()
-				return nil, err
+				return err
 			}
 			connected += int(m.GetGauge().GetValue())
 		}
 	}
-	return disconnect, nil
+	return nil
 }
 
-func (r IdleReport) print(cfg IdleConfig) error {
-	if cfg.Out == nil {
-		return nil
-	}
-	if cfg.JSON {
-		return encode(cfg.Out, r)
-	}
-	fmt.Fprintf(cfg.Out, "three idle nodes, %d task shards and the control shard, %.0f s\n", r.TaskShards, r.Seconds)
+func (r IdleReport) print(out io.Writer) {
+	fmt.Fprintf(out, "three idle nodes, %d task shards and the control shard, %.0f s\n", r.TaskShards, r.Seconds)
 	if r.Agents > 0 {
-		fmt.Fprintf(cfg.Out, "  %d agents connected; the agents' process uses %.2f %% of a core\n", r.Agents, r.GeneratorPercent)
+		fmt.Fprintf(out, "  %d agents connected; the agents' process uses %.2f %% of a core\n", r.Agents, r.GeneratorPercent)
 	}
 	if r.Sessions > 0 {
-		fmt.Fprintf(cfg.Out, "  %d sessions of coding agents, each with a task and a file\n", r.Sessions)
+		fmt.Fprintf(out, "  %d sessions of coding agents, each with a task and a file\n", r.Sessions)
 	}
 	if r.Beating > 0 {
-		fmt.Fprintf(cfg.Out, "  %d agents send a heartbeat every %.0f s; a best-agent query over HTTP takes %.1f ms (p50)\n", r.Beating, beatEvery.Seconds(), r.BestMillis)
+		fmt.Fprintf(out, "  %d agents send a heartbeat every %.0f s; a best-agent query over HTTP takes %.1f ms (p50)\n", r.Beating, heartbeatInterval.Seconds(), r.BestMillis)
 	}
 	for _, n := range r.Nodes {
-		fmt.Fprintf(cfg.Out, "  %s  %.2f %% of a core, %.0f MiB resident, %.0f excluding the executable\n", n.NodeID, n.CorePercent, n.RSSMiB, n.OwnMiB)
+		fmt.Fprintf(out, "  %s  %.2f %% of a core, %.0f MiB resident, %.0f excluding the executable\n", n.NodeID, n.CorePercent, n.RSSMiB, n.OwnMiB)
 	}
-	return nil
 }

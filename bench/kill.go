@@ -21,12 +21,12 @@ type killWatch struct {
 	mu      struct {
 		sync.Mutex
 		node  string
-		first map[uint32]time.Duration // time from the kill to the first completion, or noneYet
+		first map[uint32]time.Duration // time from the kill to the first completion, or noCompletion
 	}
 }
 
-// noneYet marks a shard without a completion.
-const noneYet = time.Duration(-1)
+// noCompletion marks a shard without a completion.
+const noCompletion = time.Duration(-1)
 
 // killLeader kills the node that leads most task shards.
 func (m *measurement) killLeader(ctx context.Context) error {
@@ -60,7 +60,7 @@ func (k *killWatch) begin(node string, shards []uint32, at time.Duration) {
 	defer k.mu.Unlock()
 	k.mu.node, k.mu.first = node, map[uint32]time.Duration{}
 	for _, s := range shards {
-		k.mu.first[s] = noneYet
+		k.mu.first[s] = noCompletion
 	}
 	k.waiting.Store(int64(len(shards)))
 	k.at.Store(int64(at))
@@ -78,7 +78,7 @@ func (k *killWatch) completed(id string, began, now time.Duration) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if first, ok := k.mu.first[t.Shard()]; ok && first == noneYet {
+	if first, ok := k.mu.first[t.Shard()]; ok && first == noCompletion {
 		k.mu.first[t.Shard()] = now - at
 		k.waiting.Add(-1)
 	}
@@ -102,7 +102,7 @@ func (k *killWatch) report() *KillReport {
 	r := &KillReport{Node: k.mu.node, FirstMillis: map[uint32]int64{}}
 	for shard, d := range k.mu.first {
 		ms := int64(-1)
-		if d != noneYet {
+		if d != noCompletion {
 			ms = d.Milliseconds()
 		}
 		r.FirstMillis[shard] = ms

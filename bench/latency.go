@@ -1,6 +1,9 @@
 package bench
 
 import (
+	"fmt"
+	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,10 +18,17 @@ const (
 
 // latencies is a histogram shared by goroutines, which record in batches.
 type latencies struct {
-	mu struct {
-		sync.Mutex
-		hist *hdrhistogram.Histogram
-	}
+	mu   sync.Mutex
+	hist *hdrhistogram.Histogram // nil until the first sample
+}
+
+func newHistogram() *hdrhistogram.Histogram {
+	return hdrhistogram.New(1, maxLatency.Microseconds(), latencyDigits)
+}
+
+// observe records d, clamped to the histogram's range.
+func observe(h *hdrhistogram.Histogram, d time.Duration) {
+	_ = h.RecordValue(min(max(d.Microseconds(), 1), maxLatency.Microseconds())) // fails only out of range
 }
 
 // record adds a latency for each due time in the measured period [from, to).
@@ -29,10 +39,10 @@ func (l *latencies) record(now time.Duration, from, to int64, due []time.Duratio
 		if int64(d) < from || to != 0 && int64(d) >= to {
 			continue
 		}
-		if l.mu.hist == nil {
-			l.mu.hist = hdrhistogram.New(1, maxLatency.Microseconds(), latencyDigits)
+		if l.hist == nil {
+			l.hist = newHistogram()
 		}
-		_ = l.mu.hist.RecordValue(min(max((now-d).Microseconds(), 1), maxLatency.Microseconds())) // clamped to the histogram's range
+		observe(l.hist, now-d)
 	}
 }
 
@@ -40,7 +50,7 @@ func (l *latencies) record(now time.Duration, from, to int64, due []time.Duratio
 func (l *latencies) hasSamples() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mu.hist != nil
+	return l.hist != nil
 }
 
 // Quantiles summarizes a latency distribution, in milliseconds.
@@ -54,13 +64,29 @@ type Quantiles struct {
 func (l *latencies) quantiles() Quantiles {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.hist == nil {
+	if l.hist == nil {
 		return Quantiles{}
 	}
-	return quantilesOf(l.mu.hist)
+	return quantilesOf(l.hist)
 }
 
 func quantilesOf(h *hdrhistogram.Histogram) Quantiles {
 	at := func(q float64) float64 { return float64(h.ValueAtQuantile(q)) / 1000 }
 	return Quantiles{at(50), at(99), at(99.9), float64(h.Max()) / 1000}
+}
+
+// printSinceDue prints latencies that count from each task's scheduled time.
+func (q Quantiles) printSinceDue(out io.Writer, name string) {
+	fmt.Fprintf(out, "  %-21s p50 %.1f  p99 %.1f  p99.9 %.1f  max %.1f ms after it was due\n", name, q.P50Millis, q.P99Millis, q.P999Millis, q.MaxMillis)
+}
+
+// printSinceSent prints latencies that count from the start of each request.
+func (q Quantiles) printSinceSent(out io.Writer, name string) {
+	fmt.Fprintf(out, "  %-21s p50 %.2f  p99 %.2f  p99.9 %.2f  max %.1f ms after it was sent\n", name, q.P50Millis, q.P99Millis, q.P999Millis, q.MaxMillis)
+}
+
+// medianMillis sorts list and returns its median in milliseconds.
+func medianMillis(list []time.Duration) float64 {
+	slices.Sort(list)
+	return float64(list[len(list)/2].Microseconds()) / 1e3
 }

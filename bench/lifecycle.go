@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/ledger"
@@ -82,8 +82,8 @@ const (
 	maxTasks           = 1 << 28 // one bit each, 32 MiB in total
 	maxAgents          = 4096
 	maxWaiting         = 4 << 20 // limit for Live and Backlog
-	submittersPerNode  = 4       // submitters per node
-	workersPerNode     = 2       // workers per node
+	submittersPerNode  = 4
+	workersPerNode     = 2
 	leaseSeconds       = 15
 	leaseWait          = time.Second
 	callTimeout        = 10 * time.Second // a request that times out is retried
@@ -96,71 +96,36 @@ const (
 )
 
 func (c LifecycleConfig) withDefaults() LifecycleConfig {
-	def := func(v *int, d int) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	def(&c.PayloadBytes, 128)
-	def(&c.Batch, 256)
-	def(&c.Window, 8192)
-	def(&c.Agents, 3*workersPerNode)
-	if c.Guarantee == "" {
-		c.Guarantee = ledger.AtLeastOnce.String()
-	}
 	if c.Backlog > 0 {
 		c.Rate, c.WarmUp = 0, time.Nanosecond
 	}
-	if c.Via == "" {
-		c.Via = ViaLine
-	}
-	if c.Duration == 0 {
-		c.Duration = 10 * time.Second
-	}
-	if c.WarmUp == 0 {
-		c.WarmUp = 2 * time.Second
-	}
-	if c.Out == nil {
-		c.Out = io.Discard
-	}
+	c.Duration, c.WarmUp = cmp.Or(c.Duration, 10*time.Second), cmp.Or(c.WarmUp, 2*time.Second)
+	c.PayloadBytes, c.Batch, c.Window = cmp.Or(c.PayloadBytes, 128), cmp.Or(c.Batch, 256), cmp.Or(c.Window, 8192)
+	c.Agents, c.Via = cmp.Or(c.Agents, 3*workersPerNode), cmp.Or(c.Via, ViaLine)
+	c.Guarantee = cmp.Or(c.Guarantee, ledger.AtLeastOnce.String())
 	return c
 }
 
 // validate returns all configuration errors, joined.
 func (c LifecycleConfig) validate() error {
-	var errs []error
-	within := func(name string, v, lo, hi int) {
-		if v < lo || v > hi {
-			errs = append(errs, fmt.Errorf("bench: %s %d: want %d to %d", name, v, lo, hi))
-		}
+	errs := []error{
+		within("rate", c.Rate, 0, maxRate),
+		within("payload", c.PayloadBytes, minPayload, maxPayload),
+		within("batch", c.Batch, 1, maxBatch),
+		within("window", c.Window, 1, maxWindow),
+		within("agents", c.Agents, 1, maxAgents),
+		within("live", c.Live, 0, maxWaiting),
+		within("backlog", c.Backlog, 0, maxWaiting),
+		checkVia(c.Via), checkPlot(c.Plot), checkPeriods(c.Duration, c.WarmUp),
 	}
-	within("rate", c.Rate, 0, maxRate)
-	within("payload", c.PayloadBytes, minPayload, maxPayload)
-	within("batch", c.Batch, 1, maxBatch)
-	within("window", c.Window, 1, maxWindow)
-	within("agents", c.Agents, 1, maxAgents)
-	within("live", c.Live, 0, maxWaiting)
-	within("backlog", c.Backlog, 0, maxWaiting)
 	if _, err := ledger.ParseGuarantee(c.Guarantee); err != nil {
 		errs = append(errs, fmt.Errorf("bench: guarantee: %w", err))
 	}
 	if c.Backlog > 0 && c.Kill {
 		errs = append(errs, errors.New("bench: kill and backlog cannot be combined"))
 	}
-	if c.Via != ViaStream && c.Via != ViaLine && c.Via != ViaHTTP {
-		errs = append(errs, fmt.Errorf("bench: via %q: want one of %s", c.Via, transportNames))
-	}
 	if c.Secure && c.Via == ViaHTTP {
 		errs = append(errs, fmt.Errorf("bench: a secure cluster requires via %s or %s", ViaStream, ViaLine))
-	}
-	if err := checkPlot(c.Plot); err != nil {
-		errs = append(errs, err)
-	}
-	if c.Duration < 0 || c.Duration > maxDuration {
-		errs = append(errs, fmt.Errorf("bench: duration %v: want up to %v", c.Duration, maxDuration))
-	}
-	if c.WarmUp < 0 || c.WarmUp > maxDuration {
-		errs = append(errs, fmt.Errorf("bench: warm-up %v: want up to %v", c.WarmUp, maxDuration))
 	}
 	return errors.Join(errs...)
 }
@@ -176,29 +141,18 @@ func Lifecycle(ctx context.Context, cfg LifecycleConfig) (LifecycleReport, error
 	if cfg.AuditLevel != "" {
 		args = append(args, "--audit-level", cfg.AuditLevel)
 	}
-	var rep LifecycleReport
-	err := onNodes(ctx, proc.Config{Binary: cfg.Binary, Shards: cmp.Or(cfg.Shards, -1), Args: args, Secure: cfg.Secure}, cfg.Profile, func(cluster *proc.Cluster) (err error) {
+	nodes := proc.Config{Binary: cfg.Binary, Shards: cmp.Or(cfg.Shards, -1), Args: args, Secure: cfg.Secure}
+	rep, err := onNodes(ctx, nodes, output{cfg.Profile, cfg.JSON, cfg.Out}, func(cluster *proc.Cluster) (LifecycleReport, error) {
 		m := newMeasurement(cfg, cluster)
-		if m.as, err = cluster.Client(ctx, "bench", api.RoleAgent); err != nil {
-			return err
-		}
-		defer m.pool.CloseIdleConnections()
 		if cfg.Profile != "" {
 			defer StartProfile(filepath.Join(cfg.Profile, "generator"))()
 		}
-		rep, err = m.run(ctx)
-		return err
+		return m.run(ctx)
 	})
-	if err == nil {
-		err = show(cfg.Out, cfg.JSON, rep)
+	if err == nil && rep.Lost > 0 {
+		err = fmt.Errorf("bench: %d acknowledged tasks were still incomplete after %v without progress; task states: %s", rep.Lost, drainWait, rep.taskStates)
 	}
-	if err != nil {
-		return rep, err
-	}
-	if rep.Lost > 0 {
-		return rep, fmt.Errorf("bench: %d acknowledged tasks were still incomplete after %v without progress; task states: %s", rep.Lost, drainWait, rep.left)
-	}
-	return rep, nil
+	return rep, err
 }
 
 // measurement is the state shared by the load generator's goroutines in one run.
@@ -206,9 +160,8 @@ type measurement struct {
 	*Meter
 	cfg     LifecycleConfig
 	cluster *proc.Cluster
-	as      qclient.Config // base configuration for clients
-	pool    interface{ CloseIdleConnections() }
-	nodes   []wire.Client
+	nodes   []wire.Client  // for JSON requests
+	login   qclient.Config // base configuration for streaming clients
 
 	acked       bits          // submission acknowledged, by sequence number
 	backlogTook time.Duration // time taken to submit the backlog
@@ -223,7 +176,7 @@ type measurement struct {
 
 func newMeasurement(cfg LifecycleConfig, cluster *proc.Cluster) *measurement {
 	pool := wire.Pool(2 * (submittersPerNode + workersPerNode))
-	m := &measurement{cfg: cfg, cluster: cluster, pool: pool, Meter: NewMeter(MeterConfig{Rate: cfg.Rate, Window: cfg.Window, Batch: cfg.Batch, Limit: int64(cfg.Backlog)})}
+	m := &measurement{cfg: cfg, cluster: cluster, Meter: NewMeter(MeterConfig{Rate: cfg.Rate, Window: cfg.Window, Batch: cfg.Batch, Limit: int64(cfg.Backlog)})}
 	for _, n := range cluster.Nodes() {
 		m.nodes = append(m.nodes, wire.Client{Base: n.URL(), HTTP: pool})
 	}
@@ -231,7 +184,12 @@ func newMeasurement(cfg LifecycleConfig, cluster *proc.Cluster) *measurement {
 }
 
 // run warms up, measures, drains and builds the report.
-func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
+func (m *measurement) run(ctx context.Context) (rep LifecycleReport, err error) {
+	defer m.nodes[0].HTTP.CloseIdleConnections()
+	if m.login, err = m.cluster.Client(ctx, "bench", api.RoleAgent); err != nil {
+		return rep, err
+	}
+	m.login.Lines = m.cfg.Via == ViaLine
 	work, stopWork := context.WithCancel(ctx)
 	defer stopWork()
 	submit, stopSubmit := context.WithCancel(work)
@@ -244,7 +202,7 @@ func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
 	if err := m.fill(ctx); err != nil {
 		return LifecycleReport{}, err
 	}
-	m.restart()
+	m.began = time.Now() // exclude the time that fill took
 	if m.cfg.Backlog > 0 {
 		m.from.Store(0) // measure from the start
 		if err := startSubmitters(submit, work, &submitters); err != nil {
@@ -261,7 +219,7 @@ func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
 			return LifecycleReport{}, err
 		}
 	}
-	before, after, err := m.measure(ctx)
+	before, after, err := m.measurePeriod(ctx)
 	stopSubmit()
 	submitters.Wait()
 	m.drain(ctx)
@@ -270,9 +228,9 @@ func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
 	if err != nil {
 		return LifecycleReport{}, err
 	}
-	rep := m.report(before, after)
+	rep = m.report(before, after)
 	if rep.Lost > 0 {
-		rep.left = m.left(ctx)
+		rep.taskStates = m.describeTasks(ctx)
 	}
 	return rep, m.timeline(before, after).save(m.cfg.Plot)
 }
@@ -282,44 +240,20 @@ func (m *measurement) fill(ctx context.Context) error {
 	if m.cfg.Live == 0 {
 		return nil
 	}
-	c, err := m.dial(0)
+	c, err := dialNode(m.cluster, 0, m.login)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	s := c.Submitter()
 	defer s.Close()
-	action, target, _ := api.SplitCapability(unservedCapability)
-	var next, refused atomic.Int64
-	var fillers sync.WaitGroup
-	for range submittersPerNode {
-		fillers.Go(func() {
-			for ctx.Err() == nil {
-				end := next.Add(maxBatch)
-				specs := make([]api.TaskSpec, 0, maxBatch)
-				for i := end - maxBatch; i < min(end, int64(m.cfg.Live)); i++ {
-					specs = append(specs, api.TaskSpec{Action: action, Target: target, IdempotencyKey: "live" + strconv.FormatInt(i, 36),
-						Input: encodeInput(i, 0, m.cfg.PayloadBytes)})
-				}
-				if len(specs) == 0 {
-					return
-				}
-				verdicts, err := s.Submit(ctx, specs)
-				if err != nil {
-					refused.Add(int64(len(specs)))
-					return
-				}
-				for _, v := range verdicts {
-					if v.Error != nil {
-						refused.Add(1)
-					}
-				}
-			}
-		})
-	}
-	fillers.Wait()
-	if n := refused.Load(); n > 0 {
-		return fmt.Errorf("bench: live: %d of %d tasks were rejected", n, m.cfg.Live)
+	err = harness.ForEach(ctx, submittersPerNode, (m.cfg.Live+maxBatch-1)/maxBatch, func(ctx context.Context, batch int) error {
+		specs := make([]api.TaskSpec, min(maxBatch, m.cfg.Live-batch*maxBatch))
+		_, err := submitUnserved(ctx, s, specs, "live", int64(batch*maxBatch), 0, m.cfg.PayloadBytes)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("bench: live: %w", err)
 	}
 	return m.settle(ctx)
 }
@@ -327,13 +261,13 @@ func (m *measurement) fill(ctx context.Context) error {
 // settle waits until the nodes have flushed and compacted the tasks that fill submitted, so that
 // this one-time work does not distort the measurement.
 func (m *measurement) settle(ctx context.Context) error {
-	before, err := m.mark()
+	before, err := m.mark(m.cluster.Nodes())
 	for began := time.Now(); err == nil && time.Since(began) < settleLimit; {
-		if !pause(ctx, settleStep) {
+		if !harness.Sleep(ctx, settleStep) {
 			return ctx.Err()
 		}
 		var now mark
-		if now, err = m.mark(); err == nil && now.nodes-before.nodes < settleStep/10 {
+		if now, err = m.mark(m.cluster.Nodes()); err == nil && now.nodes-before.nodes < settleStep/10 {
 			return nil
 		}
 		before = now
@@ -359,16 +293,18 @@ func (m *measurement) startHTTPWorkers(work context.Context, workers *sync.WaitG
 
 func (m *measurement) startHTTPSubmitters(submit, work context.Context, submitters *sync.WaitGroup) error {
 	for i := range len(m.nodes) * submittersPerNode {
-		submitters.Go(func() { m.submit(submit, work, i) })
+		submitters.Go(func() {
+			for b := range m.batches(submit) {
+				m.submitUntilAcked(work, &i, b)
+			}
+		})
 	}
 	return nil
 }
 
-// measure waits out the measured period and returns snapshots of its start and end.
-func (m *measurement) measure(ctx context.Context) (before, after mark, err error) {
-	if !pause(ctx, m.cfg.WarmUp) {
-		return before, after, fmt.Errorf("bench: %w", ctx.Err())
-	}
+// measurePeriod waits out the measured period and returns snapshots of its start and end.
+func (m *measurement) measurePeriod(ctx context.Context) (before, after mark, err error) {
+	harness.Sleep(ctx, m.cfg.WarmUp)
 	if before, err = m.markAll(ctx); err != nil {
 		return before, after, err
 	}
@@ -377,7 +313,7 @@ func (m *measurement) measure(ctx context.Context) (before, after mark, err erro
 		m.drain(ctx)
 	case m.cfg.Kill:
 		m.from.Store(int64(before.at))
-		pause(ctx, m.cfg.Duration/2)
+		harness.Sleep(ctx, m.cfg.Duration/2)
 		if err := m.killLeader(ctx); err != nil {
 			return before, after, err
 		}
@@ -388,16 +324,13 @@ func (m *measurement) measure(ctx context.Context) (before, after mark, err erro
 	}
 	after, err = m.markAll(ctx)
 	m.to.Store(int64(after.at))
-	if ctx.Err() != nil {
-		err = fmt.Errorf("bench: %w", ctx.Err())
-	}
-	return before, after, err
+	return before, after, cmp.Or(ctx.Err(), err)
 }
 
 // drain waits until every acknowledged task is completed, or no task has completed for drainWait.
 func (m *measurement) drain(ctx context.Context) {
 	last, at := int64(-1), time.Time{}
-	for m.acked.minus(&m.done) > 0 && pause(ctx, retryPause) {
+	for m.acked.minus(&m.done) > 0 && harness.Sleep(ctx, retryPause) {
 		if n := m.completed.Load(); n != last {
 			last, at = n, time.Now()
 		} else if time.Since(at) > drainWait {
@@ -406,45 +339,16 @@ func (m *measurement) drain(ctx context.Context) {
 	}
 }
 
-func (m *measurement) mark() (mark, error) { return markAt(m.Since(), m.completed.Load(), m.cluster) }
-
 // markAll is like mark but also scrapes the nodes' metrics. It skips them in a run with a kill.
 func (m *measurement) markAll(ctx context.Context) (mark, error) {
-	k, err := m.mark()
+	k, err := m.mark(m.cluster.Nodes())
 	if err != nil || m.cfg.Kill {
 		return k, err
 	}
 	for _, n := range m.cluster.Nodes() {
-		web, base := n.Prober()
-		if err := k.waits.add(ctx, web, base); err != nil {
+		if err := k.waits.add(ctx, n); err != nil {
 			return k, err
 		}
 	}
 	return k, nil
-}
-
-// awaitSamples waits for duration, and then up to drainWait until measured returns true, which can take
-// longer on a busy machine. It returns false if ctx is done first.
-func awaitSamples(ctx context.Context, duration time.Duration, measured func() bool) bool {
-	if !pause(ctx, duration) {
-		return false
-	}
-	for began := time.Now(); !measured() && time.Since(began) < drainWait; {
-		if !pause(ctx, retryPause) {
-			return false
-		}
-	}
-	return true
-}
-
-// pause sleeps for d. It returns false if ctx is done first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

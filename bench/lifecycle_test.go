@@ -21,7 +21,7 @@ func TestConfigLimits(t *testing.T) {
 	err := bad.withDefaults().validate()
 	for _, name := range []string{"rate", "payload", "batch", "window", "duration", "warm-up"} {
 		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s over its limit is not named in: %v", name, err)
+			t.Errorf("the error does not mention the invalid %s: %v", name, err)
 		}
 	}
 	at := LifecycleConfig{Rate: maxRate, PayloadBytes: minPayload, Batch: maxBatch, Window: maxWindow, Duration: maxDuration}
@@ -30,7 +30,7 @@ func TestConfigLimits(t *testing.T) {
 	}
 }
 
-func TestInputHasTheSizeAskedFor(t *testing.T) {
+func TestInputEncoding(t *testing.T) {
 	for _, size := range []int{minPayload, 128, 4096} {
 		b := encodeInput(maxTasks-1, maxDuration, size)
 		in, ok := decodeInput(b)
@@ -40,7 +40,7 @@ func TestInputHasTheSizeAskedFor(t *testing.T) {
 	}
 	for _, other := range []string{"", "{}", `{"s":1}`, `{"s":1,"d":2}`, `{"s":268435456,"d":2,"p":""}`, `{"s":99999999999999999999999,"d":2,"p":""}`} {
 		if in, ok := decodeInput([]byte(other)); ok {
-			t.Errorf("%s is taken for an input of ours: %+v", other, in)
+			t.Errorf("%s was decoded as a benchmark input: %+v", other, in)
 		}
 	}
 	if len(result) != 40 {
@@ -54,7 +54,7 @@ func TestScheduleKeepsTheRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		now := func() time.Duration { return time.Since(began) }
-		s := newSchedule(10_000)
+		s := &schedule{rate: 10_000}
 		var total int64
 		for total < 1000 {
 			first, n, ok := s.take(t.Context(), now, 64)
@@ -77,7 +77,7 @@ func TestScheduleKeepsTheRate(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, _, ok := s.take(ctx, now, 1); ok {
-			t.Error("took a task after the end")
+			t.Error("take returned a task after cancellation")
 		}
 	})
 }
@@ -100,7 +100,7 @@ func TestBitsCountOnce(t *testing.T) {
 	}
 	wg.Wait()
 	if fresh != 3*64 {
-		t.Errorf("%d were new, want %d", fresh, 3*64)
+		t.Errorf("%d numbers were reported as new, want %d", fresh, 3*64)
 	}
 	b.set(0)
 	b.set(bitBlock)
@@ -118,7 +118,7 @@ func TestKillWatch(t *testing.T) {
 	id := func(shard uint32) string { return ledger.NewTaskID(shard, 1, 1).String() }
 	k.completed(id(1), time.Second, time.Second)
 	if k.report() != nil {
-		t.Error("a report without a kill")
+		t.Error("got a kill report although no node was killed")
 	}
 	k.begin("n1", []uint32{1, 2}, 10*time.Second)
 	k.completed(id(1), 9*time.Second, 11*time.Second)  // requested before the kill
@@ -127,7 +127,7 @@ func TestKillWatch(t *testing.T) {
 	k.completed(id(1), 10*time.Second, 10500*time.Millisecond)
 	k.completed(id(1), 11*time.Second, 12*time.Second) // not the first
 	if r := k.report(); r.FirstMillis[1] != 500 || r.FirstMillis[2] != -1 || r.WorstMillis != -1 {
-		t.Errorf("report %+v: shard 2 has had none", r)
+		t.Errorf("report %+v: want no completion on shard 2", r)
 	}
 	k.completed(id(2), 10*time.Second, 10700*time.Millisecond)
 	if r := k.report(); r.WorstMillis != 700 || len(r.FirstMillis) != 2 {
@@ -145,10 +145,10 @@ func TestReportPrints(t *testing.T) {
 	}
 }
 
-func TestLatenciesOfTheMeasuredTimeOnly(t *testing.T) {
+func TestLatenciesExcludeWarmUp(t *testing.T) {
 	var l latencies
 	if l.quantiles() != (Quantiles{}) {
-		t.Error("nothing has quantiles")
+		t.Error("an empty histogram has nonzero quantiles")
 	}
 	s := time.Second
 	l.record(10*s, int64(5*s), int64(9*s), []time.Duration{4 * s, 5 * s, 8 * s, 9 * s, 8 * s})

@@ -1,11 +1,17 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/bench/internal/harness"
+	"github.com/quorate/quorate/chaos/proc"
 )
 
 // MeterConfig configures the load that a [Meter] schedules.
@@ -42,13 +48,10 @@ const timelineStep = 100 * time.Millisecond
 
 // NewMeter returns a Meter and starts its clock.
 func NewMeter(cfg MeterConfig) *Meter {
-	m := &Meter{cfg: cfg, began: time.Now(), sched: newSchedule(cfg.Rate), window: make(chan struct{}, max(cfg.Window, 1))}
+	m := &Meter{cfg: cfg, began: time.Now(), sched: &schedule{rate: cfg.Rate}, window: make(chan struct{}, max(cfg.Window, 1))}
 	m.from.Store(int64(maxDuration) * 4) // record nothing until the warm-up is over
 	return m
 }
-
-// restart resets the clock. It must be called before the first Next.
-func (m *Meter) restart() { m.began = time.Now() }
 
 // Since returns the elapsed time on the meter's clock.
 func (m *Meter) Since() time.Duration { return time.Since(m.began) }
@@ -74,12 +77,7 @@ func (m *Meter) Next(ctx context.Context) (first int64, due []time.Duration, ok 
 	if n <= 0 || ctx.Err() != nil {
 		return 0, nil, false
 	}
-	due = make([]time.Duration, n)
-	now := m.Since()
-	for i := range due {
-		due[i] = now
-	}
-	return first, due, true
+	return first, slices.Repeat([]time.Duration{m.Since()}, n), true
 }
 
 // admit waits for a free slot in the window and then takes up to a batch of slots.
@@ -145,16 +143,74 @@ type MeterReport struct {
 // Measure waits for the warm-up and then measures for duration, or longer if no task has completed
 // by then.
 func (m *Meter) Measure(ctx context.Context, warmUp, duration time.Duration) (MeterReport, error) {
-	pause(ctx, warmUp)
-	from, before := m.Since(), m.completed.Load()
-	m.from.Store(int64(from))
-	awaitSamples(ctx, duration, m.endLag.hasSamples)
-	to, after := m.Since(), m.completed.Load()
-	m.to.Store(int64(to))
-	r := MeterReport{Seconds: (to - from).Seconds(), Completed: after - before, SubmitAcked: m.submitLag.quantiles(), Latency: m.endLag.quantiles()}
-	r.PerSecond = float64(r.Completed) / r.Seconds
-	if ctx.Err() == nil && r.Completed == 0 {
-		return r, errors.New("bench: nothing was completed")
+	return m.summarize(m.measure(ctx, nil, warmUp, duration, m.endLag.hasSamples))
+}
+
+// summarize turns the results of measure into a report.
+func (m *Meter) summarize(got period, err error) (MeterReport, error) {
+	if err == nil && got.completed == 0 {
+		err = errors.New("bench: nothing was completed")
 	}
-	return r, ctx.Err()
+	return MeterReport{Seconds: got.seconds, Completed: got.completed, PerSecond: got.perSecond, SubmitAcked: m.submitLag.quantiles(), Latency: m.endLag.quantiles()}, err
+}
+
+// measure waits for the warm-up and then measures for duration, or longer until something has
+// completed and sampled returns true. The result includes the CPU time of nodes.
+func (m *Meter) measure(ctx context.Context, nodes []*proc.Node, warmUp, duration time.Duration, sampled func() bool) (period, error) {
+	harness.Sleep(ctx, warmUp)
+	before, err := m.mark(nodes)
+	if err != nil {
+		return period{}, err
+	}
+	m.from.Store(int64(before.at))
+	awaitSamples(ctx, duration, func() bool { return m.completed.Load() > before.completed && sampled() })
+	after, err := m.mark(nodes)
+	m.to.Store(int64(after.at))
+	return after.since(before), cmp.Or(ctx.Err(), err)
+}
+
+// awaitSamples waits for duration, and then up to drainWait until sampled returns true, which can
+// take longer on a busy machine.
+func awaitSamples(ctx context.Context, duration time.Duration, sampled func() bool) {
+	harness.Sleep(ctx, duration)
+	for began := time.Now(); !sampled() && time.Since(began) < drainWait && ctx.Err() == nil; {
+		harness.Sleep(ctx, retryPause)
+	}
+}
+
+// mark is a snapshot of the counters at one point in time.
+type mark struct {
+	at        time.Duration
+	completed int64
+	byNode    []time.Duration // CPU time of each node process, including exited ones
+	nodes     time.Duration   // sum of byNode
+	self      time.Duration   // CPU time of this process
+	waits     ApplyWaits      // from running nodes only
+}
+
+func (m *Meter) mark(nodes []*proc.Node) (mark, error) {
+	k := mark{at: m.Since(), completed: m.completed.Load(), self: selfCPU()}
+	for _, n := range nodes {
+		d, err := n.Process().CPU()
+		if err != nil {
+			return k, fmt.Errorf("bench: %w", err)
+		}
+		k.byNode, k.nodes = append(k.byNode, d), k.nodes+d
+	}
+	return k, nil
+}
+
+// period is the difference between two marks.
+type period struct {
+	completed                    int64
+	seconds, perSecond           float64
+	nodesMicros, generatorMicros float64 // core-µs per completed task
+}
+
+func (k mark) since(before mark) period {
+	s := period{completed: k.completed - before.completed, seconds: (k.at - before.at).Seconds()}
+	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(max(s.completed, 1)) }
+	s.perSecond = float64(s.completed) / s.seconds
+	s.nodesMicros, s.generatorMicros = each(k.nodes-before.nodes), each(k.self-before.self)
+	return s
 }

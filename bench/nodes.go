@@ -2,168 +2,162 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
+	"github.com/quorate/quorate/node/api"
+	qclient "github.com/quorate/quorate/node/client"
 )
 
-// onNodes starts a cluster of node processes and calls measure. If profile is not empty, the nodes
-// then write their CPU profiles to that directory.
-func onNodes(ctx context.Context, cfg proc.Config, profile string, measure func(*proc.Cluster) error) error {
-	if profile != "" {
-		cfg.Args = append(cfg.Args, "--profile", profile)
+// printer is a report with a human-readable form.
+type printer interface{ print(out io.Writer) }
+
+// output holds the output settings that the benchmarks' configurations have in common.
+type output struct {
+	profile string // directory for the nodes' CPU profiles; empty for none
+	asJSON  bool
+	out     io.Writer // nil discards the report
+}
+
+// onNodes starts a cluster of node processes, calls measure and prints its report.
+func onNodes[R printer](ctx context.Context, cfg proc.Config, o output, measure func(*proc.Cluster) (R, error)) (rep R, err error) {
+	if o.profile != "" {
+		cfg.Args = append(cfg.Args, "--profile", o.profile)
 	}
 	cluster, err := proc.Start(ctx, cfg)
 	if err != nil {
-		return fmt.Errorf("bench: %w", err)
+		return rep, fmt.Errorf("bench: %w", err)
 	}
 	defer cluster.Close()
-	if err = measure(cluster); err == nil && profile != "" {
-		err = endProfiles(ctx, cluster)
+	if rep, err = measure(cluster); err == nil && o.profile != "" {
+		err = cluster.Stop(ctx) // nodes write their profiles at shutdown
 	}
-	return err
+	switch {
+	case err != nil || o.out == nil:
+	case o.asJSON:
+		err = harness.WriteLines(o.out, rep)
+	default:
+		rep.print(o.out)
+	}
+	return rep, err
 }
 
-// report runs measure on a new cluster and prints the result.
-func report[R interface{ print(io.Writer) }](ctx context.Context, cfg proc.Config, profile string, out io.Writer, asJSON bool, measure func(*callers) (R, error)) (rep R, err error) {
-	err = onNodes(ctx, cfg, profile, func(cluster *proc.Cluster) error {
-		rep, err = measure(newCallers(cluster))
-		return err
-	})
-	if err != nil {
-		return rep, err
+// clientSet is a list of clients, of which the i-th prefers node i.
+type clientSet []*qclient.Client
+
+// dialNode returns a client that prefers the i-th node. If cfg has an actor, i is appended to it.
+func dialNode(cluster *proc.Cluster, i int, cfg qclient.Config) (*qclient.Client, error) {
+	urls := cluster.URLs()
+	cfg.URLs = slices.Concat(urls[i%len(urls):], urls[:i%len(urls)])
+	if cfg.Actor != "" {
+		cfg.Actor = fmt.Sprint(cfg.Actor, "-", i)
 	}
-	return rep, show(out, asJSON, rep)
+	return qclient.New(cfg)
 }
 
-// endProfiles stops the nodes so that they write their profiles.
-func endProfiles(ctx context.Context, cluster *proc.Cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	var errs []error
-	for _, n := range cluster.Nodes() {
-		if n.Running() {
-			errs = append(errs, n.Stop(ctx))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// cpus returns the CPU time of each node process, including exited ones.
-func cpus(c *proc.Cluster) ([]time.Duration, error) {
-	var out []time.Duration
-	for _, n := range c.Nodes() {
-		d, err := n.Process().CPU()
+// dial returns n clients.
+func dial(cluster *proc.Cluster, n int, cfg qclient.Config) (set clientSet, err error) {
+	for i := range n {
+		c, err := dialNode(cluster, i, cfg)
 		if err != nil {
+			set.close()
 			return nil, fmt.Errorf("bench: %w", err)
 		}
-		out = append(out, d)
+		set = append(set, c)
 	}
-	return out, nil
+	return set, nil
 }
 
-// startingAt rotates urls so that the i-th comes first, which makes a client prefer it.
-func startingAt(urls []string, i int) []string {
-	i %= len(urls)
-	return append(urls[i:len(urls):len(urls)], urls[:i]...)
-}
+func (s clientSet) at(i int) *qclient.Client { return s[i%len(s)] }
 
-// mark is a snapshot of the counters at one point in time.
-type mark struct {
-	at        time.Duration
-	completed int64
-	nodes     time.Duration // CPU time of all node processes, including exited ones
-	self      time.Duration // CPU time of this process
-	waits     ApplyWaits    // from running nodes only
-}
-
-func markAt(at time.Duration, completed int64, c *proc.Cluster) (mark, error) {
-	k := mark{at: at, completed: completed, self: selfCPU()}
-	all, err := cpus(c)
-	for _, d := range all {
-		k.nodes += d
+func (s clientSet) close() {
+	for _, c := range s {
+		c.Close()
 	}
-	return k, err
 }
 
-// period is the difference between two marks.
-type period struct {
-	completed                    int64
-	seconds, perSecond           float64
-	nodesMicros, generatorMicros float64 // core-µs per completed task
-}
-
-func (k mark) since(before mark) period {
-	s := period{completed: k.completed - before.completed, seconds: (k.at - before.at).Seconds()}
-	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(max(s.completed, 1)) }
-	s.perSecond = float64(s.completed) / s.seconds
-	s.nodesMicros, s.generatorMicros = each(k.nodes-before.nodes), each(k.self-before.self)
-	return s
+// manifest returns the manifest of an agent with one capability.
+func manifest(agent, capability string) api.Manifest {
+	action, target, _ := api.SplitCapability(capability)
+	return api.Manifest{AgentID: agent, Capabilities: []api.Capability{{Action: action, Target: target}}}
 }
 
 // callers is the state shared by goroutines that repeatedly send one kind of request.
 type callers struct {
-	cluster  *proc.Cluster
-	began    time.Time
-	next     atomic.Int64 // sequence number of the next task
-	done     atomic.Int64 // tasks that the nodes acknowledged
-	refused  atomic.Int64
-	from, to atomic.Int64 // measured period in nanoseconds since began; to is 0 until it ends
+	*Meter
+	cluster *proc.Cluster
+	refused atomic.Int64
+	lastErr atomic.Pointer[error] // most recent rejection in closedLoop
 }
 
 func newCallers(cluster *proc.Cluster) *callers {
-	c := &callers{cluster: cluster, began: time.Now()}
-	c.from.Store(int64(maxDuration) * 4) // record nothing until the warm-up is over
+	c := &callers{Meter: NewMeter(MeterConfig{}), cluster: cluster}
+	c.lastErr.Store(new(error))
 	return c
 }
 
-func (c *callers) since() time.Duration { return time.Since(c.began) }
-
-// record adds the latencies of just-acknowledged tasks, given their due times.
-func (c *callers) record(l *latencies, due []time.Duration) {
-	l.record(c.since(), c.from.Load(), c.to.Load(), due)
+// run measures while n goroutines run caller, which must return once its context is done.
+func (c *callers) run(ctx context.Context, n int, warmUp, duration time.Duration, caller func(ctx context.Context, i int)) (period, error) {
+	work, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { caller(work, i) })
+	}
+	got, err := c.measure(ctx, c.cluster.Nodes(), warmUp, duration, c.endLag.hasSamples)
+	stop()
+	wg.Wait()
+	if err == nil && got.completed == 0 {
+		err = errors.Join(errors.New("bench: nothing was acknowledged"), *c.lastErr.Load())
+	}
+	return got, err
 }
 
-// measure waits for the warm-up and then measures for duration, or longer if lag has no sample by
-// then.
-func (c *callers) measure(ctx context.Context, warmUp, duration time.Duration, lag *latencies) (period, error) {
-	if !pause(ctx, warmUp) {
-		return period{}, fmt.Errorf("bench: %w", ctx.Err())
-	}
-	before, err := markAt(c.since(), c.done.Load(), c.cluster)
-	if err != nil {
-		return period{}, err
-	}
-	c.from.Store(int64(before.at))
-	if !awaitSamples(ctx, duration, lag.hasSamples) {
-		return period{}, fmt.Errorf("bench: %w", ctx.Err())
-	}
-	after, err := markAt(c.since(), c.done.Load(), c.cluster)
-	c.to.Store(int64(after.at))
-	return after.since(before), err
-}
-
-// encode writes each value as a line of JSON.
-func encode[T any](out io.Writer, list ...T) error {
-	enc := json.NewEncoder(out)
-	for _, x := range list {
-		if err := enc.Encode(x); err != nil {
-			return fmt.Errorf("bench: %w", err)
+// closedLoop sends one batch after another until ctx is done. send gets the batch's first sequence
+// number and its start time, and returns how many of its items were accepted.
+func (c *callers) closedLoop(ctx context.Context, batch int, send func(first int64, now time.Duration) (accepted int, err error)) {
+	due := make([]time.Duration, batch)
+	for ctx.Err() == nil {
+		first, now := c.next.Add(int64(batch))-int64(batch), c.Since()
+		for i := range due {
+			due[i] = now
+		}
+		accepted, err := send(first, now)
+		if ctx.Err() != nil {
+			return
+		}
+		c.completed.Add(int64(accepted))
+		c.record(&c.endLag, c.Since(), due[:accepted])
+		if accepted < batch {
+			c.refused.Add(int64(batch - accepted))
+			c.lastErr.Store(new(err))
+			harness.Sleep(ctx, retryPause)
 		}
 	}
+}
+
+// printCost prints the CPU cost of each item, and the number of rejected items if there are any.
+func printCost(out io.Writer, item string, nodesMicros, generatorMicros float64, refused int64) {
+	fmt.Fprintf(out, "  %-21s nodes %.1f core-µs, generator %.1f core-µs\n", "CPU per "+item, nodesMicros, generatorMicros)
+	if refused > 0 {
+		fmt.Fprintf(out, "  refused or lost       %d\n", refused)
+	}
+}
+
+// within returns an error unless the named setting is between lo and hi.
+func within[T int | time.Duration](name string, v, lo, hi T) error {
+	if v < lo || v > hi {
+		return fmt.Errorf("bench: %s %v: want %v to %v", name, v, lo, hi)
+	}
 	return nil
 }
 
-// show prints a report, or writes it as JSON.
-func show[R interface{ print(out io.Writer) }](out io.Writer, asJSON bool, report R) error {
-	if asJSON {
-		return encode(out, report)
-	}
-	report.print(out)
-	return nil
+func checkPeriods(duration, warmUp time.Duration) error {
+	return errors.Join(within("duration", duration, 0, maxDuration), within("warm-up", warmUp, 0, maxDuration))
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"fmt"
 	"html"
 	"io"
@@ -57,8 +58,8 @@ type canvas interface {
 	line(points [][2]float64, colour string, width float64, dashed bool)
 	// text draws s on a baseline through (x, y), aligned by its start, middle or end.
 	text(x, y float64, at anchor, colour string, size float64, s string)
-	// upright draws s centered on (x, y), rotated to read from bottom to top.
-	upright(x, y float64, s string)
+	// verticalText draws s centered on (x, y), rotated to read from bottom to top.
+	verticalText(x, y float64, s string)
 	finish(out io.Writer) error
 }
 
@@ -99,7 +100,7 @@ func (p plot) draw(c canvas, out io.Writer) error {
 		c.text(at(0, y)[0]-8, at(0, y)[1]+4, anchorEnd, black, plotFont, fmt.Sprintf("%g", y))
 	}
 	c.text((plotLeft+plotWidth-plotRight)/2, plotHeight-15, anchorMiddle, black, plotFont, p.x)
-	c.upright(16, plotHeight/2, p.y)
+	c.verticalText(16, plotHeight/2, p.y)
 	for _, m := range p.marks {
 		c.line([][2]float64{at(m.x, 0), at(m.x, maxY)}, red, 1, true)
 		c.text(at(m.x, maxY)[0]+4, at(m.x, maxY)[1]+12, anchorStart, red, plotFont, m.name)
@@ -115,9 +116,6 @@ func (p plot) draw(c canvas, out io.Writer) error {
 	}
 	return c.finish(out)
 }
-
-// write draws the plot as SVG.
-func (p plot) write(out io.Writer) error { return p.draw(newSVG(), out) }
 
 // checkPlot validates a plot file name, so that a bad name fails before the measurement.
 func checkPlot(path string) error {
@@ -149,18 +147,11 @@ func (p plot) save(path string) error {
 			return err
 		}
 	}
-	f, err := os.Create(filepath.Clean(path))
-	if err != nil {
-		return fmt.Errorf("bench: %w", err)
-	}
-	if err = p.draw(c, f); err != nil {
-		_ = f.Close() // report the first error
+	var b bytes.Buffer
+	if err := p.draw(c, &b); err != nil {
 		return err
 	}
-	if err = f.Close(); err != nil {
-		return fmt.Errorf("bench: %w", err)
-	}
-	return nil
+	return os.WriteFile(path, b.Bytes(), 0o666)
 }
 
 // svg is a canvas that produces SVG.
@@ -190,7 +181,7 @@ func (c *svg) text(x, y float64, at anchor, colour string, size float64, s strin
 		x, y, [...]string{"start", "middle", "end"}[at], colour, size, html.EscapeString(s))
 }
 
-func (c *svg) upright(x, y float64, s string) {
+func (c *svg) verticalText(x, y float64, s string) {
 	fmt.Fprintf(c, `<text x="%.1f" y="%.1f" text-anchor="middle" transform="rotate(-90 %g %g)">%s</text>`+"\n", x, y, x, y, html.EscapeString(s))
 }
 

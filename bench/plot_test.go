@@ -28,7 +28,7 @@ func TestNiceTop(t *testing.T) {
 func TestPlotIsXML(t *testing.T) {
 	var out strings.Builder
 	p := plot{title: `a < b & "c"`, series: []plotSeries{{name: "<s>", points: [][2]float64{{0, 0}, {10, 3}}}, {name: "none"}}, marks: []plotMark{{"kill", 5}}}
-	if err := p.write(&out); err != nil {
+	if err := p.draw(newSVG(), &out); err != nil {
 		t.Fatal(err)
 	}
 	d := xml.NewDecoder(strings.NewReader(out.String()))
@@ -40,11 +40,11 @@ func TestPlotIsXML(t *testing.T) {
 		}
 	}
 	if !strings.Contains(out.String(), `points="80.0,360.0 740.0,174.0 "`) {
-		t.Errorf("10 of 10 and 3 of 5 are not where they belong:\n%s", out.String())
+		t.Errorf("the points have the wrong coordinates:\n%s", out.String())
 	}
 	for _, bad := range [][2]float64{{math.NaN(), 1}, {1, math.Inf(1)}, {-1, 1}} {
-		if (plot{series: []plotSeries{{points: [][2]float64{bad}}}}).write(io.Discard) == nil {
-			t.Errorf("%v is drawn", bad)
+		if (plot{series: []plotSeries{{points: [][2]float64{bad}}}}).draw(newSVG(), io.Discard) == nil {
+			t.Errorf("the invalid point %v was accepted", bad)
 		}
 	}
 }
@@ -83,15 +83,15 @@ func TestPNG(t *testing.T) {
 	near("the slope's middle", 2*245, 2*236, 2, 0x1f, 0x6f, 0xb4)
 	near("the mark, at 2 of 10", 2*212, 2*100, 8, 0xcc, 0, 0)
 	near("the title", 2*90, 2*15, 16, 0, 0, 0)
-	near("the upright text", 2*12, 2*210, 12, 0, 0, 0)
+	near("the vertical text", 2*12, 2*210, 12, 0, 0, 0)
 	if err := p.save(path + ".gif"); err == nil {
-		t.Error("a GIF is drawn")
+		t.Error("the extension .gif was accepted")
 	}
 	if _, err := (SuiteConfig{}).withDefaults(); err != nil {
 		t.Error(err)
 	}
 	if err := (LifecycleConfig{Plot: "x.gif"}).withDefaults().validate(); err == nil || !strings.Contains(err.Error(), ".png") {
-		t.Errorf("a measurement whose plot can't be drawn is begun: %v", err)
+		t.Errorf("want an error that names the supported formats, got: %v", err)
 	}
 }
 
@@ -119,6 +119,6 @@ func TestTimeline(t *testing.T) {
 		t.Errorf("%v: %.20s", err, b)
 	}
 	if p.save(filepath.Join(t.TempDir(), "no", "such", "dir.svg")) == nil || p.save("") != nil {
-		t.Error("a plot that can't be written is, or none is asked for and fails")
+		t.Error("want an error for a missing directory, and none for an empty path")
 	}
 }

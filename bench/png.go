@@ -23,9 +23,7 @@ const pngScale = 2
 // raster is a canvas that produces PNG.
 type raster struct {
 	img   *image.RGBA
-	fonts *opentype.Font
-	faces map[float64]font.Face
-	err   error // first error
+	faces map[float64]font.Face // by size
 }
 
 func newPNG() (*raster, error) {
@@ -33,7 +31,12 @@ func newPNG() (*raster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench: plot: %w", err)
 	}
-	c := &raster{img: image.NewRGBA(image.Rect(0, 0, plotWidth*pngScale, plotHeight*pngScale)), fonts: f, faces: map[float64]font.Face{}}
+	c := &raster{img: image.NewRGBA(image.Rect(0, 0, plotWidth*pngScale, plotHeight*pngScale)), faces: map[float64]font.Face{}}
+	for _, size := range []float64{plotFont, titleFont} {
+		if c.faces[size], err = opentype.NewFace(f, &opentype.FaceOptions{Size: size * pngScale, DPI: 72, Hinting: font.HintingFull}); err != nil {
+			return nil, fmt.Errorf("bench: plot: %w", err)
+		}
+	}
 	draw.Draw(c.img, c.img.Bounds(), image.White, image.Point{}, draw.Src)
 	return c, nil
 }
@@ -74,8 +77,8 @@ func (c *raster) line(points [][2]float64, colour string, width float64, dashed 
 // no notch. All rectangles have the same winding, so overlaps do not cancel out.
 func stroke(r *vector.Rasterizer, a, dir [2]float64, from, to, half float64) {
 	from, to = from-half, to+half
-	at := func(along, aside float64) (x, y float32) {
-		return float32((a[0] + dir[0]*along - dir[1]*aside) * pngScale), float32((a[1] + dir[1]*along + dir[0]*aside) * pngScale)
+	at := func(along, across float64) (x, y float32) {
+		return float32((a[0] + dir[0]*along - dir[1]*across) * pngScale), float32((a[1] + dir[1]*along + dir[0]*across) * pngScale)
 	}
 	r.MoveTo(at(from, -half))
 	r.LineTo(at(to, -half))
@@ -84,28 +87,12 @@ func stroke(r *vector.Rasterizer, a, dir [2]float64, from, to, half float64) {
 	r.ClosePath()
 }
 
-func (c *raster) face(size float64) font.Face {
-	if f := c.faces[size]; f != nil {
-		return f
-	}
-	f, err := opentype.NewFace(c.fonts, &opentype.FaceOptions{Size: size * pngScale, DPI: 72, Hinting: font.HintingFull})
-	if err != nil && c.err == nil {
-		c.err = fmt.Errorf("bench: plot: %w", err)
-	}
-	c.faces[size] = f
-	return f
-}
-
 func (c *raster) text(x, y float64, at anchor, colour string, size float64, s string) {
 	c.write(c.img, x*pngScale, y*pngScale, at, colour, size, s)
 }
 
 func (c *raster) write(to draw.Image, x, y float64, at anchor, colour string, size float64, s string) {
-	f := c.face(size)
-	if c.err != nil {
-		return
-	}
-	d := font.Drawer{Dst: to, Src: rgb(colour), Face: f, Dot: fixed.P(int(x), int(y))}
+	d := font.Drawer{Dst: to, Src: rgb(colour), Face: c.faces[size], Dot: fixed.P(int(x), int(y))}
 	switch width := d.MeasureString(s); at {
 	case anchorMiddle:
 		d.Dot.X -= width / 2
@@ -115,27 +102,19 @@ func (c *raster) write(to draw.Image, x, y float64, at anchor, colour string, si
 	d.DrawString(s)
 }
 
-func (c *raster) upright(x, y float64, s string) {
-	const wide, high = plotHeight * pngScale, 2 * plotFont * pngScale
-	lying := image.NewRGBA(image.Rect(0, 0, wide, high))
-	const baseline = high - plotFont*pngScale/2
-	c.write(lying, wide/2, baseline, anchorMiddle, black, plotFont, s)
-	for i := range wide {
-		for j := range high { // rotate 90° counterclockwise
-			if p := lying.RGBAAt(i, j); p.A > 0 {
-				at := image.Pt(int(x*pngScale)+j-baseline, int(y*pngScale)+wide/2-i)
+func (c *raster) verticalText(x, y float64, s string) {
+	const width, height = plotHeight * pngScale, 2 * plotFont * pngScale
+	horizontal := image.NewRGBA(image.Rect(0, 0, width, height))
+	const baseline = height - plotFont*pngScale/2
+	c.write(horizontal, width/2, baseline, anchorMiddle, black, plotFont, s)
+	for i := range width {
+		for j := range height { // rotate 90° counterclockwise
+			if p := horizontal.RGBAAt(i, j); p.A > 0 {
+				at := image.Pt(int(x*pngScale)+j-baseline, int(y*pngScale)+width/2-i)
 				draw.Draw(c.img, image.Rectangle{Min: at, Max: at.Add(image.Pt(1, 1))}, image.NewUniform(p), image.Point{}, draw.Over)
 			}
 		}
 	}
 }
 
-func (c *raster) finish(out io.Writer) error {
-	if c.err != nil {
-		return c.err
-	}
-	if err := png.Encode(out, c.img); err != nil {
-		return fmt.Errorf("bench: plot: %w", err)
-	}
-	return nil
-}
+func (c *raster) finish(out io.Writer) error { return png.Encode(out, c.img) }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // Proposer is one process of a replication group: Quorate's raftstore or a library that it is
@@ -31,14 +33,13 @@ type Proposer interface {
 // groupCommand is a command to a process of the group. Commands and responses are JSON lines on its
 // standard input and output. The process exits at EOF, so it never outlives its parent.
 type groupCommand struct {
-	Do   string    `json:"do"` // "leads", "balance", "load", "cpu"
+	Do   string    `json:"do"` // "leads", "balance" or "load"
 	Load *LoadSpec `json:"load,omitempty"`
 }
 
 type groupResponse struct {
 	Error string      `json:"error,omitempty"`
 	Leads []uint32    `json:"leads,omitempty"`
-	CPU   int64       `json:"cpu_ns,omitempty"`
 	Load  *loadResult `json:"load,omitempty"`
 }
 
@@ -63,14 +64,9 @@ const (
 )
 
 func (s LoadSpec) validate() error {
-	if s.Clients < 1 || s.Clients > maxClients || s.Depth < 1 || s.Depth > maxDepth || s.Burst < 1 || s.Burst > s.Depth {
-		return fmt.Errorf("bench: %d clients, depth %d, burst %d: want 1 to %d clients, a depth up to %d and a burst up to the depth",
-			s.Clients, s.Depth, s.Burst, maxClients, maxDepth)
-	}
-	if s.PayloadBytes < 1 || s.PayloadBytes > maxPayload || s.FollowUpBytes < 0 || s.FollowUpBytes > maxPayload || s.WarmUp < 0 || s.WarmUp > maxDuration || s.Duration <= 0 || s.Duration > maxDuration {
-		return fmt.Errorf("bench: payload of %d bytes, warm-up %v, duration %v: out of range", s.PayloadBytes, s.WarmUp, s.Duration)
-	}
-	return nil
+	return errors.Join(within("clients", s.Clients, 1, maxClients), within("depth", s.Depth, 1, maxDepth), within("burst", s.Burst, 1, s.Depth),
+		within("payload", s.PayloadBytes, 1, maxPayload), within("follow-up payload", s.FollowUpBytes, 0, maxPayload),
+		within("warm-up", s.WarmUp, 0, maxDuration), within("duration", s.Duration, 1, maxDuration))
 }
 
 type loadResult struct {
@@ -83,19 +79,17 @@ type loadResult struct {
 
 // ServeProposer executes harness commands from in until EOF.
 func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peers int, p Proposer) error {
-	orders := bufio.NewScanner(in)
+	commands := bufio.NewScanner(in)
 	enc := json.NewEncoder(out)
-	for orders.Scan() {
-		var o groupCommand
-		a := groupResponse{}
-		if err := json.Unmarshal(orders.Bytes(), &o); err != nil {
-			return fmt.Errorf("bench: order %q: %w", orders.Bytes(), err)
+	for commands.Scan() {
+		var cmd groupCommand
+		resp := groupResponse{}
+		if err := json.Unmarshal(commands.Bytes(), &cmd); err != nil {
+			return fmt.Errorf("bench: command %q: %w", commands.Bytes(), err)
 		}
-		switch o.Do {
+		switch cmd.Do {
 		case "leads":
-			a.Leads = p.Leads()
-		case "cpu":
-			a.CPU = int64(selfCPU())
+			resp.Leads = p.Leads()
 		case "balance":
 			for _, shard := range p.Leads() {
 				if to := int(shard) % peers; to != index {
@@ -103,18 +97,18 @@ func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peer
 				}
 			}
 		case "load":
-			r, err := generate(ctx, o.Load, p)
-			if a.Load = r; err != nil {
-				a.Error = err.Error()
+			r, err := generate(ctx, cmd.Load, p)
+			if resp.Load = r; err != nil {
+				resp.Error = err.Error()
 			}
 		default:
-			a.Error = "unknown order " + o.Do
+			resp.Error = "unknown command " + cmd.Do
 		}
-		if err := enc.Encode(a); err != nil {
+		if err := enc.Encode(resp); err != nil {
 			return fmt.Errorf("bench: %w", err)
 		}
 	}
-	return orders.Err()
+	return commands.Err()
 }
 
 // generate runs the load on the shards that p leads.
@@ -127,10 +121,10 @@ func generate(ctx context.Context, spec *LoadSpec, p Proposer) (*loadResult, err
 	}
 	led := p.Leads()
 	if len(led) == 0 { // a follower still reports its CPU time
-		pause(ctx, spec.WarmUp)
+		harness.Sleep(ctx, spec.WarmUp)
 		defer StartProfile(spec.Profile)()
 		cpu := selfCPU()
-		pause(ctx, spec.Duration)
+		harness.Sleep(ctx, spec.Duration)
 		return &loadResult{Seconds: spec.Duration.Seconds(), CPU: selfCPU() - cpu}, nil
 	}
 	l := &load{spec: *spec, began: time.Now(), commands: randomCommands(spec.PayloadBytes, spec.Burst), followUps: randomCommands(spec.FollowUpBytes, 1)}
@@ -139,21 +133,21 @@ func generate(ctx context.Context, spec *LoadSpec, p Proposer) (*loadResult, err
 	var clients sync.WaitGroup
 	all := make([]*client, spec.Clients)
 	for i := range all {
-		all[i] = &client{load: l, hist: hdrhistogram.New(1, maxLatency.Microseconds(), latencyDigits), tokens: make(chan struct{}, spec.Depth),
+		all[i] = &client{load: l, hist: newHistogram(), tokens: make(chan struct{}, spec.Depth),
 			begun: make(chan time.Duration, spec.Depth)}
 		clients.Go(func() { all[i].run(ctx, p, led[i%len(led)]) })
 	}
-	pause(ctx, spec.WarmUp)
+	harness.Sleep(ctx, spec.WarmUp)
 	defer StartProfile(spec.Profile)()
 	from, cpu := l.since(), selfCPU()
 	l.from.Store(int64(from))
-	awaitSamples(ctx, spec.Duration, func() bool { return l.some.Load() || l.err.Load() != nil })
+	awaitSamples(ctx, spec.Duration, func() bool { return l.sampled.Load() || l.err.Load() != nil })
 	to := l.since()
 	l.to.Store(int64(to))
 	r := &loadResult{Seconds: (to - from).Seconds(), CPU: selfCPU() - cpu}
 	stop()
 	clients.Wait()
-	hist := hdrhistogram.New(1, maxLatency.Microseconds(), latencyDigits)
+	hist := newHistogram()
 	for _, c := range all {
 		r.Acked += c.acked
 		r.Failed += c.failed
@@ -174,15 +168,15 @@ type load struct {
 	followUps [][]byte
 	began     time.Time
 	from, to  atomic.Int64 // measured period in nanoseconds since began; 0 until known
-	some      atomic.Bool  // a latency was measured
+	sampled   atomic.Bool  // a latency was measured
 	err       atomic.Pointer[error]
 }
 
 func (l *load) since() time.Duration { return time.Since(l.began) }
 
-// noiseCommands is the number of distinct commands. At 128 bytes each they total 512 KiB, which
+// distinctCommands is the number of distinct commands. At 128 bytes each they total 512 KiB, which
 // exceeds the compression window of every measured store.
-const noiseCommands = 4096
+const distinctCommands = 4096
 
 // randomCommands returns incompressible commands. The first ones are repeated at the end so that any burst
 // is a contiguous slice.
@@ -191,13 +185,13 @@ func randomCommands(size, burst int) [][]byte {
 		return nil
 	}
 	random := rand.NewChaCha8([32]byte{1})
-	all := make([][]byte, noiseCommands, noiseCommands+burst)
+	all := make([][]byte, distinctCommands, distinctCommands+burst)
 	for i := range all {
 		all[i] = make([]byte, size)
 		_, _ = random.Read(all[i]) // never fails
 	}
 	for i := range burst {
-		all = append(all, all[i%noiseCommands])
+		all = append(all, all[i%distinctCommands])
 	}
 	return all
 }
@@ -218,7 +212,7 @@ func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 	defer end()
 	at := 0 // index into the commands
 	burst := func(of [][]byte, n int) [][]byte {
-		at = (at + n) % noiseCommands
+		at = (at + n) % distinctCommands
 		return of[at : at+n]
 	}
 	held := 0 // tokens reclaimed at shutdown
@@ -235,13 +229,13 @@ func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 	for {
 		select {
 		case start := <-c.begun:
-			propose(burst(c.load.followUps, 1), c.answer(start, 1, true))
+			propose(burst(c.load.followUps, 1), c.onResult(start, 1, true))
 			continue
 		default:
 		}
 		select {
 		case start := <-c.begun:
-			propose(burst(c.load.followUps, 1), c.answer(start, 1, true))
+			propose(burst(c.load.followUps, 1), c.onResult(start, 1, true))
 		case c.tokens <- struct{}{}:
 			n := 1
 		more:
@@ -252,7 +246,7 @@ func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 					break more
 				}
 			}
-			propose(burst(c.load.commands, n), c.answer(c.load.since(), n, len(c.load.followUps) == 0))
+			propose(burst(c.load.commands, n), c.onResult(c.load.since(), n, len(c.load.followUps) == 0))
 		case <-ctx.Done():
 			return
 		}
@@ -262,9 +256,9 @@ func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 	}
 }
 
-// answer returns the result callback for a burst of n proposals sent at start. last means that they
+// onResult returns the result callback for a burst of n proposals sent at start. last means that they
 // need no follow-up.
-func (c *client) answer(start time.Duration, n int, last bool) func(error) {
+func (c *client) onResult(start time.Duration, n int, last bool) func(error) {
 	l := c.load
 	return func(err error) {
 		now := l.since()
@@ -278,8 +272,8 @@ func (c *client) answer(start time.Duration, n int, last bool) func(error) {
 		case last && from > 0 && now >= from && (to == 0 || now < to):
 			c.acked++
 			if n == 0 && start >= from {
-				l.some.Store(true)
-				_ = c.hist.RecordValue(min(max((now-start).Microseconds(), 1), maxLatency.Microseconds())) // clamped to the histogram's range
+				l.sampled.Store(true)
+				observe(c.hist, now-start)
 			}
 		}
 		c.mu.Unlock()

@@ -35,50 +35,50 @@ func TestLoadSpecLimits(t *testing.T) {
 	} {
 		s := at
 		if change(&s); s.validate() == nil {
-			t.Errorf("%s out of range passes", name)
+			t.Errorf("%s out of range was accepted", name)
 		}
 	}
 }
 
-// TestOrders checks that a proposer runs one command per line, exits at EOF and reports errors.
-func TestOrders(t *testing.T) {
+// TestServeProposer checks that a proposer runs one command per line, exits at EOF and reports errors.
+func TestServeProposer(t *testing.T) {
 	for _, broken := range []error{nil, errors.New("broken")} {
-		in, orders := io.Pipe()
-		answers, out := io.Pipe()
+		in, commands := io.Pipe()
+		responses, out := io.Pipe()
 		ended := make(chan error, 1)
 		go func() { ended <- ServeProposer(t.Context(), in, out, 0, 3, echo{broken}) }()
-		lines := bufio.NewScanner(answers)
-		ask := func(o groupCommand) (a groupResponse) {
+		lines := bufio.NewScanner(responses)
+		request := func(o groupCommand) (a groupResponse) {
 			b, _ := json.Marshal(o)
-			if _, err := orders.Write(append(b, '\n')); err != nil || !lines.Scan() {
-				t.Fatal("no answer: ", err, lines.Err())
+			if _, err := commands.Write(append(b, '\n')); err != nil || !lines.Scan() {
+				t.Fatal("no response: ", err, lines.Err())
 			}
 			if err := json.Unmarshal(lines.Bytes(), &a); err != nil {
 				t.Fatal(err)
 			}
 			return a
 		}
-		if a := ask(groupCommand{Do: "leads"}); len(a.Leads) != 1 {
+		if a := request(groupCommand{Do: "leads"}); len(a.Leads) != 1 {
 			t.Errorf("leads %+v", a)
 		}
-		if a := ask(groupCommand{Do: "dance"}); a.Error == "" {
-			t.Error("an unknown order is obeyed")
+		if a := request(groupCommand{Do: "dance"}); a.Error == "" {
+			t.Error("an unknown command was accepted")
 		}
 		spec := LoadSpec{Clients: 2, Depth: 4, Burst: 2, PayloadBytes: 8, Duration: 20 * time.Millisecond}
-		a := ask(groupCommand{Do: "load", Load: &spec})
+		a := request(groupCommand{Do: "load", Load: &spec})
 		if broken == nil && (a.Error != "" || a.Load == nil || a.Load.Acked == 0 || a.Load.Failed > 0) || broken != nil && a.Error == "" {
 			t.Errorf("load with error %v: %+v", broken, a)
 		}
-		_ = orders.Close()
+		_ = commands.Close()
 		if err := <-ended; err != nil {
 			t.Errorf("ended with %v", err)
 		}
 	}
 }
 
-// TestRaftstoreForReal briefly benchmarks three real processes and checks that metrics are
+// TestRaftstoreOnProcesses briefly benchmarks three real processes and checks that metrics are
 // reported.
-func TestRaftstoreForReal(t *testing.T) {
+func TestRaftstoreOnProcesses(t *testing.T) {
 	binary := executable(t)
 	rows, err := Raftstore(t.Context(), RaftstoreConfig{Command: []string{binary, "bench", "raftstore-node"}, Shards: []int{1, 4}, InFlight: 96,
 		Duration: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond})

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/node/bare"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -65,21 +67,8 @@ func (c RaftstoreConfig) withDefaults() (RaftstoreConfig, error) {
 	if len(c.Shards) == 0 {
 		c.Shards = []int{1, 48}
 	}
-	if c.PayloadBytes == 0 {
-		c.PayloadBytes = 128
-	}
-	if c.InFlight == 0 {
-		c.InFlight = 12288
-	}
-	if c.Duration == 0 {
-		c.Duration = 10 * time.Second
-	}
-	if c.WarmUp == 0 {
-		c.WarmUp = 2 * time.Second
-	}
-	if c.Out == nil {
-		c.Out = io.Discard
-	}
+	c.PayloadBytes, c.InFlight = cmp.Or(c.PayloadBytes, 128), cmp.Or(c.InFlight, 12288)
+	c.Duration, c.WarmUp, c.Out = cmp.Or(c.Duration, 10*time.Second), cmp.Or(c.WarmUp, 2*time.Second), cmp.Or(c.Out, io.Discard)
 	return c, nil
 }
 
@@ -100,7 +89,7 @@ func Raftstore(ctx context.Context, cfg RaftstoreConfig) ([]RaftstoreRow, error)
 		rows = append(rows, row)
 	}
 	if cfg.JSON {
-		return rows, encode(cfg.Out, rows...)
+		return rows, harness.WriteLines(cfg.Out, rows...)
 	}
 	return rows, printRaftstore(cfg.Out, rows)
 }
@@ -127,23 +116,18 @@ func printRaftstore(out io.Writer, rows []RaftstoreRow) error {
 	fmt.Fprintf(out, "replication only: %d processes, quorum fsync before every acknowledgement, load generated in the leader's process\n", groupPeers)
 	t := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "shards\tload\tproposals/s\tp50 ms\tp99 ms\tp99.9 ms\tcore-µs each, all processes")
+	row := func(shards int, load string, r LoadReport) {
+		fmt.Fprintf(t, "%d\t%s\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\n", shards, load, r.PerSecond, r.Latency.P50Millis, r.Latency.P99Millis, r.Latency.P999Millis, r.CoreMicro)
+	}
 	for _, r := range rows {
 		one := "one at a time"
 		if r.Shards > 1 {
-			one = "one at a time in each process"
+			one += " in each process"
 		}
-		for _, l := range []struct {
-			name string
-			rep  LoadReport
-		}{{fmt.Sprintf("%d in flight", r.InFlight), r.Saturated}, {one, r.OneAtATime}} {
-			fmt.Fprintf(t, "%d\t%s\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\n", r.Shards, l.name, l.rep.PerSecond,
-				l.rep.Latency.P50Millis, l.rep.Latency.P99Millis, l.rep.Latency.P999Millis, l.rep.CoreMicro)
-		}
+		row(r.Shards, fmt.Sprintf("%d in flight", r.InFlight), r.Saturated)
+		row(r.Shards, one, r.OneAtATime)
 	}
-	if err := t.Flush(); err != nil {
-		return fmt.Errorf("bench: %w", err)
-	}
-	return nil
+	return t.Flush()
 }
 
 // RaftstoreNode runs one process of the group that [Raftstore] measures.
@@ -169,10 +153,10 @@ type bareProposer struct{ *bare.Peer }
 
 func (b bareProposer) Pipeline(shard uint32) (func([][]byte, func(error)), func()) {
 	propose := func(commands [][]byte, done func(error)) {
-		answer := func(r raftstore.Result) { done(r.Err) }
+		onResult := func(r raftstore.Result) { done(r.Err) }
 		ps := make([]raftstore.Proposal, len(commands))
 		for i, c := range commands {
-			ps[i] = raftstore.Proposal{Command: c, Done: answer}
+			ps[i] = raftstore.Proposal{Command: c, Done: onResult}
 		}
 		b.Propose(shard, ps)
 	}

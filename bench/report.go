@@ -40,7 +40,7 @@ type LifecycleReport struct {
 	ApplyHeldUp         *ApplyWaits `json:"apply_held_up,omitempty"` // nil after a kill
 	Kill                *KillReport `json:"kill,omitempty"`
 
-	left string // task states, if any task was lost
+	taskStates string // task states, if any task was lost
 }
 
 // report builds the report. Call it after all load has stopped.
@@ -65,9 +65,9 @@ func (m *measurement) report(before, after mark) LifecycleReport {
 	return r
 }
 
-// left describes the cluster's task states, with one incomplete task as an example. It shows
+// describeTasks describes the cluster's task states, with one incomplete task as an example. It shows
 // whether missing tasks are lost, queued or failed, or completed without the generator noticing.
-func (m *measurement) left(ctx context.Context) string {
+func (m *measurement) describeTasks(ctx context.Context) string {
 	var errs []error
 	for _, n := range m.nodes {
 		c, err := n.Cluster(ctx)
@@ -99,16 +99,19 @@ func selfCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-func (r LifecycleReport) print(out io.Writer) {
-	load := "closed loop"
-	if r.Rate > 0 {
-		load = fmt.Sprintf("open loop, %d/s", r.Rate)
+func describeLoop(rate int) string {
+	if rate > 0 {
+		return fmt.Sprintf("open loop, %d/s", rate)
 	}
+	return "closed loop"
+}
+
+func (r LifecycleReport) print(out io.Writer) {
 	fsynced := "every submit and completion fsynced on a quorum"
 	if r.Guarantee == ledger.BestEffort.String() {
 		fsynced = "submits not awaited"
 	}
-	fmt.Fprintf(out, "three nodes, %s; %s, %d agents, %d B inputs, batches of %d, %s; %d cores\n", fsynced, r.Guarantee, r.Agents, r.PayloadBytes, r.Batch, load, r.Cores)
+	fmt.Fprintf(out, "three nodes, %s; %s, %d agents, %d B inputs, batches of %d, %s; %d cores\n", fsynced, r.Guarantee, r.Agents, r.PayloadBytes, r.Batch, describeLoop(r.Rate), r.Cores)
 	if r.Live > 0 {
 		fmt.Fprintf(out, "  queued throughout     %d tasks that no agent can run\n", r.Live)
 	}
@@ -116,12 +119,9 @@ func (r LifecycleReport) print(out io.Writer) {
 		fmt.Fprintf(out, "  backlog               %d tasks, submitted at %.0f /s before any agent started\n", r.Backlog, r.BacklogPerSecond)
 	}
 	fmt.Fprintf(out, "  lifecycles            %.0f /s (%d in %.1f s)\n", r.LifecyclesPerSecond, r.Completed, r.Seconds)
-	for _, l := range []struct {
-		name string
-		q    Quantiles
-	}{{"submit acknowledged", r.SubmitAcked}, {"leased by a worker", r.Leased}, {"completed", r.Latency}} {
-		fmt.Fprintf(out, "  %-21s p50 %.1f  p99 %.1f  p99.9 %.1f  max %.1f ms after it was due\n", l.name, l.q.P50Millis, l.q.P99Millis, l.q.P999Millis, l.q.MaxMillis)
-	}
+	r.SubmitAcked.printSinceDue(out, "submit acknowledged")
+	r.Leased.printSinceDue(out, "leased by a worker")
+	r.Latency.printSinceDue(out, "completed")
 	fmt.Fprintf(out, "  CPU per lifecycle     nodes %.1f core-µs, generator %.1f core-µs (%.2f and %.2f cores)\n", r.NodesCoreMicros, r.GeneratorCoreMicros, r.NodesCores, r.GeneratorCores)
 	if r.ApplyHeldUp != nil {
 		fmt.Fprintf(out, "  apply blocked         %s\n", r.ApplyHeldUp)

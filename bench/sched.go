@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -61,12 +63,7 @@ func Sched(ctx context.Context, cfg SchedConfig) ([]SchedRow, error) {
 	if cfg.Operations < 0 || cfg.Rounds < 0 {
 		return nil, fmt.Errorf("bench sched: %d operations in %d rounds: both must be positive", cfg.Operations, cfg.Rounds)
 	}
-	if cfg.Operations == 0 {
-		cfg.Operations = 2_000_000
-	}
-	if cfg.Rounds == 0 {
-		cfg.Rounds = 5
-	}
+	cfg.Operations, cfg.Rounds, cfg.Out = cmp.Or(cfg.Operations, 2_000_000), cmp.Or(cfg.Rounds, 5), cmp.Or(cfg.Out, io.Discard)
 	contenders := SchedContenders()
 	var rows []SchedRow
 	for _, metric := range schedMetrics {
@@ -86,12 +83,11 @@ func Sched(ctx context.Context, cfg SchedConfig) ([]SchedRow, error) {
 			if len(xs) == 0 {
 				continue
 			}
-			slices.Sort(xs)
-			r := SchedRow{Metric: metric, Contender: contenders[i].Name, Nanos: xs[len(xs)/2], Min: xs[0], Max: xs[len(xs)-1]}
+			r := newSchedRow(metric, contenders[i].Name, xs)
 			if i == 0 {
 				own = r.Nanos
 			}
-			r.Ratio, r.Procs = r.Nanos/own, runtime.GOMAXPROCS(0)
+			r.Ratio = r.Nanos / own
 			rows = append(rows, r)
 		}
 	}
@@ -100,6 +96,12 @@ func Sched(ctx context.Context, cfg SchedConfig) ([]SchedRow, error) {
 		return rows, err
 	}
 	return append(rows, curve...), printSched(cfg, rows, curve)
+}
+
+// newSchedRow summarizes the rounds that ran at the current GOMAXPROCS.
+func newSchedRow(metric, contender string, nanos []float64) SchedRow {
+	slices.Sort(nanos)
+	return SchedRow{Metric: metric, Contender: contender, Nanos: nanos[len(nanos)/2], Min: nanos[0], Max: nanos[len(nanos)-1], Procs: runtime.GOMAXPROCS(0)}
 }
 
 // schedProcs are the GOMAXPROCS values of the scaling curve. Values above the core count show
@@ -125,8 +127,7 @@ func schedCurve(ctx context.Context, cfg SchedConfig) (rows []SchedRow, err erro
 				}
 				xs = append(xs, c.Measure(metric, cfg.Operations))
 			}
-			slices.Sort(xs)
-			rows = append(rows, SchedRow{Metric: name, Contender: c.Name, Nanos: xs[len(xs)/2], Min: xs[0], Max: xs[len(xs)-1], Procs: procs})
+			rows = append(rows, newSchedRow(name, c.Name, xs))
 		}
 	}
 	return rows, nil
@@ -147,11 +148,8 @@ func (c *SchedContender) Measure(metric string, n int) float64 {
 }
 
 func printSched(cfg SchedConfig, rows, curve []SchedRow) error {
-	if cfg.Out == nil {
-		return nil
-	}
 	if cfg.JSON {
-		return encode(cfg.Out, slices.Concat(rows, curve)...)
+		return harness.WriteLines(cfg.Out, slices.Concat(rows, curve)...)
 	}
 	fmt.Fprintf(cfg.Out, "GOMAXPROCS %d, %d operations, medians of %d interleaved rounds; ns per operation [min–max]\n", runtime.GOMAXPROCS(0), cfg.Operations, cfg.Rounds)
 	for _, r := range rows {

@@ -32,6 +32,6 @@ func TestSched(t *testing.T) {
 		t.Errorf("%d of %d metrics:\n%s", len(seen), len(schedMetrics), out.String())
 	}
 	if _, err := Sched(t.Context(), SchedConfig{Rounds: -1}); err == nil {
-		t.Error("less than no rounds")
+		t.Error("a negative number of rounds was accepted")
 	}
 }

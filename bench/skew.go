@@ -37,8 +37,6 @@ const (
 	loadLed       = "led"       // submitted to one node, and only to shards that it leads
 )
 
-var skewLoads = []string{loadBalanced, loadSubmitted, loadLed}
-
 // SkewReport holds the results of [Skew], one line per kind of load.
 type SkewReport struct {
 	Turns   int        `json:"turns"`
@@ -65,32 +63,27 @@ type SkewLine struct {
 // same cluster, once at saturation and once at a fixed rate.
 func Skew(ctx context.Context, cfg SkewConfig) (SkewReport, error) {
 	cfg.Turns, cfg.Duration, cfg.WarmUp = cmp.Or(cfg.Turns, 3), cmp.Or(cfg.Duration, 3*time.Second), cmp.Or(cfg.WarmUp, time.Second)
-	cfg.Out = cmp.Or[io.Writer](cfg.Out, io.Discard)
-	if cfg.Turns < 1 || cfg.Turns > 100 || cfg.Duration < 0 || cfg.Duration > maxDuration || cfg.WarmUp < 0 || cfg.WarmUp > maxDuration || cfg.Rate < 0 || cfg.Rate > maxRate {
-		return SkewReport{}, errors.New("bench: skew: turns must be 1 to 100, rate at most 1000000, and duration at most 1h")
-	}
-	cluster, err := proc.Start(ctx, proc.Config{Binary: cfg.Binary})
-	if err != nil {
-		return SkewReport{}, fmt.Errorf("bench: %w", err)
-	}
-	defer cluster.Close()
-	rep := SkewReport{Turns: cfg.Turns, Seconds: cfg.Duration.Seconds(), Rate: cfg.Rate, Cores: runtime.NumCPU()}
-	for _, l := range skewLoads {
-		rep.Loads = append(rep.Loads, SkewLine{Load: l})
-	}
-	for turn := range cfg.Turns {
-		if err := rep.turn(ctx, cfg, cluster, turn); err != nil {
-			return rep, err
-		}
+	if err := errors.Join(within("turns", cfg.Turns, 1, 100), within("rate", cfg.Rate, 0, maxRate), checkPeriods(cfg.Duration, cfg.WarmUp)); err != nil {
+		return SkewReport{}, err
 	}
 	lost := 0
-	for i := range rep.Loads {
-		l := &rep.Loads[i]
-		l.ThroughputRatio, l.ThroughputRange = ratios(l.PerSecond, rep.Loads[0].PerSecond)
-		l.WaitRatio, l.WaitRange = ratios(l.WaitP99Millis, rep.Loads[0].WaitP99Millis)
-		lost += l.Lost
-	}
-	if err = show(cfg.Out, cfg.JSON, rep); err == nil && lost > 0 {
+	rep, err := onNodes(ctx, proc.Config{Binary: cfg.Binary}, output{asJSON: cfg.JSON, out: cfg.Out}, func(cluster *proc.Cluster) (SkewReport, error) {
+		rep := SkewReport{Turns: cfg.Turns, Seconds: cfg.Duration.Seconds(), Rate: cfg.Rate, Cores: runtime.NumCPU(),
+			Loads: []SkewLine{{Load: loadBalanced}, {Load: loadSubmitted}, {Load: loadLed}}}
+		for turn := range cfg.Turns {
+			if err := rep.turn(ctx, cfg, cluster, turn); err != nil {
+				return rep, err
+			}
+		}
+		for i := range rep.Loads {
+			l := &rep.Loads[i]
+			l.ThroughputRatio, l.ThroughputRange = ratios(l.PerSecond, rep.Loads[0].PerSecond)
+			l.WaitRatio, l.WaitRange = ratios(l.WaitP99Millis, rep.Loads[0].WaitP99Millis)
+			lost += l.Lost
+		}
+		return rep, nil
+	})
+	if err == nil && lost > 0 {
 		err = fmt.Errorf("bench: %d acknowledged tasks were still incomplete after %v without progress", lost, drainWait)
 	}
 	return rep, err
@@ -111,12 +104,10 @@ func (r *SkewReport) turn(ctx context.Context, cfg SkewConfig, cluster *proc.Clu
 			c := LifecycleConfig{Duration: cfg.Duration, WarmUp: cfg.WarmUp, Rate: rate}.withDefaults()
 			m := newMeasurement(c, cluster)
 			m.keys = fmt.Sprintf("%d-%s-%d-", turn, l.Load, rate)
-			err := m.skewTo(ctx, l.Load)
-			var got LifecycleReport
-			if err == nil {
-				got, err = m.run(ctx)
+			if err := m.skewTo(ctx, l.Load); err != nil {
+				return err
 			}
-			m.pool.CloseIdleConnections()
+			got, err := m.run(ctx)
 			if err == nil && m.misplaced.Load() > 0 {
 				err = fmt.Errorf("bench: %d tasks landed on other shards than their keys were chosen for", m.misplaced.Load())
 			}
@@ -135,11 +126,8 @@ func (r *SkewReport) turn(ctx context.Context, cfg SkewConfig, cluster *proc.Clu
 
 // skewTo configures the measurement for the given kind of load.
 func (m *measurement) skewTo(ctx context.Context, load string) error {
-	if load == loadBalanced {
-		return nil
-	}
-	m.oneNode = true
-	if load == loadSubmitted {
+	m.oneNode = load != loadBalanced
+	if load != loadLed {
 		return nil
 	}
 	leaders, err := m.cluster.Leaders(ctx)
@@ -176,8 +164,8 @@ func shardOfKey(key string, shards int) uint32 {
 	return 1 + uint32(h.Sum64()%uint64(shards-1))
 }
 
-// placed counts a task as misplaced if it is not on one of the targeted shards.
-func (m *measurement) placed(id string) {
+// checkPlacement counts a task as misplaced if it is not on one of the targeted shards.
+func (m *measurement) checkPlacement(id string) {
 	if m.led == nil {
 		return
 	}
@@ -187,7 +175,7 @@ func (m *measurement) placed(id string) {
 }
 
 // ratios returns the median and range of xs[i]/to[i].
-func ratios(xs, to []float64) (median float64, around [2]float64) {
+func ratios(xs, to []float64) (median float64, bounds [2]float64) {
 	list := make([]float64, 0, len(xs))
 	for i := range xs {
 		if to[i] > 0 {
@@ -195,10 +183,10 @@ func ratios(xs, to []float64) (median float64, around [2]float64) {
 		}
 	}
 	if len(list) == 0 {
-		return 0, around
+		return 0, bounds
 	}
-	slices.Sort(list)
-	return (list[(len(list)-1)/2] + list[len(list)/2]) / 2, [2]float64{list[0], list[len(list)-1]}
+	lo, median, hi := Spread(list)
+	return median, [2]float64{lo, hi}
 }
 
 func (r SkewReport) print(out io.Writer) {

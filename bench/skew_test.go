@@ -8,7 +8,7 @@ import (
 )
 
 // Keys generated for a set of shards are distinct and map to those shards.
-func TestKeysOfShards(t *testing.T) {
+func TestKeysMapToTargetShards(t *testing.T) {
 	m := &measurement{keys: "x-", led: []bool{false, false, true, false, true}}
 	seen := map[string]bool{}
 	for seq := range int64(1000) {
@@ -18,8 +18,8 @@ func TestKeysOfShards(t *testing.T) {
 		}
 		seen[k] = true
 	}
-	m.placed(ledger.NewTaskID(2, 1, 1).String())
-	m.placed(ledger.NewTaskID(3, 1, 1).String())
+	m.checkPlacement(ledger.NewTaskID(2, 1, 1).String())
+	m.checkPlacement(ledger.NewTaskID(3, 1, 1).String())
 	if n := m.misplaced.Load(); n != 1 {
 		t.Errorf("%d tasks are misplaced, want 1", n)
 	}
@@ -30,11 +30,11 @@ func TestRatios(t *testing.T) {
 		t.Errorf("median %g, from %g to %g", m, r[0], r[1])
 	}
 	if m, r := ratios([]float64{1}, []float64{0}); m != 0 || r != [2]float64{} {
-		t.Errorf("of nothing: %g, %v", m, r)
+		t.Errorf("with a zero baseline: %g, %v", m, r)
 	}
 	for _, bad := range []SkewConfig{{Turns: 101}, {Turns: -1}, {Rate: maxRate + 1}, {Duration: maxDuration + 1}, {WarmUp: -1}} {
 		if _, err := Skew(t.Context(), bad); err == nil {
-			t.Errorf("%+v was measured", bad)
+			t.Errorf("%+v was accepted", bad)
 		}
 	}
 }

@@ -3,10 +3,12 @@ package bench
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/node/api"
 	qclient "github.com/quorate/quorate/node/client"
 )
@@ -18,8 +20,13 @@ const (
 	ViaHTTP   = "http"
 )
 
-// transportNames lists the transports for error messages.
-var transportNames = strings.Join([]string{ViaStream, ViaLine, ViaHTTP}, ", ")
+// checkVia validates the name of a transport.
+func checkVia(via string) error {
+	if all := []string{ViaStream, ViaLine, ViaHTTP}; !slices.Contains(all, via) {
+		return fmt.Errorf("bench: via %q: want one of %s", via, strings.Join(all, ", "))
+	}
+	return nil
+}
 
 // streamCredit is the total number of tasks that all agents may hold, running or in transit.
 // minCredit is the minimum per agent.
@@ -28,40 +35,23 @@ const (
 	minCredit    = 32
 )
 
-// dial returns the i-th client, which prefers node i.
-func (m *measurement) dial(i int) (*qclient.Client, error) {
-	var urls []string
-	for k := range m.nodes {
-		urls = append(urls, m.nodes[(i+k)%len(m.nodes)].Base)
-	}
-	cfg := m.as
-	cfg.URLs, cfg.Actor, cfg.Lines = urls, fmt.Sprint("bench-", i), m.cfg.Via == ViaLine
-	return qclient.New(cfg)
-}
-
 // startStreamWorkers starts agents that use the Go client's stream, each on its own connection.
 func (m *measurement) startStreamWorkers(work context.Context, workers *sync.WaitGroup) error {
-	for i := range m.cfg.Agents {
-		c, err := m.dial(i)
-		if err != nil {
-			return err
-		}
-		w := &streamWorker{m: m}
-		w.mu.of = map[string]started{}
-		action, target, _ := api.SplitCapability(capability)
-		cfg := qclient.WorkConfig{Manifest: api.Manifest{AgentID: fmt.Sprintf("bench-%d", i+1), Capabilities: []api.Capability{{Action: action, Target: target}}},
-			Batch: w.perform, Settled: w.settled, Credit: min(max(streamCredit/m.cfg.Agents, minCredit), api.MaxBatch), Drain: time.Second}
+	clients, err := dial(m.cluster, m.cfg.Agents, m.login)
+	for i, c := range clients {
+		w := &streamWorker{m: m, timeLeases: true, running: map[string]started{}}
+		cfg := w.config(i, min(max(streamCredit/m.cfg.Agents, minCredit), api.MaxBatch))
 		workers.Go(func() {
 			defer c.Close()
 			for work.Err() == nil {
 				if err := c.WorkWith(work, cfg); err != nil {
 					m.failed.Add(1)
-					pause(work, retryPause)
+					harness.Sleep(work, retryPause)
 				}
 			}
 		})
 	}
-	return nil
+	return err
 }
 
 func (m *measurement) startStreamSubmitters(submit, work context.Context, submitters *sync.WaitGroup) error {
@@ -69,7 +59,7 @@ func (m *measurement) startStreamSubmitters(submit, work context.Context, submit
 		if m.oneNode {
 			i = 0
 		}
-		c, err := m.dial(i)
+		c, err := dialNode(m.cluster, i, m.login)
 		if err != nil {
 			return err
 		}
@@ -90,29 +80,21 @@ func (m *measurement) startStreamSubmitters(submit, work context.Context, submit
 // submitVia submits batches until ctx is done. The batch in flight continues under the drain
 // context.
 func (m *measurement) submitVia(ctx, drain context.Context, s *qclient.Submitter) {
-	for {
-		first, due, ok := m.Next(ctx)
-		if !ok || first+int64(len(due)) > maxTasks {
-			return
-		}
-		specs := make([]api.TaskSpec, len(due))
-		for i := range specs {
-			specs[i] = m.spec(first+int64(i), due[i])
-		}
-		verdicts, err := s.Submit(drain, specs)
+	for b := range m.batches(ctx) {
+		verdicts, err := s.Submit(drain, b.specs)
 		if err != nil {
 			m.failed.Add(1)
 			continue
 		}
-		acked := make([]time.Duration, 0, len(due))
+		acked := make([]time.Duration, 0, len(b.due))
 		for i, v := range verdicts {
 			if v.Error != nil {
 				m.failed.Add(1)
 				continue
 			}
-			m.acked.set(first + int64(i))
-			m.placed(v.TaskID)
-			acked = append(acked, due[i])
+			m.acked.set(b.first + int64(i))
+			m.checkPlacement(v.TaskID)
+			acked = append(acked, b.due[i])
 		}
 		m.Submitted(acked)
 	}
@@ -120,11 +102,16 @@ func (m *measurement) submitVia(ctx, drain context.Context, s *qclient.Submitter
 
 // streamWorker immediately completes every task that its agent receives.
 type streamWorker struct {
-	m  *measurement
-	mu struct {
-		sync.Mutex
-		of map[string]started // tasks whose completion is not yet acknowledged
-	}
+	m          *measurement
+	timeLeases bool // record the latency until each lease
+
+	mu      sync.Mutex
+	running map[string]started // tasks whose completion is not yet acknowledged
+}
+
+// config returns the settings of the i-th agent.
+func (w *streamWorker) config(i, credit int) qclient.WorkConfig {
+	return qclient.WorkConfig{Manifest: manifest(fmt.Sprint("bench-", i+1), capability), Batch: w.perform, Settled: w.settled, Credit: credit, Drain: time.Second}
 }
 
 type started struct {
@@ -141,12 +128,14 @@ func (w *streamWorker) perform(_ context.Context, tasks []qclient.Task) []api.Se
 		t := &tasks[i]
 		list[i] = api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: result}
 		if in, ok := decodeInput(t.Input); ok {
-			w.mu.of[t.TaskID] = started{in, now}
+			w.running[t.TaskID] = started{in, now}
 			dues = append(dues, in.Due)
 		}
 	}
 	w.mu.Unlock()
-	w.m.Taken(dues)
+	if w.timeLeases {
+		w.m.Taken(dues)
+	}
 	return list
 }
 
@@ -155,8 +144,8 @@ func (w *streamWorker) settled(list []api.Settlement) {
 	dues := make([]time.Duration, 0, len(list))
 	w.mu.Lock()
 	for i := range list {
-		x, ok := w.mu.of[list[i].TaskID]
-		delete(w.mu.of, list[i].TaskID)
+		x, ok := w.running[list[i].TaskID]
+		delete(w.running, list[i].TaskID)
 		if ok && w.m.First(x.in.Seq) {
 			dues = append(dues, x.in.Due)
 			w.m.kill.completed(list[i].TaskID, x.at, now)

@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -30,8 +32,6 @@ type schedule struct {
 	}
 }
 
-func newSchedule(rate int) *schedule { return &schedule{rate: rate} }
-
 // due returns the scheduled time of task i.
 func (s *schedule) due(i int64) time.Duration {
 	return time.Duration(float64(i) / float64(s.rate) * float64(time.Second))
@@ -45,7 +45,7 @@ func (s *schedule) take(ctx context.Context, now func() time.Duration, limit int
 	if ctx.Err() != nil {
 		return 0, 0, false
 	}
-	if wait := max(s.due(s.mu.taken), s.mu.last+dispatchInterval) - now(); wait > 0 && !pause(ctx, wait) {
+	if wait := max(s.due(s.mu.taken), s.mu.last+dispatchInterval) - now(); wait > 0 && !harness.Sleep(ctx, wait) {
 		return 0, 0, false
 	}
 	s.mu.last = now()
@@ -56,19 +56,29 @@ func (s *schedule) take(ctx context.Context, now func() time.Duration, limit int
 	return first, n, true
 }
 
-// submit submits batches until ctx is done. The batch in flight continues under the drain context.
-func (m *measurement) submit(ctx, drain context.Context, id int) {
-	at := id
-	for {
-		first, due, ok := m.Next(ctx)
-		if !ok || first+int64(len(due)) > maxTasks {
-			return
+// batch is a group of tasks with consecutive sequence numbers.
+type batch struct {
+	first int64
+	specs []api.TaskSpec
+	due   []time.Duration
+}
+
+// batches yields each batch when it is due, until ctx is done.
+func (m *measurement) batches(ctx context.Context) iter.Seq[batch] {
+	return func(yield func(batch) bool) {
+		for {
+			first, due, ok := m.Next(ctx)
+			if !ok || first+int64(len(due)) > maxTasks {
+				return
+			}
+			specs := make([]api.TaskSpec, len(due))
+			for i := range specs {
+				specs[i] = m.spec(first+int64(i), due[i])
+			}
+			if !yield(batch{first, specs, due}) {
+				return
+			}
 		}
-		specs := make([]api.TaskSpec, len(due))
-		for i := range specs {
-			specs[i] = m.spec(first+int64(i), due[i])
-		}
-		m.submitUntilAcked(drain, &at, first, specs, due)
 	}
 }
 
@@ -86,7 +96,7 @@ const (
 	inputEnd  = `"}`
 )
 
-var filling = strings.Repeat("x", maxPayload)
+var padding = strings.Repeat("x", maxPayload)
 
 // encodeInput encodes an input, padded to size bytes if it is shorter.
 func encodeInput(seq int64, due time.Duration, size int) json.RawMessage {
@@ -94,7 +104,7 @@ func encodeInput(seq int64, due time.Duration, size int) json.RawMessage {
 	b = strconv.AppendInt(append(b, inputSeq...), seq, 10)
 	b = strconv.AppendInt(append(b, inputDue...), int64(due), 10)
 	b = append(b, inputFill...)
-	b = append(b, filling[:min(max(size-len(b)-len(inputEnd), 0), len(filling))]...)
+	b = append(b, padding[:min(max(size-len(b)-len(inputEnd), 0), len(padding))]...)
 	return append(b, inputEnd...)
 }
 
@@ -133,43 +143,43 @@ func (m *measurement) spec(seq int64, due time.Duration) api.TaskSpec {
 	return s
 }
 
-// submitUntilAcked submits the tasks numbered from first, rotating through the nodes until all are
+// submitUntilAcked submits a batch, rotating through the nodes until all its tasks are
 // acknowledged. at is the index of the current node.
-func (m *measurement) submitUntilAcked(ctx context.Context, at *int, first int64, specs []api.TaskSpec, due []time.Duration) {
-	left := make([]int, len(specs)) // indexes not acknowledged yet
+func (m *measurement) submitUntilAcked(ctx context.Context, at *int, b batch) {
+	left := make([]int, len(b.specs)) // indexes not acknowledged yet
 	for i := range left {
 		left[i] = i
 	}
 	for len(left) > 0 && ctx.Err() == nil {
-		batch := specs
+		specs := b.specs
 		if len(left) < len(specs) {
-			batch = make([]api.TaskSpec, len(left))
+			specs = make([]api.TaskSpec, len(left))
 			for k, i := range left {
-				batch[k] = specs[i]
+				specs[k] = b.specs[i]
 			}
 		}
 		verdicts, err := call(ctx, func(ctx context.Context) ([]api.SubmitVerdict, error) {
-			return m.nodes[*at%len(m.nodes)].Submit(ctx, batch)
+			return m.nodes[*at%len(m.nodes)].Submit(ctx, specs)
 		})
 		if err != nil {
 			m.failed.Add(1)
 			*at++
-			pause(ctx, retryPause)
+			harness.Sleep(ctx, retryPause)
 			continue
 		}
-		again, acked := left[:0], make([]time.Duration, 0, len(left))
+		retry, acked := left[:0], make([]time.Duration, 0, len(left))
 		for k, i := range left {
 			if v := verdicts[k]; v.Error != nil {
-				again = append(again, i)
+				retry = append(retry, i)
 				continue
 			}
-			m.acked.set(first + int64(i))
-			acked = append(acked, due[i])
+			m.acked.set(b.first + int64(i))
+			acked = append(acked, b.due[i])
 		}
 		m.Submitted(acked)
-		if left = again; len(left) > 0 {
+		if left = retry; len(left) > 0 {
 			m.failed.Add(1)
-			pause(ctx, retryPause)
+			harness.Sleep(ctx, retryPause)
 		}
 	}
 }
@@ -195,7 +205,7 @@ func (w *worker) register(ctx context.Context) error {
 			return last
 		}
 		w.at.Add(1)
-		pause(ctx, 10*retryPause)
+		harness.Sleep(ctx, 10*retryPause)
 	}
 	return fmt.Errorf("bench: register %s: %w", w.id, last)
 }

@@ -12,8 +12,6 @@ import (
 	"net/http"
 	"runtime"
 	"strconv"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/chaos/proc"
@@ -63,25 +61,8 @@ func (c SubmitsConfig) withDefaults() (SubmitsConfig, error) {
 	c.Duration, c.WarmUp = cmp.Or(c.Duration, 5*time.Second), cmp.Or(c.WarmUp, 2*time.Second)
 	c.Connections, c.Batch = cmp.Or(c.Connections, 64), cmp.Or(c.Batch, 1)
 	c.PayloadBytes, c.Via = cmp.Or(c.PayloadBytes, 128), cmp.Or(c.Via, ViaHTTP)
-	if c.Out == nil {
-		c.Out = io.Discard
-	}
-	var errs []error
-	within := func(name string, v, lo, hi int) {
-		if v < lo || v > hi {
-			errs = append(errs, fmt.Errorf("bench: submits: %s %d: want %d to %d", name, v, lo, hi))
-		}
-	}
-	within("connections", c.Connections, 1, maxAgents)
-	within("batch", c.Batch, 1, maxBatch)
-	within("payload", c.PayloadBytes, minPayload, maxPayload)
-	if c.Via != ViaStream && c.Via != ViaLine && c.Via != ViaHTTP {
-		errs = append(errs, fmt.Errorf("bench: submits: via %q: want one of %s", c.Via, transportNames))
-	}
-	if c.Duration < 0 || c.Duration > maxDuration || c.WarmUp < 0 || c.WarmUp > maxDuration {
-		errs = append(errs, fmt.Errorf("bench: submits: duration %v, warm-up %v: want up to %v", c.Duration, c.WarmUp, maxDuration))
-	}
-	return c, errors.Join(errs...)
+	return c, errors.Join(within("connections", c.Connections, 1, maxAgents), within("batch", c.Batch, 1, maxBatch),
+		within("payload", c.PayloadBytes, minPayload, maxPayload), checkVia(c.Via), checkPeriods(c.Duration, c.WarmUp))
 }
 
 // Submits measures the closed-loop submission throughput of three node processes.
@@ -90,122 +71,65 @@ func Submits(ctx context.Context, cfg SubmitsConfig) (SubmitsReport, error) {
 	if err != nil {
 		return SubmitsReport{}, err
 	}
-	return report(ctx, proc.Config{Binary: cfg.Binary, Shards: -1}, cfg.Profile, cfg.Out, cfg.JSON, func(c *callers) (SubmitsReport, error) {
-		return (&submits{cfg: cfg, callers: c}).run(ctx)
+	return onNodes(ctx, proc.Config{Binary: cfg.Binary, Shards: -1}, output{cfg.Profile, cfg.JSON, cfg.Out}, func(cluster *proc.Cluster) (SubmitsReport, error) {
+		var submitters []batchSubmitter // shared by the callers if there are fewer
+		if cfg.Via == ViaHTTP {
+			for i := range cfg.Connections {
+				conn := newPlainConn(cluster, i)
+				defer conn.close()
+				submitters = append(submitters, conn)
+			}
+		} else {
+			clients, err := dial(cluster, len(cluster.Nodes()), qclient.Config{Actor: "bench", Lines: cfg.Via == ViaLine})
+			if err != nil {
+				return SubmitsReport{}, err
+			}
+			defer clients.close()
+			for _, c := range clients {
+				s := c.Submitter()
+				defer s.Close()
+				submitters = append(submitters, s)
+			}
+		}
+		m := newCallers(cluster)
+		got, err := m.run(ctx, cfg.Connections, cfg.WarmUp, cfg.Duration, func(ctx context.Context, i int) { m.submitBatches(ctx, cfg, submitters[i%len(submitters)]) })
+		return SubmitsReport{Via: cfg.Via, Connections: cfg.Connections, Batch: cfg.Batch, PayloadBytes: cfg.PayloadBytes, Seconds: got.seconds,
+			Acknowledged: got.completed, PerSecond: got.perSecond, MegabytesPerSecond: got.perSecond * float64(cfg.PayloadBytes) / 1e6,
+			Latency: m.endLag.quantiles(), NodesCoreMicros: got.nodesMicros, GeneratorCoreMicros: got.generatorMicros,
+			Cores: runtime.NumCPU(), Refused: m.refused.Load()}, err
 	})
 }
 
-// submits is the state shared by the callers of one run.
-type submits struct {
-	*callers
-	cfg  SubmitsConfig
-	lag  latencies // from sent to acknowledged
-	last struct {
-		sync.Mutex
-		err error // most recent rejection
-	}
+// batchSubmitter is a stream or a plain connection.
+type batchSubmitter interface {
+	Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error)
 }
 
-// submitFunc submits a batch and returns the number of tasks accepted.
-type submitFunc func(ctx context.Context, specs []api.TaskSpec) (taken int, err error)
-
-func (m *submits) run(ctx context.Context) (SubmitsReport, error) {
-	work, stop := context.WithCancel(ctx)
-	defer stop()
-	call, shut, err := m.connect()
-	if err != nil {
-		return SubmitsReport{}, err
-	}
-	var callers sync.WaitGroup
-	for i := range m.cfg.Connections {
-		callers.Go(func() { m.caller(work, call[i]) })
-	}
-	got, err := m.measure(ctx, m.cfg.WarmUp, m.cfg.Duration, &m.lag)
-	stop()
-	callers.Wait()
-	shut()
-	if err != nil {
-		return SubmitsReport{}, err
-	}
-	if got.completed == 0 {
-		return SubmitsReport{}, fmt.Errorf("bench: submits: nothing was acknowledged: %w", m.last.err)
-	}
-	return SubmitsReport{Via: m.cfg.Via, Connections: m.cfg.Connections, Batch: m.cfg.Batch, PayloadBytes: m.cfg.PayloadBytes, Seconds: got.seconds,
-		Acknowledged: got.completed, PerSecond: got.perSecond, MegabytesPerSecond: got.perSecond * float64(m.cfg.PayloadBytes) / 1e6,
-		Latency: m.lag.quantiles(), NodesCoreMicros: got.nodesMicros, GeneratorCoreMicros: got.generatorMicros,
-		Cores: runtime.NumCPU(), Refused: m.refused.Load()}, nil
+// submitBatches submits batches in a loop until ctx is done.
+func (c *callers) submitBatches(ctx context.Context, cfg SubmitsConfig, s batchSubmitter) {
+	specs := make([]api.TaskSpec, cfg.Batch)
+	c.closedLoop(ctx, cfg.Batch, func(first int64, now time.Duration) (int, error) {
+		return submitUnserved(ctx, s, specs, "s", first, now, cfg.PayloadBytes)
+	})
 }
 
-// connect returns a submit function for each caller, and a function that closes all connections.
-func (m *submits) connect() (call []submitFunc, shut func(), err error) {
-	var ends []func()
-	shut = func() {
-		for _, end := range ends {
-			end()
-		}
-	}
-	urls := m.cluster.URLs()
-	if m.cfg.Via == ViaHTTP {
-		for i := range m.cfg.Connections {
-			c := &plainConn{addr: strings.TrimPrefix(urls[i%len(urls)], "http://")}
-			ends = append(ends, c.close)
-			call = append(call, c.submit)
-		}
-		return call, shut, nil
-	}
-	var shared []*qclient.Submitter
-	for i := range urls {
-		c, err := qclient.New(qclient.Config{URLs: startingAt(urls, i), Actor: fmt.Sprint("bench-", i), Lines: m.cfg.Via == ViaLine})
-		if err != nil {
-			shut()
-			return nil, nil, fmt.Errorf("bench: %w", err)
-		}
-		s := c.Submitter()
-		ends = append(ends, func() { s.Close(); c.Close() })
-		shared = append(shared, s)
-	}
-	for i := range m.cfg.Connections {
-		call = append(call, func(ctx context.Context, specs []api.TaskSpec) (taken int, err error) {
-			verdicts, err := shared[i%len(shared)].Submit(ctx, specs)
-			for _, v := range verdicts {
-				if v.Error == nil {
-					taken++
-				} else {
-					err = v.Error
-				}
-			}
-			return taken, err
-		})
-	}
-	return call, shut, nil
-}
-
-// caller submits batches sequentially until ctx is done.
-func (m *submits) caller(ctx context.Context, submit submitFunc) {
+// submitUnserved fills specs with tasks that no agent can run, numbered from first, and submits
+// them. It returns the number accepted and the last rejection.
+func submitUnserved(ctx context.Context, s batchSubmitter, specs []api.TaskSpec, keyPrefix string, first int64, due time.Duration, size int) (accepted int, err error) {
 	action, target, _ := api.SplitCapability(unservedCapability)
-	specs, due := make([]api.TaskSpec, m.cfg.Batch), make([]time.Duration, m.cfg.Batch)
-	for ctx.Err() == nil {
-		first := m.next.Add(int64(len(specs))) - int64(len(specs))
-		now := m.since()
-		for i := range specs {
-			due[i] = now
-			specs[i] = api.TaskSpec{Action: action, Target: target, IdempotencyKey: "s" + strconv.FormatInt(first+int64(i), 36),
-				Input: encodeInput(first+int64(i), now, m.cfg.PayloadBytes)}
-		}
-		taken, err := submit(ctx, specs)
-		if ctx.Err() != nil {
-			return
-		}
-		m.done.Add(int64(taken))
-		m.record(&m.lag, due[:taken])
-		if taken < len(specs) {
-			m.refused.Add(int64(len(specs) - taken))
-			m.last.Lock()
-			m.last.err = err
-			m.last.Unlock()
-			pause(ctx, retryPause)
+	for i := range specs {
+		seq := first + int64(i)
+		specs[i] = api.TaskSpec{Action: action, Target: target, IdempotencyKey: keyPrefix + strconv.FormatInt(seq, 36), Input: encodeInput(seq, due, size)}
+	}
+	verdicts, err := s.Submit(ctx, specs)
+	for _, v := range verdicts {
+		if v.Error == nil {
+			accepted++
+		} else {
+			err = v.Error
 		}
 	}
+	return accepted, err
 }
 
 // plainConn is an HTTP/1.1 connection with one request in flight. It avoids the CPU cost of the
@@ -217,6 +141,11 @@ type plainConn struct {
 	out  []byte
 }
 
+// newPlainConn returns a connection to the i-th node. It dials on first use.
+func newPlainConn(cluster *proc.Cluster, i int) *plainConn {
+	return &plainConn{addr: cluster.Nodes()[i%len(cluster.Nodes())].API}
+}
+
 func (c *plainConn) close() {
 	if c.conn != nil {
 		_ = c.conn.Close() // all responses have been read
@@ -224,48 +153,35 @@ func (c *plainConn) close() {
 	}
 }
 
-// submit sends one task as an object, more as an array.
-func (c *plainConn) submit(ctx context.Context, specs []api.TaskSpec) (taken int, err error) {
+// Submit sends a single task as an object, and several as an array. The response for a single task
+// is not decoded, so its verdict is empty.
+func (c *plainConn) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	if len(specs) == 1 {
-		_, err := c.post(ctx, "/v1/tasks", specs[0])
-		if err != nil {
-			return 0, err
+		if err := c.post(ctx, "/v1/tasks", specs[0], nil); err != nil {
+			return nil, err
 		}
-		return 1, nil
-	}
-	b, err := c.post(ctx, "/v1/tasks", specs)
-	if err != nil {
-		return 0, err
+		return oneAccepted, nil
 	}
 	var out struct {
 		Tasks []api.SubmitVerdict `json:"tasks"`
 	}
-	if err := json.Unmarshal(b, &out); err != nil {
-		return 0, fmt.Errorf("bench: %w", err)
-	}
-	var last error
-	for _, v := range out.Tasks {
-		if v.Error == nil {
-			taken++
-		} else {
-			last = v.Error
-		}
-	}
-	return taken, last
+	err := c.post(ctx, "/v1/tasks", specs, &out)
+	return out.Tasks, err
 }
 
-// post sends v as JSON and returns the response body.
-func (c *plainConn) post(ctx context.Context, path string, v any) (answer []byte, err error) {
-	body, err := json.Marshal(v)
+var oneAccepted = make([]api.SubmitVerdict, 1)
+
+// post sends in as JSON and decodes the response into out, unless out is nil.
+func (c *plainConn) post(ctx context.Context, path string, in, out any) error {
+	body, err := json.Marshal(in)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if c.conn == nil {
-		conn, err := (&net.Dialer{Timeout: callTimeout}).DialContext(ctx, "tcp", c.addr)
-		if err != nil {
-			return nil, err
+		if c.conn, err = (&net.Dialer{Timeout: callTimeout}).DialContext(ctx, "tcp", c.addr); err != nil {
+			return err
 		}
-		c.conn, c.in = conn, bufio.NewReader(conn)
+		c.in = bufio.NewReader(c.conn)
 	}
 	conn := c.conn // c.conn may be nil by the time ctx is done
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
@@ -273,39 +189,38 @@ func (c *plainConn) post(ctx context.Context, path string, v any) (answer []byte
 	c.out = append(c.out, body...)
 	_ = c.conn.SetDeadline(time.Now().Add(callTimeout)) // fails only on a closed connection
 	if _, err = c.conn.Write(c.out); err == nil {
-		answer, err = c.answer()
+		err = c.readResponse(out)
 	}
 	if err != nil && !errors.As(err, new(*api.Error)) {
 		c.close()
 	}
-	return answer, err
+	return err
 }
 
-func (c *plainConn) answer() ([]byte, error) {
+func (c *plainConn) readResponse(out any) error {
 	r, err := http.ReadResponse(c.in, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	b, err := io.ReadAll(r.Body)
 	_ = r.Body.Close() // fully read
 	if err == nil && r.StatusCode/100 != 2 {
 		e := new(api.Error)
 		if json.Unmarshal(b, e) != nil || e.Code == "" {
-			return nil, fmt.Errorf("bench: %s: %.200s", r.Status, b)
+			return fmt.Errorf("bench: %s: %.200s", r.Status, b)
 		}
-		return nil, e
+		return e
 	}
-	return b, err
+	if err != nil || out == nil {
+		return err
+	}
+	return json.Unmarshal(b, out)
 }
 
 func (r SubmitsReport) print(out io.Writer) {
 	fmt.Fprintf(out, "three nodes, every submit fsynced on a quorum before it is acknowledged; %s, %d callers, %d per request, %d B inputs; %d cores\n",
 		r.Via, r.Connections, r.Batch, r.PayloadBytes, r.Cores)
 	fmt.Fprintf(out, "  submits               %.0f /s (%d in %.1f s), %.1f MB/s of input\n", r.PerSecond, r.Acknowledged, r.Seconds, r.MegabytesPerSecond)
-	l := r.Latency
-	fmt.Fprintf(out, "  acknowledged          p50 %.2f  p99 %.2f  p99.9 %.2f  max %.1f ms after it was sent\n", l.P50Millis, l.P99Millis, l.P999Millis, l.MaxMillis)
-	fmt.Fprintf(out, "  CPU per submit        nodes %.1f core-µs, generator %.1f core-µs\n", r.NodesCoreMicros, r.GeneratorCoreMicros)
-	if r.Refused > 0 {
-		fmt.Fprintf(out, "  refused or lost       %d\n", r.Refused)
-	}
+	r.Latency.printSinceSent(out, "acknowledged")
+	printCost(out, "submit", r.NodesCoreMicros, r.GeneratorCoreMicros, r.Refused)
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // SuiteConfig configures [Suite]. Zero fields take their defaults.
@@ -152,38 +155,20 @@ func suiteWorkloads(cfg SuiteConfig) []suiteWorkload {
 }
 
 func (c SuiteConfig) withDefaults() (SuiteConfig, error) {
-	if c.Rounds == 0 {
-		c.Rounds = 3
-	}
-	if c.Duration == 0 {
-		c.Duration = 5 * time.Second
-	}
-	if c.WarmUp == 0 {
-		c.WarmUp = 2 * time.Second
-	}
-	if c.Backlog == 0 {
-		c.Backlog = 1_000_000
-	}
+	c.Rounds, c.Backlog = cmp.Or(c.Rounds, 3), cmp.Or(c.Backlog, 1_000_000)
+	c.Duration, c.WarmUp = cmp.Or(c.Duration, 5*time.Second), cmp.Or(c.WarmUp, 2*time.Second)
+	c.Out, c.Progress = cmp.Or(c.Out, io.Discard), cmp.Or(c.Progress, io.Discard)
 	if c.Live == nil {
 		c.Live = []int{0, 100_000, 1_000_000}
 	}
 	if len(c.Workloads) == 0 {
 		c.Workloads = SuiteWorkloads()
 	}
-	if c.Out == nil {
-		c.Out = io.Discard
-	}
-	if c.Progress == nil {
-		c.Progress = io.Discard
-	}
-	var errs []error
+	errs := []error{within("rounds", c.Rounds, 1, maxRounds)}
 	for _, name := range c.Workloads {
 		if !slices.Contains(SuiteWorkloads(), name) {
 			errs = append(errs, fmt.Errorf("bench: workload %q: want some of %s", name, strings.Join(SuiteWorkloads(), ", ")))
 		}
-	}
-	if c.Rounds < 1 || c.Rounds > maxRounds {
-		errs = append(errs, fmt.Errorf("bench: rounds %d: want 1 to %d", c.Rounds, maxRounds))
 	}
 	for _, w := range suiteWorkloads(c) {
 		for _, k := range w.cases {
@@ -290,7 +275,7 @@ func (k suiteCase) measure(ctx context.Context, cfg SuiteConfig, workload string
 // report prints one workload and draws its plot.
 func (w suiteWorkload) report(cfg SuiteConfig, lines []SuiteLine) error {
 	if cfg.JSON {
-		if err := encode(cfg.Out, lines...); err != nil {
+		if err := harness.WriteLines(cfg.Out, lines...); err != nil {
 			return err
 		}
 	} else {

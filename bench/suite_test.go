@@ -11,19 +11,20 @@ import (
 	"time"
 )
 
-// TestSuiteForReal runs two small workloads for two rounds, and compares the result with itself and
+// TestSuiteOnProcesses runs two small workloads for two rounds, and compares the result with itself and
 // with a slower result.
-func TestSuiteForReal(t *testing.T) {
+func TestSuiteOnProcesses(t *testing.T) {
+	t.Parallel()
 	binary := executable(t)
 	dir := t.TempDir()
 	var out, progress bytes.Buffer
-	lines, err := Suite(t.Context(), SuiteConfig{Binary: binary, Workloads: []string{"live", "backlog"}, Rounds: 2, Duration: time.Second,
-		WarmUp: 200 * time.Millisecond, Backlog: 3000, Live: []int{0, 2000}, Dir: dir, Out: &out, Progress: &progress})
+	lines, err := Suite(t.Context(), SuiteConfig{Binary: binary, Workloads: []string{"live", "backlog"}, Rounds: 2, Duration: 200 * time.Millisecond,
+		WarmUp: 50 * time.Millisecond, Backlog: 3000, Live: []int{0, 2000}, Dir: dir, Out: &out, Progress: &progress})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, l := range lines {
-		// Allow a zero result: the machine may stall for a whole one-second run.
+		// Allow a zero result: the machine may stall for a whole run.
 		if len(l.Runs) != 2 || l.Min < 0 || l.Max == 0 || l.Median < l.Min || l.Max < l.Median {
 			t.Errorf("line %+v", l)
 		}
@@ -53,7 +54,7 @@ func TestSuiteForReal(t *testing.T) {
 	}
 }
 
-func TestSuiteRefuses(t *testing.T) {
+func TestSuiteRejectsInvalidInput(t *testing.T) {
 	for name, cfg := range map[string]SuiteConfig{
 		"workload":  {Workloads: []string{"levels", "nonsense"}},
 		"rounds":    {Rounds: maxRounds + 1},
@@ -79,12 +80,12 @@ func TestSuiteRefuses(t *testing.T) {
 	}
 	for _, pair := range [][2]string{{bad, bad}, {filepath.Join(dir, "absent"), bad}} {
 		if err := Compare(&bytes.Buffer{}, pair[0], pair[1]); err == nil {
-			t.Errorf("%v were compared", pair)
+			t.Errorf("comparing the invalid files %v succeeded", pair)
 		}
 	}
 }
 
-func TestIntervalHoldsTheChange(t *testing.T) {
+func TestIntervalAndVerdict(t *testing.T) {
 	before, after := []float64{100, 101, 99, 100, 102}, []float64{150, 149, 151, 152, 150}
 	change := func(m []float64) float64 { return m[1] / m[0] }
 	lo, hi := Interval([][]float64{before, after}, change)
@@ -92,7 +93,7 @@ func TestIntervalHoldsTheChange(t *testing.T) {
 		t.Errorf("[%v–%v], want it around 1.5", lo, hi)
 	}
 	if again, _ := Interval([][]float64{before, after}, change); again != lo {
-		t.Error("the same figures gave two answers")
+		t.Error("the same input gave two different intervals")
 	}
 	for _, c := range []struct {
 		lo, hi float64

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+
+	"github.com/quorate/quorate/bench/internal/harness"
+	"github.com/quorate/quorate/chaos/proc"
 )
 
 // ApplyWaits summarizes how often and how long applying entries was blocked by a state checkpoint
@@ -20,24 +22,22 @@ type ApplyWaits struct {
 	Over20ms    uint64  `json:"over_20ms"`
 	LongestMost float64 `json:"longest_most"` // upper bound on the longest wait, in seconds; -1 if above the last bucket
 	bounds      []float64
-	within      []uint64 // cumulative count per bucket
+	cumulative  []uint64 // cumulative count per bucket
 }
 
 const applyWaitMetric = "quorate_l5_apply_wait_seconds"
 
 // scrape reads one unlabeled metric from a node, retrying for up to drainWait.
-func scrape(ctx context.Context, client *http.Client, base, name string) (*dto.Metric, error) {
-	for began := time.Now(); ; {
-		m, err := scrapeOnce(ctx, client, base, name)
-		if err == nil || time.Since(began) > drainWait || !pause(ctx, retryPause) {
-			return m, err
-		}
-	}
+func scrape(ctx context.Context, n *proc.Node, name string) (m *dto.Metric, err error) {
+	err = harness.Retry(ctx, drainWait, func() (err error) {
+		m, err = scrapeOnce(ctx, n, name)
+		return err
+	})
+	return m, err
 }
 
-func scrapeOnce(ctx context.Context, client *http.Client, base, name string) (*dto.Metric, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
+func scrapeOnce(ctx context.Context, n *proc.Node, name string) (*dto.Metric, error) {
+	client, base := n.Prober() // has a timeout
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/metrics", nil)
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
@@ -60,41 +60,41 @@ func scrapeOnce(ctx context.Context, client *http.Client, base, name string) (*d
 }
 
 // add scrapes a node's histogram and adds it to w.
-func (w *ApplyWaits) add(ctx context.Context, client *http.Client, base string) error {
-	metric, err := scrape(ctx, client, base, applyWaitMetric)
+func (w *ApplyWaits) add(ctx context.Context, n *proc.Node) error {
+	metric, err := scrape(ctx, n, applyWaitMetric)
 	if err != nil {
 		return err
 	}
 	h := metric.Histogram
 	if h == nil {
-		return fmt.Errorf("bench: metrics of %s: %s is not a histogram", base, applyWaitMetric)
+		return fmt.Errorf("bench: metrics of %s: %s is not a histogram", n.ID, applyWaitMetric)
 	}
 	w.Count += h.GetSampleCount()
 	w.Seconds += h.GetSampleSum()
-	if w.within == nil {
-		w.within = make([]uint64, len(h.Bucket))
+	if w.cumulative == nil {
+		w.cumulative = make([]uint64, len(h.Bucket))
 		for _, b := range h.Bucket {
 			w.bounds = append(w.bounds, b.GetUpperBound())
 		}
 	}
 	for i, b := range h.Bucket {
-		w.within[i] += b.GetCumulativeCount()
+		w.cumulative[i] += b.GetCumulativeCount()
 	}
 	return nil
 }
 
 // since returns the difference between w and an earlier snapshot.
 func (w ApplyWaits) since(before ApplyWaits) ApplyWaits {
-	w.within = slices.Clone(w.within)
+	w.cumulative = slices.Clone(w.cumulative)
 	w.Count, w.Seconds = w.Count-before.Count, w.Seconds-before.Seconds
-	for i := range before.within {
-		w.within[i] -= before.within[i]
+	for i := range before.cumulative {
+		w.cumulative[i] -= before.cumulative[i]
 	}
 	if w.Count == 0 {
 		return w
 	}
 	w.LongestMost = -1
-	for i, n := range w.within {
+	for i, n := range w.cumulative {
 		if w.bounds[i] == .02 {
 			w.Over20ms = w.Count - n
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/node/api"
 )
@@ -18,11 +19,11 @@ const settlesInFlight = 4
 
 // worker is an agent that leases tasks in batches and completes them immediately.
 type worker struct {
-	m     *measurement
-	id    string
-	at    atomic.Int64 // index of the current node
-	slots chan struct{}
-	joins sync.WaitGroup
+	m        *measurement
+	id       string
+	at       atomic.Int64 // index of the current node
+	slots    chan struct{}
+	settling sync.WaitGroup
 }
 
 func newWorker(m *measurement, i int) *worker {
@@ -35,7 +36,7 @@ func (w *worker) node() wire.Client { return w.m.nodes[w.at.Load()%int64(len(w.m
 
 // run leases and completes tasks until ctx is done.
 func (w *worker) run(ctx context.Context) {
-	defer w.joins.Wait()
+	defer w.settling.Wait()
 	for {
 		select {
 		case w.slots <- struct{}{}:
@@ -47,7 +48,7 @@ func (w *worker) run(ctx context.Context) {
 			<-w.slots
 			continue
 		}
-		w.joins.Go(func() {
+		w.settling.Go(func() {
 			defer func() { <-w.slots }()
 			w.complete(ctx, tasks)
 		})
@@ -61,7 +62,7 @@ func (w *worker) lease(ctx context.Context) []api.Lease {
 	if err != nil && ctx.Err() == nil {
 		w.m.failed.Add(1)
 		w.at.Add(1)
-		pause(ctx, retryPause)
+		harness.Sleep(ctx, retryPause)
 	}
 	return tasks
 }
@@ -94,10 +95,10 @@ func (w *worker) complete(ctx context.Context, tasks []api.Lease) {
 		if err != nil {
 			m.failed.Add(1)
 			w.at.Add(1)
-			pause(ctx, retryPause)
+			harness.Sleep(ctx, retryPause)
 			continue
 		}
-		var again []api.Settlement
+		var retry []api.Settlement
 		dues = dues[:0]
 		for i, v := range verdicts {
 			in := inputs[list[i].TaskID]
@@ -106,13 +107,13 @@ func (w *worker) complete(ctx context.Context, tasks []api.Lease) {
 				dues = append(dues, in.Due)
 				m.kill.completed(list[i].TaskID, began, now)
 			case v.Error != nil && v.Error.Retry != api.RetryNo:
-				again = append(again, list[i])
+				retry = append(retry, list[i])
 			}
 		}
 		m.completedAt(dues, now)
-		if list = again; len(list) > 0 {
+		if list = retry; len(list) > 0 {
 			m.failed.Add(1)
-			pause(ctx, retryPause)
+			harness.Sleep(ctx, retryPause)
 		}
 	}
 }

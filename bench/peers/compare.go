@@ -1,49 +1,31 @@
 package main
 
 import (
-	"bufio"
-	"encoding/json"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"text/tabwriter"
 
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
-// readLines reads a file of -json output.
-func readLines(path string) ([]line, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
+// check validates a line of -json output.
+func (l line) check() error {
+	if len(l.QuorateRuns) == 0 || len(l.PeerRuns) == 0 {
+		return errors.New("no runs; expected -json output")
 	}
-	defer f.Close()
-	var lines []line
-	in := bufio.NewScanner(f)
-	in.Buffer(nil, 1<<20)
-	for n := 1; in.Scan(); n++ {
-		var l line
-		if err := json.Unmarshal(in.Bytes(), &l); err != nil {
-			return nil, fmt.Errorf("%s: line %d: %w", path, n, err)
-		}
-		if len(l.QuorateRuns) == 0 || len(l.PeerRuns) == 0 {
-			return nil, fmt.Errorf("%s: line %d has no runs; expected -json output", path, n)
-		}
-		lines = append(lines, l)
-	}
-	return lines, in.Err()
+	return nil
 }
 
 // compareFiles prints how Quorate's ratio to each peer changed, for every metric in both files.
 // Comparing ratios cancels out differences in machine speed between the runs.
 func compareFiles(out io.Writer, before, after string) error {
-	old, err := readLines(before)
-	if err != nil {
-		return err
-	}
-	now, err := readLines(after)
-	if err != nil {
+	old, errBefore := harness.ReadLines(before, line.check)
+	now, errAfter := harness.ReadLines(after, line.check)
+	if err := cmp.Or(errBefore, errAfter); err != nil {
 		return err
 	}
 	t := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)

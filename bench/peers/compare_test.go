@@ -6,13 +6,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 func writeLines(t *testing.T, quorate, peer []float64) string {
 	t.Helper()
 	q, p := &series{Value{Metric: "m", Unit: "ops/s"}, quorate}, &series{Value{Metric: "m", Unit: "ops/s"}, peer}
 	var b bytes.Buffer
-	if err := printJSON(&b, []line{compare("w", "peer", q, p)}); err != nil {
+	if err := harness.WriteLines(&b, []line{compare("w", "peer", q, p)}...); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "results.json")
@@ -22,9 +24,9 @@ func writeLines(t *testing.T, quorate, peer []float64) string {
 	return path
 }
 
-// TestCompareTellsNoiseFromChange checks that doubling both contenders' speed is not a change, but
+// TestCompareDistinguishesNoiseFromChange checks that doubling both contenders' speed is not a change, but
 // doubling their ratio is.
-func TestCompareTellsNoiseFromChange(t *testing.T) {
+func TestCompareDistinguishesNoiseFromChange(t *testing.T) {
 	base := writeLines(t, []float64{100, 105, 95, 102, 98}, []float64{50, 52, 48, 51, 49})
 	for _, c := range []struct {
 		want          string
@@ -41,7 +43,7 @@ func TestCompareTellsNoiseFromChange(t *testing.T) {
 	}
 }
 
-func TestCompareRefusesWhatItCannotRead(t *testing.T) {
+func TestCompareRejectsInvalidFiles(t *testing.T) {
 	good := writeLines(t, []float64{1}, []float64{1})
 	for name, content := range map[string]string{"text": "hello\n", "no runs": "{}\n", "empty": ""} {
 		path := filepath.Join(t.TempDir(), "bad")
@@ -49,7 +51,7 @@ func TestCompareRefusesWhatItCannotRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := compareFiles(&bytes.Buffer{}, good, path); err == nil {
-			t.Errorf("%s is compared", name)
+			t.Errorf("%s: the invalid file was accepted", name)
 		}
 	}
 }

@@ -103,12 +103,12 @@ func (p dragonboatProposer) Transfer(shard uint32, to int) error {
 
 // Pipeline proposes asynchronously. A dedicated goroutine awaits the results in order.
 func (p dragonboatProposer) Pipeline(shard uint32) (func([][]byte, func(error)), func()) {
-	type asked struct {
+	type inFlight struct {
 		rs   *dragonboat.RequestState
 		done func(error)
 	}
 	session := p.host.GetNoOPSession(uint64(shard) + 1)
-	waiting := make(chan asked, 1024)
+	waiting := make(chan inFlight, 1024)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -129,7 +129,7 @@ func (p dragonboatProposer) Pipeline(shard uint32) (func([][]byte, func(error)),
 				done(err)
 				continue
 			}
-			waiting <- asked{rs, done}
+			waiting <- inFlight{rs, done}
 		}
 	}
 	return propose, func() {

@@ -14,6 +14,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdmain"
 	"go.uber.org/zap"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // etcdNote describes etcd's configuration: a static three-member cluster with default settings, as
@@ -29,7 +31,7 @@ const (
 
 // etcdNode runs one etcd server.
 func etcdNode(args []string) error {
-	dieWithInput()
+	exitOnEOF()
 	etcdmain.Main(append([]string{"etcd"}, args...))
 	return nil
 }
@@ -94,17 +96,12 @@ func startEtcd(ctx context.Context) (urls []string, _ *processes, err error) {
 }
 
 func awaitEtcd(ctx context.Context, c *clientv3.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
-	defer cancel()
-	for {
-		try, stop := context.WithTimeout(ctx, 2*time.Second)
-		_, err := c.Put(try, "ready", "yes")
-		stop()
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		time.Sleep(50 * time.Millisecond) // poll: there is no notification when a leader is elected
-	}
+	return harness.Retry(ctx, readyWait, func() error {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		_, err := c.Put(ctx, "ready", "yes")
+		return err
+	})
 }
 
 // closedLoop runs clients that each call do sequentially, and counts the calls that finish in the
@@ -140,10 +137,10 @@ func closedLoop(ctx context.Context, o Options, clients int, do func(ctx context
 			}
 		})
 	}
-	wait(ctx, o.WarmUp)
+	harness.Sleep(ctx, o.WarmUp)
 	began := time.Now()
 	counting.Store(true)
-	wait(ctx, o.Duration)
+	harness.Sleep(ctx, o.Duration)
 	counting.Store(false)
 	seconds := time.Since(began).Seconds()
 	stop()
@@ -152,13 +149,4 @@ func closedLoop(ctx context.Context, o Options, clients int, do func(ctx context
 		return 0, nil, *err
 	}
 	return float64(count.Load()) / seconds, hist, nil
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

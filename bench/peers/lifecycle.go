@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -109,10 +110,7 @@ func measureQueue(ctx context.Context, o Options, rate int, q queue) (bench.Mete
 	stopSubmit()
 	stopWork()
 	wg.Wait()
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
-	}
-	return rep, err
+	return rep, cmp.Or(context.Cause(ctx), err)
 }
 
 // measureQueues measures a closed loop and then each open-loop rate.

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // roles maps the first argument to the server that this program runs when the harness re-executes
@@ -89,12 +91,12 @@ func run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		lines, err := takeTurns(ctx, w, chosen, *rounds, o)
+		lines, err := runRounds(ctx, w, chosen, *rounds, o)
 		if err != nil {
 			return err
 		}
 		if *asJSON {
-			err = printJSON(os.Stdout, lines)
+			err = harness.WriteLines(os.Stdout, lines...)
 		} else {
 			err = printTable(os.Stdout, w, chosen, lines)
 		}

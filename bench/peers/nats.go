@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // natsNote describes the NATS configuration, which follows its documentation: asynchronous
@@ -32,7 +33,7 @@ const (
 
 // natsNode runs one NATS server from a configuration file.
 func natsNode(args []string) error {
-	dieWithInput()
+	exitOnEOF()
 	if len(args) != 1 {
 		return fmt.Errorf("want a configuration file")
 	}
@@ -109,26 +110,24 @@ type natsQueue struct {
 const readyWait = 60 * time.Second
 
 func (n *natsQueue) connect(ctx context.Context, url string) error {
-	deadline := time.Now().Add(readyWait)
-	for {
-		c, err := nats.Connect(url)
-		if err == nil {
-			w, err := nats.Connect(url)
-			n.publishers, n.workers = append(n.publishers, c), append(n.workers, w)
+	return harness.Retry(ctx, readyWait, func() error {
+		publisher, err := nats.Connect(url)
+		if err != nil {
 			return err
 		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
+		worker, err := nats.Connect(url)
+		if err != nil {
+			publisher.Close()
 			return err
 		}
-		time.Sleep(50 * time.Millisecond) // poll: there is no notification when the server is listening
-	}
+		n.publishers, n.workers = append(n.publishers, publisher), append(n.workers, worker)
+		return nil
+	})
 }
 
 func (n *natsQueue) close() {
 	for _, c := range append(n.publishers, n.workers...) {
-		if c != nil {
-			c.Close()
-		}
+		c.Close()
 	}
 }
 
@@ -144,35 +143,22 @@ func (n *natsQueue) newStream(ctx context.Context, run int) error {
 		}
 	}
 	n.stream = fmt.Sprintf("TASKS%d", run)
-	deadline := time.Now().Add(readyWait)
-	for {
+	return harness.Retry(ctx, readyWait, func() error { // until a leader is elected
 		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: n.stream, Subjects: []string{n.subject()}, Replicas: natsServers,
 			Retention: jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage})
 		if err == nil {
 			_, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: natsAckPending})
 		}
-		if err == nil || time.Now().After(deadline) || ctx.Err() != nil {
-			return err
-		}
-		time.Sleep(50 * time.Millisecond) // poll: there is no notification when a leader is elected
-	}
+		return err
+	})
 }
 
 func (n *natsQueue) subject() string { return "tasks." + n.stream }
 
 // submit publishes from every connection; the acknowledgements are awaited in order.
 func (n *natsQueue) submit(ctx context.Context, m *bench.Meter) error {
-	errs := make(chan error, len(n.publishers))
-	for _, c := range n.publishers {
-		go func() { errs <- n.publish(ctx, m, c) }()
-	}
-	var first error
-	for range n.publishers {
-		if err := <-errs; err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
+	count := len(n.publishers)
+	return harness.ForEach(ctx, count, count, func(ctx context.Context, i int) error { return n.publish(ctx, m, n.publishers[i]) })
 }
 
 func (n *natsQueue) publish(ctx context.Context, m *bench.Meter, c *nats.Conn) error {
@@ -180,11 +166,11 @@ func (n *natsQueue) publish(ctx context.Context, m *bench.Meter, c *nats.Conn) e
 	if err != nil {
 		return err
 	}
-	type asked struct {
+	type inFlight struct {
 		ack jetstream.PubAckFuture
 		due time.Duration
 	}
-	pending := make(chan asked, natsPending)
+	pending := make(chan inFlight, natsPending)
 	failed := make(chan error, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -214,7 +200,7 @@ func (n *natsQueue) publish(ctx context.Context, m *bench.Meter, c *nats.Conn) e
 			if err != nil {
 				return fmt.Errorf("publish: %w", err)
 			}
-			pending <- asked{ack, d}
+			pending <- inFlight{ack, d}
 		}
 		select {
 		case err := <-failed:
@@ -226,20 +212,8 @@ func (n *natsQueue) publish(ctx context.Context, m *bench.Meter, c *nats.Conn) e
 
 // work pulls and acknowledges messages until ctx is done.
 func (n *natsQueue) work(ctx context.Context, m *bench.Meter) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var wg sync.WaitGroup
-	for _, c := range n.workers {
-		for range natsWorkers {
-			wg.Go(func() {
-				if err := n.pull(ctx, m, c); err != nil && ctx.Err() == nil {
-					cancel(err)
-				}
-			})
-		}
-	}
-	wg.Wait()
-	return context.Cause(ctx)
+	count := len(n.workers) * natsWorkers
+	return harness.ForEach(ctx, count, count, func(ctx context.Context, i int) error { return n.pull(ctx, m, n.workers[i/natsWorkers]) })
 }
 
 func (n *natsQueue) pull(ctx context.Context, m *bench.Meter, c *nats.Conn) error {

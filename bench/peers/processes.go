@@ -107,8 +107,8 @@ func (p *processes) close() {
 	_ = os.RemoveAll(p.dir) // best effort
 }
 
-// dieWithInput exits the process when stdin closes, which means that the harness is gone.
-func dieWithInput() {
+// exitOnEOF exits the process when stdin closes, which means that the harness is gone.
+func exitOnEOF() {
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin) // EOF or error
 		os.Exit(1)

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net"
 	"os/exec"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // redisNote describes the Redis configuration, which follows its documentation: appendfsync always
@@ -49,11 +49,7 @@ func redisLifecycles(ctx context.Context, o Options) ([]Value, error) {
 	}
 	c := redis.NewClient(&redis.Options{Addr: addrs[0], PoolSize: redisSubmitters + redisWorkers + 2, ReadTimeout: time.Minute})
 	defer c.Close()
-	deadline := time.Now().Add(readyWait)
-	for err = c.Ping(ctx).Err(); err != nil && ctx.Err() == nil && time.Now().Before(deadline); err = c.Ping(ctx).Err() {
-		time.Sleep(20 * time.Millisecond) // poll: there is no notification when the server is listening
-	}
-	if err != nil {
+	if err := harness.Retry(ctx, readyWait, func() error { return c.Ping(ctx).Err() }); err != nil {
 		return nil, err
 	}
 	return measureQueues(ctx, o, func(int) (queue, error) {
@@ -66,24 +62,8 @@ func redisLifecycles(ctx context.Context, o Options) ([]Value, error) {
 
 type redisQueue struct{ c *redis.Client }
 
-// together runs do in n goroutines and returns the first error.
-func together(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() {
-			if err := do(ctx, i); err != nil && ctx.Err() == nil {
-				cancel(err)
-			}
-		})
-	}
-	wg.Wait()
-	return context.Cause(ctx)
-}
-
 func (q redisQueue) submit(ctx context.Context, m *bench.Meter) error {
-	return together(ctx, redisSubmitters, func(ctx context.Context, _ int) error {
+	return harness.ForEach(ctx, redisSubmitters, redisSubmitters, func(ctx context.Context, _ int) error {
 		for {
 			seq, due, ok := m.Next(ctx)
 			if !ok {
@@ -102,7 +82,7 @@ func (q redisQueue) submit(ctx context.Context, m *bench.Meter) error {
 }
 
 func (q redisQueue) work(ctx context.Context, m *bench.Meter) error {
-	return together(ctx, redisWorkers, func(ctx context.Context, i int) error {
+	return harness.ForEach(ctx, redisWorkers, redisWorkers, func(ctx context.Context, i int) error {
 		for ctx.Err() == nil {
 			read, err := q.c.XReadGroup(ctx, &redis.XReadGroupArgs{Group: redisGroup, Consumer: fmt.Sprint(i), Streams: []string{redisStream, ">"},
 				Count: lifecycleBatch, Block: 100 * time.Millisecond}).Result()

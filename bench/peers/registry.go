@@ -28,6 +28,13 @@ type Contender struct {
 	Missing func() error
 }
 
+func (c Contender) missing() error {
+	if c.Missing == nil {
+		return nil
+	}
+	return c.Missing()
+}
+
 // Value is one measured result.
 type Value struct {
 	Metric string // name such as "1 shard"; unique within a workload
@@ -60,16 +67,14 @@ func findWorkload(name string) (Workload, error) {
 }
 
 // choose returns the peers named in a comma-separated list. If the list is empty, it returns all
-// peers that can run and reports the others to leftOut.
-func (w Workload) choose(list string, leftOut func(format string, args ...any)) ([]Contender, error) {
+// peers that can run and reports the others to logSkipped.
+func (w Workload) choose(list string, logSkipped func(format string, args ...any)) ([]Contender, error) {
 	var out []Contender
 	if list == "" {
 		for _, p := range w.Peers {
-			if p.Missing != nil {
-				if err := p.Missing(); err != nil {
-					leftOut("%s: skipping %s: %v", w.Name, p.Name, err)
-					continue
-				}
+			if err := p.missing(); err != nil {
+				logSkipped("%s: skipping %s: %v", w.Name, p.Name, err)
+				continue
 			}
 			out = append(out, p)
 		}
@@ -80,13 +85,11 @@ func (w Workload) choose(list string, leftOut func(format string, args ...any)) 
 		if i < 0 {
 			continue // the name may belong to another workload
 		}
-		if p := w.Peers[i]; p.Missing == nil {
-			out = append(out, p)
-		} else if err := p.Missing(); err != nil {
+		p := w.Peers[i]
+		if err := p.missing(); err != nil {
 			return nil, fmt.Errorf("peer %s: %w", p.Name, err)
-		} else {
-			out = append(out, p)
 		}
+		out = append(out, p)
 	}
 	if len(out) == 0 {
 		names := make([]string, len(w.Peers))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -38,12 +39,7 @@ func tbbContender(name, note string, metrics map[string]string) Contender {
 	}}
 }
 
-func compiler() string {
-	if cxx := os.Getenv("CXX"); cxx != "" {
-		return cxx
-	}
-	return "c++"
-}
+func compiler() string { return cmp.Or(os.Getenv("CXX"), "c++") }
 
 // tbbMissing returns an error unless a C++ compiler can find the oneTBB headers.
 var tbbMissing = sync.OnceValue(func() error {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -59,22 +58,16 @@ func (r results) find(metric string) *series {
 	return nil
 }
 
-func (s *series) spread() (lo, median, hi float64) { return bench.Spread(s.values) }
-
-// takeTurns measures Quorate and the peers in interleaved rounds. It reverses the order every other
+// runRounds measures Quorate and the peers in interleaved rounds. It reverses the order every other
 // round, so that drift in machine speed favors none. Any failure aborts the whole comparison.
-func takeTurns(ctx context.Context, w Workload, peers []Contender, rounds int, o Options) ([]line, error) {
+func runRounds(ctx context.Context, w Workload, peers []Contender, rounds int, o Options) ([]line, error) {
 	all := append([]Contender{w.Quorate}, peers...)
 	got := make([]results, len(all))
 	for round := range rounds {
-		order := make([]int, len(all))
-		for i := range order {
-			order[i] = i
-		}
-		if round%2 == 1 {
-			slices.Reverse(order)
-		}
-		for _, i := range order {
+		for i := range all {
+			if round%2 == 1 {
+				i = len(all) - 1 - i
+			}
 			vs, err := all[i].Run(ctx, o)
 			if err != nil {
 				return nil, fmt.Errorf("%s of %s: %w", w.Name, all[i].Name, err)
@@ -102,22 +95,12 @@ func compare(workload, peer string, q, p *series) line {
 	if q.first.Lower {
 		l.Better = "lower"
 	}
-	l.QuorateMin, l.Quorate, l.QuorateMax = q.spread()
-	l.PeerMin, l.PeerValue, l.PeerMax = p.spread()
+	l.QuorateMin, l.Quorate, l.QuorateMax = bench.Spread(q.values)
+	l.PeerMin, l.PeerValue, l.PeerMax = bench.Spread(p.values)
 	if l.PeerValue > 0 {
 		l.Ratio = l.Quorate / l.PeerValue
 	}
 	return l
-}
-
-func printJSON(out io.Writer, lines []line) error {
-	enc := json.NewEncoder(out)
-	for _, l := range lines {
-		if err := enc.Encode(l); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func printTable(out io.Writer, w Workload, peers []Contender, lines []line) error {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/bench/internal/harness"
 )
 
 // fake returns a contender that yields values in order and records its turns.
@@ -26,11 +28,11 @@ func fake(name string, turns *[]string, values ...float64) Contender {
 
 var quiet = Options{Logf: func(string, ...any) {}}
 
-func TestTurnsAndRatios(t *testing.T) {
+func TestRoundsAndRatios(t *testing.T) {
 	var turns []string
 	w := Workload{Name: "w", About: "about", Quorate: fake("quorate", &turns, 30, 10, 20)}
 	peers := []Contender{fake("a", &turns, 5, 4, 6), fake("b", &turns, 40, 40, 40)}
-	lines, err := takeTurns(t.Context(), w, peers, 3, quiet)
+	lines, err := runRounds(t.Context(), w, peers, 3, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +49,7 @@ func TestTurnsAndRatios(t *testing.T) {
 		t.Errorf("line %+v", l)
 	}
 	var out bytes.Buffer
-	if err := printJSON(&out, lines); err != nil {
+	if err := harness.WriteLines(&out, lines...); err != nil {
 		t.Fatal(err)
 	}
 	var object map[string]any
@@ -65,10 +67,10 @@ func TestTurnsAndRatios(t *testing.T) {
 	}
 }
 
-func TestBrokenContenderEndsTheRun(t *testing.T) {
+func TestFailingContenderAbortsTheRun(t *testing.T) {
 	var turns []string
 	w := Workload{Name: "w", Quorate: fake("quorate", &turns, 1, 1)}
-	if lines, err := takeTurns(t.Context(), w, []Contender{fake("a", &turns, -1)}, 1, quiet); err == nil || lines != nil {
+	if lines, err := runRounds(t.Context(), w, []Contender{fake("a", &turns, -1)}, 1, quiet); err == nil || lines != nil {
 		t.Errorf("%v, %v", lines, err)
 	}
 }
@@ -79,10 +81,10 @@ func TestChoose(t *testing.T) {
 	gone.Missing = func() error { return errNotInstalled }
 	w := Workload{Name: "w", Peers: []Contender{fake("a", &turns, 1), gone}}
 	for list, want := range map[string]string{"": "a", "a": "a", "a,other": "a", "other": "none of the peers", "a,gone": "not installed"} {
-		var told string
-		got, err := w.choose(list, func(format string, args ...any) { told += fmt.Sprintf(format, args...) })
-		if want := "left out of w: gone: " + errNotInstalled.Error(); list == "" && told != want || list != "" && told != "" {
-			t.Errorf("%q: told %q, want %q for an empty list", list, told, want)
+		var logged string
+		got, err := w.choose(list, func(format string, args ...any) { logged += fmt.Sprintf(format, args...) })
+		if want := "left out of w: gone: " + errNotInstalled.Error(); list == "" && logged != want || list != "" && logged != "" {
+			t.Errorf("%q: logged %q, want %q for an empty list", list, logged, want)
 		}
 		if err != nil {
 			if !strings.Contains(err.Error(), want) {
@@ -93,7 +95,7 @@ func TestChoose(t *testing.T) {
 		}
 	}
 	if _, err := findWorkload("nonsense"); err == nil {
-		t.Error("a workload that is not there")
+		t.Error("an unknown workload was found")
 	}
 }
 
@@ -108,12 +110,12 @@ func TestRates(t *testing.T) {
 	}
 }
 
-func TestTaskIsItsOwnRecord(t *testing.T) {
+func TestTaskEncoding(t *testing.T) {
 	b := encodeTask(7, 9)
 	if seq, due, err := decodeTask(b); err != nil || seq != 7 || due != 9 || len(b) != lifecyclePayload {
 		t.Errorf("%d, %d, %v, %d bytes", seq, due, err, len(b))
 	}
 	if _, _, err := decodeTask(b[:taskHeader-1]); err == nil {
-		t.Error("a short task passes")
+		t.Error("a truncated task was accepted")
 	}
 }

@@ -1,0 +1,3 @@
+// Package harness holds the concurrency and file helpers that package bench shares with module
+// bench/peers.
+package harness
