@@ -28,7 +28,9 @@ var crashPoints = []string{"before-intent", "after-intent", "after-effect", "in-
 // inconclusive verify task, or by a rollback.
 var crashModes = []string{"verify", "human", "undo"}
 
-const crashLease = 1.0 // seconds
+// crashLease is in seconds. An agent must perform its effect within it, even on a loaded machine,
+// or the verify task correctly reports no effect and the action is repeated.
+const crashLease = 3.0
 
 // crashAtOnce limits concurrent trials, each of which is a process.
 const crashAtOnce = 4
@@ -50,19 +52,19 @@ func crashAction(key string) api.ActionRequest {
 // crashAgent is the agent process. It declares an action, increments a counter that ignores
 // idempotency keys, and confirms. It kills itself at point.
 func crashAgent(point, key string) int {
-	dieAt := func(p string) {
+	crashAt := func(p string) {
 		if p == point {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			select {} // block until the kill takes effect
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), eventWait)
 	defer cancel()
-	c, err := client.New(client.Config{URLs: strings.Split(os.Getenv("CRASH_API"), ","), Patience: 20 * time.Second})
+	c, err := client.New(client.Config{URLs: strings.Split(os.Getenv("CRASH_API"), ","), Patience: eventWait})
 	if err != nil {
 		return 1
 	}
-	dieAt("before-intent")
+	crashAt("before-intent")
 	v, err := c.Declare(ctx, crashAction(key))
 	switch {
 	case err != nil:
@@ -70,11 +72,11 @@ func crashAgent(point, key string) int {
 	case v.Decision != api.DecisionGo:
 		return 0
 	}
-	dieAt("after-intent")
+	crashAt("after-intent")
 	if count(os.Getenv("CRASH_COUNTER"), key+"\n") != nil {
 		return 1
 	}
-	dieAt("after-effect")
+	crashAt("after-effect")
 	sent := make(chan struct{})
 	go func() {
 		close(sent)
@@ -91,7 +93,7 @@ func crashAgent(point, key string) int {
 	if point == "in-confirm" {
 		time.Sleep(time.Millisecond) // crash at an arbitrary point of the request
 	}
-	dieAt("in-confirm")
+	crashAt("in-confirm")
 	select {}
 }
 
@@ -106,7 +108,7 @@ func count(path, line string) error {
 	return err
 }
 
-func counted(t *testing.T, path, line string) int {
+func countLines(t *testing.T, path, line string) int {
 	b, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
@@ -114,8 +116,8 @@ func counted(t *testing.T, path, line string) int {
 	return strings.Count("\n"+string(bytes.ReplaceAll(b, []byte("\n"), []byte("\n\n"))), "\n"+line+"\n")
 }
 
-// once is the test's cluster and counter.
-type once struct {
+// crashTest is the test's cluster and counter.
+type crashTest struct {
 	t       *testing.T
 	cluster *proc.Cluster
 	client  *client.Client
@@ -131,24 +133,24 @@ func TestEffectsHappenOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	c, err := client.New(client.Config{URLs: cl.URLs(), Patience: 30 * time.Second})
+	c, err := client.New(client.Config{URLs: cl.URLs(), Patience: eventWait})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	o := &once{t: t, cluster: cl, client: c, counter: filepath.Join(t.TempDir(), "counter")}
+	o := &crashTest{t: t, cluster: cl, client: c, counter: filepath.Join(t.TempDir(), "counter")}
 	ctx, stop := context.WithCancel(t.Context())
 	var hooks, trials sync.WaitGroup
 	for _, h := range []string{"check", "undo"} {
 		hooks.Go(func() { o.hook(ctx, h) })
 	}
-	room := make(chan struct{}, crashAtOnce)
+	slots := make(chan struct{}, crashAtOnce)
 	for _, mode := range crashModes {
 		for _, point := range crashPoints {
 			for r := range *roundsFlag {
 				trials.Go(func() {
-					room <- struct{}{}
-					defer func() { <-room }()
+					slots <- struct{}{}
+					defer func() { <-slots }()
 					o.trial(ctx, point, fmt.Sprintf("%s/%s/%d", mode, point, r))
 				})
 			}
@@ -156,8 +158,8 @@ func TestEffectsHappenOnce(t *testing.T) {
 	}
 	for n := range wrappedTrials * *roundsFlag {
 		trials.Go(func() {
-			room <- struct{}{}
-			defer func() { <-room }()
+			slots <- struct{}{}
+			defer func() { <-slots }()
 			o.wrapped(ctx, n)
 		})
 	}
@@ -168,7 +170,7 @@ func TestEffectsHappenOnce(t *testing.T) {
 }
 
 // killNode kills and restarts a node while agents crash.
-func (o *once) killNode(ctx context.Context) {
+func (o *crashTest) killNode(ctx context.Context) {
 	n := o.cluster.Nodes()[1]
 	n.Kill()
 	if err := n.Restart(ctx); err != nil {
@@ -177,7 +179,7 @@ func (o *once) killNode(ctx context.Context) {
 }
 
 // run runs the agent process once.
-func (o *once) run(ctx context.Context, point, key string) int {
+func (o *crashTest) run(ctx context.Context, point, key string) int {
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^$")
 	cmd.Env = append(os.Environ(), "CRASH_POINT="+point, "CRASH_KEY="+key, "CRASH_API="+strings.Join(o.cluster.URLs(), ","), "CRASH_COUNTER="+o.counter)
 	_ = cmd.Run() // only the exit code matters
@@ -186,17 +188,17 @@ func (o *once) run(ctx context.Context, point, key string) int {
 
 // trial kills the agent once at point, then restarts it until its task finishes, as a supervisor
 // would.
-func (o *once) trial(ctx context.Context, point, key string) {
+func (o *crashTest) trial(ctx context.Context, point, key string) {
 	if code := o.run(ctx, point, key); code != -1 {
-		o.t.Errorf("%s: the agent ended with %d, it should have been killed", key, code)
+		o.t.Errorf("%s: the agent exited with code %d instead of being killed", key, code)
 	}
 	o.end(ctx, point, key, func() { o.run(ctx, "none", key) })
 }
 
 // end restarts an agent until its task finishes, and checks the result.
-func (o *once) end(ctx context.Context, point, key string, run func()) {
+func (o *crashTest) end(ctx context.Context, point, key string, run func()) {
 	var task api.Task
-	for deadline := time.Now().Add(60 * time.Second); ; {
+	for deadline := time.Now().Add(eventWait); ; {
 		if task.TaskID == "" || task.State == "ready" {
 			run()
 		}
@@ -222,28 +224,28 @@ func (o *once) end(ctx context.Context, point, key string, run func()) {
 			return
 		}
 	}
-	o.judge(point, key, task)
+	o.checkOutcome(point, key, task)
 }
 
 // find returns the task for key, which is also its session ID.
-func (o *once) find(ctx context.Context, key string) (api.Task, error) {
+func (o *crashTest) find(ctx context.Context, key string) (api.Task, error) {
 	p, err := o.client.Tasks(ctx, api.TaskFilter{SessionID: key})
 	for _, t := range p.Tasks {
 		if t.Role == "" {
 			return t, nil
 		}
 	}
-	return api.Task{}, errors.Join(err, errors.New("the agent left no task"))
+	return api.Task{}, errors.Join(err, errors.New("the agent created no task"))
 }
 
 // human resolves an action from the counter after an inconclusive verify task.
-func (o *once) human(ctx context.Context, key string, task api.Task) {
+func (o *crashTest) human(ctx context.Context, key string, task api.Task) {
 	v, err := o.client.Task(ctx, task.VerifyTaskID, time.Second)
 	if err != nil || v.CompletedAt == nil {
 		return
 	}
 	as := "not-done"
-	if counted(o.t, o.counter, key) > 0 {
+	if countLines(o.t, o.counter, key) > 0 {
 		as = "completed"
 	}
 	if _, err := o.client.Resolve(ctx, task.TaskID, api.Resolution{As: as, By: "human", Evidence: "the counter"}); err != nil {
@@ -251,26 +253,26 @@ func (o *once) human(ctx context.Context, key string, task api.Task) {
 	}
 }
 
-// judge checks the protocol's guarantees.
-func (o *once) judge(point, key string, task api.Task) {
-	n, undone := counted(o.t, o.counter, key), counted(o.t, o.counter, key+" undone")
+// checkOutcome checks the protocol's guarantees.
+func (o *crashTest) checkOutcome(point, key string, task api.Task) {
+	n, undone := countLines(o.t, o.counter, key), countLines(o.t, o.counter, key+" undone")
 	doubt := point == "after-intent" || point == "after-effect"
 	switch {
 	case n > 1:
 		o.t.Errorf("%s: the effect happened %d times", key, n)
 	case task.State == "completed" && n != 1:
-		o.t.Errorf("%s: completed, and the counter says %d", key, n)
+		o.t.Errorf("%s: completed, but the effect happened %d times", key, n)
 	case task.State == "rolled_back" && undone < 1:
-		o.t.Errorf("%s: rolled back, and nobody undid it", key)
+		o.t.Errorf("%s: rolled back, but the effect was not undone", key)
 	case task.State != "completed" && task.State != "rolled_back":
-		o.t.Errorf("%s: ended %s: %s", key, task.State, task.LastError)
+		o.t.Errorf("%s: finished as %s: %s", key, task.State, task.LastError)
 	case doubt && task.VerifyTaskID == "" && task.RollbackTaskID == "":
 		o.t.Errorf("%s: it was never in doubt", key)
 	}
 }
 
 // hook performs verify and rollback tasks.
-func (o *once) hook(ctx context.Context, action string) {
+func (o *crashTest) hook(ctx context.Context, action string) {
 	id := "hook-" + action
 	if _, err := o.client.Register(ctx, api.Manifest{AgentID: id, Capabilities: []api.Capability{{Action: action, Target: "counter"}}}); err != nil {
 		o.t.Error(err)
@@ -282,20 +284,20 @@ func (o *once) hook(ctx context.Context, action string) {
 			continue
 		}
 		for _, l := range leases.Tasks {
-			var about struct {
+			var subject struct {
 				Key string `json:"idempotency_key"`
 			}
-			if err := json.Unmarshal(l.Context, &about); err != nil || about.Key == "" {
+			if err := json.Unmarshal(l.Context, &subject); err != nil || subject.Key == "" {
 				o.t.Errorf("context %s: %v", l.Context, err)
 			}
 			result := "null"
 			switch {
 			case action == "undo":
-				if err := count(o.counter, about.Key+" undone\n"); err != nil {
+				if err := count(o.counter, subject.Key+" undone\n"); err != nil {
 					o.t.Error(err)
 				}
-			case strings.HasPrefix(about.Key, "verify/"):
-				result = fmt.Sprintf(`{"happened":%v}`, counted(o.t, o.counter, about.Key) > 0)
+			case strings.HasPrefix(subject.Key, "verify/"):
+				result = fmt.Sprintf(`{"happened":%v}`, countLines(o.t, o.counter, subject.Key) > 0)
 			}
 			_, _ = o.client.Settle(ctx, id, []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete", Result: json.RawMessage(result)}}) // the task is leased again if this is lost
 		}

@@ -32,20 +32,16 @@ const (
 	budgetCall   = 100 // tokens per call
 )
 
-// TestBudgetOutlivesANode kills the control shard's leader while it holds a share of a budget. The
+// TestBudgetSurvivesNodeFailure kills the control shard's leader while it holds a share of a budget. The
 // share counts as spent. The other nodes spend the remainder, within the estimate for calls in
 // flight. The restarted node has no share.
-func TestBudgetOutlivesANode(t *testing.T) {
+func TestBudgetSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
 	day := time.Now().UTC().YearDay()
 	b := newBudgeted(t)
-	leaders, err := b.cluster.Leaders(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	victim := b.cluster.Node(leaders[0])
+	victim := leaderOf(t, b.cluster, 0)
 	if !b.call(victim) {
-		t.Fatal("the first call is over the budget")
+		t.Fatal("the first call was denied")
 	}
 	victim.Kill()
 	for left := 2; left > 0; { // alternate until both nodes are denied
@@ -61,9 +57,9 @@ func TestBudgetOutlivesANode(t *testing.T) {
 	}
 	again := b.call(victim)
 	if time.Now().UTC().YearDay() != day {
-		t.Log("another day has begun, and a new budget with it")
+		t.Log("the budget was reset at midnight during the test")
 	} else if spent := b.served.Load() * budgetCall; again || spent < budgetTokens-2*budgetShare || spent > budgetTokens {
-		t.Errorf("%d of %d tokens were spent, where a share has %d; the node that was killed gets more: %t", spent, budgetTokens, budgetShare, again)
+		t.Errorf("%d of %d tokens were spent, with shares of %d; the restarted node was allowed another call: %t", spent, budgetTokens, budgetShare, again)
 	}
 }
 
@@ -100,7 +96,7 @@ func newBudgeted(t *testing.T) *budgeted {
 		t.Fatal(err)
 	}
 	b.token = token.Token
-	b.http = &http.Client{Transport: &http.Transport{TLSClientConfig: cfg.TLS}, Timeout: memberWait}
+	b.http = &http.Client{Transport: &http.Transport{TLSClientConfig: cfg.TLS}, Timeout: eventWait}
 	t.Cleanup(b.http.CloseIdleConnections)
 	return b
 }
@@ -109,7 +105,7 @@ func newBudgeted(t *testing.T) *budgeted {
 // is exhausted.
 func (b *budgeted) call(n *proc.Node) bool {
 	b.t.Helper()
-	for end := time.Now().Add(memberWait); ; time.Sleep(50 * time.Millisecond) { // poll: no event signals a new leader
+	for end := time.Now().Add(eventWait); ; time.Sleep(50 * time.Millisecond) { // poll: no event signals a new leader
 		r, err := http.NewRequestWithContext(b.t.Context(), http.MethodPost, n.URL()+"/v1/proxy/models/v1/messages", strings.NewReader("{}"))
 		if err != nil {
 			b.t.Fatal(err)

@@ -64,24 +64,24 @@ type taskHistory struct {
 // checker collects violations while it walks a history.
 type checker struct {
 	h      *History
-	lives  map[string]*taskHistory
-	latest map[uint32]uint64 // see laterLeaders
+	tasks  map[string]*taskHistory
+	latest map[uint32]uint64 // see latestTerms
 	found  []Violation
 }
 
 // Check returns every violation in h, ordered by task and rule, or nil. Clients must have stopped
 // and the cluster must be idle.
 func Check(h *History) []Violation {
-	c := &checker{h: h, lives: map[string]*taskHistory{}}
+	c := &checker{h: h, tasks: map[string]*taskHistory{}}
 	c.collect()
-	c.latest = c.laterLeaders()
+	c.latest = c.latestTerms()
 	c.keys()
 	c.ledgers()
-	c.once()
+	c.effects()
 	c.reservations()
-	for _, id := range slices.Sorted(maps.Keys(c.lives)) {
-		l := c.lives[id]
-		c.end(id, l)
+	for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
+		l := c.tasks[id]
+		c.terminalState(id, l)
 		c.completion(id, l)
 		c.epochs(id, l)
 		c.stale(id, l)
@@ -91,15 +91,15 @@ func Check(h *History) []Violation {
 	return c.found
 }
 
-func (c *checker) bad(rule, task, format string, args ...any) {
+func (c *checker) report(rule, task, format string, args ...any) {
 	c.found = append(c.found, Violation{Rule: rule, Task: task, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (c *checker) life(id string) *taskHistory {
-	l := c.lives[id]
+func (c *checker) task(id string) *taskHistory {
+	l := c.tasks[id]
 	if l == nil {
 		l = &taskHistory{}
-		c.lives[id] = l
+		c.tasks[id] = l
 	}
 	return l
 }
@@ -107,20 +107,20 @@ func (c *checker) life(id string) *taskHistory {
 func (c *checker) collect() {
 	for _, s := range c.h.Submissions {
 		if s.Answer == Acked {
-			l := c.life(s.TaskID)
+			l := c.task(s.TaskID)
 			l.submissions = append(l.submissions, s)
 		}
 	}
 	for _, g := range c.h.Grants {
-		l := c.life(g.TaskID)
+		l := c.task(g.TaskID)
 		l.grants = append(l.grants, g)
 	}
 	for _, s := range c.h.Settlings {
-		l := c.life(s.TaskID)
+		l := c.task(s.TaskID)
 		l.settlings = append(l.settlings, s)
 	}
 	for _, s := range c.h.Sights {
-		l := c.life(s.TaskID)
+		l := c.task(s.TaskID)
 		l.sights = append(l.sights, s)
 	}
 }
@@ -133,26 +133,26 @@ func (c *checker) keys() {
 			continue
 		}
 		if first, ok := tasks[s.Key]; ok && first != s.TaskID {
-			c.bad(RuleKey, s.TaskID, "key %s previously returned task %s", s.Key, first)
+			c.report(RuleKey, s.TaskID, "key %s previously returned task %s", s.Key, first)
 		}
 		if first, ok := keys[s.TaskID]; ok && first != s.Key {
-			c.bad(RuleKey, s.TaskID, "returned for both key %s and key %s", first, s.Key)
+			c.report(RuleKey, s.TaskID, "returned for both key %s and key %s", first, s.Key)
 		}
 		tasks[s.Key], keys[s.TaskID] = s.TaskID, s.Key
 	}
 }
 
-// end checks that an acknowledged task exists and has exactly one terminal state.
-func (c *checker) end(id string, l *taskHistory) {
+// terminalState checks that an acknowledged task exists and has exactly one terminal state.
+func (c *checker) terminalState(id string, l *taskHistory) {
 	if len(l.submissions) > 0 && len(l.sights) == 0 {
-		c.bad(RuleLost, id, "not found on any node")
+		c.report(RuleLost, id, "not found on any node")
 	}
 	states := map[string]bool{}
 	for _, s := range l.sights {
 		if terminal(s.State) {
 			states[s.State] = true
 		} else if len(l.submissions) > 0 {
-			c.bad(RuleLost, id, "%s reports the non-terminal state %q", s.NodeID, s.State)
+			c.report(RuleLost, id, "%s reports the non-terminal state %q", s.NodeID, s.State)
 		}
 	}
 	for _, s := range l.submissions { // a replayed submission may report a terminal state
@@ -166,7 +166,7 @@ func (c *checker) end(id string, l *taskHistory) {
 		}
 	}
 	if len(states) > 1 {
-		c.bad(RuleTerminal, id, "has several terminal states: %v", slices.Sorted(maps.Keys(states)))
+		c.report(RuleTerminal, id, "has several terminal states: %v", slices.Sorted(maps.Keys(states)))
 	}
 }
 
@@ -179,7 +179,7 @@ func (c *checker) completion(id string, l *taskHistory) {
 			continue
 		}
 		if done != nil && (done.Epoch != s.Epoch || done.AgentID != s.AgentID) {
-			c.bad(RuleCompletion, id, "completed by %s at epoch %d and by %s at epoch %d", done.AgentID, done.Epoch, s.AgentID, s.Epoch)
+			c.report(RuleCompletion, id, "completed by %s at epoch %d and by %s at epoch %d", done.AgentID, done.Epoch, s.AgentID, s.Epoch)
 		}
 		done = &l.settlings[i]
 	}
@@ -188,7 +188,7 @@ func (c *checker) completion(id string, l *taskHistory) {
 	}
 	for _, s := range l.sights {
 		if s.State != "completed" || s.AgentID != done.AgentID || s.Epoch != done.Epoch || s.Result != done.Result {
-			c.bad(RuleCompletion, id, "%s reports %s by %s at epoch %d with %q, but completion by %s at epoch %d with %q was acknowledged",
+			c.report(RuleCompletion, id, "%s reports %s by %s at epoch %d with %q, but completion by %s at epoch %d with %q was acknowledged",
 				s.NodeID, s.State, s.AgentID, s.Epoch, s.Result, done.AgentID, done.Epoch, done.Result)
 		}
 	}
@@ -200,24 +200,24 @@ func (c *checker) epochs(id string, l *taskHistory) {
 	slices.SortStableFunc(grants, func(a, b Grant) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	for i, g := range grants {
 		if i > 0 && grants[i-1].Epoch == g.Epoch {
-			c.bad(RuleEpoch, id, "epoch %d was granted to both %s and %s", g.Epoch, grants[i-1].AgentID, g.AgentID)
+			c.report(RuleEpoch, id, "epoch %d was granted to both %s and %s", g.Epoch, grants[i-1].AgentID, g.AgentID)
 		}
 		// No grant with a lower epoch may start after this one returned.
 		for _, low := range grants[:i] {
 			if low.Epoch < g.Epoch && g.before(low.Span) {
-				c.bad(RuleEpoch, id, "epoch %d (%s) was granted after epoch %d (%s)", low.Epoch, low.AgentID, g.Epoch, g.AgentID)
+				c.report(RuleEpoch, id, "epoch %d (%s) was granted after epoch %d (%s)", low.Epoch, low.AgentID, g.Epoch, g.AgentID)
 			}
 		}
 		for _, s := range l.settlings {
 			if s.Answer == Acked && terminal(s.State) && s.before(g.Span) {
-				c.bad(RuleAfterEnd, id, "leased to %s at epoch %d after it was %s", g.AgentID, g.Epoch, s.State)
+				c.report(RuleAfterEnd, id, "leased to %s at epoch %d after it was %s", g.AgentID, g.Epoch, s.State)
 			}
 		}
 	}
 }
 
-// laterLeaders returns the highest Raft term seen in any grant, by shard.
-func (c *checker) laterLeaders() map[uint32]uint64 {
+// latestTerms returns the highest Raft term seen in any grant, by shard.
+func (c *checker) latestTerms() map[uint32]uint64 {
 	latest := map[uint32]uint64{}
 	for _, g := range c.h.Grants {
 		if id, err := ledger.ParseTaskID(g.TaskID); err == nil {
@@ -239,15 +239,15 @@ func (c *checker) stale(id string, l *taskHistory) {
 		}
 		for _, g := range l.grants {
 			if g.Epoch > s.Epoch && g.before(s.Span) && (g.Handed || !c.forgotten(id, s.Epoch, g.Epoch)) {
-				c.bad(RuleStale, id, "%s by %s at epoch %d was accepted although %s held epoch %d", s.Verdict, s.AgentID, s.Epoch, g.AgentID, g.Epoch)
+				c.report(RuleStale, id, "%s by %s at epoch %d was accepted although %s held epoch %d", s.Verdict, s.AgentID, s.Epoch, g.AgentID, g.Epoch)
 			}
 		}
 	}
 }
 
-// forgotten reports whether a grant may have been lost: epoch again is from a later term than epoch
+// forgotten reports whether a grant may have been lost: epoch newer is from a later term than epoch
 // old, and a still later term followed.
-func (c *checker) forgotten(task string, old, again uint64) bool {
+func (c *checker) forgotten(task string, old, newer uint64) bool {
 	id, err := ledger.ParseTaskID(task)
-	return err == nil && old>>ledger.EpochTermShift < again>>ledger.EpochTermShift && c.latest[id.Shard()] > again>>ledger.EpochTermShift
+	return err == nil && old>>ledger.EpochTermShift < newer>>ledger.EpochTermShift && c.latest[id.Shard()] > newer>>ledger.EpochTermShift
 }

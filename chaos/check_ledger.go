@@ -14,28 +14,28 @@ func (c *checker) ledgers() {
 	longest := map[uint32]chain{}
 	for _, b := range c.h.Books {
 		for _, bad := range b.Bad {
-			c.bad(RuleLedger, "", "%s: shard %d record %d: %s", b.NodeID, bad.Shard, bad.Seq, bad.Reason)
+			c.report(RuleLedger, "", "%s: shard %d record %d: %s", b.NodeID, bad.Shard, bad.Seq, bad.Reason)
 		}
 		shards := map[uint32][]api.Record{}
 		for _, r := range b.Records {
 			if want := uint64(len(shards[r.Shard])) + 1; r.Seq != want {
-				c.bad(RuleLedger, "", "%s: shard %d has record %d, want %d", b.NodeID, r.Shard, r.Seq, want)
+				c.report(RuleLedger, "", "%s: shard %d has record %d, want %d", b.NodeID, r.Shard, r.Seq, want)
 				return
 			}
 			shards[r.Shard] = append(shards[r.Shard], r)
 		}
 		for _, shard := range slices.Sorted(maps.Keys(shards)) {
-			mine := chain{b.NodeID, shards[shard]}
-			c.prefix(shard, longest[shard], mine)
-			if len(mine.records) > len(longest[shard].records) {
-				longest[shard] = mine
+			current := chain{b.NodeID, shards[shard]}
+			c.prefix(shard, longest[shard], current)
+			if len(current.records) > len(longest[shard].records) {
+				longest[shard] = current
 			}
 		}
 	}
 	for _, l := range longest {
 		for _, r := range l.records {
 			if r.TaskID != "" {
-				l := c.life(r.TaskID)
+				l := c.task(r.TaskID)
 				l.records = append(l.records, r)
 			}
 		}
@@ -51,7 +51,7 @@ type chain struct {
 func (c *checker) prefix(shard uint32, a, b chain) {
 	for i := range min(len(a.records), len(b.records)) {
 		if a.records[i].Hash != b.records[i].Hash {
-			c.bad(RuleLedger, "", "shard %d: %s and %s diverge at record %d", shard, a.nodeID, b.nodeID, i+1)
+			c.report(RuleLedger, "", "shard %d: %s and %s diverge at record %d", shard, a.nodeID, b.nodeID, i+1)
 			return
 		}
 	}
@@ -73,7 +73,7 @@ func (c *checker) recorded(id string, l *taskHistory) {
 		return
 	}
 	if len(l.submissions) > 0 && (len(l.records) == 0 || l.records[0].From != "") {
-		c.bad(RuleUnrecorded, id, "submission was acknowledged but is not in the ledger")
+		c.report(RuleUnrecorded, id, "submission was acknowledged but is not in the ledger")
 	}
 	for _, s := range l.settlings {
 		if s.Answer != Acked {
@@ -82,7 +82,7 @@ func (c *checker) recorded(id string, l *taskHistory) {
 		if !slices.ContainsFunc(l.records, func(r api.Record) bool {
 			return isTransition(r) && r.Verb != "stolen" && r.AgentID == s.AgentID && r.Epoch == s.Epoch
 		}) {
-			c.bad(RuleUnrecorded, id, "%s by %s at epoch %d was acknowledged but is not in the ledger", s.Verdict, s.AgentID, s.Epoch)
+			c.report(RuleUnrecorded, id, "%s by %s at epoch %d was acknowledged but is not in the ledger", s.Verdict, s.AgentID, s.Epoch)
 		}
 	}
 }
@@ -98,13 +98,13 @@ func (c *checker) steps(id string, l *taskHistory) {
 		}
 		switch {
 		case ended && !undoes(r):
-			c.bad(RuleTerminal, id, "ledger record %d/%d (%s → %s) follows a terminal state", r.Shard, r.Seq, r.From, r.To)
+			c.report(RuleTerminal, id, "ledger record %d/%d (%s → %s) follows a terminal state", r.Shard, r.Seq, r.From, r.To)
 		case r.From != state:
-			c.bad(RuleSteps, id, "ledger record %d/%d starts from %q, but the previous state is %q", r.Shard, r.Seq, r.From, state)
+			c.report(RuleSteps, id, "ledger record %d/%d starts from %q, but the previous state is %q", r.Shard, r.Seq, r.From, state)
 		case isUnsafeRetry(r):
-			c.bad(RuleOnce, id, "ledger record %d/%d moves the task from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
+			c.report(RuleOnce, id, "ledger record %d/%d moves the task from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
 		case r.Epoch != 0 && (r.Epoch < epoch || r.Epoch == epoch && !logged(r) && (r.Epoch != stolen || r.Verb == "stolen")):
-			c.bad(RuleEpoch, id, "ledger record %d/%d has epoch %d after %d", r.Shard, r.Seq, r.Epoch, epoch)
+			c.report(RuleEpoch, id, "ledger record %d/%d has epoch %d after %d", r.Shard, r.Seq, r.Epoch, epoch)
 		}
 		if stolen = 0; r.Verb == "stolen" {
 			stolen = r.Epoch
@@ -114,7 +114,7 @@ func (c *checker) steps(id string, l *taskHistory) {
 	}
 	for _, s := range l.sights {
 		if len(l.records) > 0 && s.State != state {
-			c.bad(RuleSteps, id, "%s reports %q, but the last state in the ledger is %q", s.NodeID, s.State, state)
+			c.report(RuleSteps, id, "%s reports %q, but the last state in the ledger is %q", s.NodeID, s.State, state)
 		}
 	}
 }

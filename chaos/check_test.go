@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// sound returns a valid history. Task t1 is submitted twice with one key, its first holder crashes,
+// validHistory returns a valid history. Task t1 is submitted twice with one key, its first holder crashes,
 // and the second's completion is acknowledged twice. Task t2 completes immediately. A third
 // submission gets no response.
-func sound() *History {
+func validHistory() *History {
 	h := &History{
 		Submissions: []Submission{
 			{Span: Span{1, 2}, Key: "a", TaskID: "t1", State: "ready", Answer: Acked},
@@ -50,9 +50,9 @@ func sound() *History {
 	return h
 }
 
-// onceLife returns the records of an exactly_once task whose holder disappears. The task moves from
+// exactlyOnceRecords returns the records of an exactly_once task whose holder disappears. The task moves from
 // running to state to by verb.
-func onceLife(verb, to string) []api.Record {
+func exactlyOnceRecords(verb, to string) []api.Record {
 	var list []api.Record
 	for i, r := range []api.Record{{Verb: "declare", To: "ready"}, {Verb: "lease", From: "ready", To: "running", Epoch: 11}, {Verb: verb, From: "running", To: to, Epoch: 11},
 		{Verb: "verified", From: "unknown", To: "ready", Epoch: 11}, {Verb: "lease", From: "ready", To: "running", Epoch: 12},
@@ -64,23 +64,23 @@ func onceLife(verb, to string) []api.Record {
 	return list
 }
 
-// stolenLife returns the records of a task that was stolen and completed at the given epochs.
-func stolenLife(stolen, completed uint64) []api.Record {
+// stolenRecords returns the records of a task that was stolen and completed at the given epochs.
+func stolenRecords(stolen, completed uint64) []api.Record {
 	return []api.Record{{Shard: 4, Seq: 1, TaskID: "t4", To: "ready", Hash: "s1"},
 		{Shard: 4, Seq: 2, TaskID: "t4", Verb: "stolen", From: "ready", To: "ready", AgentID: "w2", StolenFrom: "w1", Epoch: 12, Hash: "s2"},
 		{Shard: 4, Seq: 3, TaskID: "t4", Verb: "stolen", From: "ready", To: "ready", AgentID: "w1", StolenFrom: "w2", Epoch: stolen, Hash: "s3"},
 		{Shard: 4, Seq: 4, TaskID: "t4", Verb: "complete", From: "ready", To: "completed", AgentID: "w1", Epoch: completed, Hash: "s4"}}
 }
 
-func TestCheckAcceptsASoundHistory(t *testing.T) {
-	h := sound()
-	h.Books[0].Records = append(h.Books[0].Records, stolenLife(13, 13)...)
-	h.Books[0].Records = append(h.Books[0].Records, onceLife("expire", "unknown")...)
+func TestCheckAcceptsValidHistory(t *testing.T) {
+	h := validHistory()
+	h.Books[0].Records = append(h.Books[0].Records, stolenRecords(13, 13)...)
+	h.Books[0].Records = append(h.Books[0].Records, exactlyOnceRecords("expire", "unknown")...)
 	h.Books[0].Records = append(h.Books[0].Records, api.Record{Shard: 4, Seq: 5, TaskID: "t4", Verb: "compliance", Hash: "s5"}) // records how its agent was chosen
 	for _, v := range Check(h) {
 		t.Error(v)
 	}
-	for _, v := range Check(sound()) {
+	for _, v := range Check(validHistory()) {
 		t.Error(v)
 	}
 	if v := Check(&History{}); v != nil {
@@ -98,14 +98,14 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"lost task", RuleLost, "t2", func(h *History) {
 			h.Sights = slices.DeleteFunc(h.Sights, func(s Sight) bool { return s.TaskID == "t2" })
 		}},
-		{"task that never ends", RuleLost, "t2", func(h *History) { h.Sights[1].State = "ready" }},
+		{"task that never finishes", RuleLost, "t2", func(h *History) { h.Sights[1].State = "ready" }},
 		{"two terminal states on two nodes", RuleTerminal, "t2", func(h *History) { h.Sights[1].State = "failed" }},
-		{"two terminal states in answers", RuleTerminal, "t1", func(h *History) { h.Submissions[3].State = "cancelled" }},
-		{"two ends in one ledger", RuleTerminal, "t2", func(h *History) {
+		{"two terminal states in responses", RuleTerminal, "t1", func(h *History) { h.Submissions[3].State = "cancelled" }},
+		{"two terminal states in one ledger", RuleTerminal, "t2", func(h *History) {
 			h.Books[0].Records = append(h.Books[0].Records,
 				api.Record{Shard: 2, Seq: 3, TaskID: "t2", From: "completed", To: "failed", AgentID: "w2", Epoch: 12})
 		}},
-		{"completion by another", RuleCompletion, "t2", func(h *History) { h.Sights[1].AgentID = "w9" }},
+		{"completion by another agent", RuleCompletion, "t2", func(h *History) { h.Sights[1].AgentID = "w9" }},
 		{"completion with another result", RuleCompletion, "t2", func(h *History) { h.Sights[3].Result = "0" }},
 		{"two completions", RuleCompletion, "t2", func(h *History) {
 			h.Settlings = append(h.Settlings, Settling{Span: Span{29, 30}, TaskID: "t2", AgentID: "w1", Epoch: 11, Verdict: "complete", Result: "2", State: "completed", Answer: Acked})
@@ -115,14 +115,14 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"decreasing epoch in the ledger", RuleEpoch, "t1", func(h *History) {
 			h.Books[0].Records[0].Epoch = 13
 		}},
-		{"stolen twice with one epoch", RuleEpoch, "t4", func(h *History) { h.Books[0].Records = append(h.Books[0].Records, stolenLife(12, 13)...) }},
-		{"ended with an epoch that was stolen", RuleEpoch, "t4", func(h *History) { h.Books[0].Records = append(h.Books[0].Records, stolenLife(13, 12)...) }},
+		{"stolen twice with one epoch", RuleEpoch, "t4", func(h *History) { h.Books[0].Records = append(h.Books[0].Records, stolenRecords(12, 13)...) }},
+		{"completed with a superseded epoch", RuleEpoch, "t4", func(h *History) { h.Books[0].Records = append(h.Books[0].Records, stolenRecords(13, 12)...) }},
 		{"two holders of a name", RuleReserved, "", func(h *History) { h.Stays[2].Began = 18 }},
-		{"an epoch that went back", RuleEpoch, "", func(h *History) { h.Stays[2].Epoch = 4 }},
+		{"decreasing reservation epoch", RuleEpoch, "", func(h *History) { h.Stays[2].Epoch = 4 }},
 		{"stale epoch accepted", RuleStale, "t1", func(h *History) {
 			h.Settlings[0].Answer, h.Settlings[0].State = Acked, "completed"
 		}},
-		{"handed out after the end", RuleAfterEnd, "t2", func(h *History) {
+		{"leased after it finished", RuleAfterEnd, "t2", func(h *History) {
 			h.Grants = append(h.Grants, Grant{Span: Span{31, 32}, TaskID: "t2", AgentID: "w1", Epoch: 12})
 		}},
 		{"one key, two tasks", RuleKey, "t1", func(h *History) { h.Submissions[1].Key = "a" }},
@@ -130,7 +130,7 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"ledger that does not verify", RuleLedger, "", func(h *History) {
 			h.Books[0].Bad = []api.BadRecord{{Shard: 1, Seq: 2, Reason: "altered"}}
 		}},
-		{"ledger with a hole", RuleLedger, "", func(h *History) {
+		{"ledger with a gap", RuleLedger, "", func(h *History) {
 			h.Books[0].Records = slices.Delete(h.Books[0].Records, 1, 2)
 		}},
 		{"ledgers that differ", RuleLedger, "", func(h *History) { h.Books[1].Records[1].Hash = "other" }},
@@ -140,13 +140,13 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"completion not recorded", RuleUnrecorded, "t2", func(h *History) {
 			h.Books[0].Records, h.Books[1].Records = h.Books[0].Records[:4], h.Books[1].Records[:3]
 		}},
-		{"exactly_once run again after its lease ended", RuleOnce, "t3", func(h *History) {
-			h.Books[0].Records = append(h.Books[0].Records, onceLife("expire", "ready")...)
+		{"exactly_once run again after its lease expired", RuleOnce, "t3", func(h *History) {
+			h.Books[0].Records = append(h.Books[0].Records, exactlyOnceRecords("expire", "ready")...)
 		}},
 		{"impossible step", RuleSteps, "t2", func(h *History) { h.Books[0].Records[4].From = "submitted" }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			h := sound()
+			h := validHistory()
 			tc.plant(h)
 			found := Check(h)
 			if !slices.ContainsFunc(found, func(v Violation) bool {
@@ -158,9 +158,9 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 	}
 }
 
-// TestHandedOver checks that a new leader may forget an in-memory lease, but not a handoff's lease,
+// TestHandoffLeaseCannotBeForgotten checks that a new leader may forget an in-memory lease, but not a handoff's lease,
 // which is logged.
-func TestHandedOver(t *testing.T) {
+func TestHandoffLeaseCannotBeForgotten(t *testing.T) {
 	id := ledger.NewTaskID(1, 1, 1).String()
 	epoch := func(term uint64) uint64 { return term<<ledger.EpochTermShift | 1 }
 	for _, handed := range []bool{false, true} {
@@ -168,7 +168,7 @@ func TestHandedOver(t *testing.T) {
 			{Span: Span{1, 2}, TaskID: ledger.NewTaskID(1, 1, 2).String(), AgentID: "w1", Epoch: epoch(3)}},
 			Settlings: []Settling{{Span: Span{5, 6}, TaskID: id, AgentID: "w1", Epoch: epoch(1), Verdict: "complete", State: "completed", Answer: Acked}}}
 		if found := Check(h); (len(found) == 1 && found[0].Rule == RuleStale) != handed {
-			t.Errorf("handed over %v: %v", handed, found)
+			t.Errorf("handoff %v: %v", handed, found)
 		}
 	}
 }

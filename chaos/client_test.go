@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -21,14 +20,13 @@ const (
 	clientBurst  = 20
 	clientBursts = 12
 	clientKillAt = 4
-	clientWait   = 60 * time.Second
 )
 
 // clientUse is a program that uses the client while its node is killed.
 type clientUse struct {
 	t      *testing.T
 	c      *client.Client
-	lined  *client.Client // uses framed connections
+	framed *client.Client // uses framed connections
 	mu     sync.Mutex
 	ids    []string       // acknowledged tasks, from all submission methods
 	calls  map[string]int // handler calls, by task
@@ -36,49 +34,49 @@ type clientUse struct {
 	first  chan struct{}  // closed when the event stream has started
 }
 
-// TestClientsNodeIsKilled kills a client's node during Submit, SubmitBatch, a Submitter, Work and
+// TestClientFailsOverWhenItsNodeIsKilled kills a client's node during Submit, SubmitBatch, a Submitter, Work and
 // Events. Each must fail over. Every acknowledged task finishes once and produces one event, and
 // the client leaks nothing.
-func TestClientsNodeIsKilled(t *testing.T) {
+func TestClientFailsOverWhenItsNodeIsKilled(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	cluster := formedThree(t)
+	cluster := startThreeNodes(t)
 	u := &clientUse{t: t, calls: map[string]int{}, events: map[string]int{}, first: make(chan struct{})}
 	var err error
 	if u.c, err = client.New(client.Config{URLs: cluster.URLs(), Actor: "program"}); err != nil {
 		t.Fatal(err)
 	}
-	if u.lined, err = client.New(client.Config{URLs: cluster.URLs(), Actor: "program", Lines: true}); err != nil {
+	if u.framed, err = client.New(client.Config{URLs: cluster.URLs(), Actor: "program", Lines: true}); err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithTimeout(t.Context(), 3*clientWait)
+	ctx, stop := context.WithTimeout(t.Context(), 3*eventWait)
 	defer stop()
 	follow, unfollow := context.WithCancel(ctx)
 	var following, working sync.WaitGroup
 	following.Go(func() { u.follow(follow) })
 	<-u.first
-	work, rest := context.WithCancel(ctx)
+	work, stopWork := context.WithCancel(ctx)
 	for i := range 6 { // names distribute them across the nodes
-		working.Go(func() { u.work(work, []*client.Client{u.c, u.lined}[i%2], fmt.Sprint("w", i)) })
+		working.Go(func() { u.work(work, []*client.Client{u.c, u.framed}[i%2], fmt.Sprint("w", i)) })
 	}
 
 	kill := make(chan struct{})
 	var submitting sync.WaitGroup
 	submitting.Go(func() { u.submit(ctx, "one", nil, u.one) })
-	submitting.Go(func() { u.submit(ctx, "batch", kill, u.c.SubmitBatch) })
-	s := u.lined.Submitter()
+	submitting.Go(func() { u.submit(ctx, "batch", sync.OnceFunc(func() { close(kill) }), u.c.SubmitBatch) })
+	s := u.framed.Submitter()
 	submitting.Go(func() { u.submit(ctx, "stream", nil, s.Submit) })
 	<-kill
 	cluster.Nodes()[0].Kill() // the node that the client is using
 	submitting.Wait()
 	s.Close()
 
-	u.account(ctx)
+	u.checkCompletions(ctx)
 	unfollow()
 	following.Wait()
-	rest()
+	stopWork()
 	working.Wait()
 	u.c.Close()
-	u.lined.Close()
+	u.framed.Close()
 	cluster.Close()
 	goleak.VerifyNone(t, before)
 }
@@ -96,10 +94,13 @@ func (u *clientUse) one(ctx context.Context, specs []api.TaskSpec) (out []api.Su
 }
 
 // submit submits bursts of tasks and signals kill partway through.
-func (u *clientUse) submit(ctx context.Context, name string, kill chan<- struct{}, by func(context.Context, []api.TaskSpec) ([]api.SubmitVerdict, error)) {
+func (u *clientUse) submit(ctx context.Context, name string, kill func(), by func(context.Context, []api.TaskSpec) ([]api.SubmitVerdict, error)) {
+	if kill != nil {
+		defer kill() // even after an early failure
+	}
 	for burst := range clientBursts {
 		if kill != nil && burst == clientKillAt {
-			close(kill)
+			kill()
 		}
 		specs := make([]api.TaskSpec, clientBurst)
 		for i := range specs {
@@ -139,9 +140,9 @@ func (u *clientUse) follow(ctx context.Context) {
 	if _, err := u.c.Submit(ctx, api.TaskSpec{Action: "nobody", Target: "can"}); err != nil {
 		u.t.Error(err)
 	}
-	begun := false
+	started := false
 	defer func() {
-		if !begun {
+		if !started {
 			close(u.first)
 		}
 	}()
@@ -151,8 +152,8 @@ func (u *clientUse) follow(ctx context.Context) {
 		if ev.Record.Verb == "complete" {
 			u.events[ev.Record.TaskID]++
 		}
-		if !begun {
-			begun = true
+		if !started {
+			started = true
 			close(u.first)
 		}
 		return nil
@@ -162,8 +163,8 @@ func (u *clientUse) follow(ctx context.Context) {
 	}
 }
 
-// account waits for every acknowledged task's completion event and checks for duplicates.
-func (u *clientUse) account(ctx context.Context) {
+// checkCompletions waits for every acknowledged task's completion event and checks for duplicates.
+func (u *clientUse) checkCompletions(ctx context.Context) {
 	u.mu.Lock()
 	ids := slices.Clone(u.ids)
 	u.mu.Unlock()
@@ -183,25 +184,18 @@ func (u *clientUse) account(ctx context.Context) {
 	}
 	slices.Sort(ids)
 	if n := len(slices.Compact(ids)); n != 3*clientBursts*clientBurst {
-		u.t.Errorf("%d different tasks", n)
+		u.t.Errorf("%d distinct task IDs", n)
 	}
-	for deadline := time.Now().Add(clientWait); ; {
+	await(u.t, "every completion event has arrived", func(context.Context) (bool, error) {
 		u.mu.Lock()
-		told := len(u.events)
-		u.mu.Unlock()
-		if told >= len(u.calls) {
-			break
-		}
-		if time.Now().After(deadline) {
-			u.t.Fatalf("%d of %d ends were told", told, len(ids))
-		}
-		time.Sleep(10 * time.Millisecond) // poll: records arrive asynchronously
-	}
+		defer u.mu.Unlock()
+		return len(u.events) >= len(u.calls), nil
+	})
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for id, n := range u.events {
 		if n != 1 {
-			u.t.Errorf("the end of %s was told %d times", id, n)
+			u.t.Errorf("the completion of %s was delivered %d times", id, n)
 		}
 	}
 }

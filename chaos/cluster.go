@@ -58,9 +58,9 @@ type endpoints struct {
 	addrs   []string // addresses of the initial members
 	ids     []string // current members; used by the run's goroutine only
 
-	mu          sync.Mutex // guards the fields below
-	successors  map[string]string
-	authorities []string // every CA that the cluster has had
+	mu         sync.Mutex // guards the fields below
+	successors map[string]string
+	knownCAs   []string // every CA that the cluster has had
 }
 
 func newEndpoints(ctx context.Context, c Cluster) (*endpoints, error) {
@@ -69,7 +69,7 @@ func newEndpoints(ctx context.Context, c Cluster) (*endpoints, error) {
 		return nil, err
 	}
 	nodes := c.Nodes()
-	e := &endpoints{cluster: c, token: token, ids: slices.Sorted(maps.Keys(nodes)), successors: map[string]string{}, authorities: []string{fingerprint}}
+	e := &endpoints{cluster: c, token: token, ids: slices.Sorted(maps.Keys(nodes)), successors: map[string]string{}, knownCAs: []string{fingerprint}}
 	for _, id := range e.ids {
 		e.addrs = append(e.addrs, nodes[id])
 	}
@@ -111,12 +111,12 @@ func (e *endpoints) config(host string) client.Config {
 func (e *endpoints) verify(s tls.ConnectionState) (err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, known := range slices.Backward(e.authorities) {
+	for _, known := range slices.Backward(e.knownCAs) {
 		if err = authority.Check(known, s.PeerCertificates, time.Now()); err != nil {
 			continue
 		}
-		if ca := authority.Of(s.PeerCertificates[1]); !slices.Contains(e.authorities, ca) {
-			e.authorities = append(e.authorities, ca)
+		if ca := authority.Of(s.PeerCertificates[1]); !slices.Contains(e.knownCAs, ca) {
+			e.knownCAs = append(e.knownCAs, ca)
 		}
 		break
 	}

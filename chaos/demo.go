@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/ledger"
@@ -36,14 +38,9 @@ const (
 	submitBatch      = 16 // tasks per request
 	submitBelow      = 12 // submit more when fewer tasks are unfinished
 	demoPoll         = 200 * time.Millisecond
-	demoStallTimeout = 3 * time.Minute  // timeout without any completion
-	demoDown         = 5 * time.Second  // minimum time between kill and restart
-	demoAgentLease   = 20               // seconds; agents renew automatically
-	demoVerify       = 30 * time.Second // timeout for the ledgers to converge
-	demoCalls        = 10 * time.Second // timeout per request, including retries
-	agentStart       = 20 * time.Second
-	leaderWait       = 20 * time.Second
-	leaderPoll       = 10 * time.Millisecond
+	demoStallTimeout = 3 * time.Minute // timeout without any completion
+	demoDown         = 5 * time.Second // minimum time between kill and restart
+	demoAgentLease   = 20              // seconds; agents renew automatically
 )
 
 // demoAgents lists each agent's capabilities and preferred node.
@@ -89,51 +86,32 @@ type DemoReport struct {
 // Demo runs the failover demo. It returns an error if a task was lost, the ledgers differ or the
 // demo could not run.
 func Demo(ctx context.Context, cfg DemoConfig) (DemoReport, error) {
-	if cfg.Limit == 0 {
-		cfg.Limit = defaultDemoLimit
-	}
+	cfg.Limit, cfg.Out = cmp.Or(cfg.Limit, defaultDemoLimit), cmp.Or(cfg.Out, io.Discard)
 	if cfg.Limit < 0 {
 		return DemoReport{}, fmt.Errorf("chaos: limit %d: want at least 1", cfg.Limit)
 	}
-	if cfg.Out == nil {
-		cfg.Out = io.Discard
-	}
-	d := &demo{cfg: cfg, began: time.Now()}
-	d.view = newView(cfg.Out, cfg.JSON)
+	d := &demo{cfg: cfg, view: newView(cfg.Out, cfg.JSON)}
 	err := d.run(ctx)
-	d.view.end()
-	d.rep.Seconds = time.Since(d.began).Seconds()
-	if d.counted {
-		if cfg.JSON {
-			if e := json.NewEncoder(cfg.Out).Encode(d.rep); e != nil {
-				err = errors.Join(err, fmt.Errorf("chaos: %w", e))
-			}
-		} else {
-			printDemo(cfg.Out, d.rep, err == nil)
-		}
+	d.rep.Seconds = time.Since(d.view.log.Began).Seconds()
+	if d.counted && cfg.JSON {
+		err = errors.Join(err, json.NewEncoder(cfg.Out).Encode(d.rep))
+	} else if d.counted {
+		printDemo(cfg.Out, d.rep, err == nil)
 	}
 	return d.rep, err
 }
 
 type demo struct {
-	cfg     DemoConfig
-	began   time.Time
-	view    *view
-	rep     DemoReport
-	cluster *proc.Cluster
-	nodes   []wire.Client
-	specs   []api.TaskSpec // all planned tasks
-	ids     []string       // IDs of submitted tasks, in the order of specs
-	counted bool           // all tasks have finished and the report is filled in
-	kill    kill
-}
-
-// kill records the injected fault: the node, the time and the shards it led.
-type kill struct {
-	node   *proc.Node
-	at     time.Time
-	back   bool // restarted
-	shards []uint32
+	cfg       DemoConfig
+	view      *view
+	rep       DemoReport
+	cluster   *proc.Cluster
+	nodes     []wire.Client
+	specs     []api.TaskSpec  // all planned tasks
+	ids       []string        // IDs of submitted tasks, in the order of specs
+	counted   bool            // all tasks have finished and the report is filled in
+	kill      driver.Failover // Node is nil before the kill
+	restarted bool            // the killed node has been started again
 }
 
 func (d *demo) run(ctx context.Context) (err error) {
@@ -147,28 +125,26 @@ func (d *demo) run(ctx context.Context) (err error) {
 	}
 	chosen := spread(all, d.cfg.Limit)
 	d.rep.Packages = len(chosen)
-	d.view.say("checking %d of %d standard library packages in %s", len(chosen), len(all), root)
+	d.view.logf("checking %d of %d standard library packages in %s", len(chosen), len(all), root)
 	if d.cluster, err = proc.Start(ctx, proc.Config{Binary: d.cfg.Binary, Keep: d.cfg.Keep, Detach: d.cfg.Keep, Args: []string{"--auto-approve", "deploy:prod"}}); err != nil {
 		return err
 	}
-	defer func() { d.leave(ctx) }()
+	defer d.shutDown(ctx)
 	pool := wire.Pool(4)
 	defer pool.CloseIdleConnections()
 	for _, n := range d.cluster.Nodes() {
 		d.nodes = append(d.nodes, wire.Client{Base: n.URL(), HTTP: pool})
-		d.view.say("node %s listens on %s (pid %d)", n.ID, n.URL(), n.Process().PID())
+		d.view.logf("node %s listens on %s (pid %d)", n.ID, n.URL(), n.Process().PID())
 	}
 	if err := d.startAgents(ctx); err != nil {
 		return err
 	}
-	if err := d.plan(root, chosen); err != nil {
-		return err
-	}
+	d.plan(root, chosen)
 	tasks, err := d.watch(ctx)
 	if err != nil {
 		return err
 	}
-	d.settle(tasks)
+	d.tally(tasks)
 	if err := d.deploy(ctx); err != nil {
 		return err
 	}
@@ -193,36 +169,27 @@ func (d *demo) startAgents(ctx context.Context) error {
 		if _, err := d.cluster.Spawn(a.id, args...); err != nil {
 			return err
 		}
-		d.view.say("agent %s: capabilities %s, prefers node %s", a.id, strings.Join(a.can, " and "), d.cluster.Nodes()[a.node].ID)
+		d.view.logf("agent %s: capabilities %s, prefers node %s", a.id, strings.Join(a.can, " and "), d.cluster.Nodes()[a.node].ID)
 	}
-	ctx, cancel := context.WithTimeout(ctx, agentStart)
-	defer cancel()
-	for {
-		var agents []api.Agent
-		err := d.ask(ctx, func(ctx context.Context, c wire.Client) (err error) {
-			agents, err = c.Agents(ctx)
-			return err
-		})
-		if err == nil && len(agents) >= len(demoAgents) {
-			return nil
+	return d.request(ctx, func(ctx context.Context, c wire.Client) error {
+		agents, err := c.Agents(ctx)
+		if err == nil && len(agents) < len(demoAgents) {
+			err = fmt.Errorf("chaos: only %d of %d agents registered; their logs are in %s", len(agents), len(demoAgents), d.cluster.Dir())
 		}
-		if !pause(ctx, demoPoll) {
-			return fmt.Errorf("chaos: %d of %d agents registered within %v; their logs are in %s", len(agents), len(demoAgents), agentStart, d.cluster.Dir())
-		}
-	}
+		return err
+	})
 }
 
-// ask tries each running node until call succeeds, fails permanently or times out.
-func (d *demo) ask(ctx context.Context, call func(context.Context, wire.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, demoCalls)
+// request tries each running node until call succeeds, fails permanently or times out.
+func (d *demo) request(ctx context.Context, call func(context.Context, wire.Client) error) (last error) {
+	ctx, cancel := context.WithTimeout(ctx, driver.Timeout)
 	defer cancel()
 	for {
-		var last error
-		for i, c := range d.nodes {
-			if !d.cluster.Nodes()[i].Running() {
+		for i, n := range d.cluster.Nodes() {
+			if !n.Running() {
 				continue
 			}
-			if last = call(ctx, c); last == nil {
+			if last = call(ctx, d.nodes[i]); last == nil {
 				return nil
 			}
 		}
@@ -234,12 +201,9 @@ func (d *demo) ask(ctx context.Context, call func(context.Context, wire.Client) 
 
 // plan creates one vet and one lint task per package. Idempotency keys make it safe to resend a
 // batch after a lost response.
-func (d *demo) plan(root string, chosen []string) error {
+func (d *demo) plan(root string, chosen []string) {
 	for _, pkg := range chosen {
-		input, err := json.Marshal(workInput{Root: root, Package: pkg})
-		if err != nil {
-			return fmt.Errorf("chaos: %w", err)
-		}
+		input, _ := json.Marshal(workInput{Root: root, Package: pkg}) // strings always marshal
 		for _, can := range []string{"vet:go", "lint:gofmt"} {
 			action, target, _ := api.SplitCapability(can)
 			d.specs = append(d.specs, api.TaskSpec{
@@ -248,7 +212,6 @@ func (d *demo) plan(root string, chosen []string) error {
 			})
 		}
 	}
-	return nil
 }
 
 // submit sends the next batch when few tasks are unfinished.
@@ -258,10 +221,10 @@ func (d *demo) submit(ctx context.Context, prog *progress) error {
 	}
 	batch := d.specs[len(d.ids):min(len(d.ids)+submitBatch, len(d.specs))]
 	var verdicts []api.SubmitVerdict
-	err := d.ask(ctx, func(ctx context.Context, c wire.Client) (err error) {
+	err := d.request(ctx, func(ctx context.Context, c wire.Client) (err error) {
 		verdicts, err = c.Submit(ctx, batch)
 		for _, v := range verdicts {
-			err = errors.Join(err, refusal(v.Error)) // idempotency keys make a full retry safe
+			err = errors.Join(err, asError(v.Error)) // idempotency keys make a full retry safe
 		}
 		return err
 	})
@@ -270,7 +233,7 @@ func (d *demo) submit(ctx context.Context, prog *progress) error {
 	}
 	for _, v := range verdicts {
 		d.ids = append(d.ids, v.TaskID)
-		prog.mine[v.TaskID] = true
+		prog.submitted[v.TaskID] = true
 	}
 	d.rep.Submitted = len(d.ids)
 	return nil
@@ -286,7 +249,7 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 		}
 		var tasks []api.Task
 		var agents []api.Agent
-		err := d.ask(ctx, func(ctx context.Context, c wire.Client) (err error) {
+		err := d.request(ctx, func(ctx context.Context, c wire.Client) (err error) {
 			if tasks, err = c.Tasks(ctx); err != nil {
 				return err
 			}
@@ -301,7 +264,7 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 		}
 		d.view.show(prog, d.nodeStates())
 		if prog.ended == len(d.specs) {
-			if d.kill.node == nil { // all tasks finished between polls: results must still survive a kill
+			if d.kill.Node == nil { // all tasks finished between polls: results must still survive a kill
 				if err := d.killBusyLeader(ctx, prog); err != nil {
 					return nil, err
 				}
@@ -312,89 +275,53 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 		if time.Since(lastMove) > demoStallTimeout {
 			return nil, fmt.Errorf("chaos: no task completed for %v; %d of %d tasks finished (last error: %v)", demoStallTimeout, prog.ended, len(d.specs), err)
 		}
-		if err := d.strike(ctx, prog); err != nil {
+		if err := d.injectFault(ctx, prog); err != nil {
 			return nil, err
 		}
-		if !pause(ctx, demoPoll) {
-			return nil, fmt.Errorf("chaos: %w", ctx.Err())
-		}
+		pause(ctx, demoPoll)
 	}
 }
 
-// strike kills a leader once half of the tasks are done. It restarts the node at three quarters,
+// injectFault kills a leader once half of the tasks are done. It restarts the node at three quarters,
 // after at least demoDown.
-func (d *demo) strike(ctx context.Context, prog *progress) error {
+func (d *demo) injectFault(ctx context.Context, prog *progress) error {
 	switch {
-	case d.kill.node == nil && prog.ended*2 >= len(d.specs):
+	case d.kill.Node == nil && prog.ended*2 >= len(d.specs):
 		return d.killBusyLeader(ctx, prog)
-	case d.kill.node != nil && !d.kill.back && prog.ended*4 >= len(d.specs)*3 && time.Since(d.kill.at) > demoDown:
+	case d.kill.Node != nil && !d.restarted && prog.ended*4 >= len(d.specs)*3 && time.Since(d.kill.At) > demoDown:
 		return d.restart(ctx)
 	}
 	return nil
 }
 
 // killBusyLeader sends SIGKILL to the leader of the shard with most tasks left.
-func (d *demo) killBusyLeader(ctx context.Context, prog *progress) error {
-	leaders, err := d.cluster.Leaders(ctx)
-	if err != nil {
-		return err
-	}
+func (d *demo) killBusyLeader(ctx context.Context, prog *progress) (err error) {
 	var busy uint32
 	for shard, n := range prog.liveByShard {
-		if leaders[shard] != "" && (n > prog.liveByShard[busy] || n == prog.liveByShard[busy] && shard < busy) {
+		if n > prog.liveByShard[busy] || n == prog.liveByShard[busy] && shard < busy {
 			busy = shard
 		}
 	}
-	victim := d.cluster.Node(leaders[busy])
-	if victim == nil {
-		return fmt.Errorf("chaos: shard %d has unknown leader %q", busy, leaders[busy])
+	if d.kill, err = driver.KillLeader(ctx, d.cluster, busy); err != nil {
+		return fmt.Errorf("chaos: %w", err)
 	}
-	for shard, id := range leaders {
-		if id == victim.ID {
-			d.kill.shards = append(d.kill.shards, shard)
-		}
-	}
-	slices.Sort(d.kill.shards)
-	d.kill.node, d.kill.at = victim, time.Now()
-	victim.Kill()
-	d.rep.Killed, d.rep.KilledShards = victim.ID, d.kill.shards
-	d.view.say("SIGKILL to %s, leader of busy shard %d (it led %v)", victim.ID, busy, d.kill.shards)
-	return d.awaitLeaders(ctx)
-}
-
-// awaitLeaders waits until the killed node's shards have new leaders, and records the failover
-// time.
-func (d *demo) awaitLeaders(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
-	defer cancel()
-	for {
-		leaders, err := d.cluster.Leaders(ctx)
-		led := err == nil && !slices.ContainsFunc(d.kill.shards, func(s uint32) bool {
-			return leaders[s] == "" || leaders[s] == d.kill.node.ID
-		})
-		if led {
-			took := time.Since(d.kill.at)
-			d.rep.LedAgain = took.Seconds()
-			d.view.say("failover completed in %v", took.Round(time.Millisecond))
-			return nil
-		}
-		if !pause(ctx, leaderPoll) {
-			return fmt.Errorf("chaos: shards %v have had no leader for %v", d.kill.shards, leaderWait)
-		}
-	}
+	d.rep.Killed, d.rep.KilledShards, d.rep.LedAgain = d.kill.Node.ID, d.kill.Shards, d.kill.Took.Seconds()
+	d.view.logf("SIGKILL to %s, leader of busy shard %d (it led %v)", d.rep.Killed, busy, d.kill.Shards)
+	d.view.logf("failover completed in %v", d.kill.Took.Round(time.Millisecond))
+	return nil
 }
 
 // restart restarts the killed node, at most once.
 func (d *demo) restart(ctx context.Context) error {
-	if d.kill.node == nil || d.kill.back {
+	if d.kill.Node == nil || d.restarted {
 		return nil
 	}
-	d.kill.back = true
+	d.restarted = true
 	t := time.Now()
-	if err := d.kill.node.Restart(ctx); err != nil {
+	if err := d.kill.Node.Restart(ctx); err != nil {
 		return err
 	}
-	d.view.say("%s restarted and became ready in %v", d.kill.node.ID, time.Since(t).Round(time.Millisecond))
+	d.view.logf("%s restarted and became ready in %v", d.kill.Node.ID, time.Since(t).Round(time.Millisecond))
 	return nil
 }
 

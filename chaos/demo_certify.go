@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
+	"github.com/quorate/quorate/chaos/internal/workload"
+	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/agenttest"
@@ -14,7 +16,6 @@ import (
 
 // In the demo's last step, a fleet requires a certificate and an agent earns one.
 const (
-	certifyWait  = 30 * time.Second
 	releaser     = "releaser"
 	releaseFleet = "releases" // fleet ID
 )
@@ -22,7 +23,7 @@ const (
 // certify runs the certification step. It fails unless the agent is rejected before its test and
 // approved after it.
 func (d *demo) certify(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, certifyWait)
+	ctx, cancel := context.WithTimeout(ctx, driver.Timeout)
 	defer cancel()
 	urls := d.running()
 	agent, err := d.cluster.Spawn(releaser, "agent", "run", "--id", releaser, "--api", strings.Join(urls, ","), "--can", "release:prod", "--", "echo", `{"released":true}`)
@@ -30,7 +31,7 @@ func (d *demo) certify(ctx context.Context) error {
 		return err
 	}
 	defer agent.Kill()
-	cl, err := client.New(client.Config{URLs: urls, Patience: certifyWait})
+	cl, err := client.New(client.Config{URLs: urls, Patience: driver.Timeout})
 	if err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
@@ -41,14 +42,12 @@ func (d *demo) certify(ctx context.Context) error {
 	if d.rep.Refused, err = d.release(ctx, cl, "not_certified"); err != nil {
 		return err
 	}
-	d.view.say("%s was denied a release: %s", releaser, d.rep.Refused)
+	d.view.logf("%s was denied a release: %s", releaser, d.rep.Refused)
 	var r agenttest.Result
-	for { // retry until the agent has connected
+	err = workload.Await(ctx, driver.Timeout, func(ctx context.Context) (err error) { // until the agent has connected
 		r, err = agenttest.Run(ctx, agenttest.Config{Client: cl, AgentID: releaser, Only: []string{api.TestReachable, api.TestWork}})
-		if err == nil || !pause(ctx, demoPoll) {
-			break
-		}
-	}
+		return err
+	})
 	if err = errors.Join(err, r.Refusal); err != nil {
 		return fmt.Errorf("chaos: test agent %s: %w", releaser, err)
 	}
@@ -56,27 +55,27 @@ func (d *demo) certify(ctx context.Context) error {
 	if d.rep.Accepted, err = d.release(ctx, cl, api.DecisionGo); err != nil {
 		return err
 	}
-	d.view.say("%s passed its test and earned certificate %s; decision: %s", releaser, r.Earned.Tier, d.rep.Accepted)
+	d.view.logf("%s passed its test and earned certificate %s; decision: %s", releaser, r.Earned.Tier, d.rep.Accepted)
 	return nil
 }
 
 // release requests releases until the cluster returns want. Requirements and certificates take a
 // moment to reach every node.
 func (d *demo) release(ctx context.Context, cl *client.Client, want string) (string, error) {
-	for turn := 0; ; turn++ {
-		key := fmt.Sprintf("demo/release/%s/%d", want, turn) // a new release each time
+	for attempt := 0; ; attempt++ {
+		key := fmt.Sprintf("demo/release/%s/%d", want, attempt) // a new release each time
 		_, err := cl.Action(ctx, api.ActionRequest{AgentID: releaser, TaskSpec: api.TaskSpec{FleetID: releaseFleet, Action: "release", Target: "prod", IdempotencyKey: key}},
 			func(context.Context, api.ActionVerdict) (any, error) { return "released", nil })
-		answer := api.DecisionGo
-		var e *api.Error
-		if errors.As(err, &e) {
-			answer = e.Code
+		got := api.DecisionGo
+		e := wire.Problem(err)
+		if e != nil {
+			got = e.Code
 		}
-		if answer == want && (err == nil || e != nil) {
-			return answer, nil
+		if got == want && (err == nil || e != nil) {
+			return got, nil
 		}
 		if !pause(ctx, demoPoll) {
-			return "", fmt.Errorf("chaos: release returned %q, want %q (%w)", answer, want, errors.Join(err, ctx.Err()))
+			return "", fmt.Errorf("chaos: release returned %q, want %q (%w)", got, want, errors.Join(err, ctx.Err()))
 		}
 	}
 }

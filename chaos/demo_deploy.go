@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/node/api"
 )
@@ -19,7 +20,6 @@ import (
 const (
 	deployKey   = "release-42"
 	deployLease = time.Second
-	deployWait  = 30 * time.Second
 )
 
 // Deploy is the result of the demo's deploy step.
@@ -35,7 +35,7 @@ type Deploy struct {
 // deploy runs the deploy step. It fails unless the target received exactly one deploy and the
 // action is completed.
 func (d *demo) deploy(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, deployWait)
+	ctx, cancel := context.WithTimeout(ctx, driver.Timeout)
 	defer cancel()
 	target := filepath.Join(d.cluster.Dir(), "deploys.log")
 	check := fmt.Sprintf(`if [ -s %q ]; then echo '{"happened":true,"result":"%s"}'; else echo '{"happened":false}'; fi`, target, deployKey)
@@ -52,36 +52,32 @@ func (d *demo) deploy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-first.Done():
-	case <-ctx.Done():
-		return errors.New("chaos: the deployer was not killed")
+	if _, err := first.Wait(ctx); err != nil {
+		return err
 	}
 	crashed := time.Now()
-	d.view.say("deploy of %s: the agent was killed after the effect, before it could confirm", deployKey)
-	task, err := d.deployed(ctx, crashed)
+	d.view.logf("deploy of %s: the agent was killed after the effect, before it could confirm", deployKey)
+	task, err := d.awaitDeploy(ctx, crashed)
 	if err != nil {
 		return err
 	}
 	d.rep.Deploy.State, d.rep.Deploy.SettledBy = task.State, task.VerifyTaskID
-	d.view.say("deploy of %s: in doubt after %.0f ms, resolved as %s by its verify task after %.0f ms", deployKey, d.rep.Deploy.InDoubt, task.State, d.rep.Deploy.Settled)
-	again, err := d.cluster.Spawn("deployer-again", args...)
+	d.view.logf("deploy of %s: in doubt after %.0f ms, resolved as %s by its verify task after %.0f ms", deployKey, d.rep.Deploy.InDoubt, task.State, d.rep.Deploy.Settled)
+	second, err := d.cluster.Spawn("deployer-again", args...)
 	if err != nil {
 		return err
 	}
-	select {
-	case <-again.Done():
-	case <-ctx.Done():
-		return errors.New("chaos: the second deployer timed out")
+	if _, err := second.Wait(ctx); err != nil {
+		return err
 	}
-	if d.rep.Deploy.Again = "done before"; again.ExitCode() != 0 {
-		d.rep.Deploy.Again = fmt.Sprintf("exit %d", again.ExitCode())
+	if d.rep.Deploy.Again = "done before"; second.ExitCode() != 0 {
+		d.rep.Deploy.Again = fmt.Sprintf("exit %d", second.ExitCode())
 	}
 	b, err := os.ReadFile(target)
 	if err != nil {
 		return fmt.Errorf("chaos: read deploy target: %w", err)
 	}
-	if d.rep.Deploy.Deploys = bytes.Count(b, []byte("\n")); d.rep.Deploy.Deploys != 1 || task.State != "completed" || again.ExitCode() != 0 {
+	if d.rep.Deploy.Deploys = bytes.Count(b, []byte("\n")); d.rep.Deploy.Deploys != 1 || task.State != "completed" || second.ExitCode() != 0 {
 		return fmt.Errorf("chaos: the target received %d deploys, the action is %s, the repeated deploy returned %s", d.rep.Deploy.Deploys, task.State, d.rep.Deploy.Again)
 	}
 	return nil
@@ -97,11 +93,11 @@ func (d *demo) running() (urls []string) {
 	return urls
 }
 
-// deployed polls the action until it finishes.
-func (d *demo) deployed(ctx context.Context, crashed time.Time) (task api.Task, err error) {
+// awaitDeploy polls the action until it finishes.
+func (d *demo) awaitDeploy(ctx context.Context, crashed time.Time) (task api.Task, err error) {
 	since := func() float64 { return float64(time.Since(crashed).Milliseconds()) }
 	for {
-		err = d.ask(ctx, func(ctx context.Context, c wire.Client) error {
+		err = d.request(ctx, func(ctx context.Context, c wire.Client) error {
 			tasks, err := c.Tasks(ctx)
 			for _, t := range tasks {
 				if t.IdempotencyKey == deployKey && t.Role == "" {
@@ -118,8 +114,7 @@ func (d *demo) deployed(ctx context.Context, crashed time.Time) (task api.Task, 
 			return task, nil
 		}
 		if !pause(ctx, demoPoll/4) {
-			err = errors.Join(err, ctx.Err())
-			return task, fmt.Errorf("chaos: the deploy is still %q %v after the crash (last: %w)", task.State, deployWait, err)
+			return task, fmt.Errorf("chaos: the deploy is still %q %.0f ms after the crash: %w", task.State, since(), errors.Join(err, ctx.Err()))
 		}
 	}
 }

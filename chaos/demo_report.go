@@ -11,11 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/node/api"
 )
 
-// settle counts task outcomes and computes the longest gap between completions around the kill.
-func (d *demo) settle(tasks []api.Task) {
+// tally counts task outcomes and computes the longest gap between completions around the kill.
+func (d *demo) tally(tasks []api.Task) {
 	byID := map[string]api.Task{}
 	for _, t := range tasks {
 		byID[t.TaskID] = t
@@ -41,8 +42,8 @@ func (d *demo) settle(tasks []api.Task) {
 			ends = append(ends, *t.CompletedAt)
 		}
 	}
-	if !d.kill.at.IsZero() {
-		d.rep.GapSeconds = gapAround(ends, d.kill.at).Seconds()
+	if !d.kill.At.IsZero() {
+		d.rep.GapSeconds = gapAround(ends, d.kill.At).Seconds()
 	}
 }
 
@@ -65,19 +66,11 @@ func gapAround(ends []time.Time, kill time.Time) (longest time.Duration) {
 // verify verifies every node's ledger. It returns an error if a task was lost or a ledger is
 // invalid or different.
 func (d *demo) verify(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, demoVerify)
-	defer cancel()
-	found, err := awaitEqualHeads(ctx, d.nodes)
+	ledgers, err := driver.VerifyLedgers(ctx, d.nodes, driver.Timeout)
 	if err != nil {
-		return err
+		return fmt.Errorf("chaos: %w", err)
 	}
-	d.rep.Verified, d.rep.EqualHeads = true, equalHeads(found)
-	for _, v := range found {
-		d.rep.Verified = d.rep.Verified && v.OK
-	}
-	for _, h := range found[0].Heads {
-		d.rep.Records += h.Size
-	}
+	d.rep.Verified, d.rep.EqualHeads, d.rep.Records = ledgers.Valid(), ledgers.Equal(), ledgers.Records()
 	var errs []error
 	if d.rep.Missing+d.rep.Failed > 0 {
 		errs = append(errs, fmt.Errorf("chaos: %d tasks are missing and %d failed", d.rep.Missing, d.rep.Failed))
@@ -91,8 +84,8 @@ func (d *demo) verify(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// leave shuts the cluster down or, with Keep, adds its addresses to the report.
-func (d *demo) leave(ctx context.Context) {
+// shutDown shuts the cluster down or, with Keep, adds its addresses to the report.
+func (d *demo) shutDown(ctx context.Context) {
 	if !d.cfg.Keep || ctx.Err() != nil || !d.counted {
 		d.cluster.Close()
 		return
@@ -105,7 +98,7 @@ func (d *demo) leave(ctx context.Context) {
 }
 
 // printDemo prints the report.
-func printDemo(out io.Writer, r DemoReport, well bool) {
+func printDemo(out io.Writer, r DemoReport, passed bool) {
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(out, "  %-34s %s\n", name, fmt.Sprintf(format, args...))
 	}
@@ -129,7 +122,7 @@ func printDemo(out io.Writer, r DemoReport, well bool) {
 	line("release without a certificate", "%s", r.Refused)
 	line("release after certification", "%s: %s", r.Certificate, r.Accepted)
 	line("ledger", "%d records, verified on all nodes: %s, heads equal: %s", r.Records, yes(r.Verified), yes(r.EqualHeads))
-	if well {
+	if passed {
 		fmt.Fprintln(out, "nothing was lost")
 	}
 	if len(r.PIDs) == 0 {

@@ -39,7 +39,7 @@ func TestPackages(t *testing.T) {
 		t.Errorf("packages %v, %v", got, err)
 	}
 	if _, err := packages(t.TempDir()); err == nil {
-		t.Error("an empty installation has packages")
+		t.Error("an empty GOROOT was accepted")
 	}
 }
 
@@ -106,17 +106,17 @@ func TestGapAround(t *testing.T) {
 		t.Errorf("gap %v, want 2.5s: the 8s before the kill do not count", got)
 	}
 	if got := gapAround(nil, at(0)); got != 0 {
-		t.Errorf("gap %v of nothing", got)
+		t.Errorf("gap %v without completions, want 0", got)
 	}
 }
 
 func TestProgressCountsEachTaskOnce(t *testing.T) {
 	p := newProgress(3)
-	p.mine = map[string]bool{"a": true, "b": true, "c": true}
+	p.submitted = map[string]bool{"a": true, "b": true, "c": true}
 	agents := []api.Agent{{Manifest: api.Manifest{AgentID: "x"}, NodeID: "n1"}}
 	first := []api.Task{{TaskID: "a", State: "completed", AgentID: "x", Attempts: 1}, {TaskID: "b", State: "running", Attempts: 2}, {TaskID: "other", State: "completed"}}
 	if !p.update(first, agents) || p.update(first, agents) {
-		t.Error("progress is told once, when there is some")
+		t.Error("update must report progress only the first time")
 	}
 	if p.ended != 1 || p.running != 1 || p.retries != 1 || p.byAgent["x"] != 1 || p.byNode["n1"] != 1 {
 		t.Errorf("progress %+v", p)
@@ -131,13 +131,13 @@ func TestViewOffTerminal(t *testing.T) {
 	for range 3 {
 		v.show(p, map[string]bool{"n1": true, "n2": false})
 	}
-	v.say("done")
+	v.logf("done")
 	if strings.Contains(out.String(), "\x1b") || strings.Count(out.String(), "\n") != 2 || !strings.Contains(out.String(), "n2 0 (down)") {
 		t.Errorf("wrote %q", out.String())
 	}
 	out.Reset()
 	v = newView(&out, true)
-	v.say("x")
+	v.logf("x")
 	v.show(p, nil)
 	if out.Len() > 0 {
 		t.Errorf("silent view wrote %q", out.String())

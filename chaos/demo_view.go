@@ -11,13 +11,14 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/node/api"
 )
 
 // progress is a snapshot of the demo's task counts.
 type progress struct {
 	total       int
-	mine        map[string]bool // submitted task IDs
+	submitted   map[string]bool // submitted task IDs
 	counted     map[string]bool // finished task IDs
 	ended       int
 	running     int
@@ -28,7 +29,7 @@ type progress struct {
 }
 
 func newProgress(total int) *progress {
-	return &progress{total: total, mine: map[string]bool{}, counted: map[string]bool{}, byAgent: map[string]int{}, byNode: map[string]int{}}
+	return &progress{total: total, submitted: map[string]bool{}, counted: map[string]bool{}, byAgent: map[string]int{}, byNode: map[string]int{}}
 }
 
 // update applies a poll result and reports whether more tasks have finished.
@@ -40,7 +41,7 @@ func (p *progress) update(tasks []api.Task, agents []api.Agent) bool {
 	before := p.ended
 	p.running, p.retries, p.liveByShard = 0, 0, map[uint32]int{}
 	for _, t := range tasks {
-		if !p.mine[t.TaskID] {
+		if !p.submitted[t.TaskID] {
 			continue
 		}
 		p.retries += max(t.Attempts-1, 0)
@@ -77,25 +78,22 @@ type view struct {
 	silent   bool
 	terminal bool
 	drawn    int // lines to erase before the next redraw
-	began    time.Time
+	log      *driver.Progress
 	lastLine time.Time
 }
 
 func newView(out io.Writer, silent bool) *view {
-	v := &view{out: out, silent: silent, began: time.Now()}
+	v := &view{out: out, silent: silent, log: driver.NewProgress(out, silent)}
 	if f, ok := out.(*os.File); ok {
 		v.terminal = term.IsTerminal(int(f.Fd()))
 	}
 	return v
 }
 
-// say prints a permanent line.
-func (v *view) say(format string, args ...any) {
-	if v.silent {
-		return
-	}
+// logf prints a permanent line.
+func (v *view) logf(format string, args ...any) {
 	v.clear()
-	fmt.Fprintf(v.out, "%6.1fs  %s\n", time.Since(v.began).Seconds(), fmt.Sprintf(format, args...))
+	v.log.Printf(format, args...)
 }
 
 // clear erases the progress display.
@@ -114,7 +112,7 @@ func (v *view) show(p *progress, up map[string]bool) {
 	if !v.terminal {
 		if time.Since(v.lastLine) >= lineInterval {
 			v.lastLine = time.Now()
-			v.say("%d/%d done, %d running, %d retries; agents: %s; nodes: %s",
+			v.logf("%d/%d done, %d running, %d retries; agents: %s; nodes: %s",
 				p.ended, p.total, p.running, p.retries, counts(p.byAgent), nodeCounts(p, up))
 		}
 		return
@@ -122,16 +120,13 @@ func (v *view) show(p *progress, up map[string]bool) {
 	v.clear()
 	var b strings.Builder
 	cells := barCells * p.ended / max(p.total, 1)
-	fmt.Fprintf(&b, "%6.1fs  [%s%s] %d/%d, %d running, %d retries\n", time.Since(v.began).Seconds(),
+	fmt.Fprintf(&b, "%6.1fs  [%s%s] %d/%d, %d running, %d retries\n", time.Since(v.log.Began).Seconds(),
 		strings.Repeat("█", cells), strings.Repeat("·", barCells-cells), p.ended, p.total, p.running, p.retries)
 	fmt.Fprintf(&b, "         agents: %s\n", counts(p.byAgent))
 	fmt.Fprintf(&b, "         nodes:  %s\n", nodeCounts(p, up))
 	v.drawn = strings.Count(b.String(), "\n")
 	_, _ = io.WriteString(v.out, b.String())
 }
-
-// end leaves the last progress display on screen.
-func (v *view) end() { v.drawn = 0 }
 
 func nodeCounts(p *progress, up map[string]bool) string {
 	var parts []string

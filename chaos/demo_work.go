@@ -1,13 +1,13 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,12 +55,7 @@ func packages(root string) ([]string, error) {
 	if len(found) == 0 {
 		return nil, fmt.Errorf("chaos: no packages under %s", src)
 	}
-	dirs := make([]string, 0, len(found))
-	for d := range found {
-		dirs = append(dirs, d)
-	}
-	slices.Sort(dirs)
-	return dirs, nil
+	return slices.Sorted(maps.Keys(found)), nil
 }
 
 // spread returns n evenly spaced elements of list.
@@ -121,10 +116,7 @@ func Work(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
 		return err
 	}
 	res.Package = task.Input.Package
-	if err := json.NewEncoder(out).Encode(res); err != nil {
-		return fmt.Errorf("chaos: result: %w", err)
-	}
-	return nil
+	return json.NewEncoder(out).Encode(res)
 }
 
 // finding matches a go vet diagnostic: "./x.go:12:3: …".
@@ -177,11 +169,9 @@ func (r *workResult) add(line string) {
 func runIn(ctx context.Context, dir, name string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	err := cmd.Run()
-	if err != nil && ctx.Err() != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		err = errors.Join(err, ctx.Err())
 	}
-	return out.String(), err
+	return string(out), err
 }

@@ -3,6 +3,7 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,13 +37,7 @@ func (n *nemesis) restoreStaleCopy(ctx context.Context, v *proc.Node) error {
 	if n.target.Kill(v.ID); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(v.Data); err != nil {
-		return fmt.Errorf("chaos: %w", err)
-	}
-	if err := os.Rename(old, v.Data); err != nil {
-		return fmt.Errorf("chaos: %w", err)
-	}
-	return nil
+	return errors.Join(os.RemoveAll(v.Data), os.Rename(old, v.Data))
 }
 
 // flipLastBit flips a bit in the last write to the newest WAL file, before the end marker.
@@ -62,10 +57,7 @@ func flipLastBit(dir string) error {
 		return nil // the file is still empty
 	}
 	b[end-mark] ^= 1
-	if err := os.WriteFile(name, b, 0o644); err != nil {
-		return fmt.Errorf("chaos: %w", err)
-	}
-	return nil
+	return os.WriteFile(name, b, 0o644)
 }
 
 // awaitRecovered waits until a node has recovered every entry that it had acknowledged. The cluster

@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -19,7 +21,7 @@ import (
 const (
 	smallDisk   = 256 << 20 // per node
 	diskReserve = 32 << 20
-	diskWait    = 60 * time.Second // timeout for a node to react to its disk state
+	diskWait    = eventWait // timeout for a node to react to its disk state
 )
 
 // smallFS mounts a small file system and returns its path, or "" if mounting is not permitted.
@@ -65,7 +67,7 @@ func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	disk := smallFS(t)
 	if disk == "" {
-		t.Log("left out: mounting a file system wants root")
+		t.Log("skipped: mounting a file system requires root")
 		return
 	}
 	c, err := proc.New(proc.Config{Binary: binary(t), Dir: t.TempDir(), Args: []string{"--disk-reserve", fmt.Sprint(diskReserve)}})
@@ -93,21 +95,21 @@ func TestDiskFull(t *testing.T) {
 	probe.complete()
 
 	fill(t, ballast, 0)
-	gone, cancel := context.WithTimeout(t.Context(), diskWait)
+	wait, cancel := context.WithTimeout(t.Context(), diskWait)
 	defer cancel()
 	for small.Running() {
 		fill(t, ballast, 0) // also fill the space that the node has freed
-		if !pause(gone, restPoll) {
-			t.Fatal("a node with a full disk goes on")
+		if !pause(wait, pollInterval) {
+			t.Fatal("the node is still running although its disk is full")
 		}
 	}
-	refused(t, small, "no space left")
+	expectRejected(t, small, "no space left")
 	probe.submit("")
 
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	backAgain(t, small)
+	restartNode(t, small)
 	probe.submit("")
 	probe.complete()
 	u.end(t, &members{t: t}, c.Nodes())
@@ -122,9 +124,7 @@ type prober struct {
 }
 
 func newProber(t *testing.T, c wire.Client) *prober {
-	if err := c.Register(t.Context(), "prober", "probe:disk"); err != nil {
-		t.Fatal(err)
-	}
+	await(t, "the prober is registered", func(ctx context.Context) (bool, error) { return true, c.Register(ctx, "prober", "probe:disk") })
 	return &prober{t: t, c: c, open: map[string]bool{}}
 }
 
@@ -141,23 +141,23 @@ func (p *prober) submit(code string) {
 				IdempotencyKey: fmt.Sprint("probe-", p.keys+i)}
 		}
 		verdicts, err := p.c.Submit(ctx, specs)
-		as := 0
+		matching := 0
 		for _, v := range verdicts {
 			if v.Error == nil {
 				p.open[v.TaskID] = true
 			}
 			if v.Error == nil && code == "" || v.Error != nil && v.Error.Code == code {
-				as++
+				matching++
 			}
 		}
-		if err == nil && (code != "" || as == len(specs)) {
+		if err == nil && (code != "" || matching == len(specs)) {
 			p.keys += len(specs) // use new keys: known ones are replayed even on a full disk
 		}
-		if err == nil && (as == len(specs) || code != "" && as > 0) {
+		if err == nil && (matching == len(specs) || code != "" && matching > 0) {
 			return
 		}
-		if !pause(ctx, restPoll) {
-			p.t.Fatalf("submissions are not answered %q: %v %+v", code, err, verdicts)
+		if !pause(ctx, pollInterval) {
+			p.t.Fatalf("submissions did not get the code %q: %v %+v", code, err, verdicts)
 		}
 	}
 }
@@ -165,26 +165,25 @@ func (p *prober) submit(code string) {
 // complete completes all open tasks.
 func (p *prober) complete() {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), diskWait)
-	defer cancel()
-	for len(p.open) > 0 {
-		leases, err := p.c.Lease(ctx, "prober", 64, time.Second)
-		if err != nil {
-			p.t.Fatalf("%d are left: %v", len(p.open), err)
+	held := map[string]api.Settlement{} // kept across retries, because an election can fail a request
+	await(p.t, "the prober has completed its tasks", func(ctx context.Context) (bool, error) {
+		leases, err := p.c.Lease(ctx, "prober", 256, time.Second)
+		for _, x := range leases {
+			held[x.TaskID] = api.Settlement{TaskID: x.TaskID, Epoch: x.Epoch, Verdict: "complete"}
 		}
-		list := make([]api.Settlement, len(leases))
-		for i, x := range leases {
-			list[i] = api.Settlement{TaskID: x.TaskID, Epoch: x.Epoch, Verdict: "complete"}
+		if len(held) == 0 {
+			return len(p.open) == 0, err
 		}
-		verdicts, err := p.c.Settle(ctx, "prober", list)
-		if err != nil {
-			p.t.Fatal(err)
-		}
+		verdicts, err := p.c.Settle(ctx, "prober", slices.Collect(maps.Values(held)))
 		for _, v := range verdicts {
-			if v.Error != nil {
+			switch {
+			case v.Error == nil:
+				delete(held, v.TaskID)
+				delete(p.open, v.TaskID)
+			case v.Error.Retry == api.RetryNo || v.Error.Code == "disk_full":
 				p.t.Fatal(v.Error)
 			}
-			delete(p.open, v.TaskID)
 		}
-	}
+		return len(p.open) == 0, err
+	})
 }

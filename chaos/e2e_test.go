@@ -17,12 +17,16 @@ func TestNothingIsLostUnderFaults(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	sdks, languages := sdkWorkers(t)
-	harms := []fault{{kind: damageLog, wait: minFaultWait, down: minFaultDown}, {kind: putBack, wait: minFaultWait, down: minFaultDown, shard: 1}}
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: *seedFlag, Duration: *durationFlag, Out: &out, also: &harms, external: &sdks})
+	diskFaults := []fault{{kind: damageLog, wait: minFaultWait, down: minFaultDown}, {kind: staleCopy, wait: minFaultWait, down: minFaultDown, shard: 1}}
+	handedOff := func(h *History) bool {
+		return len(h.Effects) > 0 && slices.ContainsFunc(h.Grants, func(g Grant) bool { return g.Handed })
+	}
+	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: *seedFlag, Duration: *durationFlag, Out: &out, extraFaults: &diskFaults, external: &sdks, until: &handedOff})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 	t.Logf("\n%s", out.String())
+	// The workload drains only after its first task of each kind has finished, however short the run.
 	for _, pool := range append(languages, "stream", "exec", "mcp", "a2a") {
 		if rep.Exercised[pool+" tasks/late"] == 0 {
 			t.Errorf("no %s worker finished a task whose response was late", pool)
@@ -32,8 +36,8 @@ func TestNothingIsLostUnderFaults(t *testing.T) {
 	for _, n := range rep.Faults {
 		faults += n
 	}
-	if faults <= len(harms) || rep.Tasks == 0 || rep.Grants == 0 || rep.Completed == 0 || rep.Records == 0 || rep.Effects == 0 || rep.Doubts == 0 || rep.Handoffs == 0 {
-		t.Errorf("a run that did nothing proves nothing: %+v", rep)
+	if faults <= len(diskFaults) || rep.Tasks == 0 || rep.Grants == 0 || rep.Completed == 0 || rep.Records == 0 || rep.Effects == 0 || rep.Doubts == 0 || rep.Handoffs == 0 {
+		t.Errorf("the run did too little work: %+v", rep)
 	}
 }
 
@@ -43,7 +47,7 @@ func TestScheduleRepeats(t *testing.T) {
 		t.Errorf("seed 7 drew %v and %v", a, b)
 	}
 	if slices.Equal(a, schedule(8, 5, time.Minute)) {
-		t.Error("seed 8 drew the same as seed 7")
+		t.Error("seed 8 produced the same schedule as seed 7")
 	}
 	var total time.Duration
 	for _, f := range a {
@@ -68,8 +72,8 @@ func TestRunDurationLimit(t *testing.T) {
 	}
 }
 
-// TestDemonstration runs the full demo, including the kill, on a few packages.
-func TestDemonstration(t *testing.T) {
+// TestDemo runs the full demo, including the kill, on a few packages.
+func TestDemo(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	rep, err := Demo(t.Context(), DemoConfig{Binary: binary(t), Limit: 6, Out: &out})

@@ -21,12 +21,12 @@ const (
 	actorInterval = 100 * time.Millisecond
 	actorActions  = 8 // concurrent actions per actor; limits load on slow machines
 	actionLease   = 2 * time.Second
-	// sureOfLease is how long after its request an actor trusts a go decision. A delayed decision
+	// leaseTrustedFor is how long after its request an actor trusts a go decision. A delayed decision
 	// may already have expired.
-	sureOfLease = actionLease / 2
-	actionVerb  = "pay"
-	actionOn    = "counter"
-	seedActor   = seedWorker + workers
+	leaseTrustedFor = actionLease / 2
+	actionVerb      = "pay"
+	actionTarget    = "counter"
+	seedActor       = seedWorker + workers
 )
 
 // resolutionMethods lists the key prefixes that select how an in-doubt action is resolved: by a verify task,
@@ -40,17 +40,11 @@ type Effect struct {
 	Undo  bool   `json:"undo,omitempty"`
 }
 
-// happenedTo reports whether the effect for key has happened.
-func (h *History) happenedTo(key string) bool {
+// hasEffect reports whether the effect for key has happened.
+func (h *History) hasEffect(key string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.ContainsFunc(h.Effects, func(e Effect) bool { return e.Key == key && !e.Undo })
-}
-
-func (h *History) happened(e Effect) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.Effects = append(h.Effects, e)
 }
 
 // actor performs one action. It simulates an agent process that restarts after each crash.
@@ -66,12 +60,12 @@ type actor struct {
 // random actor's key, so that actors race.
 func (l *load) act(begin, drain context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedActor+uint64(n)))
-	var under sync.WaitGroup
-	defer under.Wait()
-	room := make(chan struct{}, actorActions)
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, actorActions)
 	for i := 0; pause(begin, actorInterval); i++ {
 		select {
-		case room <- struct{}{}:
+		case slots <- struct{}{}:
 		case <-begin.Done():
 			return
 		}
@@ -81,24 +75,24 @@ func (l *load) act(begin, drain context.Context, n int) {
 		}
 		a := &actor{load: l, id: fmt.Sprintf("actor%d-%d", n, i), key: fmt.Sprintf("%s/%d-%d", resolutionMethods[i%len(resolutionMethods)], owner, i),
 			rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
-		under.Go(func() {
-			defer func() { <-room }()
+		running.Go(func() {
+			defer func() { <-slots }()
 			a.perform(drain)
 		})
 	}
 }
 
-// doubt returns the resolution method encoded in key.
-func doubt(key string) string {
-	how, _, _ := strings.Cut(key, "/")
-	return how
+// resolutionOf returns the resolution method encoded in key.
+func resolutionOf(key string) string {
+	method, _, _ := strings.Cut(key, "/")
+	return method
 }
 
 func (a *actor) request() api.ActionRequest {
-	r := api.ActionRequest{AgentID: a.id, InstanceID: fmt.Sprint(a.instance), TaskSpec: api.TaskSpec{Action: actionVerb, Target: actionOn,
+	r := api.ActionRequest{AgentID: a.id, InstanceID: fmt.Sprint(a.instance), TaskSpec: api.TaskSpec{Action: actionVerb, Target: actionTarget,
 		Guarantee: "exactly_once", IdempotencyKey: a.key, LeaseSeconds: actionLease.Seconds(),
 		RetryPolicy: &api.RetryPolicy{Backoff: "fixed", InitialDelaySeconds: 0.05}}}
-	if doubt(a.key) == "undo" {
+	if resolutionOf(a.key) == "undo" {
 		r.Rollback = json.RawMessage(`{"action":"undo"}`)
 	} else {
 		r.Verify = json.RawMessage(`{"action":"check"}`)
@@ -109,16 +103,16 @@ func (a *actor) request() api.ActionRequest {
 // perform retries the action until it finishes, as a supervisor would.
 func (a *actor) perform(ctx context.Context) {
 	for ctx.Err() == nil {
-		asked := time.Now()
+		sent := time.Now()
 		v, err := a.declare(ctx)
 		switch {
 		case err != nil:
-		case v.Decision == api.DecisionDone, v.Error != nil && v.Error.Code == "action_ended":
+		case v.Decision == api.DecisionDone, v.Error != nil && v.Error.Code == "subjectended":
 			return
-		case v.Decision == api.DecisionGo && time.Since(asked) < sureOfLease:
+		case v.Decision == api.DecisionGo && time.Since(sent) < leaseTrustedFor:
 			a.effect(ctx, v)
 			continue
-		case v.Decision == api.DecisionUnknown && doubt(a.key) == "human":
+		case v.Decision == api.DecisionUnknown && resolutionOf(a.key) == "human":
 			a.human(ctx, v.TaskID)
 		}
 		pause(ctx, retryPause)
@@ -135,53 +129,52 @@ func (a *actor) declare(ctx context.Context) (v api.ActionVerdict, err error) {
 		v = list[0]
 		s.TaskID, s.State, s.Replayed = v.TaskID, v.State, v.Replayed
 		if v.TaskID == "" {
-			s.Answer = answerOf(refusal(v.Error))
+			s.Answer = answerOf(asError(v.Error))
 		}
 	}
-	a.h.submitted(s)
+	record(a.h, &a.h.Submissions, s)
 	return v, err
 }
 
 // Percentage of attempts in which an actor crashes before its effect, after it, or while confirming
 // it.
 const (
-	dieBefore, dieAfter, dieConfirming = 10, 10, 10
-	confirmingFor                      = 4 * time.Millisecond // maximum time until the crash
+	crashBefore, crashAfter, crashConfirming = 10, 10, 10
+	confirmCrashDelay                        = 4 * time.Millisecond // maximum time until the crash
 )
 
 // effect performs and confirms the effect, or simulates a crash partway.
 func (a *actor) effect(ctx context.Context, v api.ActionVerdict) {
 	draw := a.rng.IntN(100)
-	if a.calm.Load() {
+	if a.faultsOver.Load() {
 		draw = 100
 	}
-	if draw < dieBefore {
-		a.die()
+	if draw < crashBefore {
+		a.crash()
 		return
 	}
-	a.h.happened(Effect{Key: a.key, Epoch: v.Epoch})
-	if draw -= dieBefore; draw < dieAfter {
-		a.die()
+	record(a.h, &a.h.Effects, Effect{Key: a.key, Epoch: v.Epoch})
+	if draw -= crashBefore; draw < crashAfter {
+		a.crash()
 		return
 	}
-	w := &worker{load: a.load, id: a.id, rng: a.rng}
-	list := []api.Settlement{{TaskID: v.TaskID, Epoch: v.Epoch, Verdict: "complete", Result: json.RawMessage(fmt.Sprintf(`"%s@%d"`, a.id, v.Epoch))}}
-	if draw -= dieAfter; draw < dieConfirming {
-		short, cancel := context.WithTimeout(ctx, time.Duration(a.rng.Int64N(int64(confirmingFor))))
+	list := []api.Settlement{completion(v.TaskID, a.id, v.Epoch)}
+	if draw -= crashAfter; draw < crashConfirming {
+		short, cancel := context.WithTimeout(ctx, time.Duration(a.rng.Int64N(int64(confirmCrashDelay))))
 		defer cancel()
-		w.settle(short, a.rng, w.id, list)
-		a.die()
+		a.settle(short, a.rng, a.id, list)
+		a.crash()
 		return
 	}
-	w.settle(ctx, a.rng, w.id, list)
+	a.settle(ctx, a.rng, a.id, list)
 }
 
-func (a *actor) die() { a.instance++; a.deaths.Add(1) }
+func (a *actor) crash() { a.instance++; a.actorCrashes.Add(1) }
 
 // human resolves an in-doubt action by inspecting the counter.
 func (a *actor) human(ctx context.Context, task string) {
 	r := api.Resolution{As: "not-done", By: "human", Evidence: "the counter"}
-	if a.h.happenedTo(a.key) {
+	if a.h.hasEffect(a.key) {
 		r.As = "completed"
 	}
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -192,40 +185,29 @@ func (a *actor) human(ctx context.Context, task string) {
 // hook runs verify and rollback tasks until ctx is done.
 func (l *load) hook(ctx context.Context, action string) {
 	rng := rand.New(rand.NewPCG(l.seed, seedActor+actors+uint64(len(action))))
-	w := &worker{load: l, id: "hook-" + action, rng: rng, node: l.any(rng)}
-	for !w.register(ctx, action+":"+actionOn) {
-		if !pause(ctx, retryPause) {
-			return
-		}
-	}
-	for ctx.Err() == nil {
-		tasks, ok := w.lease(ctx)
-		if !ok {
-			w.node = l.any(rng)
-			pause(ctx, retryPause)
-			continue
-		}
+	w := &worker{load: l, id: "hook-" + action, rng: rng}
+	w.poll(ctx, []string{action + ":" + actionTarget}, func(tasks []api.Lease) {
 		var list []api.Settlement
 		for _, t := range tasks {
-			var about struct {
+			var subject struct {
 				Key string `json:"idempotency_key"`
 			}
-			_ = json.Unmarshal(t.Context, &about) // an empty key matches no effect; the checker reports the result
+			_ = json.Unmarshal(t.Context, &subject) // an empty key matches no effect; the checker reports the result
 			s := api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: json.RawMessage("null")}
 			if action == "undo" {
-				l.h.happened(Effect{Key: about.Key, Undo: true})
-			} else if doubt(about.Key) != "human" {
-				s.Result = json.RawMessage(fmt.Sprintf(`{"happened":%v}`, l.h.happenedTo(about.Key) && !l.lie))
+				record(l.h, &l.h.Effects, Effect{Key: subject.Key, Undo: true})
+			} else if resolutionOf(subject.Key) != "human" {
+				s.Result = json.RawMessage(fmt.Sprintf(`{"happened":%v}`, l.h.hasEffect(subject.Key) && !l.lyingVerifier))
 			}
 			list = append(list, s)
 		}
-		w.settle(ctx, rng, w.id, list)
-	}
+		l.settle(ctx, rng, w.id, list)
+	})
 }
 
-// once checks that no effect happened twice. A completed action must have its effect, a rolled-back
+// effects checks that no effect happened twice. A completed action must have its effect, a rolled-back
 // action must have been undone, and any other finished action must have no effect.
-func (c *checker) once() {
+func (c *checker) effects() {
 	done, undone := map[string]int{}, map[string]int{}
 	for _, e := range c.h.Effects {
 		if e.Undo {
@@ -234,28 +216,28 @@ func (c *checker) once() {
 			done[e.Key]++
 		}
 	}
-	shown := map[string]bool{} // keys whose task exists on a node
-	for _, id := range slices.Sorted(maps.Keys(c.lives)) {
-		l := c.lives[id]
-		if len(l.submissions) == 0 || len(l.sights) == 0 || !slices.Contains(resolutionMethods, doubt(l.submissions[0].Key)) {
+	found := map[string]bool{} // keys whose task exists on a node
+	for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
+		l := c.tasks[id]
+		if len(l.submissions) == 0 || len(l.sights) == 0 || !slices.Contains(resolutionMethods, resolutionOf(l.submissions[0].Key)) {
 			continue // not an action, or reported by RuleLost
 		}
 		key, state := l.submissions[0].Key, l.sights[0].State
-		shown[key] = true
+		found[key] = true
 		switch n := done[key]; {
 		case n > 1:
-			c.bad(RuleEffect, id, "the effect of %s happened %d times", key, n)
+			c.report(RuleEffect, id, "the effect of %s happened %d times", key, n)
 		case state == "completed" && n == 0:
-			c.bad(RuleEffect, id, "%s is completed, but its effect never happened", key)
+			c.report(RuleEffect, id, "%s is completed, but its effect never happened", key)
 		case state == "rolled_back" && undone[key] == 0:
-			c.bad(RuleEffect, id, "%s is rolled back, but its effect was not undone", key)
+			c.report(RuleEffect, id, "%s is rolled back, but its effect was not undone", key)
 		case terminal(state) && state != "completed" && state != "rolled_back" && n > 0:
-			c.bad(RuleEffect, id, "%s is %s, but its effect happened", key, state)
+			c.report(RuleEffect, id, "%s is %s, but its effect happened", key, state)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(done)) {
-		if !shown[key] {
-			c.bad(RuleEffect, "", "the effect of %s happened, but no node has its task", key)
+		if !found[key] {
+			c.report(RuleEffect, "", "the effect of %s happened, but no node has its task", key)
 		}
 	}
 }

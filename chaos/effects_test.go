@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// acted returns the history of one action that finished in state.
-func acted(key, state string, effects ...Effect) *History {
+// actionHistory returns the history of one action that finished in state.
+func actionHistory(key, state string, effects ...Effect) *History {
 	return &History{
 		Submissions: []Submission{{Span: Span{1, 2}, Key: key, TaskID: "t1", Answer: Acked}},
 		Sights:      []Sight{{NodeID: "n1", TaskID: "t1", State: state}},
@@ -19,23 +19,23 @@ func acted(key, state string, effects ...Effect) *History {
 	}
 }
 
-// TestEffectsAreJudged checks the allowed counter values for each final state.
-func TestEffectsAreJudged(t *testing.T) {
+// TestEffectRules checks the allowed counter values for each final state.
+func TestEffectRules(t *testing.T) {
 	one, undo := Effect{Key: "undo/1-1"}, Effect{Key: "undo/1-1", Undo: true}
 	for name, c := range map[string]struct {
 		h    *History
 		want string // expected violation; empty for none
 	}{
-		"completed":                    {acted(one.Key, "completed", one), ""},
-		"rolled back":                  {acted(one.Key, "rolled_back", one, undo), ""},
-		"rolled back before it was":    {acted(one.Key, "rolled_back", undo, undo), ""},
-		"failed without an effect":     {acted(one.Key, "failed"), ""},
-		"twice":                        {acted(one.Key, "completed", one, one), "happened 2 times"},
-		"completed without an effect":  {acted(one.Key, "completed"), "never happened"},
-		"rolled back, never undone":    {acted(one.Key, "rolled_back", one), "its effect was not undone"},
-		"failed with an effect":        {acted(one.Key, "failed", one), "but its effect happened"},
-		"an effect without a task":     {acted("undo/2-2", "failed", one), "no node has its task"},
-		"a task that is not an action": {acted("s1-1", "completed"), ""},
+		"completed":                     {actionHistory(one.Key, "completed", one), ""},
+		"rolled back":                   {actionHistory(one.Key, "rolled_back", one, undo), ""},
+		"rolled back without an effect": {actionHistory(one.Key, "rolled_back", undo, undo), ""},
+		"failed without an effect":      {actionHistory(one.Key, "failed"), ""},
+		"twice":                         {actionHistory(one.Key, "completed", one, one), "happened 2 times"},
+		"completed without an effect":   {actionHistory(one.Key, "completed"), "never happened"},
+		"rolled back, never undone":     {actionHistory(one.Key, "rolled_back", one), "its effect was not undone"},
+		"failed with an effect":         {actionHistory(one.Key, "failed", one), "but its effect happened"},
+		"an effect without a task":      {actionHistory("undo/2-2", "failed", one), "no node has its task"},
+		"a task that is not an action":  {actionHistory("s1-1", "completed"), ""},
 	} {
 		found := Check(c.h)
 		if c.want == "" && len(found) > 0 {
@@ -52,10 +52,21 @@ func TestEffectsAreJudged(t *testing.T) {
 func TestLyingVerifierIsCaught(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: 5, Duration: 4 * time.Second, Out: &out, lie: true, pollingOnly: true})
+	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: 5, Duration: 4 * time.Second, Out: &out, lyingVerifier: true, pollingOnly: true, until: new(hasRepeatedEffect)})
 	if err == nil || !slices.ContainsFunc(rep.Violations, func(v Violation) bool { return v.Rule == RuleEffect && strings.Contains(v.Detail, "happened 2 times") }) {
-		t.Errorf("a verifier that lies was not caught: %v\n%s", err, out.String())
+		t.Errorf("the repeated effect was not detected: %v\n%s", err, out.String())
 	}
+}
+
+// hasRepeatedEffect reports whether a completed action has performed its effect exactly twice.
+func hasRepeatedEffect(h *History) bool {
+	effects, completed := map[string]int{}, completedTasks(h)
+	for _, e := range h.Effects {
+		if !e.Undo {
+			effects[e.Key]++
+		}
+	}
+	return slices.ContainsFunc(h.Submissions, func(s Submission) bool { return s.Answer == Acked && effects[s.Key] == 2 && completed[s.TaskID] })
 }
 
 // TestForgottenLease checks that a leader may forget its predecessor's unlogged lease, but not its
@@ -74,6 +85,6 @@ func TestForgottenLease(t *testing.T) {
 		t.Errorf("with a third leader: %v", found)
 	}
 	if found := Check(h(4)); !slices.ContainsFunc(found, func(v Violation) bool { return v.Rule == RuleStale }) {
-		t.Errorf("accepted by the leader that gave it to somebody else: %v", found)
+		t.Errorf("a stale result accepted by the leader that granted the newer lease was not reported: %v", found)
 	}
 }

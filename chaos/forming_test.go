@@ -63,28 +63,28 @@ func TestFourNodesFormOneCluster(t *testing.T) {
 	}
 }
 
-// refused waits for a node's process to exit and checks that it logged the reasons.
-func refused(t *testing.T, n *proc.Node, reasons ...string) {
+// expectRejected waits for a node's process to exit and checks that it logged the reasons.
+func expectRejected(t *testing.T, n *proc.Node, reasons ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), eventWait)
 	defer cancel()
 	code, err := n.Process().Wait(ctx)
 	log := string(proc.LogTail(n.Log(), 4096))
 	if err != nil {
-		t.Fatalf("%s was not refused: %v; its log ends:\n%s", n.ID, err, log)
+		t.Fatalf("%s did not exit: %v; its log ends:\n%s", n.ID, err, log)
 	}
 	if code != 1 {
-		t.Errorf("%s ended with exit code %d, want 1", n.ID, code)
+		t.Errorf("%s exited with code %d, want 1", n.ID, code)
 	}
 	for _, r := range reasons {
 		if !strings.Contains(strings.ToLower(log), r) {
-			t.Errorf("%s does not say %q; its log ends:\n%s", n.ID, r, log)
+			t.Errorf("%s did not log %q; its log ends:\n%s", n.ID, r, log)
 		}
 	}
 }
 
-// formedThree returns a cluster of three running nodes.
-func formedThree(t *testing.T) *proc.Cluster {
+// startThreeNodes returns a cluster of three running nodes.
+func startThreeNodes(t *testing.T) *proc.Cluster {
 	t.Helper()
 	c := newCluster(t, 3, 3)
 	for _, n := range c.Nodes() {
@@ -96,11 +96,11 @@ func formedThree(t *testing.T) *proc.Cluster {
 	return c
 }
 
-// TestRefusals starts misconfigured nodes next to a formed cluster. Each must be rejected and leave
+// TestMisconfiguredNodesAreRejected starts misconfigured nodes next to a formed cluster. Each must be rejected and leave
 // the cluster unchanged.
-func TestRefusals(t *testing.T) {
+func TestMisconfiguredNodesAreRejected(t *testing.T) {
 	t.Parallel()
-	c := formedThree(t)
+	c := startThreeNodes(t)
 	join := []string{c.Nodes()[0].Gossip, c.Nodes()[1].Gossip}
 	before, err := c.Nodes()[0].View(t.Context())
 	if err != nil {
@@ -111,21 +111,21 @@ func TestRefusals(t *testing.T) {
 		n.Kill()
 		n.Cluster = "elsewhere"
 		startNode(t, n)
-		refused(t, n, "cluster", "elsewhere", c.Name())
+		expectRejected(t, n, "cluster", "elsewhere", c.Name())
 		n.Cluster = ""
-		backAgain(t, n)
+		restartNode(t, n)
 	})
 	t.Run("data directory held by another process", func(t *testing.T) {
 		other := newCluster(t, 1, 1).Nodes()[0]
 		other.Data, other.ID = c.Nodes()[0].Data, c.Nodes()[0].ID
 		startNode(t, other)
-		refused(t, other, "data directory", "another process")
+		expectRejected(t, other, "data directory", "another process")
 	})
 	t.Run("node ID in use", func(t *testing.T) {
 		twin := newCluster(t, 1, 3).Nodes()[0]
 		twin.ID, twin.Join = "n1", join
 		startNode(t, twin)
-		refused(t, twin, "n1")
+		expectRejected(t, twin, "n1")
 	})
 	t.Run("node ID reused with an empty directory", func(t *testing.T) {
 		n := c.Nodes()[2]
@@ -133,19 +133,19 @@ func TestRefusals(t *testing.T) {
 		data := n.Data
 		n.Data = t.TempDir()
 		startNode(t, n)
-		refused(t, n, "n3")
+		expectRejected(t, n, "n3")
 		n.Data = data
-		backAgain(t, n)
+		restartNode(t, n)
 	})
 	t.Run("data directory of another cluster", func(t *testing.T) { foreignDirectory(t, join) })
-	t.Run("new node with another cluster's name", func(t *testing.T) { stranger(t, join) })
+	t.Run("new node with another cluster's name", func(t *testing.T) { wrongClusterName(t, join) })
 
 	after, err := c.Nodes()[0].View(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if after.ClusterID != before.ClusterID || len(after.Nodes) != len(before.Nodes) {
-		t.Errorf("after all that: cluster %s with %d nodes, was %s with %d", after.ClusterID, len(after.Nodes), before.ClusterID, len(before.Nodes))
+		t.Errorf("the cluster is now %s with %d nodes, want %s with %d", after.ClusterID, len(after.Nodes), before.ClusterID, len(before.Nodes))
 	}
 }
 
@@ -163,28 +163,29 @@ func foreignDirectory(t *testing.T, join []string) {
 	}
 	f.Join = join
 	startNode(t, f)
-	refused(t, f, "cluster")
+	expectRejected(t, f, "cluster")
 }
 
-// stranger tries to join a new node with another cluster name. The node logs the reason and exits
+// wrongClusterName tries to join a new node with another cluster name. The node logs the reason and exits
 // once all its seeds have rejected it.
-func stranger(t *testing.T, join []string) {
+func wrongClusterName(t *testing.T, join []string) {
 	n := newCluster(t, 1, 3).Nodes()[0]
 	n.ID, n.Cluster, n.Join = "n9", "elsewhere", join
 	startNode(t, n)
-	refused(t, n, "same cluster", "elsewhere", "--cluster")
+	expectRejected(t, n, "same cluster", "elsewhere", "--cluster")
 }
 
-// backAgain restarts a node unchanged and waits until it is ready.
-func backAgain(t *testing.T, n *proc.Node) {
+// restartNode restarts a node unchanged and waits until it is ready.
+func restartNode(t *testing.T, n *proc.Node) {
 	t.Helper()
 	if err := n.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestDamagedIdentityIsRefused checks that an unreadable identity is not treated as a missing one.
-func TestDamagedIdentityIsRefused(t *testing.T) {
+// TestDamagedIdentityIsRejected checks that an unreadable identity is not treated as a missing one.
+func TestDamagedIdentityIsRejected(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1, 1)
 	n := c.Nodes()[0]
 	startNode(t, n)
@@ -204,8 +205,8 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	startNode(t, n)
-	refused(t, n, "identity")
+	expectRejected(t, n, "identity")
 	if now, err := os.ReadFile(path); err != nil || string(now) != string(b) {
-		t.Errorf("the damaged file was touched: %v", err)
+		t.Errorf("the damaged file was modified: %v", err)
 	}
 }

@@ -1,9 +1,11 @@
 package chaos
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -95,32 +97,18 @@ type History struct {
 // tick advances the logical clock and returns its value.
 func (h *History) tick() int64 { return h.clock.Add(1) }
 
-func (h *History) submitted(s ...Submission) {
+// record appends v to list, which must be a field of h.
+func record[T any](h *History, list *[]T, v T) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.Submissions = append(h.Submissions, s...)
+	*list = append(*list, v)
 }
 
-func (h *History) granted(g ...Grant) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.Grants = append(h.Grants, g...)
-}
-
-func (h *History) settled(s ...Settling) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.Settlings = append(h.Settlings, s...)
-}
-
-func (h *History) seen(s ...Sight) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.Sights = append(h.Sights, s...)
-}
-
-func (h *History) booked(b Book) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.Books = append(h.Books, b)
+// await polls done, with h locked, until it returns true.
+func (h *History) await(ctx context.Context, done func(*History) bool) error {
+	return driver.Until(ctx, "the load has produced the required events", func(context.Context) (bool, error) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return done(h), nil
+	})
 }

@@ -12,24 +12,20 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TestBegunOnceWhenALeaderDies kills a shard leader while agents on other nodes run tasks. The
+// TestTasksStartOnceAcrossFailover kills a shard leader while agents on other nodes run tasks. The
 // agents keep their tasks, and each task starts exactly once.
-func TestBegunOnceWhenALeaderDies(t *testing.T) {
+func TestTasksStartOnceAcrossFailover(t *testing.T) {
 	t.Parallel()
 	const tasks = 400
-	c := formedThree(t)
-	leaders, err := c.Leaders(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	victim := c.Node(leaders[1])
+	c := startThreeNodes(t)
+	victim := leaderOf(t, c, 1)
 	ctx, stop := context.WithCancel(t.Context())
 	var mu sync.Mutex
-	begun := map[string]int{}
+	started := map[string]int{}
 	reached := make(chan struct{}) // closed when a quarter of the tasks have started
 	handler := func(_ context.Context, task *client.Task) (any, error) {
 		mu.Lock()
-		if begun[task.TaskID]++; len(begun) == tasks/4 && begun[task.TaskID] == 1 {
+		if started[task.TaskID]++; len(started) == tasks/4 && started[task.TaskID] == 1 {
 			close(reached)
 		}
 		mu.Unlock()
@@ -62,33 +58,33 @@ func TestBegunOnceWhenALeaderDies(t *testing.T) {
 	}
 	select {
 	case <-reached:
-	case <-time.After(memberWait):
-		t.Fatal("the agents begin with too little")
+	case <-time.After(eventWait):
+		t.Fatal("the agents started too few tasks")
 	}
 	victim.Kill()
 	for _, v := range vs {
-		task, err := submitter.Task(ctx, v.TaskID, memberWait)
+		task, err := submitter.Task(ctx, v.TaskID, time.Minute)
 		mu.Lock()
-		n := begun[v.TaskID]
+		n := started[v.TaskID]
 		mu.Unlock()
 		if err != nil || task.State != "completed" || n != 1 || task.Attempts != 1 {
-			t.Errorf("%s: %s, begun with %d times, %d attempts: %v", v.TaskID, task.State, n, task.Attempts, err)
+			t.Errorf("%s: %s, started %d times, %d attempts: %v", v.TaskID, task.State, n, task.Attempts, err)
 		}
 	}
 }
 
-// TestWorkersKeepWhatTheyHoldWhenTheirNodeDies kills an agent's node. The agent resumes on another
+// TestWorkersKeepLeasesWhenTheirNodeDies kills an agent's node. The agent resumes on another
 // node, and its running tasks are neither reassigned nor lost.
-func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
+func TestWorkersKeepLeasesWhenTheirNodeDies(t *testing.T) {
 	t.Parallel()
 	const tasks, lease = 20, 20 * time.Second
-	c := formedThree(t)
+	c := startThreeNodes(t)
 	victim, other := c.Nodes()[0], c.Nodes()[1]
 	ctx, stop := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer stop()
-	begun, released := make(chan string, 10*tasks), make(chan struct{})
+	started, released := make(chan string, 10*tasks), make(chan struct{})
 	release := sync.OnceFunc(func() { close(released) })
 	defer release()            // otherwise the agent blocks on its handlers
 	agent := dialTo(t, victim) // it discovers the other nodes through this one
@@ -96,7 +92,7 @@ func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 		defer agent.Close()
 		_ = agent.WorkWith(ctx, client.WorkConfig{Manifest: api.Manifest{AgentID: "w", Capabilities: []api.Capability{{Action: "do", Target: "it"}}},
 			Concurrency: tasks, Handler: func(ctx context.Context, task *client.Task) (any, error) {
-				begun <- task.TaskID
+				started <- task.TaskID
 				select {
 				case <-released:
 					return "done", nil
@@ -117,14 +113,14 @@ func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 	}
 	for range tasks {
 		select {
-		case <-begun:
-		case <-time.After(memberWait):
-			t.Fatal("the agent begins with too little")
+		case <-started:
+		case <-time.After(eventWait):
+			t.Fatal("the agent started too few tasks")
 		}
 	}
 	victim.Kill()
 	killed := time.Now()
-	wait, cancel := context.WithTimeout(ctx, memberWait)
+	wait, cancel := context.WithTimeout(ctx, eventWait)
 	defer cancel()
 	for _, v := range vs {
 		for { // until the lease is renewed through another node
@@ -135,22 +131,23 @@ func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 			if err != nil { // the task may appear ready until the agent reclaims it from the new leader
 				t.Fatalf("%s is %s and not renewed: %v", v.TaskID, x.State, err)
 			}
+			pause(wait, pollInterval)
 		}
 	}
 	release()
 	for _, v := range vs {
-		if x, err := cl.Task(ctx, v.TaskID, memberWait); err != nil || x.State != "completed" || x.Attempts != 1 {
+		if x, err := cl.Task(ctx, v.TaskID, time.Minute); err != nil || x.State != "completed" || x.Attempts != 1 {
 			t.Errorf("%s: %s, %d attempts: %v", v.TaskID, x.State, x.Attempts, err)
 		}
 	}
-	if n := len(begun); n > 0 {
-		t.Errorf("%d were begun with again", n)
+	if n := len(started); n > 0 {
+		t.Errorf("%d tasks were started again", n)
 	}
 }
 
 func dialTo(t *testing.T, n *proc.Node) *client.Client {
 	t.Helper()
-	cl, err := client.New(client.Config{URLs: []string{n.URL()}, Patience: memberWait})
+	cl, err := client.New(client.Config{URLs: []string{n.URL()}, Patience: eventWait})
 	if err != nil {
 		t.Fatal(err)
 	}

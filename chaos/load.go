@@ -38,12 +38,12 @@ var capabilities = []string{"count:up", "count:down"}
 
 // load runs submitters and workers against a cluster and records their history.
 type load struct {
-	h      *History
-	nodes  []wire.Client
-	seed   uint64
-	calm   atomic.Bool  // faults are over: workers complete every task and actors stop crashing
-	deaths atomic.Int64 // actor crashes
-	lie    bool         // for tests: verify tasks always report no effect
+	h             *History
+	nodes         []wire.Client
+	seed          uint64
+	faultsOver    atomic.Bool  // faults are over: workers complete every task and actors stop crashing
+	actorCrashes  atomic.Int64 // actor crashes
+	lyingVerifier bool         // for tests: verify tasks always report no effect
 }
 
 func (l *load) any(rng *rand.Rand) wire.Client { return l.nodes[rng.IntN(len(l.nodes))] }
@@ -102,13 +102,13 @@ func (l *load) submitUntilAcked(ctx context.Context, rng *rand.Rand, specs []api
 			sub := Submission{Span: span, Key: s.IdempotencyKey, Answer: answerOf(err)}
 			if err == nil {
 				v := verdicts[i]
-				sub.Answer = answerOf(refusal(v.Error))
+				sub.Answer = answerOf(asError(v.Error))
 				sub.TaskID, sub.State, sub.Replayed = v.TaskID, v.State, v.Replayed
 			}
 			if sub.Answer != Acked {
 				left = append(left, s)
 			}
-			l.h.submitted(sub)
+			record(l.h, &l.h.Submissions, sub)
 		}
 		if specs = left; len(specs) > 0 {
 			pause(ctx, retryPause)
@@ -116,8 +116,8 @@ func (l *load) submitUntilAcked(ctx context.Context, rng *rand.Rand, specs []api
 	}
 }
 
-// refusal converts e to an error, avoiding a typed nil.
-func refusal(e *api.Error) error {
+// asError converts e to an error, avoiding a typed nil.
+func asError(e *api.Error) error {
 	if e == nil {
 		return nil
 	}
@@ -137,87 +137,78 @@ func answerOf(err error) Answer {
 // worker leases and settles tasks until ctx is done. It completes most tasks, but fails some,
 // abandons some and settles some after their lease expires.
 func (l *load) worker(ctx context.Context, n int) {
-	w := &worker{
-		load: l, id: fmt.Sprintf("w%d", n), rng: rand.New(rand.NewPCG(l.seed, seedWorker+uint64(n))),
-	}
-	w.node = l.any(w.rng)
+	w := &worker{load: l, id: fmt.Sprintf("w%d", n), rng: rand.New(rand.NewPCG(l.seed, seedWorker+uint64(n)))}
 	defer w.late.Wait()
 	can := capabilities
 	if n == workers-1 {
 		can = can[:1] // only half of the capabilities
 	}
-	for !w.register(ctx, can...) {
-		if !pause(ctx, retryPause) {
-			return
-		}
-	}
-	for ctx.Err() == nil {
-		tasks, ok := w.lease(ctx)
-		if !ok {
-			w.node = l.any(w.rng)
-			pause(ctx, retryPause)
-			continue
-		}
-		w.work(ctx, tasks)
-	}
+	w.poll(ctx, can, func(tasks []api.Lease) { w.work(ctx, tasks) })
 }
 
 type worker struct {
 	*load
 	id   string
-	rng  *rand.Rand // worker goroutine only
-	node wire.Client
+	rng  *rand.Rand     // worker goroutine only
 	late sync.WaitGroup // deliberately late settlements
 }
 
-// register registers the agent and reports whether it succeeded.
-func (w *worker) register(ctx context.Context, can ...string) bool {
-	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if err := w.node.Register(rctx, w.id, can...); err != nil {
-		w.node = w.any(w.rng)
-		return false
+// poll registers the agent and passes its leases to handle until ctx is done. It moves to a random
+// node after each error.
+func (w *worker) poll(ctx context.Context, can []string, handle func([]api.Lease)) {
+	node, registered := w.any(w.rng), false
+	for ctx.Err() == nil {
+		var tasks []api.Lease
+		var err error
+		call, cancel := context.WithTimeout(ctx, leaseWait+requestTimeout)
+		began := w.h.tick()
+		if registered {
+			tasks, err = node.Lease(call, w.id, 1+w.rng.IntN(maxLeaseBatch), leaseWait)
+		} else {
+			err = node.Register(call, w.id, can...)
+		}
+		span := Span{began, w.h.tick()}
+		cancel()
+		if err != nil {
+			node = w.any(w.rng)
+			pause(ctx, retryPause)
+			continue
+		}
+		registered = true
+		for _, t := range tasks {
+			record(w.h, &w.h.Grants, Grant{Span: span, TaskID: t.TaskID, AgentID: w.id, Epoch: t.Epoch})
+		}
+		handle(tasks)
 	}
-	return true
 }
 
-func (w *worker) lease(ctx context.Context) ([]api.Lease, bool) {
-	began := w.h.tick()
-	rctx, cancel := context.WithTimeout(ctx, leaseWait+requestTimeout)
-	defer cancel()
-	tasks, err := w.node.Lease(rctx, w.id, 1+w.rng.IntN(maxLeaseBatch), leaseWait)
-	if err != nil {
-		return nil, false
-	}
-	span := Span{began, w.h.tick()}
-	for _, t := range tasks {
-		w.h.granted(Grant{Span: span, TaskID: t.TaskID, AgentID: w.id, Epoch: t.Epoch})
-	}
-	return tasks, true
+// completion returns a settlement whose result identifies the agent and the epoch.
+func completion(task, agent string, epoch uint64) api.Settlement {
+	return api.Settlement{TaskID: task, Epoch: epoch, Verdict: "complete", Result: fmt.Appendf(nil, `"%s@%d"`, agent, epoch)}
 }
 
 // Percentage of tasks that a worker fails, abandons, delays or hands off.
 const (
-	failShare, forgetShare, lateShare = 5, 3, 4
-	handShare                         = 4
-	lateBy                            = time.Duration(1.5 * taskLease * float64(time.Second))
+	failShare, abandonShare, lateShare = 5, 3, 4
+	handoffShare                       = 4
+	lateBy                             = time.Duration(1.5 * taskLease * float64(time.Second))
 )
 
 func (w *worker) work(ctx context.Context, tasks []api.Lease) {
 	var now, later []api.Settlement
 	for _, t := range tasks {
-		s := api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: json.RawMessage(fmt.Sprintf(`"%s@%d"`, w.id, t.Epoch))}
+		s := completion(t.TaskID, w.id, t.Epoch)
 		switch draw := w.rng.IntN(100); {
-		case w.calm.Load():
+		case w.faultsOver.Load():
 			now = append(now, s)
 		case draw < failShare:
 			s.Verdict, s.Result, s.Error = "fail", nil, "injected failure"
 			now = append(now, s)
-		case draw < failShare+forgetShare:
-		case draw < failShare+forgetShare+lateShare:
+		case draw < failShare+abandonShare:
+		case draw < failShare+abandonShare+lateShare:
 			later = append(later, s)
-		case draw < failShare+forgetShare+lateShare+handShare:
-			w.handOver(ctx, t, s)
+		case draw < failShare+abandonShare+lateShare+handoffShare:
+			w.handOff(ctx, t, s)
 		default:
 			now = append(now, s)
 		}
@@ -234,34 +225,34 @@ func (w *worker) work(ctx context.Context, tasks []api.Lease) {
 }
 
 // settle retries until every outcome is known, with the same epoch, on random nodes.
-func (w *worker) settle(ctx context.Context, rng *rand.Rand, agent string, list []api.Settlement) {
+func (l *load) settle(ctx context.Context, rng *rand.Rand, agent string, list []api.Settlement) {
 	for first := true; len(list) > 0 && ctx.Err() == nil; first = false {
-		node := w.any(rng)
+		node := l.any(rng)
 		if !first {
 			pause(ctx, retryPause)
 		}
-		began := w.h.tick()
+		began := l.h.tick()
 		rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		verdicts, err := node.Settle(rctx, agent, list)
 		cancel()
-		span := Span{began, w.h.tick()}
+		span := Span{began, l.h.tick()}
 		var left []api.Settlement
 		for i, s := range list {
 			rec := Settling{Span: span, TaskID: s.TaskID, AgentID: agent, Epoch: s.Epoch, Verdict: s.Verdict, Result: string(s.Result), Answer: answerOf(err)}
-			again := err != nil
+			retry := err != nil
 			if err == nil {
 				v := verdicts[i]
-				rec.Answer = answerOf(refusal(v.Error))
+				rec.Answer = answerOf(asError(v.Error))
 				rec.State, rec.Replayed = v.State, v.Replayed
 				if v.Error != nil {
 					rec.Code = v.Error.Code
-					again = v.Error.Retry != api.RetryNo
+					retry = v.Error.Retry != api.RetryNo
 				}
 			}
-			if again {
+			if retry {
 				left = append(left, s)
 			}
-			w.h.settled(rec)
+			record(l.h, &l.h.Settlings, rec)
 		}
 		list = left
 	}

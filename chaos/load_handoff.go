@@ -2,16 +2,15 @@ package chaos
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/quorate/quorate/node/api"
 )
 
-// handOver hands a task off to another worker, which completes it. The sender then tries to
+// handOff hands a task off to another worker, which completes it. The sender then tries to
 // complete it too, which must be rejected. If the handoff fails or its outcome is unknown, the
 // sender completes the task or the lease expires.
-func (w *worker) handOver(ctx context.Context, t api.Lease, mine api.Settlement) {
+func (w *worker) handOff(ctx context.Context, t api.Lease, own api.Settlement) {
 	to := fmt.Sprintf("w%d", w.rng.IntN(workers))
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -20,7 +19,7 @@ func (w *worker) handOver(ctx context.Context, t api.Lease, mine api.Settlement)
 	if err == nil {
 		w.accept(rctx, t.TaskID, h.HandoffID, to)
 	}
-	w.settle(ctx, w.rng, w.id, []api.Settlement{mine})
+	w.settle(ctx, w.rng, w.id, []api.Settlement{own})
 }
 
 // accept retries a handoff on random nodes until its outcome is known, and completes the task if it
@@ -30,8 +29,8 @@ func (w *worker) accept(ctx context.Context, task, handoff, to string) {
 		began := w.h.tick()
 		got, err := w.any(w.rng).Accept(ctx, handoff, to)
 		if err == nil && got.Task != nil {
-			w.h.granted(Grant{Span: Span{began, w.h.tick()}, TaskID: task, AgentID: to, Epoch: got.Task.Epoch, Handed: true})
-			w.settle(ctx, w.rng, to, []api.Settlement{{TaskID: task, Epoch: got.Task.Epoch, Verdict: "complete", Result: json.RawMessage(fmt.Sprintf(`"%s@%d"`, to, got.Task.Epoch))}})
+			record(w.h, &w.h.Grants, Grant{Span: Span{began, w.h.tick()}, TaskID: task, AgentID: to, Epoch: got.Task.Epoch, Handed: true})
+			w.settle(ctx, w.rng, to, []api.Settlement{completion(task, to, got.Task.Epoch)})
 			return
 		}
 		if err == nil || answerOf(err) == Refused {

@@ -13,9 +13,9 @@ import (
 // lost.
 func TestLostDisk(t *testing.T) {
 	t.Parallel()
-	c := formedThree(t)
+	c := startThreeNodes(t)
 	u := newUnderLoad(t, c)
-	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: memberWait})
+	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: eventWait})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func (m *members) replaceLost(n *proc.Node) {
 		t.Fatal(err)
 	}
 	startNode(t, n) // as an operator unaware of the loss would
-	refused(t, n, lost, "quorate node remove "+lost, "quorate node add")
+	expectRejected(t, n, lost, "quorate node remove "+lost, "quorate node add")
 	if _, err := m.cl.ChangeNode(t.Context(), lost, "remove"); err != nil {
 		t.Fatal(err)
 	}

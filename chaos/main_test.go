@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/proc"
 )
 
 // Length and schedule of the end-to-end test; a failure prints both.
 var (
-	seedFlag     = flag.Uint64("seed", 0, "seed of the faults of the end-to-end test; 0 draws one")
+	seedFlag     = flag.Uint64("seed", 0, "fault seed for the end-to-end test; 0 picks a random one")
 	durationFlag = flag.Duration("duration", 15*time.Second, "how long the end-to-end test injects faults")
 )
 
@@ -51,4 +52,25 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Exit(code)
+}
+
+// eventWait bounds each wait for a healthy cluster. Only a failing test waits this long.
+const eventWait = driver.Timeout
+
+// await polls ok, because the awaited event happens in other processes.
+func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
+	t.Helper()
+	if err := driver.Until(t.Context(), what, ok); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// leaderOf waits until a shard has a leader and returns it.
+func leaderOf(t *testing.T, c *proc.Cluster, shard uint32) *proc.Node {
+	t.Helper()
+	n, err := driver.Leader(t.Context(), c, shard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
 }

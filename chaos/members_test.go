@@ -9,15 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
-
-// memberWait bounds one membership change. It allows for a learner's five healthy seconds, catch-up
-// and a loaded machine.
-const memberWait = 60 * time.Second
 
 // members changes the membership of a process cluster.
 type members struct {
@@ -27,7 +24,7 @@ type members struct {
 
 func (m *members) await(what string, ok func([]api.ClusterNode) bool) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), memberWait)
+	ctx, cancel := context.WithTimeout(m.t.Context(), eventWait)
 	defer cancel()
 	for began := time.Now(); ; {
 		list, err := m.cl.Nodes(ctx)
@@ -35,8 +32,8 @@ func (m *members) await(what string, ok func([]api.ClusterNode) bool) {
 			m.t.Logf("%s after %v", what, time.Since(began).Round(time.Millisecond))
 			return
 		}
-		if !pause(ctx, restPoll) {
-			m.t.Fatalf("%s: not within %v: %v\n%+v", what, memberWait, err, list.Nodes)
+		if !pause(ctx, pollInterval) {
+			m.t.Fatalf("%s: not within %v: %v\n%+v", what, eventWait, err, list.Nodes)
 		}
 	}
 }
@@ -56,7 +53,7 @@ func (m *members) awaitState(id, state string) {
 // awaitSettled waits until every member has its assigned replicas.
 func (m *members) awaitSettled() {
 	m.t.Helper()
-	m.await("replicas are where they belong", func(nodes []api.ClusterNode) bool {
+	m.await("every node has its assigned replicas", func(nodes []api.ClusterNode) bool {
 		for _, n := range nodes {
 			if n.State != "removed" && n.Hosts != len(n.Shards) {
 				return false
@@ -69,16 +66,16 @@ func (m *members) awaitSettled() {
 // underLoad is a process cluster with submitters and workers.
 type underLoad struct {
 	*run
-	load       *load
-	pool       *http.Client
-	stopSubmit context.CancelFunc
-	stopWork   context.CancelFunc
-	subs, wrks sync.WaitGroup
+	load                        *load
+	pool                        *http.Client
+	stopSubmit                  context.CancelFunc
+	stopWork                    context.CancelFunc
+	submitterGroup, workerGroup sync.WaitGroup
 }
 
 // newUnderLoad prepares a load for all nodes of c without starting it.
 func newUnderLoad(t *testing.T, c *proc.Cluster) *underLoad {
-	r := &run{cfg: RunConfig{Drain: defaultDrain, Out: io.Discard}, began: time.Now(), h: &History{}, cluster: c}
+	r := &run{cfg: RunConfig{Drain: defaultDrain, Out: io.Discard}, progress: driver.NewProgress(t.Output(), false), h: &History{}, cluster: c}
 	u := &underLoad{run: r, pool: wire.Pool(submitters + workers + 1)}
 	t.Cleanup(u.pool.CloseIdleConnections)
 	for _, n := range c.Nodes() {
@@ -94,10 +91,10 @@ func (u *underLoad) begin(t *testing.T, nodes []wire.Client) {
 	submit, stopSubmit := context.WithCancel(work)
 	u.stopWork, u.stopSubmit = stopWork, stopSubmit
 	for n := range workers {
-		u.wrks.Go(func() { u.load.worker(work, n) })
+		u.workerGroup.Go(func() { u.load.worker(work, n) })
 	}
 	for n := range submitters {
-		u.subs.Go(func() { u.load.submit(submit, work, n) })
+		u.submitterGroup.Go(func() { u.load.submit(submit, work, n) })
 	}
 	t.Cleanup(u.stop)
 }
@@ -105,19 +102,35 @@ func (u *underLoad) begin(t *testing.T, nodes []wire.Client) {
 func (u *underLoad) stop() {
 	u.stopSubmit()
 	u.stopWork()
-	u.subs.Wait()
-	u.wrks.Wait()
+	u.submitterGroup.Wait()
+	u.workerGroup.Wait()
+}
+
+// minCompleted is the least amount of work that makes a history worth checking.
+const minCompleted = 50
+
+// completedTasks returns the IDs of the tasks whose completion was acknowledged.
+func completedTasks(h *History) map[string]bool {
+	ids := map[string]bool{}
+	for _, s := range h.Settlings {
+		if s.Answer == Acked && s.Verdict == "complete" {
+			ids[s.TaskID] = true
+		}
+	}
+	return ids
 }
 
 // end waits for all tasks to finish on the remaining nodes and checks the history.
 func (u *underLoad) end(t *testing.T, m *members, left []*proc.Node) {
-	u.load.calm.Store(true)
-	u.stopSubmit()
-	u.subs.Wait()
-	u.nodes = u.nodes[len(u.nodes)-len(left):]
-	if err := u.awaitEnd(t.Context()); err != nil {
+	err := u.h.await(t.Context(), func(h *History) bool { return len(completedTasks(h)) >= minCompleted })
+	if err != nil {
 		t.Fatal(err)
 	}
+	u.load.faultsOver.Store(true)
+	u.stopSubmit()
+	u.submitterGroup.Wait()
+	u.nodes = u.nodes[len(u.nodes)-len(left):]
+	u.awaitFinished(t.Context())
 	u.stop()
 	m.check(u.run, left)
 }
@@ -142,7 +155,7 @@ func TestMembersChangeUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: memberWait})
+	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: eventWait})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +175,7 @@ func (m *members) drain(id string) {
 	if _, err := m.cl.ChangeNode(m.t.Context(), id, "drain"); err != nil {
 		m.t.Fatal(err)
 	}
-	m.await(id+" has nothing left", func(nodes []api.ClusterNode) bool {
+	m.await(id+" has no replicas", func(nodes []api.ClusterNode) bool {
 		return slices.ContainsFunc(nodes, func(n api.ClusterNode) bool {
 			return n.NodeID == id && n.State == "draining" && n.Hosts == 0 && n.Leads == 0 && len(n.Shards) == 0
 		})
@@ -180,11 +193,7 @@ func (m *members) growAndShrink(c *proc.Cluster) {
 			t.Fatal(err)
 		}
 	}
-	leaders, err := c.Leaders(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	victim := c.Node(leaders[0]) // the control shard's leader runs membership changes
+	victim := leaderOf(t, c, 0) // the control shard's leader runs membership changes
 	victim.Kill()
 	if !pause(t.Context(), time.Second) {
 		t.FailNow()
@@ -204,8 +213,8 @@ func (m *members) growAndShrink(c *proc.Cluster) {
 		m.awaitState(n.ID, "removed")
 		select {
 		case <-n.Process().Done():
-		case <-time.After(memberWait):
-			t.Fatalf("%s was removed and does not stop", n.ID)
+		case <-time.After(eventWait):
+			t.Fatalf("%s did not exit after its removal", n.ID)
 		}
 	}
 	m.awaitSettled()
@@ -214,33 +223,20 @@ func (m *members) growAndShrink(c *proc.Cluster) {
 // check reads the three remaining nodes and checks the history.
 func (m *members) check(r *run, left []*proc.Node) {
 	t := m.t
-	ctx, cancel := context.WithTimeout(t.Context(), restWait)
-	defer cancel()
-	heads, err := awaitEqualHeads(ctx, r.nodes)
-	if err != nil || !equalHeads(heads) {
-		t.Fatalf("ledgers: %v %+v", err, heads)
+	r.endpoints = &endpoints{}
+	for _, n := range left {
+		r.ids = append(r.ids, n.ID)
 	}
-	for i, c := range r.nodes {
-		tasks, err := c.Tasks(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, x := range tasks {
-			r.h.seen(Sight{NodeID: left[i].ID, TaskID: x.TaskID, State: x.State, AgentID: x.AgentID, Epoch: x.Epoch, Result: string(x.Result)})
-		}
-		records, err := c.Export(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.h.booked(Book{NodeID: left[i].ID, Bad: heads[i].Bad, Records: records})
+	if err := r.readFinalState(t.Context()); err != nil || !r.converged {
+		t.Fatalf("the ledgers did not converge: %v", err)
 	}
 	rep := RunReport{}
 	r.tally(&rep)
 	for _, v := range Check(r.h) {
 		t.Error(v)
 	}
-	if rep.Tasks < 50 || rep.Completed < 50 {
-		t.Errorf("a run that did nothing proves nothing: %+v", rep)
+	if rep.Tasks < minCompleted || rep.Completed < minCompleted {
+		t.Errorf("the run did too little work: %+v", rep)
 	}
-	t.Logf("%d tasks, %d completions, %d records, %v", rep.Tasks, rep.Completed, rep.Records, time.Since(r.began).Round(time.Second))
+	t.Logf("%d tasks, %d completions, %d records, %v", rep.Tasks, rep.Completed, rep.Records, time.Since(r.progress.Began).Round(time.Second))
 }

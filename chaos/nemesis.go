@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/internal/faultnet"
 	"github.com/quorate/quorate/chaos/internal/oracle"
 	"github.com/quorate/quorate/chaos/internal/workload"
@@ -18,7 +19,7 @@ import (
 
 const (
 	// recoveryWait bounds each wait for the cluster to recover or to change.
-	recoveryWait = 2 * time.Minute
+	recoveryWait = driver.Timeout
 	silencePause = 15 * time.Second // between cuts of worker connections
 )
 
@@ -43,14 +44,14 @@ func (n *nemesis) inject(ctx context.Context, faults []fault, atLeast int, deadl
 		if !pause(ctx, f.wait) {
 			break
 		}
-		if f.kind == awaitRise {
-			if err := n.awaitRaised(ctx, f.format); err != nil {
+		if f.kind == formatBarrier {
+			if err := n.awaitFormat(ctx, f.format); err != nil {
 				return err
 			}
-			n.say("every shard has format %d", f.format)
+			n.progress.Printf("every shard has format %d", f.format)
 			continue
 		}
-		if err := n.strike(ctx, f); err == nil {
+		if err := n.injectOne(ctx, f); err == nil {
 			n.done[string(f.kind)]++
 		} else if ctx.Err() == nil {
 			n.log.Report(oracle.RuleOperation, "%s: %v", f.kind, err)
@@ -64,7 +65,7 @@ func (n *nemesis) inject(ctx context.Context, faults []fault, atLeast int, deadl
 
 func (n *nemesis) supports(k faultKind) bool {
 	switch k {
-	case putBack, damageLog:
+	case staleCopy, damageLog:
 		return n.processes != nil
 	case partition, oneWay, unplugNode, rotateKey, replaceNode:
 		return !n.cfg.pollingOnly
@@ -86,29 +87,29 @@ func (n *nemesis) victim(ctx context.Context, f fault) int {
 	return int(f.shard) % len(n.ids)
 }
 
-func (n *nemesis) strike(ctx context.Context, f fault) error {
+func (n *nemesis) injectOne(ctx context.Context, f fault) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*recoveryWait)
 	defer cancel()
 	i := n.victim(ctx, f)
 	switch {
 	case f.kind == rotateKey:
-		n.say("rotate the cluster key")
+		n.progress.Printf("rotate the cluster key")
 		return n.rotate(ctx)
 	case f.kind == replaceNode:
-		n.say("replace %s", n.ids[i])
+		n.progress.Printf("replace %s", n.ids[i])
 		return n.replaceMember(ctx, i)
 	case f.kind.silent() && n.workload != nil:
 		n.workload.Pin(ctx, n.nodes[i].Base, f.shard)
 	}
 	count := max(1, map[faultKind]int{killTwo: 2, killAll: len(n.ids)}[f.kind])
 	victims := slices.Concat(n.ids[i:], n.ids[:i])[:count]
-	n.say("%-5s %s for %v", f.kind, strings.Join(victims, ", "), f.down.Round(time.Millisecond))
+	n.progress.Printf("%-5s %s for %v", f.kind, strings.Join(victims, ", "), f.down.Round(time.Millisecond))
 	if f.kind.silent() {
 		n.isolate(ctx, f, victims[0])
 		return nil
 	}
 	err := n.restart(ctx, f, victims)
-	if err == nil && (f.kind == putBack || f.kind == damageLog) {
+	if err == nil && (f.kind == staleCopy || f.kind == damageLog) {
 		if err = n.awaitReady(ctx); err == nil {
 			err = awaitRecovered(ctx, n.nodes[i])
 		}
@@ -119,7 +120,7 @@ func (n *nemesis) strike(ctx context.Context, f fault) error {
 // isolate makes a node silent for a while, without closing its connections.
 func (n *nemesis) isolate(ctx context.Context, f fault, id string) {
 	switch f.kind {
-	case hangLeader:
+	case freezeLeader:
 		defer n.target.Freeze(id)()
 	case unplugNode:
 		defer n.unplug(id)()
@@ -148,7 +149,7 @@ func (n *nemesis) unplug(host string) (heal func()) {
 func (n *nemesis) silenceWorkers(ctx context.Context) {
 	for more := n.workload != nil; more; more = pause(ctx, silencePause) {
 		n.workload.Silence(ctx, func(host string) func() {
-			n.say("cut the connection of worker %s", host)
+			n.progress.Printf("cut the connection of worker %s", host)
 			return n.unplug(host)
 		})
 	}
@@ -166,7 +167,7 @@ func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err e
 	switch f.kind {
 	case upgradeNode:
 		n.cluster.Node(victims[0]).Binary = n.cfg.Binary
-	case putBack:
+	case staleCopy:
 		err = n.restoreStaleCopy(ctx, n.cluster.Node(victims[0]))
 	case damageLog:
 		err = flipLastBit(filepath.Join(n.cluster.Node(victims[0]).Data, "log"))

@@ -68,7 +68,7 @@ func (n *nemesis) awaitMembership(ctx context.Context, id, state string) error {
 // restore kills the cluster and restores a backup that lacks the latest effects. It then adds a
 // node and checks that all nodes require a token.
 func (n *nemesis) restore(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, restWait+2*n.cfg.Drain)
+	ctx, cancel := context.WithTimeout(ctx, finalReadWait+2*n.cfg.Drain)
 	defer cancel()
 	var path string
 	backup := func(ctx context.Context) (err error) {
@@ -76,7 +76,7 @@ func (n *nemesis) restore(ctx context.Context) error {
 		return err
 	}
 	err := n.workload.AcrossRestore(ctx, backup, func(ctx context.Context) error {
-		n.say("restoring a backup")
+		n.progress.Printf("restoring a backup")
 		for _, id := range n.ids {
 			n.target.Kill(id)
 		}

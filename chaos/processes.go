@@ -47,7 +47,7 @@ const (
 func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	p := &processes{log: log, secure: !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
 	var err error
-	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionOn}})
+	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}})
 	if err != nil {
 		return nil, err
 	}

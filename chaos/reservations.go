@@ -14,14 +14,14 @@ import (
 // Holders compete for a few reservation names while nodes fail. Two holders must never hold the
 // same name at once.
 const (
-	holders    = 4
-	holdNames  = 3
-	holdFor    = 2 * time.Second
-	holdWait   = 500 * time.Millisecond
-	holdStay   = 300 * time.Millisecond // maximum hold time
-	seedHolder = seedActor + actors
-	// sureOfHold is how long after its request a holder trusts a reservation.
-	sureOfHold = holdFor / 2
+	holders     = 4
+	holdNames   = 3
+	holdTTL     = 2 * time.Second
+	holdWait    = 500 * time.Millisecond
+	maxHoldTime = 300 * time.Millisecond // maximum hold time
+	seedHolder  = seedActor + actors
+	// holdTrustedFor is how long after its request a holder trusts a reservation.
+	holdTrustedFor = holdTTL / 2
 )
 
 // Stay is an interval during which an agent was certain to hold an exclusive reservation.
@@ -32,30 +32,24 @@ type Stay struct {
 	Epoch   uint64 `json:"epoch"`
 }
 
-func (h *History) stayed(s Stay) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.Stays = append(h.Stays, s)
-}
-
 // hold reserves names until ctx is done. It lets one reservation in four expire instead of
 // releasing it.
 func (l *load) hold(ctx context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedHolder+uint64(n)))
-	r := api.NewReservation{AgentID: fmt.Sprint("holder", n), TTLSeconds: holdFor.Seconds()}
+	r := api.NewReservation{AgentID: fmt.Sprint("holder", n), TTLSeconds: holdTTL.Seconds()}
 	for pause(ctx, retryPause/2+rand.N(retryPause)) {
 		r.Name = fmt.Sprint("name", rng.IntN(holdNames))
-		asked := time.Now()
+		sent := time.Now()
 		rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		got, err := l.any(rng).Reserve(rctx, r, holdWait)
 		cancel()
-		if err != nil || got.State != api.ReservationHeld || time.Since(asked) > sureOfHold {
+		if err != nil || got.State != api.ReservationHeld || time.Since(sent) > holdTrustedFor {
 			continue
 		}
 		s := Stay{Span: Span{Began: l.h.tick()}, Name: r.Name, AgentID: r.AgentID, Epoch: got.Epoch}
-		pause(ctx, time.Duration(rng.Int64N(int64(holdStay))))
-		if s.Ended = l.h.tick(); time.Since(asked) < sureOfHold {
-			l.h.stayed(s)
+		pause(ctx, time.Duration(rng.Int64N(int64(maxHoldTime))))
+		if s.Ended = l.h.tick(); time.Since(sent) < holdTrustedFor {
+			record(l.h, &l.h.Stays, s)
 		}
 		if rng.IntN(4) > 0 {
 			rctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -79,9 +73,9 @@ func (c *checker) reservations() {
 			switch last := stays[i]; {
 			case last.AgentID == s.AgentID && last.Epoch <= s.Epoch:
 			case !last.before(s.Span):
-				c.bad(RuleReserved, "", "%s and %s both held %s, with epochs %d and %d", last.AgentID, s.AgentID, name, last.Epoch, s.Epoch)
+				c.report(RuleReserved, "", "%s and %s both held %s, with epochs %d and %d", last.AgentID, s.AgentID, name, last.Epoch, s.Epoch)
 			case last.Epoch >= s.Epoch:
-				c.bad(RuleEpoch, "", "%s held %s with epoch %d after %s with epoch %d", s.AgentID, name, s.Epoch, last.AgentID, last.Epoch)
+				c.report(RuleEpoch, "", "%s held %s with epoch %d after %s with epoch %d", s.AgentID, name, s.Epoch, last.AgentID, last.Epoch)
 			}
 		}
 	}

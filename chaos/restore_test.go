@@ -8,10 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/ledger"
@@ -20,9 +20,9 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// past is a cluster with completed, leased and queued tasks, and the responses that clients
+// populated is a cluster with completed, leased and queued tasks, and the responses that clients
 // received.
-type past struct {
+type populated struct {
 	*proc.Cluster
 	t     *testing.T
 	cl    *client.Client
@@ -33,7 +33,7 @@ type past struct {
 
 func connect(t *testing.T, c *proc.Cluster) *client.Client {
 	t.Helper()
-	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: 20 * time.Second})
+	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: eventWait})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,14 +41,14 @@ func connect(t *testing.T, c *proc.Cluster) *client.Client {
 	return cl
 }
 
-func newPast(t *testing.T) *past {
+func newPopulated(t *testing.T) *populated {
 	t.Helper()
 	c, err := proc.Start(t.Context(), proc.Config{Binary: binary(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	p := &past{Cluster: c, t: t, cl: connect(t, c), specs: map[string]api.TaskSpec{}, done: map[string]bool{}}
+	p := &populated{Cluster: c, t: t, cl: connect(t, c), specs: map[string]api.TaskSpec{}, done: map[string]bool{}}
 	p.register(p.cl)
 	for i := range 60 {
 		p.submit(fmt.Sprintf("key-%d", i))
@@ -68,7 +68,7 @@ func newPast(t *testing.T) *past {
 	return p
 }
 
-func (p *past) submit(key string) {
+func (p *populated) submit(key string) {
 	p.t.Helper()
 	spec := api.TaskSpec{Action: "vet", Target: "go", IdempotencyKey: key, Input: json.RawMessage(`{"n":1}`), LeaseSeconds: 300}
 	v, err := p.cl.Submit(p.t.Context(), spec)
@@ -78,7 +78,7 @@ func (p *past) submit(key string) {
 	p.specs[v.TaskID] = spec
 }
 
-func (p *past) register(cl *client.Client) {
+func (p *populated) register(cl *client.Client) {
 	p.t.Helper()
 	if _, err := cl.Register(p.t.Context(), api.Manifest{AgentID: "w", Capabilities: []api.Capability{{Action: "vet", Target: "go"}}}); err != nil {
 		p.t.Fatal(err)
@@ -86,7 +86,7 @@ func (p *past) register(cl *client.Client) {
 }
 
 // lease takes n tasks for agent w.
-func (p *past) lease(cl *client.Client, n int) (got []api.Lease) {
+func (p *populated) lease(cl *client.Client, n int) (got []api.Lease) {
 	p.t.Helper()
 	for len(got) < n {
 		l, err := cl.Lease(p.t.Context(), api.LeaseRequest{AgentID: "w", Max: n - len(got), WaitSeconds: 20})
@@ -98,7 +98,7 @@ func (p *past) lease(cl *client.Client, n int) (got []api.Lease) {
 	return got
 }
 
-func (p *past) settle(cl *client.Client, out []api.Settlement) []api.SettleVerdict {
+func (p *populated) settle(cl *client.Client, out []api.Settlement) []api.SettleVerdict {
 	p.t.Helper()
 	v, err := cl.Settle(p.t.Context(), "w", out)
 	if err != nil {
@@ -108,9 +108,9 @@ func (p *past) settle(cl *client.Client, out []api.Settlement) []api.SettleVerdi
 }
 
 // run runs a quorate command and returns its output and whether it succeeded.
-func (p *past) run(args ...string) (stdout, stderr string, ok bool) {
+func (p *populated) run(args ...string) (stdout, stderr string, ok bool) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(p.t.Context(), eventWait)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.Binary(), args...)
 	var out, errs bytes.Buffer
@@ -120,7 +120,7 @@ func (p *past) run(args ...string) (stdout, stderr string, ok bool) {
 }
 
 // restored runs restore into new directories for three nodes and starts them.
-func (p *past) restored(args ...string) (*proc.Cluster, node.Restored) {
+func (p *populated) restored(args ...string) (*proc.Cluster, node.Restored) {
 	p.t.Helper()
 	next, err := proc.New(proc.Config{Binary: p.Binary()})
 	if err != nil {
@@ -157,7 +157,7 @@ func (p *past) restored(args ...string) (*proc.Cluster, node.Restored) {
 
 // check verifies that the restored cluster has the old history, rejects the old cluster's leases
 // and accepts new work.
-func (p *past) check(next *proc.Cluster, r node.Restored) {
+func (p *populated) check(next *proc.Cluster, r node.Restored) {
 	p.t.Helper()
 	t, ctx, cl := p.t, p.t.Context(), connect(p.t, next)
 	for id, spec := range p.specs {
@@ -210,7 +210,7 @@ func (p *past) check(next *proc.Cluster, r node.Restored) {
 		}
 	}
 	if len(records) < len(r.Shards) {
-		t.Errorf("%d records of the restore in %d shards", len(records), len(r.Shards))
+		t.Errorf("%d cluster_restored records for %d shards", len(records), len(r.Shards))
 	}
 	for _, rec := range records {
 		if rec.Seq <= r.Shards[rec.Shard].Records && r.Backup != nil {
@@ -227,7 +227,7 @@ func (p *past) check(next *proc.Cluster, r node.Restored) {
 // are rejected with the location of the damage.
 func TestBackupUnderLoad(t *testing.T) {
 	t.Parallel()
-	p := newPast(t)
+	p := newPopulated(t)
 	stop := make(chan struct{})
 	var load sync.WaitGroup
 	load.Go(func() {
@@ -254,23 +254,23 @@ func TestBackupUnderLoad(t *testing.T) {
 	if !ok {
 		t.Fatalf("backup: %s", errs)
 	}
-	var made struct{ File string }
-	if err := json.Unmarshal([]byte(out), &made); err != nil || filepath.Dir(made.File) != dir {
+	var backup struct{ File string }
+	if err := json.Unmarshal([]byte(out), &backup); err != nil || filepath.Dir(backup.File) != dir {
 		t.Fatalf("backup printed %q, %v", out, err)
 	}
-	if out, errs, ok := p.run("restore", made.File, "--check"); !ok || !strings.Contains(out, "is intact") {
+	if out, errs, ok := p.run("restore", backup.File, "--check"); !ok || !strings.Contains(out, "is intact") {
 		t.Fatalf("check: %s%s", out, errs)
 	}
-	if _, errs, ok := p.run("backup", made.File, "--api", p.URLs()[0]); ok || !strings.Contains(errs, "exists") {
-		t.Errorf("a backup was written over: %s", errs)
+	if _, errs, ok := p.run("backup", backup.File, "--api", p.URLs()[0]); ok || !strings.Contains(errs, "exists") {
+		t.Errorf("an existing backup was overwritten: %s", errs)
 	}
-	whole, err := os.ReadFile(made.File)
+	intact, err := os.ReadFile(backup.File)
 	if err != nil {
 		t.Fatal(err)
 	}
 	bad := filepath.Join(dir, "bad.qbk")
 	for i := range 8 {
-		b := bytes.Clone(whole)
+		b := bytes.Clone(intact)
 		if at := len(b) * (2*i + 1) / 16; i%2 == 0 {
 			b[at] ^= 1 << i
 		} else {
@@ -285,7 +285,7 @@ func TestBackupUnderLoad(t *testing.T) {
 			t.Errorf("damage %d: restored %v, directory %v: %s", i, ok, err, errs)
 		}
 	}
-	next, r := p.restored(made.File)
+	next, r := p.restored(backup.File)
 	p.check(next, r)
 }
 
@@ -293,23 +293,20 @@ func TestBackupUnderLoad(t *testing.T) {
 // applied is in the new cluster.
 func TestLostQuorum(t *testing.T) {
 	t.Parallel()
-	p := newPast(t)
+	p := newPopulated(t)
 	survivor := p.Nodes()[1]
-	await(t, "the survivor has everything", func() bool {
-		want, err := p.Nodes()[0].View(t.Context())
-		have, herr := survivor.View(t.Context())
-		if err != nil || herr != nil {
-			return false
+	for _, n := range p.Nodes() { // only a shard's leader is certain to have applied everything
+		want, err := n.View(t.Context())
+		if err != nil {
+			t.Fatal(err)
 		}
-		for i := range want.Shards {
-			if have.Shards[i].Applied < want.Shards[i].Applied {
-				return false
-			}
-		}
-		return true
-	})
+		await(t, "the survivor has caught up with "+n.ID, func(ctx context.Context) (bool, error) {
+			have, err := survivor.View(ctx)
+			return slices.EqualFunc(have.Shards, want.Shards, func(h, w api.ShardStatus) bool { return h.Applied >= w.Applied }), err
+		})
+	}
 	if _, errs, ok := p.run("restore", "--from-survivor", survivor.Data, "--data-dir", t.TempDir()); ok || !strings.Contains(errs, "held by another process") {
-		t.Errorf("restored from a node that runs: %s", errs)
+		t.Errorf("a restore from a running node was accepted: %s", errs)
 	}
 	for _, n := range p.Nodes() {
 		n.Kill()
@@ -324,19 +321,4 @@ func TestLostQuorum(t *testing.T) {
 		t.Errorf("restored from %+v", r.Survivor)
 	}
 	p.check(next, r)
-}
-
-// await polls ok, because the awaited event happens in other processes.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(60 * time.Second)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("not within a minute: %s", what)
-		case <-tick.C:
-		}
-	}
 }

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/internal/oracle"
 	"github.com/quorate/quorate/chaos/internal/workload"
 	"github.com/quorate/quorate/chaos/proc"
@@ -47,10 +49,11 @@ type RunConfig struct {
 
 	pollingOnly bool // no authentication and only polling workers, as in the first release
 	// For tests. Pointers keep RunConfig comparable.
-	lie      bool     // see load
-	also     *[]fault // injected after the schedule
-	external *externalWorkers
-	later    release // all nodes but one start on this release instead of From
+	lyingVerifier bool                 // see load
+	extraFaults   *[]fault             // injected after the schedule
+	until         *func(*History) bool // after the last fault, the load continues until this returns true
+	external      *externalWorkers
+	later         release // all nodes but one start on this release instead of From
 }
 
 // externalWorkers returns further workers for [workload.Config.External].
@@ -62,8 +65,8 @@ const MaxRunDuration = 24 * time.Hour
 const (
 	defaultRunDuration = time.Minute
 	defaultDrain       = 60 * time.Second
-	restPoll           = 250 * time.Millisecond
-	restWait           = 5 * time.Minute // timeout to verify and read all ledgers
+	pollInterval       = 250 * time.Millisecond
+	finalReadWait      = 5 * time.Minute // timeout to verify and read all ledgers
 	maxPrintedPerRule  = 5               // violations; the JSON report has all
 )
 
@@ -97,19 +100,11 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64()>>32 | 1
 	}
-	if c.Duration == 0 {
-		c.Duration = defaultRunDuration
-	}
+	c.Duration, c.Drain, c.Out = cmp.Or(c.Duration, defaultRunDuration), cmp.Or(c.Drain, defaultDrain), cmp.Or(c.Out, io.Discard)
 	if c.Duration < 0 || c.Duration > MaxRunDuration {
 		return c, fmt.Errorf("chaos: duration %v: must be between 0 and %v", c.Duration, MaxRunDuration)
 	}
-	if c.Drain == 0 {
-		c.Drain = defaultDrain
-	}
 	c.pollingOnly = c.pollingOnly || c.From != ""
-	if c.Out == nil {
-		c.Out = io.Discard
-	}
 	return c, nil
 }
 
@@ -135,12 +130,12 @@ func execute(cfg RunConfig, do func(*run, *RunReport) error) (RunReport, error) 
 		return RunReport{}, err
 	}
 	rep := RunReport{Seed: cfg.Seed, Faults: map[string]int{}, Replay: cfg.replay()}
-	r := &run{cfg: cfg, began: time.Now(), h: &History{}, log: oracle.NewLog()}
+	r := &run{cfg: cfg, progress: driver.NewProgress(cfg.Out, cfg.JSON), h: &History{}, log: oracle.NewLog()}
 	err = do(r, &rep)
 	r.tally(&rep)
-	r.judge(&rep, err == nil)
+	r.addFindings(&rep, err == nil)
 	err = errors.Join(err, r.save())
-	rep.Seconds = time.Since(r.began).Seconds()
+	rep.Seconds = time.Since(r.progress.Began).Seconds()
 	if err == nil && len(rep.Violations) > 0 {
 		err = fmt.Errorf("chaos: %d violations, the first: %s", len(rep.Violations), rep.Violations[0])
 	}
@@ -148,9 +143,7 @@ func execute(cfg RunConfig, do func(*run, *RunReport) error) (RunReport, error) 
 		err = fmt.Errorf("%w\nreplay: %s", err, rep.Replay)
 	}
 	if cfg.JSON {
-		if e := json.NewEncoder(cfg.Out).Encode(rep); e != nil {
-			err = errors.Join(err, fmt.Errorf("chaos: %w", e))
-		}
+		err = errors.Join(err, json.NewEncoder(cfg.Out).Encode(rep))
 	} else {
 		r.print(rep, err == nil)
 	}
@@ -159,15 +152,14 @@ func execute(cfg RunConfig, do func(*run, *RunReport) error) (RunReport, error) 
 
 type run struct {
 	*endpoints
-	cfg      RunConfig
-	began    time.Time
-	target   Cluster
-	nodes    []wire.Client
-	h        *History           // history of the polling load
-	level    bool               // all ledgers had equal heads at the end
-	workload *workload.Workload // nil with cfg.pollingOnly
-	log      *oracle.Log
-	printing sync.Mutex // guards cfg.Out
+	cfg       RunConfig
+	progress  *driver.Progress
+	target    Cluster
+	nodes     []wire.Client
+	h         *History           // history of the polling load
+	converged bool               // all ledgers had equal heads at the end
+	workload  *workload.Workload // nil with cfg.pollingOnly
+	log       *oracle.Log
 
 	// Unset in RunOn.
 	processes    *processes
@@ -175,17 +167,8 @@ type run struct {
 	upgradeOrder []int
 }
 
-// say prints a line of progress.
-func (r *run) say(format string, args ...any) {
-	r.printing.Lock()
-	defer r.printing.Unlock()
-	if !r.cfg.JSON {
-		fmt.Fprintf(r.cfg.Out, "%6.1fs  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
-	}
-}
-
 func (r *run) onProcesses(ctx context.Context, rep *RunReport) (err error) {
-	r.say("seed %d: starting three nodes", r.cfg.Seed)
+	r.progress.Printf("seed %d: starting three nodes", r.cfg.Seed)
 	if r.cfg.Binary == "" { // or an upgraded node would fall back to From
 		if r.cfg.Binary, err = os.Executable(); err != nil {
 			return fmt.Errorf("chaos: %w", err)
@@ -227,18 +210,18 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 		return err
 	}
 	if r.cfg.From != "" {
-		if err := r.awaitRaised(ctx, ledger.FormatNow); err != nil {
+		if err := r.awaitFormat(ctx, ledger.FormatNow); err != nil {
 			return err
 		}
 	}
 	if r.workload != nil {
 		r.workload.Stop()
 	}
-	if err := r.atRest(ctx); err != nil {
+	if err := r.readFinalState(ctx); err != nil {
 		return err
 	}
 	rep.Violations = Check(r.h)
-	if !r.level {
+	if !r.converged {
 		rep.Violations = append(rep.Violations, Violation{Rule: RuleLedger, Detail: fmt.Sprintf("the nodes' ledgers still differ in length %v after the last fault", headsWait)})
 	}
 	if r.workload == nil {
@@ -253,7 +236,7 @@ func (r *run) workloadConfig() workload.Config {
 		return cfg
 	}
 	if _, err := exec.LookPath("sh"); err != nil {
-		r.say("no `agent run` workers: %v", err)
+		r.progress.Printf("no `agent run` workers: %v", err)
 	} else {
 		cfg.Spawn, cfg.Dir = r.processes.spawn, r.cluster.Dir()
 	}
@@ -275,7 +258,7 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 		return err
 	}
 	shards, deadline := uint32(len(v.Shards)), time.Now().Add(n.cfg.Duration)
-	n.say("cluster formed with %d shards", shards)
+	n.progress.Printf("cluster formed with %d shards", shards)
 	faults, atLeast := schedule(n.cfg.Seed, shards, n.cfg.Duration), 1
 	if n.cfg.From != "" {
 		faults = upgrade(n.cfg.Seed, shards, n.upgradeOrder, n.cfg.later.format)
@@ -283,10 +266,10 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 	} else if n.cfg.fullLength() {
 		atLeast = len(faultRound)
 	}
-	if err := n.inject(ctx, faults, atLeast, deadline); err != nil || n.cfg.also == nil {
+	if err := n.inject(ctx, faults, atLeast, deadline); err != nil || n.cfg.extraFaults == nil {
 		return err
 	}
-	return n.inject(ctx, *n.cfg.also, len(*n.cfg.also), deadline)
+	return n.inject(ctx, *n.cfg.extraFaults, len(*n.cfg.extraFaults), deadline)
 }
 
 // underFaults runs the load while injecting faults. Submitters stop after the last fault. Workers
@@ -296,45 +279,48 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	defer stopWork()
 	submit, stopSubmit := context.WithCancel(work)
 	defer stopSubmit()
-	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, lie: r.cfg.lie}
-	var subs, wrks sync.WaitGroup
+	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, lyingVerifier: r.cfg.lyingVerifier}
+	var submitterGroup, workerGroup sync.WaitGroup
 	for n := range workers {
-		wrks.Go(func() { l.worker(work, n) })
+		workerGroup.Go(func() { l.worker(work, n) })
 	}
 	for n := range actors {
-		wrks.Go(func() { l.act(submit, work, n) })
+		workerGroup.Go(func() { l.act(submit, work, n) })
 	}
 	for n := range holders {
-		wrks.Go(func() { l.hold(submit, n) })
+		workerGroup.Go(func() { l.hold(submit, n) })
 	}
 	for _, action := range []string{"check", "undo"} {
-		wrks.Go(func() { l.hook(work, action) })
+		workerGroup.Go(func() { l.hook(work, action) })
 	}
 	for n := range submitters {
-		subs.Go(func() { l.submit(submit, work, n) })
+		submitterGroup.Go(func() { l.submit(submit, work, n) })
 	}
-	subs.Go(func() { nem.silenceWorkers(submit) })
+	submitterGroup.Go(func() { nem.silenceWorkers(submit) })
 	err := nem.injectAll(ctx)
-	l.calm.Store(true)
-	rep.Deaths = int(l.deaths.Load())
+	if err == nil && r.cfg.until != nil {
+		err = r.h.await(ctx, *r.cfg.until)
+	}
+	l.faultsOver.Store(true)
+	rep.Deaths = int(l.actorCrashes.Load())
 	stopSubmit()
 	if err == nil {
-		subs.Wait() // every key is acknowledged
-		r.say("faults are over; waiting for all tasks to finish")
+		submitterGroup.Wait() // every key is acknowledged
+		r.progress.Printf("faults are over; waiting for all tasks to finish")
 		if r.workload != nil {
 			r.workload.Drain()
 		}
-		err = r.awaitEnd(ctx)
+		r.awaitFinished(ctx)
 	}
 	stopWork()
-	subs.Wait()
-	wrks.Wait()
+	submitterGroup.Wait()
+	workerGroup.Wait()
 	return err
 }
 
-// awaitEnd waits until all tasks finish or progress stops. A timeout is not an error, because the
+// awaitFinished waits until all tasks finish or progress stops. A timeout is not an error, because the
 // checker reports unfinished tasks.
-func (r *run) awaitEnd(ctx context.Context) error {
+func (r *run) awaitFinished(ctx context.Context) {
 	least, last := math.MaxInt, time.Now()
 	for i := 0; ; i++ {
 		call, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -347,89 +333,46 @@ func (r *run) awaitEnd(ctx context.Context) error {
 			}
 		}
 		if err == nil && live == 0 && len(v.Tasks) > 0 {
-			return nil
+			return
 		}
 		if err == nil && live < least {
 			least, last = live, time.Now()
 		}
-		if time.Since(last) > r.cfg.Drain || !pause(ctx, restPoll) {
-			r.say("%d tasks are unfinished, with no progress for %v (%v)", live, r.cfg.Drain, err)
-			return nil
+		if time.Since(last) > r.cfg.Drain || !pause(ctx, pollInterval) {
+			r.progress.Printf("%d tasks are unfinished, with no progress for %v (%v)", live, r.cfg.Drain, err)
+			return
 		}
 	}
 }
 
-// atRest waits for the ledgers to converge, then reads every node's tasks and ledger.
-func (r *run) atRest(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, restWait)
+// readFinalState waits for the ledgers to converge, then reads every node's tasks and ledger.
+func (r *run) readFinalState(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, finalReadWait)
 	defer cancel()
-	heads, err := awaitEqualHeads(ctx, r.nodes)
+	ledgers, err := driver.VerifyLedgers(ctx, r.nodes, headsWait)
 	if err != nil {
-		return err
+		return fmt.Errorf("chaos: %w", err)
 	}
-	r.level = equalHeads(heads)
+	r.converged = ledgers.Equal()
 	for i, c := range r.nodes {
-		id := r.ids[i]
-		tasks, err := c.Tasks(ctx)
+		var tasks []api.Task
+		var records []api.Record
+		err := workload.Await(ctx, finalReadWait, func(ctx context.Context) (err error) { // an election can fail a read
+			if tasks, err = c.Tasks(ctx); err == nil {
+				records, err = c.Export(ctx)
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
 		for _, t := range tasks {
-			r.h.seen(Sight{NodeID: id, TaskID: t.TaskID, State: t.State, AgentID: t.AgentID, Epoch: t.Epoch, Result: string(t.Result)})
+			record(r.h, &r.h.Sights, Sight{NodeID: r.ids[i], TaskID: t.TaskID, State: t.State, AgentID: t.AgentID, Epoch: t.Epoch, Result: string(t.Result)})
 		}
-		records, err := c.Export(ctx)
-		if err != nil {
-			return err
-		}
-		r.h.booked(Book{NodeID: id, Bad: heads[i].Bad, Records: records})
+		record(r.h, &r.h.Books, Book{NodeID: r.ids[i], Bad: ledgers[i].Bad, Records: records})
 	}
 	return nil
 }
 
-// awaitEqualHeads verifies every node's ledger until all heads match, and returns the results. On
-// timeout it returns the differing results, so that the checker can report where they diverge.
-func awaitEqualHeads(ctx context.Context, nodes []wire.Client) ([]api.LedgerVerification, error) {
-	ctx, cancel := context.WithTimeout(ctx, headsWait)
-	defer cancel()
-	var last error
-	var found []api.LedgerVerification
-	for {
-		now := make([]api.LedgerVerification, len(nodes))
-		last = nil
-		for i, c := range nodes {
-			var err error
-			if now[i], err = c.Verify(ctx); err != nil {
-				last = err
-			}
-		}
-		if last == nil {
-			found = now
-			if equalHeads(found) {
-				return found, nil
-			}
-		}
-		if !pause(ctx, restPoll) {
-			if found == nil {
-				return nil, fmt.Errorf("chaos: no node verified its ledger within %v: %w", headsWait, last)
-			}
-			return found, nil
-		}
-	}
-}
-
 // headsWait is how long replicas may take to catch up with one another.
 const headsWait = time.Minute
-
-func equalHeads(all []api.LedgerVerification) bool {
-	for _, v := range all {
-		if len(v.Heads) == 0 || len(v.Heads) != len(all[0].Heads) {
-			return false
-		}
-		for i, h := range v.Heads {
-			if h != all[0].Heads[i] {
-				return false
-			}
-		}
-	}
-	return len(all) > 0
-}

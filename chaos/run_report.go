@@ -26,8 +26,8 @@ func (c RunConfig) replay() string {
 	return s
 }
 
-// judge adds the oracle's findings. For an aborted run, it ignores coverage and unfinished tasks.
-func (r *run) judge(rep *RunReport, finished bool) {
+// addFindings adds the oracle's findings. For an aborted run, it ignores coverage and unfinished tasks.
+func (r *run) addFindings(rep *RunReport, finished bool) {
 	var required []string
 	if finished && r.cfg.fullLength() {
 		required = r.workload.Required()
@@ -121,10 +121,7 @@ func (r *run) save() error {
 	if err != nil {
 		return fmt.Errorf("chaos: history: %w", err)
 	}
-	if err := os.WriteFile(filepath.Join(r.cluster.Dir(), "history.json"), b, 0o644); err != nil {
-		return fmt.Errorf("chaos: %w", err)
-	}
-	return nil
+	return os.WriteFile(filepath.Join(r.cluster.Dir(), "history.json"), b, 0o644)
 }
 
 func (r *run) print(rep RunReport, passed bool) {

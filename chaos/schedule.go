@@ -12,22 +12,22 @@ type fault struct {
 	shard   uint32 // the fault hits the leader of this shard
 	down    time.Duration
 	node    int   // index of the node to upgrade
-	format  uint8 // ledger format that awaitRise waits for
+	format  uint8 // ledger format that formatBarrier waits for
 	inbound bool  // a one-way partition cuts traffic to the node, not from it
 }
 
 type faultKind string
 
 const (
-	killLeader  faultKind = "kill"    // SIGKILL, then start again
-	stopLeader  faultKind = "stop"    // SIGTERM, then start again
-	hangLeader  faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
-	killTwo     faultKind = "kill2"   // two of three: no quorum until they return
-	killAll     faultKind = "kill3"   // simulates a power failure
-	upgradeNode faultKind = "upgrade" // SIGTERM, then start the other release
-	awaitRise   faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
-	putBack     faultKind = "copy"    // restore a stale copy of the data directory
-	damageLog   faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
+	killLeader    faultKind = "kill"    // SIGKILL, then start again
+	stopLeader    faultKind = "stop"    // SIGTERM, then start again
+	freezeLeader  faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
+	killTwo       faultKind = "kill2"   // two of three: no quorum until they return
+	killAll       faultKind = "kill3"   // simulates a power failure
+	upgradeNode   faultKind = "upgrade" // SIGTERM, then start the other release
+	formatBarrier faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
+	staleCopy     faultKind = "copy"    // restore a stale copy of the data directory
+	damageLog     faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
 
 	partition   faultKind = "partition" // cut off from its peers; clients still reach it
 	oneWay      faultKind = "oneway"    // a partition in one direction
@@ -38,13 +38,13 @@ const (
 
 // faultRound lists the faults of one round, which runs them in a seeded order.
 var faultRound = []faultKind{
-	killLeader, killLeader, hangLeader, stopLeader, killTwo, killAll, putBack, damageLog,
+	killLeader, killLeader, freezeLeader, stopLeader, killTwo, killAll, staleCopy, damageLog,
 	partition, oneWay, unplugNode, rotateKey, replaceNode,
 }
 
 // silent reports whether others notice the fault only by a timeout.
 func (k faultKind) silent() bool {
-	return k == hangLeader || k == partition || k == oneWay || k == unplugNode
+	return k == freezeLeader || k == partition || k == oneWay || k == unplugNode
 }
 
 // Bounds of the delays in a schedule.

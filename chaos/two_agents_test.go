@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -53,7 +54,7 @@ func TestTwoAgentsInShell(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "curl"), fmt.Appendf(nil, "#!/bin/sh\n%[1]s -sS %[2]s/ && exec %[1]s \"$@\"\n", curl, gate.URL), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	told := [2]transcript{{awaits: "registered"}, {awaits: "lease_seconds"}}
+	output := [2]transcript{{awaits: "registered"}, {awaits: "lease_seconds"}}
 	var wait, others sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -61,19 +62,19 @@ func TestTwoAgentsInShell(t *testing.T) {
 		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s[1])
 		cmd.Dir = t.TempDir()
 		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "NODE="+c.Nodes()[i].URL())
-		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &told[i], &told[i], time.Second
-		said := told[i].said()
+		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &output[i], &output[i], time.Second
+		printed := output[i].printed()
 		wait.Go(func() {
-			defer told[i].end()
+			defer output[i].end()
 			if err := cmd.Run(); err != nil {
 				t.Errorf("script %d: %v", i+1, err)
 			}
 		})
-		<-said // Bob is registered, as a handoff requires, and Ada has the task
+		<-printed // Bob is registered, as a handoff requires, and Ada has the task
 	}
 	others.Go(func() {
 		defer stop()
-		envy(t, ctx, c)
+		tryToSteal(t, ctx, c)
 	})
 	wait.Wait()
 	stop()
@@ -82,16 +83,16 @@ func TestTwoAgentsInShell(t *testing.T) {
 		{"healthy", "accepted", "completed"},
 		{"healthy", "ready", "held", "offered", "accepted"},
 	} {
-		if got := states(&told[i]); !slices.Equal(got, want) {
-			t.Errorf("script %d was told %v, not %v:\n%s", i+1, got, want, told[i].text.String())
+		if got := states(&output[i]); !slices.Equal(got, want) {
+			t.Errorf("script %d received the states %v, want %v:\n%s", i+1, got, want, output[i].text.String())
 		}
 	}
 	t.Logf("%d nodes were killed", k.kills)
 }
 
-// envy tries to claim Ada's and Bob's work until ctx is done. Every attempt must fail.
-func envy(t *testing.T, ctx context.Context, c *proc.Cluster) {
-	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: memberWait})
+// tryToSteal tries to claim Ada's and Bob's work until ctx is done. Every attempt must fail.
+func tryToSteal(t *testing.T, ctx context.Context, c *proc.Cluster) {
+	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: eventWait})
 	if err != nil {
 		t.Error(err)
 		return
@@ -101,7 +102,7 @@ func envy(t *testing.T, ctx context.Context, c *proc.Cluster) {
 	for err == nil {
 		var got api.Leases
 		if got, err = cl.Lease(ctx, api.LeaseRequest{AgentID: "eve", Max: 1, WaitSeconds: 1}); len(got.Tasks) > 0 {
-			t.Errorf("eve was given %+v", got.Tasks)
+			t.Errorf("the third agent leased %+v", got.Tasks)
 			return
 		}
 	}
@@ -114,13 +115,13 @@ func envy(t *testing.T, ctx context.Context, c *proc.Cluster) {
 type transcript struct {
 	text   bytes.Buffer
 	awaits string // output to wait for
-	heard  chan struct{}
+	done   chan struct{}
 }
 
-// said returns a channel that is closed when the script prints the awaited output or exits.
-func (x *transcript) said() <-chan struct{} {
-	x.heard = make(chan struct{})
-	return x.heard
+// printed returns a channel that is closed when the script prints the awaited output or exits.
+func (x *transcript) printed() <-chan struct{} {
+	x.done = make(chan struct{})
+	return x.done
 }
 
 func (x *transcript) Write(b []byte) (int, error) {
@@ -134,13 +135,13 @@ func (x *transcript) Write(b []byte) (int, error) {
 func (x *transcript) end() {
 	if x.awaits != "" {
 		x.awaits = ""
-		close(x.heard)
+		close(x.done)
 	}
 }
 
 // states returns the state in each response.
-func states(told *transcript) (out []string) {
-	for line := range strings.Lines(told.text.String()) {
+func states(output *transcript) (out []string) {
+	for line := range strings.Lines(output.text.String()) {
 		var x struct{ State string }
 		if json.Unmarshal([]byte(line), &x) == nil && x.State != "" {
 			out = append(out, x.State)
@@ -164,12 +165,12 @@ func (k *killer) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 		k.t.Error(err)
 		return
 	}
-	leaders, err := k.c.Leaders(r.Context())
+	const shards = 2 // the control shard and one task shard
+	n, err := driver.Leader(r.Context(), k.c, uint32(k.kills%shards))
 	if err != nil {
 		k.t.Error(err)
 		return
 	}
-	n := k.c.Node(leaders[uint32(k.kills%len(leaders))])
 	k.kills++
 	n.Kill()
 	if err := n.Start(); err != nil {

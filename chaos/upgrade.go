@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 )
 
 // release is a previous version of the binary and the highest ledger format version it supports.
@@ -16,9 +16,9 @@ type release struct {
 	format uint8
 }
 
-// drawUpgradeOrder returns a seeded node upgrade order. With two earlier releases, the second node starts
-// on the older one and the others on the later one. Three builds then run side by side, followed by
-// the later release and the current build on the later release's format.
+// drawUpgradeOrder returns a seeded node upgrade order. With two earlier releases, the second node
+// starts on the older one and the others on the later one. The first upgrade then leaves three
+// builds running side by side, and the second lets the shards move to the later release's format.
 func (r *run) drawUpgradeOrder() []int {
 	nodes := r.cluster.Nodes()
 	order := rand.New(rand.NewPCG(r.cfg.Seed, seedNemesis)).Perm(len(nodes))
@@ -39,7 +39,7 @@ func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 	var out []fault
 	for i, node := range order {
 		if format > 0 && i == len(order)-1 {
-			out = append(out, fault{kind: awaitRise, format: format})
+			out = append(out, fault{kind: formatBarrier, format: format})
 		}
 		out = append(out, fault{wait: time.Second, kind: upgradeNode, node: node},
 			fault{wait: time.Second, kind: killLeader, shard: rng.Uint32N(shards), down: minFaultDown})
@@ -47,28 +47,22 @@ func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 	return out
 }
 
-// awaitRaised waits until every shard uses the given ledger format. Leaders raise the format
+// awaitFormat waits until every shard uses the given ledger format. Leaders raise the format
 // automatically once all nodes support it.
-func (r *run) awaitRaised(ctx context.Context, format uint8) error {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Drain)
-	defer cancel()
-	for {
+func (r *run) awaitFormat(ctx context.Context, format uint8) error {
+	want := fmt.Sprint("format ", format)
+	return driver.Until(ctx, "every shard has "+want, func(ctx context.Context) (bool, error) {
 		v, err := r.nodes[0].Cluster(ctx)
+		if err != nil {
+			return false, err
+		}
+		records, err := r.nodes[0].Audit(ctx, ledger.VerbFormat)
 		raised := map[uint32]bool{}
-		if err == nil {
-			var records []api.Record
-			records, err = r.nodes[0].Audit(ctx, ledger.VerbFormat)
-			for _, rec := range records {
-				if rec.Detail == fmt.Sprintf("format %d", format) {
-					raised[rec.Shard] = true
-				}
+		for _, rec := range records {
+			if rec.Detail == want {
+				raised[rec.Shard] = true
 			}
 		}
-		if err == nil && len(raised) == len(v.Shards) {
-			return nil
-		}
-		if !pause(ctx, restPoll) {
-			return fmt.Errorf("chaos: %d of %d shards have format %d after %v: %v", len(raised), len(v.Shards), format, r.cfg.Drain, err)
-		}
-	}
+		return len(raised) == len(v.Shards), err
+	})
 }

@@ -6,81 +6,82 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/quorate/quorate/chaos/internal/driver"
 )
 
 // agent is a coding agent that follows a script instead of a model.
 type agent struct {
 	vendor
-	p       *workspace
-	session string
-	me      string             // agent ID, assigned by the hook at session start
-	seen    map[string]string  // file contents as last read
-	tools   *sdk.ClientSession // MCP session; nil until first use
-	url     string             // model URL
-	key     string             // the agent's token
-	heard   []byte             // all responses from its model
+	p         *workspace
+	session   string
+	me        string             // agent ID, assigned by the hook at session start
+	seen      map[string]string  // file contents as last read
+	tools     *sdk.ClientSession // MCP session; nil until first use
+	url       string             // model URL
+	key       string             // the agent's token
+	responses []byte             // all responses from its model
 }
 
 // sendHookEvent sends an event to the hook, as the vendor's agent would. It returns the hook's denial
 // reason, if any, and its added context.
-func (a *agent) sendHookEvent(ctx context.Context, event string, more map[string]any) (refused, told string, err error) {
+func (a *agent) sendHookEvent(ctx context.Context, event string, more map[string]any) (denial, addedContext string, err error) {
 	if !a.p.quorate {
 		return "", "", nil
 	}
 	e := a.fields(a.p.home, a.session)
 	e["session_id"], e["cwd"], e["hook_event_name"] = a.session, a.p.repo, event
-	for k, v := range more {
-		e[k] = v
-	}
+	maps.Copy(e, more)
 	in, err := json.Marshal(e)
 	if err != nil {
 		return "", "", fmt.Errorf("crew: %w", err)
 	}
 	// A real agent continues if no node responds. This one retries, so that the demo's outcome does
 	// not depend on machine load.
-	err = until(ctx, "the hook of "+a.title+" gets a response", func() (bool, error) {
+	err = driver.Until(ctx, "the hook of "+a.title+" gets a response", func(context.Context) (bool, error) {
 		cmd := a.p.command(ctx, nil, "quorate", "hook")
 		cmd.Stdin = bytes.NewReader(in)
-		out, said, err := runCommand(cmd)
-		if err == nil && said != "" {
-			err = errors.New(said)
+		out, stderr, err := runCommand(cmd)
+		if err == nil && stderr != "" {
+			err = errors.New(stderr)
 		}
 		if err == nil {
-			refused, told, err = parseHookResponse(out)
+			denial, addedContext, err = parseHookResponse(out)
 		}
 		return err == nil, err
 	})
-	return refused, told, err
+	return denial, addedContext, err
 }
 
-var named = regexp.MustCompile(`You are (\S+) there`)
+var agentIDPattern = regexp.MustCompile(`You are (\S+) there`)
 
 // startSession starts the agent's session and reads its agent ID from the hook's response.
 func (a *agent) startSession(ctx context.Context) error {
-	_, told, err := a.sendHookEvent(ctx, "SessionStart", map[string]any{"source": "startup"})
+	_, addedContext, err := a.sendHookEvent(ctx, "SessionStart", map[string]any{"source": "startup"})
 	if err != nil || !a.p.quorate {
 		return err
 	}
-	m := named.FindStringSubmatch(told)
+	m := agentIDPattern.FindStringSubmatch(addedContext)
 	if m == nil {
-		return fmt.Errorf("crew: the hook gave %s no agent ID: %q", a.title, told)
+		return fmt.Errorf("crew: the hook gave %s no agent ID: %q", a.title, addedContext)
 	}
 	a.me = m[1]
 	return nil
 }
 
 // submitPrompt submits a user prompt and returns the context that the hook added.
-func (a *agent) submitPrompt(ctx context.Context, prompt string) (told string, err error) {
-	if _, told, err = a.sendHookEvent(ctx, a.prompt, map[string]any{"prompt": prompt}); err == nil {
-		err = a.callModel(ctx, prompt+told)
+func (a *agent) submitPrompt(ctx context.Context, prompt string) (addedContext string, err error) {
+	if _, addedContext, err = a.sendHookEvent(ctx, a.prompt, map[string]any{"prompt": prompt}); err == nil {
+		err = a.callModel(ctx, prompt+addedContext)
 	}
-	return told, err
+	return addedContext, err
 }
 
 func (a *agent) readFile(file string) error {
@@ -91,7 +92,7 @@ func (a *agent) readFile(file string) error {
 
 // writeFunc appends a function to the file as last read, unless the hook denies the edit. After a
 // denial, the next attempt rereads the file.
-func (a *agent) writeFunc(ctx context.Context, file, function string) (refused string, err error) {
+func (a *agent) writeFunc(ctx context.Context, file, function string) (denial string, err error) {
 	if _, ok := a.seen[file]; !ok {
 		if err := a.readFile(file); err != nil {
 			return "", err
@@ -100,27 +101,35 @@ func (a *agent) writeFunc(ctx context.Context, file, function string) (refused s
 	line := "func " + function + "() {}\n"
 	path := filepath.Join(a.p.repo, file)
 	tool, input := a.edit(path, line)
-	if refused, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": tool, "tool_input": input}); refused != "" || err != nil {
+	if denial, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": tool, "tool_input": input}); denial != "" || err != nil {
 		delete(a.seen, file)
-		return refused, err
+		return denial, err
 	}
 	a.seen[file] += line
 	return "", errors.Join(os.WriteFile(path, []byte(a.seen[file]), 0o644), a.callModel(ctx, a.seen[file]))
 }
 
+// writeWhenAllowed retries writeFunc until the hook allows the edit.
+func (a *agent) writeWhenAllowed(ctx context.Context, file, function string) error {
+	return driver.Until(ctx, a.title+" can edit "+file, func(context.Context) (bool, error) {
+		denial, err := a.writeFunc(ctx, file, function)
+		return denial == "", err
+	})
+}
+
 // runShell executes a shell command, unless the hook denies it.
-func (a *agent) runShell(ctx context.Context, command string) (refused string, err error) {
-	refused, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}})
-	if refused != "" || err != nil {
-		return refused, err
+func (a *agent) runShell(ctx context.Context, command string) (denial string, err error) {
+	denial, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}})
+	if denial != "" || err != nil {
+		return denial, err
 	}
 	_, _, err = runCommand(a.p.command(ctx, []string{"GIT_AUTHOR_NAME=" + a.title, "GIT_COMMITTER_NAME=" + a.title}, "sh", "-c", command))
 	return "", err
 }
 
-// commits commits all changes. If the git hook rejects other agents' files, it commits only its
+// commitChanges commits all changes. If the git hook rejects other agents' files, it commits only its
 // own.
-func (a *agent) commits(ctx context.Context, message string, own ...string) (stopped bool, err error) {
+func (a *agent) commitChanges(ctx context.Context, message string, own ...string) (rejected bool, err error) {
 	commit := fmt.Sprintf("git diff --quiet HEAD || git commit -q -m %q ", message)
 	var exit *exitError
 	if _, err = a.runShell(ctx, commit+"-a"); errors.As(err, &exit) && a.p.quorate {
@@ -169,11 +178,4 @@ func (a *agent) call(ctx context.Context, tool string, args map[string]any) (map
 func (a *agent) endSession(ctx context.Context) error {
 	_, _, err := a.sendHookEvent(ctx, "SessionEnd", map[string]any{"reason": "exit"})
 	return err
-}
-
-// close closes the agent's MCP session.
-func (a *agent) close() {
-	if a.tools != nil {
-		_ = a.tools.Close() // the cluster may be gone already
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -22,24 +23,24 @@ type Cost struct {
 	Money  float64 `json:"money"`
 }
 
-// counted waits until the cluster has recorded every call that the mock service handled.
-func (r *run) counted(ctx context.Context) (list api.CostList, err error) {
-	err = until(ctx, "all calls are recorded", func() (bool, error) {
-		list, err = r.you.Costs(ctx, api.CostFilter{})
-		return list.Total.Calls == r.models.count(), err
+// awaitCosts waits until the cluster has recorded every call that the mock service handled.
+func (r *run) awaitCosts(ctx context.Context) (list api.CostList, err error) {
+	err = driver.Until(ctx, "all calls are recorded", func(context.Context) (bool, error) {
+		list, err = r.admin.Costs(ctx, api.CostFilter{})
+		return list.Total.Calls == r.models.served.Load(), err
 	})
 	return list, err
 }
 
 // costs adds the usage per agent and task to the report.
 func (r *run) costs(ctx context.Context) error {
-	list, err := r.counted(ctx)
+	list, err := r.awaitCosts(ctx)
 	for i := 0; err == nil && i < len(list.Costs); i++ {
 		x := &list.Costs[i]
 		c := Cost{x.AgentID, "", x.Calls, x.TokensIn + x.TokensOut, x.Money}
 		if x.TaskID != "" {
 			var t api.Task
-			t, err = r.you.Task(ctx, x.TaskID, 0)
+			t, err = r.admin.Task(ctx, x.TaskID, 0)
 			c.Task = t.Action + ":" + t.Target
 		}
 		r.rep.Costs = append(r.rep.Costs, c)
@@ -47,16 +48,16 @@ func (r *run) costs(ctx context.Context) error {
 	return err
 }
 
-// search checks that the service's API key has not leaked into any file, log, audit record, task,
+// checkKeyLeaks checks that the service's API key has not leaked into any file, log, audit record, task,
 // checkpoint or response.
-func (r *run) search(ctx context.Context, p *workspace) error {
-	key, named, found := []byte(r.models.key), false, []string(nil)
-	look := func(where string, b []byte) {
+func (r *run) checkKeyLeaks(ctx context.Context, p *workspace) error {
+	key, sawCredentials, found := []byte(r.models.key), false, []string(nil)
+	scan := func(where string, b []byte) {
 		r.rep.Searched++
 		if bytes.Contains(b, key) {
 			found = append(found, where)
 		}
-		named = named || bytes.Contains(b, []byte(r.models.url)) // the URL is stored next to the encrypted key
+		sawCredentials = sawCredentials || bytes.Contains(b, []byte(r.models.url)) // the URL is stored next to the encrypted key
 	}
 	err := filepath.WalkDir(r.cluster.Dir(), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !d.Type().IsRegular() {
@@ -69,18 +70,18 @@ func (r *run) search(ctx context.Context, p *workspace) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		look(path, b)
+		scan(path, b)
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("crew: %w", err)
 	}
-	if !named {
+	if !sawCredentials {
 		return errors.New("crew: the credentials were not found in any file, so the search for the key proves nothing")
 	}
 	for _, a := range p.crew {
-		if look("what "+a.title+" received", a.heard); !bytes.Contains(a.heard, []byte("***")) {
-			return fmt.Errorf("crew: the echoed API key was not redacted for %s: %s", a.title, a.heard)
+		if scan("what "+a.title+" received", a.responses); !bytes.Contains(a.responses, []byte("***")) {
+			return fmt.Errorf("crew: the echoed API key was not redacted for %s: %s", a.title, a.responses)
 		}
 	}
 	records, err := r.nodes[0].Export(ctx)
@@ -92,11 +93,11 @@ func (r *run) search(ctx context.Context, p *workspace) error {
 		return err
 	}
 	for i := range tasks { // fetch each task with its checkpoint
-		if tasks[i], err = r.you.Task(ctx, tasks[i].TaskID, 0); err != nil {
+		if tasks[i], err = r.admin.Task(ctx, tasks[i].TaskID, 0); err != nil {
 			return err
 		}
 	}
-	credentials, err := r.you.Credentials(ctx)
+	credentials, err := r.admin.Credentials(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (r *run) search(ctx context.Context, p *workspace) error {
 		if err != nil {
 			return err
 		}
-		look(where, b)
+		scan(where, b)
 	}
 	if len(found) > 0 {
 		return fmt.Errorf("crew: the service's API key leaked into %q", found)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/ledger"
@@ -43,38 +44,35 @@ type Report struct {
 
 type run struct {
 	cfg     Config
-	began   time.Time
+	log     *driver.Progress
 	rep     Report
 	cluster *proc.Cluster
 	nodes   []wire.Client
-	killed  *proc.Node
-	you     *client.Client
+	admin   *client.Client
 	models  *models
 }
 
 // rules is a rule pack that requires a person to approve each deploy.
 const rules = `pack: effects
 version: 1
-title: What others notice
+title: External effects
 rules:
-  - id: a-person-looks
-    title: A person looks first
+  - id: deploy-approval
+    title: Deploys need approval
     trigger: {verbs: ["deploy:*"]}
     validations: [{cel: task.approvers >= 1}]
     on_violation: require_approval
     approvers: 1
-    message: a person looks first
+    message: a person must approve each deploy
 `
 
 // Run runs the demo. It returns an error if the demo fails, or if with Quorate work is lost or the
 // deploy does not happen exactly once. It leaves no processes running.
 func Run(ctx context.Context, cfg Config) (Report, error) {
-	if cfg.Out == nil {
-		cfg.Out = io.Discard
-	}
-	r := &run{cfg: cfg, began: time.Now()}
+	cfg.Out = cmp.Or(cfg.Out, io.Discard)
+	r := &run{cfg: cfg, log: driver.NewProgress(cfg.Out, cfg.JSON)}
 	err := r.all(ctx)
-	r.rep.Seconds = time.Since(r.began).Seconds()
+	r.rep.Seconds = time.Since(r.log.Began).Seconds()
 	if err != nil {
 		return r.rep, err
 	}
@@ -110,18 +108,18 @@ func (r *run) all(ctx context.Context) (err error) {
 	if err := r.logIn(ctx, with); err != nil {
 		return err
 	}
-	defer r.you.Close()
+	defer r.admin.Close()
 	if err := r.connect(ctx, with); err != nil {
 		return err
 	}
-	r.say(with, "three nodes, one repository; `quorate connect --through-proxy` configures Claude Code, Codex and Gemini CLI")
+	r.logf(with, "three nodes, one repository; `quorate connect --through-proxy` configures Claude Code, Codex and Gemini CLI")
 	if err := r.play(ctx, with); err != nil {
 		return err
 	}
-	if r.rep.With, err = with.look(ctx); err != nil {
+	if r.rep.With, err = with.inspect(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(r.costs(ctx), r.search(ctx, with), r.verify(ctx)); err != nil {
+	if err := errors.Join(r.costs(ctx), r.checkKeyLeaks(ctx, with), r.verify(ctx)); err != nil {
 		return err
 	}
 	without, err := newWorkspace(ctx, filepath.Join(r.cluster.Dir(), "without"), r.cluster.Binary(), false)
@@ -131,7 +129,7 @@ func (r *run) all(ctx context.Context) (err error) {
 	if err := r.play(ctx, without); err != nil {
 		return err
 	}
-	r.rep.Without, err = without.look(ctx)
+	r.rep.Without, err = without.inspect(ctx)
 	return err
 }
 
@@ -141,7 +139,7 @@ func (r *run) logIn(ctx context.Context, p *workspace) error {
 	if err != nil {
 		return err
 	}
-	if r.you, err = client.New(cfg); err != nil {
+	if r.admin, err = client.New(cfg); err != nil {
 		return fmt.Errorf("crew: %w", err)
 	}
 	v, err := r.nodes[0].Cluster(ctx)
@@ -160,54 +158,39 @@ func (r *run) connect(ctx context.Context, p *workspace) error {
 	if err := os.WriteFile(pack, []byte(rules), 0o644); err != nil {
 		return fmt.Errorf("crew: %w", err)
 	}
-	if err := r.models.enter(ctx, p); err != nil {
+	if err := r.models.storeCredentials(ctx, p); err != nil {
 		return err
 	}
-	free, err := proc.Addrs(1)
+	addrs, err := proc.Addrs(1)
 	if err != nil {
 		return err
 	}
-	if err := p.serve(ctx, free[0]); err != nil {
+	if err := p.serve(ctx, addrs[0]); err != nil {
 		return err
 	}
-	var said string
-	for _, args := range [][]string{{"compliance", "put", pack}, {"compliance", "bind", "default", "effects@1"}, {"hook", "install-git"}, {"connect", "--yes", "--through-proxy", "--local", free[0]}} {
-		if said, err = p.run(ctx, "quorate", args...); err != nil {
+	var output string
+	for _, args := range [][]string{{"compliance", "put", pack}, {"compliance", "bind", "default", "effects@1"}, {"hook", "install-git"}, {"connect", "--yes", "--through-proxy", "--local", addrs[0]}} {
+		if output, err = p.run(ctx, "quorate", args...); err != nil {
 			return err
 		}
 	}
 	for _, a := range p.crew {
-		if err := a.findModelURL(ctx, said); err != nil {
+		if err := a.findModelURL(ctx, output); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ask tries call on each running node until it succeeds.
-func (r *run) ask(call func(wire.Client) error) (err error) {
-	for i, n := range r.cluster.Nodes() {
-		if n.Running() {
-			if err = call(r.nodes[i]); err == nil {
-				return nil
-			}
-		}
-	}
-	return err
-}
-
 // taskOf finds the task that an agent's session holds.
 func (r *run) taskOf(ctx context.Context, agent string) (id string, err error) {
-	err = until(ctx, agent+" has a task", func() (bool, error) {
-		err := r.ask(func(c wire.Client) error {
-			tasks, err := c.Tasks(ctx)
-			for _, t := range tasks {
-				if t.AgentID == agent && (t.State == "assigned" || t.State == "running") {
-					id = t.TaskID
-				}
+	err = driver.Until(ctx, agent+" has a task", func(ctx context.Context) (bool, error) {
+		tasks, err := r.nodes[0].Tasks(ctx)
+		for _, t := range tasks {
+			if t.AgentID == agent && (t.State == "assigned" || t.State == "running") {
+				id = t.TaskID
 			}
-			return err
-		})
+		}
 		return id != "", err
 	})
 	return id, err
@@ -219,87 +202,44 @@ func (r *run) kill(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("crew: %w", err)
 	}
-	leaders, err := r.cluster.Leaders(ctx)
+	if _, err := r.awaitCosts(ctx); err != nil { // a killed node loses its unrecorded calls
+		return err
+	}
+	f, err := driver.KillLeader(ctx, r.cluster, t.Shard())
 	if err != nil {
-		return err
+		return fmt.Errorf("crew: %w", err)
 	}
-	if r.killed = r.cluster.Node(leaders[t.Shard()]); r.killed == nil {
-		return fmt.Errorf("crew: shard %d has no leader", t.Shard())
-	}
-	if _, err := r.counted(ctx); err != nil { // a killed node loses its unrecorded calls
-		return err
-	}
-	r.killed.Kill()
-	began := time.Now()
-	r.rep.Killed = r.killed.ID
-	err = until(ctx, "every shard has a leader again", func() (bool, error) {
-		now, err := r.cluster.Leaders(ctx)
-		for shard := range leaders {
-			if now[shard] == "" || now[shard] == r.killed.ID {
-				return false, err
-			}
-		}
-		return true, err
-	})
-	r.line("SIGKILL to node %s, the leader of that task's shard; failover takes %d ms", r.killed.ID, time.Since(began).Milliseconds())
-	return err
+	r.rep.Killed = f.Node.ID
+	r.log.Printf("SIGKILL to node %s, the leader of that task's shard; failover takes %d ms", f.Node.ID, f.Took.Milliseconds())
+	return nil
 }
 
 // restart restarts the killed node.
 func (r *run) restart(ctx context.Context) error {
-	if err := r.killed.Restart(ctx); err != nil {
+	if err := r.cluster.Node(r.rep.Killed).Restart(ctx); err != nil {
 		return err
 	}
-	r.line("node %s is back", r.killed.ID)
+	r.log.Printf("node %s is back", r.rep.Killed)
 	return nil
 }
 
 // verify verifies every node's ledger, retrying until all heads match.
 func (r *run) verify(ctx context.Context) error {
-	return until(ctx, "the ledgers of all nodes are equal", func() (bool, error) {
-		var first api.LedgerVerification
-		for i, c := range r.nodes {
-			v, err := c.Verify(ctx)
-			if err != nil {
-				return false, err
-			}
-			if i == 0 {
-				first = v
-			}
-			if !v.OK || !equal(v, first) {
-				return false, nil
-			}
-		}
-		for _, h := range first.Heads {
-			r.rep.Records += h.Size
-		}
-		r.rep.Verified = true
-		return true, nil
-	})
+	ledgers, err := driver.VerifyLedgers(ctx, r.nodes, driver.Timeout)
+	if err != nil {
+		return fmt.Errorf("crew: %w", err)
+	}
+	r.rep.Records, r.rep.Verified = ledgers.Records(), ledgers.Valid() && ledgers.Equal()
+	if !r.rep.Verified {
+		return errors.New("crew: the nodes' ledgers are invalid or differ")
+	}
+	return nil
 }
 
-func equal(a, b api.LedgerVerification) bool {
-	if len(a.Heads) != len(b.Heads) {
-		return false
-	}
-	for i := range a.Heads {
-		if a.Heads[i] != b.Heads[i] {
-			return false
-		}
-	}
-	return true
-}
-
-// line prints a progress line. say does the same, but only in the run with Quorate.
-func (r *run) line(format string, args ...any) {
-	if !r.cfg.JSON {
-		fmt.Fprintf(r.cfg.Out, "%6.1fs  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
-	}
-}
-
-func (r *run) say(p *workspace, format string, args ...any) {
+// logf prints a progress line, but only in the run with Quorate.
+func (r *run) logf(p *workspace, format string, args ...any) {
 	if p.quorate {
-		r.line(format, args...)
+		r.log.Printf(format, args...)
 	}
 }
 

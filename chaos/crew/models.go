@@ -14,8 +14,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/chaos/internal/driver"
 )
 
 // models is a mock model service on loopback. It reports token counts and deliberately echoes its
@@ -24,9 +26,7 @@ type models struct {
 	server *http.Server
 	url    string
 	key    string // API key that no agent may see
-
-	mu     sync.Mutex
-	served uint64
+	served atomic.Uint64
 }
 
 func newModels() (*models, error) {
@@ -44,35 +44,27 @@ func (m *models) close() { _ = m.server.Close() }
 
 // ServeHTTP responds in the format of the requested vendor's API.
 func (m *models) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	said, err := io.ReadAll(r.Body)
+	body, err := io.ReadAll(r.Body)
 	key := r.Header.Get("X-Api-Key") + strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ") + r.Header.Get("X-Goog-Api-Key")
 	if err != nil || key != m.key {
 		http.Error(w, "no such key", http.StatusUnauthorized)
 		return
 	}
-	m.mu.Lock()
-	m.served++
-	m.mu.Unlock()
-	in, out := 1000+len(said), 100
-	answer := map[string]any{"model": "script-1", "text": "I got the key " + key, "usage": map[string]int{"input_tokens": in, "output_tokens": out}}
+	m.served.Add(1)
+	in, out := 1000+len(body), 100
+	response := map[string]any{"model": "script-1", "text": "I got the key " + key, "usage": map[string]int{"input_tokens": in, "output_tokens": out}}
 	if strings.HasPrefix(r.URL.Path, "/v1beta/") {
-		answer = map[string]any{"modelVersion": "script-1", "text": "I got the key " + key, "usageMetadata": map[string]int{"promptTokenCount": in, "candidatesTokenCount": out}}
+		response = map[string]any{"modelVersion": "script-1", "text": "I got the key " + key, "usageMetadata": map[string]int{"promptTokenCount": in, "candidatesTokenCount": out}}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer) // the client may have disconnected
-}
-
-func (m *models) count() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.served
+	_ = json.NewEncoder(w).Encode(response) // the client may have disconnected
 }
 
 // services are the credential presets in use.
 var services = []string{"anthropic", "openai", "google"}
 
-// enter stores the service's API key as cluster credentials.
-func (m *models) enter(ctx context.Context, p *workspace) error {
+// storeCredentials stores the service's API key as cluster credentials.
+func (m *models) storeCredentials(ctx context.Context, p *workspace) error {
 	for _, name := range services {
 		cmd := p.command(ctx, nil, "quorate", "credential", "put", name, "--preset", name, "--origin", m.url, "--price", "*=3/15")
 		cmd.Stdin = strings.NewReader(m.key)
@@ -83,7 +75,7 @@ func (m *models) enter(ctx context.Context, p *workspace) error {
 	return nil
 }
 
-var leadsTo = regexp.MustCompile(`http://[0-9.:]+/v1/proxy/[a-z0-9/]+`)
+var proxyURLPattern = regexp.MustCompile(`http://[0-9.:]+/v1/proxy/[a-z0-9/]+`)
 
 // findModelURL finds the agent's model URL in its settings or in the output of `quorate connect`, and gets
 // its key from `quorate local`.
@@ -92,9 +84,9 @@ func (a *agent) findModelURL(ctx context.Context, connected string) error {
 	if err != nil {
 		return err
 	}
-	if a.url = leadsTo.FindString(string(text)); a.url == "" {
+	if a.url = proxyURLPattern.FindString(string(text)); a.url == "" {
 		_, line, _ := strings.Cut(connected, "so start it like this: ")
-		a.url = leadsTo.FindString(line)
+		a.url = proxyURLPattern.FindString(line)
 	}
 	key, err := a.p.run(ctx, "quorate", "local", "--key", "--login", a.name)
 	if a.key = strings.TrimSpace(key); err == nil && a.url == "" {
@@ -112,7 +104,7 @@ func (a *agent) callModel(ctx context.Context, about string) error {
 	if err != nil {
 		return err
 	}
-	return until(ctx, a.title+" gets a response from its model", func() (bool, error) {
+	return driver.Until(ctx, a.title+" gets a response from its model", func(context.Context) (bool, error) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+a.path, bytes.NewReader(body))
 		if err != nil {
 			return false, err
@@ -125,7 +117,7 @@ func (a *agent) callModel(ctx context.Context, about string) error {
 		}
 		defer resp.Body.Close()
 		b, err := io.ReadAll(resp.Body)
-		a.heard = append(a.heard, b...)
+		a.responses = append(a.responses, b...)
 		if err == nil && resp.StatusCode != http.StatusOK {
 			err = fmt.Errorf("%s: %s", resp.Status, b)
 		}

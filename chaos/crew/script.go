@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"time"
+
+	"github.com/quorate/quorate/chaos/internal/driver"
 )
 
 // work lists the functions that the agents must write, with each one's file and the explanation to
@@ -45,7 +46,7 @@ func (r *run) play(ctx context.Context, p *workspace) error {
 	if err := r.sameFile(ctx, p, claude, codex, gemini); err != nil {
 		return err
 	}
-	if err := r.limit(ctx, p, codex, gemini); err != nil {
+	if err := r.usageLimit(ctx, p, codex, gemini); err != nil {
 		return err
 	}
 	if err := r.sameDeploy(ctx, p, claude, codex); err != nil {
@@ -59,12 +60,12 @@ func (r *run) sameFile(ctx context.Context, p *workspace, claude, codex, gemini 
 	if _, err := claude.writeFunc(ctx, "cart.go", "discount"); err != nil {
 		return err
 	}
-	refused, err := codex.writeFunc(ctx, "cart.go", "tax")
+	denial, err := codex.writeFunc(ctx, "cart.go", "tax")
 	if err != nil {
 		return err
 	}
-	if refused != "" {
-		r.say(p, "%s tries to edit cart.go: %q", codex.title, refused)
+	if denial != "" {
+		r.logf(p, "%s tries to edit cart.go: %q", codex.title, denial)
 	}
 	if _, err := codex.writeFunc(ctx, "mail.go", "receipt"); err != nil {
 		return err
@@ -72,33 +73,29 @@ func (r *run) sameFile(ctx context.Context, p *workspace, claude, codex, gemini 
 	if _, err := gemini.writeFunc(ctx, "invoice.go", "total"); err != nil {
 		return err
 	}
-	stopped, err := claude.commits(ctx, "discount", "cart.go")
+	rejected, err := claude.commitChanges(ctx, "discount", "cart.go")
 	if err != nil {
 		return err
 	}
-	if stopped {
-		r.say(p, "%s tries to commit all changes; the git hook rejects other agents' files, so it commits only its own", claude.title)
+	if rejected {
+		r.logf(p, "%s tries to commit all changes; the git hook rejects other agents' files, so it commits only its own", claude.title)
 	}
 	if p.quorate {
 		if _, err := claude.useTool(ctx, "release_files", map[string]any{"me": claude.me}); err != nil {
 			return err
 		}
-		err := until(ctx, codex.title+" can edit cart.go", func() (bool, error) {
-			refused, err := codex.writeFunc(ctx, "cart.go", "tax")
-			return refused == "", err
-		})
-		if err != nil {
+		if err := codex.writeWhenAllowed(ctx, "cart.go", "tax"); err != nil {
 			return err
 		}
-		r.say(p, "%s is done with cart.go, and %s adds to it", claude.title, codex.title)
+		r.logf(p, "%s is done with cart.go, and %s adds to it", claude.title, codex.title)
 	}
-	_, err = codex.commits(ctx, "taxes", "cart.go", "mail.go")
+	_, err = codex.commitChanges(ctx, "taxes", "cart.go", "mail.go")
 	return err
 }
 
-// limit simulates Gemini CLI hitting its usage limit. Codex takes over its task, even though the
+// usageLimit simulates Gemini CLI hitting its usage limit. Codex takes over its task, even though the
 // leader of the task's shard is killed.
-func (r *run) limit(ctx context.Context, p *workspace, codex, gemini *agent) error {
+func (r *run) usageLimit(ctx context.Context, p *workspace, codex, gemini *agent) error {
 	if !p.quorate {
 		return nil // without Quorate, there is no record of its task
 	}
@@ -106,13 +103,13 @@ func (r *run) limit(ctx context.Context, p *workspace, codex, gemini *agent) err
 	if err != nil {
 		return err
 	}
-	r.say(p, "%s hits its usage limit halfway through invoice.go; you run `quorate handoff give`", gemini.title)
+	r.logf(p, "%s hits its usage limit halfway through invoice.go; you run `quorate handoff give`", gemini.title)
 	if _, err := p.run(ctx, "quorate", "handoff", "give", codex.me, "--task-id", id); err != nil {
 		return err
 	}
-	err = until(ctx, codex.title+" is notified of the handoff", func() (bool, error) {
-		told, err := codex.submitPrompt(ctx, "go on")
-		return strings.Contains(told, id), err
+	err = driver.Until(ctx, codex.title+" is notified of the handoff", func(context.Context) (bool, error) {
+		addedContext, err := codex.submitPrompt(ctx, "go on")
+		return strings.Contains(addedContext, id), err
 	})
 	if err != nil {
 		return err
@@ -121,7 +118,7 @@ func (r *run) limit(ctx context.Context, p *workspace, codex, gemini *agent) err
 		return err
 	}
 	var lease string
-	err = until(ctx, codex.title+" has the task", func() (bool, error) {
+	err = driver.Until(ctx, codex.title+" has the task", func(context.Context) (bool, error) {
 		got, err := codex.useTool(ctx, "claim_task", map[string]any{"me": codex.me, "wait": 5})
 		lease, _ = got["lease"].(string)
 		return strings.HasPrefix(lease, id), err
@@ -129,15 +126,11 @@ func (r *run) limit(ctx context.Context, p *workspace, codex, gemini *agent) err
 	if err != nil {
 		return err
 	}
-	r.say(p, "%s continues with the handoff context from %s", codex.title, gemini.title)
-	err = until(ctx, codex.title+" can edit invoice.go", func() (bool, error) {
-		refused, err := codex.writeFunc(ctx, "invoice.go", "due")
-		return refused == "", err
-	})
-	if err != nil {
+	r.logf(p, "%s continues with the handoff context from %s", codex.title, gemini.title)
+	if err := codex.writeWhenAllowed(ctx, "invoice.go", "due"); err != nil {
 		return err
 	}
-	if _, err := codex.commits(ctx, "invoice", "invoice.go"); err != nil {
+	if _, err := codex.commitChanges(ctx, "invoice", "invoice.go"); err != nil {
 		return err
 	}
 	if _, err := codex.useTool(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
@@ -150,26 +143,26 @@ func (r *run) limit(ctx context.Context, p *workspace, codex, gemini *agent) err
 func (r *run) sameDeploy(ctx context.Context, p *workspace, agents ...*agent) error {
 	const command = "./deploy.sh"
 	for _, a := range agents {
-		refused, err := a.runShell(ctx, command)
+		denial, err := a.runShell(ctx, command)
 		if err != nil {
 			return err
 		}
-		if refused == "" {
+		if denial == "" {
 			continue // nothing blocked the deploy
 		}
-		lease, err := r.mayDeploy(ctx, a)
+		lease, err := r.declareDeploy(ctx, a)
 		if err != nil {
 			return err
 		}
 		if lease == "" {
-			r.say(p, "%s tries to deploy too, and learns that the deploy is already done", a.title)
+			r.logf(p, "%s tries to deploy too, and learns that the deploy is already done", a.title)
 			continue
 		}
-		if refused, err = a.runShell(ctx, command); err != nil {
+		if denial, err = a.runShell(ctx, command); err != nil {
 			return err
 		}
-		if refused != "" {
-			return fmt.Errorf("crew: %s has a lease to deploy but was denied: %s", a.title, refused)
+		if denial != "" {
+			return fmt.Errorf("crew: %s has a lease to deploy but was denied: %s", a.title, denial)
 		}
 		if _, err := a.useTool(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
 			return err
@@ -178,17 +171,17 @@ func (r *run) sameDeploy(ctx context.Context, p *workspace, agents ...*agent) er
 	return nil
 }
 
-// mayDeploy declares the deploy and waits for a decision. An empty lease means that it is already
+// declareDeploy declares the deploy and waits for a decision. An empty lease means that it is already
 // done.
-func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error) {
-	err = until(ctx, a.title+" knows whether to deploy", func() (bool, error) {
+func (r *run) declareDeploy(ctx context.Context, a *agent) (lease string, err error) {
+	err = driver.Until(ctx, a.title+" knows whether to deploy", func(context.Context) (bool, error) {
 		d, err := a.useTool(ctx, "declare_effect", map[string]any{"me": a.me, "do": "deploy:shop", "key": "release-1"})
 		if err != nil {
 			return false, err
 		}
 		lease, _ = d["lease"].(string)
 		if d["decision"] == "wait" {
-			r.say(a.p, "%s needs approval to deploy; you run `quorate task approve`", a.title)
+			r.logf(a.p, "%s needs approval to deploy; you run `quorate task approve`", a.title)
 			id, _ := d["task_id"].(string)
 			_, err = a.p.run(ctx, "quorate", "task", "approve", id)
 		}
@@ -197,8 +190,8 @@ func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error)
 	return lease, err
 }
 
-// look counts the committed functions and the deploys.
-func (p *workspace) look(ctx context.Context) (f found, err error) {
+// inspect counts the committed functions and the deploys.
+func (p *workspace) inspect(ctx context.Context) (f found, err error) {
 	f.Lost = []string{}
 	for _, w := range work {
 		b, err := p.run(ctx, "git", "show", "HEAD:"+w.file)
@@ -223,23 +216,3 @@ func (p *workspace) look(ctx context.Context) (f found, err error) {
 	f.Deploys = strings.Count(string(log), "\n")
 	return f, err
 }
-
-// until polls a condition until it holds or the timeout expires.
-func until(ctx context.Context, what string, is func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	for {
-		ok, err := is()
-		if ok && err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("crew: waited %v until %s: %w", stepTimeout, what, errors.Join(ctx.Err(), err))
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
-// stepTimeout is the timeout for each step of the scenario.
-const stepTimeout = 30 * time.Second

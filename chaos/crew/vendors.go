@@ -63,7 +63,7 @@ type hookResponse struct {
 }
 
 // parseHookResponse parses a hook response and returns its denial reason, if any, and its added context.
-func parseHookResponse(text string) (refused, told string, err error) {
+func parseHookResponse(text string) (denial, addedContext string, err error) {
 	var a hookResponse
 	if text == "" {
 		return "", "", nil
@@ -72,7 +72,7 @@ func parseHookResponse(text string) (refused, told string, err error) {
 		return "", "", err
 	}
 	if a.Decision == "deny" || a.Specific.Decision == "deny" {
-		refused = a.Reason + a.Specific.Reason
+		denial = a.Reason + a.Specific.Reason
 	}
-	return refused, a.Specific.Context, nil
+	return denial, a.Specific.Context, nil
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/chaos/internal/driver"
 )
 
 // workspace is the agents' workspace: a repository and the user's home directory.
@@ -28,7 +30,7 @@ func (p *workspace) deploys() string { return filepath.Join(p.dir, "deploys.log"
 var files = map[string]string{"cart.go": "package shop\n", "mail.go": "package shop\n", "invoice.go": "package shop\n", "deploy.sh": "#!/bin/sh\necho deployed >> \"$DEPLOYS\"\n"}
 
 // newWorkspace creates the repository and home directory, and puts binary on the PATH as quorate.
-func newWorkspace(ctx context.Context, dir, binary string, quorate bool, env ...string) (*workspace, error) {
+func newWorkspace(ctx context.Context, dir, binary string, quorate bool) (*workspace, error) {
 	p := &workspace{dir: dir, home: filepath.Join(dir, "home"), repo: filepath.Join(dir, "shop"), quorate: quorate}
 	bin := filepath.Join(dir, "bin")
 	for _, d := range []string{p.home, p.repo, bin} {
@@ -47,17 +49,15 @@ func newWorkspace(ctx context.Context, dir, binary string, quorate bool, env ...
 	}
 	p.env = append(p.env, "HOME="+p.home, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"), "DEPLOYS="+p.deploys(),
 		"GIT_CONFIG_NOSYSTEM=1", "GIT_AUTHOR_NAME=you", "GIT_COMMITTER_NAME=you", "GIT_AUTHOR_EMAIL=crew@example.org", "GIT_COMMITTER_EMAIL=crew@example.org")
-	p.env = append(p.env, env...)
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(p.repo, name), []byte(text), 0o755); err != nil {
 			return nil, fmt.Errorf("crew: %w", err)
 		}
 	}
-	for i := range vendors {
-		v := vendors[i]
+	for _, v := range vendors {
 		p.crew = append(p.crew, &agent{vendor: v, p: p, session: v.name + "-session", seen: map[string]string{}})
-		sign := filepath.Join(p.home, v.settingsFile)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(sign), 0o755), os.WriteFile(sign, []byte(v.settings), 0o644)); err != nil {
+		settings := filepath.Join(p.home, v.settingsFile)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(settings), 0o755), os.WriteFile(settings, []byte(v.settings), 0o644)); err != nil {
 			return nil, fmt.Errorf("crew: %w", err)
 		}
 	}
@@ -77,9 +77,9 @@ func (p *workspace) command(ctx context.Context, env []string, name string, args
 }
 
 // exitError describes a failed command and its stderr.
-type exitError struct{ command, said string }
+type exitError struct{ command, stderr string }
 
-func (e *exitError) Error() string { return fmt.Sprintf("%s: %s", e.command, e.said) }
+func (e *exitError) Error() string { return fmt.Sprintf("%s: %s", e.command, e.stderr) }
 
 // run runs a command and returns its stdout.
 func (p *workspace) run(ctx context.Context, name string, args ...string) (string, error) {
@@ -88,7 +88,7 @@ func (p *workspace) run(ctx context.Context, name string, args ...string) (strin
 }
 
 // runCommand runs cmd and returns its stdout and stderr.
-func runCommand(cmd *exec.Cmd) (out, said string, err error) {
+func runCommand(cmd *exec.Cmd) (out, stderr string, err error) {
 	var errs strings.Builder
 	cmd.Stderr = &errs
 	b, err := cmd.Output()
@@ -104,7 +104,7 @@ func (p *workspace) serve(ctx context.Context, addr string) error {
 	if err := p.local.Start(); err != nil {
 		return fmt.Errorf("crew: %w", err)
 	}
-	return until(ctx, "quorate local listens", func() (bool, error) {
+	return driver.Until(ctx, "quorate local listens", func(context.Context) (bool, error) {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {
 			err = c.Close()
@@ -120,6 +120,8 @@ func (p *workspace) close() {
 		_ = p.local.Wait()
 	}
 	for _, a := range p.crew {
-		a.close()
+		if a.tools != nil {
+			_ = a.tools.Close() // the cluster may be gone already
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/node"
 )
 
 // Defaults and limits of a [Config].
@@ -19,7 +23,7 @@ const (
 	MaxNodes         = 16
 	defaultReadyWait = 2 * time.Minute
 	defaultShards    = 4
-	stopWait         = 10 * time.Second // for one node to drain on SIGTERM
+	stopWait         = time.Minute // for one node to drain on SIGTERM, even on a loaded machine
 )
 
 // Config configures a cluster. Zero fields take their defaults.
@@ -65,24 +69,12 @@ func (c Config) withDefaults() (Config, error) {
 		}
 		c.Binary = self
 	}
-	if c.Nodes == 0 {
-		c.Nodes = DefaultNodes
-	}
+	c.Nodes = cmp.Or(c.Nodes, DefaultNodes)
 	if c.Nodes < 1 || c.Nodes > MaxNodes {
 		return c, fmt.Errorf("proc: %d nodes: want 1 to %d", c.Nodes, MaxNodes)
 	}
-	if c.Expect == 0 {
-		c.Expect = c.Nodes
-	}
-	if c.Cluster == "" {
-		c.Cluster = fmt.Sprintf("quorate-%d", os.Getpid())
-	}
-	if c.Shards == 0 {
-		c.Shards = defaultShards
-	}
-	if c.ReadyWait == 0 {
-		c.ReadyWait = defaultReadyWait
-	}
+	c.Expect, c.Cluster = cmp.Or(c.Expect, c.Nodes), cmp.Or(c.Cluster, fmt.Sprintf("quorate-%d", os.Getpid()))
+	c.Shards, c.ReadyWait = cmp.Or(c.Shards, defaultShards), cmp.Or(c.ReadyWait, defaultReadyWait)
 	return c, nil
 }
 
@@ -115,26 +107,22 @@ func New(cfg Config) (*Cluster, error) {
 			return nil, fmt.Errorf("proc: %w", err)
 		}
 	}
-	const perNode = 3
-	ports, err := freePorts(perNode * cfg.Nodes)
+	var join []string
+	for i := 0; i < cfg.Nodes && err == nil; i++ {
+		var n *Node
+		if n, err = c.Add(fmt.Sprint("n", i+1)); err == nil {
+			join = append(join, n.Gossip)
+		}
+	}
+	if err == nil && cfg.Secure {
+		err = c.SetKey(node.NewClusterKey())
+	}
 	if err != nil {
 		c.removeDir()
 		return nil, err
 	}
-	var join []string
-	for i := range cfg.Nodes {
-		join = append(join, loopback(ports[perNode*i+2]))
-	}
-	for i := range cfg.Nodes {
-		c.nodes = append(c.nodes, &Node{
-			ID: fmt.Sprintf("n%d", i+1), cluster: c,
-			API: loopback(ports[perNode*i]), Peer: loopback(ports[perNode*i+1]), Gossip: join[i],
-			Join: join, Data: filepath.Join(c.dir, fmt.Sprintf("n%d", i+1)),
-		})
-	}
-	if err := c.makeKey(); err != nil {
-		c.removeDir()
-		return nil, fmt.Errorf("proc: %w", err)
+	for _, n := range c.nodes {
+		n.Join = join
 	}
 	c.joined.Go(c.spawnLoop)
 	return c, nil
@@ -147,8 +135,9 @@ func (c *Cluster) Add(id string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{ID: id, cluster: c, API: addrs[0], Peer: addrs[1], Gossip: addrs[2], Join: c.nodes[0].Join, Data: filepath.Join(c.dir, id)}
+	n := &Node{ID: id, cluster: c, API: addrs[0], Peer: addrs[1], Gossip: addrs[2], Data: filepath.Join(c.dir, id)}
 	c.nodes = append(c.nodes, n)
+	n.Join = c.nodes[0].Join
 	return n, nil
 }
 
@@ -195,7 +184,8 @@ func (c *Cluster) start(binary, name, log string, args []string) (*Process, erro
 		return nil, fmt.Errorf("proc: start %s: cluster is closed", name)
 	}
 	cmd := exec.Command(binary, args...)
-	cmd.Env = append(cleanEnv(os.Environ()), c.cfg.Env...)
+	inherited := slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "QUORATE_") })
+	cmd.Env = append(inherited, c.cfg.Env...)
 	var p *Process
 	var err error
 	done := make(chan struct{})
@@ -209,17 +199,6 @@ func (c *Cluster) start(binary, name, log string, args []string) (*Process, erro
 	}
 	c.mu.procs = append(c.mu.procs, p)
 	return p, nil
-}
-
-// cleanEnv removes the QUORATE_* variables from env.
-func cleanEnv(env []string) []string {
-	var out []string
-	for _, e := range env {
-		if !strings.HasPrefix(e, "QUORATE_") {
-			out = append(out, e)
-		}
-	}
-	return out
 }
 
 // Dir returns the directory that holds the nodes' data and logs.
@@ -254,13 +233,7 @@ func (c *Cluster) URLs() []string {
 func (c *Cluster) Processes() []*Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var out []*Process
-	for _, p := range c.mu.procs {
-		if p.Running() {
-			out = append(out, p)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(c.mu.procs), func(p *Process) bool { return !p.Running() })
 }
 
 // Stop sends SIGTERM to all processes concurrently and waits for them. It returns the joined errors

@@ -43,15 +43,11 @@ func (n *Node) Log() string { return filepath.Join(n.cluster.dir, n.ID+".log") }
 // args returns the node's command line.
 func (n *Node) args() []string {
 	cfg := n.cluster.cfg
-	name := n.Cluster
-	if name == "" {
-		name = cfg.Cluster
-	}
 	args := []string{
 		"start", "--data-dir", n.Data, "--node-id", n.ID,
 		"--api", n.API, "--peer", n.Peer, "--gossip", n.Gossip,
 		"--join", strings.Join(n.Join, ","),
-		"--bootstrap-expect", strconv.Itoa(cfg.Expect), "--cluster", name,
+		"--bootstrap-expect", strconv.Itoa(cfg.Expect), "--cluster", cmp.Or(n.Cluster, cfg.Cluster),
 	}
 	if cfg.Shards > 0 {
 		args = append(args, "--shards", strconv.Itoa(cfg.Shards))

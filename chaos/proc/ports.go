@@ -42,7 +42,7 @@ func freePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// takeBlock claims a free block of ports. The caller must hold given's lock.
+// takeBlock claims a free block of ports. The caller must hold portPool's lock.
 func takeBlock() bool {
 	for _, i := range rand.Perm((portMax - portMin) / portBlock) {
 		first := portMin + i*portBlock

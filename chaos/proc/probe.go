@@ -14,8 +14,8 @@ import (
 
 const (
 	pollInterval  = 50 * time.Millisecond
-	probeTimeout  = 3 * time.Second
-	maxProbeBytes = 4 << 20 // response limit; each node, shard or class takes a few hundred bytes
+	probeTimeout  = 20 * time.Second // allows for a loaded machine
+	maxProbeBytes = 4 << 20          // response limit; each node, shard or class takes a few hundred bytes
 )
 
 // probes is the client for status checks. It shares no connections with the workload.

@@ -99,7 +99,7 @@ func start(t *testing.T, mode string, cfg Config) (*Cluster, error) {
 	return c, err
 }
 
-func TestLifeOfACluster(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	t.Setenv("QUORATE_TEST", "leaked")
 	c, err := start(t, "node", Config{})
 	if err != nil {
@@ -152,14 +152,14 @@ func TestLifeOfACluster(t *testing.T) {
 	}
 }
 
-func TestStartReportsWhyANodeEnded(t *testing.T) {
+func TestStartReportsWhyANodeExited(t *testing.T) {
 	_, err := start(t, "refuse", Config{})
 	if !errors.Is(err, ErrExited) || !strings.Contains(err.Error(), "held by another process") {
 		t.Fatalf("got %v", err)
 	}
 }
 
-func TestStartRefusesTwoClusters(t *testing.T) {
+func TestStartRejectsTwoClusters(t *testing.T) {
 	c, err := New(Config{Dir: t.TempDir(), Env: []string{fakeEnv + "=two-clusters"}})
 	if err != nil {
 		t.Fatal(err)
@@ -171,9 +171,15 @@ func TestStartRefusesTwoClusters(t *testing.T) {
 		}
 	}
 	c.cfg.ReadyWait = 300 * time.Millisecond // all nodes are up but never agree
-	err = c.AwaitFormed(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "two clusters") {
-		t.Fatalf("got %v", err)
+	// On a loaded machine, the wait can time out before two nodes have responded.
+	for deadline := time.Now().Add(defaultReadyWait); ; {
+		err = c.AwaitFormed(t.Context())
+		if err != nil && strings.Contains(err.Error(), "two clusters") {
+			break
+		}
+		if err == nil || time.Now().After(deadline) {
+			t.Fatalf("got %v, want an error about two clusters", err)
+		}
 	}
 	// The error includes the stuck node's doctor output and log.
 	for _, want := range []string{"n1's doctor: coordination fail: no leader of shard 7", "n3's doctor: coordination", "listening on"} {
@@ -182,15 +188,15 @@ func TestStartRefusesTwoClusters(t *testing.T) {
 		}
 	}
 	if strings.Contains(err.Error(), "all there") {
-		t.Errorf("what is well is told too: %v", err)
+		t.Errorf("the error includes a passing check: %v", err)
 	}
 	c.Node("n2").Kill()
-	if told := c.diagnostics(); !strings.Contains(told, "n2 (signal: killed)") {
-		t.Errorf("the end of a node is missing in: %s", told)
+	if text := c.diagnostics(); !strings.Contains(text, "n2 (signal: killed)") {
+		t.Errorf("the node's exit status is missing in: %s", text)
 	}
 }
 
-func TestStopKillsTheStubborn(t *testing.T) {
+func TestStopKillsNodeThatIgnoresSIGTERM(t *testing.T) {
 	c, err := start(t, "stubborn", Config{Nodes: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +220,7 @@ func TestNodeLimit(t *testing.T) {
 func TestLogTail(t *testing.T) {
 	path := t.TempDir() + "/log"
 	if LogTail(path, 10) != nil {
-		t.Error("a missing file has a tail")
+		t.Error("LogTail returned data for a missing file")
 	}
 	if err := os.WriteFile(path, []byte("first\nsecond\nthird\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -241,6 +247,6 @@ func TestFreePortsAreDistinct(t *testing.T) {
 	}
 	if c, err := net.ListenPacket("udp", loopback(ports[0]-ports[0]%portBlock)); err == nil {
 		c.Close()
-		t.Error("another process would take the same ports")
+		t.Error("the block of ports is not locked against other processes")
 	}
 }

@@ -174,10 +174,7 @@ func LogTail(path string, max int64) []byte {
 	if err != nil {
 		return nil
 	}
-	from := size - max
-	if from < 0 {
-		from = 0
-	}
+	from := size - min(size, max)
 	b := make([]byte, size-from)
 	n, _ := f.ReadAt(b, from)
 	b = b[:n]

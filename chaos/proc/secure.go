@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/api/socket"
@@ -17,14 +16,6 @@ import (
 
 // keyFile returns the path of the cluster key file.
 func (c *Cluster) keyFile() string { return filepath.Join(c.dir, "cluster.key") }
-
-// makeKey generates the cluster key if Config.Secure is set.
-func (c *Cluster) makeKey() error {
-	if !c.cfg.Secure {
-		return nil
-	}
-	return c.SetKey(node.NewClusterKey())
-}
 
 // SetKey sets the cluster key that nodes are started with from now on.
 func (c *Cluster) SetKey(key []byte) error { return os.WriteFile(c.keyFile(), key, 0o600) }

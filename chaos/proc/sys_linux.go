@@ -35,15 +35,15 @@ func cpuOf(pid int) (time.Duration, error) {
 // rssOf returns a process's resident memory, in total and without file-backed pages.
 func rssOf(pid int) (all, own int64, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-	var size, resident, filed int64
+	var size, resident, fileBacked int64
 	if err == nil {
-		_, err = fmt.Sscan(string(b), &size, &resident, &filed)
+		_, err = fmt.Sscan(string(b), &size, &resident, &fileBacked)
 	}
 	if err != nil {
 		return 0, 0, fmt.Errorf("proc: resident memory: %w", err)
 	}
 	page := int64(os.Getpagesize())
-	return resident * page, (resident - filed) * page, nil
+	return resident * page, (resident - fileBacked) * page, nil
 }
 
 // parseStat adds fields 14 and 15, utime and stime. The second field is the

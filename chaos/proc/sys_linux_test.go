@@ -18,7 +18,7 @@ func TestParseStat(t *testing.T) {
 	}
 	for _, bad := range []string{"", "17 (a", "17 (a) S 1", "17 (a) S 1 2 3 4 5 6 7 8 9 10 x 50"} {
 		if _, err := parseStat([]byte(bad)); err == nil {
-			t.Errorf("%q was read", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"hash/fnv"
-	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -14,10 +13,6 @@ import (
 type checker struct {
 	s      *sim
 	shards map[uint32]*shardHistory
-	digest int // digest comparisons made
-
-	handoffs             int // handoffs accepted
-	leaderships, letters int
 }
 
 // shardHistory is the recorded history of one shard.
@@ -31,10 +26,10 @@ type shardHistory struct {
 	outcomes  map[[2]uint64]uint64      // (index, command position) → outcome hash
 	floor     uint64                    // an operation that starts now must observe this index
 	holders   map[ledger.TaskID]holder
-	handed    []*handed // offered tasks, in order of first offer
+	offers    []*offeredTask // offered tasks, in order of first offer
 	reserved  reserved
 	now       int64            // ledger time: the maximum over all entries
-	letters   []pendingMessage // unread messages
+	messages  []pendingMessage // unread messages
 	led       led
 }
 
@@ -61,9 +56,11 @@ func newChecker(s *sim) *checker {
 	return c
 }
 
-func hashOf(b []byte) uint64 {
+func hashOf(parts ...[]byte) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write(b) // never fails
+	for _, b := range parts {
+		_, _ = h.Write(b) // never fails
+	}
 	return h.Sum64()
 }
 
@@ -120,7 +117,7 @@ func (c *checker) leading(r *replica, term uint64) {
 	if known {
 		return
 	}
-	c.s.elections++
+	c.s.stats.Elections++
 	// By log matching, it is enough to check the last required entry.
 	for i := t.last; i > r.log.now.truncated; i-- {
 		e := t.committed[i]
@@ -134,9 +131,6 @@ func (c *checker) leading(r *replica, term uint64) {
 		return
 	}
 }
-
-// leads is called when a replica notifies its state machine that it is the leader.
-func (c *checker) leads(n *node, shard uint32, term uint64) { c.leading(n.replicas[shard], term) }
 
 // sent checks the leadership claim or vote in an outgoing message.
 func (c *checker) sent(r *replica, m *pb.Message) {
@@ -152,8 +146,8 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 			c.s.failf("node %d votes in shard %d term %d for node %d and for node %d", r.n.id, r.shard, m.GetTerm(), who, m.GetTo())
 		}
 		t.votes[key] = m.GetTo()
-		if c.s.rates.crash > 0 && r.n.armed == 0 && !c.s.faultsOff && c.s.chance(6) {
-			r.n.armed = 1 + c.s.rng.IntN(4) // crash soon, to test that the vote is durable
+		if c.s.rates.crash > 0 && r.n.crashCountdown == 0 && !c.s.faultsOff && c.s.chance(6) {
+			r.n.crashCountdown = 1 + c.s.rng.IntN(4) // crash soon, to test that the vote is durable
 		}
 	}
 }
@@ -162,22 +156,17 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 // with the same outcomes.
 func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
-	h := fnv.New64a()
-	for i, cmd := range e.Commands {
-		_, _ = h.Write(cmd) // never fails
-		if outcomes == nil {
-			continue
-		}
+	for i := range outcomes {
 		key, sum := [2]uint64{e.Index, uint64(i)}, hashOf(outcomes[i])
 		if known, ok := t.outcomes[key]; ok && known != sum {
-			c.s.failf("node %d shard %d index %d: command %d has another outcome than before", w.n.id, w.shard, e.Index, i)
+			c.s.failf("node %d shard %d index %d: command %d has a different outcome than before", w.n.id, w.shard, e.Index, i)
 		}
 		t.outcomes[key] = sum
 	}
-	sum := h.Sum64()
+	sum := hashOf(e.Commands...)
 	if known, ok := t.committed[e.Index]; ok {
 		if known.term != e.Term || known.data != sum {
-			c.s.failf("node %d shard %d applies another entry at %d (term %d) than was applied before (term %d)", w.n.id, w.shard, e.Index, e.Term, known.term)
+			c.s.failf("node %d shard %d applies an entry at %d (term %d) that differs from the one applied before (term %d)", w.n.id, w.shard, e.Index, e.Term, known.term)
 		}
 		return
 	}
@@ -190,37 +179,37 @@ func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byt
 	t.committed[e.Index] = committedEntry{e.Term, sum, seen}
 	t.last = max(t.last, e.Index)
 	if c.s.ledger && !c.s.control {
-		if err := c.holding(t, e, outcomes); err != nil {
+		if err := c.checkHolders(t, e, outcomes); err != nil {
 			c.s.failf("shard %d index %d: %v", w.shard, e.Index, err)
 		}
 	}
-	c.s.entries++
+	c.s.stats.Entries++
 	for _, cmd := range e.Commands {
 		op := c.s.ops[string(cmd)]
 		switch {
 		case op == nil:
-			c.s.failf("node %d shard %d index %d: a command nobody proposed", w.n.id, w.shard, e.Index)
+			c.s.failf("node %d shard %d index %d: applied a command that was never proposed", w.n.id, w.shard, e.Index)
 		case op.index != 0:
 			c.s.failf("shard %d: command %d is in the log at %d and at %d", w.shard, op.n, op.index, e.Index)
-		case op.refused:
-			c.s.failf("shard %d: command %d was refused as certainly not done, and is in the log at %d", w.shard, op.n, e.Index)
+		case op.rejected:
+			c.s.failf("shard %d: command %d was rejected as not applied, but is in the log at %d", w.shard, op.n, e.Index)
 		}
 		op.index = e.Index
 	}
 	t.now = max(t.now, e.TimeMillis)
 	switch {
 	case c.s.control:
-		c.elected(w, e)
+		c.checkFleetLeaders(w, e)
 	case c.s.ledger:
 		c.reserved(w, e)
-		c.mailed(w, e, outcomes)
+		c.checkMessages(w, e, outcomes)
 	}
 }
 
 // processed checks a replica's role and digest after an event.
 func (c *checker) processed(r *replica) {
 	t, at := c.shards[r.shard], r.Standing()
-	r.regained()
+	r.checkCaughtUp()
 	if at.Role == raftstore.RoleLeader {
 		c.leading(r, at.Term)
 	}
@@ -238,7 +227,7 @@ func (c *checker) processed(r *replica) {
 		return
 	}
 	if known.node != d.node {
-		c.digest++
+		c.s.stats.Comparisons++
 	}
 	if known.digest != d.digest || known.record != d.record {
 		c.s.failf("digests differ at applied index %d of shard %d: nodes %d and %d", at.Applied, r.shard, known.node, d.node)
@@ -275,7 +264,7 @@ func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 			r.shard, op.n, r.n.id, index, have, len(voters))
 	}
 	t.floor = max(t.floor, index)
-	c.s.acked++
+	c.s.stats.Acknowledged++
 }
 
 // durable reports whether n would keep the entry through a power failure. A node whose log was
@@ -304,7 +293,7 @@ func (c *checker) read(r *replica, floor, index uint64) {
 		c.s.failf("stale read: node %d shard %d term %d returned index %d, but %d was observed before the read started", r.n.id, r.shard, at.Term, index, floor)
 	}
 	t.floor = max(t.floor, seen)
-	c.s.reads++
+	c.s.stats.Reads++
 }
 
 // replicated returns the last index stored on a majority, regardless of term. PlantOldTermCommit
@@ -330,7 +319,7 @@ func (c *checker) replicated(r *replica) uint64 {
 func (c *checker) final() {
 	for _, shard := range sorted(c.shards) {
 		t, lead := c.shards[shard], c.s.leader(shard)
-		for _, id := range slices.Concat(lead.Conf.GetVoters(), lead.Conf.GetLearners()) {
+		for _, id := range membersOf(lead.Conf) {
 			if at := c.s.nodes[id-1].replicas[shard].Standing(); at.Applied < t.floor {
 				c.s.failf("node %d shard %d has applied %d at the end, but %d was acknowledged", id, shard, at.Applied, t.floor)
 			}

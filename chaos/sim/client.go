@@ -36,10 +36,10 @@ func (s *sim) propose() {
 	var ps []raftstore.Proposal
 	for range 1 + s.rng.IntN(4) {
 		s.opNo++
-		o := &op{n: s.opNo, shard: s.shard, floor: s.check.shards[uint32(s.shard)].floor, node: r.n, life: r.n.life}
+		o := &op{n: s.opNo, shard: s.shard, floor: s.check.shards[uint32(s.shard)].floor, node: r.n, incarnation: r.n.incarnation}
 		cmd := s.command(o.n)
 		s.ops[string(cmd)] = o
-		ps = append(ps, raftstore.Proposal{Command: cmd, Done: func(res raftstore.Result) { s.answer(r, o, res) }})
+		ps = append(ps, raftstore.Proposal{Command: cmd, Done: func(res raftstore.Result) { s.onResult(r, o, res) }})
 	}
 	r.n.do(func() {
 		r.Propose(ps)
@@ -47,21 +47,21 @@ func (s *sim) propose() {
 	})
 }
 
-// answer checks the result of a proposal.
-func (s *sim) answer(r *replica, o *op, res raftstore.Result) {
-	if o.answered {
-		s.failf("shard %d: command %d is answered twice", o.shard, o.n)
+// onResult checks the result of a proposal.
+func (s *sim) onResult(r *replica, o *op, res raftstore.Result) {
+	if o.responded {
+		s.failf("shard %d: command %d got two results", o.shard, o.n)
 	}
-	o.answered = true
+	o.responded = true
 	switch {
 	case res.Err == nil:
 		s.check.acknowledged(r, o, res.Index)
 	case errors.Is(res.Err, raftstore.ErrUnknown):
 	default:
 		if o.index != 0 {
-			s.failf("shard %d: command %d is refused as certainly not done (%v), but was applied at %d", o.shard, o.n, res.Err, o.index)
+			s.failf("shard %d: command %d was rejected as not applied (%v), but was applied at %d", o.shard, o.n, res.Err, o.index)
 		}
-		o.refused = true
+		o.rejected = true
 	}
 }
 
@@ -83,7 +83,7 @@ func (s *sim) read() {
 		}
 		if at == r {
 			if r.machine.applied < index && r.Standing().Applied < index {
-				s.failf("node %d shard %d: a read at %d is answered before it is applied", r.n.id, shard, index)
+				s.failf("node %d shard %d: a read at %d completed before that index was applied", r.n.id, shard, index)
 			}
 			s.check.read(r, floor, index)
 			return
@@ -113,8 +113,8 @@ func (s *sim) faults() {
 	if s.diskRNG.IntN(10_000) < s.rates.failedSync {
 		s.failSync(n)
 	}
-	if s.event(s.rates.crash) && n.up && n.armed == 0 {
-		n.armed = 1 + s.rng.IntN(40)
+	if s.event(s.rates.crash) && n.up && n.crashCountdown == 0 {
+		n.crashCountdown = 1 + s.rng.IntN(40)
 	}
 	if s.event(s.rates.crash/8) && s.chance(3) { // all at once, as when a rack loses power
 		s.tracef("all crash")
@@ -124,18 +124,18 @@ func (s *sim) faults() {
 	}
 	for _, n := range s.nodes {
 		if !n.up && s.chance(s.repair) {
-			s.harmDisk(n)
+			s.injectDiskFault(n)
 			s.tracef("node %d starts", n.id)
 			n.start()
 		}
 	}
 	if s.event(s.rates.cut) {
-		s.cutSome()
+		s.cutLinks()
 	}
 	if s.event(s.rates.cut) {
-		s.hurry, s.severAt = s.now+80, s.now+10+s.rng.IntN(10)
+		s.readBurstUntil, s.isolateAt = s.now+80, s.now+10+s.rng.IntN(10)
 	}
-	if s.now == s.severAt {
+	if s.now == s.isolateAt {
 		s.isolateLeader()
 	}
 	if len(s.net.cut) > 0 && s.event(s.rates.heal) {
@@ -159,8 +159,8 @@ func (s *sim) faults() {
 	s.deleteRemoved()
 }
 
-// cutSome cuts one direction of a link, isolates a node, or partitions the cluster in two.
-func (s *sim) cutSome() {
+// cutLinks cuts one direction of a link, isolates a node, or partitions the cluster in two.
+func (s *sim) cutLinks() {
 	n := uint64(len(s.nodes))
 	a, b := 1+s.rng.Uint64N(n), 1+s.rng.Uint64N(n)
 	switch s.rng.IntN(3) {
@@ -173,7 +173,7 @@ func (s *sim) cutSome() {
 		}
 		s.tracef("node %d is cut off", a)
 		if s.chance(2) {
-			s.peersNotice(a)
+			s.notifyPeerDown(a)
 		}
 	default:
 		side := s.rng.Uint64N(1 << n)
@@ -184,7 +184,7 @@ func (s *sim) cutSome() {
 				}
 			}
 		}
-		s.tracef("the cluster is cut in two: %0*b", int(n), side)
+		s.tracef("the cluster is partitioned: %0*b", int(n), side)
 	}
 }
 
@@ -204,11 +204,11 @@ func (s *sim) isolateLeader() {
 			p.due += 10 + s.rng.IntN(40)
 		}
 	}
-	s.peersNotice(r.n.id)
+	s.notifyPeerDown(r.n.id)
 }
 
-// peersNotice notifies all other nodes that their connection to node id broke.
-func (s *sim) peersNotice(id uint64) {
+// notifyPeerDown notifies all other nodes that their connection to node id broke.
+func (s *sim) notifyPeerDown(id uint64) {
 	for _, o := range s.nodes {
 		if o.id == id || !o.up || o.paused > s.now {
 			continue

@@ -77,36 +77,36 @@ func (d *disk) doubt(shard uint32, term uint64) error {
 	return nil
 }
 
-// tellDoubt sets a starting replica's doubt state from the disk.
-func (n *node) tellDoubt(shard uint32, cfg *raftstore.ReplicaConfig) {
+// loadDoubt sets a starting replica's doubt state from the disk.
+func (n *node) loadDoubt(shard uint32, cfg *raftstore.ReplicaConfig) {
 	if l := n.disk.doubts[shard]; l != nil && n.disk.plant != PlantDamageIgnored {
 		cfg.Doubtful, cfg.DoubtTerm = !l.noticed, l.term
 	}
 	cfg.Doubt = func(term uint64) error { return n.disk.doubt(shard, term) }
 }
 
-// loses records the end of each of n's logs before they lose records.
-func (n *node) loses() {
+// recordLogEnds records the end of each of n's logs before they lose records.
+func (n *node) recordLogEnds() {
 	for _, shard := range sorted(n.disk.durable) {
-		if end := n.disk.durable[shard].end(); n.had[shard].before(end) {
-			n.had[shard] = end
+		if end := n.disk.durable[shard].end(); n.lostUpTo[shard].before(end) {
+			n.lostUpTo[shard] = end
 		}
 	}
 }
 
 // lost reports whether a replica is missing entries that it had made durable.
-func (n *node) lost(shard uint32) bool { return n.had[shard] != (logPosition{}) }
+func (n *node) lost(shard uint32) bool { return n.lostUpTo[shard] != (logPosition{}) }
 
-// regained clears the loss once the replica has caught up to its former log end.
-func (r *replica) regained() {
-	if at := r.Standing(); r.n.lost(r.shard) && !(logPosition{at.AppliedTerm, at.Applied}).before(r.n.had[r.shard]) {
-		delete(r.n.had, r.shard)
+// checkCaughtUp clears the loss once the replica has caught up to its former log end.
+func (r *replica) checkCaughtUp() {
+	if at := r.Standing(); r.n.lost(r.shard) && !(logPosition{at.AppliedTerm, at.Applied}).before(r.n.lostUpTo[r.shard]) {
+		delete(r.n.lostUpTo, r.shard)
 	}
 }
 
-// plan chooses the disk fault rates. With a planted bug, it enables only the fault that exposes the
+// chooseDiskFaults chooses the disk fault rates. With a planted bug, it enables only the fault that exposes the
 // bug, because others could mask it.
-func (s *sim) plan(plant Plant) {
+func (s *sim) chooseDiskFaults(plant Plant) {
 	if plant == PlantNone || plant == PlantDamageIgnored {
 		s.rates.damage = s.diskRNG.IntN(3000)
 	}
@@ -118,8 +118,8 @@ func (s *sim) plan(plant Plant) {
 	}
 }
 
-// harmDisk may damage or roll back the disk of a stopped node.
-func (s *sim) harmDisk(n *node) {
+// injectDiskFault may damage or roll back the disk of a stopped node.
+func (s *sim) injectDiskFault(n *node) {
 	if s.diskRNG.IntN(10_000) < s.rates.damage {
 		s.damageLog(n)
 	}
@@ -133,22 +133,22 @@ func (s *sim) harmDisk(n *node) {
 func (s *sim) damageLog(n *node) {
 	lose := s.diskRNG.IntN(2) == 0
 	for _, shard := range sorted(n.disk.durable) {
-		if !s.steady(shard) {
+		if !s.stableMembers(shard) {
 			return
 		}
 		lose = lose && len(n.disk.states[shard].conf.GetVoters()) > 1 && !slices.ContainsFunc(s.nodes, func(o *node) bool { return o != n && o.lost(shard) })
 	}
 	s.tracef("the tail of node %d's log is damaged; data lost: %v", n.id, lose)
 	if lose {
-		n.loses()
+		n.recordLogEnds()
 	}
 	n.disk.damage(lose, s.diskRNG)
-	s.damages++
+	s.stats.Damages++
 }
 
-// steady reports whether all replicas agree on a shard's members. Otherwise a replica in doubt
+// stableMembers reports whether all replicas agree on a shard's members. Otherwise a replica in doubt
 // could wait for a removed member, which only an operator can resolve.
-func (s *sim) steady(shard uint32) bool {
+func (s *sim) stableMembers(shard uint32) bool {
 	var voters []uint64
 	for _, n := range s.nodes {
 		st, l := n.disk.states[shard], n.disk.durable[shard]
@@ -169,7 +169,7 @@ func (s *sim) steady(shard uint32) bool {
 	return !slices.ContainsFunc(voters, func(id uint64) bool { return s.nodes[id-1].disk.states[shard] == nil })
 }
 
-// healing reports whether any replica of a shard is in doubt or missing entries.
-func (s *sim) healing(shard uint32) bool {
+// recovering reports whether any replica of a shard is in doubt or missing entries.
+func (s *sim) recovering(shard uint32) bool {
 	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.disk.doubts[shard] != nil || n.lost(shard) })
 }

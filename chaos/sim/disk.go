@@ -18,21 +18,21 @@ import (
 // volatile until synced. A crash keeps the synced part and a random prefix of the rest, like a file
 // of checksummed records.
 type disk struct {
-	rng      *rand.Rand
-	plant    Plant
-	durable  map[uint32]*logImage
-	wal      []walOp // unsynced records, in order
-	base     int     // number of records written before wal
-	seen     []walOp // PlantTailTrusted: records dropped by a failed fsync but still readable
-	states   map[uint32]*state
-	journals map[uint32]*journal  // journals
-	tombs    map[uint32]tombstone // tombstones of deleted replicas
-	past     map[uint32][]*logImage
-	doubts   map[uint32]*loss // replicas that are in doubt, or will be on restart
-	reached  map[replicaID]logPosition
+	rng        *rand.Rand
+	plant      Plant
+	durable    map[uint32]*logImage
+	wal        []walOp // unsynced records, in order
+	base       int     // number of records written before wal
+	seen       []walOp // PlantTailTrusted: records dropped by a failed fsync but still readable
+	states     map[uint32]*state
+	journals   map[uint32]*journal
+	tombstones map[uint32]tombstone // tombstones of deleted replicas
+	past       map[uint32][]*logImage
+	doubts     map[uint32]*loss // replicas that are in doubt, or will be on restart
+	reached    map[replicaID]logPosition
 }
 
-// tombstone is the tombstone of a deleted replica. If the replica is recreated, it keeps its vote and
+// tombstone is what remains of a deleted replica. If the replica is recreated, it keeps its vote and
 // abstains from elections until its log is as long as before.
 type tombstone struct{ term, vote, last uint64 }
 
@@ -101,15 +101,15 @@ type state struct {
 	rows        map[string][]byte
 }
 
-// with returns the state's rows after applying c. twice is a key that appears in c more than once,
+// with returns the state's rows after applying c. duplicateKey is a key that appears in c more than once,
 // which is a state machine bug.
-func (s *state) with(c raftstore.Changes) (rows map[string][]byte, twice string) {
+func (s *state) with(c raftstore.Changes) (rows map[string][]byte, duplicateKey string) {
 	rows = maps.Clone(s.rows)
 	seen := make(map[string]bool, len(c.Puts)+len(c.Deletes))
 	once := func(key []byte) string {
 		k := string(key)
 		if seen[k] {
-			twice = k
+			duplicateKey = k
 		}
 		seen[k] = true
 		return k
@@ -120,23 +120,23 @@ func (s *state) with(c raftstore.Changes) (rows map[string][]byte, twice string)
 	for _, kv := range c.Puts {
 		rows[once(kv.Key)] = kv.Value
 	}
-	return rows, twice
+	return rows, duplicateKey
 }
 
-// journal is a journal. The first durable records survive a crash.
+// journal holds a shard's audit records. Only the first durable records survive a crash.
 type journal struct {
 	records [][]byte
 	durable int
 }
 
 func newDisk(rng *rand.Rand, plant Plant) *disk {
-	return &disk{rng: rng, plant: plant, durable: map[uint32]*logImage{}, states: map[uint32]*state{}, journals: map[uint32]*journal{}, tombs: map[uint32]tombstone{},
+	return &disk{rng: rng, plant: plant, durable: map[uint32]*logImage{}, states: map[uint32]*state{}, journals: map[uint32]*journal{}, tombstones: map[uint32]tombstone{},
 		past: map[uint32][]*logImage{}, doubts: map[uint32]*loss{}, reached: map[replicaID]logPosition{}}
 }
 
 // format initializes a shard, like the store's Bootstrap and Create.
 func (d *disk) format(shard uint32, conf *pb.ConfState) {
-	t := d.tombs[shard]
+	t := d.tombstones[shard]
 	d.durable[shard] = &logImage{term: max(bootTerm, t.term), vote: t.vote, commit: bootIndex, truncated: bootIndex, truncatedTerm: bootTerm}
 	d.states[shard] = &state{index: bootIndex, term: bootTerm, conf: conf, rows: map[string][]byte{}}
 	d.journals[shard] = &journal{}
@@ -147,7 +147,7 @@ func (d *disk) deleteShard(shard uint32) {
 	d.sync()
 	l := d.durable[shard]
 	if d.plant != PlantTombForgotten {
-		d.tombs[shard] = tombstone{l.term, l.vote, max(l.last(), d.tombs[shard].last)}
+		d.tombstones[shard] = tombstone{l.term, l.vote, max(l.last(), d.tombstones[shard].last)}
 	}
 	delete(d.durable, shard)
 	delete(d.past, shard)
@@ -237,7 +237,7 @@ func openLog(n *node, shard uint32) (*simLog, error) {
 	case len(d.journals[shard].records) < st.records:
 		return nil, fmt.Errorf("the journal has %d records, the state checkpoint needs %d", len(d.journals[shard].records), st.records)
 	}
-	return &simLog{n: n, shard: shard, now: d.look(shard), conf: st.conf, hard: [2]uint64{img.term, img.vote}}, nil
+	return &simLog{n: n, shard: shard, now: d.readableLog(shard), conf: st.conf, hard: [2]uint64{img.term, img.vote}}, nil
 }
 
 // Append implements raftstore.Log. As in the store, a commit index alone is

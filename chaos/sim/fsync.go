@@ -25,9 +25,9 @@ func (s *sim) failSync(n *node) {
 	n.disk.sync()
 }
 
-// look returns a shard's log as read at the next start, including records that are readable but not
+// readableLog returns a shard's log as read at the next start, including records that are readable but not
 // durable.
-func (d *disk) look(shard uint32) *logImage {
+func (d *disk) readableLog(shard uint32) *logImage {
 	l := d.durable[shard].clone()
 	for i := range d.seen {
 		if d.seen[i].shard == shard {

@@ -14,17 +14,17 @@ type holder struct {
 	epoch uint64
 }
 
-// handed is a task's history of offers and holders.
-type handed struct {
-	id     ledger.TaskID
-	offers int
-	to     string // recipient of the latest offer
-	had    []holder
+// offeredTask is a task's history of offers and holders.
+type offeredTask struct {
+	id      ledger.TaskID
+	offers  int
+	to      string // recipient of the latest offer
+	history []holder
 }
 
-// holding checks that an offered task has one holder, even across leader changes, and that a former
+// checkHolders checks that an offered task has one holder, even across leader changes, and that a former
 // holder can neither finish nor offer it.
-func (c *checker) holding(t *shardHistory, e raftstore.Entry, outcomes [][]byte) error {
+func (c *checker) checkHolders(t *shardHistory, e raftstore.Entry, outcomes [][]byte) error {
 	for i, b := range e.Commands {
 		o, err := ledger.DecodeOutcome(outcomes[i])
 		if err != nil || o.Code != ledger.OK || o.Replayed {
@@ -39,12 +39,12 @@ func (c *checker) holding(t *shardHistory, e raftstore.Entry, outcomes [][]byte)
 		case *ledger.HandoffOffer:
 			by = holder{x.Agent, x.Epoch}
 			next = by
-			t.offered(x)
+			t.recordOffer(x)
 		case *ledger.HandoffAccept:
 			by, next = t.holders[x.ID], holder{x.Agent, o.Epoch}
-			c.handoffs++
+			c.s.stats.Handoffs++
 			if by.epoch == 0 || next.epoch <= by.epoch {
-				return fmt.Errorf("%s accepts task %s at epoch %d, which %s had at %d", x.Agent, o.ID, o.Epoch, by.agent, by.epoch)
+				return fmt.Errorf("%s accepts task %s at epoch %d, but %s held it at epoch %d", x.Agent, o.ID, o.Epoch, by.agent, by.epoch)
 			}
 		case *ledger.Complete:
 			by = holder{x.Agent, x.Epoch}
@@ -57,34 +57,34 @@ func (c *checker) holding(t *shardHistory, e raftstore.Entry, outcomes [][]byte)
 			return fmt.Errorf("%s, at epoch %d, acted on task %s, which %s holds at epoch %d", by.agent, by.epoch, o.ID, was.agent, was.epoch)
 		}
 		if delete(t.holders, o.ID); o.State == ledger.StateRunning && next != (holder{}) {
-			h := t.handed[slices.IndexFunc(t.handed, func(h *handed) bool { return h.id == o.ID })]
-			t.holders[o.ID], h.had = next, append(h.had, next)
+			h := t.offers[slices.IndexFunc(t.offers, func(h *offeredTask) bool { return h.id == o.ID })]
+			t.holders[o.ID], h.history = next, append(h.history, next)
 		}
 	}
 	return nil
 }
 
-func (t *shardHistory) offered(c *ledger.HandoffOffer) {
-	at := slices.IndexFunc(t.handed, func(h *handed) bool { return h.id == c.ID })
+func (t *shardHistory) recordOffer(c *ledger.HandoffOffer) {
+	at := slices.IndexFunc(t.offers, func(h *offeredTask) bool { return h.id == c.ID })
 	if at < 0 {
-		at = len(t.handed)
-		t.handed = append(t.handed, &handed{id: c.ID})
+		at = len(t.offers)
+		t.offers = append(t.offers, &offeredTask{id: c.ID})
 	}
-	t.handed[at].offers++
-	t.handed[at].to = c.To
+	t.offers[at].offers++
+	t.offers[at].to = c.To
 }
 
 // handoffCommand generates an offer, or a command for a recently offered task. One in three comes from a
 // randomly chosen current or former holder.
 func (s *sim) handoffCommand(id ledger.TaskID, n int) []byte {
 	t, node := s.check.shards[uint32(s.shard)], fmt.Sprint("op", n)
-	h := &handed{id: id, had: []holder{{"a", 1 + s.rng.Uint64N(4)}}}
-	if k := len(t.handed); k > 0 && !s.chance(4) {
-		h = t.handed[max(0, k-1-s.rng.IntN(4))]
+	h := &offeredTask{id: id, history: []holder{{"a", 1 + s.rng.Uint64N(4)}}}
+	if k := len(t.offers); k > 0 && !s.chance(4) {
+		h = t.offers[max(0, k-1-s.rng.IntN(4))]
 	}
-	who := h.had[len(h.had)-1]
+	who := h.history[len(h.history)-1]
 	if s.chance(3) {
-		who = h.had[s.rng.IntN(len(h.had))]
+		who = h.history[s.rng.IntN(len(h.history))]
 	}
 	to := string(rune('a' + s.rng.IntN(3)))
 	if h.to != "" && !s.chance(4) {

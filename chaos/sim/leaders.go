@@ -12,18 +12,15 @@ import (
 // command is prefixed with a number to make it unique.
 type control struct {
 	*ledger.Control
-	hasty bool // PlantLeaderHurried
+	ignoresLeader
+	expiresEarly bool // PlantLeaderHurried
 }
 
 const (
-	numberBytes = 4
-	leading     = 3 // candidate agents
-	ledFleets   = 2
+	numberBytes     = 4
+	leading         = 3 // candidate agents
+	contestedFleets = 2
 )
-
-func newControl(r raftstore.Reader, write func([]byte)) raftstore.Machine {
-	return &control{Control: ledger.NewControl(r, write)}
-}
 
 // Restore implements raftstore.Machine.
 func (c *control) Restore(_ raftstore.Reader, meta []byte) error { return c.Control.Restore(meta) }
@@ -39,7 +36,7 @@ func (c *control) Apply(e raftstore.Entry) [][]byte {
 	}
 	out := make([][]byte, len(e.Commands))
 	for i, b := range e.Commands {
-		if x, err := ledger.DecodeCommand(b[numberBytes:]); err == nil && c.hasty {
+		if x, err := ledger.DecodeCommand(b[numberBytes:]); err == nil && c.expiresEarly {
 			if _, due := x.(*ledger.LeadersDue); due {
 				at.TimeMillis += 500
 			}
@@ -59,15 +56,9 @@ func (c *control) Freeze() raftstore.Changes {
 // Thaw implements raftstore.Machine.
 func (*control) Thaw() {}
 
-// Lead implements raftstore.Machine.
-func (*control) Lead(uint64) {}
-
-// Follow implements raftstore.Machine.
-func (*control) Follow(uint64) {}
-
 // electionCommand generates a fleet leader election command.
 func (s *sim) electionCommand(n int) []byte {
-	fleet, agent := fmt.Sprint("fleet", s.rng.IntN(ledFleets)), fmt.Sprint("w", s.rng.IntN(leading))
+	fleet, agent := fmt.Sprint("fleet", s.rng.IntN(contestedFleets)), fmt.Sprint("w", s.rng.IntN(leading))
 	var c ledger.Command = &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(s.rng.IntN(1000)), Millis: 1000 + s.rng.Int64N(5000)}
 	switch s.rng.IntN(6) {
 	case 0:
@@ -84,9 +75,9 @@ type led struct {
 	ever map[string]string            // leader by fleet and term
 }
 
-// elected checks that a fleet has one leader per term and that terms never decrease. A leader must
+// checkFleetLeaders checks that a fleet has one leader per term and that terms never decrease. A leader must
 // keep its role until it resigns or its lease expires, even across shard failovers.
-func (c *checker) elected(w *checkedMachine, e raftstore.Entry) {
+func (c *checker) checkFleetLeaders(w *checkedMachine, e raftstore.Entry) {
 	t, clock := &c.shards[w.shard].led, c.shards[w.shard].now
 	if t.now == nil {
 		t.now, t.ever = map[string]ledger.Leadership{}, map[string]string{}
@@ -99,14 +90,14 @@ func (c *checker) elected(w *checkedMachine, e raftstore.Entry) {
 			}
 		}
 	}
-	for _, l := range w.inner.(*control).Leaderships() {
+	for _, l := range w.Machine.(*control).Leaderships() {
 		was := t.now[l.Fleet]
 		t.now[l.Fleet] = l
 		if l.Term < was.Term {
 			c.s.failf("shard %d index %d: the term of %s falls from %d to %d", w.shard, e.Index, l.Fleet, was.Term, l.Term)
 		}
 		if was.Leader != "" && (l.Leader != was.Leader || l.Term != was.Term) && was.EndMillis > clock && !resigned[ledger.LeaderResign{Fleet: l.Fleet, Agent: was.Leader}] {
-			c.s.failf("shard %d index %d: %s was told that it leads %s until %d, and does not at %d", w.shard, e.Index, was.Leader, l.Fleet, was.EndMillis, clock)
+			c.s.failf("shard %d index %d: %s was granted the leadership of %s until %d, but has lost it at %d", w.shard, e.Index, was.Leader, l.Fleet, was.EndMillis, clock)
 		}
 		if l.Leader == "" {
 			continue
@@ -116,7 +107,7 @@ func (c *checker) elected(w *checkedMachine, e raftstore.Entry) {
 			c.s.failf("shard %d index %d: term %d of %s is led by %s and %s", w.shard, e.Index, l.Term, l.Fleet, who, l.Leader)
 		} else if !known {
 			t.ever[term] = l.Leader
-			c.leaderships++
+			c.s.stats.Leaderships++
 		}
 	}
 }

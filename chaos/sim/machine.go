@@ -3,7 +3,6 @@ package sim
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/fnv"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/raftstore"
@@ -11,17 +10,17 @@ import (
 
 // checkedMachine wraps a shard's state machine and reports its activity to the checker.
 type checkedMachine struct {
-	n       *node
-	shard   uint32
-	inner   raftstore.Machine
-	applied uint64
-	told    uint64 // leader last reported to the state machine; 0 if none
+	n     *node
+	shard uint32
+	raftstore.Machine
+	applied     uint64
+	knownLeader uint64 // leader last reported to the state machine; 0 if none
 }
 
 // Restore implements raftstore.Machine.
 func (w *checkedMachine) Restore(r raftstore.Reader, meta []byte) error {
 	w.applied = w.n.disk.states[w.shard].index
-	return w.inner.Restore(r, meta)
+	return w.Machine.Restore(r, meta)
 }
 
 // Apply implements raftstore.Machine.
@@ -31,22 +30,16 @@ func (w *checkedMachine) Apply(e raftstore.Entry) [][]byte {
 		w.n.sim.failf("node %d shard %d applies index %d after %d", w.n.id, w.shard, e.Index, w.applied)
 	}
 	w.applied = e.Index
-	outcomes := w.inner.Apply(e)
+	outcomes := w.Machine.Apply(e)
 	w.n.sim.check.applied(w, e, outcomes)
 	w.n.step("after apply")
 	return outcomes
 }
 
-// Freeze implements raftstore.Machine.
-func (w *checkedMachine) Freeze() raftstore.Changes { return w.inner.Freeze() }
-
-// Thaw implements raftstore.Machine.
-func (w *checkedMachine) Thaw() { w.inner.Thaw() }
-
 // Lead implements raftstore.Machine.
 func (w *checkedMachine) Lead(term uint64) {
-	w.told = w.n.id
-	w.n.sim.check.leads(w.n, w.shard, term)
+	w.knownLeader = w.n.id
+	w.n.sim.check.leading(w.n.replicas[w.shard], term)
 }
 
 // Follow implements raftstore.Machine.
@@ -54,11 +47,8 @@ func (w *checkedMachine) Follow(leader uint64) {
 	if w.n.disk.plant == PlantLeaderUntold && leader != 0 && leader%2 == w.n.id%2 {
 		leader = 0
 	}
-	w.told = leader
+	w.knownLeader = leader
 }
-
-// Digest implements raftstore.Machine.
-func (w *checkedMachine) Digest() uint64 { return w.inner.Digest() }
 
 // write adds a record to the journal.
 func (w *checkedMachine) write(record []byte) {
@@ -66,8 +56,15 @@ func (w *checkedMachine) write(record []byte) {
 	b.records = append(b.records, append([]byte(nil), record...))
 }
 
+// ignoresLeader provides Lead and Follow for state machines that act the same in both roles.
+type ignoresLeader struct{}
+
+func (ignoresLeader) Lead(uint64)   {}
+func (ignoresLeader) Follow(uint64) {}
+
 // registerMachine is a register state machine that also keeps a hash chain of every applied command.
 type registerMachine struct {
+	ignoresLeader
 	write   func([]byte)
 	rows    map[string]uint64
 	dirty   map[string]bool
@@ -94,10 +91,7 @@ func (l *registerMachine) Restore(r raftstore.Reader, meta []byte) error {
 func (l *registerMachine) Apply(e raftstore.Entry) [][]byte {
 	out := make([][]byte, len(e.Commands))
 	for i, c := range e.Commands {
-		h := fnv.New64a()
-		_, _ = h.Write(binary.BigEndian.AppendUint64(nil, l.chain)) // never fails
-		_, _ = h.Write(c)
-		l.chain = h.Sum64()
+		l.chain = hashOf(binary.BigEndian.AppendUint64(nil, l.chain), c)
 		l.count++
 		key := string(c[:1])
 		out[i] = binary.BigEndian.AppendUint64(nil, l.rows[key])
@@ -136,12 +130,6 @@ func (l *registerMachine) Freeze() raftstore.Changes {
 // Thaw implements raftstore.Machine.
 func (l *registerMachine) Thaw() { l.frozen = false }
 
-// Lead implements raftstore.Machine.
-func (l *registerMachine) Lead(uint64) {}
-
-// Follow implements raftstore.Machine.
-func (l *registerMachine) Follow(uint64) {}
-
 // Digest implements raftstore.Machine.
 func (l *registerMachine) Digest() uint64 {
 	sum := l.chain + l.count
@@ -152,10 +140,9 @@ func (l *registerMachine) Digest() uint64 {
 }
 
 // tasks is the ledger's task shard.
-type tasks struct{ *ledger.Tasks }
-
-func newTasks(shard uint32, r raftstore.Reader, write func([]byte)) raftstore.Machine {
-	return tasks{ledger.NewTasks(shard, r, write)}
+type tasks struct {
+	*ledger.Tasks
+	ignoresLeader
 }
 
 // Restore implements raftstore.Machine.
@@ -184,12 +171,6 @@ func (t tasks) more() ([]raftstore.KV, [][]byte, bool) { return t.FreezeSome(2) 
 
 // Thaw implements raftstore.Machine.
 func (tasks) Thaw() {} // already done by Changes.Durable
-
-// Lead implements raftstore.Machine.
-func (tasks) Lead(uint64) {}
-
-// Follow implements raftstore.Machine.
-func (tasks) Follow(uint64) {}
 
 // command generates the n-th command of a run. Every command is unique.
 func (s *sim) command(n int) []byte {

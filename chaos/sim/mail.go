@@ -8,19 +8,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// mailing is a state machine that stores messages.
-type mailing interface {
+// messageStore is a state machine that stores messages.
+type messageStore interface {
 	Messages(to string, fn func(*ledger.Message) bool)
 }
 
 // messageCommand generates a command that sends or reads a message for one of three agents.
 func (s *sim) messageCommand(n int) []byte {
 	to := fmt.Sprint("w", s.rng.IntN(3))
-	if len(s.letters) > 0 && s.rng.IntN(2) == 0 {
-		return (&ledger.MessageRead{To: to, IDs: []string{s.letters[s.rng.IntN(len(s.letters))], fmt.Sprint("op", n)}}).Append(nil)
+	if len(s.messages) > 0 && s.rng.IntN(2) == 0 {
+		return (&ledger.MessageRead{To: to, IDs: []string{s.messages[s.rng.IntN(len(s.messages))], fmt.Sprint("op", n)}}).Append(nil)
 	}
 	id := fmt.Sprint("m", n)
-	s.letters = append(s.letters, id)
+	s.messages = append(s.messages, id)
 	return (&ledger.MessageSend{ID: id, To: to, From: "a", Envelope: []byte(`{}`), Millis: 100 + s.rng.Int64N(20_000)}).Append(nil)
 }
 
@@ -30,9 +30,9 @@ type pendingMessage struct {
 	end    int64
 }
 
-// mailed checks that an accepted message is kept until it is read or expires, and is not delivered
+// checkMessages checks that an accepted message is kept until it is read or expires, and is not delivered
 // after that.
-func (c *checker) mailed(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
+func (c *checker) checkMessages(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
 	for i, b := range e.Commands {
 		o, err := ledger.DecodeOutcome(outcomes[i])
@@ -42,24 +42,24 @@ func (c *checker) mailed(w *checkedMachine, e raftstore.Entry, outcomes [][]byte
 		}
 		switch x := x.(type) {
 		case *ledger.MessageSend:
-			t.letters = append(t.letters, pendingMessage{x.To, x.ID, t.now + x.Millis})
-			c.letters++
+			t.messages = append(t.messages, pendingMessage{x.To, x.ID, t.now + x.Millis})
+			c.s.stats.Letters++
 		case *ledger.MessageRead:
-			t.letters = slices.DeleteFunc(t.letters, func(l pendingMessage) bool { return l.to == x.To && slices.Contains(x.IDs, l.id) })
+			t.messages = slices.DeleteFunc(t.messages, func(l pendingMessage) bool { return l.to == x.To && slices.Contains(x.IDs, l.id) })
 		}
 	}
-	t.letters = slices.DeleteFunc(t.letters, func(l pendingMessage) bool { return l.end <= t.now })
+	t.messages = slices.DeleteFunc(t.messages, func(l pendingMessage) bool { return l.end <= t.now })
 	shown := 0
 	for _, to := range []string{"w0", "w1", "w2"} {
-		w.inner.(mailing).Messages(to, func(m *ledger.Message) bool {
-			if shown++; !slices.ContainsFunc(t.letters, func(l pendingMessage) bool { return l.to == to && l.id == m.ID }) {
-				c.s.failf("shard %d index %d: message %s comes to %s again", w.shard, e.Index, m.ID, to)
+		w.Machine.(messageStore).Messages(to, func(m *ledger.Message) bool {
+			if shown++; !slices.ContainsFunc(t.messages, func(l pendingMessage) bool { return l.to == to && l.id == m.ID }) {
+				c.s.failf("shard %d index %d: message %s is delivered to %s after it was read or expired", w.shard, e.Index, m.ID, to)
 			}
 			return true
 		})
 	}
-	if shown != len(t.letters) {
-		c.s.failf("shard %d index %d: %d messages wait, %d were sent and not read", w.shard, e.Index, shown, len(t.letters))
+	if shown != len(t.messages) {
+		c.s.failf("shard %d index %d: %d messages are stored, want %d", w.shard, e.Index, shown, len(t.messages))
 	}
 }
 

@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -10,7 +12,7 @@ import (
 func (s *sim) change() {
 	shard := s.rng.IntN(s.shards)
 	r := s.pick(shard)
-	if r == nil || s.healing(r.shard) {
+	if r == nil || s.recovering(r.shard) {
 		return
 	}
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
@@ -19,7 +21,7 @@ func (s *sim) change() {
 	switch {
 	case slices.Contains(conf.GetLearners(), n.id) && !s.chance(4):
 		c.Kind = raftstore.Promote
-	case slices.Contains(conf.GetLearners(), n.id) || slices.Contains(conf.GetVoters(), n.id):
+	case slices.Contains(membersOf(conf), n.id):
 		c.Kind = raftstore.Remove
 	default:
 		c.Kind = raftstore.AddLearner
@@ -30,7 +32,7 @@ func (s *sim) change() {
 			return
 		}
 		if n.replicas[r.shard] == nil {
-			n.disk.format(r.shard, s.founders)
+			n.disk.format(r.shard, s.initialConf)
 			n.do(func() { n.open(r.shard) })
 		}
 	}
@@ -40,7 +42,7 @@ func (s *sim) change() {
 			if err != nil {
 				return
 			}
-			s.changes++
+			s.stats.Changes++
 			if gone := n.replicas[r.shard]; c.Kind == raftstore.Remove && gone != nil {
 				s.removed = append(s.removed, gone)
 			}
@@ -57,8 +59,11 @@ func (s *sim) member(shard uint32, id uint64) bool {
 			newest = r.Standing()
 		}
 	}
-	conf := newest.Conf
-	return slices.Contains(conf.GetVoters(), id) || slices.Contains(conf.GetLearners(), id)
+	return slices.Contains(membersOf(newest.Conf), id)
+}
+
+func membersOf(conf *pb.ConfState) []uint64 {
+	return slices.Concat(conf.GetVoters(), conf.GetLearners())
 }
 
 // deleteRemoved deletes removed replicas after a random delay.

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -12,8 +14,8 @@ type network struct {
 	packets []*packet // in flight
 	cut     map[[2]uint64]bool
 	// Rates per 1,000 messages.
-	lose, repeat, linger int
-	splits               bool
+	lose, duplicate, longDelay int
+	splits                     bool
 }
 
 // packet is one message, or one whole snapshot.
@@ -28,20 +30,20 @@ type packet struct {
 
 func (w *network) delay() int {
 	d := 1 + w.s.rng.IntN(3)
-	if w.s.rng.IntN(1000) < w.linger {
+	if w.s.rng.IntN(1000) < w.longDelay {
 		d += w.s.rng.IntN([]int{15, 50, 150}[w.s.rng.IntN(3)])
 	}
 	return w.s.now + d
 }
 
 func (w *network) send(from, to uint64, shard uint32, msg []byte) {
-	w.s.sent++
+	w.s.stats.Messages++
 	if w.cut[[2]uint64{from, to}] || w.s.rng.IntN(1000) < w.lose {
 		return
 	}
 	for _, part := range w.split(msg) {
 		w.packets = append(w.packets, &packet{from: from, to: to, shard: shard, due: w.delay(), msg: part})
-		if w.s.rng.IntN(1000) < w.repeat {
+		if w.s.rng.IntN(1000) < w.duplicate {
 			w.packets = append(w.packets, &packet{from: from, to: to, shard: shard, due: w.delay(), msg: part})
 		}
 	}
@@ -83,13 +85,7 @@ func (w *network) stream(r *replica, to uint64, g *snapshot) {
 
 // forget drops the snapshots a crashed node was sending.
 func (w *network) forget(id uint64) {
-	keep := w.packets[:0]
-	for _, p := range w.packets {
-		if p.snap == nil || p.from != id {
-			keep = append(keep, p)
-		}
-	}
-	w.packets = keep
+	w.packets = slices.DeleteFunc(w.packets, func(p *packet) bool { return p.snap != nil && p.from == id })
 }
 
 // deliver delivers the packets that are due, in random order.
@@ -111,15 +107,15 @@ func (w *network) deliver() {
 	w.packets = keep
 	w.s.rng.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
 	for _, p := range due {
-		w.hand(p)
+		w.deliverPacket(p)
 	}
 }
 
-func (w *network) hand(p *packet) {
+func (w *network) deliverPacket(p *packet) {
 	n := w.s.nodes[p.to-1]
 	lost := !n.up || n.replicas[p.shard] == nil
 	if p.snap != nil {
-		w.handSnapshot(p, lost)
+		w.deliverSnapshot(p, lost)
 		return
 	}
 	if lost {
@@ -134,18 +130,18 @@ func (w *network) hand(p *packet) {
 	})
 }
 
-func (w *network) handSnapshot(p *packet, lost bool) {
+func (w *network) deliverSnapshot(p *packet, lost bool) {
 	n := w.s.nodes[p.to-1]
 	ok := false
 	if !lost && w.s.rng.IntN(1000) >= w.lose {
-		life := n.life
+		incarnation := n.incarnation
 		n.do(func() {
 			if ok = n.replicas[p.shard].offer(p.from, p.snap); !ok {
 				p.due = w.s.now + 1
 				w.packets = append(w.packets, p)
 			}
 		})
-		if !ok && n.up && n.life == life {
+		if !ok && n.up && n.incarnation == incarnation {
 			return // retry later
 		}
 		ok = ok && n.up

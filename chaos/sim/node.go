@@ -9,25 +9,26 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/raftstore"
 )
 
 // node drives one process's replicas as a store does, on a simulated disk and network.
 type node struct {
-	sim      *sim
-	id       uint64
-	disk     *disk
-	up       bool
-	life     int // incremented at each start
-	replicas map[uint32]*replica
-	syncs    []pendingSync
-	stalled  int                    // the disk completes no syncs before this step
-	armed    int                    // crash points left before it crashes; 0 means no crash is scheduled
-	paused   int                    // the node neither receives nor ticks before this step
-	skew     int64                  // clock skew in milliseconds
-	context  map[uint32][]byte      // PlantStaleContext; see disguise
-	copied   *disk                  // older copy of the disk, to be restored later
-	had      map[uint32]logPosition // former end of each log that lost entries, until it catches up
+	sim            *sim
+	id             uint64
+	disk           *disk
+	up             bool
+	incarnation    int // incremented at each start
+	replicas       map[uint32]*replica
+	syncs          []pendingSync
+	stalled        int                    // the disk completes no syncs before this step
+	crashCountdown int                    // crash points left before it crashes; 0 means no crash is scheduled
+	paused         int                    // the node neither receives nor ticks before this step
+	skew           int64                  // clock skew in milliseconds
+	context        map[uint32][]byte      // PlantStaleContext; see plantOutgoing
+	copied         *disk                  // older copy of the disk, to be restored later
+	lostUpTo       map[uint32]logPosition // former end of each log that lost entries, until it catches up
 }
 
 // pendingSync is a log sync in progress. then is called once the first written records are durable.
@@ -59,20 +60,20 @@ func (n *node) syncSome() {
 // replica is a node's replica of one shard.
 type replica struct {
 	*raftstore.Replica
-	n       *node
-	shard   uint32
-	log     *simLog
-	machine *checkedMachine
-	life    int
-	frozen  *state // checkpoint being written
-	staged  *snapshot
-	streams map[uint64]uint64 // peer → index of the snapshot being sent to it
-	gone    bool              // deleted
-	confs   [2]*pb.ConfState  // configurations before and after the last change
+	n           *node
+	shard       uint32
+	log         *simLog
+	machine     *checkedMachine
+	incarnation int
+	frozen      *state // checkpoint being written
+	staged      *snapshot
+	streams     map[uint64]uint64 // peer → index of the snapshot being sent to it
+	gone        bool              // deleted
+	confs       [2]*pb.ConfState  // configurations before and after the last change
 }
 
 // ended reports whether the replica was deleted or its node has crashed since it was opened.
-func (r *replica) ended() bool { return r.gone || !r.n.up || r.n.life != r.life }
+func (r *replica) ended() bool { return r.gone || !r.n.up || r.n.incarnation != r.incarnation }
 
 // snapshot is a state checkpoint in transit.
 type snapshot struct {
@@ -86,10 +87,10 @@ type crashed struct{ where string }
 
 // step is a point at which a node may crash.
 func (n *node) step(where string) {
-	if n.armed == 0 {
+	if n.crashCountdown == 0 {
 		return
 	}
-	if n.armed--; n.armed == 0 {
+	if n.crashCountdown--; n.crashCountdown == 0 {
 		panic(crashed{where})
 	}
 }
@@ -116,19 +117,19 @@ func (n *node) crash() {
 	if !n.up {
 		return
 	}
-	n.up, n.armed, n.replicas, n.syncs = false, 0, nil, nil
+	n.up, n.crashCountdown, n.replicas, n.syncs = false, 0, nil, nil
 	n.sim.net.forget(n.id)
 	n.disk.crash()
-	n.sim.crashes++
+	n.sim.stats.Crashes++
 	if n.sim.chance(2) {
-		n.sim.peersNotice(n.id)
+		n.sim.notifyPeerDown(n.id)
 	}
 }
 
 // start restarts the node from its disk.
 func (n *node) start() {
-	n.up, n.armed = true, 0
-	n.life++
+	n.up, n.crashCountdown = true, 0
+	n.incarnation++
 	n.replicas = map[uint32]*replica{}
 	n.do(func() {
 		for _, shard := range sorted(n.disk.states) {
@@ -137,26 +138,33 @@ func (n *node) start() {
 	})
 }
 
+// newMachine returns the state machine that the run simulates, with its planted bug if any.
+func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
+	rows, plant := reader{n.disk, shard}, n.disk.plant
+	if !n.sim.ledger {
+		return &registerMachine{write: write, differs: plant == PlantApplyDiffers && n.id == 1}
+	}
+	if n.sim.control {
+		return &control{Control: ledger.NewControl(rows, write), expiresEarly: plant == PlantLeaderHurried}
+	}
+	m := tasks{Tasks: ledger.NewTasks(shard, rows, write)}
+	switch plant {
+	case PlantTwoHolders:
+		return doubleGrantMachine{m}
+	case PlantMailForgotten:
+		return lossyMailMachine{m}
+	}
+	return m
+}
+
 func (n *node) open(shard uint32) {
 	l, err := openLog(n, shard)
 	if err != nil {
-		n.sim.failf("node %d shard %d does not open again: %v", n.id, shard, err)
+		n.sim.failf("node %d shard %d cannot be reopened: %v", n.id, shard, err)
 	}
-	r := &replica{n: n, shard: shard, log: l, life: n.life, streams: map[uint64]uint64{}}
+	r := &replica{n: n, shard: shard, log: l, incarnation: n.incarnation, streams: map[uint64]uint64{}}
 	r.machine = &checkedMachine{n: n, shard: shard}
-	if n.sim.control {
-		r.machine.inner = newControl(reader{n.disk, shard}, r.machine.write)
-		r.machine.inner.(*control).hasty = n.disk.plant == PlantLeaderHurried
-	} else if n.sim.ledger {
-		r.machine.inner = newTasks(shard, reader{n.disk, shard}, r.machine.write)
-		if n.disk.plant == PlantTwoHolders {
-			r.machine.inner = doubleGrantMachine{r.machine.inner.(tasks)}
-		} else if n.disk.plant == PlantMailForgotten {
-			r.machine.inner = lossyMailMachine{r.machine.inner.(tasks)}
-		}
-	} else {
-		r.machine.inner = &registerMachine{write: r.machine.write, differs: n.disk.plant == PlantApplyDiffers && n.id == 1}
-	}
+	r.machine.Machine = n.newMachine(shard, r.machine.write)
 	st := n.disk.states[shard]
 	b := n.disk.journals[shard]
 	b.records, b.durable = b.records[:st.records:st.records], st.records
@@ -168,17 +176,17 @@ func (n *node) open(shard uint32) {
 		applied--
 	}
 	cfg := raftstore.ReplicaConfig{
-		Shard: shard, ID: n.id, Log: l, Machine: r.machine, Applied: applied, SilentUntil: n.disk.tombs[shard].last, Send: r.send, Install: r.install,
+		Shard: shard, ID: n.id, Log: l, Machine: r.machine, Applied: applied, SilentUntil: n.disk.tombstones[shard].last, Send: r.send, Install: r.install,
 		NowMillis:     func() int64 { return n.sim.millis() + n.skew },
 		ElectionTicks: electionTicks, HeartbeatTicks: 2, MaxBatchCommands: 3, MaxBatchBytes: 256, MaxInflightEntries: 3,
 		Logger: quietLogger{},
 	}
-	n.tellDoubt(shard, &cfg)
+	n.loadDoubt(shard, &cfg)
 	if r.Replica, err = raftstore.NewReplica(cfg); err != nil {
 		n.sim.failf("node %d shard %d: %v", n.id, shard, err)
 	}
 	n.replicas[shard] = r
-	r.remindAll()
+	r.loadPeerPositions()
 	if n.sim.chance(2) {
 		r.SeekLeader()
 	}
@@ -204,7 +212,7 @@ func (r *replica) send(m *pb.Message) {
 			return
 		}
 		st := r.n.disk.states[r.shard]
-		if to := m.GetTo(); !slices.Contains(st.conf.GetVoters(), to) && !slices.Contains(st.conf.GetLearners(), to) {
+		if to := m.GetTo(); !slices.Contains(membersOf(st.conf), to) {
 			s.later(r, func() { // the checkpoint predates the peer's membership; take a new one
 				r.ReportSnapshot(to, false)
 				r.process()
@@ -219,7 +227,7 @@ func (r *replica) send(m *pb.Message) {
 	if s.plant == PlantVotesUnsaid && m.GetType() == pb.MsgVoteResp && !m.GetReject() {
 		return
 	}
-	s.disguise(r, m)
+	s.plantOutgoing(r, m)
 	b, err := proto.Marshal(m)
 	if err != nil {
 		s.failf("marshal: %v", err)
@@ -231,7 +239,7 @@ func (r *replica) send(m *pb.Message) {
 func (r *replica) receive(from uint64, b []byte) {
 	m, err := raftstore.DecodeMessage(r.n.id, from, b)
 	if err == nil {
-		r.n.sim.reveal(r, m)
+		r.n.sim.plantIncoming(r, m)
 		if r.n.sim.trace != nil {
 			r.n.sim.tracef("  shard %d: %d→%d %v term %d index %d/%d entries %d commit %d reject %v", r.shard, from, r.n.id, m.GetType(), m.GetTerm(),
 				m.GetLogTerm(), m.GetIndex(), len(m.GetEntries()), m.GetCommit(), m.GetReject())
@@ -239,11 +247,11 @@ func (r *replica) receive(from uint64, b []byte) {
 		err = r.Step(m)
 	}
 	if conf := r.Standing().Conf; errors.Is(err, raftstore.ErrMalformed) &&
-		(!slices.Contains(slices.Concat(conf.GetVoters(), conf.GetLearners()), from) || r.n.disk.tombs[r.shard].last > r.Standing().Applied) {
+		(!slices.Contains(membersOf(conf), from) || r.n.disk.tombstones[r.shard].last > r.Standing().Applied) {
 		return // from a removed member, or addressed to this replica before it was deleted
 	}
 	if err != nil {
-		r.n.sim.failf("node %d shard %d refuses a message of node %d: %v", r.n.id, r.shard, from, err)
+		r.n.sim.failf("node %d shard %d rejects a message from node %d: %v", r.n.id, r.shard, from, err)
 	}
 }
 
@@ -258,7 +266,7 @@ func (r *replica) offer(from uint64, g *snapshot) bool {
 		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(g.index), Term: new(g.term), ConfState: g.conf}},
 	})
 	if err != nil {
-		r.n.sim.failf("node %d shard %d refuses a snapshot: %v", r.n.id, r.shard, err)
+		r.n.sim.failf("node %d shard %d rejects a snapshot: %v", r.n.id, r.shard, err)
 	}
 	r.process()
 	r.staged = nil
@@ -275,8 +283,8 @@ func (r *replica) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	if raft.IsEmptyHardState(hs) {
 		hs, _, _ = r.log.InitialState() // never fails
 	}
-	if s := r.n.sim; s.rates.crash > 0 && r.n.armed == 0 && !s.faultsOff && s.chance(3) {
-		r.n.armed = 1 + s.rng.IntN(6)
+	if s := r.n.sim; s.rates.crash > 0 && r.n.crashCountdown == 0 && !s.faultsOff && s.chance(3) {
+		r.n.crashCountdown = 1 + s.rng.IntN(6)
 	}
 	r.n.step("before install")
 	d.append(walOp{shard: r.shard, note: g.index})
@@ -293,7 +301,7 @@ func (r *replica) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	r.log.reset(g.index, g.term, hs)
 	r.n.step("install: log reset")
 	r.staged = nil
-	r.n.sim.installs++
+	r.n.sim.stats.Installs++
 	return r.machine.Restore(reader{d, r.shard}, g.meta)
 }
 
@@ -326,9 +334,9 @@ func (r *replica) collect(c *raftstore.Changes) {
 		s.later(r, func() { r.collect(c) })
 		return
 	}
-	var twice string
-	if r.frozen.rows, twice = d.states[r.shard].with(*c); twice != "" {
-		s.failf("node %d shard %d: key %x is twice in one checkpoint", r.n.id, r.shard, twice)
+	var duplicateKey string
+	if r.frozen.rows, duplicateKey = d.states[r.shard].with(*c); duplicateKey != "" {
+		s.failf("node %d shard %d: key %x appears twice in one checkpoint", r.n.id, r.shard, duplicateKey)
 	}
 	if b := d.journals[r.shard]; d.plant != PlantJournalUnsynced {
 		b.durable = max(b.durable, r.frozen.records)
@@ -360,7 +368,7 @@ func (r *replica) checkpointed() {
 		target = min(target, index)
 	}
 	r.log.truncate(target)
-	s.checkpoints++
+	s.stats.Checkpoints++
 }
 
 // quietLogger is a raft logger that discards messages and panics on Fatal and Panic.

@@ -10,8 +10,8 @@ import (
 // This file simulates an operator restoring an old copy of a node's directory. The copy looks
 // valid; only the log positions recorded by other nodes reveal that it is stale.
 
-// tellReachEvery is the mean number of steps between a node's reports of its applied position.
-const tellReachEvery = 20
+// positionReportInterval is the mean number of steps between a node's reports of its applied position.
+const positionReportInterval = 20
 
 // replicaID identifies one node's replica of a shard.
 type replicaID struct {
@@ -51,23 +51,23 @@ func (s *sim) reportPosition(n *node) {
 			}
 			o.disk.reached[id] = end
 			if other := o.replicas[shard]; other != nil {
-				other.remind(id, end)
+				other.setPeerPosition(id, end)
 			}
 		}
 	}
 }
 
-func (r *replica) remind(id replicaID, end logPosition) {
+func (r *replica) setPeerPosition(id replicaID, end logPosition) {
 	if r.n.disk.plant != PlantReachForgotten {
 		r.Reached(id.node, end.term, end.index)
 	}
 }
 
-// remindAll gives a starting replica its peers' persisted positions.
-func (r *replica) remindAll() {
+// loadPeerPositions gives a starting replica its peers' persisted positions.
+func (r *replica) loadPeerPositions() {
 	for id, end := range r.n.disk.reached {
 		if id.shard == r.shard {
-			r.remind(id, end)
+			r.setPeerPosition(id, end)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (d *disk) copy() *disk {
 	for shard, b := range d.journals {
 		c.journals[shard] = &journal{slices.Clone(b.records[:b.durable]), b.durable}
 	}
-	c.states, c.tombs, c.reached = maps.Clone(d.states), maps.Clone(d.tombs), maps.Clone(d.reached)
+	c.states, c.tombstones, c.reached = maps.Clone(d.states), maps.Clone(d.tombstones), maps.Clone(d.reached)
 	c.wal, c.past, c.doubts = nil, map[uint32][]*logImage{}, map[uint32]*loss{}
 	return &c
 }
@@ -99,7 +99,7 @@ func (s *sim) restoreOldDisk(n *node) {
 		return
 	}
 	for _, shard := range sorted(old.durable) {
-		if !s.steady(shard) || len(old.states[shard].conf.GetVoters()) < 2 || !slices.Equal(old.states[shard].conf.GetVoters(), n.disk.states[shard].conf.GetVoters()) || s.healing(shard) {
+		if !s.stableMembers(shard) || len(old.states[shard].conf.GetVoters()) < 2 || !slices.Equal(old.states[shard].conf.GetVoters(), n.disk.states[shard].conf.GetVoters()) || s.recovering(shard) {
 			return
 		}
 		for _, o := range s.nodes {
@@ -114,10 +114,10 @@ func (s *sim) restoreOldDisk(n *node) {
 			}
 		}
 	}
-	s.tracef("an older copy of node %d's disk is put back", n.id)
-	n.loses()
+	s.tracef("node %d's disk is replaced by an older copy", n.id)
+	n.recordLogEnds()
 	old.base = n.disk.base
 	n.disk, n.copied = old, nil
 	s.net.packets = slices.DeleteFunc(s.net.packets, func(p *packet) bool { return p.snap == nil && (p.to == n.id || p.from == n.id) })
-	s.copies++
+	s.stats.Copies++
 }

@@ -42,8 +42,8 @@ var Plants = []Plant{
 	PlantLeaderHurried, PlantMailForgotten,
 }
 
-// disguise alters an outgoing message to simulate a planted bug.
-func (s *sim) disguise(r *replica, m *pb.Message) {
+// plantOutgoing alters an outgoing message to simulate a planted bug.
+func (s *sim) plantOutgoing(r *replica, m *pb.Message) {
 	switch {
 	case s.plant == PlantStaleContext && m.GetType() == pb.MsgHeartbeat && len(m.GetContext()) == 8:
 		// Remember the latest read context, and send the same one for every read.
@@ -56,9 +56,9 @@ func (s *sim) disguise(r *replica, m *pb.Message) {
 	}
 }
 
-// reveal replaces a response's read context with the latest one, simulating a leader that cannot
+// plantIncoming replaces a response's read context with the latest one, simulating a leader that cannot
 // distinguish its read attempts.
-func (s *sim) reveal(r *replica, m *pb.Message) {
+func (s *sim) plantIncoming(r *replica, m *pb.Message) {
 	if s.plant == PlantStaleContext && m.GetType() == pb.MsgHeartbeatResp && len(m.GetContext()) == 8 {
 		m.Context = r.n.context[r.shard]
 	}

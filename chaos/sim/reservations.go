@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// reserving is a state machine that stores reservations.
-type reserving interface {
+// reservationStore is a state machine that stores reservations.
+type reservationStore interface {
 	Reservations(after ledger.TaskID, limit int, fn func(*ledger.Reservation) bool) ([]ledger.Reservation, bool)
 }
 
@@ -23,8 +23,8 @@ type reserved struct {
 
 // reservation generates a reservation command. Three agents compete for three names.
 func (s *sim) reservation(n int) []byte {
-	if len(s.booked) > 0 && s.rng.IntN(3) == 0 {
-		id := s.booked[s.rng.IntN(len(s.booked))]
+	if len(s.reservationIDs) > 0 && s.rng.IntN(3) == 0 {
+		id := s.reservationIDs[s.rng.IntN(len(s.reservationIDs))]
 		if s.rng.IntN(3) == 0 {
 			return (&ledger.Prolong{ID: id, Millis: int64(1000 + n)}).Append(nil)
 		}
@@ -39,7 +39,7 @@ func (s *sim) reservation(n int) []byte {
 	}
 	name := fmt.Sprint("name", s.rng.IntN(3))
 	id := ledger.NewTaskID(uint32(s.shard), s.millis(), uint64(n))
-	s.booked = append(s.booked, id)
+	s.reservationIDs = append(s.reservationIDs, id)
 	return (&ledger.Reserve{Now: s.rng.IntN(4) == 0, Reservation: ledger.Reservation{ID: id, Fleet: "f", Things: []ledger.Thing{{Name: name, Key: name}},
 		Task: task, Agent: fmt.Sprint("w", s.rng.IntN(3)), Reason: fmt.Sprint("op", n), Millis: 100 + s.rng.Int64N(3000)}}).Append(nil)
 }
@@ -52,18 +52,18 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 		t.held, t.epochs = map[ledger.TaskID]ledger.Reservation{}, map[string]uint64{}
 	}
 	t.now = max(t.now, e.TimeMillis)
-	let, passed := map[ledger.TaskID]bool{}, map[string]bool{} // released IDs; agents that transferred their reservations
+	released, passed := map[ledger.TaskID]bool{}, map[string]bool{} // released IDs; agents that transferred their reservations
 	for _, b := range e.Commands {
 		if x, err := ledger.DecodeCommand(b); err == nil {
 			if x, ok := x.(*ledger.Unreserve); ok {
-				let[x.IDs[0]] = true
+				released[x.IDs[0]] = true
 			}
 			if x, ok := x.(*ledger.PassReservations); ok {
 				passed[x.From] = true
 			}
 		}
 	}
-	list, _ := w.inner.(reserving).Reservations(ledger.TaskID{}, ledger.MaxReservations, (*ledger.Reservation).Held)
+	list, _ := w.Machine.(reservationStore).Reservations(ledger.TaskID{}, ledger.MaxReservations, (*ledger.Reservation).Held)
 	now, holder, before := map[ledger.TaskID]ledger.Reservation{}, map[string]string{}, maps.Clone(t.epochs)
 	for _, x := range list {
 		name := x.Things[0].Name
@@ -74,7 +74,7 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 			continue
 		}
 		if x.Epoch <= before[name] {
-			c.s.failf("shard %d index %d: %s holds %s with epoch %d, and %d was there before", w.shard, e.Index, x.Agent, name, x.Epoch, before[name])
+			c.s.failf("shard %d index %d: %s holds %s with epoch %d, but an earlier holder had epoch %d", w.shard, e.Index, x.Agent, name, x.Epoch, before[name])
 		}
 		t.epochs[name] = max(t.epochs[name], x.Epoch) // an agent may hold a name twice, for a task and for itself
 	}
@@ -82,8 +82,8 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 		if had := t.held[id]; passed[had.Agent] && !had.Task.IsZero() {
 			continue // transferred; the new holder's epoch was checked above
 		}
-		if x, still := now[id]; !still && !let[id] && t.held[id].EndMillis > t.now || still && x.Epoch != t.held[id].Epoch {
-			c.s.failf("shard %d index %d: %s was told that it holds %s until %d, and does not at %d", w.shard, e.Index, t.held[id].Agent, t.held[id].Things[0].Name, t.held[id].EndMillis, t.now)
+		if x, still := now[id]; !still && !released[id] && t.held[id].EndMillis > t.now || still && x.Epoch != t.held[id].Epoch {
+			c.s.failf("shard %d index %d: %s was granted %s until %d, but has lost it at %d", w.shard, e.Index, t.held[id].Agent, t.held[id].Things[0].Name, t.held[id].EndMillis, t.now)
 		}
 	}
 	t.held = now

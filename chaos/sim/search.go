@@ -30,7 +30,7 @@ func Search(ctx context.Context, cfg SearchConfig) error {
 	}
 	cfg.Seed, cfg.Seeds = max(cfg.Seed, 1), max(cfg.Seeds, 1)
 	var total Stats
-	began, told, failed, ran := time.Now(), time.Now(), 0, 0
+	began, printed, failed, ran := time.Now(), time.Now(), 0, 0
 	for i := range cfg.Seeds {
 		if ctx.Err() != nil {
 			break
@@ -46,12 +46,12 @@ func Search(ctx context.Context, cfg SearchConfig) error {
 			failed++
 			fmt.Fprintln(cfg.Out, err)
 		}
-		if time.Since(told) > progressInterval {
-			told = time.Now()
+		if time.Since(printed) > progressInterval {
+			printed = time.Now()
 			fmt.Fprintf(cfg.Out, "%d of %d seeds, %d failed\n", ran, cfg.Seeds, failed)
 		}
 	}
-	fmt.Fprintf(cfg.Out, "%d seeds from %d in %.1f s, %d failed: %d messages, %d entries, %d commands acknowledged, %d reads, %d elections, %d crashes, %d checkpoints, %d snapshots installed, %d digests compared, %d changes of members, %d logs damaged, %d older copies put back\n",
+	fmt.Fprintf(cfg.Out, "%d seeds from %d in %.1f s, %d failed: %d messages, %d entries, %d commands acknowledged, %d reads, %d elections, %d crashes, %d checkpoints, %d snapshots installed, %d digests compared, %d membership changes, %d logs damaged, %d older copies restored\n",
 		ran, cfg.Seed, time.Since(began).Seconds(), failed, total.Messages, total.Entries, total.Acknowledged, total.Reads, total.Elections,
 		total.Crashes, total.Checkpoints, total.Installs, total.Comparisons, total.Changes, total.Damages, total.Copies)
 	if failed > 0 {

@@ -88,36 +88,35 @@ type violation struct{ *Failure }
 
 // sim is the state of one run.
 type sim struct {
-	seed     uint64
-	plant    Plant
-	trace    io.Writer
-	rng      *mrand.Rand
-	diskRNG  *mrand.Rand // separate stream for disk faults, so that they do not perturb rng
-	now      int
-	shards   int
-	ledger   bool
-	control  bool // with ledger: simulate the control shard instead of task shards
-	nodes    []*node
-	net      *network
-	check    *checker
-	todo     []task
-	removed  []*replica // removed from their shard, not yet deleted
-	founders *pb.ConfState
-	retain   uint64
-	repair   int // a stopped node restarts with probability 1/repair per step
+	seed        uint64
+	plant       Plant
+	trace       io.Writer
+	rng         *mrand.Rand
+	diskRNG     *mrand.Rand // separate stream for disk faults, so that they do not perturb rng
+	now         int
+	shards      int
+	ledger      bool
+	control     bool // with ledger: simulate the control shard instead of task shards
+	nodes       []*node
+	net         *network
+	check       *checker
+	todo        []task
+	removed     []*replica // removed from their shard, not yet deleted
+	initialConf *pb.ConfState
+	retain      uint64
+	repair      int // a stopped node restarts with probability 1/repair per step
 
-	ops       map[string]*op
-	opNo      int
-	ids       []ledger.TaskID
-	booked    []ledger.TaskID // reservation IDs
-	letters   []string        // message IDs
-	shard     int             // shard of the command being generated
-	faultsOff bool
-	hurry     int // clients read heavily until this step
-	severAt   int // step at which a leader is isolated
-	rates     rates
-
-	changes, sent, entries, acked, reads, elections, crashes, checkpoints, installs, damages, copies int
+	ops            map[string]*op
+	opNo           int
+	ids            []ledger.TaskID
+	reservationIDs []ledger.TaskID // reservation IDs
+	messages       []string        // message IDs
+	shard          int             // shard of the command being generated
+	faultsOff      bool
+	readBurstUntil int // clients read heavily until this step
+	isolateAt      int // step at which a leader is isolated
+	rates          rates
+	stats          Stats
 }
 
 // task is deferred work for a replica. It is dropped if the node crashes first.
@@ -129,13 +128,13 @@ type task struct {
 
 // op tracks one client command.
 type op struct {
-	n, shard int
-	floor    uint64 // highest index acknowledged or read before the proposal
-	index    uint64 // index at which it was applied
-	answered bool
-	refused  bool
-	node     *node
-	life     int
+	n, shard    int
+	floor       uint64 // highest index acknowledged or read before the proposal
+	index       uint64 // index at which it was applied
+	responded   bool
+	rejected    bool
+	node        *node
+	incarnation int
 }
 
 // rates holds event frequencies per 10,000 steps.
@@ -180,14 +179,11 @@ func Run(cfg Config) (stats Stats, err error) {
 	was := rand.Reader
 	rand.Reader = mrand.NewChaCha8(key)
 	defer func() { rand.Reader = was }()
-	if cfg.Steps == 0 {
-		cfg.Steps = DefaultSteps
-	}
+	cfg.Steps = cmp.Or(cfg.Steps, DefaultSteps)
 	s := newSim(cfg)
 	defer func() {
-		stats = Stats{Steps: s.now, Messages: s.sent, Entries: s.entries, Acknowledged: s.acked, Reads: s.reads, Elections: s.elections,
-			Crashes: s.crashes, Checkpoints: s.checkpoints, Installs: s.installs, Comparisons: s.check.digest, Changes: s.changes, Damages: s.damages, Copies: s.copies, Handoffs: s.check.handoffs,
-			Leaderships: s.check.leaderships, Letters: s.check.letters}
+		stats = s.stats
+		stats.Steps = s.now
 		if p := recover(); p != nil {
 			v, ok := p.(violation)
 			if !ok {
@@ -203,11 +199,11 @@ func Run(cfg Config) (stats Stats, err error) {
 	return stats, nil
 }
 
-// harmStream is chosen so that the seeds in TestShortRuns have no disk faults.
-const harmStream = 17
+// diskStream is chosen so that the seeds in TestShortRuns have no disk faults.
+const diskStream = 17
 
 func newSim(cfg Config) *sim {
-	s := &sim{seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), diskRNG: mrand.New(mrand.NewPCG(cfg.Seed, harmStream)), ops: map[string]*op{}}
+	s := &sim{seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), diskRNG: mrand.New(mrand.NewPCG(cfg.Seed, diskStream)), ops: map[string]*op{}}
 	s.shards = 1 + s.rng.IntN(2)
 	s.ledger = s.chance(6) && cfg.Plant == PlantNone || slices.Contains([]Plant{PlantTwoHolders, PlantLeaderHurried, PlantMailForgotten}, cfg.Plant)
 	s.control = s.ledger && cfg.Plant == PlantNone && cfg.Seed%6 == 0 || cfg.Plant == PlantLeaderHurried
@@ -223,17 +219,17 @@ func newSim(cfg Config) *sim {
 		}
 		return 1 + s.rng.IntN(rate)
 	}
-	s.net.lose, s.net.repeat, s.net.linger = some(150), some(150), some(200)
+	s.net.lose, s.net.duplicate, s.net.longDelay = some(150), some(150), some(200)
 	s.rates = rates{crash: some(120), cut: some(100), heal: 50 + s.rng.IntN(200), transfer: some(60), checkpoint: 50 + some(1000),
 		stall: some(60), change: some(150), propose: 1000 + some(4000), read: 300 + some(3000)}
 	if s.diskRNG.IntN(2) == 0 {
-		s.plan(cfg.Plant)
+		s.chooseDiskFaults(cfg.Plant)
 	}
 	if cfg.Plant != PlantNone && cfg.Plant != PlantTombForgotten {
 		s.rates.change = 0 // these bugs need no membership changes
 	}
 	conf := &pb.ConfState{}
-	s.founders = conf
+	s.initialConf = conf
 	spare := 0 // nodes that begin without a replica
 	if s.rates.change > 0 {
 		spare = s.rng.IntN(3)
@@ -242,7 +238,7 @@ func newSim(cfg Config) *sim {
 		conf.Voters = append(conf.Voters, id)
 	}
 	for id := uint64(1); id <= uint64(n+spare); id++ {
-		nd := &node{sim: s, id: id, disk: newDisk(s.rng, cfg.Plant), skew: s.rng.Int64N(2000) - 1000, context: map[uint32][]byte{}, had: map[uint32]logPosition{}}
+		nd := &node{sim: s, id: id, disk: newDisk(s.rng, cfg.Plant), skew: s.rng.Int64N(2000) - 1000, context: map[uint32][]byte{}, lostUpTo: map[uint32]logPosition{}}
 		for shard := range s.shards {
 			if id <= uint64(n) {
 				nd.disk.format(uint32(shard), conf)
@@ -250,7 +246,7 @@ func newSim(cfg Config) *sim {
 		}
 		s.nodes = append(s.nodes, nd)
 	}
-	s.tracef("%d nodes, %d shards, ledger %v, rates %+v, lose %d repeat %d linger %d", n, s.shards, s.ledger, s.rates, s.net.lose, s.net.repeat, s.net.linger)
+	s.tracef("%d nodes, %d shards, ledger %v, rates %+v, lose %d repeat %d linger %d", n, s.shards, s.ledger, s.rates, s.net.lose, s.net.duplicate, s.net.longDelay)
 	return s
 }
 
@@ -276,7 +272,7 @@ func (s *sim) step() {
 		if n.up && n.paused <= s.now && s.chance(4) {
 			n.do(n.tick)
 		}
-		if s.rates.copies > 0 && n.up && n.paused <= s.now && s.diskRNG.IntN(tellReachEvery) == 0 {
+		if s.rates.copies > 0 && n.up && n.paused <= s.now && s.diskRNG.IntN(positionReportInterval) == 0 {
 			s.reportPosition(n)
 		}
 	}
@@ -286,7 +282,7 @@ func (s *sim) step() {
 	if s.event(s.rates.propose) {
 		s.propose()
 	}
-	if s.event(s.rates.read) || s.now < s.hurry && s.chance(8) {
+	if s.event(s.rates.read) || s.now < s.readBurstUntil && s.chance(8) {
 		s.read()
 	}
 }
@@ -327,9 +323,9 @@ func (s *sim) work() {
 func (s *sim) settle() {
 	s.faultsOff = true
 	clear(s.net.cut)
-	s.net.lose, s.net.repeat, s.net.linger = 0, 0, 0
+	s.net.lose, s.net.duplicate, s.net.longDelay = 0, 0, 0
 	for _, n := range s.nodes {
-		n.paused, n.armed, n.stalled = 0, 0, 0
+		n.paused, n.crashCountdown, n.stalled = 0, 0, 0
 		if !n.up {
 			n.start()
 		}
@@ -337,13 +333,13 @@ func (s *sim) settle() {
 	s.rates.propose, s.rates.read = 300, 300
 	for limit, led := s.now+leaderSteps, false; !led; led = s.led() {
 		if s.now > limit {
-			s.failf("not every shard has a leader that its members name %d steps after the last fault:\n%s", leaderSteps, s.standings())
+			s.failf("some shard has no leader known to all its voters %d steps after the last fault:\n%s", leaderSteps, s.standings())
 		}
 		s.step()
 	}
 	for limit := s.now + settleSteps; !s.settled(); {
 		if s.now > limit {
-			s.failf("no agreement %d steps after there were leaders:\n%s", settleSteps, s.standings())
+			s.failf("the replicas have not converged %d steps after the elections:\n%s", settleSteps, s.standings())
 		}
 		if s.now > limit-settleSteps+settleLoad {
 			s.rates.propose, s.rates.read = 0, 0
@@ -351,7 +347,7 @@ func (s *sim) settle() {
 		s.step()
 	}
 	s.check.final()
-	s.checkAllAnswered()
+	s.checkAllResponded()
 }
 
 // standings describes the status of every replica, one per line.
@@ -361,7 +357,7 @@ func (s *sim) standings() string {
 		for _, shard := range sorted(n.replicas) {
 			r := n.replicas[shard]
 			st := r.Standing()
-			at = append(at, fmt.Sprintf("node %d shard %d: %v term %d leader %d (told %d) commit %d applied %d", n.id, shard, st.Role, st.Term, st.Leader, r.machine.told, st.Commit, st.Applied))
+			at = append(at, fmt.Sprintf("node %d shard %d: %v term %d leader %d (reported %d) commit %d applied %d", n.id, shard, st.Role, st.Term, st.Leader, r.machine.knownLeader, st.Commit, st.Applied))
 		}
 	}
 	return strings.Join(at, "\n")
@@ -377,7 +373,7 @@ func (s *sim) led() bool {
 		}
 		for _, id := range lead.Conf.GetVoters() {
 			r := s.nodes[id-1].replicas[uint32(shard)]
-			if r == nil || r.Standing().Leader != lead.Leader || r.machine.told != lead.Leader {
+			if r == nil || r.Standing().Leader != lead.Leader || r.machine.knownLeader != lead.Leader {
 				return false
 			}
 		}
@@ -406,12 +402,12 @@ func (s *sim) settled() bool {
 		if lead == nil {
 			return false
 		}
-		for _, id := range slices.Concat(lead.Conf.GetVoters(), lead.Conf.GetLearners()) {
+		for _, id := range membersOf(lead.Conf) {
 			r := s.nodes[id-1].replicas[uint32(shard)]
 			if r == nil {
 				s.failf("node %d is a member of shard %d and has no replica of it", id, shard)
 			}
-			if at := r.Standing(); at.Applied != lead.Commit || at.Term != lead.Term || at.Leader != lead.Leader || r.machine.told != lead.Leader {
+			if at := r.Standing(); at.Applied != lead.Commit || at.Term != lead.Term || at.Leader != lead.Leader || r.machine.knownLeader != lead.Leader {
 				return false
 			}
 		}
@@ -431,8 +427,8 @@ func (s *sim) leader(shard uint32) (lead *raftstore.Standing) {
 	return lead
 }
 
-// checkAllAnswered checks that every command got a result, unless its node crashed.
-func (s *sim) checkAllAnswered() {
+// checkAllResponded checks that every command got a result, unless its node crashed.
+func (s *sim) checkAllResponded() {
 	for _, n := range s.nodes {
 		n.do(func() {
 			for _, shard := range sorted(n.replicas) {
@@ -441,8 +437,8 @@ func (s *sim) checkAllAnswered() {
 		})
 	}
 	for _, k := range sorted(s.ops) {
-		if o := s.ops[k]; !o.answered && o.node.life == o.life {
-			s.failf("shard %d: command %d was never answered by node %d", o.shard, o.n, o.node.id)
+		if o := s.ops[k]; !o.responded && o.node.incarnation == o.incarnation {
+			s.failf("shard %d: command %d never got a result from node %d", o.shard, o.n, o.node.id)
 		}
 	}
 }

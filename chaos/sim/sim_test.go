@@ -5,14 +5,20 @@ import (
 	"cmp"
 	"errors"
 	"flag"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
 
 var (
 	seeds = flag.Int("seeds", 200, "how many seeds to simulate")
-	first = flag.Uint64("seed", 1, "the first of them")
+	first = flag.Uint64("seed", 1, "the first seed")
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is small and almost all garbage
+	m.Run()
+}
 
 // TestSim runs many seeds and prints the replay command of any that fails.
 func TestSim(t *testing.T) {
@@ -29,19 +35,19 @@ func TestSim(t *testing.T) {
 		return
 	}
 	for what, n := range map[string]int{"acknowledged": total.Acknowledged, "reads": total.Reads, "elections": total.Elections,
-		"crashes": total.Crashes, "checkpoints": total.Checkpoints, "snapshots installed": total.Installs, "comparisons": total.Comparisons, "changes of members": total.Changes} {
+		"crashes": total.Crashes, "checkpoints": total.Checkpoints, "snapshots installed": total.Installs, "comparisons": total.Comparisons, "membership changes": total.Changes} {
 		if n < *seeds {
-			t.Errorf("%d seeds: %d %s: the simulation does not get around", *seeds, n, what)
+			t.Errorf("%d seeds produced only %d %s", *seeds, n, what)
 		}
 	}
 	if total.Handoffs < *seeds/20 {
-		t.Errorf("%d seeds: %d tasks were handed over", *seeds, total.Handoffs)
+		t.Errorf("%d seeds: %d tasks were handed off", *seeds, total.Handoffs)
 	}
 	if total.Leaderships < *seeds/10 || total.Letters < *seeds {
-		t.Errorf("%d seeds: %d leaders of fleets, %d messages", *seeds, total.Leaderships, total.Letters)
+		t.Errorf("%d seeds: %d fleet leaders, %d messages", *seeds, total.Leaderships, total.Letters)
 	}
 	if total.Damages < *seeds/10 || total.Copies < *seeds/20 {
-		t.Errorf("%d seeds: %d logs damaged, %d older copies put back", *seeds, total.Damages, total.Copies)
+		t.Errorf("%d seeds: %d logs damaged, %d older copies restored", *seeds, total.Damages, total.Copies)
 	}
 }
 
@@ -64,16 +70,20 @@ func TestShortRuns(t *testing.T) {
 // plantSeeds bounds the search for an injected bug.
 const plantSeeds = 1000
 
-// foundWith lists the seeds to try first for bugs that few seeds find. If the simulation changes,
-// the test logs new ones.
-var foundWith = map[Plant]uint64{PlantStaleContext: 835, PlantDamageIgnored: 89}
+// knownSeeds lists a seed that finds each bug, so that the test need not search. If the simulation
+// changes, the test searches and logs new ones. Bugs that seed 1 finds are omitted.
+var knownSeeds = map[Plant]uint64{
+	PlantHardStateSkipped: 10, PlantVoteForgotten: 15, PlantAppliedTwice: 4, PlantTruncateAhead: 2, PlantJournalUnsynced: 2,
+	PlantInstallHalf: 2, PlantStaleContext: 835, PlantReadAlone: 7, PlantTombForgotten: 11, PlantDamageIgnored: 89,
+	PlantReachForgotten: 4, PlantTailTrusted: 2, PlantLeaderHurried: 3,
+}
 
 // TestPlants checks that the simulation finds each injected bug.
 func TestPlants(t *testing.T) {
 	for _, plant := range Plants {
 		t.Run(string(plant), func(t *testing.T) {
 			for i := range uint64(plantSeeds + 1) {
-				seed := cmp.Or(i, foundWith[plant])
+				seed := cmp.Or(i, knownSeeds[plant])
 				if seed == 0 {
 					continue
 				}
@@ -122,7 +132,7 @@ func TestSearch(t *testing.T) {
 		t.Fatalf("%v:\n%s", err, &out)
 	}
 	if err := Search(t.Context(), SearchConfig{Plant: "no such", Out: &out}); err == nil || errors.Is(err, ErrFound) {
-		t.Fatalf("planted what does not exist: %v", err)
+		t.Fatalf("an unknown planted bug returned %v, want a usage error", err)
 	}
 	out.Reset()
 	if err := Search(t.Context(), SearchConfig{Seeds: 2, Out: &out}); err != nil || !strings.Contains(out.String(), "2 seeds from 1") {

@@ -45,11 +45,19 @@ func Certain(err error) bool {
 
 // Problem returns the node's error response in err, or nil if there is none.
 func Problem(err error) *api.Error {
-	var e *api.Error
-	if errors.As(err, &e) {
-		return e
+	e, _ := errors.AsType[*api.Error](err)
+	return e
+}
+
+// verdicts checks that a batch request returned one verdict for each of its n items.
+func verdicts[T any](list []T, n int, err error) ([]T, error) {
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if len(list) != n {
+		return nil, fmt.Errorf("wire: %d verdicts for %d items", len(list), n)
+	}
+	return list, nil
 }
 
 // Submit submits tasks in one request and returns their verdicts in order.
@@ -57,13 +65,8 @@ func (c Client) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	var out struct {
 		Tasks []api.SubmitVerdict `json:"tasks"`
 	}
-	if err := c.do(ctx, http.MethodPost, "/v1/tasks", specs, &out); err != nil {
-		return nil, err
-	}
-	if len(out.Tasks) != len(specs) {
-		return nil, fmt.Errorf("wire: %d verdicts for %d tasks", len(out.Tasks), len(specs))
-	}
-	return out.Tasks, nil
+	err := c.do(ctx, http.MethodPost, "/v1/tasks", specs, &out)
+	return verdicts(out.Tasks, len(specs), err)
 }
 
 // Declare requests permission to perform actions and returns their verdicts in order.
@@ -71,13 +74,8 @@ func (c Client) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	var out struct {
 		Actions []api.ActionVerdict `json:"actions"`
 	}
-	if err := c.do(ctx, http.MethodPost, "/v1/actions", list, &out); err != nil {
-		return nil, err
-	}
-	if len(out.Actions) != len(list) {
-		return nil, fmt.Errorf("wire: %d verdicts for %d actions", len(out.Actions), len(list))
-	}
-	return out.Actions, nil
+	err := c.do(ctx, http.MethodPost, "/v1/actions", list, &out)
+	return verdicts(out.Actions, len(list), err)
 }
 
 // Resolve settles a task whose outcome is unknown.
@@ -101,33 +99,23 @@ func (c Client) Settle(ctx context.Context, agent string, list []api.Settlement)
 	var out struct {
 		Outcomes []api.SettleVerdict `json:"outcomes"`
 	}
-	if err := c.do(ctx, http.MethodPost, "/v1/leases/settle", in, &out); err != nil {
-		return nil, err
-	}
-	if len(out.Outcomes) != len(list) {
-		return nil, fmt.Errorf("wire: %d verdicts for %d settlements", len(out.Outcomes), len(list))
-	}
-	return out.Outcomes, nil
+	err := c.do(ctx, http.MethodPost, "/v1/leases/settle", in, &out)
+	return verdicts(out.Outcomes, len(list), err)
 }
 
 // Offer offers a held task to another agent.
 func (c Client) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
-	var h api.Handoff
-	err := c.do(ctx, http.MethodPost, "/v1/handoff", o, &h)
-	return h, err
+	return fetch[api.Handoff](ctx, c, http.MethodPost, "/v1/handoff", o)
 }
 
 // Accept accepts a handoff.
 func (c Client) Accept(ctx context.Context, handoff, agent string) (api.HandoffTaken, error) {
-	var h api.HandoffTaken
-	err := c.do(ctx, http.MethodPost, "/v1/handoff/"+url.PathEscape(handoff)+"/accept", api.HandoffReply{AgentID: agent}, &h)
-	return h, err
+	return fetch[api.HandoffTaken](ctx, c, http.MethodPost, "/v1/handoff/"+url.PathEscape(handoff)+"/accept", api.HandoffReply{AgentID: agent})
 }
 
 // Reserve requests a reservation, queuing for at most wait.
-func (c Client) Reserve(ctx context.Context, r api.NewReservation, wait time.Duration) (out api.Reservation, err error) {
-	err = c.do(ctx, http.MethodPost, "/v1/reservations?wait="+wait.String(), r, &out)
-	return out, err
+func (c Client) Reserve(ctx context.Context, r api.NewReservation, wait time.Duration) (api.Reservation, error) {
+	return fetch[api.Reservation](ctx, c, http.MethodPost, "/v1/reservations?wait="+wait.String(), r)
 }
 
 // Release releases a reservation.
@@ -170,23 +158,17 @@ func (c Client) Agents(ctx context.Context) ([]api.Agent, error) {
 
 // Cluster returns the node's view of the cluster.
 func (c Client) Cluster(ctx context.Context) (api.Cluster, error) {
-	var v api.Cluster
-	err := c.do(ctx, http.MethodGet, "/v1/cluster", nil, &v)
-	return v, err
+	return fetch[api.Cluster](ctx, c, http.MethodGet, "/v1/cluster", nil)
 }
 
 // Doctor returns the node's health checks.
 func (c Client) Doctor(ctx context.Context) (api.Doctor, error) {
-	var v api.Doctor
-	err := c.do(ctx, http.MethodGet, "/v1/doctor", nil, &v)
-	return v, err
+	return fetch[api.Doctor](ctx, c, http.MethodGet, "/v1/doctor", nil)
 }
 
 // Verify makes the node verify its audit logs on disk.
 func (c Client) Verify(ctx context.Context) (api.LedgerVerification, error) {
-	var v api.LedgerVerification
-	err := c.do(ctx, http.MethodGet, "/v1/audit/verify", nil, &v)
-	return v, err
+	return fetch[api.LedgerVerification](ctx, c, http.MethodGet, "/v1/audit/verify", nil)
 }
 
 // Audit returns the first page of audit records with the given verb, across all shards.
@@ -198,34 +180,30 @@ func (c Client) Audit(ctx context.Context, verb string) ([]api.Record, error) {
 
 // Export reads all audit records of the node, in shard and sequence order.
 func (c Client) Export(ctx context.Context) ([]api.Record, error) {
+	const path = "/v1/audit/export"
+	resp, err := c.send(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
 	var records []api.Record
-	err := c.stream(ctx, "/v1/audit/export", func(d *json.Decoder) error {
+	for d := json.NewDecoder(resp.Body); ; {
 		var r api.Record
-		if err := d.Decode(&r); err != nil {
-			return err
+		if err := d.Decode(&r); errors.Is(err, io.EOF) {
+			return records, nil
+		} else if err != nil {
+			return records, fmt.Errorf("wire: GET %s%s: %w", c.Base, path, err)
 		}
 		if r.Seq > 0 { // skip the header and the Merkle roots
 			records = append(records, r)
 		}
-		return nil
-	})
-	return records, err
+	}
 }
 
-func (c Client) stream(ctx context.Context, path string, next func(*json.Decoder) error) error {
-	resp, err := c.send(ctx, http.MethodGet, path, nil)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	d := json.NewDecoder(resp.Body)
-	for {
-		if err := next(d); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("wire: GET %s%s: %w", c.Base, path, err)
-		}
-	}
+// fetch is do for a response that is returned as it is.
+func fetch[T any](ctx context.Context, c Client, method, path string, in any) (out T, err error) {
+	err = c.do(ctx, method, path, in, &out)
+	return out, err
 }
 
 // do sends in as JSON and decodes the response into out. Either may be nil.
@@ -236,13 +214,10 @@ func (c Client) do(ctx context.Context, method, path string, in, out any) error 
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
+	if err == nil && out != nil {
+		err = json.Unmarshal(body, out)
+	}
 	if err != nil {
-		return fmt.Errorf("wire: %s %s%s: %w", method, c.Base, path, err)
-	}
-	if out == nil {
-		return nil
-	}
-	if err := json.Unmarshal(body, out); err != nil {
 		return fmt.Errorf("wire: %s %s%s: %w", method, c.Base, path, err)
 	}
 	return nil

@@ -64,10 +64,10 @@ func TestThreeOutcomes(t *testing.T) {
 }
 
 func TestPagesAreFollowed(t *testing.T) {
-	var asked []string
+	var cursors []string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cursor := r.URL.Query().Get("cursor")
-		asked = append(asked, cursor)
+		cursors = append(cursors, cursor)
 		page := api.TaskPage{Tasks: []api.Task{{TaskID: "t" + cursor}}}
 		if cursor == "" {
 			page.NextCursor = "2"
@@ -76,8 +76,8 @@ func TestPagesAreFollowed(t *testing.T) {
 	}))
 	defer s.Close()
 	tasks, err := Client{s.URL, s.Client()}.Tasks(t.Context())
-	if err != nil || len(tasks) != 2 || tasks[1].TaskID != "t2" || strings.Join(asked, ",") != ",2" {
-		t.Errorf("tasks %v, cursors %v, error %v", tasks, asked, err)
+	if err != nil || len(tasks) != 2 || tasks[1].TaskID != "t2" || strings.Join(cursors, ",") != ",2" {
+		t.Errorf("tasks %v, cursors %v, error %v", tasks, cursors, err)
 	}
 }
 
@@ -88,6 +88,6 @@ func TestExportReadsLines(t *testing.T) {
 		t.Errorf("records %v, error %v", records, err)
 	}
 	if _, err := serve(t, 200, "{\"seq\":1}\n{\"se").Export(t.Context()); err == nil {
-		t.Error("a cut export was accepted")
+		t.Error("a truncated export was accepted")
 	}
 }

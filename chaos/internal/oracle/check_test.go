@@ -58,7 +58,7 @@ func TestPlantedViolations(t *testing.T) {
 	}
 }
 
-func TestGrantThatArrivesAfterItsLeaseIsNoHold(t *testing.T) {
+func TestExpiredGrantIsNotRecorded(t *testing.T) {
 	l := NewLog()
 	if l.Held(Hold{From: at(11), Until: at(10)}); len(l.Holds) != 0 {
 		t.Errorf("recorded %v", l.Holds)

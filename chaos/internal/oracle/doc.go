@@ -1,4 +1,4 @@
-// Package oracle judges a chaos run by what the target and the agents observed.
+// Package oracle checks a chaos run against what the target and the agents observed.
 // It does not read the cluster's ledger.
 //
 // All times come from one process's monotonic clock. A lease counts from when

@@ -80,7 +80,7 @@ func (w *Workload) receiveMessage(ctx context.Context, id, key string) object {
 		return object{"message": dataMessage(r.result)}
 	}
 	t := remoteTask(id, "WORKING")
-	// One crash is proof enough; more would keep the run from checking the rest.
+	// Stop after the first node crash, so that the run can check the other rules.
 	if modeOf(key) == modeDataPart && !w.crashed() {
 		t["status"].(object)["message"] = dataMessage(json.RawMessage(`{"tool":"lookup"}`))
 	}

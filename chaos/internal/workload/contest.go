@@ -20,7 +20,7 @@ const (
 	proxyTimeout = 3 * time.Second
 )
 
-// contest has two agents compete for a reservation or for a fleet's leadership,
+// contest makes two agents compete for a reservation or for a fleet's leadership,
 // through a proxy that delivers their releases twice.
 type contest struct {
 	*Workload
@@ -61,7 +61,7 @@ func (w *Workload) startContests(ctx context.Context) error {
 	return nil
 }
 
-// round has the owner acquire, release and acquire again. Then the release
+// round makes the owner acquire, release and acquire again. Then the release
 // arrives a second time, and the rival tries. It returns whether it got that far.
 func (c *contest) round(ctx context.Context) bool {
 	c.owner, c.rival = c.rival, c.owner

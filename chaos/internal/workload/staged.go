@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Random timing rarely puts work in the way of a fault, so these functions
-// start the work first.
+// With random timing, a fault rarely hits a running task. These functions start
+// the tasks before the fault.
 
 const (
 	// silence is long enough for both ends to give up on a framed connection.
@@ -22,7 +22,7 @@ const (
 	stageWait = 15 * time.Second
 )
 
-// Silence starts tasks on some workers and then has unplug silence their links.
+// Silence starts tasks on some workers and then calls unplug to cut their links.
 // The workers act just before the links heal, unless they have stopped.
 func (w *Workload) Silence(ctx context.Context, unplug func(host string) (heal func())) {
 	pools := []string{poolStreamCut}

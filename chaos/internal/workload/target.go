@@ -94,7 +94,7 @@ func (w *Workload) perform(ctx context.Context, a attempt) (response, error) {
 	return r, err
 }
 
-// call performs an attempt and waits for the response like an impatient client.
+// call performs an attempt and waits for the response, with a short timeout.
 // The timeout starts after the target has acted: no verifier could account for
 // a request that is still on its way.
 func (w *Workload) call(ctx context.Context, a attempt) (json.RawMessage, error) {
@@ -132,7 +132,7 @@ func decode(rw http.ResponseWriter, r *http.Request, v any) bool {
 	return err == nil
 }
 
-// happened tells a verifier truthfully whether the target performed an effect.
+// happened reports to a verifier whether the target performed an effect.
 func (w *Workload) happened(key string) (yes bool) {
 	w.log.Count(countVerification)
 	w.log.Task(key, func(t *oracle.Task) { t.Verified, yes = true, len(t.Acts) > 0 })

@@ -28,7 +28,7 @@ type Config struct {
 	// Spawn starts the quorate command as the named host. If it is nil, there
 	// are no `agent run` workers.
 	Spawn func(host, token string, args ...string) error
-	// Dir takes the named pipes of the `agent run` workers.
+	// Dir holds the named pipes of the `agent run` workers.
 	Dir string
 	// External starts further workers, by pool. Each registers job:POOL and
 	// posts its tasks to the target's URL; see [Workload.serveCall].
@@ -37,7 +37,7 @@ type Config struct {
 	Drain time.Duration
 }
 
-// Worker pools. Those that are cut have one worker, whose link goes silent.
+// Worker pools. Each "cut" pool has one worker, whose connection is periodically cut.
 const (
 	poolStream    = "stream"
 	poolExec      = "exec"
@@ -136,7 +136,8 @@ func Start(ctx context.Context, cfg Config) (*Workload, error) {
 	return w, nil
 }
 
-// repeat calls round at seeded intervals until the workload drains, at least once.
+// repeat calls round at seeded intervals until the workload drains. Drain waits
+// for the first round, so even a short run exercises every kind of work.
 func (w *Workload) repeat(name string, round func(context.Context)) {
 	rng := rand.New(rand.NewPCG(w.cfg.Seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
 	w.tasks.run(func(ctx context.Context) {
