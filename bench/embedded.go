@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,26 +38,38 @@ const (
 	embeddedPayload = 128
 	embeddedBatch   = 256
 	embeddedAgents  = 2
-	// leadTries bounds the attempts to form a cluster that this process leads. One in three
-	// succeeds, so all fail about once in ten million runs.
-	leadTries = 40
 )
 
 // Embedded measures lifecycles through an in-process node, using [node.Node.Submit] and
-// [node.Node.WorkWith] instead of a socket. That node leads all task shards. The other two nodes
-// are separate processes.
-func Embedded(ctx context.Context, cfg EmbeddedConfig) (EmbeddedReport, error) {
-	cfg, err := cfg.withDefaults()
+// [node.Node.WorkWith] instead of a socket. That node leads the only task shard. The other two
+// nodes are separate processes.
+func Embedded(ctx context.Context, cfg EmbeddedConfig) (r EmbeddedReport, err error) {
+	if cfg, err = cfg.withDefaults(); err != nil {
+		return r, err
+	}
+	cluster, err := proc.Start(ctx, proc.Config{Binary: cfg.Binary, Shards: 1})
 	if err != nil {
-		return EmbeddedReport{}, err
+		return r, fmt.Errorf("bench: %w", err)
 	}
-	for range leadTries {
-		r, err := embedded(ctx, cfg)
-		if !errors.Is(err, errNotLeader) {
-			return r, err
-		}
+	defer cluster.Close()
+	// The cluster chooses the preferred leader, so that node is stopped and reopened in this process.
+	local, err := preferredLeader(ctx, cluster)
+	if err == nil {
+		err = local.Stop(ctx)
 	}
-	return EmbeddedReport{}, fmt.Errorf("bench: after forming %d clusters: %w", leadTries, errNotLeader)
+	if err != nil {
+		return r, fmt.Errorf("bench: %w", err)
+	}
+	n, err := node.Open(node.Config{DataDir: local.Data, NodeID: local.ID, Cluster: cluster.Name(), APIAddr: local.API, PeerAddr: local.Peer, GossipAddr: local.Gossip,
+		Join: local.Join, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return r, fmt.Errorf("bench: %w", err)
+	}
+	defer func() { err = errors.Join(err, n.Close()) }()
+	if err := awaitLeadership(ctx, n); err != nil {
+		return r, fmt.Errorf("bench: %w", err)
+	}
+	return measureEmbedded(ctx, cfg, n, slices.DeleteFunc(slices.Clone(cluster.Nodes()), func(o *proc.Node) bool { return o == local }))
 }
 
 // withDefaults applies the defaults and validates the configuration.
@@ -65,54 +78,33 @@ func (c EmbeddedConfig) withDefaults() (EmbeddedConfig, error) {
 	return c, errors.Join(checkPeriods(c.Duration, c.WarmUp), within("window", c.Window, 1, maxWindow))
 }
 
-var errNotLeader = errors.New("the node in this process does not lead all task shards")
-
-func embedded(ctx context.Context, cfg EmbeddedConfig) (r EmbeddedReport, err error) {
-	cluster, err := proc.New(proc.Config{Binary: cfg.Binary, Shards: -1})
-	if err != nil {
-		return r, err
-	}
-	defer cluster.Close()
-	local, others := cluster.Nodes()[0], cluster.Nodes()[1:]
-	n, err := node.Open(node.Config{DataDir: local.Data, NodeID: local.ID, Cluster: cluster.Name(), APIAddr: local.API, PeerAddr: local.Peer, GossipAddr: local.Gossip,
-		Join: local.Join, BootstrapExpect: len(cluster.Nodes()), Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		return r, fmt.Errorf("bench: %w", err)
-	}
-	defer func() { err = errors.Join(err, n.Close()) }()
-	for _, o := range others {
-		if err := o.Start(); err != nil {
-			return r, err
+// preferredLeader returns the node to which the task shard's leadership always returns.
+func preferredLeader(ctx context.Context, c *proc.Cluster) (n *proc.Node, err error) {
+	err = harness.Retry(ctx, drainWait, func() error {
+		v, err := c.Nodes()[0].View(ctx)
+		if err != nil || len(v.Shards) < 2 || len(v.Shards[1].Placed) == 0 {
+			return cmp.Or(err, errors.New("the task shard has no placement"))
 		}
-	}
-	if err := awaitLead(ctx, n); err != nil {
-		return r, err
-	}
-	return measureEmbedded(ctx, cfg, n, others)
+		n = c.Node(v.Shards[1].Placed[0])
+		return nil
+	})
+	return n, err
 }
 
-// awaitLead waits until every shard has a known leader. It returns errNotLeader unless n leads all
-// task shards.
-func awaitLead(ctx context.Context, n *node.Node) error {
+// awaitLeadership waits until n is ready and leads the task shard.
+func awaitLeadership(ctx context.Context, n *node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()
 	if err := n.AwaitReady(ctx); err != nil {
-		return fmt.Errorf("bench: %w", err)
+		return err
 	}
 	for {
 		v, err := n.Cluster(ctx)
-		led, follows := len(v.Shards) > 1, false
-		for _, s := range v.Shards {
-			led = led && s.Leader != ""
-			follows = follows || s.Shard != 0 && s.Leader != n.NodeID()
-		}
-		switch {
-		case err == nil && led && follows:
-			return errNotLeader
-		case err == nil && led:
+		if err == nil && len(v.Shards) > 1 && v.Shards[1].Leader == n.NodeID() {
 			return nil
-		case !harness.Sleep(ctx, retryPause):
-			return fmt.Errorf("bench: waiting for leaders: %w", errors.Join(ctx.Err(), err))
+		}
+		if !harness.Sleep(ctx, 10*retryPause) {
+			return fmt.Errorf("the node in this process does not lead the task shard: %w", errors.Join(ctx.Err(), err))
 		}
 	}
 }

@@ -19,6 +19,7 @@ func TestEmbeddedLimits(t *testing.T) {
 // TestEmbeddedOnProcesses benchmarks an in-process leader with two followers. It checks that tasks
 // complete and that CPU usage is reported.
 func TestEmbeddedOnProcesses(t *testing.T) {
+	t.Parallel()
 	r, err := Embedded(t.Context(), EmbeddedConfig{Binary: executable(t), Duration: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond, Window: 512})
 	if err != nil {
 		t.Fatal(err)

@@ -79,6 +79,7 @@ func TestServeProposer(t *testing.T) {
 // TestRaftstoreOnProcesses briefly benchmarks three real processes and checks that metrics are
 // reported.
 func TestRaftstoreOnProcesses(t *testing.T) {
+	t.Parallel()
 	binary := executable(t)
 	rows, err := Raftstore(t.Context(), RaftstoreConfig{Command: []string{binary, "bench", "raftstore-node"}, Shards: []int{1, 4}, InFlight: 96,
 		Duration: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond})
