@@ -63,6 +63,9 @@ func (r *run) awaitFormat(ctx context.Context, format uint8) error {
 				raised[rec.Shard] = true
 			}
 		}
-		return len(raised) == len(v.Shards), err
+		if err == nil && len(raised) != len(v.Shards) {
+			err = fmt.Errorf("only %d of %d shards have it", len(raised), len(v.Shards))
+		}
+		return err == nil, err
 	})
 }

@@ -134,18 +134,21 @@ func (c Client) Register(ctx context.Context, agent string, capabilities ...stri
 
 // Tasks reads the whole task list, page by page.
 func (c Client) Tasks(ctx context.Context) ([]api.Task, error) {
-	var all []api.Task
-	q := url.Values{"limit": {strconv.Itoa(api.MaxPage)}}
+	return allPages(ctx, c, "/v1/tasks", url.Values{"limit": {strconv.Itoa(api.MaxPage)}}, func(p api.TaskPage) ([]api.Task, string) { return p.Tasks, p.NextCursor })
+}
+
+// allPages follows a list's cursors. split returns a page's items and its next cursor.
+func allPages[P, T any](ctx context.Context, c Client, path string, q url.Values, split func(P) ([]T, string)) (all []T, err error) {
 	for {
-		var page api.TaskPage
-		if err := c.do(ctx, http.MethodGet, "/v1/tasks?"+q.Encode(), nil, &page); err != nil {
+		page, err := fetch[P](ctx, c, http.MethodGet, path+"?"+q.Encode(), nil)
+		if err != nil {
 			return nil, err
 		}
-		all = append(all, page.Tasks...)
-		if page.NextCursor == "" {
+		items, cursor := split(page)
+		if all = append(all, items...); cursor == "" {
 			return all, nil
 		}
-		q.Set("cursor", page.NextCursor)
+		q.Set("cursor", cursor)
 	}
 }
 
@@ -171,11 +174,10 @@ func (c Client) Verify(ctx context.Context) (api.LedgerVerification, error) {
 	return fetch[api.LedgerVerification](ctx, c, http.MethodGet, "/v1/audit/verify", nil)
 }
 
-// Audit returns the first page of audit records with the given verb, across all shards.
+// Audit returns the audit records with the given verb, across all shards. It reads every page,
+// because a busy node may end a page before it has scanned all shards.
 func (c Client) Audit(ctx context.Context, verb string) ([]api.Record, error) {
-	var page api.RecordPage
-	err := c.do(ctx, http.MethodGet, "/v1/audit?"+url.Values{"verb": {verb}}.Encode(), nil, &page)
-	return page.Records, err
+	return allPages(ctx, c, "/v1/audit", url.Values{"verb": {verb}}, func(p api.RecordPage) ([]api.Record, string) { return p.Records, p.NextCursor })
 }
 
 // Export reads all audit records of the node, in shard and sequence order.

@@ -31,13 +31,22 @@ func (w *Workload) Silence(ctx context.Context, unplug func(host string) (heal f
 	}
 	ends := make(chan struct{})
 	w.silenceEnds.Store(&ends)
-	// An interrupted submission would leave a task that is never approved.
-	submitting, cancel := context.WithTimeout(w.tasks.ctx, longLease+w.cfg.Drain)
-	defer cancel()
+	// An interrupted submission would leave a task that is never approved. A fault can block it
+	// for any length of time, so its timeout starts only when the faults are over.
+	submitting := newGroup(w.tasks.ctx)
+	defer submitting.stop()
+	submitting.run(func(open context.Context) {
+		select {
+		case <-ctx.Done():
+			Sleep(open, longLease+w.cfg.Drain)
+			submitting.cancel()
+		case <-open.Done():
+		}
+	})
 	var tasks []task
 	for _, m := range []mode{modeHeld, modeSlow, modeOverdue} {
 		for _, pool := range pools {
-			if t, ok := w.submit(submitting, pool, m); ok {
+			if t, ok := w.submit(submitting.ctx, pool, m); ok {
 				tasks = append(tasks, t)
 			}
 		}
