@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -28,9 +27,7 @@ type Relay struct {
 	streams *http.Transport // HTTP/2
 
 	hideNodes bool // callers cannot reach the nodes directly, so they must not learn their addresses
-
-	mu       sync.Mutex
-	failedAt map[string]time.Time // by node URL; an entry expires after maxNodeBackoff
+	health    relayHealth
 }
 
 // NewRelay returns a relay to the node URLs that list returns, in order of preference. trust
@@ -40,12 +37,12 @@ func NewRelay(list func() []string, trust *tls.Config) *Relay {
 	p := new(http.Protocols)
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
-	return &Relay{list: list, failedAt: map[string]time.Time{},
+	return &Relay{list: list,
 		next: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Minute, DisableCompression: true,
 			TLSClientConfig: trust.Clone(), TLSHandshakeTimeout: tlsHandshakeTimeout},
 		streams: &http.Transport{DialContext: dial, Protocols: p, DisableCompression: true,
 			TLSClientConfig: trust.Clone(), TLSHandshakeTimeout: tlsHandshakeTimeout,
-			HTTP2: &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second}}}
+			HTTP2: &http.HTTP2Config{SendPingTimeout: relayProbeInterval, PingTimeout: relayProbeInterval}}}
 }
 
 // Relay returns a relay to the client's nodes. Forwarded requests keep their own tokens.
@@ -70,35 +67,16 @@ func (c *Client) Relay() *Relay {
 // the outcome of a write is unknown. A node that did not respond, or responded with 503, is tried
 // last from then on, so that the caller's retry reaches another node.
 func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
-	body := r.Body // closed by the calling proxy
 	repeatable := (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.ContentLength == 0
 	var last error
-	for _, base := range m.candidates() {
+	for _, base := range m.health.order(m.list()) {
 		u, err := url.Parse(base)
 		if err != nil || u.Host == "" {
 			continue
 		}
-		var connected atomic.Bool // a TCP proxy accepts connections for a dead node, but the TLS handshake fails
-		out := r.Clone(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
-		out.URL.Scheme, out.URL.Host, out.Host = u.Scheme, u.Host, u.Host
-		if body != nil {
-			out.Body = io.NopCloser(body) // a failed dial must not close it
-		}
-		if m.hideNodes {
-			out.Header.Set(api.NodesHeader, api.NoNodes)
-		}
-		next := m.next
-		if r.ProtoMajor == 2 {
-			next = m.streams
-		}
-		resp, err := next.RoundTrip(out)
-		if err == nil && m.hideNodes {
-			resp.Header.Del(api.NodesHeader) // older nodes ignore NoNodes
-		}
-		if err != nil || resp.StatusCode == http.StatusServiceUnavailable {
-			m.markFailed(base)
-		}
-		if err == nil || r.Context().Err() != nil || connected.Load() && !undelivered(err) && !repeatable {
+		resp, connected, err := m.forward(r, base, u)
+		m.health.record(base, resp)
+		if err == nil || r.Context().Err() != nil || connected && !undelivered(err) && !repeatable {
 			return resp, err
 		}
 		last = err
@@ -106,20 +84,51 @@ func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, errors.Join(ErrNoNode, last)
 }
 
-// candidates returns the node URLs, with those that failed most recently last.
-func (m *Relay) candidates() []string {
-	urls := slices.Clone(m.list())
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	maps.DeleteFunc(m.failedAt, func(_ string, at time.Time) bool { return time.Since(at) > maxNodeBackoff })
-	slices.SortStableFunc(urls, func(a, b string) int { return m.failedAt[a].Compare(m.failedAt[b]) })
-	return urls
+// forward sends r to one node. If connected is false, nothing was sent: for example, a TCP proxy
+// accepted the connection for a dead node, and the TLS handshake failed.
+func (m *Relay) forward(r *http.Request, base string, u *url.URL) (resp *http.Response, connected bool, err error) {
+	var conn atomic.Pointer[net.Conn]
+	out := r.Clone(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { conn.Store(&c.Conn) }}))
+	out.URL.Scheme, out.URL.Host, out.Host = u.Scheme, u.Host, u.Host
+	if m.hideNodes {
+		out.Header.Set(api.NodesHeader, api.NoNodes)
+	}
+	transport, wrap := m.streams, interruptible
+	if r.ProtoMajor != 2 {
+		transport, wrap = m.next, io.NopCloser
+		defer m.closeIfFrozen(r.Context(), base, &conn)()
+	}
+	if r.Body != nil {
+		out.Body = wrap(r.Body) // a failed dial must not close it; the calling proxy does
+	}
+	if resp, err = transport.RoundTrip(out); err == nil && m.hideNodes {
+		resp.Header.Del(api.NodesHeader) // older nodes ignore NoNodes
+	}
+	return resp, conn.Load() != nil, err
 }
 
-func (m *Relay) markFailed(url string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.failedAt[url] = time.Now()
+// interruptible returns a body whose Close ends a blocked Read and leaves r open. The HTTP/2
+// transport reports the end of a stream only after that Read has returned, and an idle caller sends
+// nothing. The copying goroutine ends when the calling proxy's handler returns.
+func interruptible(r io.Reader) io.ReadCloser {
+	pr, pw := io.Pipe()
+	return lazyPipe{pr, sync.OnceFunc(func() {
+		go func() {
+			_, err := io.Copy(pw, r)
+			_ = pw.CloseWithError(err)
+		}()
+	})}
+}
+
+// lazyPipe starts its writer at the first Read.
+type lazyPipe struct {
+	*io.PipeReader
+	start func()
+}
+
+func (p lazyPipe) Read(b []byte) (int, error) {
+	p.start()
+	return p.PipeReader.Read(b)
 }
 
 // undelivered reports whether err is a failure to connect, so that the request was never sent.

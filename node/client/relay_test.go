@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"strings"
 	"testing"
 )
@@ -92,4 +94,48 @@ func TestRelayFailsOverAfterAFailedHandshake(t *testing.T) {
 	if status, err := relayed(t.Context(), relay, http.MethodPost); status != http.StatusOK {
 		t.Errorf("status %d, error %v", status, err)
 	}
+}
+
+// An idle worker sends nothing, so the end of its stream must not wait for its next message.
+func TestRelayEndsAnIdleStreamWhenItsNodeIsLost(t *testing.T) {
+	h2c := new(http.Protocols)
+	h2c.SetUnencryptedHTTP2(true)
+	serve := func(h http.Handler) *httptest.Server {
+		s := httptest.NewUnstartedServer(h)
+		s.Config.Protocols = h2c
+		s.Start()
+		t.Cleanup(s.Close)
+		return s
+	}
+	lose := make(chan struct{})
+	node := serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = r.Body.Read(make([]byte, 1))
+		_ = http.NewResponseController(w).Flush()
+		<-lose
+		panic(http.ErrAbortHandler)
+	}))
+	relay := NewRelay(func() []string { return []string{node.URL} }, nil)
+	defer relay.streams.CloseIdleConnections()
+	proxy := serve(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: relay, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0)})
+
+	ctx, cancel := context.WithTimeout(t.Context(), eventually)
+	defer cancel()
+	idle, hangUp := io.Pipe()
+	context.AfterFunc(ctx, func() { hangUp.Close() })
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, proxy.URL, io.MultiReader(strings.NewReader("x"), idle))
+	if err != nil {
+		t.Fatal(err)
+	}
+	worker := &http.Transport{Protocols: h2c}
+	defer worker.CloseIdleConnections()
+	resp, err := worker.RoundTrip(r)
+	close(lose)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(resp.Body); err == nil || ctx.Err() != nil {
+		t.Errorf("the stream ended with %v (timeout: %v)", err, ctx.Err())
+	}
+	hangUp.Close()
+	resp.Body.Close()
 }

@@ -420,6 +420,8 @@ class Worker:
                 raise Cancelled(task.reason)
             if isinstance(result, Exception):  # "return" in place of "raise" must not complete the task
                 raise result
+            if isinstance(result, BaseException) or (isinstance(result, type) and issubclass(result, BaseException)):
+                raise InDoubtError("the handler returned %r" % (result,))
         except (Exception, SystemExit, Cancelled, asyncio.CancelledError, EXCEPTION_GROUP) as error:
             return _failure(task, error)
         finally:

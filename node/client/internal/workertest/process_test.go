@@ -52,6 +52,7 @@ func outcomes(f fixture) {
 		{"permanent", api.TaskSpec{}, outcome{"failed", 1, 0, false}},
 		{"defer", verified, outcome{"completed", 1, 1, false}},
 		{"returned", verified, outcome{"completed", 2, 1, false}},
+		{"returnedodd", verified, outcome{"completed", 2, 1, true}},
 		{"group", verified, outcome{"completed", 2, 1, true}},
 		{"generator", verified, outcome{"failed", 1, 0, true}},
 		{"unawaited", verified, outcome{"failed", 1, 0, true}},

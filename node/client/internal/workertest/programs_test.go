@@ -41,6 +41,8 @@ def handle(task):
         return {"receipt": pay_later(bank)}
     if action == "returned":
         return q.NotDoneError()
+    if action == "returnedodd":
+        return q.Cancelled()
     if action == "group":
         raise BaseExceptionGroup("tasks", [q.Cancelled()]) if sys.version_info >= (3, 11) else KeyError()
     if action == "hang":
@@ -79,6 +81,7 @@ async function handler(task) {
     case "generator": return (async function* () { yield get(bank + "/pay"); })();
     case "unawaited": return { receipt: new Promise(() => {}) };
     case "returned": return new q.NotDoneError("returned");
+    case "returnedodd": return (await import("node:vm")).runInNewContext("new Error('from another realm')");
     case "group": throw new AggregateError([]);
     case "hang": return new Promise(() => {});
     case "block": {

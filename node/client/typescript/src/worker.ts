@@ -411,7 +411,7 @@ export class Worker {
         },
       });
       h.lease.throwIfNoticed();
-      if (value instanceof Error) throw value; // "return" in place of "throw" must not complete the task
+      if (value instanceof Error || typeName(value) === "Error") throw value; // "return" in place of "throw" must not complete the task
       requireFinished(value);
       try {
         s.result = encoded(value);
