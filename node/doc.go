@@ -19,12 +19,14 @@
 //	server/    HTTP, streams, MCP, A2A, the console, /wwa
 //	ops        operation declarations and access rules
 //	problem    the error catalogue
+//	spec       validation and rendering of tasks
+//	nodetest   whole clusters in virtual time, for tests
 //
 // # Life of a task
 //
 //  1. tasks.Submit validates the task and assigns an ID that encodes its shard.
 //  2. route.Do, the entry point for all writes, sends the command to the shard's
-//     leader. The leader proposes it, and ledger.Apply runs on every replica.
+//     leader. The leader proposes it, and ledger.Tasks.Apply runs on every replica.
 //  3. The leader's lease table (lease.Table) passes the ready task to the scheduler.
 //  4. The scheduler picks the best-ranked agent waiting on this node, or a much
 //     better one on another node. If no local agent is waiting, it queues the task,

@@ -61,7 +61,7 @@ func (r *Replica) handleLostEntries(m *pb.Message, index uint64) error {
 		return fmt.Errorf("entries were lost: leader %x has this replica's acknowledgement of index %d, but the log ends at %d",
 			m.GetFrom(), index, r.lastIndex())
 	}
-	r.cfg.Logger.Errorf("%x reports that this log reached index %d, but it ends at %d", m.GetFrom(), index, r.lastIndex())
+	r.cfg.Logger.Errorf("peer %x reports that this replica's log reached index %d, but the local log ends at %d", m.GetFrom(), index, r.lastIndex())
 	return r.enterDoubt(m.GetTerm())
 }
 

@@ -207,7 +207,7 @@ func verificationError(err error) error {
 
 type ledgerProveCmd struct {
 	apiFlags `embed:""`
-	Record   string `arg:"" help:"Record as SHARD/SEQ, as shown by ledger log."`
+	Record   string `arg:"" help:"Audit record ID (SHARD/SEQ), as shown by ledger log."`
 }
 
 // Run prints a record with its inclusion proof and signed checkpoint.

@@ -66,6 +66,9 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		return nil
 	}
 	t, err := cl.Wait(ctx, v.TaskID)
+	if errors.Is(err, context.Canceled) {
+		return problem(err).WithHint("task %s is still submitted; `quorate task why %[1]s` shows what it is waiting for", v.TaskID)
+	}
 	if err := showTask(con, t, err, c.JSON); err != nil {
 		return err
 	}
@@ -118,7 +121,7 @@ type taskCmd struct {
 	Why      taskWhyCmd      `cmd:"" help:"Explain a task's state and what it is waiting for."`
 	Logs     taskLogsCmd     `cmd:"" help:"Show the tail of a task's standard error."`
 	Complete taskCompleteCmd `cmd:"" help:"Mark a held task as completed."`
-	Fail     taskFailCmd     `cmd:"" help:"Mark the current attempt of a held task as failed."`
+	Fail     taskFailCmd     `cmd:"" help:"Mark a running task's current attempt as failed."`
 	Release  taskReleaseCmd  `cmd:"" help:"Return a held task to the queue without using an attempt."`
 	Approve  taskApproveCmd  `cmd:"" help:"Approve a task that awaits approval."`
 	Reject   taskRejectCmd   `cmd:"" help:"Reject a task that awaits approval."`

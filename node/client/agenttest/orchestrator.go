@@ -60,7 +60,7 @@ func checkHandoffContext(h *api.Handoff, number int) error {
 		return err
 	}
 	if !regexp.MustCompile(fmt.Sprintf(`\b%d\b`, number)).Match(said) {
-		return fmt.Errorf("it handed off the task, but the handoff context lacks the sum %d: %.200s", number, said)
+		return fmt.Errorf("the agent's handoff context lacks the expected sum %d: %.200s", number, said)
 	}
 	return nil
 }

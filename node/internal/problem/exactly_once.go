@@ -61,7 +61,7 @@ var (
 	ByMissing = declare(entry{
 		code: "by_missing", status: 422, layer: 7, retry: api.RetryNo,
 		meaning: "The decision does not name the person making it.",
-		hint:    "set the by field or the X-Quorate-Actor header",
+		hint:    "name the person in the field `by` or the X-Quorate-Actor header",
 	})
 	BadResolution = declare(entry{
 		code: "bad_resolution", status: 422, layer: 7, retry: api.RetryNo,

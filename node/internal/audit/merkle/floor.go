@@ -42,7 +42,7 @@ func NewFloor(head ledger.Head, tree proof.Tree) Floor {
 func (f *Floor) Note() []byte {
 	b, err := json.Marshal(f)
 	if err != nil {
-		panic("trail: floor: " + err.Error()) // plain fields always marshal
+		panic("audit log: floor: " + err.Error()) // plain fields always marshal
 	}
 	return b
 }

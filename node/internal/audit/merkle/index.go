@@ -59,12 +59,12 @@ func OpenIndex(fs files.FS, dir string, shard uint32, j Journal) (*Index, error)
 	x := &Index{shard: shard, journal: j, fs: fs, path: filepath.Join(dir, fmt.Sprintf("%04d.index", shard))}
 	f, err := fs.OpenReadWrite(x.path)
 	if err != nil {
-		return nil, fmt.Errorf("trail: index: %w", err)
+		return nil, fmt.Errorf("audit log: index: %w", err)
 	}
 	x.mu.file, x.mu.first = f, 1
 	if err := errors.Join(x.load(), x.syncFloor()); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("trail: %s: %w", x.path, err)
+		return nil, fmt.Errorf("audit log: %s: %w", x.path, err)
 	}
 	return x, nil
 }
@@ -122,7 +122,7 @@ func (x *Index) Advance(size uint64) (more bool, err error) {
 	x.build.Lock()
 	defer x.build.Unlock()
 	if err := x.syncFloor(); err != nil {
-		return false, fmt.Errorf("trail: index of shard %d: %w", x.shard, err)
+		return false, fmt.Errorf("audit log: index of shard %d: %w", x.shard, err)
 	}
 	u := x.unfinished()
 	seq, blocks := u.first+uint64(u.n), len(x.mu.blocks)
@@ -136,7 +136,7 @@ func (x *Index) Advance(size uint64) (more bool, err error) {
 		return bad == nil && seq <= size && len(x.mu.blocks) == blocks
 	})
 	if err = errors.Join(err, bad); err != nil {
-		return false, fmt.Errorf("trail: index of shard %d: %w", x.shard, err)
+		return false, fmt.Errorf("audit log: index of shard %d: %w", x.shard, err)
 	}
 	return len(x.mu.blocks) > blocks, nil // false: the journal has ended or is being replayed
 }
@@ -228,7 +228,7 @@ func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func(
 		}
 		b, err := x.body(k)
 		if err != nil {
-			return 0, 0, fmt.Errorf("trail: index of shard %d: %w", x.shard, err)
+			return 0, 0, fmt.Errorf("audit log: index of shard %d: %w", x.shard, err)
 		}
 		if k.find(b, from, terms, fn) {
 			return 0, 0, nil

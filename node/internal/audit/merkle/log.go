@@ -79,12 +79,12 @@ func OpenLog(fs files.FS, dir string, shard uint32, j Journal) (*Log, error) {
 	l := &Log{fs: fs, shard: shard, journal: j, path: filepath.Join(dir, fmt.Sprintf("%04d", shard)), hasher: proof.NewHasher()}
 	f, err := fs.OpenReadWrite(l.path + ".hashes")
 	if err != nil {
-		return nil, fmt.Errorf("trail: shard %d: %w", shard, err)
+		return nil, fmt.Errorf("audit log: shard %d: %w", shard, err)
 	}
 	l.mu.file = f
 	if err := l.recover(); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("trail: shard %d: %w", shard, err)
+		return nil, fmt.Errorf("audit log: shard %d: %w", shard, err)
 	}
 	return l, nil
 }
@@ -141,7 +141,7 @@ func (l *Log) Advance() (more bool, err error) {
 	l.advance.Lock()
 	defer l.advance.Unlock()
 	if err := l.syncFloor(); err != nil {
-		return false, fmt.Errorf("trail: shard %d: %w", l.shard, err)
+		return false, fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 	}
 	l.mu.RLock()
 	tree, from, stored := l.mu.tree.Clone(), l.mu.offset, l.mu.stored
@@ -173,13 +173,13 @@ func (l *Log) Advance() (more bool, err error) {
 		return bad == nil && n < passRecords
 	})
 	if err = errors.Join(err, bad); err != nil {
-		return false, fmt.Errorf("trail: shard %d: %w", l.shard, err)
+		return false, fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 	}
 	if n == 0 {
 		return false, nil
 	}
 	if _, err := l.mu.file.WriteAt(l.hashes, stored*hashSize); err != nil { // readers do not access this range yet
-		return false, fmt.Errorf("trail: shard %d: %w", l.shard, err)
+		return false, fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -224,13 +224,13 @@ func (l *Log) readLocked(indexes []int64) ([]tlog.Hash, error) {
 	out := make([]tlog.Hash, len(indexes))
 	for i, at := range indexes {
 		if at >= l.mu.stored {
-			return nil, fmt.Errorf("trail: shard %d: hash %d has not been computed yet", l.shard, at)
+			return nil, fmt.Errorf("audit log: shard %d: hash %d has not been computed yet", l.shard, at)
 		}
 		if _, err := l.mu.file.ReadAt(out[i][:], at*hashSize); err != nil {
-			return nil, fmt.Errorf("trail: shard %d: %w", l.shard, err)
+			return nil, fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 		}
 		if out[i] == (tlog.Hash{}) { // a hole in the file; real hashes are never zero
-			return nil, fmt.Errorf("trail: shard %d: hash %d: %w", l.shard, at, ErrGap)
+			return nil, fmt.Errorf("audit log: shard %d: hash %d: %w", l.shard, at, ErrGap)
 		}
 	}
 	return out, nil
@@ -263,7 +263,7 @@ func (l *Log) HeadAt(size uint64) (proof.Head, error) {
 	}
 	path, err := tlog.ProveTree(int64(now.Size), int64(size), l)
 	if err == nil && tlog.CheckTree(path, int64(now.Size), now.Root, int64(size), h.Root) != nil {
-		err = fmt.Errorf("trail: shard %d, %d records of %d: %w", l.shard, size, now.Size, ErrHashes)
+		err = fmt.Errorf("audit log: shard %d, %d records of %d: %w", l.shard, size, now.Size, ErrHashes)
 	}
 	return h, err
 }
@@ -288,14 +288,14 @@ func (l *Log) Save() error {
 		return nil
 	}
 	if err := f.Sync(); err != nil {
-		return fmt.Errorf("trail: shard %d: %w", l.shard, err)
+		return fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 	}
 	b, err := json.Marshal(m)
 	if err == nil {
 		err = l.fs.Replace(l.path+".tree", append(b, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("trail: shard %d: %w", l.shard, err)
+		return fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 	}
 	l.saved = m
 	return nil

@@ -75,18 +75,18 @@ func openSigner(fs files.FS, dir, nodeID string, raftID uint64, cluster [16]byte
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("trail: key: %w", err)
+		return nil, fmt.Errorf("audit log: key: %w", err)
 	}
 	private, public, ok := strings.Cut(strings.TrimSpace(string(b)), "\n")
 	if !ok {
-		return nil, fmt.Errorf("trail: key: %s: %w", path, errDamaged)
+		return nil, fmt.Errorf("audit log: key: %s: %w", path, errDamaged)
 	}
 	if s.signer, err = note.NewSigner(private); err != nil {
-		return nil, fmt.Errorf("trail: key: %s: %w: %w", path, errDamaged, err)
+		return nil, fmt.Errorf("audit log: key: %s: %w: %w", path, errDamaged, err)
 	}
 	s.key = public
 	if v, err := note.NewVerifier(public); err != nil || v.KeyHash() != s.signer.KeyHash() || v.Name() != s.signer.Name() {
-		return nil, fmt.Errorf("trail: key: %s: the public and private keys do not match: %w", path, errDamaged)
+		return nil, fmt.Errorf("audit log: key: %s: the public and private keys do not match: %w", path, errDamaged)
 	}
 	return s, s.readLast()
 }
@@ -122,15 +122,15 @@ func (s *Signer) readLast() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("trail: reading the signed heads: %w", err)
+		return fmt.Errorf("audit log: reading the signed heads: %w", err)
 	}
 	var list []lastHead
 	if err := json.Unmarshal(b, &list); err != nil {
-		return fmt.Errorf("trail: reading the signed heads: %s: %w: %w", path, errDamaged, err)
+		return fmt.Errorf("audit log: reading the signed heads: %s: %w: %w", path, errDamaged, err)
 	}
 	for _, h := range list {
 		if len(h.Root) != tlog.HashSize {
-			return fmt.Errorf("trail: reading the signed heads: %s: %w", path, errDamaged)
+			return fmt.Errorf("audit log: reading the signed heads: %s: %w", path, errDamaged)
 		}
 		s.mu.last[h.Shard] = proof.Head{Shard: h.Shard, Size: h.Size, Root: tlog.Hash(h.Root)}
 	}
@@ -162,10 +162,10 @@ type ConsistencyCheck func(last, head proof.Head) error
 func (s *Signer) Sign(text string, agrees ConsistencyCheck) (string, error) {
 	c, err := proof.ParseCheckpoint(text)
 	if err != nil {
-		return "", fmt.Errorf("trail: %w", err)
+		return "", fmt.Errorf("audit log: %w", err)
 	}
 	if c.Cluster != s.cluster {
-		return "", fmt.Errorf("trail: the checkpoint belongs to cluster %x: %w", c.Cluster, ErrInconsistent)
+		return "", fmt.Errorf("audit log: the checkpoint belongs to cluster %x: %w", c.Cluster, ErrInconsistent)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,7 +180,7 @@ func (s *Signer) Sign(text string, agrees ConsistencyCheck) (string, error) {
 			last = proof.Head{Shard: h.Shard, Root: proof.EmptyRoot}
 		}
 		if err := agrees(last, h); err != nil {
-			return "", fmt.Errorf("trail: shard %d, size %d after %d: %w", h.Shard, h.Size, last.Size, err)
+			return "", fmt.Errorf("audit log: shard %d, size %d after %d: %w", h.Shard, h.Size, last.Size, err)
 		}
 		if !ok || h.Size > last.Size {
 			next[h.Shard], changed = h, true
@@ -194,7 +194,7 @@ func (s *Signer) Sign(text string, agrees ConsistencyCheck) (string, error) {
 	}
 	signed, err := note.Sign(&note.Note{Text: text}, s.signer)
 	if err != nil {
-		return "", fmt.Errorf("trail: %w", err)
+		return "", fmt.Errorf("audit log: %w", err)
 	}
 	return string(bytes.TrimPrefix(signed, []byte(text+"\n"))), nil
 }
@@ -209,7 +209,7 @@ func (s *Signer) writeLast(heads map[uint32]proof.Head) error {
 		err = s.fs.Replace(filepath.Join(s.dir, "signed"), append(b, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("trail: saving the signed heads: %w", err)
+		return fmt.Errorf("audit log: saving the signed heads: %w", err)
 	}
 	return nil
 }

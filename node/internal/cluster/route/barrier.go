@@ -57,6 +57,18 @@ func (n *Router) AwaitControl(ctx context.Context) error {
 	return nil
 }
 
+// CheckControl runs a check that reads the local control replica. If the check fails, it is repeated
+// after the replica has caught up, because the caller may have just written through another node.
+func (n *Router) CheckControl(ctx context.Context, check func() error) error {
+	if check() == nil {
+		return nil
+	}
+	if err := n.AwaitControl(ctx); err != nil {
+		return err
+	}
+	return check()
+}
+
 // CurrentShard returns the local replica of a task shard after a read barrier.
 func (n *Router) CurrentShard(ctx context.Context, shard uint32) (*TaskMachine, error) {
 	m := n.TaskShard(shard)

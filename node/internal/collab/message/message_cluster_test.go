@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -112,6 +113,25 @@ func TestInvalidMessages(t *testing.T) {
 		}
 		if _, err := c.Nodes[0].SendMessage(t.Context(), envelope("cy", "bob", "1")); err != nil {
 			t.Error("one sender blocked the inbox for others:", err)
+		}
+	})
+}
+
+// A node whose replica lags behind must not deny what another node has just acknowledged.
+func TestLaggingNodeKnowsNewAgentsAndHosts(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Latency: 20 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		leader, follower := c.Leader(0), c.Follower(0)
+		leader.MustRegister("bob", "vet:go")
+		if _, err := follower.SendMessage(t.Context(), envelope("ada", "bob", "1")); err != nil {
+			t.Error(err)
+		}
+		receiver := c.NewReceiver()
+		address, _ := url.Parse(receiver.URL)
+		if _, err := leader.AllowHost(t.Context(), address.Hostname(), "ann"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := follower.PutWebhook(t.Context(), api.NewWebhook{Name: "ci", URL: receiver.URL, By: "ann"}); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -61,6 +61,9 @@ func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) 
 	if e := n.complete(&in); e != nil {
 		return none, e
 	}
+	if err := n.CheckControl(ctx, func() error { return n.checkRecipient(in.Recipient.AgentID) }); err != nil {
+		return none, err
+	}
 	c := &ledger.MessageSend{ID: in.MessageID, To: in.Recipient.Name(), From: in.Sender.Name(), Millis: int64(in.TTLSeconds * 1000)}
 	if in.TaskID != "" {
 		id, err := n.TaskID(in.TaskID)
@@ -89,6 +92,18 @@ func (n *Messages) do(ctx context.Context, who string, c ledger.Command) (ledger
 	return n.Commit(ctx, n.shardOf(who), c, problem.RefusedMessage)
 }
 
+// checkRecipient rejects an agent that is not registered. agent is empty if the recipient is a person.
+func (n *Messages) checkRecipient(agent string) error {
+	known := true
+	if agent != "" {
+		n.Control.View(func(c *ledger.Control) { _, known = c.Agent(agent) })
+	}
+	if !known {
+		return problem.UnknownRecipient.Errorf("there is no agent %s", agent)
+	}
+	return nil
+}
+
 // complete validates a message and fills in defaults. A retry with the same message ID gets the
 // same defaults.
 func (n *Messages) complete(in *api.Envelope) *api.Error {
@@ -101,13 +116,6 @@ func (n *Messages) complete(in *api.Envelope) *api.Error {
 		}
 		if e := spec.CheckName(problem.InvalidMessage.Errorf, who.field, who.is.Name()); e != nil {
 			return e
-		}
-	}
-	if to := in.Recipient.AgentID; to != "" {
-		known := false
-		n.Control.View(func(c *ledger.Control) { _, known = c.Agent(to) })
-		if !known {
-			return problem.UnknownRecipient.Errorf("there is no agent %s", to)
 		}
 	}
 	if in.Version == "" {

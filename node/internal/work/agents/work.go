@@ -121,10 +121,13 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 		}
 		digest = digestOf(a.Manifest)
 	}
-	if h.Digest != "" && h.Digest != digest {
-		return "", problem.ManifestChanged.Errorf("agent %s is registered with a different manifest", h.AgentID)
-	}
-	return digest, nil
+	err := n.CheckControl(ctx, func() error {
+		if h.Digest != "" && (!known() || h.Digest != digest) {
+			return problem.ManifestChanged.Errorf("agent %s is registered with a different manifest", h.AgentID)
+		}
+		return nil
+	})
+	return digest, err
 }
 
 func digestOf(manifest []byte) string {
