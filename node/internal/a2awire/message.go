@@ -115,8 +115,8 @@ func SpecOf(m *Message, skill string) (api.TaskSpec, error) {
 	return t, err
 }
 
-// ContextFor returns the message's context ID. The default is derived from the message ID, so a
-// resent message gets the same context.
+// ContextFor returns the message's context ID. If the message has none, ContextFor derives one from the
+// message ID, so a resent message gets the same context.
 func ContextFor(m *Message) string {
 	if m.ContextID != "" {
 		return m.ContextID

@@ -14,17 +14,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// ErrPanic is wrapped by the error of every contained panic.
+// ErrPanic is wrapped by every error that this package returns for a recovered panic.
 var ErrPanic = errors.New("internal error (panic); the node's log has the stack trace")
 
-// Panics counts the contained panics of this process.
+// Panics counts the panics that this package has recovered in this process.
 var Panics = prometheus.NewCounter(prometheus.CounterOpts{Name: "quorate_l1_panics_total",
 	Help: "Panics that were contained. Each is a bug and is logged with its stack trace."})
 
-// restartDelay keeps a loop that panics at once from spinning.
+// restartDelay is the pause before Loop restarts a function, so that repeated panics do not busy-loop.
 const restartDelay = time.Second
 
-// Run calls fn and returns an error if it panics. site names the work in the log.
+// Run calls fn and returns an error if fn panics. The site argument labels the panic in the log.
 func Run(log *slog.Logger, site string, fn func()) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -43,12 +43,12 @@ func Call(log *slog.Logger, site string, fn func() error) (err error) {
 	return err
 }
 
-// Func wraps fn for a goroutine or timer whose result is not awaited.
+// Func wraps fn in [Run] and discards the error. Use it for a goroutine or timer that nobody waits for.
 func Func(log *slog.Logger, site string, fn func()) func() {
 	return func() { _ = Run(log, site, fn) }
 }
 
-// Loop calls fn again after each panic, until it returns or ctx ends.
+// Loop calls fn and restarts it after each panic. Loop stops when fn returns normally or ctx is done.
 func Loop(ctx context.Context, log *slog.Logger, site string, fn func()) {
 	for Run(log, site, fn) != nil {
 		select {
@@ -59,8 +59,8 @@ func Loop(ctx context.Context, log *slog.Logger, site string, fn func()) {
 	}
 }
 
-// Report logs and counts p, which the calling deferred function has just recovered. The
-// returned error omits the panic's value, which may hold another caller's data.
+// Report logs and counts the panic value p, which the caller has just recovered in a deferred function. The
+// returned error omits p, because p may hold data from another client's request.
 func Report(log *slog.Logger, site string, p any) error {
 	c := capture(p)
 	Panics.Inc()
@@ -83,8 +83,8 @@ func capture(p any) *captured {
 	return &captured{p, debug.Stack()}
 }
 
-// Group is a [sync.WaitGroup] for the parts of one operation. If a part panics, Wait panics,
-// so the operation fails as a whole instead of continuing with a missing result.
+// Group is a [sync.WaitGroup] for the goroutines of one operation. If one of them panics, Wait panics too, so
+// the operation fails as a whole instead of continuing with a missing result.
 type Group struct {
 	wg    sync.WaitGroup
 	first atomic.Pointer[captured]
@@ -104,7 +104,7 @@ func (g *Group) Go(fn func()) {
 	}()
 }
 
-// Wait waits for all goroutines and raises the first panic among them.
+// Wait waits for all goroutines. If any of them panicked, Wait re-raises the first panic.
 func (g *Group) Wait() {
 	g.wg.Wait()
 	if c := g.first.Swap(nil); c != nil {

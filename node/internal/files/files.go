@@ -40,7 +40,7 @@ func (f FS) MkdirAll(dir string) error {
 	}
 	if len(made) == 0 {
 		if names, err := f.List(dir); err == nil && len(names) == 0 {
-			_ = f.syncEntry(dir) // best effort: an interrupted start may have created it without syncing
+			_ = f.syncEntry(dir) // best effort: an interrupted startup may have created the directory without syncing it
 		}
 		return nil
 	}
@@ -50,7 +50,7 @@ func (f FS) MkdirAll(dir string) error {
 	} else {
 		err = f.FS.MkdirAll(dir, 0o700)
 	}
-	for _, d := range made { // a directory is durable only once its parent's entry is
+	for _, d := range made { // a new directory is durable only after its entry in the parent is synced
 		if err == nil {
 			err = f.syncEntry(d)
 		}

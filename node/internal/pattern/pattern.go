@@ -9,8 +9,8 @@ import (
 // Any is the wildcard.
 const Any = "*"
 
-// Match reports whether name matches pattern. It takes the leftmost occurrence of each literal
-// part, so it never backtracks.
+// Match reports whether name matches pattern. It matches each literal part of the pattern at its leftmost
+// occurrence in name, so it never backtracks.
 func Match(pattern, name string) bool {
 	part, pattern, more := strings.Cut(pattern, Any)
 	if !more {
@@ -26,14 +26,14 @@ func Match(pattern, name string) bool {
 	return false
 }
 
-// Grants reports whether a capability pattern matches an action and target as written.
+// Grants reports whether a capability pattern matches an action and target, without stripping qualifiers.
 func Grants(pattern, action, target string) bool {
 	a, t, _ := strings.Cut(pattern, ":")
 	return Match(a, action) && Match(t, target)
 }
 
-// Covers is like Grants, but a pattern that matches an action also matches its qualified forms,
-// such as deploy@small for deploy.
+// Covers is like Grants, but a pattern that matches an action also matches the action's qualified forms. For
+// example, deploy covers deploy@small.
 func Covers(pattern, action, target string) bool {
 	a, t, _ := strings.Cut(pattern, ":")
 	return (Match(a, action) || a != "" && strings.Contains(action, "@") && Match(a+"@*", action)) && Match(t, target)

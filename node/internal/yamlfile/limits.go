@@ -13,16 +13,16 @@ const MaxBytes = 256 << 10
 
 const (
 	maxDepth         = 128
-	maxExpandedBytes = 8 << 20 // with aliases expanded
-	valueBytes       = 16      // that each value counts for, in addition to its text
+	maxExpandedBytes = 8 << 20 // size of a document with its aliases expanded
+	valueBytes       = 16      // overhead counted for each value, in addition to its text
 
-	// The parser takes quadratic time or memory in each of these.
-	maxBlankLines  = 128      // in a row
-	maxRun         = 1024     // tabs within one stretch of white space, or < in a row
-	maxKeys        = 4096     // of one block mapping
+	// The parser's time or memory grows quadratically with each of these quantities.
+	maxBlankLines  = 128      // consecutive blank lines
+	maxRun         = 1024     // tabs within one stretch of white space, or consecutive < characters
+	maxKeys        = 4096     // keys in one block mapping
 	maxEmptyValues = 8192     // keys and list items without a value
-	maxMarkers     = 16       // --- and ...
-	maxPathBytes   = 32 << 20 // sum over all tokens of the lengths of the keys above
+	maxMarkers     = 16       // document markers (--- and ...)
+	maxPathBytes   = 32 << 20 // sum over all tokens of the length of the token's key path
 )
 
 func errorAt(t *token.Token, format string, args ...any) error {
@@ -63,7 +63,7 @@ func checkText(b []byte) error {
 type level struct {
 	kind   token.Type
 	column int
-	path   int // bytes of the keys down to here
+	path   int // total length of the keys from the root to this level
 	keys   int
 }
 
@@ -77,8 +77,8 @@ type shape struct {
 	open                  []level // open[0] is the document
 	previous              *token.Token
 	start                 *token.Token // the first token of the current key or value
-	before                token.Type   // the token before start
-	text                  int          // bytes since start
+	before                token.Type   // type of the token that precedes the start field's token
+	text                  int          // bytes of text since the start field's token
 	paths, empty, markers int
 }
 
@@ -154,13 +154,13 @@ func (s *shape) add(t *token.Token) {
 	s.start = nil
 }
 
-// entry opens a mapping entry or list item, after closing those that it follows.
+// entry opens a mapping entry or list item. It first closes the open entries that cannot contain the new one.
 func (s *shape) entry(l level) {
 	item := l.kind == token.SequenceEntryType
-	// The parser takes whatever follows a tag or anchor as its value, and a key after a bare dash too.
+	// The parser nests whatever follows a tag or anchor as its value. It also nests a key after a bare dash.
 	nested := s.before == token.TagType || s.before == token.AnchorType ||
 		s.before == token.SequenceEntryType && !item && s.top().column == l.column
-	if nested && s.top().column >= l.column { // it may be a sibling after all
+	if nested && s.top().column >= l.column { // the entry may be a sibling instead, so count the keys for that case too
 		l.keys += s.top().keys
 	}
 	depth := len(s.open)
@@ -235,7 +235,7 @@ func (v visitor) Visit(n ast.Node) ast.Visitor {
 	if v.alias == nil {
 		v.alias = t
 	}
-	// If a name is defined twice, the decoder's choice depends on the target type: count both.
+	// If an anchor is defined twice, the target type decides which value the decoder uses, so count both.
 	for _, name := range slices.Compact([]string{a.Value.GetToken().Value, a.Value.String()}) {
 		for _, value := range v.anchors[name] {
 			ast.Walk(v, value)

@@ -6,8 +6,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// Settings reads a mapping whose scalars stay text as written, so that 010 and 1.10 do not
-// become 8 and 1.1. Keys without a value are omitted.
+// Settings parses a YAML mapping and keeps each scalar as its source text, so that 010 and 1.10 do not become
+// 8 and 1.1. Keys without a value are omitted.
 func Settings(b []byte) (map[string]any, error) {
 	d, err := Read(b)
 	if err != nil {

@@ -20,7 +20,7 @@ type Document struct {
 	Body ast.Node // nil if the document is empty
 }
 
-// Read is [Parse] for a file in UTF-8 or UTF-16, with either line ending.
+// Read is like [Parse], but accepts UTF-8 or UTF-16 and both LF and CRLF line endings.
 func Read(b []byte) (Document, error) {
 	b, err := textfile.Read(b)
 	if err != nil {
@@ -29,7 +29,7 @@ func Read(b []byte) (Document, error) {
 	return Parse(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")))
 }
 
-// Parse parses exactly the bytes b as one document.
+// Parse parses b as one document, without converting its encoding or line endings.
 func Parse(b []byte) (d Document, err error) {
 	defer explain(b, &err)
 	if err := checkText(b); err != nil {
@@ -78,9 +78,9 @@ func (d Document) HasAliases() bool {
 	return d.Body != nil && len(ast.Filter(ast.AliasType, d.Body)) > 0
 }
 
-// DecodeAccepted decodes text that has passed [Parse] or is stored in the cluster. It applies no
-// limit, so that a document that an earlier release stored stays readable. With strict, unknown
-// fields are errors. An empty document returns io.EOF.
+// DecodeAccepted decodes text that has passed [Parse] or is stored in the cluster. It applies no limits, so
+// that documents stored by earlier releases stay readable. If strict is true, unknown fields are errors. For
+// an empty document, it returns io.EOF.
 func DecodeAccepted(b []byte, v any, strict bool) (err error) {
 	defer explain(b, &err)
 	var options []yaml.DecodeOption
@@ -90,7 +90,7 @@ func DecodeAccepted(b []byte, v any, strict bool) (err error) {
 	return yaml.NewDecoder(bytes.NewReader(b), options...).Decode(v)
 }
 
-// explain, when deferred, turns a panic or an error of the library into a short message.
+// explain turns a panic or error from the YAML library into a short message. Call it with defer.
 func explain(source []byte, err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("the YAML parser failed on this document; check its tags (!) and anchors (&): %v", p)

@@ -19,9 +19,9 @@ import (
 // Budget limits.
 const (
 	maxLimit    = 1 << 50
-	maxMoney    = 1e6 // per day
+	maxMoney    = 1e6 // highest daily spending limit that a budget may set
 	nano        = 1e9
-	nearlySpent = 80 // percentage spent at which `quorate doctor` warns
+	nearlySpent = 80 // `quorate doctor` warns once this percentage of a budget is spent
 )
 
 // Budgets returns the current budgets. The result is shared and must not be modified.

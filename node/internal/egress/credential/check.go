@@ -21,7 +21,7 @@ const (
 	maxNameBytes   = 64
 	maxSecretBytes = 8 << 10
 	maxRules       = 64
-	maxAgents      = 64 // agent ID patterns
+	maxAgents      = 64 // agent ID patterns per credential
 )
 
 // nameChars are the characters allowed in a name, which appears in URL paths.

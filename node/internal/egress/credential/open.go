@@ -24,7 +24,7 @@ type Parsed struct {
 func newOpen(x *ledger.Credential) *Parsed {
 	o := &Parsed{Credential: x}
 	for _, a := range x.Allow {
-		if r, ok := parseRule(a); ok { // validated when stored
+		if r, ok := parseRule(a); ok { // the rule was validated when it was stored
 			o.rules = append(o.rules, r)
 		}
 	}

@@ -31,8 +31,8 @@ func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Creden
 	}
 }
 
-// tryPut merges in with the stored credential and writes the result. The write fails with
-// revision_conflict if the credential has changed in between, which it would otherwise undo.
+// tryPut merges the update with the stored credential and writes the result. If the credential changed after
+// tryPut read it, the write fails with revision_conflict rather than overwrite that change.
 func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Credential, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return api.Credential{}, problem.From(err)
@@ -57,7 +57,7 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	return credentialToAPI(&x), nil
 }
 
-// merge validates in and returns the credential to store in place of old, which may be nil.
+// merge validates the update and returns the credential to store. old is the current credential, or nil.
 func (n *Credentials) merge(in api.NewCredential, old *Parsed) (x ledger.Credential, err error) {
 	if old != nil && !in.Replace {
 		inherit(&in, credentialToAPI(old.Credential))
@@ -80,8 +80,8 @@ func (n *Credentials) merge(in api.NewCredential, old *Parsed) (x ledger.Credent
 	return x, nil
 }
 
-// inherit copies the stored settings that an update omits, so that replacing a secret lifts no
-// restriction. An empty list that is not nil clears its setting.
+// inherit copies the stored settings that an update omits, so that replacing a secret does not remove any
+// restriction. To clear a list setting, the update must give an empty, non-nil list.
 func inherit(in *api.NewCredential, old api.Credential) {
 	in.Origin, in.Header = cmp.Or(in.Origin, old.Origin), cmp.Or(in.Header, old.Header)
 	in.FleetID, in.While = cmp.Or(in.FleetID, old.FleetID), cmp.Or(in.While, old.While)

@@ -15,7 +15,7 @@ var reservedNetworks = func() (list []netip.Prefix) {
 
 // Public reports whether ip is a public Internet address.
 func Public(ip netip.Addr) bool {
-	ip = ip.Unmap().WithZone("") // a prefix never contains an address with a zone
+	ip = ip.Unmap().WithZone("") // strip the zone, because Prefix.Contains is false for zoned addresses
 	if !ip.IsGlobalUnicast() || ip.IsPrivate() {
 		return false
 	}

@@ -19,7 +19,7 @@ import (
 
 // Limits of the authorization cache.
 const (
-	entitledMillis  = 1000    // cache lifetime; access can outlast the task by this long
+	entitledMillis  = 1000    // cache lifetime; an agent can keep access this long after its task ends
 	idleAgentMillis = 100     // cache lifetime for an agent without a task, which may soon get one
 	maxEntitled     = 1 << 14 // cache entries
 	maxWorking      = 64      // held tasks examined per check
@@ -37,7 +37,7 @@ type worker struct {
 type authKey struct{ token, agent, task string }
 
 type authEntry struct {
-	of    *ledger.Credential // credential version that was checked
+	of    *ledger.Credential // version of the credential that the check used
 	who   worker
 	until int64
 }
@@ -45,7 +45,7 @@ type authEntry struct {
 // authCache caches successful authorization checks.
 type authCache struct {
 	mu   sync.Mutex
-	list map[string]map[authKey]authEntry // by credential
+	list map[string]map[authKey]authEntry // keyed by credential name
 	size int
 }
 
@@ -97,7 +97,7 @@ func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task
 	who, ok := n.findHeldTask(ctx, heldTasksRequest{agent, c.Agents, x.Agents, fleet, task})
 	if !ok && x.Registered {
 		who, ok = n.registered(mine, c.Name, fleet)
-		if !ok && fleet == "" && len(c.Agents) > 0 && mine(c.Name) { // a coding agent calls its model before its session starts, and this token could register it anyway
+		if !ok && fleet == "" && len(c.Agents) > 0 && mine(c.Name) { // a coding agent calls its model before it registers, and this token would be allowed to register it
 			who, ok = worker{Agent: c.Name}, true
 		}
 	}
@@ -119,7 +119,7 @@ func missing(x *credential.Parsed, fleet string) string {
 	return fmt.Sprintf("%s; if the token can act as several agents, name one in the %s header", what, agentHeader)
 }
 
-// heldTasksRequest is a request for the tasks that matching agents hold through a node.
+// heldTasksRequest asks a node which tasks the matching agents have leased through that node.
 type heldTasksRequest struct {
 	Agent string   `json:"agent,omitempty"`
 	Mine  []string `json:"mine,omitempty"` // agent patterns; an agent must match both Mine and And
@@ -160,7 +160,7 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (worker, b
 	return worker{}, false
 }
 
-// workingHere returns the newest task that a matching agent holds through this node, if any.
+// workingHere returns the newest task that a matching agent has leased through this node, if any.
 func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
 	mine, and := api.Caller{Agents: q.Mine}, api.Caller{Agents: q.And}
 	held := n.agents.Holds.HeldBy(func(id string) bool {
@@ -179,8 +179,8 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 	return []worker{}, nil
 }
 
-// registered finds the registered agent to attribute a call to: the one named like the token, or
-// else the only match. If several match, the call is attributed to the token's name.
+// registered finds the registered agent to attribute a call to. It picks the agent whose ID equals the
+// token's name, or else the only matching agent. If several match, it uses the token's name.
 func (n *Proxy) registered(mine func(string) bool, name, fleet string) (who worker, ok bool) {
 	n.Control.View(func(c *ledger.Control) {
 		fits := func(a *ledger.Agent) bool {

@@ -18,7 +18,7 @@ import (
 
 // Queueing limits.
 const (
-	maxWait        = time.Minute    // longest queue wait; a call facing a longer one is rejected at once with a retry time
+	maxWait        = time.Minute    // longest queue wait; a call that would wait longer is rejected at once with a retry time
 	maxBackoff     = 24 * time.Hour // cap on an origin's Retry-After
 	defaultBackoff = time.Second    // backoff if the origin sends no Retry-After
 	tendEvery      = 500 * time.Millisecond
@@ -29,7 +29,7 @@ const (
 type shareTable struct {
 	mu    sync.Mutex
 	list  map[shareKey]*budgetShare
-	lines map[string]*waitQueue // by credential
+	lines map[string]*waitQueue // keyed by credential name
 	usual map[string]*averageUsage
 }
 
@@ -67,8 +67,8 @@ func (p *shareTable) usualOf(credential string) *averageUsage {
 	return u
 }
 
-// of returns this node's share of one budget limit, creating it if necessary, and refreshes the
-// limit from b.
+// of returns this node's share of budget b's limit for meter m, and creates the share if necessary. It also
+// updates the share's copy of the limit from b.
 func (p *shareTable) of(b *ledger.Budget, of string, m ledger.Meter) *budgetShare {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,7 +76,7 @@ func (p *shareTable) of(b *ledger.Budget, of string, m ledger.Meter) *budgetShar
 	x := p.list[k]
 	if x == nil {
 		if len(p.list) >= maxShares {
-			p.list = map[shareKey]*budgetShare{} // the dropped shares count as spent
+			p.list = map[shareKey]*budgetShare{} // the discarded shares are not given back, so they count as spent
 		}
 		x = &budgetShare{name: b.Name, of: of, meter: m}
 		p.list[k] = x
@@ -94,8 +94,8 @@ type budgetHold struct {
 // urgencies maps task priorities to queue priorities.
 var urgencies = map[string]int{"low": 0, "": 1, "normal": 1, "high": 2, "critical": 3}
 
-// admit waits out the origin's backoff and reserves the call's estimated usage from each applicable
-// budget, or rejects the call. The caller must settle the returned reservations.
+// admit waits until any backoff that the origin requested is over. It then reserves the call's estimated
+// usage from each applicable budget, or rejects the call. The caller must settle the returned reservations.
 func (n *Proxy) admit(ctx context.Context, x *credential.Parsed, who worker) (list []budgetHold, err error) {
 	budgets := n.secrets.Budgets()
 	l := n.budgetShares.line(x.Name)
@@ -140,8 +140,8 @@ func budgetApplies(b *ledger.Budget, credential string, who worker) bool {
 	return (b.Credential == "" || b.Credential == credential) && (b.Fleet == "" || b.Fleet == who.Fleet) && (b.Agent == "" || api.Caller{Agents: []string{b.Agent}}.SpeaksFor(who.Agent))
 }
 
-// reserve reserves need from p. It waits for a free slot under a concurrency limit, and fails at
-// once if any other limit is exhausted.
+// reserve reserves the amount need from share p. If p is a concurrency limit, reserve waits for a free slot.
+// For any other limit, it fails at once if the budget is exhausted.
 func (n *Proxy) reserve(ctx context.Context, p *budgetShare, need int64, urgency int) error {
 	for place := uint64(0); ; {
 		ok, err := p.take(ctx, need, n.LedgerMillis, n.drawHere)
@@ -184,7 +184,7 @@ func (n *Proxy) settle(list []budgetHold, u *usage) {
 	}
 }
 
-// busy notifies other nodes that an origin has asked clients to back off.
+// busy is the message that tells other nodes that an origin has asked clients to back off.
 type busy struct {
 	Credential string `json:"credential"`
 	Until      int64  `json:"until"`
@@ -206,7 +206,7 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
 	b := busy{c.name, n.LedgerMillis() + wait.Milliseconds()}
 	n.budgetShares.line(c.name).hold(b.Until)
 	n.NotifyPeers(route.NotifyBusy, b)
-	if r.StatusCode == http.StatusTooManyRequests && wait > defaultBackoff { // without a reset time, a task could retry forever
+	if r.StatusCode == http.StatusTooManyRequests && wait > defaultBackoff { // defer tasks only if the origin gave a reset time, or they could retry forever
 		n.throttle(c, b.Until, c.origin.Host+" is rate limiting calls")
 	}
 }
@@ -217,7 +217,7 @@ func (n *Proxy) onBusy(_ uint64, b busy) {
 	}
 }
 
-// tend returns idle shares to their budgets and renews concurrency shares that are in use.
+// tend gives idle shares back to their budgets and renews concurrency shares that are in use.
 func (n *Proxy) tend() {
 	n.budgetShares.mu.Lock()
 	var list []*budgetShare

@@ -14,8 +14,8 @@ import (
 // itself.
 const (
 	recordEvery    = 500 * time.Millisecond
-	maxUnrecorded  = 1 << 16 // 5,000 calls/s for 13 s without a leader
-	callsInCommand = 1 << 10 // 256 KiB
+	maxUnrecorded  = 1 << 16 // enough to buffer 5,000 calls/s for 13 s while there is no leader
+	callsInCommand = 1 << 10 // calls per log entry, about 256 KiB
 	recordWithin   = 10 * time.Second
 	flushWithin    = 2 * time.Second
 )
@@ -23,7 +23,7 @@ const (
 // calls buffers finished calls until they are written to the audit log.
 type calls struct {
 	batchReady chan struct{} // capacity 1; signals a full batch
-	number     uint64        // sequence number of the last command; used only by record
+	number     uint64        // sequence number of the last command; only Proxy.record uses it
 	mu         sync.Mutex
 	list       []ledger.Call
 }

@@ -35,8 +35,8 @@ type dialer struct {
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-// DialContext resolves a name once and connects to the addresses that it checked, which prevents
-// DNS rebinding. IP literals and localhost are explicit choices and are not checked.
+// DialContext resolves a name once, checks the addresses and connects only to those, which prevents DNS
+// rebinding. It does not check IP literals or localhost, because they were configured explicitly.
 func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialWithin)
 	defer cancel()

@@ -13,7 +13,7 @@ type origins struct {
 	usual *http.Transport
 
 	mu  sync.Mutex
-	own map[string]*http.Transport // by CA bundle
+	own map[string]*http.Transport // keyed by PEM CA bundle
 }
 
 // maxOwn limits the cached transports for custom CA bundles.
@@ -48,7 +48,7 @@ func (o *origins) by(ca string) *http.Transport {
 		clear(o.own)
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(ca)) // validated when stored
+	roots.AppendCertsFromPEM([]byte(ca)) // the bundle was validated when it was stored
 	t := o.usual.Clone()
 	t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	o.own[ca] = t

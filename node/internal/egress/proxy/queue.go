@@ -22,11 +22,11 @@ type waiter struct {
 	ready   chan struct{} // closed when the call may proceed
 }
 
-// pace is the interval between releases after a backoff. If the first call finds the origin still
-// busy, the others are paused again.
+// pace is the interval between releasing queued calls after a backoff. If the first call finds the origin
+// still busy, the gap leaves time to pause the others again.
 const pace = 25 * time.Millisecond
 
-// place returns a sequence number, with which a call keeps its position across several waits.
+// place returns a new sequence number. A call passes it to each wait to keep its position in the queue.
 func (l *waitQueue) place() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,8 +55,8 @@ func (l *waitQueue) held() int64 {
 	return l.until
 }
 
-// wait blocks until the call is released, and returns false if ctx is done first. now must be the
-// clock used for l.until.
+// wait blocks until the queue releases the call. It returns false if ctx is done first. The function now must
+// read the same clock that l.until is based on.
 func (l *waitQueue) wait(ctx context.Context, urgency int, place uint64, now func() int64) bool {
 	t := &waiter{urgency, place, make(chan struct{})}
 	l.mu.Lock()

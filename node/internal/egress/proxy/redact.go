@@ -16,8 +16,8 @@ type redactor struct {
 	held   []byte // trailing bytes that may be the start of the secret
 }
 
-// redact overwrites the secret in b with asterisks. It holds back a trailing prefix of the secret and
-// returns the number of bytes that are safe to send.
+// redact overwrites the secret in b with asterisks and returns the number of bytes that are safe to send. If
+// b ends with the first bytes of the secret, it holds those bytes back.
 func (v *redactor) redact(b []byte) int {
 	if len(v.secret) < minRedactBytes {
 		return len(b)
@@ -42,8 +42,8 @@ func (v *redactor) redact(b []byte) int {
 	return len(b)
 }
 
-// read fills p from next and redacts the secret. It reads again for as long as all received bytes
-// are held back.
+// read calls the function next to fill p, then redacts the secret. If all the bytes received so far must be
+// held back, it reads again.
 func (v *redactor) read(p []byte, next func([]byte) (int, error)) (int, error) {
 	for {
 		had := copy(p, v.held)
@@ -55,7 +55,7 @@ func (v *redactor) read(p []byte, next func([]byte) (int, error)) (int, error) {
 		v.held = v.held[:0]
 		if err != nil {
 			b := p[:had+n]
-			if out := v.redact(b); out < len(b) { // at the end of the body, a prefix cannot become the secret
+			if out := v.redact(b); out < len(b) { // the body has ended, so the held-back bytes cannot be the start of the secret
 				v.held = v.held[:0]
 			}
 			return len(b), err

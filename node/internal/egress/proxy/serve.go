@@ -35,7 +35,7 @@ type call struct {
 	began   time.Time
 	timer   *time.Timer
 	status  int
-	err     error // returned to the caller instead of a response
+	err     error // error that the client gets instead of the origin's response
 	sent    int64
 	got     int64
 	read    usageScanner
@@ -144,7 +144,7 @@ func rewrite(p *httputil.ProxyRequest) {
 	if out.Header.Get("User-Agent") == "" {
 		out.Header.Set("User-Agent", "quorate")
 	}
-	out.Header.Set("Accept-Encoding", "identity") // a compressed response could not be scanned
+	out.Header.Set("Accept-Encoding", "identity") // a compressed response could not be scanned for the secret
 	out.Header.Set(c.header, c.value)
 }
 
@@ -205,7 +205,7 @@ func (c *call) rewriteRedirect(from *url.URL, to string) (path, host string) {
 	return path, ""
 }
 
-// failed stores the error that Serve returns.
+// failed is the reverse proxy's error handler. It stores the error for Serve to return.
 func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	c := callOf(r.Context())
 	var apiErr *api.Error
@@ -216,7 +216,7 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(context.Cause(r.Context()), errOriginTimeout):
 		c.err = problem.UpstreamTimeout.Errorf("%s sent no data for %s", c.origin.Host, c.n.cfg.ResponseTimeout.String())
 	case r.Context().Err() != nil:
-		if !errors.As(context.Cause(r.Context()), &apiErr) { // otherwise the caller's token expired or was revoked
+		if !errors.As(context.Cause(r.Context()), &apiErr) { // an API error as the cause means that the caller's token expired or was revoked
 			apiErr = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
 		}
 		c.err = apiErr

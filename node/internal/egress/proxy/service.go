@@ -26,7 +26,7 @@ const (
 	idleFor      = 90 * time.Second     // idle connection timeout
 	chunkBytes   = 4 << 10              // body copy buffer per open stream
 	headBytes    = 2 << 10              // size of a connection's read buffer and of its write buffer
-	flushAfter   = 5 * time.Millisecond // for responses of known length; others are flushed immediately
+	flushAfter   = 5 * time.Millisecond // flush interval for responses of known length; others are flushed immediately
 	tlsWithin    = 10 * time.Second
 	maxHeadBytes = 64 << 10
 )
@@ -84,7 +84,7 @@ func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.
 	return n
 }
 
-// Run starts the loops that record calls and return idle budget shares.
+// Run starts the loops that record calls and give back idle budget shares.
 func (n *Proxy) Run() {
 	n.Loop(n.recordLoop)
 	n.Loop(func() { n.Every(tendEvery, n.tend) })

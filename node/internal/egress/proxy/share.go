@@ -12,12 +12,12 @@ import (
 
 // Parameters of budget shares.
 const (
-	sharesPerLimit = 16     // shares per budget limit; a node draws one at a time
-	dryMillis      = 500    // delay before drawing again from an exhausted budget; other nodes may return shares
-	idleMillis     = 30_000 // idle time after which a node returns its unused share
-	idleOpen       = 1_000  // the same, for concurrency limits
+	sharesPerLimit = 16     // each limit is split into this many shares; a node draws one at a time
+	dryMillis      = 500    // delay before drawing again from an exhausted budget, to which other nodes may give shares back
+	idleMillis     = 30_000 // idle time after which a node gives back its unused share
+	idleOpen       = 1_000  // like idleMillis, but for concurrency limits
 	renewMillis    = 30_000 // a concurrency share is renewed this long before it expires
-	firstTokens    = 2_000  // initial estimate per call
+	firstTokens    = 2_000  // initial estimate of the tokens per call
 	firstNano      = 10_000_000
 )
 
@@ -31,11 +31,11 @@ type budgetShare struct {
 
 	mu      sync.Mutex
 	window  int64
-	left    int64 // negative if calls used more than estimated
+	left    int64 // unused amount of the share; negative if calls used more than estimated
 	open    int64 // in-flight calls; MeterOpen only
-	used    int64 // time of the last take, in Unix milliseconds
+	used    int64 // when a call last tried to reserve from the share, in Unix milliseconds
 	end     int64 // expiry of the share, in Unix milliseconds; MeterOpen only
-	dry     int64 // no draws before this time, in Unix milliseconds
+	dry     int64 // the budget is exhausted: do not draw before this time, in Unix milliseconds
 	number  uint64
 	drawing chan struct{} // closed when the draw in progress finishes; nil if there is none
 }
@@ -43,8 +43,8 @@ type budgetShare struct {
 // draw requests another share from the control shard.
 type draw func(ctx context.Context, c *ledger.BudgetDraw) (got uint64, err error)
 
-// take reserves need for a call, drawing another share if necessary. A call may take more than is
-// left, so a budget can be overdrawn by at most one share per node.
+// take reserves the amount need for a call, and draws another share if this one is used up. A call may
+// reserve more than the share has left, so a budget can be overdrawn by at most one share per node.
 func (p *budgetShare) take(ctx context.Context, need int64, now func() int64, ask draw) (ok bool, err error) {
 	for {
 		at := now()
@@ -88,8 +88,7 @@ func (p *budgetShare) take(ctx context.Context, need int64, now func() int64, as
 	}
 }
 
-// begin resets the share when its window (minute or day) has changed or it has expired. The caller
-// must hold p.mu.
+// begin resets the share if it has expired or a new minute or day has begun. The caller must hold p.mu.
 func (p *budgetShare) begin(at int64) {
 	if w := p.meter.Window(at); w != p.window {
 		p.window, p.left, p.dry = w, 0, 0
@@ -119,8 +118,8 @@ func (p *budgetShare) drew(c *ledger.BudgetDraw, got uint64, at int64) {
 	}
 }
 
-// openMillis is how long a node uses a concurrency share. It is shorter than the ledger's expiry,
-// so the node stops using the share first.
+// openMillis is how long a node uses a concurrency share. The ledger expires the share later than this, so
+// the node always stops using it first.
 const openMillis = 55_000
 
 // settle replaces a call's estimated usage with its actual usage.
@@ -152,7 +151,7 @@ func (p *budgetShare) tend(now int64) *ledger.BudgetDraw {
 		c := p.command(now)
 		c.Back = uint64(p.left)
 		if p.left = 0; p.meter == ledger.MeterOpen && p.open == 0 {
-			c.Back, p.end = all, 0 // also covers an earlier return that was lost
+			c.Back, p.end = all, 0 // give back everything, in case an earlier command to give some back was lost
 		}
 		return c
 	case p.meter == ledger.MeterOpen && p.open > 0 && p.end != 0 && p.end-now < renewMillis:
@@ -163,10 +162,10 @@ func (p *budgetShare) tend(now int64) *ledger.BudgetDraw {
 	return nil
 }
 
-// all exceeds any share, so giving it back returns everything that the node holds.
+// all is larger than any share. A node gives back this amount to release everything that it holds.
 const all = 1 << 62
 
-// drawHere proposes a draw on behalf of this node.
+// drawHere proposes a BudgetDraw command on behalf of this node and returns the amount granted.
 func (n *Proxy) drawHere(ctx context.Context, c *ledger.BudgetDraw) (uint64, error) {
 	c.Node = n.ID.RaftID
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]

@@ -19,8 +19,8 @@ type throttleNotice struct {
 	Limit  lease.Throttle   `json:"limit"`
 }
 
-// callerTasks selects the tasks that a call may have been made for. A token that several
-// agents share does not identify one, unless the request's headers do.
+// callerTasks returns a query for the tasks that a call may have been made for. If several agents share the
+// caller's token, the query covers all of them, unless the request's headers name an agent or task.
 func callerTasks(r *http.Request, c *call) heldTasksRequest {
 	caller := api.CallerOf(r.Context())
 	q := heldTasksRequest{Agent: r.Header.Get(agentHeader), Task: r.Header.Get(taskHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: cmp.Or(caller.Fleet, c.of.Fleet)}
@@ -30,14 +30,15 @@ func callerTasks(r *http.Request, c *call) heldTasksRequest {
 	return q
 }
 
-// refused marks the caller's tasks if err is a limit with a known reset time.
+// refused marks the caller's tasks as throttled if err reports a spent budget or a busy origin.
 func (n *Proxy) refused(c *call, err error) {
 	if e, ok := errors.AsType[*api.Error](err); ok && (e.Code == "budget_spent" || e.Code == "upstream_busy") {
 		n.throttle(c, n.LedgerMillis()+int64(e.After), e.Detail)
 	}
 }
 
-// throttle marks the caller's tasks on every node, so that a failure defers them.
+// throttle marks the caller's tasks as throttled on every node. If such a task then fails, it is deferred
+// until untilMillis.
 func (n *Proxy) throttle(c *call, untilMillis int64, reason string) {
 	notice := throttleNotice{c.tasks, lease.Throttle{UntilMillis: untilMillis, Fleet: c.tasks.Fleet, Reason: reason}}
 	n.NotifyPeers(route.NotifyThrottled, notice)

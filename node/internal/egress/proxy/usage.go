@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// usage is the token usage that a model's response reports. in and out exclude tokens read from or
+// usage is the token usage that a model's response reports. The fields in and out exclude tokens read from or
 // written to a cache.
 type usage struct {
 	model                    string
@@ -23,11 +23,11 @@ const (
 	maxTokens     = 1e12
 )
 
-// usageScanner extracts usage from a response as it streams through. It looks for a "usage" object at the
-// top level, or under "message" or "response". Streams report cumulative usage several times, so
-// the largest values win.
+// usageScanner extracts usage from a response as it streams through. It looks for a "usage" object at the top
+// level, or under "message" or "response". A stream reports cumulative usage several times, so the scanner
+// keeps the largest values.
 type usageScanner struct {
-	stream bool // server-sent events: reset the state at each line
+	stream bool // the response is server-sent events, so the state is reset at each line
 	usage  usage
 
 	depth   int
@@ -104,12 +104,12 @@ func (r *usageScanner) at(a, b string) bool {
 	return r.keys[r.depth] == a || r.keys[r.depth] == b
 }
 
-// usageCounts holds the counts of one usage object, normalized across providers. Where several fields mean
-// the same, it keeps the largest.
+// usageCounts holds the counts of one usage object, normalized across providers. If several JSON fields
+// report the same count, the largest value is kept.
 type usageCounts struct{ in, out, thoughts, within, cached, written, nano uint64 }
 
-// add merges the counts in the usage object b, whether quoted or not. It avoids encoding/json,
-// which would grow the stack of each of thousands of streaming goroutines.
+// add merges the counts from the JSON usage object b into u. A count may be a number or a quoted number. add
+// avoids encoding/json, which would grow the stacks of thousands of streaming goroutines.
 func (u *usage) add(b []byte) {
 	var s usageCounts
 	var last, key, parent []byte
@@ -150,7 +150,7 @@ func (u *usage) add(b []byte) {
 // delimiters are the JSON delimiters and whitespace.
 const delimiters = "{}[]:, \t\r\n"
 
-// nextToken returns the first token of b: a delimiter in sign, or a string or literal in text.
+// nextToken returns the first JSON token of b, as sign if it is a delimiter and as text otherwise.
 func nextToken(b []byte) (sign byte, text, rest []byte) {
 	end := 1
 	switch {

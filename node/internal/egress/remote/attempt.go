@@ -21,7 +21,7 @@ import (
 const (
 	leaseSeconds = 60 // long enough for the next control leader to take over
 	renewEvery   = 15 * time.Second
-	maxReplies   = 16 // taken from the inbox at a time
+	maxReplies   = 16 // messages taken from the inbox at a time
 )
 
 // Reasons for which an attempt is interrupted.
@@ -31,24 +31,24 @@ var (
 	errTimeLimit  = errors.New("attempt_timeout: the remote agent did not finish in time")
 )
 
-// Phases of an attempt. It is not handed over while sending, because only this node can
-// receive the response.
+// Phases of an attempt. An attempt is not handed over to the next leader while it is sending a message,
+// because only this node can receive the response.
 const (
 	phaseFollowing = iota
 	phaseSending
 	phaseHandedOver
 )
 
-// attempt is one lease held on behalf of a remote agent. Other goroutines use only phase, kept
-// and the fields that newAttempt sets.
+// attempt is one lease held on behalf of a remote agent. Other goroutines may access only the atomic fields
+// (phase and kept) and the fields that newAttempt sets.
 type attempt struct {
 	*Worker
 	lease     api.Lease
-	once      bool      // exactly_once
-	automatic bool      // exactly_once, and a hook rather than a person resolves an unknown outcome
+	once      bool      // the task's guarantee is exactly_once
+	automatic bool      // the task is exactly_once, and a hook rather than a person resolves an unknown outcome
 	limit     time.Time // deadline from the attempt timeout; zero if there is none
 	phase     atomic.Int32
-	kept      atomic.Bool // this node lost the leadership while sending
+	kept      atomic.Bool // this node lost leadership while sending, so it kept the attempt
 
 	client       *Client // client of the agent that received the last message
 	at           delivery
@@ -64,7 +64,7 @@ func (w *Worker) newAttempt(t *api.Task, l *api.Lease) *attempt {
 	var verify api.Hook
 	_ = json.Unmarshal(t.Verify, &verify) // absent, or validated at submission
 	a.automatic = a.once && (verify.Action != "" || present(t.Rollback))
-	if t.AttemptTimeoutSeconds > 0 { // after a takeover, the shard leader's earlier limit applies
+	if t.AttemptTimeoutSeconds > 0 { // after a takeover this limit is too late, but the shard leader enforces the original one
 		a.limit = time.Now().Add(time.Duration(t.AttemptTimeoutSeconds * float64(time.Second)))
 	}
 	return a
@@ -77,7 +77,7 @@ func (a *attempt) claim(progress json.RawMessage) api.Claim {
 	return api.Claim{AgentID: a.Client.agent, Epoch: a.lease.Epoch, Progress: progress, LeaseSeconds: leaseSeconds}
 }
 
-// run performs and settles the attempt; see [Worker.Run] for the contexts.
+// run performs the attempt and reports its outcome. [Worker.Run] describes the two contexts.
 func (a *attempt) run(node, leading context.Context) {
 	var watchers contain.Group
 	defer watchers.Wait()
@@ -116,7 +116,7 @@ func (a *attempt) run(node, leading context.Context) {
 	a.settle(node, s)
 }
 
-// keepLease renews the lease, and returns the reason when it is lost.
+// keepLease keeps renewing the lease. When the lease is lost, keepLease returns the reason.
 func (a *attempt) keepLease(ctx context.Context) error {
 	var seen api.Task
 	for ctx.Err() == nil {
@@ -131,7 +131,7 @@ func (a *attempt) keepLease(ctx context.Context) error {
 			return errRevoked
 		case err != nil:
 		case t.State == "unknown" && t.Epoch == a.lease.Epoch && a.kept.Load():
-			// The next leader could not know the outcome, but this node can still learn it.
+			// Keep waiting for the response: only this node can learn the outcome, and the next leader cannot.
 		case !refused(renewErr) && t.Epoch <= a.lease.Epoch:
 		case t.State == "unknown" || t.State == "rolling_back" || t.LastError == "attempt_timeout":
 			return errRevoked
@@ -232,11 +232,11 @@ func (a *attempt) load(ctx context.Context) error {
 	a.version = c.Version
 	if c.AgentID != a.Client.agent {
 		if writer, err := a.Lookup(c.AgentID); writer == nil {
-			a.at.N = int(c.Version) // another worker's state; the version exceeds every earlier N
+			a.at.N = int(c.Version) // an ordinary worker saved this checkpoint; its version exceeds every earlier N
 			return err
 		}
 	}
-	_ = json.Unmarshal(c.State, &a.at) // a worker that had this ID before may have saved anything
+	_ = json.Unmarshal(c.State, &a.at) // ignore errors: an ordinary worker that once had this agent ID may have saved any state
 	a.resumed = c.Epoch >= a.lease.Epoch
 	recipient := cmp.Or(a.at.Agent, c.AgentID)
 	if !a.at.Sent || recipient == a.Client.agent {
@@ -252,7 +252,7 @@ func (a *attempt) load(ctx context.Context) error {
 	return nil
 }
 
-// save replaces the checkpoint, unless another node has replaced it since it was read.
+// save replaces the task's checkpoint, unless another node has changed it since this attempt read it.
 func (a *attempt) save(ctx context.Context, d delivery) error {
 	d.Agent, d.Writer = a.client.agent, rand.Text()
 	r := api.SaveRequest{AgentID: a.Client.agent, Epoch: a.lease.Epoch, Version: a.version + 1, State: encode(d)}
@@ -286,7 +286,7 @@ func (a *attempt) progress(ctx context.Context, t *remoteTask) {
 	}
 }
 
-// takeReplies removes the messages about the task from the agent's inbox.
+// takeReplies removes the messages about the task from the agent's inbox and returns them.
 func (a *attempt) takeReplies(ctx context.Context) []api.Envelope {
 	list, err := a.Cluster.Messages(ctx, api.MessageFilter{Recipient: a.Client.agent, TaskID: a.lease.TaskID, Limit: maxReplies})
 	if err != nil || len(list.Messages) == 0 {

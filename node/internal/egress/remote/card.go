@@ -33,9 +33,9 @@ const (
 	maxCard         = 1 << 20 // bytes
 )
 
-// readCard fetches and validates a remote agent's card. address is the card's URL or the agent's
-// origin. header is the header template for the token; if empty, it is taken from the card.
-// readCard rejects the card of the local cluster, whose ID is own, because tasks would loop.
+// readCard fetches and validates a remote agent's card. address is the card's URL or the agent's origin.
+// header is the header template for the token; if it is empty, the card supplies the template. own is this
+// cluster's ID: readCard rejects this cluster's card, because tasks would loop.
 func readCard(ctx context.Context, client *http.Client, own [16]byte, address, header, token string) (r Remote, about string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {

@@ -30,12 +30,12 @@ type Client struct {
 	sends   http.RoundTripper
 }
 
-// NewClient returns a client that uses only the transport of base, so it follows no redirect.
+// NewClient returns a client for a remote agent. It uses only base's transport, so it follows no redirects.
 func NewClient(agent string, r *Remote, base *http.Client, token string) *Client {
 	c := &Client{Remote: r, agent: agent, token: token, queries: base.Transport, sends: base.Transport}
 	if t, ok := base.Transport.(*http.Transport); ok {
-		// Each message gets its own connection. Writing to a pooled one that the agent has closed
-		// would leave the outcome unknown, and slow messages would use up the pool.
+		// Each message gets its own connection. Writing to a pooled connection that the agent has closed would
+		// leave the outcome unknown, and slow messages would use up the pool.
 		t = t.Clone()
 		t.DisableKeepAlives, t.MaxConnsPerHost, t.TLSNextProto = true, 0, nil
 		c.sends = t
@@ -43,8 +43,8 @@ func NewClient(agent string, r *Remote, base *http.Client, token string) *Client
 	return c
 }
 
-// expiringBody yields no data after a deadline. It keeps a node that was frozen just before a
-// send from delivering the message after the cluster has moved on.
+// expiringBody is a request body that yields no data after a deadline. If the node freezes just before a
+// send, this stops it from delivering the message later, when it may have lost the lease.
 type expiringBody struct {
 	io.Reader
 	startBy time.Time // zero means no deadline
@@ -91,7 +91,7 @@ func (c *Client) call(ctx context.Context, via http.RoundTripper, method string,
 	return parseEnvelope(resp.StatusCode, b)
 }
 
-// send transmits m, beginning no later than startBy, and waits for the response until ctx ends.
+// send transmits m and waits for the response until ctx is done. Sending must begin by startBy.
 func (c *Client) send(ctx context.Context, m *a2awire.Message, startBy time.Time) (*remoteTask, error) {
 	b, err := c.call(ctx, c.sends, "SendMessage", map[string]any{"message": m, "configuration": map[string]any{"returnImmediately": true}}, startBy)
 	if err != nil {
@@ -114,8 +114,8 @@ func (c *Client) get(ctx context.Context, id string) (*remoteTask, error) {
 	return parseTask(b, id)
 }
 
-// find returns the ID of the task in a context. An empty ID does not show that nothing ran:
-// an agent that responds with a message lists no task.
+// find returns the ID of the first listed task with the given A2A context ID, or "". An empty result does not
+// prove that nothing ran, because an agent that responds with a message creates no task.
 func (c *Client) find(ctx context.Context, contextID string) (string, error) {
 	b, err := c.query(ctx, "ListTasks", map[string]any{"contextId": contextID})
 	if err != nil {
@@ -124,7 +124,7 @@ func (c *Client) find(ctx context.Context, contextID string) (string, error) {
 	return parseList(b, contextID)
 }
 
-// cancel asks the agent to stop a task. Only a later get shows whether it did.
+// cancel asks the agent to stop a task. To learn whether the task stopped, call Client.get afterwards.
 func (c *Client) cancel(ctx context.Context, id string) {
 	_, _ = c.query(ctx, "CancelTask", map[string]any{"id": id})
 }

@@ -17,16 +17,16 @@ import (
 const (
 	firstPoll    = 100 * time.Millisecond
 	slowestPoll  = 5 * time.Second
-	connectTries = 12 // about half a minute
-	pollTries    = 36 // consecutive failed polls, under three minutes
+	connectTries = 12 // connection attempts, which take about half a minute in total
+	pollTries    = 36 // limit on consecutive failed polls, which take under three minutes in total
 	confirmTries = 3  // tries before a missing task or a repeated error is treated as final
 
 	defaultSendTimeout = time.Hour // for a task with neither an attempt timeout nor a deadline
 	sendWindow         = 10 * time.Second
 )
 
-// delivery is the checkpoint of a task at a remote agent. It is saved before a message is
-// sent, with a version check, so only one node sends. Released nodes read N, Sent and Task.
+// delivery is the checkpoint of a task at a remote agent. A node saves it with a version check before sending
+// a message, so only one node sends. Earlier releases read the fields N, Sent and Task.
 type delivery struct {
 	N       int             `json:"n"`                 // sequence number of the task's current message
 	Sent    bool            `json:"sent,omitempty"`    // message N may have been delivered
@@ -48,7 +48,7 @@ func (a *attempt) perform(ctx context.Context) (api.Settlement, error) {
 	return a.send(ctx, a.at.N)
 }
 
-// resume continues after a message that another node, or an earlier attempt, may have sent.
+// resume continues an attempt whose message may already have been sent by another node or an earlier attempt.
 func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
 	id := a.at.Task
 	if id == "" {
@@ -59,7 +59,7 @@ func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
 			return a.unknown(errors.New("the node that sent the message was replaced before the remote agent responded")), nil
 		case errors.Is(err, errNotSent):
 			return a.unknown(err), nil
-		case a.once: // the ledger granted another attempt, so it has evidence that nothing happened
+		case a.once: // the ledger grants another attempt only with evidence that the last one had no effect
 			return a.send(ctx, a.at.N+1)
 		default:
 			return a.send(ctx, a.at.N)
@@ -78,7 +78,7 @@ func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
 	return a.follow(ctx, t)
 }
 
-// send delivers message n and follows the task that it starts.
+// send delivers the task's n-th message and then polls the remote task that the message starts.
 func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 	if !a.phase.CompareAndSwap(phaseFollowing, phaseSending) {
 		return api.Settlement{}, errHandedOver
@@ -146,8 +146,8 @@ func (a *attempt) find(ctx context.Context) (string, error) {
 	}
 }
 
-// poll fetches a remote task. If ending the attempt would trigger a hook, poll keeps retrying for
-// as long as the remote task may be running.
+// poll fetches a remote task, retrying after errors. If giving up would trigger a verify or rollback hook,
+// poll keeps retrying for as long as the remote task may be running.
 func (a *attempt) poll(ctx context.Context, id string) (*remoteTask, error) {
 	for try, refusals := 1, 0; ; try++ {
 		t, err := a.client.get(ctx, id)
@@ -195,9 +195,9 @@ func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, er
 		Error: cmp.Or(t.text, "the remote task ended in state "+t.state)})
 }
 
-// lost returns the settlement for a remote task that cannot be fetched. Unless the agent reports
-// the task as not found, the checkpoint keeps its ID, so that the next attempt follows it instead
-// of starting another.
+// lost returns the settlement for a remote task that cannot be fetched. The checkpoint keeps the remote
+// task's ID, so that the next attempt polls that task instead of starting another. The exception is a task
+// that the agent reports as not found.
 func (a *attempt) lost(ctx context.Context, err error) (api.Settlement, error) {
 	if notFound(err) {
 		return a.conclude(ctx, a.unknown(err))
@@ -205,12 +205,12 @@ func (a *attempt) lost(ctx context.Context, err error) (api.Settlement, error) {
 	return a.unknown(err), nil
 }
 
-// unknown returns the settlement for an agent that may have acted, or may still act.
+// unknown returns the settlement for an unknown outcome: the agent may have done the work, or may still do it.
 func (a *attempt) unknown(err error) api.Settlement {
 	s := api.Settlement{Verdict: api.VerdictUnknown, Error: err.Error(), NoRetry: errors.Is(err, errTooLarge)}
 	switch {
 	case !a.once:
-		s.Verdict = api.VerdictFail // equivalent in the ledger, and honors NoRetry in every ledger format
+		s.Verdict = api.VerdictFail // the ledger treats both verdicts alike here, but only this one honors NoRetry in every format
 	case !a.automatic:
 	case a.limit.IsZero():
 		s.RetryAfterSeconds = max(a.lease.LeaseSeconds, leaseSeconds)
@@ -220,15 +220,15 @@ func (a *attempt) unknown(err error) api.Settlement {
 	return s
 }
 
-// conclude records the outcome of a message, which lets the next attempt send a new one.
+// conclude saves the message's outcome in the checkpoint, so that the next attempt can send a new message.
 func (a *attempt) conclude(ctx context.Context, s api.Settlement) (api.Settlement, error) {
 	saved := s
 	saved.Result = nil
 	return s, a.save(ctx, delivery{N: a.at.N + 1, Outcome: &saved})
 }
 
-// forwardReplies passes messages in the agent's inbox on to the remote task. A reply that
-// fails does not end the attempt, because the remote task is still there.
+// forwardReplies forwards messages from the agent's inbox to the remote task. A failure to forward one does
+// not end the attempt, because the remote task still exists.
 func (a *attempt) forwardReplies(ctx context.Context, id string) {
 	if len(a.replies) == 0 {
 		a.replies = a.takeReplies(ctx)

@@ -58,9 +58,9 @@ func hasCode(err error, codes ...int) bool {
 
 func notFound(err error) bool { return hasCode(err, -32001) }
 
-// rejected reports whether the agent declined the request itself: its syntax, method,
-// parameters, operation, content type, extensions, version or token. Other errors can be
-// raised after the work has begun.
+// rejected reports whether the agent declined the request before starting any work, because of its syntax,
+// method, parameters, operation, content type, extensions, version or token. Any other error may have
+// occurred after the work began.
 func rejected(err error) bool {
 	return hasCode(err, -32700, -32600, -32601, -32602, -32003, -32004, -32005, -32008, -32009, http.StatusUnauthorized, http.StatusForbidden)
 }
@@ -118,7 +118,7 @@ func (l *boundedList[T]) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*[]T)(l))
 }
 
-// skipped accepts any JSON value and takes no memory.
+// skipped is a decoding target that discards any JSON value without using memory.
 type skipped struct{}
 
 func (*skipped) UnmarshalJSON([]byte) error { return nil }
@@ -167,10 +167,10 @@ func parseSent(result []byte) (*remoteTask, error) {
 	if t, err := parseTask(x.Task, ref.ID); err == nil {
 		return t, nil
 	}
-	return &remoteTask{id: ref.ID, state: a2awire.StateSubmitted}, nil // the task exists; GetTask may return a valid version
+	return &remoteTask{id: ref.ID, state: a2awire.StateSubmitted}, nil // the task exists, so poll it: GetTask may return a valid response
 }
 
-// parseTask validates the result of GetTask for the task id.
+// parseTask validates the result of a GetTask call for the task with the given ID.
 func parseTask(result []byte, id string) (*remoteTask, error) {
 	var x taskResponse
 	if err := json.Unmarshal(result, &x); err != nil {
@@ -197,8 +197,8 @@ func parseTask(result []byte, id string) (*remoteTask, error) {
 	return t, nil
 }
 
-// parseList returns the ID of the task in a context, or "". It checks the context itself,
-// because an agent that ignores the filter lists other callers' tasks.
+// parseList returns the ID of the first listed task with the given A2A context ID, or "". It compares the
+// context IDs itself, because an agent that ignores the filter also lists other callers' tasks.
 func parseList(result []byte, contextID string) (string, error) {
 	var x struct {
 		Tasks boundedList[taskRef] `json:"tasks"`
@@ -214,7 +214,7 @@ func parseList(result []byte, contextID string) (string, error) {
 	return "", nil
 }
 
-// single returns the value of the only part if it is data or text, and nil otherwise.
+// single returns the content's value if the content is exactly one data or text part, and nil otherwise.
 func (c *content) single() json.RawMessage {
 	if len(c.Parts) != 1 {
 		return nil

@@ -43,7 +43,7 @@ type Service struct {
 	cluster      Cluster
 }
 
-// New returns the remote agent service of r's node. Call it before destinations starts.
+// New returns the remote agent service of r's node. Call New before destinations.Run.
 func New(r *route.Router, destinations *webhook.Service, cluster Cluster) *Service {
 	s := &Service{router: r, destinations: destinations, cluster: cluster}
 	destinations.RunOnControlLeader(class, s.supervise)

@@ -30,8 +30,8 @@ type Cluster interface {
 	ReadMessages(ctx context.Context, r api.MessagesRead) error
 }
 
-// Worker leases tasks on behalf of a remote agent. It opens no session, so its leases outlive
-// this node and the next control leader continues them.
+// Worker leases tasks on behalf of a remote agent. It opens no session, so its leases survive a failure of
+// this node and the next control shard leader can continue them.
 type Worker struct {
 	Cluster  Cluster
 	Logger   *slog.Logger
@@ -41,13 +41,13 @@ type Worker struct {
 	Lookup func(agent string) (*Client, error)
 
 	attempts contain.Group
-	finished chan struct{} // signals that held has shrunk
+	finished chan struct{} // signals that an attempt was removed from the held map
 	mu       sync.Mutex    // guards held
 	held     map[api.Held]bool
 }
 
-// Run leases tasks until the leading context is done. An attempt that is waiting for a SendMessage
-// response keeps running, at most until the node context is done.
+// Run leases tasks until the context named leading is done. An attempt that is waiting for a SendMessage
+// response keeps running after that, at most until the context named node is done.
 func (w *Worker) Run(node, leading context.Context) {
 	w.held, w.finished = map[api.Held]bool{}, make(chan struct{}, 1)
 	defer w.attempts.Wait()
@@ -104,7 +104,7 @@ func (w *Worker) free() int {
 	return w.Client.Max - len(w.held)
 }
 
-// begin starts an attempt, unless it is running already.
+// begin starts an attempt for lease l, unless one is already running.
 func (w *Worker) begin(node, leading context.Context, l *api.Lease) {
 	key := api.Held{TaskID: l.TaskID, Epoch: l.Epoch}
 	w.mu.Lock()

@@ -76,8 +76,8 @@ func nanos(t time.Time) string { return strconv.FormatInt(t.UnixNano(), 10) }
 // terminalStatus maps terminal task states to OTLP status codes.
 var terminalStatus = map[string]int{"completed": 1, "rolled_back": 1, "cancelled": 0, "failed": 2, "timed_out": 2}
 
-// spansOf returns the spans that record r finishes. trace is the task's traceparent and created its
-// submission time; either may be zero.
+// spansOf returns the spans that end with audit record r. trace is the task's traceparent header, and created
+// is the task's submission time. Either may be the zero value.
 func spansOf(r *api.Record, task ledger.TaskID, trace string, created time.Time) (list []span) {
 	id, parent := hex.EncodeToString(task[:]), ""
 	if trace != "" {

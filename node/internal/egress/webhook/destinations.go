@@ -27,15 +27,15 @@ func (n *Service) ClientFor(address string) (*http.Client, error) {
 	return n.public, nil
 }
 
-// RunOnControlLeader adds a class of destinations, whose names start with class. The control shard
-// leader calls run for each one, and cancels ctx when the destination or the leader changes. Call
-// it before [Service.Run].
+// RunOnControlLeader registers a class of destinations: those whose names have the prefix class. The control
+// shard leader calls run for each of them, and cancels ctx when the destination or the leader changes. Call
+// RunOnControlLeader before [Service.Run].
 func (n *Service) RunOnControlLeader(class string, run func(ctx context.Context, x *ledger.Outlet)) {
 	n.leaderWorkers[class] = run
 }
 
-// PutDestination creates or updates the destination class+id, with settings stored as JSON. It
-// reports whether it encrypted a secret.
+// PutDestination creates or updates the destination named class+id, and stores its settings as JSON. It
+// reports whether the secret was stored encrypted.
 func (n *Service) PutDestination(ctx context.Context, class, id, secret string, settings any) (encrypted bool, err error) {
 	x := ledger.Outlet{Name: class + id, By: api.CallerOf(ctx).Name}
 	if x.About, err = json.Marshal(settings); err != nil {

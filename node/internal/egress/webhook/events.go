@@ -125,11 +125,11 @@ func (n *Service) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 	return ctx.Err() == nil
 }
 
-// deliverEvent retries one event until it is accepted or dropped. It persists the failure state in s, so
-// that the next leader can continue from it.
+// deliverEvent retries one event until it is accepted or dropped. It records failures in the cursor s and
+// saves the cursor, so that the next leader can continue from there.
 func (n *Service) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record, s *ledger.Sent, mu *sync.Mutex) {
 	own := ledger.Sent{}
-	if mu.Lock(); s.Tries > 0 { // the destination already failed, for the previous leader or another event
+	if mu.Lock(); s.Tries > 0 { // delivery to this destination has already failed, under the previous leader or for another event
 		own.Tries, own.Millis = 1, s.Millis
 	}
 	mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
 )
 
-// Receivers deduplicate by ID. An ID is therefore stable across retries and never identifies two
-// events, even across a restore.
+// Receivers deduplicate events by ID. An event therefore keeps its ID across retries, and no two events share
+// an ID, even after the cluster is restored from a backup.
 
 // restores returns the cluster's restore history.
 func (n *Service) restores() (h lineage.History, err error) {
@@ -34,8 +34,8 @@ func (n *Service) eventID(r *api.Record) (string, error) {
 	return fmt.Sprintf("%d-%d%s", r.Shard, r.Seq, h.Suffix(r.Shard, r.Index)), err
 }
 
-// pushID returns the ID of the notification that follows s. The sequence number distinguishes two
-// visits of a task to the same status.
+// pushID returns the ID of the next notification after cursor s. The ID includes a sequence number, so that
+// it differs when a task returns to an earlier status.
 func (n *Service) pushID(task, mark string, s *ledger.Sent) (string, error) {
 	h, err := n.restores()
 	id := task + "-" + mark

@@ -28,7 +28,7 @@ const (
 	postTimeout      = 15 * time.Second
 	maxResponseBytes = 4 << 10 // response bytes read and discarded
 	keepIdle         = 30 * time.Second
-	perHost          = 32 // connections
+	perHost          = 32 // connections per host
 )
 
 // secretPrefix marks a base64-encoded secret, as defined by Standard Webhooks.
@@ -51,8 +51,8 @@ func sign(secret, id string, at int64, body []byte) string {
 // hosts is the allowlist of destination hosts.
 type hosts map[string]bool
 
-// allows reports whether host is on the allowlist, and whether it may have a private address. Only
-// an exact match permits private addresses.
+// allows reports whether host is on the allowlist, and whether it may resolve to a private address. Private
+// addresses are permitted only if the allowlist has the exact host name.
 func (h hosts) allows(host string) (may, private bool) {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	if h[host] {
@@ -82,8 +82,8 @@ func rejectPrivate(_, address string, _ syscall.RawConn) error {
 	return nil
 }
 
-// newClient returns a client that follows no redirects and uses no proxy. Private destinations get
-// a separate client because connections are pooled.
+// newClient returns a client that follows no redirects and uses no proxy. Destinations that may have private
+// addresses get a separate client, so that other destinations cannot reuse their connections.
 func newClient(private bool, hook testhook.Dial) *http.Client {
 	d := &net.Dialer{Timeout: 5 * time.Second, Control: rejectPrivate}
 	if private {
@@ -196,7 +196,8 @@ func backoffAfter(tries uint64) time.Duration {
 	return min(firstPause<<min(tries-1, 10), longestPause)
 }
 
-// shouldGiveUp reports whether to give up on a delivery that started at since and has just failed with err.
+// shouldGiveUp reports whether to drop a delivery that has just failed with err. since is the time at which
+// the delivery started, in Unix milliseconds.
 func shouldGiveUp(since, now int64, tries uint64, err error) bool {
 	status := statusError(0)
 	return now-since >= giveUpAfter.Milliseconds() || errors.Is(err, contain.ErrPanic) || errors.As(err, &status) && status.refuses() && tries >= refusedTries

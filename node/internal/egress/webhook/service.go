@@ -40,8 +40,8 @@ type Service struct {
 
 	leaderWorkers map[string]func(context.Context, *ledger.Outlet) // by class; read-only after Run
 
-	// RenderPush renders the push notification for a task. mark identifies the status, and ended
-	// reports whether this is the final notification.
+	// RenderPush renders the push notification for a task. The result mark identifies the task's status, and
+	// ended is true if this is the final notification.
 	RenderPush func(t *api.Task) (mark string, body []byte, ended bool)
 }
 
@@ -102,7 +102,7 @@ type job struct {
 }
 
 type worker struct {
-	*ledger.Outlet // configuration when the worker started
+	*ledger.Outlet // the destination as it was configured when the worker started
 	stop           context.CancelFunc
 	done           atomic.Bool
 }
@@ -183,7 +183,7 @@ func (n *Service) shardsOf(x *ledger.Outlet) []uint32 {
 // runWorker runs the worker for one destination and shard until ctx is done or the work is
 // finished.
 func (n *Service) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
-	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // so that this node sees the cursor that the previous leader saved
 		return
 	}
 	switch class := classOf(x); {
@@ -266,13 +266,13 @@ func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
 	return list, nil
 }
 
-// change proposes a destination command.
+// change proposes a command that creates, updates or deletes a destination.
 func (n *Service) change(ctx context.Context, name string, c ledger.Command) error {
 	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedWebhook(name, o) })
 }
 
-// remove deletes a destination that the caller has just looked up. NotFound counts as success,
-// because the command is retried if its response is lost.
+// remove deletes a destination that the caller has just looked up. NotFound counts as success, because a lost
+// response causes a retry, which finds the destination already deleted.
 func (n *Service) remove(ctx context.Context, x *ledger.Outlet) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name}})[0]
 	switch {

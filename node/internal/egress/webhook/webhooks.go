@@ -67,8 +67,8 @@ func (n *Service) check(in *api.NewWebhook, listed bool) error {
 	return n.checkURL("url", in.URL, listed)
 }
 
-// PutWebhook creates a webhook, which receives events from now on. Updating an existing webhook
-// keeps its delivery cursor and, unless in.Replace is set, the filters that in omits.
+// PutWebhook creates or updates a webhook. A new webhook receives events from now on. An update keeps the
+// delivery cursor. Unless in.Replace is set, it also keeps any filters that the request omits.
 func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
 	none := api.Webhook{}
 	fleet := api.CallerOf(ctx).Fleet
@@ -89,7 +89,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 			return none, problem.Internal(err)
 		}
 		h.fillIn(&in, old.Fleet)
-		listed = listed && (h.Listed || h.URL != in.URL) // a URL that a fleet chose still needs the allowlist
+		listed = listed && (h.Listed || h.URL != in.URL) // a URL that a fleet-scoped caller chose still needs an allowlist entry
 	}
 	if err := n.check(&in, listed); err != nil {
 		return none, err
@@ -130,12 +130,12 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	return out, nil
 }
 
-// fillIn copies the filters that an update omits, so that replacing a secret discloses no further
-// events. An empty list that is not nil clears its filter.
+// fillIn copies the stored filters that an update omits, so that replacing a secret does not widen the set of
+// events sent. To clear a filter, the update must give an empty, non-nil list.
 func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
 	in.FleetID, in.AgentID = cmp.Or(in.FleetID, fleet), cmp.Or(in.AgentID, h.AgentID)
 	in.Action, in.Target = cmp.Or(in.Action, h.Action), cmp.Or(in.Target, h.Target)
-	if in.Events == nil && in.States == nil { // together they select the events, so either replaces both
+	if in.Events == nil && in.States == nil { // the two fields form one filter, so setting either replaces both
 		in.Events, in.States = h.Events, h.States
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// roots are the valid first components of a field path.
+// roots lists the names that a field path may start with.
 var roots = []string{"action", "agent_id", "approvers", "context", "data_classification", "description", "fleet_id",
 	"guarantee", "input", "regulation_refs", "reversible", "session_id", "target", "verb"}
 

@@ -19,7 +19,7 @@ type Intent struct {
 	Classification        string
 	Regulations           []string
 	Input, Context        json.RawMessage
-	Recorded              bool // the decision is written to the audit log, whatever it is
+	Recorded              bool // the decision is written to the audit log regardless of its outcome
 }
 
 // Violation describes one rule that an intent violates.
@@ -41,8 +41,8 @@ type Decision struct {
 	Packs      []string    `json:"packs"` // packs evaluated, as ID@version
 	Triggered  int         `json:"rules_triggered"`
 	Refused    bool        `json:"refused"`
-	Approvers  int         `json:"approvers_required"`           // minimum
-	Level      string      `json:"guarantee_required,omitempty"` // minimum
+	Approvers  int         `json:"approvers_required"`           // minimum number of approvals
+	Level      string      `json:"guarantee_required,omitempty"` // minimum guarantee level
 	Free       string      `json:"auto_approved_by,omitempty"`   // the manifest that waives approval
 	Violations []Violation `json:"violations"`
 
@@ -169,8 +169,8 @@ func (r *Rule) violated(p *Pack, task map[string]any) (list []Violation) {
 	return list
 }
 
-// evidence returns the digests of the rule's evidence fields. Someone who has a value can later
-// prove that the rule saw it, but the record does not contain the value.
+// evidence returns the digests of the rule's evidence fields. The audit record stores only these digests, so
+// someone who has a value can later prove that the rule saw it without the record revealing it.
 func (r *Rule) evidence(task map[string]any) map[string]string {
 	if len(r.Evidence) == 0 {
 		return nil

@@ -39,8 +39,7 @@ func formOf(text []byte) form {
 	return nativeForm
 }
 
-// reader returns the decoding target for the format, and a function that converts the decoded value
-// into p.
+// reader returns the value to decode this format into, and a function that then converts that value to p.
 func (f form) reader(p *Pack) (into any, made func() error) {
 	switch f {
 	case published:

@@ -52,7 +52,7 @@ type approvalEntry struct {
 	Legal           bool     `yaml:"legal_required"`
 }
 
-// regions parses a list of regions. everywhere is true if the list is absent or has "*".
+// regions parses a list of regions. The result everywhere is true if the list is absent or contains "*".
 func regions(v any) (list []string, everywhere bool, err error) {
 	switch x := v.(type) {
 	case nil:
@@ -187,7 +187,7 @@ func verb(action string) string {
 	return action + ":*"
 }
 
-// add appends a rule whose only validation is a function.
+// add appends a rule whose only validation is the function test.
 func (p *Pack) add(id string, reads []string, says string, on Trigger, test func(map[string]any) (bool, string)) *Rule {
 	p.Rules = append(p.Rules, Rule{ID: id, Message: says, Trigger: on, Validations: []Validation{{Message: says, test: test, reads: reads}}})
 	return &p.Rules[len(p.Rules)-1]

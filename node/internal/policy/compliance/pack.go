@@ -41,7 +41,7 @@ type Effect string
 
 // The effects, from least to most strict.
 const (
-	Warn            Effect = "warn"             // only recorded; used by warnings
+	Warn            Effect = "warn"             // the violation is only recorded; rules with warning severity have this effect
 	RaiseLevel      Effect = "raise_level"      // raises the guarantee to at least the rule's level
 	RequireApproval Effect = "require_approval" // requires at least the rule's number of approvers
 	Refuse          Effect = "refuse"
@@ -82,7 +82,7 @@ type Rule struct {
 // Trigger selects the intents that a rule applies to. Every field that is set must match. An empty
 // trigger is invalid.
 type Trigger struct {
-	Verbs           []string `yaml:"verbs" json:"verbs,omitempty"` // action:target; * in either part
+	Verbs           []string `yaml:"verbs" json:"verbs,omitempty"` // action:target patterns; either part may contain *
 	Classifications []string `yaml:"data_classification" json:"data_classification,omitempty"`
 }
 
@@ -104,7 +104,7 @@ type Validation struct {
 	// The remaining fields are used by published packs and manifests.
 	paths     []string // candidate locations of the field
 	test      func(task map[string]any) (ok bool, why string)
-	reads     []string // payload fields that test reads
+	reads     []string // payload fields that the test function reads
 	effect    Effect   // overrides the rule's effect
 	approvers int
 	level     string
@@ -143,9 +143,8 @@ func Parse(text []byte) (*Pack, error) {
 	return p, nil
 }
 
-// Stored parses a pack that is already stored under name (ID@version). The name overrides the ID
-// and version in the text, because releases have derived them differently. Stored skips the checks
-// for ambiguous YAML values.
+// Stored parses a pack that is already stored under name (ID@version). The name overrides the ID and version in the
+// text, because earlier releases derived those differently. Stored skips the checks for ambiguous YAML values.
 func Stored(name string, text []byte) (*Pack, error) {
 	p, err := decode(text)
 	if err != nil {
@@ -284,7 +283,7 @@ func (t *Trigger) fits(action, target, classification string) bool {
 	return t.matches(pattern.Covers, action, target, classification)
 }
 
-// matches reports whether the trigger matches, comparing verbs with match.
+// matches reports whether the trigger matches. It compares verbs by calling the function match.
 func (t *Trigger) matches(match func(verb, action, target string) bool, action, target, classification string) bool {
 	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool { return match(v, action, target) }) {
 		return false

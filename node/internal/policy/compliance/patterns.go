@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/pattern"
 )
 
-// checkPatterns rejects patterns that cannot apply. Stored packs skip this check, because earlier
+// checkPatterns rejects patterns that could never take effect. Stored packs skip this check, because earlier
 // releases accepted such patterns.
 func (p *Pack) checkPatterns() error {
 	if len(p.ignored) > 0 {
@@ -23,11 +23,11 @@ func (p *Pack) checkPatterns() error {
 	return nil
 }
 
-// IgnoredApprovals returns the auto_approve patterns of a stored manifest that approve nothing.
+// IgnoredApprovals returns a stored manifest's unsupported auto_approve patterns, which have no effect.
 func (p *Pack) IgnoredApprovals() []string { return p.ignored }
 
-// prefixOnly reports whether a verb has wildcards only at the end of its parts. Earlier releases
-// stored other auto_approve patterns but matched them literally, so honoring those would widen a grant.
+// prefixOnly reports whether a verb has wildcards only at the end of its action or target. Earlier releases
+// treated a * elsewhere as a literal, so expanding it now would auto-approve more actions.
 func prefixOnly(verb string) bool {
 	action, target, _ := strings.Cut(verb, ":")
 	return !pattern.Has(strings.TrimSuffix(action, pattern.Any) + strings.TrimSuffix(target, pattern.Any))

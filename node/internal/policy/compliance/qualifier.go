@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// spellings returns the forms of a task that must all pass validation v: the task as submitted,
-// then the task without its action's qualifiers. Otherwise deploy@small would pass `task.action !=
-// "deploy"`. If v names the qualified action, the less qualified forms are not checked.
+// spellings returns the variants of a task that must all pass validation v: the task as submitted, then
+// copies with the action's qualifiers removed. Otherwise deploy@small would pass `task.action != "deploy"`.
+// If v mentions the qualified action explicitly, the less qualified variants are omitted.
 func (r *Rule) spellings(v *Validation, task map[string]any) []map[string]any {
 	forms := []map[string]any{task}
 	action, target, class := subjectOf(task)
@@ -26,7 +26,7 @@ func (r *Rule) spellings(v *Validation, task map[string]any) []map[string]any {
 	return forms
 }
 
-// names reports whether v has the qualified action, or its qualifier, as a literal.
+// names reports whether v mentions the qualified action, or its qualifier, as a string literal.
 func (v *Validation) names(action, qualifier, target string) bool {
 	return slices.ContainsFunc([]string{action, action + ":", action + ":" + target, qualifier}, func(s string) bool {
 		return equal(v.Equals, s) || contains(v.In, s, true) ||
@@ -34,7 +34,7 @@ func (v *Validation) names(action, qualifier, target string) bool {
 	})
 }
 
-// holds evaluates v for every spelling of task and returns the first failure.
+// holds evaluates v for every variant of task that Rule.spellings returns, and reports the first failure.
 func (r *Rule) holds(v *Validation, task map[string]any) (ok bool, why string) {
 	for _, form := range r.spellings(v, task) {
 		if ok, why = v.holds(form); !ok {
@@ -44,8 +44,8 @@ func (r *Rule) holds(v *Validation, task map[string]any) (ok bool, why string) {
 	return ok, why
 }
 
-// recall is like holds, for a recorded task. A definite failure takes precedence over an unknown
-// field.
+// recall is like Rule.holds, but for a task from the audit log. If one variant of the task definitely fails,
+// recall reports that failure even if another variant depends on an unrecorded field.
 func (r *Rule) recall(v *Validation, task map[string]any, seen map[string]string) (ok bool, unknown string) {
 	for _, form := range r.spellings(v, task) {
 		held, field := v.recall(form, seen)
@@ -59,7 +59,7 @@ func (r *Rule) recall(v *Validation, task map[string]any, seen map[string]string
 	return unknown == "", unknown
 }
 
-// subjectOf returns the fields of a task that triggers match.
+// subjectOf returns the task fields that a trigger is matched against.
 func subjectOf(task map[string]any) (action, target, classification string) {
 	action, _ = task["action"].(string)
 	target, _ = task["target"].(string)

@@ -18,11 +18,11 @@ type Past struct {
 	Fleet, Action, Target     string
 	Guarantee, Classification string
 	Regulations               []string
-	Seen                      map[string]string // by field: the SHA-256 of its JSON, or Absent
+	Seen                      map[string]string // maps each field to the SHA-256 of its JSON, or to Absent
 	Unasked                   bool              // the task needed no approval
 }
 
-// Absent replaces the digest of a field that the intent did not have.
+// Absent is recorded in place of a digest if the intent did not have the field.
 const Absent = "none"
 
 // maxSeenBytes limits the size of the field digests in one record.
@@ -113,8 +113,8 @@ type ReplayResult struct {
 	Unknown string // the unrecorded field; empty if the result is certain
 }
 
-// Replay evaluates the pack against a past intent. If a rule depends on an unrecorded field, the
-// result is unknown, unless another rule with an equally strict effect is definitely violated.
+// Replay evaluates the pack against a past intent. If a rule depends on a field that was not recorded, the
+// result is unknown, unless the intent definitely violates another rule that is at least as strict.
 func (p *Pack) Replay(in *Past) ReplayResult {
 	refs := make([]any, len(in.Regulations))
 	for i, s := range in.Regulations {
@@ -162,8 +162,8 @@ func (p *Pack) Replay(in *Past) ReplayResult {
 
 var strictness = map[Effect]int{RaiseLevel: 1, RequireApproval: 2, Refuse: 3}
 
-// recall reports whether a recorded task passes the validation. If that cannot be determined, it
-// returns the missing field.
+// recall reports whether a task from the audit log passes the validation. If the answer depends on a field
+// that was not recorded, recall returns that field's name as unknown.
 func (v *Validation) recall(task map[string]any, seen map[string]string) (ok bool, unknown string) {
 	if v.Expression != "" {
 		return recallExpression(v.program, task)
@@ -202,7 +202,8 @@ func (v *Validation) recall(task map[string]any, seen map[string]string) (ok boo
 	return v.Exists != nil && !*v.Exists || v.NotIn != nil, "" // the field was absent
 }
 
-// fits evaluates the validation by comparing digest with the digests of its operands.
+// fits evaluates the validation for a field of which only the digest is known. It compares that digest with
+// the digests of the validation's operands.
 func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
 	among := func(list []any) bool {
 		return slices.ContainsFunc(list, func(x any) bool { return digestOf(x) == digest })
@@ -217,7 +218,7 @@ func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
 	case v.Equals != nil:
 		return among([]any{v.Equals}), ""
 	}
-	return false, path // digests cannot be compared by magnitude
+	return false, path // a digest does not show whether a value is greater or less than another
 }
 
 // notRecorded lists the task fields that audit records omit.

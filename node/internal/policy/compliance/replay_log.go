@@ -10,8 +10,8 @@ import (
 // Replayer evaluates a pack against the audit log. Each shard's records must be added in order.
 type Replayer struct {
 	pack    *Pack
-	waiting map[string]pendingRuling // rulings that await their task's first record
-	queue   []string                 // keys of waiting, oldest first
+	waiting map[string]pendingRuling // rule decisions whose task's first record has not been read yet
+	queue   []string                 // keys of the waiting map, oldest first
 	found   Tally
 }
 
@@ -21,16 +21,16 @@ type pendingRuling struct {
 	rec  api.Record
 }
 
-// maxPending limits the rulings that a replay buffers. A task's first record follows its ruling
-// immediately, unless the task was rejected.
+// maxPending limits the rule decisions that a replay buffers. A task's first record immediately follows the
+// decision about it, unless the task was rejected.
 const maxPending = 10_000
 
-// RecheckPrefix prefixes a record's detail when the rules were re-evaluated just before the work
-// started. It is stored in the audit log and must not change.
+// RecheckPrefix starts a record's detail if the rules were re-evaluated just before the work started. The
+// prefix is stored in the audit log and must not change.
 const RecheckPrefix = "asked again: "
 
-// Ranking is the value of the rule pack field in a record about how an agent was chosen for a
-// lease. It cannot collide with a real pack, because pack names are lowercase.
+// Ranking is the pseudo pack name in audit records that explain how an agent was chosen for a lease. It
+// cannot collide with a real pack, because pack names are lowercase.
 const Ranking = "Ranking@1"
 
 // NewReplayer returns a Replayer for a pack's text.
@@ -80,7 +80,7 @@ func (r *Replayer) Add(x *api.Record) {
 	r.decide(&a)
 }
 
-// flushOldest evaluates the oldest buffered ruling without its task's record.
+// flushOldest evaluates the oldest buffered rule decision without waiting for its task's first record.
 func (r *Replayer) flushOldest(id string) {
 	r.queue = r.queue[1:]
 	if a, ok := r.waiting[id]; ok {
@@ -93,7 +93,7 @@ func pastOf(x *api.Record) Past {
 	return Past{Fleet: x.FleetID, Action: x.Action, Target: x.Target, Guarantee: x.Guarantee, Classification: x.Classification, Regulations: x.RegulationRefs}
 }
 
-// strictest returns the strictest effect in a recorded ruling.
+// strictest returns the strictest effect in a recorded rule decision.
 func strictest(x *api.Record) (out Effect) {
 	if x.Code != "" {
 		return Refuse

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Difference is a group of past decisions that have the same recorded outcome and the same outcome
-// under other rules.
+// Difference is a group of past decisions that share both their recorded outcome and the outcome that they
+// would have under the replayed rules.
 type Difference struct {
-	Then    string `json:"then"`            // for a pack: allow, raise_level, require_approval or refuse
-	Now     string `json:"would_be"`        // the same values as Then, or unknown
+	Then    string `json:"then"`            // recorded outcome; for a pack: allow, raise_level, require_approval or refuse
+	Now     string `json:"would_be"`        // replayed outcome; the same values as Then, or unknown
 	Rule    string `json:"rule,omitempty"`  // the deciding rule or policy
 	Unknown string `json:"needs,omitempty"` // the unrecorded field
 	Count   int    `json:"count"`
-	Action  string `json:"action"`  // of the group's first decision
-	Task    string `json:"task_id"` // of the group's first decision
+	Action  string `json:"action"`  // action of the group's first decision
+	Task    string `json:"task_id"` // task of the group's first decision
 	Same    bool   `json:"unchanged,omitempty"`
 }
 
@@ -38,8 +38,8 @@ func (t *Tally) Count(d Difference, action, task string) {
 	x.Count++
 }
 
-// List returns the changed groups, then the unknown ones, then the unchanged ones. Within each
-// category, the largest group is first.
+// List returns the groups whose outcome changed, then those whose outcome is unknown, then the unchanged
+// ones. Within each category, the largest group is first.
 func (t *Tally) List() []Difference {
 	out := make([]Difference, 0, len(t.found))
 	for _, d := range t.found {

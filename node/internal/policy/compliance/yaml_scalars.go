@@ -15,9 +15,9 @@ var compared = map[string]bool{"exists": true, "equals": true, "in": true, "not_
 	"value": true, "threshold_usd": true, "max_cost_usd": true, "required_approvers": true, "timeout_seconds": true,
 	"enabled": true, "mandatory": true, "requires_on_prem": true, "legal_required": true}
 
-// checkScalars checks a pack's unquoted scalars against their source text. YAML changes some of them:
-// 1.10 becomes 1.1, and 010 becomes 8. The version is restored from the source; any other such
-// value is an error and must be quoted.
+// checkScalars compares a pack's unquoted scalars with their source text, because YAML changes some of them:
+// 1.10 becomes 1.1, and 010 becomes 8. It restores the pack's version from the source. Any other changed
+// value is an error, and the author must quote it.
 func (p *Pack) checkScalars(body ast.Node) error {
 	w := &scalarVisitor{pack: p, errs: new([]error)}
 	ast.Walk(w, body)

@@ -70,8 +70,8 @@ func (e *Env) Compile(text string) (*Program, error) {
 	return &Program{e, text, run}, nil
 }
 
-// sizes is a cost estimator that assumes one element or byte for every variable. Real sizes vary,
-// and the runtime limit covers them.
+// sizes is a cost estimator that assumes that every variable has one element or byte. The cost limit at run
+// time catches larger inputs.
 type sizes struct{}
 
 func (sizes) EstimateSize(cost.AstNode) *cost.SizeEstimate {
@@ -84,7 +84,7 @@ func (sizes) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *co
 
 var errNotBool = errors.New("the result is not a boolean")
 
-// Holds evaluates the expression. If it is not true, the string explains why. An evaluation error
+// Holds evaluates the expression. If the result is false, Holds also returns the reason. An evaluation error
 // counts as false.
 func (p *Program) Holds(variables map[string]any) (bool, string) {
 	out, _, err := p.run.Eval(variables)
@@ -98,8 +98,8 @@ func (p *Program) Holds(variables map[string]any) (bool, string) {
 	return ok, p.text + " is false"
 }
 
-// HoldsPartly evaluates the expression with the attributes in open unknown. known is false if the
-// result depends on them or cannot be determined.
+// HoldsPartly evaluates the expression, treating the given attributes as unknown. The result known is false
+// if the outcome depends on those attributes or cannot be determined.
 func (p *Program) HoldsPartly(variables map[string]any, open ...*cel.AttributePatternType) (ok, known bool) {
 	env, err := p.env.make()
 	if err != nil {

@@ -19,7 +19,7 @@ var expressions = expr.New(cel.Variable("input", cel.DynType), cel.Variable("res
 type compiledGate struct {
 	schema     *schema
 	expression *expr.Program
-	input      bool // the expression refers to input
+	input      bool // the expression uses the CEL variable input
 	names      string
 }
 

@@ -25,8 +25,8 @@ const (
 	refused = "refused"
 )
 
-// Replay evaluates a gate against past results. The audit log supplies each result's digest and
-// outcome. The result itself comes from the task, if that is still retained.
+// Replay evaluates a gate against past results. The audit log supplies each result's digest and outcome. The
+// result itself is read from the task, if the task is still retained.
 type Replay struct {
 	gate   api.NamedGate
 	parts  []part
@@ -118,8 +118,8 @@ func (r *Replay) Drawn() (n, of int) { return len(r.sample), r.all }
 // readers is the number of concurrent task reads.
 const readers = 8
 
-// Judge reads the sampled tasks and evaluates their results. read must return nil for a task that
-// is no longer retained.
+// Judge reads the sampled tasks and evaluates their results. The function read must return nil for a task
+// that is no longer retained.
 func (r *Replay) Judge(ctx context.Context, read func(ctx context.Context, id string) (*api.Task, error)) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -173,7 +173,7 @@ func (r *Replay) judge(x *result, t *api.Task) compliance.Difference {
 	return d
 }
 
-// of reports whether t holds this result and not that of a later attempt. A task completes only
+// of reports whether t still holds result x rather than the result of a later attempt. A task completes only
 // once, so a completed task matches even if whitespace changes have altered the digest.
 func (x *result) of(t *api.Task) bool {
 	if len(t.Result) == 0 || x.digest == "" {

@@ -10,7 +10,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// Compiling takes cubic time in a schema's depth, and expands each number to all of its digits.
+// These limits exist because compiling a schema takes time cubic in its depth, and expands each number to all
+// of its digits.
 const (
 	maxSchemaDepth    = 128
 	maxSchemaExponent = 1000
@@ -40,16 +41,16 @@ func checkSchemaCost(raw []byte) error {
 	return nil
 }
 
-// The validator keeps an error, with its full path, for each value and subschema that do not match.
-// These limits bound the memory use and the length of the message.
+// The validator keeps one error, with its full path, for each mismatch between a value and a subschema. These
+// limits bound the memory use and the length of the message.
 const (
-	maxErrors     = 2 << 20 // potential errors; each counts once more per levelsPerUnit of path depth
+	maxErrors     = 2 << 20 // potential errors; each counts extra for every levelsPerUnit levels in its path
 	levelsPerUnit = 8
-	maxCauses     = 64 // listed in one message
+	maxCauses     = 64 // causes listed in one error message
 )
 
-// step is a validator extension that counts work. It runs after a subschema is applied to a value,
-// except after a type, const or enum mismatch. It therefore also counts the errors that its
+// step is a validator extension that counts work. It runs after a subschema is applied to a value, but not
+// after a type, const or enum mismatch. To cover those cases, it also counts the errors that the subschema's
 // children may have produced.
 type step struct {
 	*schema
@@ -94,7 +95,7 @@ func pathUnits(v any, depth int) int {
 	return n
 }
 
-// prune keeps the first budget causes of e. It returns the rest of the budget, or a negative
+// prune keeps at most budget causes of e and drops the rest. It returns the unused budget, or a negative
 // number if it dropped a cause.
 func prune(e *jsonschema.ValidationError, budget int) int {
 	for i, cause := range e.Causes {

@@ -23,7 +23,7 @@ import (
 // Limits of gates.
 const (
 	maxNameBytes   = 128
-	maxReasonBytes = 4 << 10 // of a rejection reason
+	maxReasonBytes = 4 << 10 // length of a rejection reason
 	maxCompiled    = 1 << 10 // compiled gates cached per node
 )
 
@@ -111,7 +111,7 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	if g.Check.OnUnknown != nil || g.Check.OnFailure != "" {
 		return problem.InvalidGate.Errorf("check: on_unknown and on_failure are valid only for a rollback")
 	}
-	// The scheduler reads a leading control character as a guard, not as part of the action.
+	// Reject control characters: the scheduler would read a leading one as a marker, not as part of the action.
 	if e := spec.CheckText("check", g.Check.Action, g.Check.Target); e != nil {
 		return e
 	}
@@ -158,7 +158,8 @@ func (n *Quality) gates() []*storedGate {
 	return nil
 }
 
-// WithClusterGates adds the names of the cluster gates that match a task to its own gate, which may be empty.
+// WithClusterGates takes a task's own encoded gate, which may be empty, and adds the names of the cluster
+// gates that match the task.
 func (n *Quality) WithClusterGates(own []byte, fleet, action, target string) ([]byte, *api.Error) {
 	var names []string
 	for _, g := range n.gates() {
@@ -290,7 +291,7 @@ func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
 	return n.check(&in.Gate, cmp.Or(strings.Trim(target, "* "), "any"))
 }
 
-// Remove deletes a cluster gate. It also stops applying to pending tasks.
+// Remove deletes a cluster gate. The gate also stops applying to pending tasks.
 func (n *Quality) Remove(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -321,7 +322,7 @@ func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {
 	return out, nil
 }
 
-// suspiciousPassCount is the number of passed results after which a checker with no rejections is suspicious.
+// suspiciousPassCount is how many results a checker may pass without rejecting any before it looks suspicious.
 const suspiciousPassCount = 20
 
 // Check adds the status of quality gates to the doctor report.

@@ -15,7 +15,7 @@ import (
 // storedGate is a cluster gate as read from the control shard.
 type storedGate struct {
 	api.NamedGate
-	// unreadable is set if this release cannot parse the gate. Such a gate accepts no result.
+	// unreadable is set if this release cannot parse the gate. No result can pass such a gate.
 	unreadable *api.Error
 }
 

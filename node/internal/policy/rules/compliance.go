@@ -225,7 +225,7 @@ func complianceIntent(in policy.Intent) *compliance.Intent {
 		Regulations: in.Regulations, Input: in.Input, Context: in.Context, Recorded: true}
 }
 
-// ruling combines the decisions of the policy and the rule packs; the stricter one wins. d is nil
+// ruling combines the decisions of the policy and the rule packs; the stricter one wins. The result d is nil
 // if the intent triggers no pack rule.
 func (n *Rules) ruling(in policy.Intent) (r policy.Ruling, d *compliance.Decision, e *api.Error) {
 	r = n.policy(in)

@@ -5,14 +5,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Reused is a request whose idempotency key already belongs to the task ID.
+// Reused is a request whose idempotency key is already used by another task, which the ID field identifies.
 type Reused struct {
 	Asked
 	ID ledger.TaskID
 }
 
-// ReusedKey appends the i-th request of a call to list if e reports a reused idempotency key. If
-// cmd is nil, it takes the command from r.Asked.
+// ReusedKey appends a batch's i-th request to list if e reports a reused idempotency key. If cmd is nil,
+// ReusedKey takes the command from r.Asked.
 func (r *Rulings) ReusedKey(list []Reused, i int, cmd ledger.Command, e *api.Error) []Reused {
 	if e == nil || e.Code != ledger.KeyReused.String() {
 		return list

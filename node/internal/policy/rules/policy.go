@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// CheckAutoApprove validates an auto-approval pattern: ACTION:TARGET, where either part may be "*",
-// or "*" alone. It rejects partial wildcards. An earlier release accepted them and matched them
-// literally, so honoring them would widen an existing configuration.
+// CheckAutoApprove validates an auto-approval pattern, which is "*" or ACTION:TARGET where either part may be
+// "*". It rejects partial wildcards: an earlier release treated their * as a literal, so expanding it would
+// make an existing configuration approve more.
 func CheckAutoApprove(p string) error {
 	if p == pattern.Any {
 		return nil
@@ -48,7 +48,7 @@ func autoApprove(patterns []string) policy.Func {
 	}
 }
 
-// strictestRuling applies an embedder's policy to an intent as submitted, and adds the
+// strictestRuling evaluates the embedding program's policy for an intent as submitted. It then adds any
 // restrictions that the policy puts on the same action without its qualifiers.
 func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
 	r := decide(in)
@@ -129,13 +129,13 @@ func errRule(r policy.Ruling) *api.Error {
 	return problem.RuleViolated.Errorf("rule %s (%s): %s", r.Rule, r.Pack, r.Message)
 }
 
-// Revalidate re-evaluates the rules for a task just before an agent may start it. cmds records the
-// decision and must be proposed first. If stop is true, the task must not start, and cmds may end
-// with a command that cancels or holds it.
+// Revalidate re-evaluates the rules for a task just before an agent may start it. The caller must first
+// propose cmds, which record the decision. If stop is true, the task must not start, and cmds may end with a
+// command that cancels or holds it.
 //
-// Waiting tasks are evaluated too, because an in-flight approval may be logged before the agent's
-// request. A pass is recorded only for a ready task; otherwise every poll would add a record. If
-// agent is set and approved the task, stop is true.
+// Tasks that are not ready yet are evaluated too, because an in-flight approval may reach the log before the
+// agent's request does. A decision to allow the task is recorded only if the task is ready; otherwise every
+// poll would add a record. If the given agent is one of the task's approvers, stop is true.
 func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Command, stop bool, e *api.Error) {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
@@ -145,7 +145,7 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	if err != nil || !ok || t.Txn == nil {
 		return nil, false, nil
 	}
-	if agent != "" && approvedBy(&t, agent) { // avoids a recorded rejection by the ledger on every attempt
+	if agent != "" && approvedBy(&t, agent) { // stop here, or the ledger would record a rejection on every attempt
 		return nil, true, nil
 	}
 	if t.Txn.Role != ledger.RoleNone {
@@ -173,7 +173,7 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	}
 	need := approvalsNeeded(t.Spec.Guarantee, int(t.Txn.Terms.Approvers), r)
 	if ready && r.Guarantee > t.Spec.Guarantee && (r.Rule != t.Txn.Terms.Rule || r.Pack != t.Txn.Terms.Pack) {
-		need = min(max(need, have+1), ledger.MaxApprovers) // the declared level cannot be raised, so require one more approval
+		need = min(max(need, have+1), ledger.MaxApprovers) // the task's guarantee can no longer be raised, so require one more approval instead
 	}
 	switch {
 	case r.Refuse:
@@ -186,7 +186,7 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	return cmds, false, nil
 }
 
-// approvedBy reports whether by approved the task. An approver may not perform it.
+// approvedBy reports whether the named actor approved the task. An approver may not also perform the task.
 func approvedBy(t *ledger.Task, by string) bool {
 	return t.Txn != nil && slices.ContainsFunc(t.Txn.Approvals, func(a ledger.Approval) bool { return ledger.SameActor(a.By, by) })
 }

@@ -20,8 +20,8 @@ type parsedPack struct {
 	pack *compliance.Pack
 }
 
-// pack returns the parsed form of a stored pack. Packs are validated before they are stored, so an
-// error means that another release stored it.
+// pack returns the parsed form of a stored pack. Packs are validated before they are stored, so a parse error
+// means that a different release stored this pack.
 func (b *packCache) pack(p ledger.Pack) (*compliance.Pack, error) {
 	known, _ := b.parsed.Load(p.Name)
 	if x, ok := known.(*parsedPack); ok && bytes.Equal(x.text, p.Text) {

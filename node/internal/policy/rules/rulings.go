@@ -11,22 +11,21 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Rulings collects the rule decisions to record for one call, each with its task's index in the
-// call.
+// Rulings collects the rule decisions to record for one batch of tasks, each with its task's index in the batch.
 type Rulings struct {
 	index []int
 	list  []*ledger.Ruled
 	Asked []Asked
 }
 
-// Asked is a request with an idempotency key that triggered a rule or was rejected.
+// Asked is a request that has an idempotency key and either triggered a rule or was rejected.
 type Asked struct {
 	I   int
 	Cmd ledger.Command
 }
 
-// Add collects the decision for the call's i-th task. A non-nil err means that the task was
-// rejected. c is nil if the request could not be parsed.
+// Add collects the decision for the batch's i-th task. A non-nil err means that the task was rejected. The
+// command c is nil if the request could not be parsed.
 func (r *Rulings) Add(i int, c ledger.Command, ruled *ledger.Ruled, err *api.Error) {
 	if ruled != nil {
 		r.index, r.list = append(r.index, i), append(r.list, ruled)
@@ -43,9 +42,9 @@ func (r *Rulings) drop(i int) {
 	}
 }
 
-// ReplayStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a
-// rule change never alters the response to a repeated one. ReplayStored calls found with each
-// stored outcome, or with the error if the lookup fails.
+// ReplayStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a rule change
+// never alters the response to a repeated request. ReplayStored passes each stored outcome, or the lookup
+// error, to the callback found.
 func (n *Rules) ReplayStored(ctx context.Context, r *Rulings, found func(i int, c ledger.Command, a route.CommandResult)) {
 	byShard := map[uint32][]Asked{}
 	for _, x := range r.Asked {
@@ -72,8 +71,8 @@ func (n *Rules) ReplayStored(ctx context.Context, r *Rulings, found func(i int, 
 	}
 }
 
-// RecordRulings writes the rule decisions to the audit log. Call it before proposing the tasks. It
-// calls failed for each request whose record cannot be written; that request must then fail.
+// RecordRulings writes the rule decisions to the audit log. Call it before proposing the tasks. If a record
+// cannot be written, it invokes the callback failed, and the caller must fail that request.
 func (n *Rules) RecordRulings(ctx context.Context, r Rulings, failed func(i int, err *api.Error)) {
 	byShard := map[uint32][]int{}
 	for k, c := range r.list {

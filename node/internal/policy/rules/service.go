@@ -11,7 +11,7 @@ type Rules struct {
 	*route.Router
 	packs  packCache
 	policy policy.Func
-	auto   policy.Func // the auto-approval part of policy
+	auto   policy.Func // the part of the policy that applies the auto-approval patterns
 	// RequiresApproval reports whether the fleet requires human approval of an action that the agent
 	// declares.
 	RequiresApproval func(fleet, capability, agent string) bool
@@ -23,8 +23,8 @@ type Rules struct {
 	IsTestFleet func(fleet string) bool
 }
 
-// New returns a Rules that applies the embedder's policy own (which may be nil), the auto-approval
-// patterns in approved, and the fleets' rule packs.
+// New returns a Rules that applies the embedding program's policy (own, which may be nil), the auto-approval
+// patterns (approved) and the fleets' rule packs.
 func New(r *route.Router, own policy.Func, approved []string) *Rules {
 	n := &Rules{Router: r, policy: autoApprove(approved), auto: autoApprove(approved), IsTestFleet: func(string) bool { return false }}
 	if own != nil {

@@ -20,8 +20,8 @@ import (
 // maxSkills limits the skills on a card, because clients pass the whole card to a model.
 const maxSkills = 50
 
-// skillsOf returns the capabilities of the fleets visible to the caller, most common first, along
-// with the number omitted and the cluster's name.
+// skillsOf returns the capabilities of the fleets visible to the caller, most common first. It also returns
+// the number of capabilities omitted and the cluster's name.
 func (s *server) skillsOf(ctx context.Context) (list []a2awire.Skill, more int, name string, err error) {
 	o, err := agents.OverviewOp.Call(ctx, s.table, ops.None{})
 	if err != nil {

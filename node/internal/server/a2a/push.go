@@ -110,8 +110,8 @@ func (s *server) deletePush(ctx context.Context, c *call, in *pushParams) error 
 	return c.respond(struct{}{})
 }
 
-// Notification returns the push notification body for t. mark changes only when the status does,
-// and ended reports whether the task is in a terminal state.
+// Notification returns the push notification body for t. The result mark changes only when the status does,
+// and ended is true if the task is in a terminal state.
 func Notification(t *api.Task) (mark string, body []byte, ended bool) {
 	st := statusOf(t)
 	h := sha256.Sum256([]byte(st.State + "\x00" + statusText(&st)))

@@ -58,7 +58,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 	})
 }
 
-// method is a JSON-RPC method. run writes a single response or a stream to c.
+// method is a JSON-RPC method. Its run function writes a single response or a stream to the call.
 type method struct {
 	uses []string // operations that the caller must be authorized for
 	run  func(s *server, ctx context.Context, c *call, params []byte) error
@@ -107,8 +107,7 @@ type call struct {
 	gate      *limiter.Limiter
 }
 
-// lasts counts the call against the limit on long-lived requests. The caller must call leave when
-// done.
+// lasts counts the call against the limit on long-lived requests. Call the returned function when done.
 func (c *call) lasts() (leave func(), err error) {
 	if c.gate == nil {
 		return func() {}, nil
@@ -223,8 +222,8 @@ func (s *server) do(ctx context.Context, c *call) error {
 	return m.run(s, ctx, c, req.Params)
 }
 
-// requestVersion returns the request's protocol version as major.minor. Without a version header, a method
-// name with a slash implies 0.3, and any other implies [Version].
+// requestVersion returns the request's protocol version as major.minor. If there is no version header, it
+// returns 0.3 for a method name with a slash and [Version] for any other name.
 func requestVersion(header, method string) string {
 	major, rest, _ := strings.Cut(header, ".")
 	minor, _, _ := strings.Cut(rest, ".")

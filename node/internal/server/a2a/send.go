@@ -109,8 +109,8 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a
 	return t, nil, err
 }
 
-// subscribeIfRequested creates the push subscription that the request includes, if any. The task already
-// exists, so after a failure the client can resend the message to retry.
+// subscribeIfRequested creates the push subscription that the request includes, if any. If this fails, the
+// task still exists, and the client can retry by resending the message.
 func (s *server) subscribeIfRequested(ctx context.Context, in *sendParams, id string) error {
 	p := in.Configuration.Push
 	if p == nil {
@@ -184,7 +184,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 	if reply != nil {
 		return c.respond(a2awire.Update{Message: reply})
 	}
-	asked := bytes.Clone(t.Progress) // do not return on the input request that this message answers
+	asked := bytes.Clone(t.Progress) // remember the input request that this message answers, so that it does not end the wait
 	waits := func() bool {
 		st := statusOf(&t)
 		return !st.Ended() && (!st.Interrupted() || in.Message.TaskID != "" && bytes.Equal(t.Progress, asked) && st.State == a2awire.StateInput)

@@ -100,8 +100,8 @@ var states = map[string][]string{
 	a2awire.StateCanceled: {"cancelled"}, a2awire.StateRejected: {"cancelled"},
 }
 
-// pageCursor is a page cursor. It selects a batch of tasks by creation time (before), and a position in
-// that batch by update time (millis) and task ID.
+// pageCursor is a position in the task list. The field before selects a batch of tasks by creation time. The
+// fields millis (the update time) and id give the position within that batch.
 type pageCursor struct {
 	before int64 // Unix milliseconds; 0 means now
 	millis int64
@@ -145,8 +145,8 @@ const (
 	truncatedProgressBytes = 1 << 20 // bytes of progress data above which a batch may have been truncated
 )
 
-// listBatch returns one batch of the newest tasks created before the given time. next is the bound for
-// the following batch, or 0 if there is none.
+// listBatch returns one batch of the newest tasks created before the given time. The result next is the time
+// to pass for the following batch, or 0 if there is none.
 func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (found []api.Task, next int64, err error) {
 	f := api.TaskFilter{FleetID: in.Tenant, SessionID: in.ContextID, States: states[in.Status], Last: api.MaxPage, Brief: true}
 	if before != 0 {
@@ -161,7 +161,7 @@ func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (f
 	for i := range found {
 		size += len(found[i].Progress)
 	}
-	if len(found) == api.MaxPage || size > truncatedProgressBytes { // the oldest millisecond may be incomplete; defer it to the next batch
+	if len(found) == api.MaxPage || size > truncatedProgressBytes { // the batch may lack some tasks from its oldest millisecond, so leave those to the next batch
 		oldest := found[len(found)-1].CreatedAt.UnixMilli()
 		if next = oldest; found[0].CreatedAt.UnixMilli() != oldest {
 			next++

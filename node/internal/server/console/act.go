@@ -28,7 +28,7 @@ var actions = map[string]action{
 	"rollback": {"rollback", []string{"by", "reason"}},
 }
 
-// others maps form paths to the actions on resources other than tasks.
+// others maps form paths to actions on resources other than tasks.
 var others = map[string]action{
 	"sessions/{id}/rollback":    {"rollback_session", []string{"by", "reason", "fleet_id", "skip_irreversible"}},
 	"reservations/{id}/release": {"release", []string{"reason"}},
@@ -85,8 +85,8 @@ func (v *visit) do(a action, id string) (any, error) {
 	return v.table.Named(a.uses).Run(v.signed(), &ops.Request{Path: func(string) string { return id }, Query: query, Body: func() ([]byte, error) { return b, nil }})
 }
 
-// signed returns a context whose caller is the form's "by" field, unless the caller is
-// authenticated.
+// signed returns the request's context. If the caller is not authenticated, the context uses the form's "by"
+// field as the caller's name.
 func (v *visit) signed() context.Context {
 	c := v.who
 	if name := v.r.PostForm.Get("by"); name != "" && !c.Proven() {
@@ -115,7 +115,7 @@ func (v *visit) retryMany() (*page, error) {
 	return &page{Name: "problem", View: "tasks", Title: "Some tasks were not retried", Body: &e, Status: http.StatusConflict}, nil
 }
 
-// verifierOf returns the person that a task's verify field names, as the subject of a sentence.
+// verifierOf returns the person named in a task's verify field, worded to be the subject of a sentence.
 func verifierOf(verify json.RawMessage) string {
 	var hook api.Hook
 	if json.Unmarshal(verify, &hook) != nil || hook.Person == "" || hook.Person == "*" {

@@ -31,7 +31,7 @@ var bulks = map[string][]string{
 // selection is the set of tasks on a bulk action's confirmation page.
 type selection struct {
 	Do    string
-	Kept  [][2]string // the filter
+	Kept  [][2]string // the filter, as name-value pairs
 	At    time.Time   // tasks created or changed after this time are excluded
 	Back  string
 	First []api.Task

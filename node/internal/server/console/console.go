@@ -30,7 +30,7 @@ type Config struct {
 	Authenticator ops.Authenticator // nil: no authentication
 	Version       string
 	Logger        *slog.Logger
-	Gate          *limiter.Limiter // limits open streams; default a separate Gate
+	Gate          *limiter.Limiter // limits open streams; if nil, the console creates its own limiter
 	Company       *OIDC            // single sign-on; nil: tokens only
 }
 
@@ -149,7 +149,7 @@ type page struct {
 	Notice *api.Error
 }
 
-// pageHandler returns a handler that authorizes the caller for operation uses and then renders a page.
+// pageHandler returns a handler that checks that the caller may run the named operation, then renders a page.
 func (s *server) pageHandler(uses string, show func(*visit) (*page, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, leave, err := s.enter(r, s.table.Named(uses))
@@ -211,8 +211,7 @@ func part[T any](v *visit, name string, read func(ctx context.Context) (T, error
 	return out, problem.FromOrNil(err)
 }
 
-// partLimit is the timeout for one section of a page. The page renders without a section that times
-// out.
+// partLimit is the timeout for loading one section of a page. The rest of the page renders if a section times out.
 const partLimit = 3 * time.Second
 
 func (v *visit) render(p *page) {
@@ -272,7 +271,7 @@ func (v *visit) Version() string { return v.cfg.Version }
 // Who returns the caller's name.
 func (v *visit) Who() string { return v.who.Name }
 
-// Proven reports whether the caller is authenticated, so that forms need no name field.
+// Proven reports whether the caller is authenticated. If so, forms need no name field.
 func (v *visit) Proven() bool { return v.who.Proven() }
 
 // SignedIn reports whether the caller is authenticated by the session cookie.

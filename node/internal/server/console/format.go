@@ -32,8 +32,8 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	return out
 })
 
-// between matches the white space around table and list elements. It is invisible, but adds
-// thousands of DOM nodes to a long list.
+// between matches the white space around table and list elements. That space is invisible, but adds thousands
+// of DOM nodes to a long list.
 var between = regexp.MustCompile(`\s*\n\s*(</?(?:td|th|tr|thead|tbody|table|li|ol|ul|dt|dl)\b)`)
 
 var templateFuncs = template.FuncMap{
@@ -95,8 +95,7 @@ var templateFuncs = template.FuncMap{
 	},
 }
 
-// ends describes the errors that the cluster records when a lease ends without a report from the
-// agent.
+// ends maps error codes to display text, for leases that ended without a report from the agent.
 var ends = map[string]string{"agent_lost": "disconnected while running it", "lease_expired": "did not renew its lease in time",
 	"attempt_timeout": "exceeded the attempt's time limit"}
 
@@ -113,7 +112,7 @@ func whole(s string) string {
 	return s
 }
 
-// span formats d in the largest unit that fits at least twice.
+// span formats d in the largest unit that gives a value of at least 2.
 func span(d time.Duration) string {
 	for _, u := range []struct {
 		name string
@@ -145,7 +144,7 @@ func plain(s string) string {
 			return r
 		case r < ' ':
 			return 0x2400 + r // its Unicode control picture
-		case unicode.IsControl(r), r >= 0x202a && r <= 0x202e, r >= 0x2066 && r <= 0x2069: // overrides can display gnp.exe as exe.png
+		case unicode.IsControl(r), r >= 0x202a && r <= 0x202e, r >= 0x2066 && r <= 0x2069: // a bidirectional override can make gnp.exe display as exe.png
 			return unicode.ReplacementChar
 		}
 		return r

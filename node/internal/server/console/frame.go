@@ -26,7 +26,7 @@ type frame struct {
 	DoctorErr  *api.Error
 	Work       map[string][]api.Task // leased tasks by agent
 	WorkErr    *api.Error
-	Held       int // reservations
+	Held       int // number of reservations
 	HeldMore   bool
 	HeldErr    *api.Error
 	Needs      needs
@@ -65,8 +65,8 @@ const (
 	failedFor  = 24 * time.Hour   // how long a failed task needs attention
 )
 
-// frames caches one frame per caller fleet. The first request that finds a stale frame reloads it,
-// and the others wait.
+// frames caches one frame for each fleet that callers belong to. The first request that finds a stale frame
+// reloads it, and the others wait.
 type frames struct {
 	mu   sync.Mutex
 	each map[string]*slot
@@ -105,7 +105,7 @@ func (f *frames) of(v *visit) *frame {
 	return s.last
 }
 
-// load loads a frame. Other requests share the result, so it ignores cancellation of v's request.
+// load loads a frame. Other requests share the result, so loading continues even if v's request is cancelled.
 func (s *slot) load(v *visit) *frame {
 	of := *v
 	of.ctx = context.WithoutCancel(v.ctx)
@@ -190,10 +190,10 @@ func failures(v *visit) (list []failure, e *api.Error) {
 	return list, e
 }
 
-// checksWithOwnSection lists the doctor's checks that already have their own section in needs.
+// checksWithOwnSection lists the doctor checks that the needs struct already shows in a section of their own.
 var checksWithOwnSection = []string{api.CheckDeadLetters, "execution", "agents"}
 
-// sum completes Needs, including its count and its oldest item.
+// sum fills in the rest of f.Needs, including the item count and the oldest item.
 func (f *frame) sum() {
 	n := &f.Needs
 	for _, t := range n.Doubt {

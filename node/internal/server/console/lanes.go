@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// thread is a task's timeline, with one lane per lease holder. The first lane shows the time
-// without a holder.
+// thread is a task's timeline, with one lane per lease holder. The first lane shows the periods in which no
+// agent held the task.
 type thread struct {
 	Lanes  []string
 	Parts  []stretch
@@ -22,7 +22,7 @@ type thread struct {
 type stretch struct {
 	bar
 	Lane     int
-	Label    string // empty if it does not fit
+	Label    string // empty if the label does not fit
 	from, to time.Time
 }
 
@@ -33,7 +33,7 @@ func (b bar) End() float64 { return b.X + b.W }
 type turn struct {
 	Kind     string // give, fell, stole, hand
 	X        float64
-	From, To int // lanes
+	From, To int // lane indexes
 }
 
 type tick struct {
@@ -130,7 +130,7 @@ func (d *drawing) until(t time.Time) {
 	d.at = t
 }
 
-// to switches to a new lane or kind of bar.
+// to switches the drawing to a new lane or a new kind of bar.
 func (d *drawing) to(lane int, kind, how string) {
 	if lane != d.lane {
 		d.Turns = append(d.Turns, turn{Kind: how, From: d.lane, To: lane})

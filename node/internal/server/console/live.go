@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Open pages are notified of changes at most once per beat. They are also notified every restBeats
-// beats, because progress and heartbeats create no audit record. Rendering a page takes about 10 ms
-// and sending a cached copy a fraction of a millisecond. Notifications slow down when many
-// different pages are open, to average at most pagesABeat renders per beat.
+// Open pages are notified of changes at most once per beat interval. They are also notified every restBeats
+// intervals, because progress and heartbeats create no audit record. Rendering a page takes about 10 ms,
+// while sending a cached copy takes a fraction of a millisecond. If many different pages are open,
+// notifications slow down so that at most pagesABeat pages are rendered per interval on average.
 const (
 	beat         = 2 * time.Second
 	restBeats    = 5
@@ -26,8 +26,8 @@ const (
 	copiesAsPage = 32
 )
 
-// changeNotifier notifies open pages of changes. One goroutine polls the size of the audit logs. The first
-// listener starts it and the last one stops it.
+// changeNotifier notifies open pages of changes. One goroutine polls the size of the audit logs. It starts
+// when the first listener joins and stops when the last one leaves.
 type changeNotifier struct {
 	mu        sync.Mutex
 	listeners int
@@ -36,8 +36,8 @@ type changeNotifier struct {
 	moment    string        // ID of the last change
 }
 
-// join adds a listener. next returns a channel that is closed at the next change, and the ID of the
-// last change.
+// join adds a listener. The returned function next gives a channel that is closed at the next change, and the
+// ID of the last change.
 func (p *changeNotifier) join(log *slog.Logger, sizes func(context.Context) uint64, pages *pageCache) (next func() (<-chan struct{}, string), leave func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,8 +65,8 @@ func (p *changeNotifier) join(log *slog.Logger, sizes func(context.Context) uint
 	}
 }
 
-// pace returns the minimum number of beats until the next notification, given the number of pages
-// rendered for the last one.
+// pace returns the minimum number of beat intervals until the next notification, given the number of pages
+// rendered for the previous notification.
 func (p *changeNotifier) pace(rendered int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +87,7 @@ func (p *changeNotifier) run(ctx context.Context, sizes func(context.Context) ui
 			continue
 		}
 		last, rested = now, 0
-		// A timestamp does not collide with IDs that a page got from other nodes.
+		// Use a timestamp as the ID, so that it does not collide with IDs that a page got from other nodes.
 		moment := strconv.FormatInt(time.Now().UnixNano(), 36)
 		pages.begin(moment)
 		p.mu.Lock()

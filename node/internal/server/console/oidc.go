@@ -52,7 +52,7 @@ const (
 	oidcLoginTimeout   = 10 * time.Minute // time allowed for signing in at the provider
 	oidcRequestTimeout = 10 * time.Second // timeout of requests to the provider
 	maxBackBytes       = 2 << 10          // limit on the return URL; a cookie holds 4 KiB
-	loginCookiePrefix  = "quorate_asked_" // plus a prefix of the state, so that tabs do not collide
+	loginCookiePrefix  = "quorate_asked_" // followed by the start of the OAuth state, so that browser tabs do not collide
 	oidcPath           = Prefix + "signin/"
 )
 
@@ -152,8 +152,7 @@ func (c *OIDC) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, error)
 	return out, nil
 }
 
-// loginState is the sign-in state that a cookie stores during the redirect. The callback is accepted
-// only with it.
+// loginState is stored in a cookie while the user is at the provider. A callback without it is rejected.
 type loginState struct{ State, Nonce, Verifier, Back string }
 
 // oidcLogin redirects the browser to the provider.

@@ -54,7 +54,7 @@ func (s *pageCache) of(r *http.Request, who api.Caller) *cachedResponse {
 		return nil
 	}
 	if !who.Proven() {
-		who = api.Caller{Fleet: who.Fleet} // pages do not show an unauthenticated name
+		who = api.Caller{Fleet: who.Fleet} // pages do not show an unauthenticated caller's name, so such callers can share an entry
 	}
 	_, err := r.Cookie(cookie)
 	key := fmt.Sprintf("%q %v %q", r.URL.RequestURI(), err == nil, who)
@@ -88,8 +88,8 @@ func (c *cachedResponse) Header() http.Header         { return c.header }
 func (c *cachedResponse) WriteHeader(status int)      { c.status = status }
 func (c *cachedResponse) Write(b []byte) (int, error) { return c.body.Write(b) }
 
-// answer writes the shared response, calling serve once to render it. Rendering ignores
-// cancellation of the first request.
+// answer writes the shared response, and calls serve once to render it. Rendering continues even if the first
+// request is cancelled.
 func (c *cachedResponse) answer(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
 	c.once.Do(func() {
 		c.header, c.status = http.Header{}, http.StatusOK

@@ -63,7 +63,7 @@ const queuesShown = 40
 // did is a finished attempt of an agent.
 type did struct {
 	api.Record
-	Ran time.Duration // 0: unknown
+	Ran time.Duration // 0 if the duration is unknown
 }
 
 type oneAgent struct {
@@ -196,11 +196,11 @@ type ledgerPage struct {
 	NodesErr *api.Error
 	Archived []api.Archived
 	Records  uint64
-	Replicas int // per shard
+	Replicas int // replicas per shard
 	Members  int // nodes with the role "member"
 }
 
-// Full reports whether no spare node could take over a drained node's replicas.
+// Full reports whether the cluster has no spare node to take over the replicas of a drained node.
 func (l ledgerPage) Full() bool { return l.Members <= l.Replicas }
 
 func (v *visit) cluster() (*page, error) {

@@ -44,8 +44,8 @@ func (s *server) deny(w http.ResponseWriter, r *http.Request, err error) {
 	case e.Status != http.StatusUnauthorized:
 		s.write(w, &page{Name: "problem", Title: "This page cannot be displayed", Body: e, Status: e.Status})
 	case had != nil && r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Site") == "cross-site":
-		// The browser withholds the SameSite cookie after a cross-site link. It sends the cookie
-		// when this page reloads itself.
+		// After a cross-site link, the browser withholds the SameSite cookie. Serve a page that reloads itself,
+		// because the browser does send the cookie with the reload.
 		s.write(w, &page{Name: "again", Title: "One moment"})
 	default:
 		back := r.URL.RequestURI()
@@ -53,7 +53,7 @@ func (s *server) deny(w http.ResponseWriter, r *http.Request, err error) {
 			back = refererPath(r)
 		}
 		if had != nil {
-			e = nil // no cookie is not an error
+			e = nil // a missing cookie is not an error
 		}
 		s.write(w, &page{Name: "signin", Title: "Sign in", Body: signIn{Back: back, Problem: e, Company: s.cfg.Company}, Status: http.StatusUnauthorized})
 	}

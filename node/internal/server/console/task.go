@@ -48,7 +48,7 @@ func (v *visit) task() (*page, error) {
 	failed := false
 	for _, r := range slices.Backward(p.Records) {
 		s := describeRecord(r)
-		if !failed && strings.HasPrefix(r.Detail, digested) { // the task has the text of its latest error
+		if !failed && strings.HasPrefix(r.Detail, digested) { // the record has only a hash, but the task has the text of its latest error
 			failed, s.Quote = true, t.LastError
 		}
 		x.Records = append(x.Records, s)
@@ -132,7 +132,7 @@ var sentences = map[string][2]string{
 	"handoff_refused": {"declined the handoff", "turn"}, "handoff_withdrawn": {"withdrew the handoff", "turn"}, "handoff_ended": {"The handoff offer ended", "turn"},
 }
 
-// people lists the verbs whose subject is the caller rather than the agent.
+// people lists the audit verbs whose actor is the caller rather than the agent.
 var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry", "rollback", "saga", "erase"}
 
 // digested is the prefix of a detail that contains an error's hash instead of its text.

@@ -74,11 +74,11 @@ type taskList struct {
 	Unknown    string // an invalid filter
 	Unfinished bool
 	Bulk       [][2]string // name and URL of each available bulk action
-	Session    string      // the session filter; Fleet is that session's fleet
+	Session    string      // value of the session filter; the Fleet field then holds that session's fleet
 	Fleet      string
 }
 
-// choice is the tab of a state group.
+// choice is the tab that selects one group of task states.
 type choice struct {
 	Name, Link string
 	Count      int
@@ -113,7 +113,7 @@ func (v *visit) tasks() (*page, error) {
 	}
 	l := taskList{Unknown: v.add(strings.TrimSpace(q.Get("add")))}
 	if q.Has("add") && l.Unknown == "" {
-		return nil, nil // add has redirected the browser
+		return nil, nil // visit.add has redirected the browser
 	}
 	if l.Unknown == "" {
 		l.Unknown = unknownParam(q, "cursor")
@@ -157,8 +157,8 @@ func unknownParam(q url.Values, also ...string) string {
 	return ""
 }
 
-// kept returns q's filters as name-value pairs, with the given state and excluding the filter named
-// without.
+// kept returns q's filters as name-value pairs. It sets the given state and omits the filter whose name is in
+// the argument without.
 func kept(q url.Values, without, state string) []string {
 	out := []string{"state", state}
 	for _, name := range filters {
@@ -220,8 +220,7 @@ func hidden(q url.Values) (list [][2]string) {
 	return list
 }
 
-// add redirects to the current URL with one more filter. It returns text if that is not a valid
-// filter.
+// add redirects to the current URL with text added as a filter. If text is not a valid filter, add returns it.
 func (v *visit) add(text string) (unknown string) {
 	if text == "" {
 		return ""

@@ -13,7 +13,7 @@ type bar struct {
 	X, W float64
 }
 
-// life is a task's timeline in a list.
+// life is the timeline shown for a task in a task list.
 type life struct {
 	Says string
 	Bars []bar
@@ -25,7 +25,7 @@ type axis struct{ From, To time.Time }
 // spans lists the possible lengths of an axis.
 var spans = []time.Duration{2 * time.Minute, 10 * time.Minute, 30 * time.Minute, 2 * time.Hour, 6 * time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour}
 
-// axisFor returns the shortest axis that covers the creation of 90% of the tasks.
+// axisFor returns the shortest axis that includes the creation times of 90% of the tasks.
 func axisFor(now time.Time, tasks []api.Task) axis {
 	for _, d := range spans {
 		within := 0
@@ -64,8 +64,8 @@ type step struct {
 	From, To   time.Time
 }
 
-// steps derives a task's phases from the task alone. Only the audit records have the start times of
-// finished attempts, so those are merged with the preceding wait.
+// steps derives a task's phases without reading its audit records. Only those records have the start times of
+// finished attempts, so each finished attempt is merged with the wait before it.
 func steps(t *api.Task, now time.Time) (list []step) {
 	at := t.CreatedAt
 	add := func(kind, says string, to time.Time) {
@@ -141,8 +141,8 @@ func lifeOf(t *api.Task, a axis) life {
 	return l
 }
 
-// course summarizes a task in a list: its state label, the CSS class of its marker, and how and
-// from whom it was transferred.
+// course summarizes a task in a list: its state label, the CSS class of its marker, and how and from which
+// agent the task was transferred.
 type course struct{ Word, Stroke, How, From string }
 
 func courseOf(t api.Task) course {

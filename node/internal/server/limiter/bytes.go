@@ -9,8 +9,8 @@ import (
 
 // Limits on the memory of in-flight requests.
 const (
-	MaxInFlightBytes = 512 << 20 // bytes of unanswered messages and request bodies per node
-	UncountedBytes   = 64 << 10  // bytes of each that are not counted, so that small ones are free
+	MaxInFlightBytes = 512 << 20 // total bytes of in-flight messages and request bodies per node
+	UncountedBytes   = 64 << 10  // the first bytes of each message or body are not counted, so small ones always pass
 )
 
 // Bytes limits the total size of a node's in-flight messages and request bodies. Limiting their
@@ -67,8 +67,8 @@ func (m *Meter) Add(n int) error {
 // Large reports whether the current message or body counts against the limit.
 func (m *Meter) Large() bool { return m.taken > 0 }
 
-// Done finishes the current message or body. It returns the amount to pass to Give after the
-// response.
+// Done finishes the current message or body. It returns the byte count, which the caller must pass to
+// Bytes.Give after responding.
 func (m *Meter) Done() (taken int64) {
 	taken, m.seen, m.taken = m.taken, 0, 0
 	return taken

@@ -16,8 +16,8 @@ const (
 	MaxRequestsPerIdentity = 4_096
 )
 
-// Config sets a Gate's limits. Zero fields default to the constants above. If InAll is set, the
-// default per-host and per-identity limits are also capped at three quarters and one quarter of it.
+// Config sets a Limiter's limits. Zero fields default to the constants above. If InAll is set, the default
+// per-host limit is capped at three quarters of InAll, and the default per-identity limit at one quarter.
 type Config struct {
 	InAll, PerHost, PerIdentity int
 }
@@ -32,7 +32,7 @@ type Limiter struct {
 	}
 }
 
-// New returns a Gate with the given limits.
+// New returns a Limiter with the given limits.
 func New(cfg Config) *Limiter {
 	if n := cfg.InAll; n > 0 {
 		cfg.PerHost = cmp.Or(cfg.PerHost, min(max(n*3/4, 1), MaxRequestsPerHost))

@@ -15,8 +15,8 @@ import (
 // lower it. An idle connection costs about 10 KiB until its header timeout.
 const MaxConnections = 16_384
 
-// A rejected client has rejectTimeout to send its request and read the error. At most maxRejecting
-// are served at once; further connections are closed without a response.
+// A rejected client has rejectTimeout to send its request and read the error. At most maxRejecting clients
+// are sent an error at a time; further connections are closed without a response.
 const (
 	rejectTimeout = 2 * time.Second
 	maxRejecting  = 64
@@ -36,9 +36,8 @@ type Listener struct {
 	}
 }
 
-// Listen wraps l to allow limit connections in total, and three quarters of that from one host. A
-// limit of 0 means MaxConnections. The limit is capped at half of the process's file descriptor
-// limit.
+// Listen wraps l to allow at most limit connections in total, and three quarters of that from one host. If
+// limit is 0, it uses MaxConnections. The limit is capped at half of the process's file descriptor limit.
 func Listen(l net.Listener, limit int) *Listener {
 	if limit <= 0 {
 		limit = MaxConnections
@@ -137,7 +136,7 @@ func writeRejection(c net.Conn, e *api.Error) {
 	}
 	for {
 		if _, err := c.Read(b); err != nil {
-			return // EOF or the deadline
+			return // the read hit EOF or the deadline
 		}
 	}
 }

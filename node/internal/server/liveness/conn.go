@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// recovery is how long a close is distrusted after a gap. It covers the data that
-// a recovered link delivers before the close, and the shutdown of a session.
+// recovery is how long after a gap in the data a close is still treated as a possible link failure. It allows
+// time for a recovered link to deliver its delayed data, and for the session to shut down.
 const recovery = 6 * time.Second
 
 // Conn records when data arrives on a connection. A nil *Conn stands for an
@@ -20,11 +20,11 @@ type Conn struct {
 	net.Conn
 	origin time.Time
 
-	// Durations, and offsets from origin.
+	// These fields hold durations, or times as offsets from the origin field.
 	maxGap   atomic.Int64 // longest normal pause between reads; 0: the client sends no keepalives
 	lastRead atomic.Int64
-	gapEnded atomic.Int64 // 0: there was no gap
-	ended    atomic.Int64 // when reading failed; 0: it has not
+	gapEnded atomic.Int64 // when the last gap in the data ended; 0 if there was none
+	ended    atomic.Int64 // when reading failed; 0 if it has not failed
 
 	unreachable atomic.Bool
 }
@@ -90,7 +90,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// noteError records that the kernel gave up on the client.
+// noteError marks the client as unreachable if err shows that the kernel gave up on the connection.
 func (c *Conn) noteError(err error) {
 	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) {
 		c.unreachable.Store(true)
@@ -102,8 +102,8 @@ func (c *Conn) gapAt(now int64) bool {
 	return limit > 0 && now-c.lastRead.Load() > limit
 }
 
-// Expect declares that a healthy client sends something at least once per interval.
-// The margin keeps a 4 s interval below the 5 s after which clients give up on a ping.
+// Expect declares that a healthy client sends something at least once per interval. The added margin is small
+// enough that a 4 s interval stays below 5 s, the time after which clients give up on a ping.
 func (c *Conn) Expect(interval time.Duration) {
 	if c != nil {
 		c.maxGap.Store(int64(interval + interval*3/16))
@@ -120,8 +120,8 @@ func (c *Conn) Abandoned() {
 // Stalled reports whether a keepalive is overdue.
 func (c *Conn) Stalled() bool { return c != nil && c.gapAt(c.now()) }
 
-// Silent reports whether a session that just ended may have ended because of its
-// link, with the client still running.
+// Silent reports whether a session that just ended may have ended because of a network failure, in which case
+// the client may still be running.
 func (c *Conn) Silent() bool {
 	if c == nil {
 		return false

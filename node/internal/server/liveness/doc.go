@@ -7,5 +7,5 @@
 //
 // A client also closes a connection that it finds silent, and the node sees that
 // close when the link recovers. A close therefore counts only if data arrived
-// regularly until shortly before it. In doubt the answer is "silent".
+// regularly until shortly before it. In unclear cases, the client counts as silent.
 package liveness

@@ -27,8 +27,8 @@ const attemptProperties = `"verify":{"type":"string","description":"action:targe
 	`"verify_by":{"type":"string","description":"person who decides whether it happened"},` +
 	`"attempt_timeout_seconds":{"type":"number"}`
 
-// spec returns the task that the arguments describe. Only exactly_once tasks are verified, so a
-// verifier selects that guarantee.
+// spec returns the task that the arguments describe. Only exactly_once tasks are verified, so naming a
+// verifier makes the task exactly_once.
 func (in *taskFields) spec() (t api.TaskSpec, err error) {
 	t = api.TaskSpec{Input: in.Input, IdempotencyKey: in.Key, AttemptTimeoutSeconds: in.AttemptTimeout}
 	if t.Action, t.Target, err = capability(in.Do); err != nil || in.Verify == "" && in.VerifyBy == "" {
@@ -90,15 +90,15 @@ func (s *server) sendEffect(ctx context.Context, r api.ActionRequest) (api.Actio
 	return v[0], nil
 }
 
-// Default verifiers for an effect that names none. Earlier releases always used verifyByCheck.
+// Default verifiers for an effect that does not name one. Earlier releases always used verifyByCheck.
 const (
 	verifyByAnyPerson = `{"person":"*"}`
 	verifyByCheck     = `{"action":"check"}`
 )
 
-// sendWithoutVerifier declares an effect that a person will verify. For compatibility, it uses a
-// check task instead if an agent is registered for check:TARGET, and an existing key keeps its
-// verifier.
+// sendWithoutVerifier declares an effect that names no verifier. By default, a person verifies it. For
+// compatibility, a check task verifies it if an agent is registered for check:TARGET. If the idempotency key
+// already exists, the effect keeps its stored verifier.
 func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
 	checkers, err := agents.ListOp.Call(ctx, s.table, api.AgentFilter{Action: "check", Target: r.Target})
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (
 	if err != nil || x.Error == nil || x.Error.Code != "idempotency_key_reused" && x.Error.Code != "upgrade_not_finished" {
 		return x, err
 	}
-	// An older node is still running, or only the key's digest is left: try the other default.
+	// An older node is still running, or the task was evicted and its verifier is unknown. Try the other default.
 	if string(r.Verify) == verifyByCheck {
 		r.Verify = json.RawMessage(verifyByAnyPerson)
 	} else {

@@ -57,8 +57,8 @@ func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
 // nextIfUnknown is the instruction for a task in state unknown.
 const nextIfUnknown = "it may have happened: do not do it again, even with another key. Its verifier or a person will check; tell your user"
 
-// afterAttempt returns the instruction for the former holder of t. accepted means that the holder
-// delivered a result that no gate has rejected yet.
+// afterAttempt returns the instruction for the agent that just held t. The argument accepted is true if that
+// agent delivered a result that no gate has rejected yet.
 func afterAttempt(t *api.Task, accepted bool) string {
 	switch {
 	case t.CompletedAt != nil:

@@ -17,7 +17,7 @@ type lease struct {
 }
 
 // leaseSeconds is the lease duration for MCP agents. It is long enough for a build.
-const leaseSeconds = 15 * 60 // seconds
+const leaseSeconds = 15 * 60
 
 func (l lease) String() string { return fmt.Sprintf("%s.%d.%s", l.task, l.epoch, l.agent) }
 

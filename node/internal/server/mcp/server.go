@@ -38,7 +38,7 @@ type server struct {
 type tool struct {
 	name, about, schema string
 	uses                []string // names of the operations that it uses
-	reads, idempotent   bool     // read-only; idempotent
+	reads, idempotent   bool     // whether the tool is read-only, and whether it is idempotent
 	run                 func(s *server, ctx context.Context, args []byte) (any, error)
 }
 

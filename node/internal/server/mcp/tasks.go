@@ -15,16 +15,15 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// tasksExtension is the MCP extension with which a client polls a task itself, so that the model
-// does not have to. For clients that declare it, submit_task returns a handle, which is valid on
-// any node.
+// tasksExtension names the MCP extension that lets a client poll a task, so that the model does not have to.
+// If a client declares the extension, submit_task returns a handle that is valid on any node.
 const tasksExtension = "io.modelcontextprotocol/tasks"
 
 // pollMillis is the polling interval suggested to clients.
 const pollMillis = 2000
 
-// handle is a task in the extension's format. TTL is always null, because it would count from the
-// task's creation, while retention counts from its end.
+// handle is a task in the extension's format. TTL is always null, because the extension measures it from the
+// task's creation, while Quorate measures retention from the time the task finishes.
 type handle struct {
 	sdk.ResultBase
 	ResultType string              `json:"resultType"`

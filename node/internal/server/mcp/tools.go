@@ -18,8 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// tools lists all tools. There are none for approving, cancelling or resolving, which are left to
-// people.
+// tools lists all tools. No tool approves, cancels or resolves a task, because people make those decisions.
 var tools = slices.Concat(submitTools, workerTools, coordinationTools, pitfallTools)
 
 // submitTools holds the tools for submitting tasks.
@@ -128,7 +127,7 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 		t := &page.Tasks[i]
 		out.NeedsYou = append(out.NeedsYou, line{t.TaskID, t.Action + ":" + t.Target, t.LastError})
 	}
-	healthy, err := agents.ListOp.Unchecked(ctx, s.table, api.AgentFilter{State: "healthy", Limit: api.MaxPage}) // only counted
+	healthy, err := agents.ListOp.Unchecked(ctx, s.table, api.AgentFilter{State: "healthy", Limit: api.MaxPage}) // the tool reveals only the number of agents
 	if err != nil {
 		return nil, err
 	}

@@ -63,7 +63,7 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 	}
 	for i := range held.Tasks {
 		t := &held.Tasks[i]
-		if t.Checkpoint == nil || t.Checkpoint.Epoch != t.Epoch { // otherwise it is in use, such as the session task of a coding agent's hook
+		if t.Checkpoint == nil || t.Checkpoint.Epoch != t.Epoch { // a task with a checkpoint under this lease is in use, for example by a coding agent's hook
 			return s.claimAgain(ctx, t)
 		}
 	}
@@ -99,7 +99,7 @@ func (s *server) claimAgain(ctx context.Context, t *api.Task) (any, error) {
 	return s.deliver(ctx, t.AgentID, &l, out)
 }
 
-// deliver adds the whole task to out, and extends the lease.
+// deliver adds the full task to the tool output and extends the lease.
 func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out toolOutput) (any, error) {
 	out.TaskID, out.Do, out.Input, out.AttemptTimeout = t.TaskID, t.Action+":"+t.Target, t.Input, t.AttemptTimeoutSeconds
 	out.taskDetails = taskDetails{Description: t.Description, Context: t.Context, FleetID: t.FleetID, Priority: t.Priority,
@@ -115,7 +115,7 @@ func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out to
 		out.Handoff = t.Handoff.Context
 	}
 	l := lease{t.TaskID, agent, t.Epoch}
-	if t.AttemptTimeoutSeconds > 0 { // the timeout counts from the start, which models never report
+	if t.AttemptTimeoutSeconds > 0 { // start the task here: the timeout runs from the start, and models never report one
 		if _, err := agents.StartOp.Call(ctx, s.table, ops.ID(l.task, l.claim())); err != nil {
 			return nil, err
 		}

@@ -110,7 +110,7 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	l.Close()
 }
 
-// defaultBeat is the keepalive interval of clients that do not specify one.
+// defaultBeat is the keepalive interval assumed for clients that do not specify one.
 const defaultBeat = 10 * time.Second
 
 // beatInterval returns the client's keepalive interval.

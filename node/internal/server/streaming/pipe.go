@@ -71,7 +71,7 @@ func (p *Pipe) Receive() (*wire.SessionResponse, error) {
 		return nil, context.Canceled
 	}
 	select {
-	case m := <-p.down: // sent before the close
+	case m := <-p.down: // deliver a message that was sent before the close
 		return m, nil
 	default:
 	}
@@ -119,15 +119,14 @@ func (e nodeEnd) Receive() (*wire.SessionRequest, error) {
 		return nil, context.Canceled
 	}
 	select {
-	case m := <-p.up: // sent before the close
+	case m := <-p.up: // deliver a message that was sent before the close
 		return m, nil
 	default:
 		return nil, io.EOF
 	}
 }
 
-// Send delivers a message. Task payloads alias the replica's memory, so the agent gets copies that
-// it may modify.
+// Send delivers a message. Task payloads point into the replica's memory, so Send copies them for the agent.
 func (e nodeEnd) Send(m *wire.SessionResponse) error {
 	for i := range m.Tasks {
 		t := &m.Tasks[i]

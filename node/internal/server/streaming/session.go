@@ -27,7 +27,7 @@ type session struct {
 	settle   chan struct{} // one slot per batch in flight
 	log      *slog.Logger
 	jobs     contain.Group
-	draining bool // requested by the agent; reader goroutine only
+	draining bool // the agent asked to drain; only the reader goroutine uses this field
 
 	mu struct {
 		sync.Mutex
@@ -42,7 +42,7 @@ type duplex interface {
 	Send(*wire.SessionResponse) error
 }
 
-// interrupter interrupts a duplex: deaf stops reads, and cut stops reads and writes.
+// interrupter interrupts a duplex. Its method deaf stops reads, and its method cut stops reads and writes.
 type interrupter interface {
 	deaf()
 	cut()
@@ -86,7 +86,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 	if err != nil {
 		return failEnd(err)
 	}
-	c.arrived()() // release the hello's bytes immediately
+	c.arrived()() // release the hello message's bytes immediately
 	if first.Hello == nil {
 		return fail(problem.OutOfOrder.Errorf("the first message of a session must contain hello"))
 	}
@@ -111,7 +111,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 	x.jobs.Go(func() {
 		if err := contain.Run(x.log, "stream", func() { x.watch(c) }); err != nil {
 			x.cancel(err)
-			c.deaf() // watch can no longer unblock the reader
+			c.deaf() // the watcher has panicked, so unblock the reader here
 		}
 	})
 	err = x.read(st, first, c)
@@ -162,8 +162,7 @@ func (x *session) read(st duplex, m *wire.SessionRequest, c interrupter) error {
 	}
 }
 
-// message handles a message's fields in order. It calls answered once all of them have been
-// processed.
+// message handles the fields of m in order. It invokes the callback answered after processing all of them.
 func (x *session) message(m *wire.SessionRequest, answered func()) error {
 	settling := false
 	defer func() {
@@ -230,7 +229,7 @@ func (x *session) grant(n int64) error {
 	return nil
 }
 
-// spend deducts n sent tasks from the credit, which a drain may already have zeroed.
+// spend deducts n sent tasks from the agent's credit. A drain request may already have set the credit to 0.
 func (x *session) spend(n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -266,8 +265,8 @@ func (x *session) claim(m *wire.SessionRequest) error {
 	return x.out.send(answer)
 }
 
-// settled settles one batch and sends the response. If the session closes first, the batch still
-// has settleGrace to finish.
+// settled applies one batch of settlements and sends the response. If the session closes first, the batch may
+// keep running for up to settleGrace.
 func (x *session) settled(m *wire.SessionRequest) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(x.ctx))
 	defer cancel()
@@ -292,7 +291,7 @@ func (x *session) settled(m *wire.SessionRequest) {
 	}
 }
 
-// push takes and sends tasks while there is credit. It gives back tasks that it cannot send.
+// push leases tasks and sends them while the agent has credit. It gives back tasks that it cannot send.
 func (x *session) push() {
 	for {
 		credit := x.credit()
@@ -410,6 +409,6 @@ func eventsResponse(list []api.SessionEvent) *wire.SessionResponse {
 	return m
 }
 
-// leaveGrace is how long a session stays open after the node starts to shut down. In that time the
-// agent should open a session on another node, which fences this one.
+// leaveGrace is how long a session stays open after the node starts to shut down. In that time the agent
+// should open a session on another node, which invalidates the session on this node.
 const leaveGrace = time.Second

@@ -41,8 +41,8 @@ const (
 const (
 	helloTimeout        = 10 * time.Second
 	sendTimeout         = 30 * time.Second // disconnects an agent that stops reading
-	settleGrace         = 5 * time.Second  // for settlements in flight when a session closes
-	largeMessageTimeout = 30 * time.Second // to read the rest of a message after limiter.UncountedBytes bytes
+	settleGrace         = 5 * time.Second  // time allowed for in-flight settlements after a session closes
+	largeMessageTimeout = 30 * time.Second // time allowed to read a message beyond its first limiter.UncountedBytes
 )
 
 // Backend is the node functionality that streams need. Its errors are, or wrap, *api.Error.
@@ -57,7 +57,7 @@ type Worker = stream.Worker
 // Config configures the streaming API. Zero fields use defaults.
 type Config struct {
 	Logger *slog.Logger
-	// Gate limits open streams. The default is a new gate.
+	// Gate limits open streams. The default is a new limiter.
 	Gate *limiter.Limiter
 	// Bytes limits the memory used by messages of all streams. The default is a new limiter.
 	Bytes *limiter.Bytes
@@ -67,9 +67,8 @@ type Config struct {
 	Authenticator ops.Authenticator
 	// MaxMessageBytes limits one message. The default is [MaxMessageBytes].
 	MaxMessageBytes int
-	// HelloTimeout limits the wait for a session's hello, SendTimeout a blocked send, and
-	// WholeWithin the time to read the rest of a large message. The defaults are 10 s, 30 s and 30
-	// s.
+	// HelloTimeout limits the wait for a session's hello message (default 10 s). SendTimeout limits a blocked
+	// send, and WholeWithin limits the time to read the rest of a large message (default 30 s each).
 	HelloTimeout, SendTimeout, WholeWithin time.Duration
 }
 
@@ -170,7 +169,7 @@ type call struct {
 	bytes  *limiter.Bytes
 	whole  time.Duration
 
-	body  io.ReadCloser // body, meter and armed: reader goroutine only
+	body  io.ReadCloser // only the reader goroutine uses the fields body, meter and armed
 	meter *limiter.Meter
 	armed bool // a read deadline is set for the current message
 
@@ -229,7 +228,7 @@ func (c *call) deadline(t time.Time) {
 
 type callKey struct{}
 
-// noNodesKey marks the context of a session that must not learn the nodes' addresses.
+// noNodesKey is the context key that marks a session whose caller must not learn the nodes' addresses.
 type noNodesKey struct{}
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// fullExport streams the whole audit log in the format of ledger/proof. list gives each shard's log
-// size from a checkpoint, such as 0:12,1:400.
+// fullExport streams the whole audit log in the format of ledger/proof. The argument list gives each shard's
+// log size at a checkpoint, such as 0:12,1:400.
 func (s *server) fullExport(w http.ResponseWriter, r *http.Request, list string) error {
 	sizes, err := audit.ParseSizes(list)
 	if err != nil {

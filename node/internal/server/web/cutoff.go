@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 )
 
-// TCP delivers a request even after its sender has closed the connection, and the close arrives
-// after it. A request without a cutoff therefore waits briefly for a close before it releases
-// anything.
+// TCP can deliver a request after its sender has given up and closed the connection, and the close then
+// arrives after the request. A request without a cutoff header therefore waits briefly for a close before it
+// releases anything.
 const (
-	closeGrace = 5 * time.Millisecond // for a close that has arrived but has not been read yet
-	// A connection that is not known to have worked within stallAfter may be recovering from packet
-	// loss, so its close can arrive a round trip later.
+	closeGrace = 5 * time.Millisecond // time to notice a close that has arrived but has not been read yet
+	// A connection that was last known to work more than stallAfter ago may be recovering from packet loss. Its
+	// close can then arrive a round trip later, so it gets a longer grace period.
 	stallAfter      = time.Second
 	stallCloseGrace = 250 * time.Millisecond
 )

@@ -16,8 +16,8 @@ const writeTimeout = 30 * time.Second
 // In HTTP/2, a deadline also expires between reads and writes, and resets the stream. Streams that
 // may pause therefore set a deadline only while they read or write.
 
-// timedBody applies a timeout to a whole request body or, if each is set, to each read. It clears
-// the deadline at the end of the body, because a long poll outlasts it and would look like a
+// timedBody applies a timeout to a whole request body, or to every read if the field each is true. It clears
+// the deadline at the end of the body; otherwise the deadline would expire during a long poll and look like a
 // disconnect.
 type timedBody struct {
 	io.ReadCloser
@@ -56,8 +56,8 @@ type reply struct {
 	whole   bool // the next write is the complete response
 }
 
-// markFinalWrite marks the next write as the complete response, so that its deadline stays in effect until it
-// is sent.
+// markFinalWrite marks the next write as the complete response, so that the write deadline stays in effect
+// until the response has been sent.
 func markFinalWrite(w http.ResponseWriter) {
 	if r, ok := w.(*reply); ok {
 		r.whole = true

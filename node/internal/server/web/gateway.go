@@ -18,7 +18,7 @@ func newGateway(s *server) *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetXForwarded()
-			p.Out.Header.Del("Origin") // already checked, and it would not match the member's host
+			p.Out.Header.Del("Origin") // the gateway has checked Origin, and it would not match the member's host
 			if p.Out.Header.Get("X-Quorate-Actor") == "" {
 				p.Out.Header.Set("X-Quorate-Actor", actor(p.In)) // otherwise the member would record the gateway's address
 			}

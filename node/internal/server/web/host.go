@@ -21,7 +21,7 @@ const hostsFile = "/etc/hosts"
 // .internal.
 var containerHosts = []string{"host.docker.internal", "host.containers.internal"}
 
-// AnyHost in Config.Hosts accepts every name.
+// AnyHost is the entry for Config.Hosts that accepts every host name.
 const AnyHost = "*"
 
 // loopback is the context key that marks a non-TLS connection to a loopback address.
@@ -66,8 +66,7 @@ func (s *server) knownHosts(next http.Handler) http.Handler {
 	})
 }
 
-// known reports whether host is an IP address (which cannot be rebound), a localhost name or one of
-// names.
+// known reports whether host is an IP address (which cannot be rebound), a localhost name or a listed name.
 func known(host string, names []string) bool {
 	return strings.Trim(host, "0123456789.") == "" || strings.Contains(host, ":") ||
 		host == "localhost" || strings.HasSuffix(host, ".localhost") || slices.Contains(names, host)
@@ -95,8 +94,8 @@ func machineNames() []string {
 	return hostAliases(own, f)
 }
 
-// hostAliases returns own and the names that share a hosts file line with own or localhost. Other
-// lines may describe other machines.
+// hostAliases returns this machine's host name (own) and the names that share a hosts file line with that
+// name or with localhost. Other lines may describe other machines.
 func hostAliases(own string, hosts io.Reader) []string {
 	own = strings.ToLower(own)
 	names := []string{own}

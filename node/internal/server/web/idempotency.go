@@ -58,8 +58,8 @@ func applyHeaderKey(r *http.Request, s *api.TaskSpec) error {
 	return nil
 }
 
-// applyBatchKey sets the key of the i-th task in a batch (from 0) to key/i, unless the task has its own.
-// This makes resending the batch idempotent.
+// applyBatchKey sets the idempotency key of the i-th task in a batch (from 0) to "<key>/<i>", unless the task
+// has its own key. This makes resending the batch idempotent.
 func applyBatchKey(key string, i int, s *api.TaskSpec) {
 	if key != "" && s.IdempotencyKey == "" {
 		s.IdempotencyKey = fmt.Sprintf("%s/%d", key, i)

@@ -46,8 +46,7 @@ If a request returns 401, ask the cluster administrator for a token, and send it
 // readLLMs is the permission needed to see the cluster overview in /llms.txt.
 var readLLMs = &ops.Operation{Name: "read_llms", Scope: ops.View, Bound: true}
 
-// llmsPage serves the quick start, then the cluster overview if the caller is authorized, then
-// more.
+// llmsPage serves the quick start, the cluster overview if the caller is authorized, and the given extra text.
 func (s *server) llmsPage(more string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		page := llms

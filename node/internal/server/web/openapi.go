@@ -72,7 +72,7 @@ func openAPI(list []operation) []byte {
 	return b
 }
 
-// needsBody reports whether a request must have a body of type t: whether it has a required field.
+// needsBody reports whether body type t has a required field, in which case a request must have a body.
 func needsBody(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && slices.ContainsFunc(fieldsOf(t), func(f field) bool { return !f.optional })
 }
@@ -121,7 +121,7 @@ func parametersOf(o operation, op map[string]any) (params []any) {
 	return params
 }
 
-// schemaOf returns the schema of t. It adds struct schemas to all and returns references to them.
+// schemaOf returns the schema of t. For a struct, it stores the schema in the map all and returns a reference.
 func schemaOf(t reflect.Type, all map[string]any) any {
 	switch {
 	case t == reflect.TypeFor[time.Time]():

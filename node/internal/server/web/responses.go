@@ -61,7 +61,7 @@ func responsesOf(o operation, problem any, schemas map[string]any) map[string]an
 	for _, a := range of {
 		single := schemaOf(reflect.TypeOf(a.bodies[len(a.bodies)-1]), schemas)
 		schema := single
-		if len(a.bodies) > 1 { // one object rather than a union, whose fields a typed client could not read
+		if len(a.bodies) > 1 { // merge the types into one object, because a typed client could not read the fields of a union
 			props := map[string]any{}
 			for _, b := range a.bodies {
 				addFields(reflect.TypeOf(b), props, new([]string), schemas)

@@ -95,8 +95,8 @@ func (s *server) handler(o operation) http.Handler {
 	return h
 }
 
-// handleWithTimeout handles a request, with the timeout in seconds from a "Prefer: wait=2" header (RFC 7240)
-// if there is one. Streams ignore the header.
+// handleWithTimeout handles a request. If the request has a header such as "Prefer: wait=2" (RFC 7240), that
+// number of seconds is the timeout. Streams ignore the header.
 func (o *operation) handleWithTimeout(s *server, w http.ResponseWriter, r *http.Request) error {
 	wait, ok := strings.CutPrefix(r.Header.Get("Prefer"), "wait=")
 	n, err := strconv.ParseUint(wait, 10, 16)
@@ -229,8 +229,8 @@ func (s *server) access(r *http.Request, w *reply, id string, began time.Time) {
 		slog.String("path", r.URL.Path), slog.Int("status", w.status), slog.Duration("took", time.Since(began)), slog.String("by", actor(r)), slog.String("request_id", id))
 }
 
-// recovered converts a panic to a problem response. If the response has already started, it aborts
-// it so that the client sees the truncation.
+// recovered converts a panic to a problem response. If the response has already started, recovered aborts the
+// response so that the client sees the truncation.
 func (s *server) recovered(w *reply, r *http.Request, id string) {
 	p := recover()
 	if p == nil {
@@ -315,8 +315,8 @@ func (s *server) fail(w http.ResponseWriter, err error) {
 	_, _ = w.Write(append(b, '\n'))
 }
 
-// callerOf identifies the caller by authentication, then by the X-Quorate-Actor header, then by
-// remote address.
+// callerOf returns the authenticated caller. If there is none, it identifies the caller by the
+// X-Quorate-Actor header, or else by the remote address.
 func callerOf(r *http.Request) api.Caller {
 	if c := api.CallerOf(r.Context()); c.Known != "" {
 		return c
@@ -351,7 +351,7 @@ func (s *server) withCallerAndLimit(limit int64, next http.Handler) http.Handler
 // actor returns the caller's name for the audit log.
 func actor(r *http.Request) string { return callerOf(r).Name }
 
-// lasts admits a long-running request under the stream limits. Call leave when it finishes.
+// lasts counts a long-running request against the stream limits. Call the returned function when done.
 func (s *server) lasts(r *http.Request) (leave func(), err error) {
 	return s.cfg.Gate.Enter(ops.HostOf(r.RemoteAddr), r.Header.Get("X-Quorate-Actor"))
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// A bulk submit is processed in chunks. A chunk ends after ndjsonChunk lines, or with the line that
-// takes it to chunkBytes.
+// A bulk submit is processed in chunks. A chunk ends after ndjsonChunk lines, or after the line that brings
+// its size to chunkBytes.
 const (
 	ndjsonChunk = 256
 	chunkBytes  = 4 << 20
@@ -143,7 +143,7 @@ func (s *server) submitLines(w http.ResponseWriter, r *http.Request) error {
 		if _ = rc.Flush(); err != nil {
 			return nil // the verdicts carry the error
 		}
-		if b, ok := r.Body.(*timedBody); ok { // also releases read-ahead for the next chunk, at most one line
+		if b, ok := r.Body.(*timedBody); ok { // this also releases the bytes read ahead for the next chunk, at most one line
 			s.cfg.Bytes.Give(b.meter.Done())
 		}
 	}
@@ -163,8 +163,8 @@ type chunk struct {
 	bad   []*api.Error // one per line; nil means that the line is the next entry in specs
 }
 
-// applyBatchKeys derives the tasks' idempotency keys from the header's key. lines is the number of lines in
-// earlier chunks.
+// applyBatchKeys derives the tasks' idempotency keys from the header's key. The argument lines is the number
+// of lines in earlier chunks.
 func (c *chunk) applyBatchKeys(key string, lines int) {
 	task := 0
 	for i, e := range c.bad {
@@ -175,8 +175,7 @@ func (c *chunk) applyBatchKeys(key string, lines int) {
 	}
 }
 
-// readChunk reads up to ndjsonChunk lines or chunkBytes bytes. more is false at the end of the
-// input.
+// readChunk reads up to ndjsonChunk lines or chunkBytes bytes. At the end of the input, it returns more == false.
 func readChunk(in *bufio.Scanner, limit int) (c chunk, more bool) {
 	for size := 0; len(c.bad) < ndjsonChunk && size < chunkBytes; {
 		if !in.Scan() {

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Node is the state of the node that the server reports or routes by.
+// Node provides the node state that the server reports to clients or uses to route requests.
 type Node interface {
 	Ready() error
 	Metrics() http.Handler
@@ -137,7 +137,8 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	return s.knownHosts(s.outer(mux))
 }
 
-// withTombstones is for protocols that respond to a submission with the task itself.
+// withTombstones makes reads of an evicted exactly_once task return its final state. Protocols that respond
+// to a submission with the task itself need this.
 func withTombstones(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(w, r.WithContext(spec.WithTombstones(r.Context())))

@@ -71,8 +71,8 @@ func (f *adapter) packs(ctx context.Context, fleet string) (any, error) {
 	return names, err
 }
 
-// read parses the rule pack named regulation or, if there is none, all packs that cover the
-// regulation.
+// read parses the rule pack with the given name. If there is none, it treats the name as a regulation and
+// parses all packs that cover it.
 func (f *adapter) read(ctx context.Context, regulation string) ([]*compliance.Pack, error) {
 	all, err := rules.ListPacksOp.Call(ctx, f.table, ops.None{})
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// coordination returns the coordination operations. The specification defines no bodies for their
-// paths, so they use the fields of its coordination messages.
+// coordination returns the coordination operations. The specification defines no request bodies for them, so
+// they accept the fields of the specification's coordination messages.
 func (f *adapter) coordination() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Candidacy) (any, error) {
@@ -63,7 +63,7 @@ func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byt
 	return object{"status": "ok", "tasks": v}, err
 }
 
-// stealWork leases queued tasks, or tasks that a busy agent has not started, to an idle agent.
+// stealWork leases tasks to an idle agent. It takes queued tasks, or tasks that a busy agent has not started.
 func (f *adapter) stealWork(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		AgentID string `json:"agent_id"`

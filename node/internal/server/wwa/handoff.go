@@ -18,7 +18,7 @@ import (
 
 // clientLeaseSeconds is the lease duration for WWA clients. It is long because they do not renew leases and
 // only report progress occasionally.
-const clientLeaseSeconds = 900 // seconds
+const clientLeaseSeconds = 900
 
 type party struct {
 	AgentID string `json:"agent_id"`
@@ -62,8 +62,8 @@ func (f *adapter) handoffs() []ops.Operation {
 	}
 }
 
-// offerHandoff offers a task on behalf of its holder to the agent named in the path. The response has the
-// cluster's handoff ID. The client's own ID remains valid until the task finishes.
+// offerHandoff offers a task, on behalf of its holder, to the agent named in the path. The response has the
+// handoff ID that the cluster assigned. The ID that the client chose also works until the task finishes.
 func (f *adapter) offerHandoff(ctx context.Context, r *ops.Request, in handoffRequest) (any, error) {
 	t, err := tasks.GetOp.Call(ctx, f.table, ops.Wait{ID: in.TaskID})
 	if err != nil {
@@ -77,7 +77,7 @@ func (f *adapter) offerHandoff(ctx context.Context, r *ops.Request, in handoffRe
 	return created(object{"handoff_id": h.HandoffID, "status": "delivered", "queued_at": h.OfferedAt, "task_id": h.TaskID}), nil
 }
 
-// handoff looks up a handoff by the cluster's ID or the client's.
+// handoff looks up a handoff by the ID that the cluster assigned or the ID that the client chose.
 func (f *adapter) handoff(ctx context.Context, id string) (api.Handoff, error) {
 	h, err := handoff.GetOp.Call(ctx, f.table, ops.Wait{ID: id})
 	if err == nil || problem.From(err).Status != http.StatusNotFound {
@@ -148,8 +148,8 @@ func taskStatus(state string) string {
 	return state
 }
 
-// verdicts maps the status that a receiver reports to a settlement. An attempt that was cut short
-// is unknown, because it may have had its effect.
+// verdicts maps the status that a receiver reports to a settlement verdict. An interrupted attempt maps to
+// "unknown", because its side effect may have happened.
 var verdicts = map[string]string{
 	"completed": api.VerdictComplete, "failed": api.VerdictFail, "not_done": api.VerdictFail, "released": api.VerdictRelease,
 	"unknown": api.VerdictUnknown, "partial": api.VerdictUnknown, "timeout": api.VerdictUnknown, "timed_out": api.VerdictUnknown,

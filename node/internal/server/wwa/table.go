@@ -15,7 +15,7 @@ import (
 // Prefix is the path prefix of the WWA API.
 const Prefix = "/wwa"
 
-// Table returns all WWA operations, which call those in table.
+// Table returns all WWA operations. They are implemented by calling the native operations in table.
 func Table(table *ops.Table) []ops.Operation {
 	f := &adapter{table}
 	return slices.Concat(f.identities(), f.registry(), f.agents(), f.trust(), f.certification(), f.pitfalls(), f.handoffs(), f.coordination(), f.messages(), f.compliance(), f.layers(), f.blueprints())
@@ -67,7 +67,7 @@ func withoutInput[In, Out any](f *adapter, o *ops.Op[In, Out]) handler[none] {
 	return func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return o.Call(ctx, f.table, *new(In)) }
 }
 
-// ending applies [ops.Ending] to o.
+// ending marks o as an operation that releases something; see [ops.Ending].
 func ending(o ops.Operation) ops.Operation {
 	ops.Ending(&o)
 	return o
@@ -105,8 +105,8 @@ func Callers(next http.Handler) http.Handler {
 	})
 }
 
-// operator adds the admin role to a caller already authorized for scope Operate. With
-// authentication off, all callers are authorized.
+// operator adds the admin role to a caller that is already authorized for the scope Operate. If
+// authentication is off, every caller is authorized.
 func operator(ctx context.Context) context.Context {
 	c := api.CallerOf(ctx)
 	c.Roles = append(slices.Clone(c.Roles), api.RoleAdmin)

@@ -22,8 +22,8 @@ func belongsInRow(r *ledger.Record) bool {
 	return slices.Contains(rowVerbs, r.Verb) || r.From == 0 && r.To != 0 || r.To != r.From && (r.To.Terminal() || r.To == ledger.StateUnknown)
 }
 
-// row summarizes an action's records. Verify renders each row again and compares the text, so
-// new wording would fail saved reports, and new reports under earlier releases.
+// row summarizes an action's records. Verify renders each row again and compares the text, so the wording
+// must not change: saved reports would fail verification, and earlier releases would reject new reports.
 type row struct {
 	at                 time.Time
 	what, fleet, class string
@@ -176,7 +176,7 @@ func (c *Config) required(e *errWriter) {
 		}
 		x, err := compliance.Stored(p.Name, []byte(p.Text))
 		if err != nil {
-			continue // stored by a newer release
+			continue // a newer release stored this pack
 		}
 		for i := range x.Rules {
 			for _, w := range x.Rules[i].Required {

@@ -41,8 +41,8 @@ func (t *tree) ReadHashes(at []int64) ([]tlog.Hash, error) {
 	return out, nil
 }
 
-// prove encodes an action's records with their inclusion proofs. Each entry is the record and its
-// Merkle path in base64, separated by a comma and followed by a space.
+// prove encodes an action's records with their inclusion proofs. Each entry consists of the base64 record, a
+// comma, the base64 Merkle path and a space.
 func (s *scan) prove(a *action) (string, error) {
 	var b []byte
 	for i, r := range a.records {
@@ -74,8 +74,8 @@ func IsPage(start []byte) bool { return bytes.Contains(start, []byte(generator))
 // PageStart is the number of leading bytes that IsPage needs.
 const PageStart = 256
 
-// Verify checks every row that has proofs: its records must be in the signed log, and its text must
-// match them. keys and need are passed to [proof.Open].
+// Verify checks every row that has proofs: the row's records must be in the signed log, and its text must
+// match those records. The arguments keys and need are passed to [proof.Open].
 func Verify(page io.Reader, keys []string, need int) (v Verified, err error) {
 	in := bufio.NewReaderSize(page, 1<<20)
 	signed, err := checkpoint(in)

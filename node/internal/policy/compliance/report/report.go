@@ -16,19 +16,19 @@ import (
 
 // Config defines the scope and inputs of a report.
 type Config struct {
-	Regulation string    // common name; empty selects every evaluated pack
+	Regulation string    // the regulation's common name; if empty, the report covers every evaluated pack
 	Fleet      string    // empty selects all fleets
 	From, To   time.Time // range of submission times
-	Proofs     int       // number of actions, from the first, that include proofs
+	Proofs     int       // only the first Proofs actions include inclusion proofs
 	Checkpoint []byte    // signed checkpoint that the export covers
 	Keys       string    // signers' public keys, one per line
 	Packs      []api.RulePack
-	Dir        string // for temporary files; defaults to the system's
+	Dir        string // directory for temporary files; defaults to the system's temporary directory
 }
 
 // Summary holds the totals of a report.
 type Summary struct {
-	Records                           uint64 // read and hashed
+	Records                           uint64 // audit records read and hashed
 	Actions, Refused, Approved, Lacks int
 }
 

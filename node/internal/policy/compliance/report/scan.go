@@ -140,8 +140,8 @@ func (s *scan) section(dir string, x *proof.Section) error {
 	return nil
 }
 
-// begin initializes the tree from the frontier of the archived records, and reports whether the
-// frontier is valid.
+// begin initializes the tree from the frontier, the subtree hashes that cover the archived records. It
+// reports whether the frontier is valid.
 func (t *tree) begin(frontier []string) bool {
 	at := uint64(0)
 	for level := 63; level >= 0; level-- {
@@ -170,8 +170,8 @@ const (
 
 var asked = []byte(ledger.VerbCompliance)
 
-// take keeps the current record if it belongs to an action in scope. It skips most others without
-// decoding them.
+// take keeps the current record if it belongs to an action that the report covers. It skips most other
+// records without decoding them.
 func (s *scan) take() error {
 	b := s.body
 	if len(b) < headBytes {
@@ -207,7 +207,7 @@ func (s *scan) take() error {
 	return s.sorter.add(id, b)
 }
 
-// inScope reports whether a record puts its action in scope.
+// inScope reports whether r shows that its action belongs in the report.
 func (s *scan) inScope(r *ledger.Record) bool {
 	if s.c.Fleet != "" && r.Fleet != s.c.Fleet {
 		return false

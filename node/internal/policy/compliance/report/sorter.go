@@ -69,8 +69,8 @@ type action struct {
 	bodies  [][]byte
 }
 
-// each calls fn for every action, oldest first. A partition larger than partBytes is read in
-// several passes, each covering a subset of its tasks, and is ordered only within a pass.
+// each calls fn for every action, oldest first. A partition larger than partBytes is read in several passes,
+// each for a subset of its tasks. Its actions are then sorted only within each pass.
 func (s *sorter) each(fn func(*action) error) error {
 	for _, p := range s.files {
 		if p == nil {
