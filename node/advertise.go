@@ -48,7 +48,7 @@ func parseAdvertise(text string) (a addresses, err error) {
 	return a, nil
 }
 
-// seeds normalizes the addresses to join. It drops empty entries and keeps invalid ones, so that
+// seeds normalizes the list of addresses to join. It drops empty entries. It keeps invalid entries, so that
 // validateAddresses can report them.
 func seeds(list []string) (out []string) {
 	for _, s := range list {

@@ -131,7 +131,7 @@ func (n *Node) proxyHandler(d *apiAuthenticator) func(http.ResponseWriter, *http
 // the data directory.
 const socketFile = "admin.sock"
 
-// serveAdmin serves h on the admin socket. h must not authenticate callers.
+// serveAdmin serves the handler h on the admin socket. The handler must not require authentication.
 func (n *Node) serveAdmin(h http.Handler) {
 	if n.cfg.FS != nil {
 		return // the data directory is not on disk

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Divisors that split the memory budget. The limits are rarely reached together: an idle node
-// reaches none, and a busy node reaches the first two.
+// Each of these limits is the memory budget divided by a constant below. The limits are rarely reached
+// together: an idle node reaches none, and a busy node reaches those of the cache and the command queues.
 const (
 	cachePart      = 8 // Pebble's block cache
 	mailboxPart    = 8 // queued commands of all shards
@@ -41,7 +41,7 @@ const (
 	commandSlackBytes = 1 << 20
 )
 
-// commandBytes returns the maximum command size. It covers a task's input and context, plus
+// commandBytes returns the maximum size of a command. That size fits a task's input and context, plus
 // metadata such as the description, names, snapshot and hooks.
 func (c *Config) commandBytes() int {
 	return max(minCommandBytes, 2*c.MaxPayloadBytes+commandSlackBytes)

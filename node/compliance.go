@@ -29,8 +29,8 @@ func IsComplianceReport(start []byte) bool { return report.IsPage(start) }
 // ComplianceReportStart is the number of bytes that IsComplianceReport needs.
 const ComplianceReportStart = report.PageStart
 
-// VerifyComplianceReport verifies a report against the public keys that sign the audit log. need is
-// the number of signatures required; 0 requires a majority.
+// VerifyComplianceReport verifies a report against the public keys that sign the audit log. The parameter
+// need is the number of signatures required; if it is 0, a majority is required.
 func VerifyComplianceReport(page io.Reader, keys []string, need int) (ComplianceVerified, error) {
 	return report.Verify(page, keys, need)
 }
@@ -41,8 +41,8 @@ type (
 	ComplianceDifference = compliance.Difference
 )
 
-// NewComplianceReplay returns a replayer for the rule pack in text. It must receive each shard's
-// audit records in order.
+// NewComplianceReplay returns a replayer for the rule pack in text. The caller must pass each shard's audit
+// records to the replayer in order.
 func NewComplianceReplay(text []byte) (*ComplianceReplay, error) { return compliance.NewReplayer(text) }
 
 // RankingReplay re-evaluates sampled leases with different agent ranking weights; see
@@ -57,5 +57,6 @@ func NewRankingReplay(success, load, trust float64) (*RankingReplay, error) {
 // GateReplay evaluates past results against a quality gate.
 type GateReplay = quality.Replay
 
-// NewGateReplay returns a replay for a gate, given either as in a task or as the cluster lists it.
+// NewGateReplay returns a replay for a quality gate. It accepts the gate in the form used in a task or in the
+// form that the cluster's gate list returns.
 func NewGateReplay(gate []byte) (*GateReplay, error) { return quality.NewReplay(gate) }

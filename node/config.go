@@ -55,12 +55,12 @@ type Config struct {
 	// every caller. A cluster that got its key later also accepts callers without TLS or a token,
 	// until Auth is set. Default: no key.
 	ClusterKey []byte
-	// AcceptNewKey uses ClusterKey when the cluster's key is lost. Secrets encrypted
-	// with the lost key stay unreadable. It has no effect while DataDir has the key.
+	// AcceptNewKey lets ClusterKey replace a cluster key that was lost. Secrets encrypted with the lost key
+	// stay unreadable. The option has no effect while DataDir still holds the old key.
 	AcceptNewKey bool
 	// Auth makes the API require a token from every caller. It is persisted in DataDir.
 	Auth bool
-	// NoAuth accepts callers without a token for this run, overriding DataDir.
+	// NoAuth lets callers omit the token until the next start, even if the setting in DataDir requires one.
 	NoAuth bool
 	// TLSCert and TLSKey are PEM files with the API's certificate and key. Without them the API
 	// uses a certificate derived from ClusterKey, or no TLS. TLSCA is a file with the CAs for
@@ -87,7 +87,7 @@ type Config struct {
 	// AutoApprove lists exactly_once actions that need no human approval, as ACTION:TARGET. Either
 	// part may be "*", and "*" alone matches everything. Use the same list on all nodes.
 	AutoApprove []string
-	// Policy is an optional function that rules on intents, in addition to AutoApprove.
+	// Policy is an optional function that evaluates declared actions (intents), in addition to AutoApprove.
 	Policy Policy
 	// Join lists the gossip addresses of other nodes, and may include this node's. They are
 	// contacted before a new cluster is bootstrapped. Default: the addresses that [Enrol] stored.
@@ -104,9 +104,9 @@ type Config struct {
 	// AgentInterval is the expected heartbeat interval of agents. An agent that misses three
 	// intervals is unresponsive. Default 30 s.
 	AgentInterval time.Duration
-	// RepairAfter is how long a node may be down before its replicas move to other nodes, in a
-	// cluster of more than three nodes. Default DefaultRepairAfter; negative disables repair. The
-	// control shard's leader applies its own value, so use the same on all nodes.
+	// RepairAfter is how long a node may be down before its replicas move to other nodes, in a cluster of
+	// more than three nodes. Default DefaultRepairAfter; negative disables repair. Only the value on the
+	// control shard's leader takes effect, so use the same value on all nodes.
 	RepairAfter time.Duration
 	// MaxPayloadBytes limits each of a task's input, context and result; default 1 MiB, at most 4
 	// MiB.
@@ -119,11 +119,11 @@ type Config struct {
 	// tasks free space after TaskRetention, and audit records after their fleet's retention
 	// (SetRecordRetention). At least MinDiskBudget; default 0, unlimited.
 	DiskBudgetBytes int64
-	// MemoryBudgetBytes sizes caches, memtables, queues and the limits on requests in flight; at
-	// least MinMemoryBudget. Live tasks may use the same amount again, counted as 1 KiB plus
-	// payload each. Beyond that, the shards this node leads reject new tasks (memory_full), so use
-	// the same value on all nodes. Set GOMEMLIMIT to three times the budget. The default, 0, sizes
-	// for throughput and limits live tasks only by available memory.
+	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
+	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in
+	// which each counts as 1 KiB plus its payload. When that is used up, the shards this node leads reject
+	// new tasks (memory_full), so use the same value on all nodes. Set GOMEMLIMIT to three times the budget.
+	// The default, 0, chooses sizes for throughput and limits unfinished tasks only by available memory.
 	MemoryBudgetBytes int64
 	// TaskRetention is how long the shards this node leads keep finished tasks and their
 	// idempotency keys, unless the fleet has its own retention (SetRetention). Audit records are
@@ -151,14 +151,14 @@ type Config struct {
 	FS vfs.FS
 	// Logger receives the node's log; default slog.Default.
 	Logger *slog.Logger
-	// Now is the wall clock for record timestamps, delays and deadlines, unless a majority of
-	// peers' clocks disagree with it. It may be off by any amount and may jump; a node without
-	// peers follows a jump after 30 seconds. Leases and other durations use the system's monotonic
-	// clock. The exception is a Now that is frozen when the node opens, such as a manual test
-	// clock, which is used for both. Default time.Now.
+	// Now is the wall clock for record timestamps, delays and deadlines, unless a majority of peers' clocks
+	// disagree with it. It may be off by any amount and may jump; a node without peers follows a jump after
+	// 30 seconds. Leases and other durations use the system's monotonic clock. However, if Now is not
+	// advancing when the node opens, as with a manual test clock, it measures durations too. Default
+	// time.Now.
 	Now func() time.Time
 
-	clock *clock.Clock // ledger clock, from Now and the peers; withDefaults sets Now to its Steady
+	clock *clock.Clock // source of ledger time, based on Now and the peers; withDefaults replaces Now with clock.Steady
 
 	hooks         testhook.Hooks     // set by package nodetest only
 	ring          *keyring.Ring      // the cluster's keys; nil without a cluster key

@@ -2,6 +2,6 @@ package node
 
 import "github.com/quorate/quorate/node/internal/yamlfile"
 
-// ParseConfigFile returns the settings in a YAML configuration file, by flag name. A value is a
-// string as written, a list or a map. The limits of all YAML documents apply.
+// ParseConfigFile returns the settings in a YAML configuration file, keyed by flag name. Each value is an
+// unconverted string, a list or a map. The file has the same limits as other YAML documents in Quorate.
 func ParseConfigFile(b []byte) (map[string]any, error) { return yamlfile.Settings(b) }

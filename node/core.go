@@ -106,7 +106,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	return n, nil
 }
 
-// createServices creates and registers the services. Remote agents lease tasks through self.
+// createServices creates and registers the services. Remote agents use the argument self to lease tasks.
 func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	rank := cfg.ranking()
 	rank.NowMillis, rank.OnBacklog = n.LedgerMillis, func() {
@@ -146,8 +146,8 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.audit, n.tasks, n.agents, n.handoffs, n.members)
 
-	// Every service, in start order. The node starts each runner, includes each health.Checker in
-	// its health report, and looks up the handlers of operations here.
+	// This lists every service, in start order. The node starts those that implement runner, adds those that
+	// implement health.Checker to its health report, and searches the list for operation handlers.
 	n.services = []any{n.agents, n.trust, n.resources, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health}
@@ -167,7 +167,7 @@ type runner interface{ Run() }
 
 // start starts the replicas and all services.
 func (n *core) start() {
-	n.BroadcastClock() // before any vote
+	n.BroadcastClock() // peers must receive the clock reading before any raft vote
 	n.Store.Start()
 	for _, s := range n.services {
 		if s, ok := s.(runner); ok {
@@ -200,7 +200,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	d := n.agents.NewTable(shard)
 	m := &route.TaskMachine{Shard: shard, LeaseTable: d, Notify: n.taskEvents, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
-	m.Mu.Tasks.KeepCommands() // log entries own their memory
+	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
 	m.Inboxes.Changed = n.handoffs.Tell
 	n.Replicas.Put(shard, route.TaskReplica{Machine: m, LeaseTable: d})
 	if wrapMachine != nil {
@@ -212,7 +212,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 // wrapMachine lets tests observe calls to a state machine.
 var wrapMachine func(raftstore.Machine) raftstore.Machine
 
-// taskEvents runs on every replica, after its lease table has processed the events.
+// taskEvents handles a shard's ledger events. It runs on every replica, after the lease table has seen them.
 func (n *core) taskEvents(shard uint32, events []ledger.Event) {
 	n.Applied.Ring()
 	n.tasks.Changed(shard, events)

@@ -84,8 +84,8 @@ func (n *Node) gossipChanged() {
 	}
 }
 
-// onForeignNode handles a node of a different cluster with the same name. A working cluster ignores it.
-// If this node was configured to join that node and reaches none of its own peers, it is
+// onForeignNode handles a node m that belongs to a different cluster with the same name. Normally m is
+// ignored. But if m is one of the join addresses and this node reaches none of its own peers, this node is
 // misconfigured and stops.
 func (n *Node) onForeignNode(m gossip.Member) {
 	c := n.core.Load()
@@ -112,8 +112,8 @@ const (
 	maxSeedRejections  = 3
 )
 
-// refusedBySeed handles a seed that rejects this node's gossip. If this node has no cluster and
-// reaches no other node, its cluster name is probably wrong, and it stops.
+// refusedBySeed is called when a seed (a join address) rejects this node's gossip. If this node has no
+// cluster and reaches no other node, its cluster name is probably wrong, so it stops after maxSeedRejections.
 func (n *Node) refusedBySeed(seed string, err error) {
 	if n.core.Load() != nil || n.gateway.Load() || n.refusals.Add(1) < maxSeedRejections || len(n.members()) > 1 {
 		return

@@ -35,12 +35,12 @@ func newEmbedded(n *Node) *embedded {
 	return e
 }
 
-// Timeouts of Close for embedded agents. It first waits for running handlers to finish, then
-// cancels them and waits for them to release their tasks.
+// These timeouts limit how long Close waits for embedded agents. Close first waits for running handlers to
+// finish, then cancels them and waits for them to release their tasks.
 const (
 	embeddedDrain = 5 * time.Second
 	embeddedStop  = 4 * time.Second
-	embeddedCut   = time.Second // for Work to return after its session is closed
+	embeddedCut   = time.Second // how long Close waits for Work to return after closing its session
 )
 
 // Work runs an in-process agent until ctx is done. It follows the same rules as

@@ -30,8 +30,8 @@ type invitation struct {
 	Token     string   `json:"t"`
 }
 
-// InviteNode creates an invitation with which an admitted node's host can fetch the cluster key
-// once.
+// InviteNode creates a single-use invitation for an admitted node. The node's host uses the invitation to
+// fetch the cluster key.
 func (n *Node) InviteNode(ctx context.Context, nodeID, by string) (api.Invitation, error) {
 	return on(n, func(c *core) (api.Invitation, error) {
 		if n.cfg.ring == nil {
@@ -118,7 +118,7 @@ func (c *Config) applyEnrolment() {
 		c.Cluster = id.Cluster
 	}
 	if len(c.Join) == 0 {
-		b, _ := disk.Read(filepath.Join(c.DataDir, seedsFile)) // without seeds, the node waits and logs why
+		b, _ := disk.Read(filepath.Join(c.DataDir, seedsFile)) // if the file is unreadable, the node waits and logs the reason
 		c.Join = seeds(strings.Fields(string(b)))
 	}
 }

@@ -26,10 +26,10 @@ const dnsPollInterval = 10 * time.Second
 // bound returns the node's listen addresses.
 func (n *Node) bound() addresses { return addresses{n.APIAddr(), n.PeerAddr(), n.cfg.GossipAddr} }
 
-// followHost watches for changes of the host's IP addresses until Close. here lists the current IP
-// addresses, and told holds the advertised addresses derived from them. A node without a cluster
-// also keeps checking until a seed's name resolves, because the route to the seed selects among
-// several addresses.
+// followHost watches for changes of the host's IP addresses until Close. The parameter here lists the current
+// IP addresses, and the parameter told holds the advertised addresses derived from them. A node without a
+// cluster also keeps checking until a seed's name resolves, because the route to the seed determines which of
+// several local addresses to advertise.
 func (n *Node) followHost(here []netip.Addr, told addresses) {
 	b := n.bound()
 	if !address.IsWildcard(b.api) && !address.IsWildcard(b.peer) && !address.IsWildcard(b.gossip) || n.cfg.GossipListener != nil { // restarting gossip would close that listener
@@ -101,8 +101,8 @@ func (n *Node) followName(pause time.Duration, lookup func(context.Context, stri
 	}
 }
 
-// lost reports whether one of the addresses is not among the host's IP addresses in here. That
-// includes an address chosen while the host had no network.
+// lost reports whether an advertised address is missing from the given list of the host's IP addresses. An
+// address that was chosen while the host had no network also counts as missing.
 func (a addresses) lost(here []netip.Addr) bool {
 	return slices.ContainsFunc([]string{a.api, a.peer, a.gossip}, func(s string) bool {
 		at, err := netip.ParseAddrPort(s)
@@ -118,7 +118,7 @@ func (n *Node) move() error {
 	n.moved.Store(n.cfg.Now().UnixNano())
 	n.bootstrapper.Move(told.peer)
 	old := n.gossip.Load()
-	_ = old.Leave(500 * time.Millisecond) // peers that miss this time out the old address
+	_ = old.Leave(500 * time.Millisecond) // peers that miss this message drop the old address after a timeout
 	if err := old.Close(); err != nil {
 		return err
 	}

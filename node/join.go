@@ -91,7 +91,7 @@ func (n *Node) requestJoin(id bootstrap.Identity) error {
 	return err
 }
 
-// joinPrefix prefixes a join request, to distinguish it from bootstrap requests.
+// joinPrefix starts every join request, to distinguish it from bootstrap requests.
 const joinPrefix = "join "
 
 // joinResponse is the response to a join request.
@@ -103,7 +103,7 @@ type joinResponse struct {
 	Seal           []byte `json:"seal,omitempty"` // sent only to an admitted peer that has the cluster key
 }
 
-// mode returns the cluster's authentication mode. Earlier releases send only Open.
+// mode returns the cluster's authentication mode. Earlier releases set only the field Open.
 func (a joinResponse) mode() string {
 	switch {
 	case a.Authentication != "":

@@ -50,7 +50,7 @@ type Node struct {
 	duplicateIDLog    logLimiter             // limits warnings about duplicate node IDs
 	refusals          atomic.Int32           // rejections by seeds
 	joinBlockedReason atomic.Pointer[string] // why this node is not a member yet
-	changed           chan struct{}          // capacity 1: gossip's members changed
+	changed           chan struct{}          // capacity 1; signalled when gossip's member list changes
 	fatal             chan error             // capacity 1
 
 	ctx    context.Context
@@ -256,7 +256,7 @@ func (n *Node) fail(err error) {
 // then exit.
 func (n *Node) Fatal() <-chan error { return n.fatal }
 
-// closeTimeout bounds the drain at Close.
+// closeTimeout limits how long Close waits for the node to drain.
 const closeTimeout = 5 * time.Second
 
 // Close drains and stops the node. It transfers leadership to other nodes, lets requests in flight
@@ -392,7 +392,7 @@ func (n *Node) Snapshot(from uint64, r io.Reader) error {
 
 // PeerUp implements peer.Handler.
 func (n *Node) PeerUp(id uint64) {
-	_ = n.peers.Notify(id, route.NotifyClock, n.cfg.clock.Notice()) // before any vote; resent if lost
+	_ = n.peers.Notify(id, route.NotifyClock, n.cfg.clock.Notice()) // must precede any raft vote; resent if lost
 	if c := n.core.Load(); c != nil {
 		n.cfg.Logger.Info("peer connected", "layer", "L2", "peer", c.NodeName(id))
 		c.AnnounceLeaderships()

@@ -6,15 +6,15 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// The ops_*.go files expose operations to programs that embed a node. They check no access, and
-// return an error until the node is a cluster member. The API servers call the operations that the
-// services declare, so a new operation needs no method here.
+// The ops_*.go files expose operations to programs that embed a node. These methods do no authorization, and
+// return an error until the node is a cluster member. The API servers do not use them: they call the
+// operations that the services declare, so a new operation needs no method here.
 
-// as names the caller of an operation.
+// as attaches the caller's name to the context of an operation.
 var as = ops.As
 
-// service returns the service of type t for the table of operations. The node itself implements the
-// interfaces, whose methods combine services or work before the node is a member.
+// service returns the service of type t, on which an API operation is called. If t is an interface, it
+// returns the node itself, whose methods combine several services or work before the node is a member.
 func (n *Node) service(t reflect.Type) (any, error) {
 	if t.Kind() == reflect.Interface {
 		return n, nil
@@ -31,7 +31,7 @@ func (n *Node) service(t reflect.Type) (any, error) {
 	return nil, nil
 }
 
-// do is like on, for a function that returns only an error.
+// do is like the function on, but fn returns only an error.
 func do(n *Node, fn func(*core) error) error {
 	c, err := n.member()
 	if err != nil {

@@ -153,7 +153,7 @@ func (n *Node) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
 	return on(n, func(c *core) (api.Handoff, error) { return c.handoffs.Offer(ctx, o) })
 }
 
-// Handoff returns a handoff. It waits up to wait for the recipient to respond.
+// Handoff returns a handoff. It blocks for at most the duration wait until the recipient responds.
 func (n *Node) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
 	return on(n, func(c *core) (api.Handoff, error) { return c.handoffs.Handoff(ctx, id, wait) })
 }

@@ -32,8 +32,8 @@ func (n *Node) AuditKeys(ctx context.Context) (string, error) {
 	return on(n, func(c *core) (string, error) { return c.audit.AuditKeys(ctx) })
 }
 
-// Prove returns an inclusion proof for record seq. If seq is 0, it returns a consistency proof from
-// tree size from. The result is a type of package ledger/proof.
+// Prove returns an inclusion proof for record seq. If seq is 0, it instead proves that the log extends the
+// earlier tree whose size is the parameter from. The result has a type from package ledger/proof.
 func (n *Node) Prove(ctx context.Context, shard uint32, seq, from uint64) (any, error) {
 	return on(n, func(c *core) (any, error) {
 		if seq == 0 {
@@ -69,7 +69,7 @@ func (n *Node) Archive(ctx context.Context) (api.ArchivePage, error) {
 	return on(n, func(c *core) (api.ArchivePage, error) { return c.audit.Archive(ctx) })
 }
 
-// Archived lists the ranges of audit records that have left the journals.
+// Archived lists the ranges of audit records that were removed from the journals.
 func (n *Node) Archived(ctx context.Context) (api.ArchivePage, error) {
 	return on(n, func(c *core) (api.ArchivePage, error) { return c.audit.Archived(ctx) })
 }

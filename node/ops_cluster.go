@@ -94,13 +94,13 @@ func (n *Node) RevokeToken(ctx context.Context, id, by string) error {
 	return do(n, func(c *core) error { return c.tokenService.Revoke(as(ctx, by), id) })
 }
 
-// RotateKey starts a rotation to a key that only the nodes know. Prefer RotateKeyTo:
-// a backup can be restored only with its key.
+// RotateKey starts a rotation to a new key that only the nodes know. Prefer RotateKeyTo, because you need the
+// cluster key to restore a backup.
 func (n *Node) RotateKey(ctx context.Context, by string) (api.KeyRotation, error) {
 	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotate(as(ctx, by), NewClusterKey()) })
 }
 
-// RotateKeyTo starts a rotation to a key from NewClusterKey. Repeating it is harmless.
+// RotateKeyTo starts a rotation to a key created by NewClusterKey. A repeated call has no effect.
 func (n *Node) RotateKeyTo(ctx context.Context, key []byte, by string) (api.KeyRotation, error) {
 	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotate(as(ctx, by), key) })
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Reserve reserves repository files or names for agents' exclusive use, and returns one result per
-// request, in order. It waits up to wait for queued reservations to be granted.
+// Reserve reserves repository files or names for agents' exclusive use, and returns one result per request,
+// in order. It blocks for at most the duration wait until queued reservations are granted.
 func (n *Node) Reserve(ctx context.Context, list []api.NewReservation, wait time.Duration) ([]api.Reservation, error) {
 	return on(n, func(c *core) ([]api.Reservation, error) { return c.reserve.Hold(ctx, list, wait) })
 }
 
-// Reservation returns a reservation. It waits up to wait for a queued one to be granted.
+// Reservation returns a reservation. If it is queued, the call blocks for at most the duration wait.
 func (n *Node) Reservation(ctx context.Context, id string, wait time.Duration) (api.Reservation, error) {
 	return on(n, func(c *core) (api.Reservation, error) { return c.reserve.Reservation(ctx, id, wait) })
 }
@@ -29,7 +29,7 @@ func (n *Node) RenewReservation(ctx context.Context, id string, r api.Reservatio
 	return on(n, func(c *core) (api.Reservation, error) { return c.reserve.Renew(ctx, id, r) })
 }
 
-// Cutoff returns a value for [api.CutoffHeader]. Calls within the process need none.
+// Cutoff returns a value for [api.CutoffHeader]. In-process calls do not need that header.
 func (n *Node) Cutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff, error) {
 	return on(n, func(c *core) (api.Cutoff, error) { return c.reserve.ReadCutoff(ctx, s) })
 }
@@ -77,8 +77,8 @@ func (n *Node) RemoveReservationRule(ctx context.Context, fleet, by string) erro
 	return err
 }
 
-// StandForLeader makes an agent a candidate for fleet leader, or renews its leader lease. It waits
-// up to wait for an election.
+// StandForLeader makes an agent a candidate for fleet leader, or renews its leader lease. It blocks for at
+// most the duration wait until the election is decided.
 func (n *Node) StandForLeader(ctx context.Context, in api.Candidacy, wait time.Duration) (api.FleetLeader, error) {
 	return on(n, func(c *core) (api.FleetLeader, error) { return c.leaders.Stand(ctx, in, wait) })
 }

@@ -61,8 +61,8 @@ func (n *Node) DeclareCapabilities(ctx context.Context, agentID string, in api.C
 	return on(n, func(c *core) (api.Entry, error) { return c.registry.Declare(ctx, agentID, in) })
 }
 
-// PermitCapabilities restricts the capabilities for which an agent gets tasks. If remove is set, it
-// lifts the restriction.
+// PermitCapabilities restricts the capabilities for which an agent gets tasks. If remove is true, it lifts
+// the restriction instead.
 func (n *Node) PermitCapabilities(ctx context.Context, agentID string, in api.CapabilityChange, remove bool) (api.Entry, error) {
 	return on(n, func(c *core) (api.Entry, error) { return c.registry.Permit(ctx, agentID, in, remove) })
 }
@@ -115,8 +115,8 @@ func (n *Node) RemoveFleetCertification(ctx context.Context, fleet, by string) e
 	return err
 }
 
-// Blueprints lists verified combinations of model, harness and hardware. If all is set, it includes
-// unverified ones.
+// Blueprints lists verified combinations of model, harness and hardware. If the parameter all is true, the
+// list includes unverified ones.
 func (n *Node) Blueprints(ctx context.Context, all bool) (api.BlueprintList, error) {
 	return on(n, func(c *core) (api.BlueprintList, error) { return c.blueprints.List(ctx, all) })
 }

@@ -13,12 +13,12 @@ func (n *Node) Submit(ctx context.Context, specs []api.TaskSpec, by string) ([]a
 	return on(n, func(c *core) ([]api.SubmitVerdict, error) { return c.tasks.Submit(as(ctx, by), specs) })
 }
 
-// Task returns one task. It waits up to wait for the task to finish.
+// Task returns one task. It blocks for at most the duration wait until the task finishes.
 func (n *Node) Task(ctx context.Context, id string, wait time.Duration) (api.Task, error) {
 	return on(n, func(c *core) (api.Task, error) { return c.tasks.Task(ctx, id, wait) })
 }
 
-// Follow returns a task as soon as it differs from seen, or after wait.
+// Follow returns a task as soon as it differs from the copy passed as seen, or when the timeout wait expires.
 func (n *Node) Follow(ctx context.Context, id string, seen api.Task, wait time.Duration) (api.Task, error) {
 	return on(n, func(c *core) (api.Task, error) { return c.tasks.Follow(ctx, id, seen, wait) })
 }
@@ -63,7 +63,7 @@ func (n *Node) Reject(ctx context.Context, id string, j api.Judgement) (api.Task
 	return on(n, func(c *core) (api.Task, error) { return c.tasks.Reject(ctx, id, j) })
 }
 
-// Resolve records the outcome of a task in state unknown.
+// Resolve records the outcome of a task whose state is "unknown".
 func (n *Node) Resolve(ctx context.Context, id string, r api.Resolution) (api.Task, error) {
 	return on(n, func(c *core) (api.Task, error) { return c.tasks.Resolve(ctx, id, r) })
 }
@@ -110,7 +110,7 @@ func (n *Node) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.Lo
 	return on(n, func(c *core) (api.LogKept, error) { return c.tasks.AppendLog(ctx, id, p) })
 }
 
-// Log returns a task's log. after is the Next cursor of the previous response.
+// Log returns a task's log. To continue reading, pass the previous response's Next cursor as after.
 func (n *Node) Log(ctx context.Context, id, after string, wait time.Duration) (api.TaskLog, error) {
 	return on(n, func(c *core) (api.TaskLog, error) { return c.tasks.Log(ctx, id, after, wait) })
 }

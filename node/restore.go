@@ -31,8 +31,8 @@ import (
 type RestoreConfig struct {
 	Backup   string // a file written by `quorate backup`
 	Survivor string // the data directory of a stopped node whose cluster lost its quorum
-	// AcceptLost continues even if the survivor lacks replicas of some shards. Those shards start
-	// empty.
+	// AcceptLost lets the restore continue even if the survivor lacks replicas of some shards. Those shards
+	// start empty.
 	AcceptLost bool
 
 	// DataDir is the new data directory if there is one member. With several members, each gets
@@ -45,7 +45,7 @@ type RestoreConfig struct {
 	// ClusterKey is the source cluster's key. It is verified and stored in the new directories.
 	// Default: the survivor's key, or the key passed at the first start.
 	ClusterKey []byte
-	// AcceptNewKey uses ClusterKey although the source had another key, which is lost.
+	// AcceptNewKey lets ClusterKey replace the source cluster's key, if that key was lost.
 	AcceptNewKey bool
 	// NoAuth makes the new cluster accept callers without a token.
 	NoAuth bool
@@ -67,7 +67,7 @@ type Restored struct {
 	Authentication string      `json:"authentication"`        // as in api.Cluster
 	Authorities    []string    `json:"authorities,omitempty"` // fingerprints of the cluster keys that the nodes need
 	KeyStored      bool        `json:"key_stored"`            // the directories contain the key
-	Tokens         []api.Token `json:"tokens"`                // the source's tokens, including any revoked since
+	Tokens         []api.Token `json:"tokens"`                // the source's tokens; those revoked after the backup are valid again
 	Warnings       []string    `json:"warnings"`
 }
 
@@ -85,8 +85,8 @@ type RestoredShard struct {
 	Records    uint64 `json:"ledger_records"`
 	LedgerHead string `json:"ledger_head"`
 	EpochFloor uint64 `json:"epoch_floor"` // leases up to this epoch are invalid
-	// The next three fields apply to a survivor. Entries up to Commit were known to be committed.
-	// The Uncertain entries after them are kept too.
+	// The next three fields are set only when restoring from a survivor. Log entries up to index Commit were
+	// known to be committed. Uncertain counts the later entries, which are kept too.
 	Commit     uint64 `json:"survivor_commit_index,omitempty"`
 	Uncertain  uint64 `json:"uncertain_entries,omitempty"`
 	MayHaveLed bool   `json:"survivor_may_have_led,omitempty"`
@@ -121,7 +121,7 @@ type restore struct {
 	what  string // description of the source, for the ledger
 
 	survivor *raftstore.Survivor
-	began    time.Time // real time, which orders restores
+	began    time.Time // real start time; a later restore gets higher raft terms
 	security security.State
 	history  *ledger.DocumentPut
 }
@@ -162,7 +162,7 @@ func (r *restore) run(ctx context.Context) error {
 	case <-ctx.Done():
 		return errors.Join(ctx.Err(), r.undo(dirs))
 	}
-	for i, dir := range dirs { // last, because a directory with an identity can start
+	for i, dir := range dirs { // identities are saved last, because a node can start once it has one
 		if err := r.ids[i].Save(files.FS{}, dir); err != nil {
 			return errors.Join(err, r.undo(dirs))
 		}
@@ -304,8 +304,8 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	for _, v := range r.ids[0].Voters {
 		c.Members = append(c.Members, ledger.Node{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
 	}
-	// The formats come first, so that the newest rules decide the restore of an older
-	// source. All commands share one log entry, so no lease can come between them.
+	// The format upgrades come first, so that even an older source is restored under the newest rules. All
+	// commands share one log entry, so no lease can be granted between them.
 	list := [][]byte{(&ledger.AuditFormat{Version: ledger.AuditFormatNow}).Append(nil), (&ledger.Format{Version: ledger.FormatNow}).Append(nil), c.Append(nil)}
 	if info.Shard == spec.ControlShard {
 		list = append(list, r.history.Append(nil))

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// plan reads the source's control shard and decides, before anything is written, how
-// the new cluster is secured and where it diverges from the source.
+// plan reads the source's control shard before anything is written. It determines the new cluster's security
+// settings and, for each shard, the last log index shared with the source.
 func (r *restore) plan(ctx context.Context) error {
 	c, err := r.readControl(ctx)
 	if err != nil {

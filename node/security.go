@@ -21,7 +21,7 @@ func (c *Config) securityOptions() security.Options {
 		ClientCerts: c.TLSCA != "", InsecureListen: c.InsecureListen, API: c.APIAddr, Peer: c.PeerAddr, Gossip: c.GossipAddr}
 }
 
-// decideSecurity evaluates the configuration against the data directory. It writes nothing.
+// decideSecurity chooses the security settings from the configuration and the data directory. It writes nothing.
 func (c *Config) decideSecurity() (security.Decision, error) {
 	s, err := c.securityDir().Load()
 	if err != nil {
@@ -30,7 +30,7 @@ func (c *Config) decideSecurity() (security.Decision, error) {
 	return security.Decide(s, c.securityOptions())
 }
 
-// enforce stores a decision and applies it to the API.
+// enforce saves the security settings d in the data directory and applies them to the API.
 func (n *Node) enforce(d security.Decision) error {
 	if err := n.cfg.securityDir().Save(d.State); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (n *Node) setupSecurity(d security.Decision) error {
 		return err
 	}
 	if !d.Member {
-		n.id.Asks = true // saved when the cluster forms; earlier releases read only this
+		n.id.Asks = true // saved when the cluster forms; earlier releases read only this field
 	}
 	s, err := pki.NewNode(d.Ring, n.cfg.Cluster, n.id.NodeID, n.cfg.Now)
 	if err != nil {

@@ -50,7 +50,7 @@ func (n *Node) serve() {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	handler := n.withNodeList(wwa.Callers(web.New(n, table, wc)))
-	if n.cfg.TLSCA != "" { // only then: with a custom listener, many callers may share a certificate
+	if n.cfg.TLSCA != "" { // not for a custom TLS listener, where many callers may share a certificate
 		handler = pki.WithCertCaller(handler)
 	}
 	n.server = &http.Server{
@@ -82,14 +82,14 @@ func (n *Node) withNodeList(next http.Handler) http.Handler {
 	})
 }
 
-// pingAfter is the keepalive interval of event streams. An HTTP/2 connection is closed
-// after five thirds of it (25 s) without a response.
+// pingAfter is the keepalive interval of event streams. An HTTP/2 connection is closed if the client does not
+// respond for 5/3 of this interval (25 s).
 const pingAfter = 15 * time.Second
 
 // http2PingInterval is how long an HTTP/2 connection may be idle before the node pings it.
 func (c *Config) http2PingInterval() time.Duration { return min(c.pingAfter, line.NodeTimes.Beat) }
 
-// expectPings marks HTTP/2 connections as having keepalives.
+// expectPings is middleware that tells package liveness how often an HTTP/2 connection is pinged.
 func (n *Node) expectPings(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {

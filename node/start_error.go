@@ -18,7 +18,7 @@ type openError struct {
 	cause error
 }
 
-// startError wraps cause with its layer, and adds a recovery hint if the data is unreadable.
+// startError wraps cause with its Agent OSI layer number, and adds a recovery hint if the data is unreadable.
 func startError(layer int, cause error) error {
 	e := problem.CannotStart(layer, cause)
 	var data *unreadableDataError

@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/address"
 )
 
-// unadmitted returns the gateways of this cluster that await admission, according to gossip. known
-// reports whether a node ID is already in the cluster.
+// unadmitted returns the gateways of this cluster that await admission, according to gossip. The callback
+// known reports whether a node ID is already in the cluster.
 func (n *Node) unadmitted(c *core, known func(nodeID string) bool) []gossip.Member {
 	return slices.DeleteFunc(n.members(), func(m gossip.Member) bool {
 		return !m.Meta.Gateway || m.Meta.ClusterID != c.ID.ClusterID || known(m.NodeID)
 	})
 }
 
-// complete adds the nodes that await admission to list. It also replaces wildcard API addresses,
-// which older releases may have registered.
+// complete extends the node list with the nodes that await admission. It also replaces wildcard API
+// addresses, which older releases may have registered.
 func (n *Node) complete(c *core, list *api.NodeList) {
 	if list.Nodes == nil { // no node of a new cluster has registered yet
 		list.Nodes = []api.ClusterNode{}
@@ -36,7 +36,7 @@ func (n *Node) complete(c *core, list *api.NodeList) {
 	}
 }
 
-// completeStatus is like complete, for the cluster status. It also adds the CA fingerprint.
+// completeStatus extends the cluster status as complete extends the node list, and adds the CA fingerprint.
 func (n *Node) completeStatus(c *core, v *api.Cluster) {
 	if n.cfg.ring != nil {
 		v.Authority = n.cfg.ring.Authority()

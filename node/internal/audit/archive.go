@@ -80,8 +80,8 @@ func (n *Audit) recordPolicy() recordPolicy {
 	return p
 }
 
-// expiry returns the time at which a record expires. ok is false if it never expires. drop is true if
-// it may be deleted without being archived.
+// expiry returns the time at which a record expires. The result ok is false if the record never expires, and
+// drop is true if it may be deleted without being archived.
 func (p *recordPolicy) expiry(r *ledger.Record) (millis int64, ok, drop bool) {
 	x, known := p.fleets[r.Fleet]
 	if !known || r.Fleet == "" {
@@ -155,9 +155,9 @@ type cut struct {
 	drop bool
 }
 
-// archiveShard writes a shard's expired records to one archive file and deletes them from the
-// journal. more is true if further records may have expired. It reuses an archive that was written
-// before a crash.
+// archiveShard writes a shard's expired records to one archive file and deletes them from the journal. The
+// result more is true if further records may have expired. If the archive file was already written before a
+// crash, archiveShard reuses it.
 func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run *api.ArchiveRun, more bool, err error) {
 	a := &n.archives
 	a.one[shard].Lock()
@@ -262,9 +262,9 @@ func (a *archiver) waits(shard uint32, policy string, now int64) bool {
 	return ok && w.policy == policy && now < w.millis
 }
 
-// findCut returns the point up to which a journal may be trimmed, or nil. If the active file starts
-// with expired records, findCut rotates it so that it can be deleted later. If an archive written
-// before a crash ends at record written, the cut stops there.
+// findCut returns the point up to which a journal may be trimmed, or nil. If the active file starts with
+// expired records, findCut rotates that file so that it can be deleted later. If an archive is left over from
+// a crash, the parameter written is its last record, and the cut stops there.
 func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written uint64, policy *recordPolicy, now int64) (*cut, error) {
 	starts := n.Store.JournalFiles(shard)
 	last := starts[len(starts)-1]
@@ -312,8 +312,8 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 	return best, nil
 }
 
-// writtenFrom returns the last record of the archive that starts at record first, or 0 if there is
-// no such archive.
+// writtenFrom looks for an archive that starts at the given sequence number. It returns the sequence number
+// of that archive's last record, or 0 if there is no such archive.
 func (n *Audit) writtenFrom(shard uint32, first uint64) (last uint64, err error) {
 	err = n.MerkleLogs.Fs.Walk(n.Cfg.ArchiveDir, func(path string, _ int64) {
 		var s uint32

@@ -72,7 +72,7 @@ func (n *Audit) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.
 	return n.walkRecords(ctx, f, problem.Cursor{}, func(r api.Record, _ problem.Cursor) error { return fn(r) })
 }
 
-// archivedOf lists the archived record ranges of one shard, or of all shards if only is negative.
+// archivedOf lists the archived record ranges of the given shard, or of all shards if the number is negative.
 func (n *Audit) archivedOf(ctx context.Context, only int) (list []api.Archived, err error) {
 	for shard := range n.Shards {
 		if only >= 0 && uint32(only) != shard {
@@ -127,15 +127,15 @@ func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.
 	return nil
 }
 
-// position is a position between two records: the journal offset of the next record and the hash chain
-// head so far. Journals are byte-identical on all nodes, so a place is valid on any of them.
+// position is a point between two records: the journal offset of the next record and the hash chain head so
+// far. Journals are byte-identical on all nodes, so a position is valid on any of them.
 type position struct {
 	offset int64
 	head   ledger.Head
 }
 
-// walkShard reads a shard's journal starting at from, and verifies the hash chain. bad identifies
-// the first record that fails verification.
+// walkShard reads a shard's journal from the given position and verifies the hash chain. It returns the first
+// record that fails verification, if any.
 func (n *Audit) walkShard(ctx context.Context, shard uint32, from position, fn func(r *ledger.Record, body []byte, at position) bool) (bad *api.BadRecord, err error) {
 	var j raftstore.Journal = RemoteJournal{ctx, n, shard}
 	if own := n.Store.Journal(shard); own != nil {

@@ -142,7 +142,7 @@ func (n *Audit) askCosign(ctx context.Context, id uint64, text string) (string, 
 // between, it needs new proofs.
 const cosignRounds = 4
 
-// cosigned obtains a signature from sign, supplying any consistency proofs that it requests.
+// cosigned calls the function sign to obtain a signature, and supplies any consistency proofs that it requests.
 func (n *Audit) cosigned(ctx context.Context, text string, sign func(context.Context, cosignRequest) (cosignResponse, error)) (string, error) {
 	q := cosignRequest{Text: text}
 	for range cosignRounds {
@@ -162,7 +162,7 @@ func (n *Audit) cosigned(ctx context.Context, text string, sign func(context.Con
 	return "", errors.New("too many concurrent checkpoints")
 }
 
-// Consistency proves that a shard's head in the checkpoint text extends the tree of size from.
+// Consistency proves that a shard's head in the checkpoint text extends the earlier tree of the given size.
 func (n *Audit) Consistency(ctx context.Context, shard uint32, from uint64, text string) (proof.ConsistencyProof, error) {
 	c, err := proof.ParseCheckpoint(text)
 	if err != nil {
@@ -216,7 +216,8 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse
 	return cosignResponse{Line: line, Key: n.MerkleLogs.signer.Key()}, nil
 }
 
-// wantProofs adds the last signed size to want for each shard that cannot be checked locally.
+// wantProofs requests a consistency proof for each shard that cannot be checked locally, by storing the
+// shard's last signed size in the map want.
 func (n *Audit) wantProofs(q *cosignRequest, want map[uint32]uint64, gaps map[uint32]bool) {
 	c, err := proof.ParseCheckpoint(q.Text)
 	if err != nil {
@@ -330,7 +331,7 @@ func (n *Audit) checkpointParsed(ctx context.Context) ([]byte, proof.Checkpoint,
 	return signed, c, nil
 }
 
-// ProveConsistency proves that a shard's current log extends its log of size from.
+// ProveConsistency proves that a shard's current log extends its earlier log of the given size.
 func (n *Audit) ProveConsistency(ctx context.Context, shard uint32, from uint64) (proof.ConsistencyProof, error) {
 	if shard >= n.Shards {
 		return proof.ConsistencyProof{}, problem.NoShard(shard)

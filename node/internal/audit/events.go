@@ -23,9 +23,9 @@ const (
 	eventIDShard      = 4 + 8 + 8 + 32 // bytes per shard in an event ID: shard, offset, sequence, chain hash
 )
 
-// Events passes records to fn as this node applies them, until ctx is done or fn fails. Within a
-// shard, records arrive in order and exactly once. Events first calls ready with the ID of the
-// starting position. A client that resumes from that ID misses no events, even on another node.
+// Events passes records to fn as this node applies them, until ctx is done or fn fails. Within a shard,
+// records arrive in order and exactly once. Events first passes the ID of the starting position to the
+// callback ready. A client that resumes from that ID misses no events, even on another node.
 func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id string), fn func(api.Event) error) error {
 	at, err := n.EventStart(q.After)
 	if err != nil {
@@ -123,8 +123,8 @@ func (n *Audit) eventID(at map[uint32]position) string {
 	return base64.RawURLEncoding.EncodeToString(append(problem.CursorMAC(n.CursorKey, b), b...))
 }
 
-// EventStart returns the starting position of a stream: the beginning for "start", the current end
-// for "", and otherwise the position in the event ID after.
+// EventStart returns the starting position of a stream. The argument is "start" for the beginning of the log,
+// "" for its current end, or an event ID to resume after.
 func (n *Audit) EventStart(after string) (map[uint32]position, error) {
 	at := map[uint32]position{}
 	switch after {

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Export streams records in the export format of package ledger/proof, using constant memory. sizes
-// gives the number of records per shard; if it is nil, Export writes all that this node has.
+// Export streams records in the export format of package ledger/proof, using constant memory. The map sizes
+// gives the number of records per shard; if it is nil, Export writes every record that this node has.
 func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID)}
 	starts, before := map[uint32]floor{}, map[uint32]proof.Tree{}

@@ -273,8 +273,8 @@ func (t *merkleLogs) opened(shard uint32) *merkle.Log {
 	return t.mu.of[shard]
 }
 
-// check compares a record with its stored leaf hash. It runs with the index locked, so it must not
-// lock merkleLogs.mu: the lock order is merkleLogs.mu, then the index.
+// check compares a record with its stored leaf hash. It runs with the index locked, so it must not lock
+// merkleLogs.mu, which must always be acquired before the index lock.
 func (s *finder) check(shard uint32, seq uint64, body []byte) error {
 	if s.log == nil || s.log.Head().Size < seq {
 		return nil

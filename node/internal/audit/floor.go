@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// A journal may start after the shard's first record, because earlier records were archived or
-// dropped. Its start is called the floor, and the journal's note summarizes the missing records.
-// Reads begin at the floor and report it. A request for an earlier record fails with the location
-// of the archive.
+// A journal may start after the shard's first record, because earlier records were archived or dropped. The
+// journal's start is called the floor. A note stored with the journal summarizes the missing records. Reads
+// begin at the floor and tell the caller about it. A request for an earlier record fails with an error that
+// gives the location of the archive.
 
 // ownJournal is a shard's journal on this node.
 type ownJournal struct {

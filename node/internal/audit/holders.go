@@ -16,9 +16,9 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// For a shard without a local replica, a node gets audit data from a node that has one (a holder).
-// It does not trust that data: it signs a head only with a proof that the head extends the last one
-// signed, and checks records against signed heads.
+// For a shard without a local replica, a node gets audit data from a node that has one (a holder). The node
+// does not trust that data. It signs a tree head only with a proof that the head extends the last one that it
+// signed, and it checks records against signed heads.
 
 // registerHandlers registers the RPC handlers.
 func (n *Audit) registerHandlers() {
@@ -37,7 +37,7 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 	var errs []error
 	if n.Store.Journal(shard) != nil {
 		r, err := local(ctx, q)
-		if !errors.Is(err, merkle.ErrGap) { // on a gap, another node may have the hashes
+		if !errors.Is(err, merkle.ErrGap) { // after ErrGap, another node may still have the hashes
 			return r, err
 		}
 		errs = append(errs, problem.ProofArchived.Errorf("shard %d: cannot build a proof for this log size because this node has no hashes from before the start of its journal", shard))
@@ -85,9 +85,9 @@ func (n *Audit) headHere(ctx context.Context, q route.ShardRequest) (route.HeadR
 	return a, nil
 }
 
-// auditBarrier waits until the local journals contain every record acknowledged before the call. It
-// covers one shard, or all if only is negative. Shards without a local replica are read from their
-// leader when it is reachable.
+// auditBarrier waits until the local journals contain every record acknowledged before the call. The last
+// argument selects one shard; a negative value selects all shards. Shards without a local replica are read
+// from their leader when it is reachable.
 func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	if api.IsStale(ctx) {
 		return nil

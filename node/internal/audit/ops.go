@@ -26,25 +26,25 @@ type ExportQuery struct {
 	Sizes string `query:"sizes"`
 }
 
-// ExportInput passes the records that match Filter to Each.
+// ExportInput is the input of a filtered export, which calls the function Each for every matching record.
 type ExportInput struct {
 	Filter api.AuditFilter
 	Each   func(api.Record) error
 }
 
-// ExportAllInput writes the whole log to To, up to the given size of each shard.
+// ExportAllInput is the input of a full export, which writes each shard's log up to a given size to the writer To.
 type ExportAllInput struct {
 	Sizes map[uint32]uint64
 	To    io.Writer
 }
 
-// BackupInput writes the backup of a shard to To.
+// BackupInput is the input of a backup, which writes one shard to the writer To.
 type BackupInput struct {
 	Shard uint32
 	To    io.Writer
 }
 
-// EventsInput opens an event stream. Ready receives its starting position, and Each its events.
+// EventsInput is the input of an event stream. The callback Ready gets the starting position, and Each the events.
 type EventsInput struct {
 	api.EventRequest
 	Ready func(id string)

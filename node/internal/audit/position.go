@@ -11,7 +11,7 @@ import (
 // Position is a point between two records of a shard. Journals are identical on all nodes, so a
 // reader can resume from a Position on any node.
 type Position struct {
-	Seq    uint64 // of the preceding record
+	Seq    uint64 // sequence number of the preceding record
 	Offset int64
 	Hash   [32]byte
 }
@@ -21,8 +21,8 @@ func exportPosition(p position) Position { return Position{p.head.Seq, p.offset,
 // End returns the position after a shard's last local record.
 func (n *Audit) End(shard uint32) Position { return exportPosition(n.journalEnd(shard)) }
 
-// After passes the records of a locally replicated shard to fn, starting at from, until fn returns
-// false. lost is the number of records after from that are no longer in the journal.
+// After passes the records that follow a position in a locally replicated shard to fn, until fn returns
+// false. The result lost counts the records after that position that are no longer in the journal.
 func (n *Audit) After(ctx context.Context, shard uint32, from Position, fn func(r *api.Record, next Position) bool) (lost uint64, err error) {
 	if n.Store.Journal(shard) == nil {
 		return 0, problem.ErrNotLeader

@@ -27,14 +27,14 @@ import (
 // repairInterval is the minimum time between repairs of a shard's journal.
 const repairInterval = time.Minute
 
-// repairLimiter rate-limits journal repairs. Next holds each shard's earliest next attempt, or the zero
-// time while a repair is running.
+// repairLimiter rate-limits journal repairs. For each shard, the field Next holds the earliest time of the
+// next attempt, or the zero time while a repair is running.
 type repairLimiter struct {
 	sync.Mutex
 	Next map[uint32]time.Time
 }
 
-// begin reports whether a repair may start. If so, the caller must call end afterwards.
+// begin reports whether a repair may start. If so, the caller must call m.end after the repair.
 func (m *repairLimiter) begin(shard uint32, now time.Time) bool {
 	m.Lock()
 	defer m.Unlock()
@@ -120,12 +120,12 @@ type repairer struct {
 	renew    bool // the stored hashes are damaged too
 	all      bool // ignore the stored hashes and compare every record with a peer's
 
-	fetched [][]byte // records fetched from a peer, starting at the position at
+	fetched [][]byte // records fetched from a peer, starting at the current position
 	altered []alteredRecord
 }
 
-// alteredRecord is the content found in place of a record. Its checksum was valid, which indicates
-// tampering and not a disk fault.
+// alteredRecord holds the bytes that were found in place of a record. They had a valid checksum, which
+// indicates tampering rather than a disk fault.
 type alteredRecord struct {
 	Seq   uint64 `json:"seq"`
 	Bytes []byte `json:"bytes"`
@@ -228,9 +228,9 @@ func (m *repairer) replace(own []byte) error {
 	return nil
 }
 
-// fetch returns the next record from a peer whose copy matches the stored leaf hash. If no copy
-// matches, fetch assumes that the stored hash is wrong. The final chain head check confirms the
-// choice.
+// fetch returns the next record from a peer whose copy matches the stored leaf hash. If no copy matches,
+// fetch assumes that the stored hash is wrong. That assumption is verified at the end of the repair, when the
+// journal is compared with the head of the hash chain.
 func (m *repairer) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 	verify := func() (fits bool) {
 		if len(m.fetched) == 0 {
@@ -270,7 +270,7 @@ func (m *repairer) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 	return r, head, err
 }
 
-// maxAltered limits the altered records saved as evidence: 16 MiB at 16 KiB each.
+// maxAltered limits the number of altered records saved as evidence. At 16 KiB each, they take 16 MiB.
 const maxAltered = 1 << 10
 
 // evidence saves the altered records to a file. It returns the path, "none" or an error message.

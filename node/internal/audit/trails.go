@@ -25,9 +25,9 @@ const (
 
 // Intervals of trailLoop.
 const (
-	trailInterval      = 300 * time.Millisecond // between journal polls
-	trailSaveInterval  = 10 * time.Second       // between saves; bounds the rehashing after a crash
-	checkpointInterval = time.Minute            // between the control leader's checkpoints, if there are new records
+	trailInterval      = 300 * time.Millisecond // time between journal polls
+	trailSaveInterval  = 10 * time.Second       // time between saves of the hashes; bounds the rehashing after a crash
+	checkpointInterval = time.Minute            // time between the control leader's checkpoints, if there are new records
 )
 
 // merkleLogs holds the Merkle logs and indexes of the locally replicated shards.

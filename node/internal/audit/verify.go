@@ -43,7 +43,7 @@ type rehash struct {
 	root     tlog.Hash // recomputed root at size kept.Size
 	hasher   *proof.Hasher
 	made     []byte // recomputed hashes not yet compared
-	at       int64  // storage index of the first hash in made
+	at       int64  // storage index of the first hash that is not yet compared
 	mismatch bool   // a stored hash differs
 }
 
@@ -103,7 +103,7 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 	return head, bad, err
 }
 
-// firstAltered returns the first record, up to size, that does not match its stored leaf hash.
+// firstAltered returns the first record, among those numbered up to size, that does not match its leaf hash.
 func (n *Audit) firstAltered(ctx context.Context, shard uint32, l *merkle.Log, from floor, size uint64) (bad *api.BadRecord, err error) {
 	seq := from.Records
 	broken, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, _ position) bool {

@@ -50,15 +50,15 @@ type block struct {
 }
 
 const (
-	// filterWords allows 10 bits per term when every record in a block has a distinct task. A
-	// term's four bits share one word, so a probe touches one cache line. That raises the false
-	// positive rate from 1% to 2%.
+	// filterWords sizes the Bloom filter at 10 bits per term, assuming that every record in a block has a
+	// different task. A term's four bits share one word, so a lookup touches only one cache line. This layout
+	// raises the false positive rate from 1% to 2%.
 	filterWords    = BlockRecords * 10 / 64
 	blockPrefix    = 16
 	blockHeadBytes = 5*8 + 4
 	maxBlockBytes  = 64 << 20
-	// blockVersion is stored in the top bits of the head length. An index of another version is
-	// rebuilt from the journal. Version 3 also indexes a qualified action under its plain name.
+	// blockVersion is stored in the top bits of a block's head length. An index of another version is rebuilt
+	// from the journal. In version 3, an action with a qualifier is also indexed under its name alone.
 	blockVersion = 3 << 30
 )
 

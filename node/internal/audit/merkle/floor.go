@@ -17,9 +17,9 @@ import (
 // location. It is stored as the journal's note.
 type Floor struct {
 	Records uint64   `json:"records"`
-	Chain   string   `json:"chain"`             // [ledger.Head] hash after the last of them, in hex
+	Chain   string   `json:"chain"`             // [ledger.Head] hash after the last trimmed record, in hex
 	Peaks   []string `json:"peaks"`             // Merkle subtree roots in hex, largest first
-	Archive string   `json:"archive,omitempty"` // file with the last of them; "" if they were dropped
+	Archive string   `json:"archive,omitempty"` // file that holds the last trimmed record; "" if the records were dropped
 	Node    string   `json:"node,omitempty"`    // node that holds the archive
 }
 
@@ -83,8 +83,8 @@ func peakIndexes(size uint64) (list []int64) {
 	return list
 }
 
-// syncFloor handles a change of the journal's floor. If the tree reaches the new floor, found checks
-// that they agree. Otherwise it restarts the tree from the floor.
+// syncFloor handles a change of the journal's floor. If the tree already reaches the new floor, syncFloor
+// checks that their roots agree. Otherwise it restarts the tree from the floor.
 func (l *Log) syncFloor() error {
 	start, note := l.journal.Floor()
 	if start <= l.floor {

@@ -116,8 +116,8 @@ func (x *Index) body(k *block) ([]byte, error) {
 	return b, nil
 }
 
-// Advance indexes missing records up to sequence number size, stopping at the end of a block. It
-// returns true if more may remain.
+// Advance indexes the records that the index lacks, up to the given sequence number or the end of the current
+// block. It returns true if more records may remain.
 func (x *Index) Advance(size uint64) (more bool, err error) {
 	x.build.Lock()
 	defer x.build.Unlock()
@@ -138,7 +138,7 @@ func (x *Index) Advance(size uint64) (more bool, err error) {
 	if err = errors.Join(err, bad); err != nil {
 		return false, fmt.Errorf("audit log: index of shard %d: %w", x.shard, err)
 	}
-	return len(x.mu.blocks) > blocks, nil // false: the journal has ended or is being replayed
+	return len(x.mu.blocks) > blocks, nil // false if the journal has ended or is being replayed
 }
 
 // unfinished returns the block that receives the next record.
@@ -203,13 +203,13 @@ func (x *Index) Bytes() (disk, memory int64) {
 // Close closes the file without syncing it. Lost blocks are rebuilt after the next open.
 func (x *Index) Close() error { return x.mu.file.Close() }
 
-// Find calls fn with the sequence number and journal offset of each candidate record, until fn
-// returns false. A candidate is at or after from, may match all terms, and may have a time between
-// oldest and newest. fn must not call methods of x.
+// Find calls fn with the sequence number and journal offset of each candidate record, until fn returns false.
+// A candidate has a sequence number of at least from, may match all terms, and may have a timestamp in the
+// range [oldest, newest]. fn must not call methods of x.
 //
-// Find calls goOn before reading each block. If goOn returns false, next is the sequence number to
-// resume from. If the search completes, next and offset identify the first unindexed record. Use
-// them and not a later call to [Index.Next], which could skip a block added in the meantime.
+// Find calls goOn before reading each block. If goOn returns false, Find returns the sequence number to
+// resume from. If the search completes, Find returns the position of the first unindexed record. Do not get
+// that position from [Index.Next] instead, which could skip a block added in the meantime.
 func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func() bool, fn func(seq uint64, offset int64) bool) (next uint64, offset int64, err error) {
 	x.mu.RLock() // held during block reads, because trimming replaces the file
 	defer x.mu.RUnlock()
@@ -224,7 +224,7 @@ func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func(
 			continue
 		}
 		if !goOn() {
-			return max(k.first, from), 0, nil // from may be inside the block
+			return max(k.first, from), 0, nil // the search may have started inside this block
 		}
 		b, err := x.body(k)
 		if err != nil {

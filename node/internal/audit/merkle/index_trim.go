@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// syncFloor drops the blocks that lie entirely before the journal's floor. If the whole index does, it
-// restarts at the floor.
+// syncFloor drops the blocks that lie entirely before the journal's floor. If the whole index lies before the
+// floor, indexing restarts there.
 func (x *Index) syncFloor() error {
 	start, note := x.journal.Floor()
 	if start <= x.floor {
@@ -66,8 +66,8 @@ func (x *Index) reset(first uint64, offset int64) error {
 	return nil
 }
 
-// dropBlocks rewrites the file without its first n blocks, which end at offset from. The copy
-// replaces the file atomically.
+// dropBlocks rewrites the file without its first n blocks, which end at the given file offset. The new file
+// replaces the old one atomically.
 func (x *Index) dropBlocks(n int, from int64) error {
 	tmp := x.path + ".new"
 	f, err := x.fs.OpenReadWrite(tmp)
@@ -76,7 +76,7 @@ func (x *Index) dropBlocks(n int, from int64) error {
 	}
 	buf := make([]byte, 1<<20)
 	x.mu.RLock()
-	size := x.mu.size // stable: only Advance, our caller, grows the file
+	size := x.mu.size // cannot change: only the caller, Advance, grows the file
 	err = f.Truncate(0)
 	for at := from; at < size && err == nil; at += int64(len(buf)) {
 		b := buf[:min(int64(len(buf)), size-at)]

@@ -89,7 +89,7 @@ func OpenLog(fs files.FS, dir string, shard uint32, j Journal) (*Log, error) {
 	return l, nil
 }
 
-// recover loads the saved mark, and accepts the stored hashes up to it if they produce its root.
+// recover loads the saved root (the mark). It keeps the stored hashes that the mark covers if they yield that root.
 func (l *Log) recover() error {
 	b, err := l.fs.Read(l.path + ".tree")
 	if errors.Is(err, os.ErrNotExist) {
@@ -165,7 +165,7 @@ func (l *Log) Advance() (more bool, err error) {
 		}
 		l.hashes = tree.AppendRecord(l.hashes, body, l.hasher)
 		if l.index != nil {
-			_ = l.index.take(seq, next, b) // Index.Advance hits the same error and reports it
+			_ = l.index.take(seq, next, b) // if this fails, Index.Advance hits the same error and reports it
 		}
 		from = next
 		bad = l.checkMark(&tree)
@@ -236,7 +236,7 @@ func (l *Log) readLocked(indexes []int64) ([]tlog.Hash, error) {
 	return out, nil
 }
 
-// Kept reports whether hashes equal the stored hashes starting at index at.
+// Kept reports whether the given hashes equal the stored hashes, starting at the given storage index.
 func (l *Log) Kept(at int64, hashes []byte) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -144,7 +144,7 @@ func (s *Signer) Last() []proof.Head {
 	return s.LastLocked()
 }
 
-// LastLocked is Last for use inside an [ConsistencyCheck] callback, where Sign holds the lock.
+// LastLocked is like Last, for use inside a [ConsistencyCheck] callback, where Sign holds the lock.
 func (s *Signer) LastLocked() []proof.Head {
 	var out []proof.Head
 	for _, h := range s.mu.last {
@@ -153,12 +153,12 @@ func (s *Signer) LastLocked() []proof.Head {
 	return out
 }
 
-// ConsistencyCheck returns nil if head and last belong to the same log, as shown by a local tree or a
+// ConsistencyCheck returns nil if the two tree heads belong to the same log, as shown by a local tree or a
 // supplied proof.
 type ConsistencyCheck func(last, head proof.Head) error
 
-// Sign signs a checkpoint's text if agrees accepts all of its heads, and returns the note's
-// signature line. It persists the heads before it returns.
+// Sign signs a checkpoint's text if the callback agrees returns nil for each of its tree heads. It persists
+// the heads and then returns the signature line.
 func (s *Signer) Sign(text string, agrees ConsistencyCheck) (string, error) {
 	c, err := proof.ParseCheckpoint(text)
 	if err != nil {

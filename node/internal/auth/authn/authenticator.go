@@ -25,8 +25,8 @@ type Authenticator struct {
 // catch up. The token may have just been created through another node.
 const catchUp = time.Second
 
-// Enter authenticates the request's bearer token and authorizes the caller for o. The returned
-// context is canceled when the token expires or is revoked. Call leave when the request is done.
+// Enter authenticates the request's bearer token and authorizes the caller for operation o. The returned context is
+// canceled when the token expires or is revoked. Call the returned function when the request is done.
 func (d *Authenticator) Enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	return d.Prove(r, bearer(r), o)
 }
@@ -53,8 +53,8 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	return ctx, func() { stop(); cancel(nil) }, nil
 }
 
-// Welcome admits a request while authentication is not enforced. A known token is still checked. If
-// the cluster has a key (keyed), callers without a known token are recorded for `quorate doctor`.
+// Welcome admits a request while authentication is not enforced. A known token is still checked. If keyed is
+// true, the cluster has a key, and callers without a known token are recorded for `quorate doctor`.
 func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx context.Context, leave func(), err error) {
 	n, err := d.TokenService()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Tokens"}
 
-// inviter hands out the cluster key. The node implements it.
+// inviter lets invited hosts fetch the cluster key. The node implements it.
 type inviter interface {
 	InviteNode(ctx context.Context, nodeID, by string) (api.Invitation, error)
 	EnrolNode(ctx context.Context) (api.Enrolment, error)

@@ -22,7 +22,7 @@ type Service struct {
 	anonymous anonymousCallers
 }
 
-// token is a cached token. ctx is canceled when it expires or is revoked.
+// token is a cached token. Its context is canceled when the token expires or is revoked.
 type token struct {
 	ledger.Token
 	ctx  context.Context
@@ -72,7 +72,7 @@ func (n *Service) Changed() {
 	}
 }
 
-// cancelExpired cancels the requests of expired tokens.
+// cancelExpired cancels the in-flight requests that use an expired token.
 func (n *Service) cancelExpired() {
 	now := n.LedgerMillis()
 	for _, t := range *n.tokens.Load() {

@@ -10,7 +10,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Cluster key"}
 
-// rotator rotates to a key that it generates. The node implements it.
+// rotator starts a rotation to a newly generated cluster key. The node implements it.
 type rotator interface {
 	RotateKey(ctx context.Context, by string) (api.KeyRotation, error)
 }

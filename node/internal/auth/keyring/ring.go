@@ -20,7 +20,7 @@ type Ring struct {
 	}
 }
 
-// Open returns a Ring that starts with r and stores every change with save.
+// Open returns a Ring that initially holds r and calls the function save to persist every change.
 func Open(save func(pki.Ring) error, r pki.Ring, n *pki.Node) *Ring {
 	k := &Ring{Node: n, save: save, gossip: func([][]byte) error { return nil }}
 	k.mu.ring = r
@@ -47,13 +47,13 @@ func (k *Ring) Authority() string {
 	return r.Authority()
 }
 
-// SetSeal adopts the cluster's seal, which cannot be derived from the current key
-// after a rotation or a restore.
+// SetSeal stores the cluster's key for signing resume tokens (pki.Ring.Seal). After a rotation or a restore,
+// that key cannot be derived from the current cluster key.
 func (k *Ring) SetSeal(seal []byte) error {
 	return k.change(func(r pki.Ring) pki.Ring { return pki.Ring{Keys: r.Keys, Seal: seal} })
 }
 
-// change applies next to the secrets, saves the result and then starts using it.
+// change calls the function next on the key ring, saves the result and switches to it.
 func (k *Ring) change(next func(pki.Ring) pki.Ring) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -49,7 +49,7 @@ type keyResponse struct {
 
 type none struct{}
 
-// authorities lists the fingerprints of the CAs that a node trusts. The first one signs.
+// authorities lists the fingerprints of the CAs that a node trusts. The first CA signs the node's certificates.
 type authorities struct {
 	List []string `json:"list"`
 }
@@ -85,8 +85,8 @@ func (n *Keyring) rekeys() (list []ledger.Rekey) {
 	return list
 }
 
-// finishRestoredRotation finishes a rotation that was in progress when the restored backup was taken. It would
-// otherwise block new rotations.
+// finishRestoredRotation finishes a key rotation that was in progress when the restored backup was taken. The
+// unfinished rotation would otherwise block new ones.
 func (n *Keyring) finishRestoredRotation() {
 	var last ledger.Rekey
 	n.Registry(func(c *ledger.Control) {
@@ -154,8 +154,8 @@ func (n *Keyring) keepUp(list []ledger.Rekey) error {
 	return n.Ring.change(func(r pki.Ring) pki.Ring { return ringAtStage(r, next, list) })
 }
 
-// ringAtStage returns the ring for the current stage of the rotation to next. It keeps keys unknown
-// to the control shard, because this node may be about to start a rotation to one.
+// ringAtStage returns the key ring for the current stage of the rotation to the key next. It keeps keys that
+// the control shard does not know, because this node may be about to start a rotation to such a key.
 func ringAtStage(r pki.Ring, next pki.Key, list []ledger.Rekey) pki.Ring {
 	last := &list[len(list)-1]
 	r = r.With(next, last.Stage > ledger.RekeySpread)

@@ -23,8 +23,8 @@ type apiCert struct {
 	renew time.Time
 }
 
-// API returns the TLS configuration for the node's API listener. names returns the host names and
-// IP addresses for the certificate, which may change. Clients that pin the CA can use any name.
+// API returns the TLS configuration for the node's API listener. The callback names returns the host names
+// and IP addresses for the certificate, which may change. Clients that pin the CA can use any host name.
 func (n *Node) API(names func() []string) *tls.Config {
 	s := &apiCert{n: n, names: names}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},

@@ -10,7 +10,7 @@ import (
 // secret's purpose is authenticated as additional data, so a ciphertext cannot be reused for
 // another purpose.
 
-// errDecrypt reveals nothing about the secret.
+// errDecrypt is the error for any failed decryption. It reveals nothing about the secret.
 var errDecrypt = errors.New("the secret is corrupt, or was encrypted with another cluster key or for another purpose")
 
 func (k Key) rest() cipher.AEAD {

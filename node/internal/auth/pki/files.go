@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// reloadInterval is the minimum interval between reloads of the files. Client connections trigger
-	// reloads.
+	// reloadInterval is the minimum interval between reloads of the certificate files. The files are reloaded
+	// only when a client connects.
 	reloadInterval = 10 * time.Second
 	// expiryWarning is how long before a certificate expires the node starts to log warnings.
 	expiryWarning = 7 * 24 * time.Hour

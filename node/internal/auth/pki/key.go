@@ -44,7 +44,7 @@ func (Key) String() string { return "(cluster key)" }
 // GoString returns the same placeholder as String.
 func (Key) GoString() string { return "(cluster key)" }
 
-// errKey omits the input, which could be a nearly correct key.
+// errKey is the error for a malformed key. It does not quote the input, which could be a nearly correct key.
 var errKey = errors.New("no cluster key found; expected the line printed by quorate keygen: " + prefix + "…")
 
 // ReadKey parses a key. It tolerates a byte-order mark, UTF-16, and surrounding whitespace or

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// OptionalTLS returns a listener that accepts TLS connections, and also plaintext ones while plain
-// returns true. This lets a cluster migrate to TLS on the same port. Rejected plaintext clients
-// receive an HTTP error.
+// OptionalTLS returns a listener that accepts TLS connections. It also accepts plaintext connections as long
+// as the callback plain returns true, so that a cluster can migrate to TLS on the same port. Rejected
+// plaintext clients receive an HTTP error.
 func OptionalTLS(l net.Listener, c *tls.Config, plain func() bool) net.Listener {
 	return &sniffListener{l, c, plain}
 }

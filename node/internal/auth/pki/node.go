@@ -45,7 +45,7 @@ type Node struct {
 type authorities struct {
 	keys  []*ecdsa.PrivateKey
 	certs []*x509.Certificate
-	links [][]byte // cross-signed certificates that chain older CAs to the first
+	links [][]byte // cross-signed certificates that link older CAs to the signing CA
 }
 
 // NewNode returns the Node for node id in the named cluster, using the keys in r.
@@ -58,7 +58,7 @@ func NewNode(r *Ring, cluster, id string, now func() time.Time) (*Node, error) {
 	return n, err
 }
 
-// Use switches the node to the keys in r. links are certificates returned by Link.
+// Use switches the node to the keys in r and to the given cross-signed certificates, which come from Link.
 func (n *Node) Use(r *Ring, links [][]byte) error {
 	next := &authorities{links: links}
 	for _, k := range r.Keys {
@@ -73,8 +73,8 @@ func (n *Node) Use(r *Ring, links [][]byte) error {
 	return nil
 }
 
-// certify creates a CA certificate. It is self-signed if by is nil, and cross-signed by that CA
-// otherwise.
+// certify creates a CA certificate. If the parameter by is nil, the certificate is self-signed. Otherwise it
+// is cross-signed by the CA given in that parameter.
 func certify(public crypto.PublicKey, by *x509.Certificate, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
 	ca := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Quorate cluster authority"},
 		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC), // valid until the key is rotated

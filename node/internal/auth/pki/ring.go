@@ -19,7 +19,7 @@ type Ring struct {
 	Seal []byte
 }
 
-// sealPrefix starts the line that stores Seal when it cannot be derived from the first key.
+// sealPrefix starts the key file's line for Ring.Seal. The line is omitted if the first key yields the same Seal.
 const sealPrefix = "quorate-seal-1-"
 
 // NewRing returns a ring with the single key k.

@@ -23,14 +23,14 @@ type Options struct {
 	API, Peer, Gossip string // listen addresses; empty ones are not checked
 }
 
-// Decision says how a node runs.
+// Decision holds the security settings that a node runs with.
 type Decision struct {
-	State         // to be saved
+	State         // the state to save in the data directory
 	Tokens   bool // the API requires a token
 	Warnings []string
 }
 
-// Decide returns how a node runs, or the reason why it must not start.
+// Decide returns a node's security settings, or an error if the node must not start.
 func Decide(s State, o Options) (Decision, error) {
 	d := Decision{State: s}
 	if o.Auth && o.NoAuth {
@@ -42,7 +42,7 @@ func Decide(s State, o Options) (Decision, error) {
 	if o.ClientCerts {
 		d.Authentication = stricter(d.Authentication, api.AuthCertificate)
 	}
-	// Only a cluster that is known to have run without a key stays open when it gets one.
+	// Adding a key turns on token authentication, unless the cluster is known to have run without a key.
 	if o.Auth || d.Keyed && (!s.Member || s.Unverified && !s.Keyed) {
 		d.Authentication = api.AuthToken
 	}
@@ -57,8 +57,8 @@ func Decide(s State, o Options) (Decision, error) {
 	return d, d.checkListeners(o)
 }
 
-// Join returns the decision of a node that is admitted to a cluster with the given
-// authentication mode. The node adopts the mode unless that would expose its API.
+// Join returns the security settings of a node that is admitted to a cluster with the given authentication
+// mode. The node adopts that mode, unless its API would then be unprotected outside loopback.
 func Join(s State, o Options, mode string) (Decision, error) {
 	adopted := s
 	adopted.Authentication = stricter(mode, api.AuthNone)
@@ -75,8 +75,8 @@ func (d *Decision) warn(format string, args ...any) {
 	d.Warnings = append(d.Warnings, fmt.Sprintf(format, args...))
 }
 
-// chooseKey picks the stored key or the given one. A member prefers the stored key,
-// because the operator's file is out of date after a rotation.
+// chooseKey picks either the stored cluster key or the one in o. A member prefers the stored key, because the
+// operator's key file is out of date after a rotation.
 func (d *Decision) chooseKey(o Options) error {
 	stored, given := d.Ring, d.Ring
 	if len(o.Key) > 0 {
@@ -125,7 +125,7 @@ func (d *Decision) withoutKey(o Options) error {
 	return nil
 }
 
-// replaceKey handles a key that is not the cluster's.
+// replaceKey handles a given key that differs from the cluster's. It fails unless AcceptNewKey is set.
 func (d *Decision) replaceKey(given *pki.Ring, o Options) error {
 	switch {
 	case slices.Contains(d.Retired, given.Authority()):
@@ -151,8 +151,8 @@ func (s *State) matches(r *pki.Ring) bool {
 	})
 }
 
-// install uses r with the recorded seal. A restored node keeps only the keys that the
-// source used, so that a retired key in the same file does not become valid again.
+// install adopts the key ring r, but keeps the recorded Seal. A restored node keeps only the keys that the
+// source cluster used, so that a retired key in the same file does not become valid again.
 func (s *State) install(r pki.Ring) {
 	if s.Restored && len(s.Authorities) > 0 {
 		var keys []pki.Key
@@ -169,7 +169,7 @@ func (s *State) install(r pki.Ring) {
 	s.use(&r)
 }
 
-// checkListeners refuses unprotected addresses outside loopback.
+// checkListeners returns an error if an unauthenticated listener has a non-loopback address.
 func (d *Decision) checkListeners(o Options) error {
 	const peerRemedy = "use 127.0.0.1, or --cluster-key, or --insecure-listen on a network you trust"
 	apiRemedy := "the API lets anybody in: use 127.0.0.1, or --cluster-key and --auth, or --insecure-listen on a network you trust"

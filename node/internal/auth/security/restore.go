@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/pki"
 )
 
-// Restored returns the state of a directory restored from a source with the control
-// shard c. The source reports its authentication mode and the fingerprint of its key;
-// those of earlier releases report neither, so both are inferred from c.
+// Restored returns the security state of a restored data directory. c is the source's control shard, mode is
+// its authentication mode, and authority is the fingerprint of its key. Sources from earlier releases record
+// neither value, so Restored infers both from c.
 func Restored(c *ledger.Control, mode, authority string) State {
 	s := State{Member: true, Authentication: stricter(cmp.Or(mode, api.AuthNone), api.AuthNone)}
 	uses := encryptedSecrets(c)
@@ -21,7 +21,7 @@ func Restored(c *ledger.Control, mode, authority string) State {
 	if authority == "" && mode != "" {
 		return s
 	}
-	// A new seal invalidates the cursors and sessions that the old cluster issued.
+	// A new Seal key invalidates the cursors and sessions that the old cluster issued.
 	s.Restored, s.Seal = true, pki.NewRing(pki.NewKey()).Seal
 	s.Keyed, s.Unverified = authority != "", authority == ""
 	if s.Authentication == api.AuthNone && (s.Keyed || len(c.Tokens()) > 0) {
@@ -33,7 +33,7 @@ func Restored(c *ledger.Control, mode, authority string) State {
 	return s
 }
 
-// keyUse is evidence that a key was the cluster's at some time.
+// keyUse records that the cluster used a key at a given time.
 type keyUse struct {
 	authority string
 	millis    int64
@@ -51,7 +51,7 @@ func encryptedSecrets(c *ledger.Control) (uses []keyUse) {
 	return uses
 }
 
-// newestKey returns the key used last. Older evidence may be of a key that was lost.
+// newestKey returns the fingerprint of the most recently used key. Keys used earlier may have been lost.
 func newestKey(uses []keyUse, rotations []ledger.Rekey) string {
 	uses = append([]keyUse{}, uses...)
 	for _, r := range rotations {
@@ -63,7 +63,7 @@ func newestKey(uses []keyUse, rotations []ledger.Rekey) string {
 	return slices.MaxFunc(uses, func(a, b keyUse) int { return cmp.Compare(a.millis, b.millis) }).authority
 }
 
-// followRotations derives the required keys from one that the cluster once had.
+// followRotations determines the keys that the cluster needs now, by replaying rotations from an earlier key.
 func (s *State) followRotations(authority string, rotations []ledger.Rekey, uses []keyUse) {
 	s.Authorities = []string{authority}
 	for _, r := range rotations {
@@ -82,8 +82,8 @@ func (s *State) followRotations(authority string, rotations []ledger.Rekey, uses
 	}
 }
 
-// Survivor returns the state of a directory restored from d, whose control shard is c.
-// It includes d's key.
+// Survivor returns the security state of a directory restored from the surviving node's directory d, whose
+// control shard is c. The state includes the survivor's cluster key.
 func (d Dir) Survivor(c *ledger.Control) (State, error) {
 	old, err := d.Load()
 	if err != nil {

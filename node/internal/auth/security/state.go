@@ -35,7 +35,7 @@ func stricter(a, b string) string {
 	return modes[max(i, k)]
 }
 
-// State is the security configuration that a data directory remembers.
+// State is the security configuration stored in a data directory.
 type State struct {
 	Authentication string   `json:"authentication"`
 	Keyed          bool     `json:"keyed,omitempty"`       // the node does not start without a key
@@ -46,8 +46,8 @@ type State struct {
 	Restored bool     `json:"restored,omitempty"`
 	Pending  string   `json:"pending,omitempty"` // fingerprint of a key that was being distributed
 	Retired  []string `json:"retired,omitempty"` // fingerprints of keys that rotations replaced
-	// Unverified marks a restore from a source that does not say whether it had a
-	// key, or which. The next key rotation clears it.
+	// Unverified is true after a restore from a source that does not record whether it had a cluster key, or
+	// which one. The next key rotation clears it.
 	Unverified bool `json:"unverified,omitempty"`
 
 	Member bool      `json:"-"` // the directory belongs to a cluster
@@ -69,7 +69,7 @@ func (d Dir) read(name string) (b []byte, found bool, err error) {
 	return b, err == nil, err
 }
 
-// write replaces a file unless it already has the contents.
+// write replaces a file's contents with b, unless they are already equal.
 func (d Dir) write(name string, b []byte) error {
 	if old, _, _ := d.read(name); bytes.Equal(old, b) {
 		return nil
@@ -77,8 +77,8 @@ func (d Dir) write(name string, b []byte) error {
 	return d.FS.Replace(filepath.Join(d.Path, name), b)
 }
 
-// Load reads the state. For a directory of an earlier release it derives the state
-// from the identity.
+// Load reads the security state. If an earlier release wrote the directory, Load derives the state from the
+// identity file.
 func (d Dir) Load() (State, error) {
 	id, _ := bootstrap.Load(d.FS, d.Path) // bootstrap.Open refuses a damaged identity before anything listens
 	s := State{Member: !id.ClusterID.IsZero()}
@@ -106,8 +106,8 @@ func (d Dir) Load() (State, error) {
 	return s, nil
 }
 
-// Save stores the state and its key. A crash at any point leaves a directory that
-// starts, with authentication no weaker than before.
+// Save stores the state and its cluster key. After a crash at any point, the node can still start from the
+// directory, with authentication no weaker than before.
 func (d Dir) Save(s State) error {
 	if s.Ring == nil {
 		return d.writeState(s)
@@ -118,13 +118,13 @@ func (d Dir) Save(s State) error {
 	}
 	text := []byte(s.Ring.Text())
 	if found && !bytes.Equal(old, text) {
-		if s.Unverified { // either key may be the right one, so neither is destroyed
+		if s.Unverified { // keep a copy of the old key, because either key may be the right one
 			sum := sha256.Sum256(old)
 			if err := d.write(fmt.Sprintf("%s.replaced-%x", KeyFile, sum[:4]), old); err != nil {
 				return err
 			}
 		}
-		either := s // accepts the key file before and after it is replaced
+		either := s // an interim state that accepts both the old and the new key file
 		either.Authorities = nil
 		if err := d.writeState(either); err != nil {
 			return err
@@ -155,7 +155,7 @@ func (d Dir) SaveRing(r pki.Ring) error {
 	return d.Save(s)
 }
 
-// use makes r the directory's key.
+// use records r as the data directory's cluster key ring.
 func (s *State) use(r *pki.Ring) {
 	s.Ring, s.Keyed, s.Authorities, s.Seal = r, true, []string{r.Authority()}, r.Seal
 	s.Restored, s.Pending, s.Retired = false, "", nil

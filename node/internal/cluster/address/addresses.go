@@ -32,9 +32,9 @@ func IsLoopback(addr string) bool {
 	return err == nil && ip.Addr().Unmap().IsLoopback()
 }
 
-// ResolveWildcard returns addr unless it is a wildcard address. In that case it combines addr's port with
-// the first specific host in others, which are addresses of the same node. It returns "" if there
-// is no such host.
+// ResolveWildcard returns addr unless it is a wildcard address. In that case it combines addr's port with the
+// first non-wildcard host among the remaining arguments, which are addresses of the same node. It returns ""
+// if there is no such host.
 func ResolveWildcard(addr string, others ...string) string {
 	if !IsWildcard(addr) {
 		return addr

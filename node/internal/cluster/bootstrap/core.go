@@ -17,10 +17,10 @@ const (
 	// askRounds is the interval, in rounds, at which an idle node asks the others whether they
 	// belong to a cluster. Gossip carries this too, but only as a hint.
 	askRounds = 5
-	// othersRounds is how many rounds a single-node bootstrap waits for the other visible nodes to
-	// confirm that they are free.
+	// othersRounds is how many rounds a single-node bootstrap waits for the other visible nodes to confirm
+	// that they are free, that is, have no cluster and no promise.
 	othersRounds = 10
-	// freeTimes is the number of confirmations needed from each of them. A single one could arrive
+	// freeTimes is how often each other node must confirm that it is free. A single confirmation could arrive
 	// just before that node bootstraps.
 	freeTimes = 2
 )
@@ -39,8 +39,8 @@ type ballot struct {
 	age     int // in rounds
 }
 
-// core is the protocol's state machine. It has no goroutines, clock, network or randomness of its
-// own. It persists each identity change with save before acting on it.
+// core is the protocol's state machine. It has no goroutines, clock, network or randomness of its own. It
+// calls the function save to persist each identity change before acting on the change.
 type core struct {
 	me     Identity // the persisted state
 	addr   string
@@ -48,7 +48,7 @@ type core struct {
 	shards uint32
 	save   func(Identity) error
 	draw   func() ID
-	jitter func(n int) int // 0 to n-1
+	jitter func(n int) int // returns a random number from 0 to n-1
 
 	ballot  *ballot
 	free    map[uint64]int // "free" responses per raft ID since this node started
@@ -59,8 +59,8 @@ type core struct {
 	waiting string // human-readable status
 }
 
-// store persists next and makes it current. A failure is fatal: the file may hold either version,
-// so the node must make no further promises.
+// store persists the given identity and makes it the current one. A failure is fatal: the file may hold
+// either version, so the node must make no further promises.
 func (c *core) store(next Identity) bool {
 	if c.fatal != nil && errors.Is(c.fatal, errDisk) {
 		return false
@@ -210,7 +210,7 @@ func (c *core) query(m *message) message {
 		return c.state(m)
 	case c.ballot != nil && c.ballot.promise.ClusterID == m.ClusterID:
 	case m.Coordinator == c.me.RaftID:
-		r.Kind = abortedKind // ours, but neither committed nor in progress
+		r.Kind = abortedKind // this node coordinated the bootstrap, which is neither committed nor in progress
 	}
 	return r
 }

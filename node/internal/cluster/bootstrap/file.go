@@ -36,8 +36,8 @@ type file struct {
 	Identity json.RawMessage `json:"identity"`
 }
 
-// owned lists the directories that only a node with an identity creates. If one has content but the
-// identity is missing, the data directory is damaged.
+// owned lists the subdirectories that a node creates only after it has an identity. If one of them has
+// content but the identity file is missing, the data directory is damaged.
 var owned = []string{"log", "state", "journal", "marks"}
 
 func checksum(identity []byte) (string, error) {
@@ -189,9 +189,9 @@ func drawClusterID() ID {
 	}
 }
 
-// Open loads the identity, or creates one in an empty directory. It checks that nodeID and cluster
-// match, increments Incarnation, and saves the result. An empty nodeID or cluster matches any
-// value, but a new identity needs a cluster name.
+// Open loads the identity, or creates one in an empty directory. It checks that nodeID and cluster match the
+// stored values, increments Incarnation, and saves the result. If nodeID or cluster is empty, that check is
+// skipped, but creating an identity requires a cluster name.
 func Open(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 	id, err := Load(fsys, dir)
 	if errors.Is(err, ErrNoIdentity) {

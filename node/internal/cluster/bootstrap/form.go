@@ -20,8 +20,8 @@ type Candidate struct {
 	RaftID    uint64
 	NodeID    string
 	PeerAddr  string
-	Cluster   string // cluster name; "" = the same as ours
-	ClusterID ID     // zero = not formed
+	Cluster   string // cluster name; empty means the same as this node's
+	ClusterID ID     // zero if the node has no cluster yet
 }
 
 // Outcome describes the cluster that a node bootstrapped or joined.
@@ -32,7 +32,7 @@ type Outcome struct {
 	Joined    bool    // this node is a gateway to an existing cluster, not a founder
 }
 
-// Config configures a Former.
+// Config configures a Bootstrapper.
 type Config struct {
 	FS       files.FS // file system of Dir; default the operating system's
 	Dir      string   // data directory with the identity file
@@ -42,12 +42,12 @@ type Config struct {
 	Shards   uint32   // shard count that this node proposes as coordinator
 
 	Candidates func() []Candidate // the live nodes; may include this one
-	Changed    <-chan struct{}    // hint: Candidates has changed; may be nil
-	// Silent returns the seeds that have not responded yet, out of Seeds in total. Bootstrap waits
-	// for them, because they may already belong to a cluster. It may be nil.
+	Changed    <-chan struct{}    // signalled when the result of Candidates may have changed; may be nil
+	// Silent returns the seeds that have not responded yet; Seeds is the total number of seeds. Bootstrap
+	// waits for silent seeds, because they may already belong to a cluster. Silent may be nil.
 	Silent func() []string
 	Seeds  int
-	// Call sends a request to the Answer of the node at addr.
+	// Call sends req to the node at addr, which handles it in Answer.
 	Call func(ctx context.Context, addr string, req []byte) ([]byte, error)
 
 	Logger      *slog.Logger
@@ -71,7 +71,7 @@ type Bootstrapper struct {
 	}
 }
 
-// New validates cfg and returns a Former.
+// New validates cfg and returns a Bootstrapper.
 func New(cfg Config) (*Bootstrapper, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
@@ -146,9 +146,9 @@ func (f *Bootstrapper) Run(ctx context.Context) (Outcome, error) {
 // logInterval is the interval between log messages while the node has no cluster.
 const logInterval = 5 * time.Second
 
-// silent returns the seeds to wait for. The wait normally ends after Patience. A single-node
-// bootstrap that has reached none of its seeds waits indefinitely, because it would create a
-// separate cluster that could never join theirs.
+// silent returns the seeds to wait for. The wait normally ends after SeedTimeout. A single-node bootstrap
+// that has reached none of its seeds waits indefinitely, because it would otherwise create a separate cluster
+// that could never merge with the seeds' cluster.
 func (f *Bootstrapper) silent(waited time.Duration) []string {
 	if f.cfg.Silent == nil {
 		return nil

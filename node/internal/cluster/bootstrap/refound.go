@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// NewIdentities generates the identities of a new cluster with known members, in order. The cluster ID
-// and all raft IDs are new. avoid lists raft IDs that must not be used.
+// NewIdentities generates one identity per member of a new cluster, in the order of members. The cluster ID
+// and all raft IDs are new. No raft ID in the list avoid is used.
 func NewIdentities(cluster string, shards uint32, members []Voter, avoid []uint64) ([]Identity, error) {
 	if len(members) == 0 || len(members) > MaxVoters {
 		return nil, fmt.Errorf("form: %d members, want 1 to %d", len(members), MaxVoters)

@@ -17,9 +17,9 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("form: refused by %s: %s: %s", e.By, e.Code, e.Text)
 }
 
-// round advances the protocol by one step and returns the requests to send. It is called repeatedly
-// until the node belongs to a cluster. It starts no bootstrap while there are silent seeds, because
-// they may already have a cluster.
+// round advances the protocol by one step and returns the requests to send. It is called repeatedly until the
+// node belongs to a cluster. It starts no bootstrap while any seed has not responded (is silent), because
+// that seed may already belong to a cluster.
 func (c *core) round(all []Candidate, silent ...string) []request {
 	c.rounds++
 	view := c.view(all)
@@ -152,8 +152,8 @@ func (c *core) announce(kind string, p *Promise) []request {
 	return out
 }
 
-// inquire asks the other founders of the promised bootstrap for its outcome, at their current
-// addresses.
+// inquire returns requests that ask for the outcome of the bootstrap that this node promised to join. The
+// requests go to the other founders, at their current addresses.
 func (c *core) inquire(view []Candidate) []request {
 	p := c.me.Promise
 	c.waiting = fmt.Sprintf("the decision of the coordinator, raft ID %x", p.Coordinator)
@@ -177,7 +177,7 @@ func (c *core) inquire(view []Candidate) []request {
 	return out
 }
 
-// maxAsks limits how many formed nodes are queried. One response is enough.
+// maxAsks limits how many members of an existing cluster are queried. One response is enough.
 const maxAsks = 3
 
 func (c *core) askFormed(view []Candidate) []request {
@@ -254,8 +254,8 @@ func (c *core) learn(q, r *message) []request {
 	case r.Kind == formedKind && r.ClusterID == p.ClusterID:
 		c.become(p.ClusterID, p.Shards, p.Voters, false)
 	case r.Kind == formedKind:
-		// A founder of the promised bootstrap belongs to another cluster. It was either released
-		// from our bootstrap or never promised it, so ours cannot commit.
+		// The responder is a founder of our bootstrap but belongs to another cluster. It either never
+		// promised to join our bootstrap or was released from it, so our bootstrap cannot commit.
 		if c.promiseTo(nil) {
 			return c.join(r)
 		}
@@ -266,7 +266,8 @@ func (c *core) learn(q, r *message) []request {
 	return nil
 }
 
-// join makes this node a gateway to an existing cluster, unless it has a promise or a ballot.
+// join makes this node a gateway to an existing cluster, unless it has promised to join a bootstrap or is
+// coordinating one.
 func (c *core) join(r *message) []request {
 	if r.Kind != formedKind || c.me.Promise != nil || c.ballot != nil || r.ClusterID.IsZero() || len(r.Voters) == 0 || r.Shards == 0 {
 		return nil

@@ -31,7 +31,7 @@ type Clock struct {
 		peers  map[uint64][2]int64 // each peer's latest and previous offset from Steady
 		own    int64               // accepted offset of the local wall clock
 		shows  int64               // observed offset of the local wall clock
-		since  time.Time           // when shows last changed
+		since  time.Time           // when the observed offset last changed
 		looked time.Time
 		told   int64  // skew that was last logged
 		leaps  []jump // oldest first
@@ -56,10 +56,10 @@ const (
 	Interval   = 10 * time.Second // interval between clock notifications to peers
 	settleTime = 30 * time.Second // how long a wall clock change must persist
 	clockSlack = 50               // changes up to this many ms are ignored
-	maxJumps   = 64               // leaps retained; a machine that is suspended nightly adds one a day
+	maxJumps   = 64               // jumps retained; a machine that is suspended nightly adds one a day
 )
 
-// New returns a Clock that follows the wall clock own until it receives readings from peers.
+// New returns a Clock that follows the given local wall clock until it receives readings from peers.
 func New(own func() time.Time) *Clock { return newClockOf(own, monotonic(own)) }
 
 func newClockOf(own, steady func() time.Time) *Clock {
@@ -69,8 +69,8 @@ func newClockOf(own, steady func() time.Time) *Clock {
 	return c
 }
 
-// monotonic returns a monotonic clock that starts at own's current time. If own does not advance, it
-// is a manual test clock and is returned unchanged.
+// monotonic returns a monotonic clock that starts at the given wall clock's current time. A wall clock that
+// does not advance is assumed to be a manual test clock and is returned unchanged.
 func monotonic(own func() time.Time) func() time.Time {
 	origin := time.Now()
 	for first := own(); own().Equal(first); {
@@ -129,7 +129,7 @@ func (c *Clock) Check() (news changes) {
 	own := c.own()
 	now := c.Steady()
 	if now.Sub(before) > clockSlack*time.Millisecond/2 {
-		return news // descheduled between the readings
+		return news // the goroutine was descheduled between the two readings
 	}
 	shows := own.UnixMilli() - now.UnixMilli()
 	set := shows - c.mu.shows
@@ -146,7 +146,7 @@ func (c *Clock) Check() (news changes) {
 	return news
 }
 
-// updateOffset moves Ahead to the median offset. passed is the time since the last Check. The
+// updateOffset moves Ahead to the median offset. The parameter passed is the time since the last Check. The
 // caller must hold mu.
 func (c *Clock) updateOffset(passed time.Duration) (news changes) {
 	all := []int64{c.mu.own}
@@ -182,7 +182,7 @@ func (c *Clock) updateOffset(passed time.Duration) (news changes) {
 // near reports whether two offsets differ by less than Tolerance.
 func near(a, b int64) bool { return max(a-b, b-a) < Tolerance }
 
-// recordJump records a leap before Ahead increases. The caller must hold mu.
+// recordJump records a forward jump. Call it before increasing Ahead, with mu held.
 func (c *Clock) recordJump(was int64) {
 	l := c.mu.leaps
 	if len(l) == maxJumps { // merge the two oldest

@@ -37,11 +37,11 @@ func Parse(s string) (c Cutoff, ok bool) {
 	return c, true
 }
 
-// Request is what a server knows about the age of a request. All fields are optional.
+// Request holds the information from which a server determines a request's cutoff. All fields are optional.
 type Request struct {
-	Cutoff string // read by the sender before it sent the first copy
-	Key    string // idempotency key, shared by all copies
-	Epoch  uint64 // the only reservation epoch, or leader's term, that may end
+	Cutoff string // cutoff that the sender fetched before its first attempt
+	Key    string // idempotency key, shared by all attempts
+	Epoch  uint64 // if set, the request affects only this reservation epoch or leader term
 	// Abandoned reports whether the sender has stopped waiting. It may block briefly.
 	Abandoned func() bool
 }

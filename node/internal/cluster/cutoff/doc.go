@@ -1,7 +1,7 @@
-// Package cutoff describes what a release, a resignation or a deregistration may end.
+// Package cutoff limits the effect of a delayed release, resignation or deregistration request.
 //
-// Such a request can arrive after its sender has given up on it and acquired the same
-// thing again. Its cutoff is a log index for each shard, read while the sender was still
-// waiting; the ledger ends nothing that was requested after it. Servers put what they know
-// about a request into its context, and route.Router.Cutoff derives the cutoff from that.
+// Such a request can arrive after its sender has timed out and acquired the same resource again. The
+// request's cutoff is one log index per shard, read while the sender was still waiting. The ledger does not
+// let the request affect anything acquired after that index. Servers store a [Request] in the context, and
+// route.Router.Cutoff derives the cutoff from it.
 package cutoff

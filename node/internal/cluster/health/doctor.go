@@ -135,9 +135,9 @@ func checkCoordination(c *api.Cluster, add route.AddCheck) {
 	add(5, api.CheckDeadLetters, "ok", "", "none")
 }
 
-// Time limits of the doctor's audit log check; a full verification has none. Callers that accept
-// stale results, such as the console, poll constantly. For them the check is shorter and its result
-// is cached.
+// These constants limit the time of the doctor's audit log check; a full verification has no limit. Callers
+// that accept stale results, such as the console, poll constantly, so they get a shorter check and a cached
+// result.
 const (
 	doctorLedgerTime = 2 * time.Second
 	staleLedgerTime  = 100 * time.Millisecond
@@ -179,7 +179,7 @@ func (g *ledgerCheckCache) last() (v api.LedgerVerification, cut, ok bool) {
 	return g.v, g.cut, time.Now().Before(g.until)
 }
 
-// keep caches a result. A failure expires sooner, because damage is repaired quickly.
+// keep caches a result. A failed check is cached for only a minute, so that a repair shows up quickly.
 func (g *ledgerCheckCache) keep(v api.LedgerVerification, cut bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -14,12 +14,12 @@ const (
 	NamedTargets = 8 // per action; further targets are labelled action:*
 )
 
-// capabilityLabels holds the capabilities that have their own metric label: the first ones that this process
-// saw.
+// capabilityLabels holds the capabilities that have their own metric label. Labels go to the first
+// capabilities that this process sees.
 type capabilityLabels struct {
 	mu struct {
 		sync.Mutex
-		targets map[string]map[string]bool // by action
+		targets map[string]map[string]bool // labelled targets of each action
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Health"}
 
-// reporter also answers before the node has joined a cluster. The node implements it.
+// reporter is implemented by the node, so that these operations work before the node has joined a cluster.
 type reporter interface {
 	Cluster(ctx context.Context) (api.Cluster, error)
 	Doctor(ctx context.Context) (api.Doctor, error)

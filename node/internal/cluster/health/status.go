@@ -52,8 +52,8 @@ func (c *stateCounts) add(t *ledger.Tasks) {
 	}
 }
 
-// overlay moves tasks with an in-memory lease from ready to the state that the task API reports.
-// The lease counts are read separately and may be cached, so no more tasks move than are ready.
+// overlay recounts tasks that have an in-memory lease as assigned or running instead of ready, as the task
+// API does. The lease counts may be out of date, so overlay never subtracts more tasks than are ready.
 func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 	move := func(to ledger.State, tasks int) {
 		k := min(uint64(tasks), c[ledger.StateReady])

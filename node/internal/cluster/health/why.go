@@ -273,7 +273,7 @@ func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledge
 // maxWhyDetails limits the agents that are listed individually.
 const maxWhyDetails = 16
 
-// able reports whether caps match a capability, using the scheduler's rules.
+// able reports whether any of caps matches the given capability, using the scheduler's rules.
 func able(caps []ledger.CapabilitySpec, capability string) bool {
 	for _, c := range caps {
 		if sched.Matches([]string{c.Action + ":" + c.Target}, capability) {

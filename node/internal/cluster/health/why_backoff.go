@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// whyBackoff names the agents that could take a ready task but back off from it.
+// whyBackoff lists the agents that could take a ready task but are currently backing off.
 func (n *Health) whyBackoff(ctx context.Context, w *api.Why, capability string) {
 	var capable []string
 	n.Control.View(func(c *ledger.Control) {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// whyUnknown explains how an effect became unknown and which evidence it waits for.
+// whyUnknown explains why the outcome of a task's side effect is unknown, and which evidence would resolve it.
 func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id ledger.TaskID) {
 	x := new(ledger.Txn)
 	if m := n.TaskShard(id.Shard()); m != nil {

@@ -17,8 +17,8 @@ import (
 // maxWildcardsListed limits the settings named in one check.
 const maxWildcardsListed = 10
 
-// checkWildcards reports stored settings in which * has no effect, and those in which it had none
-// in earlier releases. The latter are valid, so they cause no warning.
+// checkWildcards warns about stored settings that contain a * where wildcards are not supported. It also
+// lists, without a warning, settings whose * is a wildcard now but was a literal in earlier releases.
 func (n *Health) checkWildcards(add route.AddCheck) {
 	var changed, literal []string
 	var packs []ledger.Pack

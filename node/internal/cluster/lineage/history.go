@@ -15,7 +15,7 @@ const MaxRestores = 32
 // Restore is the point at which a cluster diverged from its source.
 type Restore struct {
 	Suffix string   `json:"suffix"`
-	Last   []uint64 `json:"last"` // by shard: the last log index taken from the source
+	Last   []uint64 `json:"last"` // for each shard, the last log index taken from the source
 }
 
 // History lists the restores that led to a cluster, oldest first.
@@ -35,14 +35,14 @@ func Read(c *ledger.Control) (h History, err error) {
 func (h History) Extend(clusterID [16]byte, last []uint64) (*ledger.DocumentPut, error) {
 	h = append(slices.Clone(h), Restore{"-" + hex.EncodeToString(clusterID[:8]), last})
 	if len(h) > MaxRestores {
-		h = slices.Delete(h, 1, 2) // the first entry marks the end of IDs without a suffix
+		h = slices.Delete(h, 1, 2) // keep the first entry, which marks where event IDs start to have a suffix
 	}
 	text, err := json.Marshal(h)
 	return &ledger.DocumentPut{Name: ledger.ClassRestore + "/history", Text: text}, err
 }
 
-// Suffix identifies the cluster that wrote a log entry. It is empty for the original
-// cluster. An event that is delivered again after a restore therefore keeps its ID.
+// Suffix returns the event ID suffix of the cluster that wrote a log entry, or "" for the original cluster.
+// Because the suffix depends on the writer, an event that is redelivered after a restore keeps its ID.
 func (h History) Suffix(shard uint32, index uint64) string {
 	for _, r := range slices.Backward(h) {
 		if int(shard) >= len(r.Last) || index > r.Last[shard] {

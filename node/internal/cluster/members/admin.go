@@ -24,14 +24,14 @@ import (
 const (
 	adminInterval = 200 * time.Millisecond
 	HealthyFor    = 5 * time.Second // a learner is promoted after it has kept up this long
-	sweepEvery    = 10              // passes per sweep; when idle, the other passes are skipped
+	sweepEvery    = 10              // sweep runs once in this many passes; an idle administrator skips the passes in between
 	stepTimeout   = 3 * time.Second
 )
 
 // administrator is the state of adminLoop. No other goroutine accesses it.
 type administrator struct {
-	caughtUpSince map[replicaKey]time.Time // since when each learner has been caught up
-	downSince     map[uint64]time.Time     // since when each member has been unreachable
+	caughtUpSince map[replicaKey]time.Time // time at which each learner caught up
+	downSince     map[uint64]time.Time     // time at which each member became unreachable
 	passes        int
 	// idle records that the last pass found every replica in place. Most passes are then skipped
 	// until members or placements change.
@@ -119,8 +119,8 @@ func (n *Members) administer() {
 	n.admin.idle = settled && !slices.ContainsFunc(members, moving)
 }
 
-// noteHosts counts each member's task shard replicas and control shard vote, for the node list. The
-// counts are unknown unless every shard's leader has responded.
+// noteHosts counts each member's task shard replicas, plus one if it votes in the control shard. The node
+// list shows these counts. They are unknown unless every shard's leader has responded.
 func (n *Members) noteHosts(members []ledger.Member, views []shardView) {
 	hosts := map[uint64]int{}
 	for i := range views {
@@ -187,7 +187,7 @@ func (n *Members) changeHere(ctx context.Context, q changeRequest) (struct{}, er
 	return struct{}{}, err
 }
 
-// step moves one shard toward its placement, and reports whether it was out of place.
+// step makes one change that moves a shard toward its placement. It reports whether the two differed.
 func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	n.admin.trackLearners(shard, v, n.Cfg.Now())
 	has := func(id uint64) bool { return slices.Contains(v.Voters, id) || slices.Contains(v.Learners, id) }
@@ -198,7 +198,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		case id == n.ID.RaftID || n.Peers.Up(id):
 			n.addReplica(shard, id)
 			return true
-		default: // unreachable: continue with the others
+		default: // this node is unreachable; continue with the other nodes
 			waiting = waiting || slices.Contains(p.Voters, id)
 		}
 	}
@@ -218,7 +218,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	for _, id := range v.Voters {
 		switch {
 		case slices.Contains(p.Voters, id):
-		case id == v.Leader: // its balanceLoop transfers leadership first
+		case id == v.Leader: // the leader's balanceLoop must transfer leadership first
 			return true
 		default:
 			n.changeMember(shard, raftstore.Remove, id)
@@ -234,7 +234,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	return false
 }
 
-// trackLearners records since when each learner has been caught up.
+// trackLearners records the time at which each learner caught up.
 func (a *administrator) trackLearners(shard uint32, v *shardView, now time.Time) {
 	for _, id := range v.Learners {
 		k := replicaKey{shard, id}
@@ -372,8 +372,8 @@ func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, 
 	}
 }
 
-// retire completes a node's removal, unless the removal was cancelled. If the node is up, retire
-// asks it to stop, but does not wait for that.
+// retire completes a node's removal, unless the removal was cancelled. If the node is up, retire asks it to
+// stop, but does not wait until it has stopped.
 func (n *Members) retire(m ledger.Member) {
 	if m.RaftID == n.ID.RaftID {
 		return // a later leader of the control shard retires this node

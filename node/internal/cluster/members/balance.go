@@ -12,11 +12,11 @@ import (
 // Timings of balanceLoop.
 const (
 	balanceInterval = 500 * time.Millisecond
-	balanceTurns    = 6 // iterations between checks of a leader that keeps its replica
+	balanceTurns    = 6 // a leader that keeps its replica is rebalanced only once in this many iterations
 )
 
-// balanceLoop transfers leadership to each shard's preferred node, so that leaders are spread
-// evenly. A leader that is about to lose its replica transfers in the next iteration.
+// balanceLoop transfers leadership to each shard's preferred node, so that leaders are spread evenly. A
+// leader that is about to lose its replica gives up leadership in the very next iteration.
 func (n *Members) balanceLoop() {
 	turn := 0
 	n.Every(balanceInterval, func() {
@@ -34,8 +34,8 @@ func (n *Members) balanceLoop() {
 	})
 }
 
-// transferLead transfers a shard's leadership to the first node in to that is a caught-up voter. It
-// does nothing if this node comes first.
+// transferLead transfers a shard's leadership to the first of the given nodes that is a caught-up voter. It
+// does nothing if this node comes earlier in the list.
 func (n *Members) transferLead(s *raftstore.ShardStatus, to []uint64) {
 	for _, id := range to {
 		if id == n.ID.RaftID {

@@ -29,12 +29,12 @@ type replicaOf struct {
 
 type lagging struct {
 	match uint64
-	since time.Time // when match last changed
+	since time.Time // when the follower's matched log index last changed
 }
 
 const (
 	laggardInterval = 5 * time.Second
-	stuckAfter      = time.Minute // excludes replicas that are receiving a snapshot
+	stuckAfter      = time.Minute // long enough not to report a replica that is receiving a snapshot
 )
 
 // laggardLoop periodically records the progress of lagging followers.

@@ -40,9 +40,9 @@ func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
 	}
 }
 
-// askRemoved asks the other nodes whether this one was removed while it was down, and stops it if
-// so. It would not find out otherwise, because they no longer connect to it. One response is
-// enough, since removal is permanent and raft IDs are never reused.
+// askRemoved asks the other nodes whether this node was removed while it was down, and stops this node if so.
+// A removed node must ask, because the others no longer connect to it. One response is enough, since removal
+// is permanent and raft IDs are never reused.
 func (n *Members) askRemoved() {
 	ctx, cancel := context.WithTimeout(n.Ctx, JoinTimeout)
 	defer cancel()

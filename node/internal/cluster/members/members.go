@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// The operations in this file change cluster membership. The administrator then moves the replicas.
+// The operations in this file change cluster membership. The loop in admin.go then moves the replicas.
 
 // nodesRequest is a membership operation. It runs on the control shard's leader, because only the
 // leader knows the learners' progress.
@@ -198,9 +198,9 @@ func (n *Members) joinHere(ctx context.Context, j api.JoinRequest) (nodesRespons
 	return a, nil
 }
 
-// asInvited returns the peer address from a joining node's admission if it is equivalent to the
-// node's own, and the node's own otherwise. An admission may use a host name, while nodes report IP
-// addresses.
+// asInvited returns the peer address to register for a joining node. It prefers the address given when the
+// node was admitted, which may be a host name, if that resolves to the IP address that the node reports.
+// Otherwise it returns the reported address.
 func (n *Members) asInvited(ctx context.Context, j api.JoinRequest) string {
 	told := j.PeerAddr
 	n.Control.View(func(c *ledger.Control) {

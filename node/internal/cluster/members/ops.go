@@ -10,7 +10,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Nodes"}
 
-// nodeDirectory adds the node's own knowledge to the responses. The node implements it.
+// nodeDirectory is implemented by the node, which adds information that Members lacks to the responses.
 type nodeDirectory interface {
 	Nodes(ctx context.Context) (api.NodeList, error)
 	Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error)

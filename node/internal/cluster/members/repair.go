@@ -17,9 +17,9 @@ func moving(m ledger.Member) bool {
 	return m.State == ledger.MemberJoining || m.State == ledger.MemberDraining || m.State == ledger.MemberRemoving
 }
 
-// repairLostNodes moves the replicas of members that have been unreachable for Config.RepairAfter,
-// if enough nodes remain. A member that returns gets replicas again; see promoteJoined. A member in
-// maintenance keeps its replicas.
+// repairLostNodes moves the replicas of members that have been unreachable for Config.RepairAfter, if enough
+// nodes remain. A member that comes back gets replicas again; see promoteJoined. A member in maintenance
+// keeps its replicas.
 func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
 	if n.Cfg.RepairAfter < 0 || n.FormatOf(spec.ControlShard) < ledger.Format2 {
 		return

@@ -40,8 +40,8 @@ func (n *Members) leadsLoop() {
 	}
 }
 
-// followPeers connects to members and disconnects from removed nodes. known holds the addresses
-// that it set before, because setting one resets the redial backoff.
+// followPeers connects to members and disconnects from removed nodes. The map known holds the addresses from
+// earlier calls. Unchanged addresses are skipped, because SetPeer resets the redial backoff.
 func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
 	for _, x := range n.Others() {
 		if known[x.RaftID] != x {

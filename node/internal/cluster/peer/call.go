@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// call is a pending Call. The goroutine that removes it from the table sends to done exactly once,
-// so calls can be pooled.
+// call is a pending Call. Only the goroutine that removes it from the callTable sends on its done channel,
+// exactly once, so the struct can be pooled.
 type call struct {
 	done chan callResult // capacity 1
 }
@@ -17,7 +17,7 @@ type call struct {
 type callResult struct {
 	status uint8
 	broken bool   // the connection closed
-	taken  uint64 // if broken, the total bytes dequeued by the writer
+	taken  uint64 // if the connection closed, the total bytes that the writer had dequeued
 	body   []byte
 }
 
@@ -123,7 +123,7 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 	callPool.Put(w)
 	switch {
 	case a.broken && start >= a.taken:
-		return nil, ErrPeerDown // never left the queue
+		return nil, ErrPeerDown // the request never left the send queue
 	case a.broken:
 		return nil, ErrCallLost
 	case a.status == statusOK:

@@ -23,14 +23,14 @@ type conn struct {
 	peer          *remote
 	h             Handler
 	nc            *countingConn
-	fr            *frameReader // owned by read
+	fr            *frameReader // used only by the read goroutine
 	out           *outbox
 	compressAbove int
 	ctx           context.Context // parent context of inbound requests
 	cancel        context.CancelFunc
-	rtt           atomic.Int64  // nanoseconds; stored by read
-	sent          atomic.Uint64 // stored by write
-	inflight      atomic.Int64  // running requests; incremented by read, decremented by each request
+	rtt           atomic.Int64  // round-trip time in nanoseconds; stored by the read goroutine
+	sent          atomic.Uint64 // bytes sent; stored by the write goroutine
+	inflight      atomic.Int64  // running requests; the read goroutine increments it, and each request decrements it
 	done          chan struct{} // closed after teardown and PeerDown
 
 	calls   callTable

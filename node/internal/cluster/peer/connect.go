@@ -54,7 +54,7 @@ func (t *Transport) verifyIdentity(nc *countingConn, h *hello) *RefusedError {
 	return nil
 }
 
-// hello returns this node's hello for a connection to the raft ID wanted.
+// hello returns this node's handshake message for a connection to the peer with the given raft ID.
 func (t *Transport) hello(purpose uint8, wanted uint64) hello {
 	self, _, _ := t.self()
 	return hello{version: protocolVersion, purpose: purpose, clusterID: self.ClusterID, raftID: self.RaftID, wanted: wanted,
@@ -105,7 +105,7 @@ const acceptPause = 50 * time.Millisecond
 // noTLSReason is the rejection reason for a node that does not use TLS.
 const noTLSReason = "the node does not use TLS, so it probably has no cluster key; start all nodes with the same cluster key"
 
-// accepted performs the server side of the handshake and serves the connection.
+// accepted handles an inbound connection: it performs the server side of the handshake, then serves it.
 func (t *Transport) accepted(nc *countingConn) {
 	var h hello
 	var fr *frameReader
@@ -132,8 +132,8 @@ func (t *Transport) accepted(nc *countingConn) {
 	}
 }
 
-// serverHandshake reads a hello and accepts or rejects it. If ok is true for a snapshot or bootstrap
-// connection, the caller must release an aux slot.
+// serverHandshake reads a hello and accepts or rejects it. If it accepts a snapshot or bootstrap connection,
+// the caller must release a slot of the semaphore t.aux afterwards.
 func (t *Transport) serverHandshake(nc *countingConn) (h hello, fr *frameReader, ok bool) {
 	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
 	fr = newFrameReader(nc, maxHelloBytes)

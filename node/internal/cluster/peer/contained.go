@@ -10,7 +10,7 @@ import (
 // A panic in a handler fails one request or drops one notification. Panics while handling raft
 // messages and snapshots are not recovered here, because they affect replica state.
 
-// handleRequest reports a panic as a lost call, since the handler may have changed something.
+// handleRequest calls the handler. It reports a panic as ErrCallLost, because the request may have had an effect.
 func (c *conn) handleRequest(ctx context.Context, method uint8, body []byte) (out []byte, err error) {
 	if p := contain.Run(c.t.cfg.Logger, "peer request", func() { out, err = c.h.Request(ctx, c.peer.id, method, body) }); p != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCallLost, p)

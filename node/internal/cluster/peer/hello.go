@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// magic is the first four bytes that a dialer sends. It identifies clients of other protocols
-// before any frame is parsed.
+// magic is the first four bytes that a dialer sends. It lets the acceptor reject clients of other protocols
+// before it parses any frame.
 const magic = "QRT1"
 
-// protocolVersion covers everything after the hello's first field.
+// protocolVersion is the first field of a hello. It determines the format of everything after that field.
 const protocolVersion = 1
 
 // Connection types.

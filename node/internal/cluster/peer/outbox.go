@@ -41,10 +41,10 @@ var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 type lane uint8
 
 const (
-	laneCall  lane = iota // half of the limit; rejected when full
-	laneRaft              // the whole limit; rejected when full
-	laneHeld              // like laneRaft, but held until flush or a frame on another lane
-	laneReply             // the whole limit; blocks when full
+	laneCall  lane = iota // may fill half of the queue; rejected when full
+	laneRaft              // may fill the whole queue; rejected when full
+	laneHeld              // like laneRaft, but not sent until flush is called or another lane sends a frame
+	laneReply             // may fill the whole queue; blocks when full
 )
 
 func newOutbox(limit int) *outbox {
@@ -53,9 +53,9 @@ func newOutbox(limit int) *outbox {
 	return o
 }
 
-// put queues a frame and returns the stream offset of its first byte. If the connection breaks,
-// comparing start with the result of close shows whether the frame may have been sent. put returns
-// ErrPeerDown if the outbox is closed and ErrOverloaded if it is full.
+// put queues a frame and returns the stream offset of its first byte. If the connection breaks, the caller
+// can compare that offset with the result of outbox.close to learn whether the frame may have been sent. put
+// returns ErrPeerDown if the outbox is closed and ErrOverloaded if it is full.
 func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err error) {
 	body, flags := f.body, uint8(0)
 	if compressAbove > 0 && len(body) > compressAbove {
@@ -134,8 +134,8 @@ func (o *outbox) fits(l lane, n int) bool {
 	return total <= o.limit
 }
 
-// take recycles the written chunk done, then waits for the oldest queued chunk and returns it. It
-// returns nil if the outbox is closed. Only the writer may call it.
+// take recycles the chunk that the writer has just sent, then waits for the oldest queued chunk and returns
+// it. It returns nil if the outbox is closed. Only the writer may call it.
 func (o *outbox) take(done *chunk) *chunk {
 	for {
 		o.mu.Lock()

@@ -10,7 +10,7 @@ import (
 // layer is the Agent OSI layer reported in this package's errors and logs.
 const layer = "L5"
 
-// checkHello validates a peer's hello and returns nil if it is acceptable. dialled is true for
+// checkHello validates a peer's hello and returns nil if it is acceptable. The parameter dialled is true for
 // outbound connections.
 func (t *Transport) checkHello(h *hello, dialled bool) *RefusedError {
 	self, _, open := t.self()

@@ -21,10 +21,10 @@ type remote struct {
 
 	mu struct {
 		sync.Mutex
-		nodeID, addr          string    // addr is the one of addrs that is dialled next
-		addrs                 [2]string // by source
+		nodeID, addr          string    // addr is the element of addrs to dial next
+		addrs                 [2]string // indexed by source
 		dialing               bool
-		incarnation           uint64 // highest seen
+		incarnation           uint64 // highest incarnation seen from this peer
 		since                 time.Time
 		sent, received        uint64 // totals of closed connections
 		lastRefusal, lastFail string
@@ -38,8 +38,8 @@ func newRemote(ctx context.Context, id uint64) *remote {
 	return r
 }
 
-// source is where a peer's address came from. Either source can be the outdated one: the registry
-// cannot change without a quorum, and gossip is slow to forget a previous address.
+// source says whether a peer's address came from the member registry or from gossip. Either can be outdated:
+// the registry cannot change without a quorum, and gossip is slow to forget a previous address.
 type source int
 
 const (

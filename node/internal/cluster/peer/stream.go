@@ -46,7 +46,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 		err = w.end()
 	}
 	if err != nil && w.err == nil {
-		_ = nc.Close() // write itself failed; without an end frame the receiver discards the stream
+		_ = nc.Close() // the write callback failed; without an end frame the receiver discards the stream
 		<-verdict
 		return fmt.Errorf("peer: snapshot: %w", err)
 	}
@@ -85,8 +85,8 @@ type chunkWriter struct {
 	out        []byte
 	total      uint64
 	crc        uint32
-	err        error       // sticky connection error
-	gotVerdict atomic.Bool // the verdict arrived; stored before the write deadline is expired, loaded after it is extended
+	err        error       // first connection error; later writes return it too
+	gotVerdict atomic.Bool // set on the receiver's reply, before the write deadline is expired; send checks it after extending the deadline
 }
 
 func (w *chunkWriter) Write(b []byte) (int, error) {
@@ -141,7 +141,7 @@ type chunkReader struct {
 	rest  []byte
 	total uint64
 	crc   uint32
-	err   error // sticky
+	err   error // first error; later reads return it too
 }
 
 func (r *chunkReader) Read(b []byte) (int, error) {

@@ -121,8 +121,8 @@ func (t *Transport) SetPeer(id uint64, nodeID, addr string) {
 	t.setPeer(fromRegistry, id, nodeID, addr)
 }
 
-// HintPeer is like SetPeer for an address from gossip. If the two addresses differ, they are dialled
-// in turn.
+// HintPeer is like SetPeer for an address learned from gossip. If that address differs from the one given to
+// SetPeer, the dialer alternates between the two.
 func (t *Transport) HintPeer(id uint64, nodeID, addr string) { t.setPeer(fromGossip, id, nodeID, addr) }
 
 func (t *Transport) setPeer(from source, id uint64, nodeID, addr string) {

@@ -150,8 +150,8 @@ func appendFrame(dst []byte, f *frame) []byte {
 
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// compress returns body as an s2 block in buf when that is at least an eighth
-// smaller; otherwise body itself.
+// compress encodes body as an s2 block in buf. It returns the block if that saves at least an eighth of the
+// size, and the unchanged body otherwise.
 func compress(buf *[]byte, body []byte) (out []byte, flags uint8) {
 	if n := s2.MaxEncodedLen(len(body)); n < 0 {
 		return body, 0
@@ -219,8 +219,8 @@ func (fr *frameReader) next(f *frame) error {
 	return err
 }
 
-// payload reads size bytes. Compressed payloads use a reused buffer; others get a new one that the
-// handler will own.
+// payload reads size bytes. A compressed payload is read into a reused buffer. An uncompressed payload gets a
+// new buffer, which the handler will own.
 func (fr *frameReader) payload(size int, flags uint8) ([]byte, error) {
 	var b []byte
 	if flags&flagS2 != 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Expected revisions with a special meaning. Any other must equal the stored [Item.Revision].
+// Special values for the expected revision of a write. Any other value must equal the stored [Item.Revision].
 const (
 	Create = ledger.NoRevision  // the resource must not exist
 	Any    = ledger.AnyRevision // unconditional
@@ -33,7 +33,7 @@ func NewKind[T any](s *Store, name string) Kind[T] { return Kind[T]{s, name} }
 
 // Item is a stored resource.
 type Item[T any] struct {
-	Fleet     string // empty: cluster-wide
+	Fleet     string // empty for a cluster-wide resource
 	Name      string
 	Revision  uint64
 	Value     T
@@ -49,7 +49,7 @@ type Write[T any] struct {
 	Fleet, Name string
 	Expect      uint64 // Create, Any or the revision that was read
 	Value       T
-	Secret      []byte // empty: none
+	Secret      []byte // empty if the resource has no secret
 	KeepSecret  bool   // keep the stored secret; Secret must be empty
 }
 
@@ -93,7 +93,7 @@ func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
 	return nil
 }
 
-// Get returns one resource, or resource_not_found.
+// Get returns one resource, or the error resource_not_found.
 func (k Kind[T]) Get(ctx context.Context, fleet, name string) (Item[T], error) {
 	var x *ledger.Resource
 	if err := k.store.read(ctx, func(c *ledger.Control) { x = c.Resource(k.id(fleet, name)) }); err != nil {
@@ -105,8 +105,8 @@ func (k Kind[T]) Get(ctx context.Context, fleet, name string) (Item[T], error) {
 	return decode[T](x)
 }
 
-// List returns a fleet's resources, sorted by name. An empty fleet lists those of all fleets and
-// the cluster-wide ones, sorted by fleet first.
+// List returns a fleet's resources, sorted by name. If fleet is empty, List returns the resources of all
+// fleets and the cluster-wide ones, sorted by fleet and then by name.
 func (k Kind[T]) List(ctx context.Context, fleet string) ([]Item[T], error) {
 	var stored []*ledger.Resource
 	if err := k.store.read(ctx, func(c *ledger.Control) { stored = c.Resources(k.name) }); err != nil {
@@ -115,7 +115,7 @@ func (k Kind[T]) List(ctx context.Context, fleet string) ([]Item[T], error) {
 	return decodeAll[T](slices.DeleteFunc(stored, func(x *ledger.Resource) bool { return fleet != "" && x.Fleet != fleet }))
 }
 
-// Put stores a resource in the name of ctx's caller and returns its revision. It returns
+// Put stores a resource on behalf of the caller in ctx and returns its new revision. It returns the error
 // revision_conflict if the stored revision is not w.Expect.
 func (k Kind[T]) Put(ctx context.Context, w Write[T]) (revision uint64, err error) {
 	c := &ledger.ResourcePut{ResourceID: k.id(w.Fleet, w.Name), Expect: w.Expect, Request: k.store.r.Random(), KeepSecret: w.KeepSecret, By: api.CallerOf(ctx).Name}
@@ -134,7 +134,7 @@ func (k Kind[T]) Put(ctx context.Context, w Write[T]) (revision uint64, err erro
 	return k.store.write(ctx, c.ResourceID, c)
 }
 
-// Delete deletes a resource whose revision is expect, which may be Any.
+// Delete deletes a resource if its stored revision equals expect. Pass Any to skip that check.
 func (k Kind[T]) Delete(ctx context.Context, fleet, name string, expect uint64) error {
 	c := &ledger.ResourceDelete{ResourceID: k.id(fleet, name), Expect: expect, By: api.CallerOf(ctx).Name}
 	_, err := k.store.write(ctx, c.ResourceID, c)
@@ -160,8 +160,8 @@ func (s *Store) write(ctx context.Context, id ledger.ResourceID, c ledger.Comman
 	return o.Epoch, nil
 }
 
-// Secret decrypts an item's secret. It returns nil if the item has none. An item from before a
-// finished key rotation must be read again.
+// Secret decrypts an item's secret. It returns nil if the item has none. If a key rotation has finished since
+// the item was read, the caller must read the item again first.
 func (k Kind[T]) Secret(item Item[T]) ([]byte, error) {
 	if !item.HasSecret {
 		return nil, nil
@@ -169,9 +169,9 @@ func (k Kind[T]) Secret(item Item[T]) ([]byte, error) {
 	return k.store.decrypt(item.stored)
 }
 
-// Watch calls fn with all resources of the kind whenever they change in the local replica, and
-// when the replica is loaded. err reports resources that could not be decoded and are left out: a
-// kind that restricts access must then fail closed. See [route.ControlMachine.Watch] for the rules.
+// Watch calls fn with all resources of the kind whenever they change in the local replica, and when the
+// replica is loaded. Resources that cannot be decoded are omitted and reported in err; if the resources
+// restrict access, fn must then deny it. See [route.ControlMachine.Watch] for the rules that fn must follow.
 func (k Kind[T]) Watch(fn func(all []Item[T], err error)) {
 	var last []*ledger.Resource
 	called := false

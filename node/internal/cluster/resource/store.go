@@ -30,10 +30,10 @@ func (s *Store) Run() {
 	}
 }
 
-// purpose binds a ciphertext to its resource.
+// purpose returns the associated data that binds a ciphertext to its resource.
 func purpose(id ledger.ResourceID) string { return "resource\x00" + id.SecretName() }
 
-// encrypt returns the hash of the current cluster key and the ciphertext. The cluster must have a key.
+// encrypt encrypts a secret with the current cluster key, which must exist, and also returns the key's fingerprint.
 func (s *Store) encrypt(id ledger.ResourceID, secret []byte) (key string, sealed []byte) {
 	k := s.ring.Now().Keys[0]
 	return k.Authority(), k.Seal(secret, purpose(id))
@@ -51,7 +51,8 @@ func (s *Store) decrypt(x *ledger.Resource) ([]byte, error) {
 	return nil, problem.CredentialSealed.Errorf("cannot decrypt the secret of %s %.80q: it was encrypted with a different cluster key", x.ResourceID.Kind, x.ResourceID.Name)
 }
 
-// reencrypt runs only on the control leader. All members have a key before it becomes the current one.
+// reencrypt re-encrypts secrets that use an old cluster key. It runs only on the control shard's leader. All
+// members can decrypt the result, because they receive a key before it becomes the current one.
 func (s *Store) reencrypt() {
 	if leader, _ := s.r.Leaders.Of(spec.ControlShard); leader != s.r.ID.RaftID {
 		return

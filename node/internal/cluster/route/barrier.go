@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Read runs a read on the shard's leader, which applies a read barrier. A stale read is served from
-// the local replica, if there is one.
+// Read runs a read on the shard's leader, which applies a read barrier. If ctx allows stale reads and this
+// node has a replica, Read uses that replica instead.
 func Read[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	if api.IsStale(ctx) && n.Store.Reader(shard) != nil {
 		return local(ctx, q)
@@ -84,7 +84,7 @@ type ShardRequest struct {
 	Shard uint32 `json:"shard"`
 	From  uint64 `json:"from,omitempty"`
 	To    uint64 `json:"to,omitempty"`
-	// Barrier requests only the leader's read index.
+	// If Barrier is true, the response contains only the leader's read index.
 	Barrier bool `json:"barrier,omitempty"`
 }
 

@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Cutoff returns, for each shard, the log index that limits a destructive request: the request may
-// affect only objects created up to that index. subject identifies the target and scopes the
-// idempotency key. The cutoff is nil until the cluster has ledger format 3; the caller then
-// proposes an unconditional command.
+// Cutoff returns, for each shard, the log index that limits a destructive request: the request may affect
+// only objects created up to that index. The parameter subject identifies the request's target, so that
+// idempotency keys of different targets do not collide. The cutoff is nil until the cluster has ledger format
+// 3; the caller then proposes an unconditional command.
 func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (cutoff.Cutoff, error) {
 	r, supported := cutoff.Of(ctx), n.FormatOf(spec.ControlShard) >= ledger.Format3
 	if supported && r.Cutoff != "" {

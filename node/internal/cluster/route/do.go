@@ -24,8 +24,8 @@ type CommandResult struct {
 	Err     error
 }
 
-// Commit proposes one command and waits for it to be applied. If the ledger rejects it, Commit
-// returns the outcome together with the error that refused makes of it.
+// Commit proposes one command and waits for it to be applied. If the ledger rejects the command, Commit calls
+// the function refused to convert the outcome to an error, and returns both.
 func (n *Router) Commit(ctx context.Context, shard uint32, c ledger.Command, refused func(ledger.Outcome) *api.Error) (ledger.Outcome, error) {
 	a := n.Do(ctx, shard, []ledger.Command{c})[0]
 	switch {
@@ -89,8 +89,8 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	return answers
 }
 
-// Decide groups commands by shard, runs the groups concurrently and calls each with every result.
-// It skips nil commands.
+// Decide groups commands by shard and runs the groups concurrently. It passes every result to the callback
+// each. It skips nil commands.
 func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i int) uint32, each func(i int, a CommandResult)) {
 	of := func(idx []int) {
 		batch := make([]ledger.Command, len(idx))
@@ -130,7 +130,7 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 	wait.Wait()
 }
 
-// attempt sends commands to the shard's leader once. changed is closed on a leader change.
+// attempt sends commands to the shard's leader once. The returned channel is closed on a leader change.
 func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Command) (answers []CommandResult, changed <-chan struct{}) {
 	id, changed := n.Leaders.Of(shard)
 	switch id {
@@ -158,8 +158,8 @@ func failAll(count int, err error) []CommandResult {
 	return a
 }
 
-// Buffer sizing for a batch: the maximum estimated size of a command, and the headroom for
-// commands longer than the first.
+// These constants size the buffer for a batch. They are the upper bound on the estimated size of a command,
+// and the extra bytes reserved per command in case it is longer than the first.
 const (
 	CommandGuess = 1 << 10
 	CommandSpare = 16
@@ -244,7 +244,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 			raw = sealed.Bytes()
 		} else {
 			start := len(buf)
-			if buf = c.Append(buf); start == 0 { // assume that the others have a similar size
+			if buf = c.Append(buf); start == 0 { // assume that the other commands are about as long as the first
 				buf = slices.Grow(buf, (min(len(buf), CommandGuess)+CommandSpare)*(len(cmds)-1-i))
 			}
 			raw = buf[start:len(buf):len(buf)]
@@ -362,8 +362,8 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	return nil
 }
 
-// admitAgain re-evaluates the rules for an intent that is declared again, by key or ID, and might
-// now be allowed to proceed. It returns an error if the rules cannot be evaluated.
+// admitAgain re-evaluates the compliance rules when an existing intent, found by key or ID, is declared
+// again, because it might now be allowed to proceed. It returns an error if the rules cannot be evaluated.
 func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) error {
 	m := n.TaskShard(shard)
 	if m == nil {

@@ -91,8 +91,8 @@ func (n *Router) RaiseFormat(shard uint32) {
 	}
 }
 
-// commonFormat returns the newest format that a shard may use now. If that is not this
-// release's format, waits names the obstacle.
+// commonFormat returns the newest ledger format that a shard may use now. If that is older than this
+// release's format, the result waits describes the nodes or shard that hold up the upgrade.
 func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
 	var old []string
 	own, _ := n.formatsHere(n.Ctx, formatRequest{})
@@ -133,12 +133,12 @@ func (n *Router) Bootstrapping() bool {
 	return !n.founded.IsZero() && time.Since(n.founded) < formatWaitTimeout && n.FormatOf(spec.ControlShard) < ledger.FormatNow
 }
 
-// Upgraded is RequireFormat for ledger format 2. what names the requested feature.
+// Upgraded calls RequireFormat for ledger format 2. The last argument names the requested feature.
 func (n *Router) Upgraded(ctx context.Context, what string) error {
 	return n.RequireFormat(ctx, ledger.Format2, what)
 }
 
-// RequireFormat returns upgrade_not_finished, naming the feature, until every shard has the format.
+// RequireFormat returns the error upgrade_not_finished for the feature until every shard has the given format.
 func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string) error {
 	timeout := time.NewTimer(formatWaitTimeout)
 	defer timeout.Stop()

@@ -50,7 +50,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 			one = c.Append(one[:0])
 			raw = one
 		}
-		if i == 0 { // assume that the others have a similar size
+		if i == 0 { // assume that the other commands are about as long as the first
 			b = slices.Grow(b, min(len(cmds)*(len(raw)+forwardedHead), forwardedPrealloc))
 		} else if len(b)+len(raw) > forwardedBytes {
 			break
@@ -74,7 +74,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 	return answers, nil
 }
 
-// serveDo handles a forwarded batch whose admission may block.
+// serveDo handles a batch of commands forwarded by another node. It may block while it validates them.
 func (n *Router) serveDo(ctx context.Context, b []byte) []byte {
 	shard, cmds, err := decodeDo(b)
 	if err != nil {
@@ -108,8 +108,8 @@ func (w *forwarded) take(r raftstore.Result) {
 	}
 }
 
-// ForwardedNow is the non-blocking fast path of serveDo. It handles the common task and reservation
-// commands, whose admission never blocks. It returns false if the batch needs serveDo.
+// ForwardedNow is the non-blocking fast path of serveDo. It handles the common task and reservation commands,
+// which can be validated without blocking. It returns false if the batch needs serveDo.
 func (n *Router) ForwardedNow(b []byte, answer func(body []byte, err error)) bool {
 	shard, cmds, err := decodeDo(b)
 	if err != nil {

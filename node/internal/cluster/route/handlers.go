@@ -8,15 +8,15 @@ import (
 	"strconv"
 )
 
-// handler serves one RPC method. asked and answered are the JSON request and response types, or nil
-// for a binary method.
+// handler serves one RPC method. The fields asked and answered hold the JSON request and response types; they
+// are nil for a binary method.
 type handler struct {
 	run               func(ctx context.Context, from uint64, body []byte) ([]byte, error)
 	request, response reflect.Type
 }
 
-// Handle registers local as the handler of method m. The handler must check that this node is the
-// right recipient. Services call Handle before the node starts serving.
+// Handle registers the function local as the handler of method m. The handler must check that this node is
+// the right recipient. Services call Handle before the node starts serving.
 func Handle[Q, R any](n *Router, m Method, local func(context.Context, Q) (R, error)) {
 	n.handle(m, handler{func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return serve(ctx, body, local), nil },
 		reflect.TypeFor[Q](), reflect.TypeFor[R]()})

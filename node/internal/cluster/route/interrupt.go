@@ -5,8 +5,8 @@ import "github.com/quorate/quorate/ledger"
 // A task can be cancelled or time out while its lease exists only in the leader's memory. The audit
 // records must still name the lease holder.
 
-// Interrupting converts a Cancel or Timeout of such a task to an Interrupt that carries the lease.
-// It returns other commands unchanged.
+// Interrupting converts a Cancel or Timeout of a task with an in-memory lease to an Interrupt command that
+// carries the lease. It returns other commands unchanged.
 func (n *Router) Interrupting(shard uint32, c ledger.Command) ledger.Command {
 	var x *ledger.Interrupt
 	switch c := c.(type) {

@@ -12,8 +12,8 @@ type Leaderless struct {
 	Asked    time.Time // when this node last asked whether it was removed
 }
 
-// Check returns the shards that have just reached LeaderlessAfter without a leader, and the previously
-// reported shards that have a leader again.
+// Check returns two lists: the shards that have just been leaderless for LeaderlessAfter, and the shards from
+// an earlier such list that have a leader again.
 func (h *Leaderless) Check(now time.Time, shards uint32, leader func(uint32) uint64) (due, back []uint32) {
 	for shard := range shards {
 		began, ok := h.since[shard]

@@ -13,9 +13,9 @@ type leaders struct {
 	mu struct {
 		sync.Mutex
 		own     map[uint32]uint64 // leader according to the local replica; 0 if none
-		told    map[uint32]uint64 // leader according to peers; used when own is 0
-		terms   map[uint32]uint64 // terms of the entries in told
-		away    map[uint32]bool   // the local replica is not a member, so told takes precedence
+		told    map[uint32]uint64 // leader according to peers; used when the local replica knows none
+		terms   map[uint32]uint64 // raft term of each leader reported by peers
+		away    map[uint32]bool   // shards whose local replica is not a member; the peers' reports take precedence
 		changed chan struct{}
 		logged  map[uint32]uint64 // leader most recently logged
 	}
@@ -37,7 +37,7 @@ func (l *leaders) known(shard uint32) uint64 {
 	return own
 }
 
-// update runs change under the lock and wakes waiters if the shard's leader changed.
+// update calls the function change under the lock, and wakes waiters if the shard's leader changed.
 func (l *leaders) update(shard uint32, change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

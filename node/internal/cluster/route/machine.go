@@ -20,7 +20,7 @@ type TaskMachine struct {
 	LeaseTable  *lease.Table
 	Notify      func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
 	OutboxReady chan<- struct{}                           // signalled when cross-shard messages are pending
-	OnLead      func(shard uint32, term uint64)           // this node became leader; the lease table is not open yet
+	OnLead      func(shard uint32, term uint64)           // called when this node becomes leader, before the lease table opens
 	OnFollow    func(shard uint32, leader uint64)
 	Waits       prometheus.Observer // time that Apply waits for the lock
 	Reserved    Reserved
@@ -128,10 +128,9 @@ func (m *TaskMachine) lockToApply() {
 	m.Waits.Observe(time.Since(began).Seconds())
 }
 
-// Other goroutines poll the lock instead of queueing for it. An RWMutex hands ownership to a
-// sleeping waiter, which on a busy machine may not run for 10 to 50 ms and stalls Apply meanwhile.
-// A goroutine queues only after triesForLock failed attempts, so that overlapping readers cannot
-// starve it.
+// Goroutines other than the shard's poll Mu instead of queueing for it. An RWMutex hands ownership to a
+// sleeping waiter, which on a busy machine may not run for 10 to 50 ms and stalls Apply meanwhile. A
+// goroutine queues only after triesForLock failed attempts, so that overlapping readers cannot starve it.
 
 // lockLowPriority locks Mu for low-priority work.
 func (m *TaskMachine) lockLowPriority() {
@@ -166,21 +165,21 @@ func lockBackoff(n int) {
 
 const (
 	lockSpinTime  = 250 * time.Microsecond
-	readsForLock  = 1 << 15 // limit on clock reads; ends the spin in virtual time, which does not advance meanwhile
+	readsForLock  = 1 << 15 // maximum clock reads per spin; needed in tests, where virtual time stands still during a spin
 	yieldsForLock = 8
 	pauseForLock  = 50 * time.Microsecond
 	triesForLock  = 200 // at least 10 ms
 )
 
-// freezeStep is the number of tasks encoded or released per lock acquisition, about 60 µs of work.
-// Larger steps are more often preempted while holding the lock: at 512, a saturated node
-// occasionally stalls Apply for 20 to 50 ms.
+// freezeStep is the number of tasks that a checkpoint encodes or releases per lock acquisition, about 60 µs
+// of work. With larger steps, the goroutine is more often preempted while it holds the lock: at 512, a
+// saturated node occasionally stalls Apply for 20 to 50 ms.
 const freezeStep = 64
 
 func (m *TaskMachine) Freeze() raftstore.Changes {
 	m.lockToApply()
 	defer m.Mu.Unlock()
-	m.lent = nil // buffers that were never thawed may still be in use
+	m.lent = nil // do not reuse the buffers of an unfinished checkpoint, which may still be in use
 	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), More: m.freezeSome, Durable: m.thawSome}
 }
 
@@ -303,7 +302,7 @@ func (m *ControlMachine) Watch(table ledger.Table, fn func()) {
 	m.Mu.watches = append(m.Mu.watches, watch{table, fn, m.Mu.Control.Revision(table)})
 }
 
-// unlockAndNotify releases Mu and calls the watches whose tables changed, or all of them.
+// unlockAndNotify releases Mu and calls the Watch callbacks of changed tables, or every callback if all is true.
 func (m *ControlMachine) unlockAndNotify(all bool) {
 	var due []func()
 	for i := range m.Mu.watches {

@@ -18,7 +18,7 @@ const (
 	MethodWhy       Method = 11
 	MethodCosign    Method = 12
 	MethodPacks     Method = 13
-	MethodSteal     Method = 14 // request leases for an idle node's agents
+	MethodSteal     Method = 14 // request leases for the idle agents on the calling node
 	MethodRenewMany Method = 40
 
 	MethodBodies  Method = 60 // payloads of leased tasks, for a node without a replica
@@ -49,7 +49,7 @@ const (
 	MethodOutput  Method = 125 // store or delete a copy of a task's output
 	MethodOutputs Method = 126 // read stored task output
 
-	MethodFormats      Method = 130 // supported ledger format and formats of the shards led (format.go)
+	MethodFormats      Method = 130 // a node's newest supported ledger format, and those of the shards it leads (format.go)
 	MethodMatchesKey   Method = 131 // check that a request matches the task that has its idempotency key
 	MethodRelatedTasks Method = 135 // unfinished tasks of a session or parent
 
@@ -75,7 +75,7 @@ const (
 	MethodCredentials Method = 183
 	MethodBudgets     Method = 186
 	MethodCosts       Method = 187 // costs of proxied calls
-	MethodHeldTasks   Method = 185 // tasks held through a node, for access checks
+	MethodHeldTasks   Method = 185 // tasks leased by a node's agents, for access checks
 	MethodLogPosition Method = 184 // position of a shard's last record
 
 	MethodGates      Method = 188 // quality gates

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// CommitPins replicates leases of a shard that this node leads. A lease that has ended
-// meanwhile is not an error: ended counts those.
+// CommitPins writes in-memory leases to the raft log of a shard that this node leads. It returns the number
+// of leases that had already ended, which is not an error.
 func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Command) (ended int, err error) {
 	d := n.LeaseTable(shard)
 	for part := range slices.Chunk(pins, MaxForwarded) {
@@ -26,8 +26,8 @@ func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Com
 	return ended, err
 }
 
-// enablePins lets the lease table pin leases once the shard's format has pins. Call with the lock
-// held.
+// enablePins lets the lease table pin (replicate) leases once the shard's ledger format supports that. The
+// caller must hold Mu.
 func (m *TaskMachine) enablePins() {
 	if !m.LeaseTable.CanPin.Load() && m.Mu.Tasks.Format() >= ledger.Format3 {
 		m.LeaseTable.CanPin.Store(true)

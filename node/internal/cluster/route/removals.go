@@ -12,9 +12,8 @@ func removes(c ledger.Command) bool {
 	return false
 }
 
-// afterRetry adjusts the result of a command that was retried after err. If the earlier outcome is
-// unknown, a delete that finds nothing counts as successful, because the earlier attempt may have
-// been applied.
+// afterRetry adjusts the result of a command that was retried after err. If err left the outcome unknown, a
+// delete that finds nothing counts as successful, because the earlier attempt may have deleted the object.
 func (a CommandResult) afterRetry(err error, c ledger.Command) CommandResult {
 	if a.Err == nil && a.Outcome.Code == ledger.NotFound && !NotApplied(err) && removes(c) {
 		return CommandResult{Outcome: ledger.Outcome{Replayed: true}}

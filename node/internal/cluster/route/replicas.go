@@ -56,9 +56,9 @@ func (n *Router) LeaseTable(shard uint32) *lease.Table {
 	return (*n.Replicas.Of.Load())[shard].LeaseTable
 }
 
-// Registry calls see with the control state, unless that state belongs to another cluster. After a
-// restore, the replica describes the old cluster, whose nodes may still be running, until it
-// applies its first command.
+// Registry calls the function see with the control state, unless that state belongs to another cluster. That
+// happens after a restore: until the replica applies its first command, it describes the old cluster, whose
+// nodes may still be running.
 func (n *Router) Registry(see func(*ledger.Control)) {
 	n.Control.View(func(c *ledger.Control) {
 		if id := c.Cluster().ID; id == n.ID.ClusterID || id == ([16]byte{}) {

@@ -2,19 +2,19 @@ package route
 
 import "sync/atomic"
 
-// Reserved exposes a replica's reservation activity without locking its state. A shard without
-// reservations pays one comparison per log entry.
+// Reserved exposes a replica's reservation activity without locking its state. On a shard without
+// reservations, keeping it up to date costs one comparison per log entry.
 type Reserved struct {
 	Changed func(shard uint32) // called on the shard's goroutine after an entry changes reservations
-	News    Notifier           // signalled at the same time
+	News    Notifier           // signalled whenever Changed is called
 	Ends    atomic.Int64       // ledger time of the next expiry; 0 if none
 	OfTasks atomic.Int64       // number of reservations tied to a task's lifetime
 
 	seen uint64 // last value of the ledger's change counter; guarded by the machine's lock
 }
 
-// noteReserved updates Reserved and reports whether reservations changed since the last call.
-// restored forces the update after a snapshot restore. The caller must hold Mu.
+// noteReserved updates Reserved and reports whether reservations changed since the last call. Pass restored
+// after a snapshot restore to force the update. The caller must hold Mu.
 func (m *TaskMachine) noteReserved(restored bool) bool {
 	changes := m.Mu.Tasks.ReservationChanges()
 	if changes == m.Reserved.seen && !restored {

@@ -28,9 +28,9 @@ func WithCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) 
 	return context.WithTimeout(ctx, CallTimeout)
 }
 
-// OnLeader runs an idempotent operation on the shard's leader, by calling local or by RPC. It
-// follows leader changes and retries after lost responses until ctx is done. If no attempt
-// succeeds, the error indicates whether the operation may have been applied.
+// OnLeader runs an idempotent operation on the shard's leader: it calls the function local if this node
+// leads, and sends an RPC otherwise. It follows leader changes and retries after lost responses until ctx is
+// done. If no attempt succeeds, the error indicates whether the operation may have been applied.
 func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	r, lost, err := onLeader(ctx, n, shard, m, q, local)
 	if lost {
@@ -75,8 +75,8 @@ func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 	}
 }
 
-// Pause waits for a leader change or leaderPause. It returns false if ctx is done or the node is
-// stopping.
+// Pause waits until the leader changes or leaderPause has elapsed. It returns false if ctx is done or the
+// node is stopping.
 func (n *Router) Pause(ctx context.Context, changed <-chan struct{}) bool {
 	t := time.NewTimer(leaderPause)
 	defer t.Stop()

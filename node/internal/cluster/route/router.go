@@ -105,7 +105,7 @@ func (n *Router) AnnounceLeaderships() {
 	Wake(n.LeadershipChanged)
 }
 
-// Ticker returns a ticker aligned with [raftstore.Beat]. It blocks until the next beat.
+// Ticker blocks until the process's next periodic wake-up ([raftstore.Beat]) and returns a ticker started then.
 func (n *Router) Ticker(interval time.Duration) *time.Ticker {
 	t := time.NewTimer(raftstore.UntilBeat(time.Now(), n.ID.RaftID))
 	defer t.Stop()
