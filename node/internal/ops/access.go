@@ -22,8 +22,8 @@ type Rule struct {
 	checks []func(in reflect.Type) check
 }
 
-// check may reject or narrow the input that in points to. It runs only for callers that are
-// authenticated or restricted.
+// check is an access check, which may reject or narrow the operation's input, passed by pointer. It runs only
+// for callers that are authenticated or restricted to a fleet.
 type check func(ctx context.Context, t *Table, in any) error
 
 // ErrNoEffect is returned by a check to report success without running the operation.
@@ -32,16 +32,17 @@ var ErrNoEffect = errors.New("ops: the request has no effect")
 var (
 	// ClusterWide rejects callers restricted to one fleet.
 	ClusterWide = Rule{stated: true}
-	// ByHandler is for a handler that reads the caller's fleet and confines itself to it.
+	// ByHandler is the rule for an operation whose handler itself restricts access to the caller's fleet.
 	ByHandler = Rule{stated: true, fleets: true}
 )
 
-// InFleet defaults the field to the caller's fleet and rejects any other.
+// InFleet returns a rule that sets the field to the caller's fleet if it is empty, and rejects any other fleet.
 func InFleet(field string) Rule {
 	return ByHandler.onField(field, func(ctx context.Context, _ *Table, fleet *string) error { return ScopeFleet(ctx, fleet) })
 }
 
-// Of applies visible to the ID in the field. See [TaskVisible], [AgentVisible] and [Visible].
+// Of returns a rule that checks the ID in the field with the given function. See [TaskVisible],
+// [AgentVisible] and [Visible].
 func Of(field string, visible func(ctx context.Context, t *Table, id string) error) Rule {
 	return ByHandler.onField(field, func(ctx context.Context, t *Table, id *string) error { return visible(ctx, t, *id) })
 }
@@ -49,7 +50,7 @@ func Of(field string, visible func(ctx context.Context, t *Table, id string) err
 // OfTask requires that the task in the field belongs to the caller's fleet.
 func OfTask(field string) Rule { return Of(field, TaskVisible) }
 
-// Checked confines an operation to the caller's fleet with a function of its input.
+// Checked returns a rule that calls f on the input to confine an operation to the caller's fleet.
 func Checked[In any](f func(context.Context, *Table, *In) error) Rule {
 	return Rule{stated: true, fleets: true, checks: []func(reflect.Type) check{func(in reflect.Type) check {
 		if in != reflect.TypeFor[In]() {
@@ -59,12 +60,12 @@ func Checked[In any](f func(context.Context, *Table, *In) error) Rule {
 	}}}
 }
 
-// And adds the checks of other. The result is cluster-wide if either rule is.
+// And returns a rule with the checks of both rules. The result is cluster-wide if either rule is.
 func (r Rule) And(other Rule) Rule {
 	return Rule{r.stated && other.stated, r.fleets && other.fleets, slices.Concat(r.checks, other.checks)}
 }
 
-// As also requires that the caller may act as the agent in the field.
+// As returns a copy of the rule that also requires that the caller may act as the agent in the field.
 func (r Rule) As(field string) Rule {
 	return r.onField(field, func(ctx context.Context, _ *Table, agent *string) error { return CheckActAs(ctx, *agent) })
 }
@@ -92,8 +93,8 @@ func (r Rule) onField(path string, f func(context.Context, *Table, *string) erro
 	return r
 }
 
-// ScopeFleet defaults *fleet to the caller's fleet and rejects any other. It does nothing for an
-// unrestricted caller.
+// ScopeFleet sets *fleet to the caller's fleet if it is empty, and rejects any other fleet. It does nothing
+// for an unrestricted caller.
 func ScopeFleet(ctx context.Context, fleet *string) error {
 	mine := api.CallerOf(ctx).Fleet
 	if mine == "" || *fleet == mine {
@@ -132,8 +133,8 @@ func CheckPerson(ctx context.Context, person string) error {
 	return nil
 }
 
-// Visible returns an error unless the caller is unrestricted or fleetOf returns the caller's
-// fleet. An object of another fleet yields missing(id), as if it did not exist.
+// Visible returns an error unless the caller is unrestricted or fleetOf returns the caller's fleet. For an
+// object of another fleet, the error is missing(id), as if the object did not exist.
 func Visible[S any](ctx context.Context, t *Table, id string, missing func(id string) *api.Error, fleetOf func(S) (string, error)) error {
 	mine := api.CallerOf(ctx).Fleet
 	if mine == "" {
@@ -150,7 +151,7 @@ func Visible[S any](ctx context.Context, t *Table, id string, missing func(id st
 	return err
 }
 
-// directory looks up tasks and agents for the services that cannot import theirs.
+// directory looks up tasks and agents for the services that cannot import packages tasks and agents.
 type directory interface {
 	Task(ctx context.Context, id string, wait time.Duration) (api.Task, error)
 	Agent(ctx context.Context, id string) (api.Agent, error)
@@ -180,8 +181,8 @@ func AgentVisible(ctx context.Context, t *Table, id string) error {
 	})
 }
 
-// OwnsInbox returns an error unless the caller is authenticated as who, or who is an agent of the
-// caller's fleet that the caller may act as.
+// OwnsInbox returns an error unless the caller may read the named inbox. The caller must be authenticated
+// under that name, or the name must be an agent of the caller's fleet that the caller may act as.
 func OwnsInbox(ctx context.Context, t *Table, who string) error {
 	if c := api.CallerOf(ctx); c.Proven() && c.Name == who {
 		return nil

@@ -51,8 +51,8 @@ func WithWait[S, Out any](f func(S, context.Context, string, time.Duration) (Out
 	return func(s S, ctx context.Context, in Wait) (Out, error) { return f(s, ctx, in.ID, in.Wait) }
 }
 
-// Actor returns the name to record for a request: claimed, unless it is empty or the caller is
-// authenticated.
+// Actor returns the name to record for a request. That is the name that the request claims, unless the claim
+// is empty or the caller is authenticated; then it is the caller's name.
 func Actor(ctx context.Context, claimed string) string {
 	if c := api.CallerOf(ctx); claimed == "" || c.Proven() {
 		return c.Name
@@ -60,7 +60,7 @@ func Actor(ctx context.Context, claimed string) string {
 	return claimed
 }
 
-// As returns a context whose caller is named by. It returns ctx unchanged if by is empty or the
+// As returns a context whose caller has the given name. It returns ctx unchanged if the name is empty or the
 // caller is authenticated.
 func As(ctx context.Context, by string) context.Context {
 	if c := api.CallerOf(ctx); by == "" || by == c.Name || c.Proven() {

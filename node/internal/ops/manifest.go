@@ -33,7 +33,7 @@ func DecodeHeartbeat(b []byte, h *api.Heartbeat) (err error) {
 	return DecodeStrict(b, h)
 }
 
-// published is a Works With Agents capability manifest, recognized by its manifest_version field.
+// published is a capability manifest in the Works With Agents format, recognized by its manifest_version field.
 type published struct {
 	AgentID      string                `json:"agent_id"`
 	Name         string                `json:"name"`
@@ -53,8 +53,8 @@ type published struct {
 	} `json:"status"`
 }
 
-// publishedCapability is an object, a string such as "build:spfx", or a bare action such as "build"
-// for all targets.
+// publishedCapability is a capability in that format. It may be an object, a string such as "build:spfx", or
+// a bare action such as "build" for all targets.
 type publishedCapability struct {
 	Action        string   `json:"action"`
 	Target        string   `json:"target"`

@@ -31,7 +31,7 @@ type Operation struct {
 	In, Out      reflect.Type // JSON body types; nil if there is no body
 	Query        []Parameter
 	Stale        bool // a read that supports stale consistency
-	Bound        bool // open to callers restricted to one fleet; its rule enforces the restriction
+	Bound        bool // open to callers restricted to one fleet; the operation's rule enforces the restriction
 	Ends         bool // releases something that can be acquired again; see package cutoff
 	Size         Size
 	Loose        bool   // unknown query parameters are ignored
@@ -62,9 +62,9 @@ type Op[In, Out any] struct {
 	run    func(context.Context, *Table, In) (Out, error)
 }
 
-// Declare adds an operation to g. route is "METHOD /path", or empty. The handler's service S is a
-// pointer to one of the node's services, or an interface that the node implements. Declare panics
-// if the scope or the rule is missing, or if the rule does not fit In.
+// Declare adds an operation to g. The route has the form "METHOD /path", or is empty. The handler's service S
+// is a pointer to one of the node's services, or an interface that the node implements. Declare panics if the
+// scope or the rule is missing, or if the rule does not fit In.
 func Declare[S, In, Out any](g *Group, name, route, doc string, scope Scope, rule Rule, run func(S, context.Context, In) (Out, error), options ...Option) *Op[In, Out] {
 	o := &Op[In, Out]{Operation: Operation{Name: name, Doc: doc, Tag: g.Tag, Scope: scope, Bound: rule.fleets, Input: reflect.TypeFor[In]()}}
 	if !rule.stated || len(RolesOf(&o.Operation)) == 0 {
@@ -161,16 +161,16 @@ func StaleReads(o *Operation) { o.Stale = true }
 // Ending marks an operation that releases something that can be acquired again.
 func Ending(o *Operation) { o.Ends = true }
 
-// LongPoll marks an operation that may wait, although it has no wait parameter.
+// LongPoll marks an operation that may wait, even though it has no parameter named wait.
 func LongPoll(o *Operation) { o.plan.longPoll = true }
 
 // Limit sets the body size limit.
 func Limit(s Size) Option { return func(o *Operation) { o.Size = s } }
 
-// Client has go generate write the method of package client, under the given name.
+// Client makes "go generate" write a method with the given name for this operation in package client.
 func Client(method string) Option { return func(o *Operation) { o.Client = method } }
 
-// Without removes query parameters that the input type declares.
+// Without omits the named query parameters from the operation, although its input type declares them.
 func Without(names ...string) Option {
 	return func(o *Operation) {
 		o.plan.fields = slices.DeleteFunc(o.plan.fields, func(f planned) bool { return slices.Contains(names, f.name) })

@@ -25,8 +25,8 @@ type Request struct {
 	Path  func(name string) string
 	Query url.Values
 	Body  func() ([]byte, error)
-	// Last admits a long-running call and returns a function to call when it finishes. If Last is
-	// nil, such calls are not limited.
+	// Last is a hook that admits a long-running call and returns a function to call when it finishes. If Last
+	// is nil, such calls are not limited.
 	Last func() (leave func(), err error)
 }
 
@@ -56,7 +56,7 @@ type planned struct {
 	path bool
 }
 
-// pathFields maps the path parameters that a body may repeat to its fields.
+// pathFields maps each path parameter that may also appear in a body to the name of the body's field.
 var pathFields = map[string]string{"name": "Name", "fleet": "FleetID"}
 
 func planOf(t reflect.Type, path string) plan {

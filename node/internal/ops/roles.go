@@ -25,7 +25,7 @@ const (
 )
 
 // Authenticator authenticates and authorizes requests. The returned context is cancelled when the caller
-// loses access. Call leave when the request finishes.
+// loses access. Call the returned function leave when the request finishes.
 type Authenticator interface {
 	Enter(r *http.Request, o *Operation) (ctx context.Context, leave func(), err error)
 }
@@ -44,8 +44,8 @@ var roles = []struct {
 	{api.RoleAdmin, []Scope{View, Submit, Work, Approve, Audit, Operate, Join}},
 }
 
-// RoleNode is the role of a joining node before it has the cluster key. It cannot be granted to
-// other tokens.
+// RoleNode is the role of a joining node before it has the cluster key. Ordinary tokens cannot be given this
+// role.
 const RoleNode = "node"
 
 // Roles returns the names of the roles that can be granted to tokens.
@@ -70,8 +70,8 @@ func Authorize(c *api.Caller, o *Operation) error {
 	return nil
 }
 
-// Permit is like [Authorize], but admits an unrestricted caller without a token: the server has
-// admitted it because authentication is off, or through the admin socket.
+// Permit is like [Authorize], but also allows an unrestricted caller that has no token. The server lets such
+// a caller in only if authentication is off or the caller uses the admin socket.
 func Permit(c *api.Caller, o *Operation) error {
 	if c.Known != api.KnownToken && c.Fleet == "" {
 		return nil
@@ -89,7 +89,7 @@ func HasScope(c *api.Caller, s Scope) bool {
 	return false
 }
 
-// RolesOf returns the roles that allow o. Any one of them is sufficient.
+// RolesOf returns the roles that allow the operation o. Any one of them is sufficient.
 func RolesOf(o *Operation) (names []string) {
 	for _, r := range roles {
 		if slices.Contains(r.may, o.Scope) {

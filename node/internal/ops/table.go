@@ -16,8 +16,8 @@ type Table struct {
 	overrides map[string]any
 }
 
-// NewTable returns the operations of groups. find returns the service of a given type, or an error
-// if the node cannot serve requests yet.
+// NewTable returns a table of the operations in groups. The find callback returns the service of a given
+// type, or an error if the node cannot serve requests yet.
 func NewTable(find func(reflect.Type) (any, error), groups ...*Group) *Table {
 	t := &Table{find: find, named: map[string]*Operation{}, overrides: map[string]any{}}
 	for _, g := range groups {
@@ -32,7 +32,7 @@ func NewTable(find func(reflect.Type) (any, error), groups ...*Group) *Table {
 	return t
 }
 
-// Named returns the operation with a route and the given name. It panics if there is none.
+// Named returns the operation with the given name, which must have an HTTP route. It panics if there is none.
 func (t *Table) Named(name string) *Operation {
 	o := t.named[name]
 	if o == nil {
@@ -41,8 +41,8 @@ func (t *Table) Named(name string) *Operation {
 	return o
 }
 
-// Service returns the node's service of type S. A handler that calls other operations has the
-// table itself as its service.
+// Service returns the node's service of type S. For a handler that calls other operations, the service is the
+// table itself.
 func Service[S any](t *Table) (S, error) {
 	if s, ok := any(t).(S); ok {
 		return s, nil

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Rate records one agent's rating of another that it has worked with.
+// Rate records an agent's rating of another agent that it has worked with.
 func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 	switch {
 	case in.From == "" || in.To == "":

@@ -32,8 +32,8 @@ func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.T
 	return &Registry{r, a, ids, t}
 }
 
-// capabilitiesOf parses action:target strings. It keeps the details of capabilities that are
-// already in had.
+// capabilitiesOf parses action:target strings. It keeps the details of capabilities that are already in the
+// given existing list.
 func capabilitiesOf(list []string, had []api.Capability) []api.Capability {
 	out := make([]api.Capability, len(list))
 	for i, s := range list {
@@ -82,8 +82,8 @@ func (n *Registry) manifest(ctx context.Context, id string, capabilities []strin
 	return m, nil
 }
 
-// changed returns the updated entry. If the request has a signature, changed verifies it and sets
-// Signed.
+// changed returns an agent's entry after a change. If the request has a signature, the function verifies it
+// and sets the entry's Signed field.
 func (n *Registry) changed(ctx context.Context, id string, body any, signature string) (api.Entry, error) {
 	e, err := n.Entry(ctx, id)
 	if err != nil || signature == "" {
@@ -235,8 +235,8 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 	return page, nil
 }
 
-// each merges agents and identities, both sorted by agent ID, and calls fn for every ID greater
-// than after until fn returns false. A missing agent or identity is passed as a zero value.
+// each merges agents and identities, both sorted by agent ID. It calls fn for every ID that sorts after the
+// given one, until fn returns false. A missing agent or identity is passed as a zero value.
 func each(as []ledger.Agent, xs []ledger.Identity, after string, fn func(*ledger.Agent, *ledger.Identity) bool) {
 	i := sort.Search(len(as), func(i int) bool { return as[i].ID > after })
 	k := sort.Search(len(xs), func(k int) bool { return xs[k].Agent > after })

@@ -29,7 +29,8 @@ func CheckValue(field string, b json.RawMessage, limit int) *api.Error {
 	return nil
 }
 
-// CheckText rejects names that cannot be typed or told apart; see [text.Name].
+// CheckText rejects names with characters that cannot be typed or that make different names look alike; see
+// [text.Name].
 func CheckText(field string, names ...string) *api.Error {
 	for _, s := range names {
 		if f := text.Name(s); f != nil {
@@ -43,7 +44,7 @@ func CheckText(field string, names ...string) *api.Error {
 // never rejected: a failure must be recorded whatever its encoding.
 func SanitizeText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-// CheckName validates a name in a request that is not about a task. refuse builds the error.
+// CheckName validates a name in a request that is not about a task. The refuse callback builds the error.
 func CheckName(refuse func(format string, args ...any) *api.Error, field, name string) *api.Error {
 	if len(name) > MaxNameBytes {
 		return refuse("%s has %d bytes; the limit is %d", field, len(name), MaxNameBytes)

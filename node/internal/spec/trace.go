@@ -24,7 +24,7 @@ func IsTraceparent(s string) bool {
 	return strings.Trim(s[3:35]+s[36:52]+s[53:], "0123456789abcdef") == "" && !zero(s[3:35]) && !zero(s[36:52])
 }
 
-// Traced inserts a traceparent into context. A context that is not a JSON object is returned
+// Traced inserts a traceparent into a task's JSON context. A context that is not a JSON object is returned
 // unchanged.
 func Traced(context json.RawMessage, trace string) json.RawMessage {
 	if trace == "" {

@@ -42,8 +42,8 @@ func parseTermFields(s *api.TaskSpec) (*termFields, *api.Error) {
 	return t, nil
 }
 
-// ParseTerms parses a task's terms, such as its hooks and approval requirements. has is false for a
-// plain task, which has no terms.
+// ParseTerms parses a task's terms, such as its hooks and approval requirements. The result has is false for
+// a plain task, which has no terms.
 func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms, has bool, e *api.Error) {
 	f, e := parseTermFields(s)
 	if e != nil {
@@ -144,7 +144,7 @@ func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target strin
 	return l.Hook(name, h, target)
 }
 
-// Hook validates a hook, such as a verify or rollback task. The hook's target defaults to target.
+// Hook validates a hook, such as a verify or rollback task. If the hook names no target, it gets the given one.
 func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, e *api.Error) {
 	out = ledger.Hook{Action: h.Action, Target: h.Target, Input: h.Input, MaxRetries: hookRetries, LeaseMillis: int64(h.LeaseSeconds * 1000)}
 	if h.Person != "" {

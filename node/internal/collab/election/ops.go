@@ -20,7 +20,7 @@ type coordinator interface {
 	Distribute(ctx context.Context, d api.Distribution) (api.Distributed, error)
 }
 
-// StandInput is a candidacy, and how long to wait for an election.
+// StandInput holds an agent's candidacy and how long to wait for the election.
 type StandInput struct {
 	Wait time.Duration `query:"wait"`
 	Body api.Candidacy

@@ -22,11 +22,11 @@ const (
 // Leaders runs the leader elections of fleets.
 type Leaders struct {
 	*route.Router
-	trust   func(agent string) float64 // 0 to 1
+	trust   func(agent string) float64 // returns an agent's trust, from 0 to 1
 	changed route.Notifier             // signalled when leaders or candidates change
 }
 
-// New returns a Leaders and registers its RPC handler. trust ranks the candidates.
+// New returns a Leaders and registers its RPC handler. The trust function ranks the candidates.
 func New(r *route.Router, trust func(agent string) float64) *Leaders {
 	n := &Leaders{Router: r, trust: trust}
 	route.Handle(r, route.MethodLeaders, n.listHere)
@@ -128,8 +128,8 @@ func (n *Leaders) do(ctx context.Context, c ledger.Command) error {
 	return n.CommitControl(ctx, c, problem.RefusedCandidacy)
 }
 
-// Stand registers an agent as a candidate, or renews its lease if it is the leader. It waits up to
-// wait for the fleet to have a leader.
+// Stand registers an agent as a candidate, or renews its lease if it is the leader. It then waits, for at
+// most the given duration, until the fleet has a leader.
 func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duration) (api.FleetLeader, error) {
 	none := api.FleetLeader{}
 	if e := check(&in.FleetID, &in.AgentID); e != nil {
@@ -191,8 +191,8 @@ func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeade
 	return n.of(ctx, fleet, agent)
 }
 
-// Resign ends an agent's leadership or candidacy, unless the agent became a candidate again after
-// the request's cutoff.
+// Resign ends an agent's leadership or candidacy, unless the agent became a candidate again after the
+// request's cutoff (see package cutoff).
 func (n *Leaders) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
 	if e := check(&fleet, &agent); e != nil {
 		return api.FleetLeader{}, e

@@ -22,9 +22,9 @@ var (
 		ops.Submit, ops.Of("Recipient", ops.OwnsInbox), ops.NoOutput((*Messages).Read))
 )
 
-// checkSender returns an error unless the caller is the sender or may act as it. A caller restricted
-// to one fleet may act only as that fleet's agents, and only if it may run agents or its token names
-// them.
+// checkSender returns an error unless the caller is the sender or may act as the sender. A caller that is
+// restricted to one fleet may act only as an agent of that fleet. Such a caller also needs permission to run
+// agents, or a token that names the agent.
 func checkSender(ctx context.Context, t *ops.Table, in *api.Envelope) error {
 	c, agent := api.CallerOf(ctx), in.Sender.AgentID
 	if err := ops.CheckPerson(ctx, in.Sender.Person); err != nil || agent == "" || c.Proven() && c.Name == agent {

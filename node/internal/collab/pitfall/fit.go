@@ -16,7 +16,7 @@ const (
 	leaseTextBytes = 512 // per error and per fix; the list API has the full text
 	taskWords      = 64  // words of a task considered for matching
 	taskTextBytes  = 1 << 10
-	perKey         = 16 // most reported pitfalls indexed per capability or tool word
+	perKey         = 16 // maximum pitfalls indexed per capability or tool word, most reported first
 	indexPause     = time.Second
 )
 
@@ -33,7 +33,7 @@ type item struct {
 	*ledger.Pitfall
 	shown api.Pitfall
 	tool  wordSet
-	words wordSet // of the error
+	words wordSet // the words of the error text
 }
 
 // index finds the pitfalls for a task. It is immutable.
@@ -43,7 +43,7 @@ type index struct {
 }
 
 type fleetIndex struct {
-	capability map[string][]*item // most reported first
+	capability map[string][]*item // pitfalls by capability, most reported first
 	tool       map[uint64][]*item // keyed by each word of the tool's name
 }
 
@@ -61,7 +61,7 @@ func short(s string) string {
 	return strings.ToValidUTF8(s[:leaseTextBytes], "") + "…"
 }
 
-// indexOf builds an index, reusing items from old. It returns nil if there are no pitfalls.
+// indexOf builds an index, reusing items from the previous index. It returns nil if there are no pitfalls.
 func indexOf(list []*ledger.Pitfall, old *index) *index {
 	if len(list) == 0 {
 		return nil

@@ -11,13 +11,13 @@ import (
 
 const (
 	maxWordBytes = 48 // longer words are truncated
-	longNumber   = 4  // words with this many digits are ignored as variable
-	idBytes      = 7  // so are words of this length that are at least a third digits
+	longNumber   = 4  // words with this many digits are ignored, because they vary between reports
+	idBytes      = 7  // words of this length are also ignored if at least a third is digits
 	alikeTenths  = 8  // Jaccard similarity, in tenths, at which two texts are alike
 )
 
-// eachWord calls fn with up to limit lowercased words of s. The slice is valid only during the
-// call. In scripts written without spaces, each character is a word. Long numbers and IDs are
+// eachWord calls fn for each lowercased word of s, up to limit words. The slice passed to fn is valid only
+// during the call. In scripts written without spaces, each character is a word. Long numbers and IDs are
 // skipped.
 func eachWord(s string, limit int, fn func([]byte)) {
 	var buf [maxWordBytes + utf8.UTFMax]byte

@@ -16,8 +16,8 @@ const (
 	expiryMinInterval  = 200 * time.Millisecond // minimum time between expiry rounds, which write log entries
 	expiryIdleInterval = time.Hour              // timer period when nothing is due
 	ownerEvery         = 500 * time.Millisecond
-	ownerRounds        = 4                // query the tasks' leaders once in this many rounds
-	ownerLost          = 10 * time.Second // grace period for a task with no holder; a new leader may not know it yet
+	ownerRounds        = 4                // the tasks' shard leaders are queried once in this many rounds
+	ownerLost          = 10 * time.Second // grace period for a task with no holder, as a new leader may not know the holder yet
 )
 
 // expiryLoop proposes the release of expired reservations on the shards that this node leads.
@@ -68,8 +68,8 @@ func (n *Reserve) led() func(func(uint32, *route.TaskMachine) bool) {
 	}
 }
 
-// ownerLoop releases task-bound reservations whose agent no longer holds the task, on the shards
-// that this node leads. If there are none, it only reads one counter per shard.
+// ownerLoop releases task-bound reservations whose agent no longer holds the task, on the shards that this
+// node leads. If there are no task-bound reservations, it only reads one counter per shard.
 func (n *Reserve) ownerLoop() {
 	lost := map[ledger.TaskID]time.Time{}
 	round := 0
@@ -124,8 +124,8 @@ func (n *Reserve) endOwned(ids []ledger.TaskID) {
 	}
 }
 
-// askOwners queries the tasks' current holders and releases or transfers stale reservations. lost
-// and still map each task without a holder to the time at which that was first seen.
+// askOwners looks up the tasks' current holders, and releases or transfers stale reservations. The map lost
+// holds, for each task without a holder, when it was first seen without one. The result is the updated map.
 func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time) (still map[ledger.TaskID]time.Time) {
 	still = map[ledger.TaskID]time.Time{}
 	ids := make([]ledger.TaskID, 0, len(owned))
@@ -158,7 +158,8 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 type holdersRequest struct {
 	Shard uint32          `json:"shard"`
 	IDs   []ledger.TaskID `json:"ids"`
-	// Claimants are the agents that are about to reserve, by task ID. Their leases are pinned.
+	// Claimants lists, by task ID, the agents that are about to make a reservation. Their leases are pinned
+	// (written to the log).
 	Claimants map[string][]string `json:"claimants,omitempty"`
 }
 

@@ -13,10 +13,9 @@ import (
 // followLimit bounds how long accepting a handoff waits for the transfer of reservations.
 const followLimit = 5 * time.Second
 
-// Follow transfers a task's reservations to the receiver of a handoff and returns them. The ledger
-// has already done so in the task's own shard. If a transfer fails here, the shard's leader
-// completes it shortly afterwards, and no other agent can take the reservation in
-// between.
+// Follow transfers a task's reservations to the receiver of a handoff and returns them. The ledger has
+// already transferred those in the task's own shard. If a transfer fails here, the shard's leader completes
+// it shortly afterwards, and no other agent can take the reservation in between.
 func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out []api.Reservation) {
 	var shards []uint32
 	for s := uint32(1); s < n.Shards; s++ {

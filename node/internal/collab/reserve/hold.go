@@ -22,8 +22,8 @@ const (
 	maxConflictsListed = 16 // conflicting reservations listed in a response
 )
 
-// Hold requests each reservation independently and waits up to wait for the queued ones to be
-// granted. The results are in request order.
+// Hold requests each reservation independently and waits, for at most the given duration, until the queued
+// ones are granted. The results are in request order.
 func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time.Duration) ([]api.Reservation, error) {
 	if len(list) > api.MaxBatch {
 		return nil, problem.BatchTooLarge.Errorf("the request has %d reservations; the limit is %d", len(list), api.MaxBatch)
@@ -51,7 +51,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	n.checkTasks(ctx, cmds, out)
 	now := n.LedgerMillis()
 	var mu sync.Mutex
-	var look []int // results that need a follow-up read
+	var look []int // indexes of the results that need a follow-up read
 	n.Decide(ctx, cmds, func(i int) uint32 { return cmds[i].(*ledger.Reserve).ID.Shard() }, func(i int, a route.CommandResult) {
 		more := n.answer(&out[i], cmds[i].(*ledger.Reserve), a, now)
 		mu.Lock()
@@ -88,8 +88,8 @@ func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Comman
 	return false
 }
 
-// complete reads the details that outcomes lack from the shard leaders: conflicting reservations
-// and grant times. It waits up to wait for queued reservations.
+// complete asks the shard leaders for the details that command outcomes lack: conflicting reservations and
+// grant times. It waits for queued reservations for at most the given duration.
 func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []ledger.Command, look []int, wait time.Duration) error {
 	for _, i := range look {
 		c := cmds[i].(*ledger.Reserve)
@@ -236,7 +236,7 @@ func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, 
 	return repositoryKey(repository), nil
 }
 
-// repositoryKey and nameKey return shard keys. They must never change, because epochs increase only
+// repositoryKey and nameKey return shard keys. The keys must never change, because epochs increase only
 // within a shard.
 func repositoryKey(repository string) string { return "repository\x00" + repository }
 func nameKey(name string) string             { return "name\x00" + name }

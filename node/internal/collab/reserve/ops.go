@@ -45,7 +45,7 @@ type ReleaseInput struct {
 	Epoch  uint64 `query:"epoch"`
 }
 
-// ReleaseAllInput releases the reservations that match a filter. By defaults to the caller.
+// ReleaseAllInput releases the reservations that match a filter. Its By field defaults to the caller.
 type ReleaseAllInput struct {
 	api.ReservationFilter
 	Epoch  uint64 `query:"epoch"`
@@ -126,7 +126,8 @@ func scopeRequests(ctx context.Context, t *ops.Table, in *holdInput) error {
 	return nil
 }
 
-// actAsIfNamed accepts an empty agent, because ReleaseAll skips the agents of others.
+// actAsIfNamed checks that the caller may act as the agent. An empty agent name passes, because ReleaseAll
+// itself skips the agents that the caller may not act as.
 func actAsIfNamed(ctx context.Context, _ *ops.Table, agent string) error {
 	if agent == "" {
 		return nil

@@ -21,8 +21,8 @@ const (
 	remotePollInterval = 200 * time.Millisecond // for a shard without a local replica
 )
 
-// getRequest requests one reservation and its conflicts. It names an existing reservation in ID,
-// or describes a hypothetical one in Not.
+// getRequest requests one reservation and its conflicts. Either the ID field names an existing reservation,
+// or the Not field describes a hypothetical one.
 type getRequest struct {
 	Shard uint32              `json:"shard"`
 	ID    ledger.TaskID       `json:"id,omitzero"`
@@ -44,7 +44,7 @@ func (n *Reserve) readLocal(ctx context.Context, q getRequest) (a getResponse, e
 		x, found := ledger.Reservation{}, false
 		if q.Not != nil {
 			x = *q.Not
-			x.AskedMillis = t.NowMillis() + 1 // last in the queue
+			x.AskedMillis = t.NowMillis() + 1 // places the hypothetical reservation last in the queue
 		} else if x, found = t.Reservation(q.ID); !found {
 			return
 		}
@@ -66,7 +66,7 @@ func (n *Reserve) reservationID(s string) (ledger.TaskID, error) {
 	return ledger.TaskID{}, problem.NoReservation(s)
 }
 
-// Reservation returns a reservation, first waiting up to wait for it to be granted.
+// Reservation returns a reservation, first waiting for it to be granted for at most the given duration.
 func (n *Reserve) Reservation(ctx context.Context, id string, wait time.Duration) (api.Reservation, error) {
 	rid, err := n.reservationID(id)
 	if err != nil {
@@ -78,7 +78,7 @@ func (n *Reserve) Reservation(ctx context.Context, id string, wait time.Duration
 	return n.await(ctx, rid, wait)
 }
 
-// await reads a reservation from its shard's leader once it is granted or wait expires.
+// await reads a reservation from its shard's leader once the reservation is granted or the wait duration expires.
 func (n *Reserve) await(ctx context.Context, id ledger.TaskID, wait time.Duration) (api.Reservation, error) {
 	end := time.NewTimer(max(wait, 0))
 	defer end.Stop()
@@ -131,7 +131,7 @@ func (n *Reserve) awaitGrant(ctx context.Context, id ledger.TaskID, end <-chan t
 	}
 }
 
-// sleep waits for news. It returns false on timeout, cancellation or shutdown.
+// sleep waits for a signal on the news channel. It returns false on timeout, cancellation or shutdown.
 func (n *Reserve) sleep(ctx context.Context, news <-chan struct{}, end <-chan time.Time) bool {
 	select {
 	case <-news:
@@ -143,7 +143,7 @@ func (n *Reserve) sleep(ctx context.Context, news <-chan struct{}, end <-chan ti
 	return false
 }
 
-// listRequest asks a node for the reservations in those of Shards that it leads.
+// listRequest asks a node for the reservations in the listed shards. The node covers only those that it leads.
 type listRequest struct {
 	Shards     []uint32      `json:"shards"`
 	After      ledger.TaskID `json:"after,omitzero"`
@@ -203,7 +203,7 @@ func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, 
 	return a, nil
 }
 
-// first sorts reservations by ID and keeps the first ones.
+// first sorts reservations by ID and keeps at most limit of them. It also reports whether more exist.
 func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservation, bool) {
 	slices.SortFunc(list, func(a, b ledger.Reservation) int { return a.ID.Compare(b.ID) })
 	if len(list) > limit {
@@ -353,7 +353,7 @@ func state(x *ledger.Reservation) string {
 	return api.ReservationWaiting
 }
 
-// holders converts the reservations that overlap of to their API form.
+// holders converts to API form the reservations in list, which overlap the given reservation.
 func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.ReservationHolder) {
 	for i := range list {
 		x := &list[i]
@@ -366,7 +366,7 @@ func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.Reser
 	return out
 }
 
-// ofOtherFleet replaces the ID of an agent that the caller may not see.
+// ofOtherFleet is shown in place of the ID of an agent that the caller may not see.
 const ofOtherFleet = "(of another fleet)"
 
 // redactOtherFleets redacts other fleets' reservations for a caller that is scoped to one fleet. Only their

@@ -93,7 +93,7 @@ func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, r
 	return out, nil
 }
 
-// ReadCutoff returns the current cutoff of the shards in a scope.
+// ReadCutoff returns the current cutoff of the shards in a scope; see package cutoff.
 func (n *Reserve) ReadCutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff, error) {
 	var shards []uint32
 	all := s == api.CutoffScope{}

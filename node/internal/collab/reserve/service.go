@@ -19,7 +19,7 @@ type Reserve struct {
 	owned   atomic.Pointer[ownedByTask] // nil if there are no task-bound reservations
 }
 
-// ownedByTask indexes by task the task-bound reservations of the shards that this node leads.
+// ownedByTask maps each task to the reservations bound to it, in the shards that this node leads.
 type ownedByTask map[ledger.TaskID][]ledger.Reservation
 
 // New returns a Reserve and registers its RPC handlers.

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-const maxSuggestions = 3 // each of upgrades and downgrades
+const maxSuggestions = 3 // maximum number of upgrades, and of downgrades, to suggest
 
 // fits lists the grades of a match, best first.
 var fits = []string{"optimal", "compatible", "minimal"}
@@ -61,7 +61,7 @@ func alike(a, b string) bool {
 	return a != "" && b != "" && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
 }
 
-// suggest appends the largest size of the blueprint's model family for which does returns true.
+// suggest appends to list the largest size in the blueprint's model family that the callback accepts.
 func suggest(list []api.BlueprintSize, b *api.Blueprint, does func(size float64) bool) []api.BlueprintSize {
 	best := 0.0
 	for _, size := range b.AvailableSizes {

@@ -11,7 +11,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Blueprints"}
 
-// Query selects unverified blueprints too if All is set.
+// Query is the input for listing blueprints. If All is set, the list includes unverified ones.
 type Query struct {
 	All bool `query:"all"`
 }

@@ -58,7 +58,7 @@ var (
 
 func readFields(front string) (api.Blueprint, error) {
 	var x struct {
-		Speed any `json:"tokens_per_sec"` // first, so that errors are not blamed on the embedded field
+		Speed any `json:"tokens_per_sec"` // declared first, so that errors are not blamed on the embedded field
 		api.Blueprint
 	}
 	doc, err := yamlfile.Parse([]byte(front))

@@ -87,8 +87,8 @@ func (n *Blueprints) readLocal(ctx context.Context, q getRequest) (api.Blueprint
 	return out, nil
 }
 
-// Submit stores a blueprint as unverified. It replaces an unverified blueprint with the same ID,
-// and fails if that blueprint is verified.
+// Submit stores a blueprint as unverified. If a blueprint with the same ID exists, Submit replaces it if it
+// is unverified, and fails otherwise.
 func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlueprint, error) {
 	none := api.SubmittedBlueprint{}
 	b, err := read(text)
@@ -140,8 +140,8 @@ func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) er
 	return n.CommitControl(ctx, c, problem.RefusedOr(problem.NoBlueprint(id)))
 }
 
-// Named returns the ID of the blueprint that qualifies an agent's capabilities (action@blueprint),
-// or "" if there is none.
+// Named returns the blueprint ID that appears in an agent's capabilities (as action@blueprint), or "" if
+// there is none.
 func Named(caps []ledger.CapabilitySpec) string {
 	for i := range caps {
 		if _, id, ok := strings.Cut(caps[i].Action, "@"); ok {

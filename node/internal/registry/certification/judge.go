@@ -31,8 +31,8 @@ var expectedStates = map[string]ledger.State{
 	api.TestDocumenter: ledger.StateCompleted, api.TestOrchestrator: ledger.StateCompleted, api.TestAuditor: ledger.StateCompleted,
 }
 
-// tiers lists the tests required for each tier, best first. The first tier also requires that no
-// test failed.
+// tiers lists the required tests of each tier, highest tier first. The first tier also requires that no test
+// failed.
 var tiers = []struct {
 	tier ledger.Tier
 	need []string
@@ -158,8 +158,8 @@ func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (pass
 	return passed, nil
 }
 
-// heldBy reports whether the agent held a test's task. A cancelled task has no agent and is accepted.
-// In the orchestrator test, the agent must have handed the task off to its current agent.
+// heldBy reports whether the agent held a test's task. A cancelled task has no agent, so it passes this
+// check. In the orchestrator test, the agent must have handed the task off to the task's current holder.
 func heldBy(t *api.Task, agent, test string) bool {
 	switch {
 	case test == api.TestOrchestrator:

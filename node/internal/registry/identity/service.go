@@ -54,8 +54,8 @@ func (n *Identities) at(agentID string) (x ledger.Identity, ok bool) {
 	return x, ok
 }
 
-// current returns an identity once the local replica has every acknowledged change. Otherwise a
-// lagging follower would accept a revoked or replaced key.
+// current returns an identity, but first waits until the local replica has every acknowledged change.
+// Otherwise a lagging follower would accept a revoked or replaced key.
 func (n *Identities) current(ctx context.Context, agentID string) (ledger.Identity, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return ledger.Identity{}, problem.From(err)
@@ -238,7 +238,7 @@ func (n *Identities) Revoke(ctx context.Context, agentID string, in api.Identity
 }
 
 // signedRevocation reports whether the agent signed the revocation. Published clients do not send the signed
-// timestamp, so it tries each second within freshFor.
+// timestamp, so the function tries every timestamp, in whole seconds, within freshFor of now.
 func (n *Identities) signedRevocation(x *ledger.Identity, in api.IdentityChange) bool {
 	now := n.LedgerMillis() / 1000
 	reason, _ := json.Marshal(in.Reason) // marshaling a string cannot fail

@@ -34,9 +34,9 @@ func signature(text string) []byte {
 	return nil
 }
 
-// signedBy reports whether one of keys signed the message. It accepts JSON with sorted object keys,
-// either compact or with a space after each comma and colon. It rejects signatures that omit the
-// payload, as some clients produce.
+// signedBy reports whether one of keys signed the message. It accepts JSON with sorted object keys, either
+// compact or with a space after each comma and colon. Some clients produce signatures that do not cover the
+// payload; those are rejected.
 func signedBy(message json.RawMessage, sig string, keys ...[32]byte) bool {
 	b := signature(sig)
 	if b == nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// Files in the data directory. Before format 3, countsFile holds the node's counts, in the layout
-// of earlier releases. Afterwards it holds only the attempts that were pending at shutdown. Only
-// earlier releases write daysFile.
+// Files in the data directory. Before ledger format 3, countsFile holds the node's counts, in the layout of
+// earlier releases. Afterwards it holds only the attempts that were pending at shutdown. Only earlier
+// releases write daysFile.
 const (
 	countsFile = "agents.json"
 	daysFile   = "agent_scores.json"
@@ -17,7 +17,7 @@ const (
 
 type savedCounts struct {
 	Since   int64                 `json:"since_ms"`
-	Upto    map[uint32]uint64     `json:"upto"` // log index, by shard
+	Upto    map[uint32]uint64     `json:"upto"` // for each shard, the last log index covered
 	Agents  map[string]savedTally `json:"agents"`
 	Pending []savedAttempt        `json:"pending,omitempty"`
 }
@@ -70,7 +70,7 @@ func (t *Tallies) saved() *savedCounts {
 	return k
 }
 
-// resume loads the files' content into empty tallies.
+// resume loads the saved counts and daily scores into tallies that are still empty.
 func (t *Tallies) resume(k *savedCounts, days []savedDay) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,8 +14,8 @@ const dayMillis = int64(24 * time.Hour / time.Millisecond)
 
 func dayOf(millis int64) uint32 { return uint32(millis / dayMillis) }
 
-// endDay has the control leader store, after midnight, the scores that differ from the last stored
-// ones.
+// endDay stores the previous day's score of each agent whose score has changed since it was last stored. It
+// acts only on the control leader, and only after midnight.
 func (s *Service) endDay() {
 	today := dayOf(s.r.LedgerMillis())
 	if leader, _ := s.r.Leaders.Of(spec.ControlShard); leader != s.r.ID.RaftID {
@@ -52,8 +52,8 @@ func (s *Service) History(agent string, current float64) api.TrustHistory {
 	return api.TrustHistory{AgentID: agent, Days: daysOf(stored, dayOf(now), current)}
 }
 
-// daysOf returns up to ledger.MaxScoreDays past days and today. A day without a stored score has
-// that of the day before.
+// daysOf returns the scores of today and of up to ledger.MaxScoreDays past days. A day without a stored score
+// gets the score of the day before.
 func daysOf(stored []ledger.DayScore, today uint32, current float64) (days []api.TrustDay) {
 	add := func(day uint32, score float64) {
 		days = append(days, api.TrustDay{Date: spec.TimeOf(int64(day) * dayMillis).Format(time.DateOnly), Score: score})

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// BatchInterval is the time between the batches of a busy shard.
+	// BatchInterval is how often a busy shard replicates a batch of attempt counts.
 	BatchInterval  = 5 * time.Second
-	maxBatchAgents = 1 << 12 // per command
+	maxBatchAgents = 1 << 12 // maximum agents in one command
 	saveTurns      = 6       // batch intervals between saves of the counts file, before format 3
-	flushRounds    = 32      // commands per shard and flush; enough for lease.MaxAgents
+	flushRounds    = 32      // maximum commands per shard in one flush; enough for lease.MaxAgents
 	// flushTimeout limits how long Flush can delay a backup.
 	flushTimeout = 2 * time.Second
 )
@@ -24,10 +24,10 @@ const (
 type Service struct {
 	*Tallies
 	r       *route.Router
-	started int64 // ledger time
+	started int64 // when the service started, in ledger time
 
 	// Owned by the loop.
-	day      uint32          // the day that has not ended yet
+	day      uint32          // the current day, whose scores are not stored yet
 	verified map[uint32]bool // shards checked by rewind
 }
 
@@ -37,7 +37,7 @@ func New(r *route.Router) *Service {
 	s.mu.since, s.day = s.started, dayOf(s.started)
 	s.readFiles()
 	r.Control.Watch(ledger.TableTallyLog, func() { r.Control.View(s.load) })
-	r.Control.Watch(ledger.TableFormat, s.requestBatch) // starts the import
+	r.Control.Watch(ledger.TableFormat, s.requestBatch) // a format upgrade starts the import of this node's counts
 	return s
 }
 
@@ -85,8 +85,8 @@ func (s *Service) Forget(agent string) {
 	})
 }
 
-// Flush replicates the pending attempts of all local replicas now. It is best effort: attempts
-// that remain are left to the shards' leaders.
+// Flush replicates the pending attempts of all local replicas now. It is best effort: the shards' leaders
+// later replicate any attempts that remain.
 func (s *Service) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
@@ -112,7 +112,7 @@ func (t *Tallies) keepPending() {
 	}
 }
 
-// flushShard replicates the attempts that are pending when it is called.
+// flushShard replicates the attempts of a shard that are pending at the time of the call.
 func (s *Service) flushShard(ctx context.Context, shard uint32) {
 	end, _ := s.position(shard)
 	for range flushRounds {
@@ -120,21 +120,23 @@ func (s *Service) flushShard(ctx context.Context, shard uint32) {
 		if c == nil || c.From >= end {
 			return
 		}
-		// After NotDue, another node's batch came first; catching up loads it.
+		// A NotDue outcome means that another node's batch came first; catching up loads that batch.
 		if s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0].Err != nil || s.r.WaitCaughtUp(ctx, spec.ControlShard) != nil {
 			return
 		}
 	}
 }
 
-// position returns the last log index that this node has seen of a shard, and the last replicated one.
+// position returns two log indexes of a shard: the last that this node has applied, and the last whose
+// attempts are replicated.
 func (t *Tallies) position(shard uint32) (applied, upto uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.shard(shard).applied, t.shard(shard).upto
 }
 
-// rewind handles a restore that lost the end of a shard's log, whose indexes are then used again.
+// rewind moves a shard's replicated position back if it lies beyond the end of the shard's log. That happens
+// when a restore loses the last entries, whose indexes are then reused.
 func (s *Service) rewind(shard uint32) {
 	applied, upto := s.position(shard)
 	if upto <= applied || s.verified[shard] {

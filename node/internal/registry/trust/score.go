@@ -24,8 +24,8 @@ const (
 	enoughPitfalls = 10
 )
 
-// A new agent starts at seedScore, as in the published onboarding. Measurements reach equal weight
-// with the seed after seedAttempts attempts and seedWatched seconds.
+// A new agent starts at seedScore, as in the published onboarding. Measurements weigh as much as this initial
+// score after seedAttempts attempts and seedWatched seconds.
 const (
 	seedScore    = 0.60
 	seedAttempts = 4
@@ -37,7 +37,7 @@ type inputs struct {
 	Tally
 	up, watched     float64 // seconds
 	ratings, raters float64 // sum and count of peer ratings, each 1 to 5
-	pitfalls        int     // pitfalls that it reported first
+	pitfalls        int     // number of pitfalls that the agent was the first to report
 }
 
 func (s inputs) parts() []api.TrustPart {
@@ -85,7 +85,8 @@ func levelOf(score float64) string {
 	return api.LevelUntrusted
 }
 
-// tierOf returns the measured tier, which is the level in older terms once there is enough evidence.
+// tierOf returns an agent's measured tier. The tier is "unproven" until the agent has made enough attempts;
+// after that it is the score's level under an older set of names.
 func tierOf(t Tally, score float64) string {
 	switch {
 	case t.Attempts() < api.ProvenLeases:
@@ -106,8 +107,8 @@ func (s inputs) inTier(tier string) bool {
 	return tier == tierOf(s.Tally, x) || tier == levelOf(x)
 }
 
-// InTier reports whether an agent, as an older release shows it, is in one of Tiers. It ignores
-// ratings.
+// InTier reports whether an agent is in the given tier, one of Tiers, judging by the agent data that an older
+// release returns. It ignores ratings.
 func InTier(tier string, a *api.Agent) bool {
 	return inputs{Tally: TallyOf(a), up: a.Up, watched: a.Watched}.inTier(tier)
 }
@@ -125,12 +126,12 @@ func (s *inputs) hear(opinions []ledger.Opinion) (claims json.RawMessage) {
 	return claims
 }
 
-// Scorer computes scores from one state of the control shard.
+// Scorer computes trust scores from one consistent view of the control shard.
 type Scorer struct {
 	tallies  *Tallies
 	c        *ledger.Control
 	now      int64
-	pitfalls map[string]int // by first reporter
+	pitfalls map[string]int // number of pitfalls that each agent was the first to report
 }
 
 // Scorer returns a Scorer that is valid while the caller may read c.
@@ -151,10 +152,10 @@ func (x *Scorer) inputs(agent string) inputs {
 	return in
 }
 
-// InTier reports whether an agent is in one of Tiers.
+// InTier reports whether an agent is in the given tier, which is one of Tiers.
 func (x *Scorer) InTier(tier, agent string) bool { return x.inputs(agent).inTier(tier) }
 
-// Rate sets the uptime and the trust score of each agent in list, whose counts must be set.
+// Rate sets the uptime and the trust score of each agent in list. The agents' attempt counts must already be set.
 func (s *Service) Rate(list []api.Agent) {
 	s.r.Control.View(func(c *ledger.Control) {
 		x := s.Scorer(c)
@@ -167,7 +168,7 @@ func (s *Service) Rate(list []api.Agent) {
 	})
 }
 
-// TallyOf returns the attempts of an agent as the API shows it.
+// TallyOf returns the attempt counts in an agent's API form as a Tally.
 func TallyOf(a *api.Agent) Tally { return Tally{a.Completed, a.Failed, a.Lost} }
 
 // Judge computes agents' trust from the measurements in list and the peer ratings.

@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// Limits on a shard's pending attempts. A run of equal outcomes of one agent in one log entry
-// counts as one.
+// Limits on a shard's pending attempts. Consecutive attempts by one agent, with the same outcome and in the
+// same log entry, count as one.
 const (
 	flushPending = 1 << 15 // triggers an early batch
-	maxPending   = 1 << 18 // 6 MiB; beyond it, the older half is not replicated
+	maxPending   = 1 << 18 // 6 MiB; above this limit, the older half of the attempts is never replicated
 )
 
 // Tallies counts the outcomes of attempts per agent. It is safe for concurrent use.
@@ -27,17 +27,17 @@ type Tallies struct {
 		shards     map[uint32]*shardLog
 		since      int64 // ledger time when counting began
 		replicated bool  // the control shard holds the counts
-		unsaved    bool  // there are counts that the file lacks
+		unsaved    bool  // some counts have not been saved to the file
 	}
 }
 
 type record struct {
-	ledger.Tally               // replicated counts or, before that, this node's own measurements
-	pending      ledger.Counts // the sum of its attempts in the shard logs
+	ledger.Tally               // the replicated counts or, until they exist, this node's own measurements
+	pending      ledger.Counts // the sum of the agent's attempts that are not replicated yet
 	forgotten    bool
 
 	last   int64   // last completion seen by this process, in ms; 0: none
-	streak *Streak // failures since then; nil: none
+	streak *Streak // failures since that completion; nil if there are none
 }
 
 func (r *record) counts() ledger.Counts { return r.Plus(r.pending) }
@@ -74,7 +74,7 @@ func (o outcome) of(c *ledger.Counts) *uint64 {
 // Streak is an agent's run of failed attempts, counted from the log.
 type Streak struct {
 	Length int
-	Recent [api.RestAfter]string // capabilities of the latest ones
+	Recent [api.RestAfter]string // capabilities of the latest failed attempts
 }
 
 // NewTallies returns empty tallies. now returns the node's monotonic time in milliseconds.
@@ -84,7 +84,7 @@ func NewTallies(now func() int64) *Tallies {
 	return t
 }
 
-// Of returns an agent's attempts.
+// Of returns an agent's attempt counts.
 func (t *Tallies) Of(agent string) Tally {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,8 +95,7 @@ func (t *Tallies) Of(agent string) Tally {
 	return Tally{}
 }
 
-// Progress returns an agent's current streak and when it last completed a task. Neither is
-// replicated.
+// Progress returns an agent's current run of failures and when it last completed a task. Neither is replicated.
 func (t *Tallies) Progress(agent string) (s Streak, completedMillis int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +122,7 @@ func (t *Tallies) Applied(events []ledger.Event) {
 	defer t.mu.Unlock()
 	log, index := t.shard(events[0].ID.Shard()), events[0].Index
 	if index <= log.applied {
-		return // applied again after a restart
+		return // the entry was already counted and is being reapplied after a restart
 	}
 	log.applied = index
 	var r *record
@@ -185,7 +184,7 @@ func (t *Tallies) requestBatch() {
 }
 
 func (l *shardLog) add(a attempt) {
-	if a.index <= l.upto { // this replica is behind the batches
+	if a.index <= l.upto { // this replica lags, and a replicated batch already includes the attempt
 		return
 	}
 	*a.outcome.of(&a.agent.pending) += uint64(a.n)
@@ -196,7 +195,7 @@ func (l *shardLog) add(a attempt) {
 	l.pending = append(l.pending, a)
 }
 
-// drop removes the attempts up to a log index. With keep, they stay in the node's own counts.
+// drop removes the pending attempts up to a log index. If keep is true, it adds them to the node's own counts.
 func (l *shardLog) drop(upto uint64, keep bool) {
 	n := 0
 	for ; n < len(l.pending) && l.pending[n].index <= upto; n++ {
@@ -262,8 +261,8 @@ func (t *Tallies) load(c *ledger.Control) {
 	}
 }
 
-// batch returns the command that replicates a shard's oldest pending attempts, or nil if there are
-// none. It ends with the first log entry that brings it to maxBatchAgents.
+// batch returns the command that replicates a shard's oldest pending attempts, or nil if there are none. The
+// batch ends after the log entry with which it reaches maxBatchAgents agents.
 func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -289,8 +288,8 @@ func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
 	return c
 }
 
-// measurements returns an agent's uptime and daily scores: the replicated ones or, before the
-// import, those of the node's files.
+// measurements returns an agent's uptime and daily scores. It uses the replicated values or, before the
+// import into the control shard, the values in the node's files.
 func (t *Tallies) measurements(c *ledger.Control, agent string, now int64) (m ledger.Tally) {
 	if c.TallyLog() != nil {
 		m, _ = c.Tally(agent, now)

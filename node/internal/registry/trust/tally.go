@@ -1,7 +1,7 @@
 package trust
 
-// priorAttempts is the weight of the declared success rate, in attempts. After that many real
-// attempts it makes up half of the estimate.
+// priorAttempts is the weight of the declared success rate, in attempts. After that many real attempts, the
+// declared rate makes up half of the estimate.
 const priorAttempts = 4
 
 // Tally counts an agent's attempts by outcome.
@@ -20,9 +20,9 @@ func Estimate(completed, attempts, prior float64) float64 {
 	return (completed + priorAttempts*prior) / (attempts + priorAttempts)
 }
 
-// ReportRate returns the Laplace estimate of the probability that the agent reports an outcome
-// instead of losing a lease. It is an input of ranking, and not a measure of trust, although the
-// API's field for it is named trust.
+// ReportRate returns the Laplace estimate of the probability that the agent reports an outcome instead of
+// losing a lease. The value is used for ranking. It is not the trust score, although its field in the API is
+// named trust.
 func (t Tally) ReportRate() float64 {
 	return float64(t.Completed+t.Failed+1) / float64(t.Attempts()+2)
 }

@@ -244,7 +244,7 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 	if err != nil {
 		return api.HeartbeatAck{}, err
 	}
-	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // the agent has returned
+	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // true if the agent has come back
 	if n.Tracker.recordHeartbeat(id, lastHeartbeat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
 		n.NotifyPeers(route.NotifyLoads, []livenessReport{{Agent: id, Load: &h.Load}})
 		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodLiveness, []livenessReport{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
@@ -272,7 +272,7 @@ func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error
 	if _, err := n.Agent(ctx, id); err != nil {
 		return a, err
 	}
-	for ctx.Err() == nil { // registered but not yet replicated
+	for ctx.Err() == nil { // the agent is registered, but the local replica lacks it
 		n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
 		if ok {
 			return a, nil
@@ -317,7 +317,7 @@ func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 	return s, nil
 }
 
-// removeSlot removes an agent's slot and wakes its parked calls.
+// removeSlot removes an agent's slot and wakes its waiting lease calls.
 func (n *Agents) removeSlot(id string) {
 	n.AgentSlots.Lock()
 	s := n.AgentSlots.Of[id]
@@ -338,7 +338,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 		}
 		switch e.State {
 		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:
-			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // it keeps its leases until they expire
+			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // the agent keeps its leases until they expire
 				continue
 			}
 			n.removeSlot(e.ID)
@@ -368,9 +368,9 @@ func (n *Agents) expireAgent(id string) {
 	}
 }
 
-// Session keeps an agent connected and notifies it of revoked leases. The agent counts as alive
-// while the session lasts, and as lost when the connection breaks. holding lists its existing
-// leases: valid ones are renewed and the others revoked.
+// Session keeps an agent connected and notifies it of revoked leases. The agent counts as alive while the
+// session lasts, and as lost when the connection breaks. The holding argument lists the agent's existing
+// leases; Session renews the valid ones and revokes the rest.
 func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, send func(api.SessionEvent) error) error {
 	if _, err := n.agentLocal(ctx, id); err != nil {
 		return err
@@ -422,14 +422,14 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 // Agent liveness timings.
 const (
 	sessionPing  = 5 * time.Second
-	sessionGrace = time.Second // time to reconnect before the agent counts as lost
+	sessionGrace = time.Second // time that an agent has to reconnect before it counts as lost
 	missedBeats  = 3
 )
 
 // sessionEnded reports a lost connection to the control leader, unless the agent
 // reconnects within sessionGrace. A silent agent keeps its leases until they expire.
 func (n *Agents) sessionEnded(id string, s *session, silent bool) {
-	if !n.Sessions.close(id, s) || n.Closing() { // fenced by a newer session
+	if !n.Sessions.close(id, s) || n.Closing() { // a newer session has replaced this one, or the node is stopping
 		return
 	}
 	ended := n.NowMillis()

@@ -17,13 +17,13 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// autonomy restricts a fleet's unapproved tasks to agents with a minimum trust tier. Such a task is
-// queued in a class guarded by the tier ([sched.Guarded]), and qualifying agents also get their
-// capabilities under that guard. The scheduler, work stealing and peers thus need no special
-// handling. If no fleet uses autonomy, the cost is one atomic load per lease.
+// autonomy restricts a fleet's unapproved tasks to agents with a minimum trust tier. Such a task is queued in
+// a scheduler class that is tagged with the tier (a guard; see [sched.Guarded]). Agents that meet the tier
+// get a copy of their capabilities with the same tag. The scheduler, work stealing and peers thus need no
+// special handling. If no fleet uses autonomy, the cost is one atomic load per lease.
 type autonomy struct {
-	of     atomic.Pointer[requirements] // nil: no fleet has requirements
-	counts atomic.Pointer[requirements] // equals of once the local queues are reclassified
+	of     atomic.Pointer[requirements] // nil if no fleet has requirements
+	counts atomic.Pointer[requirements] // catches up with the field above once queues are reclassified
 	queues sync.Mutex                   // held while reclassifying queued tasks
 	mu     struct {
 		sync.Mutex
@@ -36,7 +36,7 @@ type scored struct {
 	until time.Time
 }
 
-// guards lists the trust tiers that a fleet can require. A guard is a 1-based index into it.
+// guards lists the trust tiers that a fleet can require. A guard value is a 1-based index into this list.
 var guards = []struct {
 	level string
 	score float64
@@ -72,7 +72,7 @@ func (n *Agents) expireRequirements() {
 	}
 }
 
-// reclassify reclassifies the queued tasks under the current fleet requirements.
+// reclassify moves queued tasks to the scheduler classes that the given fleet requirements call for.
 func (n *Agents) reclassify(of *requirements) {
 	if n.Store == nil { // still starting: there are no queues or waiting agents
 		n.autonomy.counts.Store(of)
@@ -90,7 +90,7 @@ func (n *Agents) reclassify(of *requirements) {
 		}
 		n.AgentSlots.Lock()
 		defer n.AgentSlots.Unlock()
-		for _, s := range n.AgentSlots.Of { // their eligibility may have changed
+		for _, s := range n.AgentSlots.Of { // each agent may now qualify for different tasks
 			s.wake(lease.MaxAgents)
 		}
 	})
@@ -115,7 +115,7 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 	return sched.Guarded(g, b.Capability)
 }
 
-// trusted returns caps plus the guarded capabilities that the agent qualifies for.
+// trusted returns caps plus a guarded copy of them for each requirement that the agent meets.
 func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []string {
 	of := n.autonomy.of.Load()
 	if of == nil {

@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// A broken agent is always free and would use up a queue's attempts in no time. But a run
-// of bad tasks looks the same. So after api.RestAfter consecutive failures an agent backs
-// off only from the capabilities for which it has a substitute (substitutes.go). It then
-// gets one trial task after each pause, until an attempt succeeds or it registers again.
-// The node that leases to the agent keeps this state in memory.
+// A broken agent is always free, so it would quickly use up the attempts of every queued task. However, a
+// healthy agent that gets a run of bad tasks looks the same. After api.RestAfter consecutive failures, an
+// agent therefore stops receiving only those tasks that another agent can take over (substitutes.go). It then
+// gets one trial task after each pause, until an attempt succeeds or it registers again. The node that serves
+// the agent keeps this state in memory.
 const (
 	firstPause      = 5 * time.Second
 	longestPause    = 5 * time.Minute
 	backoffReview   = 250 * time.Millisecond // cache lifetime of the substitute list
-	maxBackoffError = 256                    // displayed bytes of the last error
+	maxBackoffError = 256                    // maximum bytes of the last error to display
 )
 
 // backoff is an agent's current run of failures. Times are in milliseconds.
@@ -29,15 +29,15 @@ type backoff struct {
 	failures  int
 	lastError string
 	substitutes
-	reviewAt int64 // when substitutes is out of date
-	pause    int64 // 0: it has not backed off yet
+	reviewAt int64 // when the list of substitutes must be recomputed
+	pause    int64 // length of the pause; 0 if the agent has not backed off yet
 	until    int64 // end of the pause
-	trial    int64 // when it got its trial task; 0: none since the last failure
+	trial    int64 // when the agent got its trial task; 0 if it got none since the last failure
 }
 
-// recordSettlements marks an agent as seen and updates its backoff from its settlements. It runs before they
-// commit, because the agent requests more work in the meantime. Permanent failures are attributed
-// to the task, so neither they nor releases count.
+// recordSettlements marks an agent as seen and updates its backoff from the task outcomes that it reports. It
+// runs before the outcomes commit, because the agent requests more work in the meantime. Releases do not
+// count as failures, nor do permanent failures, which are the task's fault.
 func (r *tracker) recordSettlements(agent string, list []api.Settlement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,7 +66,7 @@ func (r *tracker) failed(agent, why string) {
 	}
 	b.failures++
 	b.lastError = spec.SanitizeText(tail(why, maxBackoffError))
-	if b.trial == 0 { // not the trial task
+	if b.trial == 0 { // the failed task was not the trial task
 		return
 	}
 	if b.completed >= b.until-b.pause { // a substitute succeeded since the pause began
@@ -75,8 +75,8 @@ func (r *tracker) failed(agent, why string) {
 	b.until, b.trial = b.trial+b.pause, 0
 }
 
-// recordLeaseCall marks an agent as seen when it requests work, and returns its backoff state if it keeps
-// failing.
+// recordLeaseCall marks an agent as seen when it requests work. If the agent keeps failing, recordLeaseCall
+// also returns its backoff state.
 func (r *tracker) recordLeaseCall(agent string) (b backoff, failing bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +93,7 @@ func (r *tracker) review(agent string, s substitutes) (b backoff, started bool) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x := r.mu.backoffs[agent]
-	if x == nil || x.failures < api.RestAfter { // it succeeded in the meantime
+	if x == nil || x.failures < api.RestAfter { // the agent succeeded in the meantime
 		return b, false
 	}
 	x.substitutes, x.reviewAt = s, r.now()+backoffReview.Milliseconds()
@@ -104,7 +104,7 @@ func (r *tracker) review(agent string, s substitutes) (b backoff, started bool) 
 	return *x, started
 }
 
-// backoffOf returns nil unless the agent backs off. Call with the lock held.
+// backoffOf returns the agent's backoff, or nil if it is not backing off. Call with the lock held.
 func (r *tracker) backoffOf(agent string) *backoff {
 	if b := r.mu.backoffs[agent]; b != nil && len(b.covered) > 0 {
 		return b
@@ -122,7 +122,7 @@ func (r *tracker) explain(b *backoff) string {
 		strings.Join(b.covered, ", "), until, b.failures, b.example, b.lastError)
 }
 
-// works reports whether an agent backs off, and when it last completed a task.
+// works reports whether an agent is backing off, and returns when it last completed a task.
 func (r *tracker) works(agent string) (backsOff bool, last int64) {
 	_, last = r.tallies.Progress(agent)
 	r.mu.Lock()
@@ -146,8 +146,8 @@ func (r *tracker) resetBackoff(agent string) {
 	delete(r.mu.backoffs, agent)
 }
 
-// leaseWithBackoff leases up to limit tasks, excluding capabilities under backoff. It returns none
-// when ctx ends or the agent's slot is closed.
+// leaseWithBackoff leases up to limit tasks, excluding the capabilities that the agent is backing off from.
+// It returns no tasks when ctx ends or the agent's slot is closed.
 func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) []api.Lease {
 	for {
 		b, failing := n.Tracker.recordLeaseCall(s.agent)

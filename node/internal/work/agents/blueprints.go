@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/node/internal/registry/blueprint"
 )
 
-// underBlueprint adds a copy of each capability as action@ID:target. A task requires a blueprint
-// through its action, so only agents that declare the blueprint match.
+// underBlueprint adds a copy of each capability in the form action@ID:target. A task that requires a
+// blueprint names it in its action, so only agents that declare the blueprint match the task.
 func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.CapabilitySpec {
 	if id == "" {
 		return caps

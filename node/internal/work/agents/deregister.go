@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Deregister calls disconnect and then removes an agent, whose tasks are reassigned. If the agent
-// has registered again since the request's cutoff, it is kept and superseded is true.
+// Deregister calls disconnect and then removes an agent, whose tasks are reassigned. If the agent has
+// registered again since the request's cutoff (see package cutoff), Deregister keeps it and returns true.
 func (n *Agents) Deregister(ctx context.Context, id string, disconnect func(ctx context.Context, id string) error) (superseded bool, err error) {
 	asOf, err := n.Cutoff(ctx, "deregister "+id, spec.ControlShard)
 	if err != nil {
@@ -18,7 +18,7 @@ func (n *Agents) Deregister(ctx context.Context, id string, disconnect func(ctx 
 	var cmd ledger.Command = &ledger.AgentDeregister{ID: id}
 	if index, ok := asOf[spec.ControlShard]; ok {
 		cmd = &ledger.AgentDeregisterAsOf{ID: id, AsOf: index}
-		// The ledger checks this too, but only after disconnect has run.
+		// The ledger also checks for a newer registration, but only after disconnect has run.
 		if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 			return false, problem.From(err)
 		}

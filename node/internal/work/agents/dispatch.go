@@ -18,17 +18,18 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// remoteEvery is the interval, in lease calls, at which peers are tried first. This keeps a busy
-// local queue from starving the shards led by other nodes.
+// remoteEvery makes one lease call in this many try the peers before the local queue. This keeps a busy local
+// queue from starving the shards led by other nodes.
 const remoteEvery = 8
 
-// agentSlot is an agent's slot on this node. It holds one scheduler worker per concurrent lease call.
+// agentSlot is this node's dispatch state for one agent. It holds one scheduler worker for each of the
+// agent's concurrent lease calls.
 type agentSlot struct {
 	agent  string
 	caps   []string
 	max    int // max_concurrent_tasks; 0 = no limit
 	limits lease.Limits
-	// declared is the agent's prior success rate; see priorOf.
+	// declared is the success rate that the agent's manifest claims; see priorOf.
 	declared float64
 	handoffs bool         // lease calls accept handoff offers automatically
 	offers   atomic.Int32 // number of pending offers
@@ -43,7 +44,7 @@ type agentSlot struct {
 	}
 }
 
-// parkedCall is a lease call that waits for tasks matching caps; room is the maximum number.
+// parkedCall is a waiting lease call. Its caps select the tasks, and its room field limits their number.
 type parkedCall struct {
 	maxTasks int
 	caps     []string
@@ -182,14 +183,14 @@ func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, wi
 		switch {
 		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || slot.gone():
 			return leases
-		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // at its limit: wait for capacity
+		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // the agent is at its concurrency limit
 			return nil
 		}
 	}
 }
 
-// leaseOnce leases tasks; room is the maximum number. If wait is true, it blocks for the first
-// task.
+// leaseOnce leases at most as many tasks as the room argument allows. If wait is true, it blocks until the
+// first task arrives.
 func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
 	if stolen := s.takeDelivery(room); stolen != nil {
 		return stolen
@@ -271,7 +272,7 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 	if err != nil || k == 0 {
 		return nil
 	}
-	if k == 1 { // no backlog, so a remote agent may be preferred
+	if k == 1 { // there is no backlog, so a remote agent may be the better choice
 		first := buf[0]
 		if better, node := n.betterRemote(first, s.agent); node != 0 {
 			n.Background(func() { n.assignRemote(first, better, node, s.agent) })
@@ -354,8 +355,8 @@ func (n *Agents) serveSteal(body []byte) []byte {
 	return lease.AppendGrants([]byte{route.StatusOK}, out)
 }
 
-// bodies loads the tasks of the grants and records the leases as held. If the caller has cancelled,
-// it returns all leases to their shards.
+// bodies loads the task of each grant and records that the agent holds its lease. If the caller has cancelled
+// the request, bodies instead returns all the leases to their shards.
 func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []api.Lease {
 	fetched := n.fetchBodies(ctx, got)
 	out, kept := fetched[:0], got[:0] // filter in place
@@ -397,7 +398,7 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 type depths struct {
 	mu struct {
 		sync.Mutex
-		of map[uint64][]lease.Depth // by raft ID, capabilities with queued > 0
+		of map[uint64][]lease.Depth // each peer's non-empty queues, by raft ID
 	}
 }
 
@@ -418,9 +419,9 @@ func (d *depths) Set(id uint64, list []lease.Depth) {
 	d.mu.of[id] = list
 }
 
-// best returns the peer to request work from, or 0 if none has tasks matching caps. It samples two
-// peers and picks the longer queue, which spreads requests. To prevent starvation, a queue that is
-// older by more than one band's aging time wins regardless of length.
+// best returns the peer to request work from, or 0 if none has tasks matching caps. It samples two peers and
+// picks the longer queue, which spreads requests. To prevent starvation, the older queue wins regardless of
+// length if it is older by more than the time in which a waiting task gains one priority band.
 func (d *depths) best(caps []string) uint64 {
 	type candidate struct {
 		id     uint64
@@ -429,7 +430,7 @@ func (d *depths) best(caps []string) uint64 {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var a, b candidate // a sample of two
+	var a, b candidate // the two randomly sampled peers
 	seen := 0
 	for id, list := range d.mu.of {
 		c := candidate{id: id}
@@ -477,7 +478,7 @@ func (d *depths) best(caps []string) uint64 {
 	return b.id
 }
 
-// spent removes a peer's depths for caps after it returned no tasks.
+// spent forgets a peer's queue depths for caps. It is called when a request to the peer yields no tasks.
 func (d *depths) spent(id uint64, caps []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -78,14 +78,14 @@ type sessionOrder struct {
 	}
 }
 
-// Last returns an agent's highest known turn.
+// Last returns the highest session sequence number (turn) known for an agent.
 func (t *sessionOrder) Last(agent string) uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return max(t.mu.now[agent], t.mu.before[agent])
 }
 
-// hear records a session's turn.
+// hear records the sequence number (turn) of one of an agent's sessions.
 func (t *sessionOrder) hear(agent string, turn uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,12 +93,13 @@ func (t *sessionOrder) hear(agent string, turn uint32) {
 	t.mu.now[agent] = max(t.mu.now[agent], t.mu.before[agent], turn)
 }
 
-// next allocates the turn of a new local session. least is the turn in its resume token.
+// next returns the sequence number (turn) for a new local session. The result is never below the argument
+// least, which comes from the session's resume token.
 func (t *sessionOrder) next(agent string, least uint32) uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rotate()
-	turn := max(least, t.mu.now[agent]+1, t.mu.before[agent]+1) // the first is 1
+	turn := max(least, t.mu.now[agent]+1, t.mu.before[agent]+1) // turns start at 1
 	t.mu.now[agent] = turn
 	return turn
 }
@@ -142,7 +143,7 @@ func (x *session) over(agent string) error {
 // it would not notice otherwise.
 func (n *Agents) dismiss(agent string) {
 	for x := n.Sessions.of(agent); x != nil && n.Sessions.of(agent) == x; {
-		_, err := n.Agent(n.Ctx, agent) // it may have registered again
+		_, err := n.Agent(n.Ctx, agent) // the agent may have registered again
 		if err == nil || problem.From(err).Code == problem.NoAgent(agent).Code {
 			n.Sessions.dismiss(agent, x, err)
 			return

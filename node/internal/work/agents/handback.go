@@ -57,7 +57,7 @@ func (n *Agents) returnGrants(gs []lease.Grant) {
 	}
 }
 
-// giveBackHere is the leader's side of returnGrants.
+// giveBackHere runs on the shard leader and handles the leases sent by returnGrants.
 func (n *Agents) giveBackHere(ctx context.Context, list []lease.WireGrant) (struct{}, error) {
 	byShard := map[uint32][]ledger.Command{}
 	for _, g := range list {
@@ -114,8 +114,8 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 	}
 }
 
-// holdingHere reports which of the leases this node holds. Unless the query is early, missing
-// leases are rejected if they arrive later.
+// holdingHere reports which of the listed leases are held through this node. If a lease is missing and its
+// entry is not marked Early, this node also rejects the lease should it arrive later.
 func (n *Agents) holdingHere(_ context.Context, list []heldReport) ([]bool, error) {
 	out := make([]bool, len(list))
 	now := n.NowMillis()

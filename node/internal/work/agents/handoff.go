@@ -35,11 +35,11 @@ func (n *Agents) Receive(ctx context.Context, agent, capability string, move fun
 	if len(got) == 0 { // the task has just finished or been reassigned
 		return l, false, nil
 	}
-	n.Holds.Begin(g.ID, g.Epoch) // marks it as started, so that it cannot be stolen
+	n.Holds.Begin(g.ID, g.Epoch) // marks the task as started, so that it cannot be stolen
 	return got[0], false, nil
 }
 
-// Show renders a lease that no agent of this node holds.
+// Show converts a grant to its API form, for a holder that is not an agent of this node.
 func (n *Agents) Show(ctx context.Context, g lease.Grant) api.Lease {
 	return n.fetchBodies(ctx, []lease.Grant{g})[0]
 }

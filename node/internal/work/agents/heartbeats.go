@@ -18,7 +18,7 @@ const loadChangeThreshold = 0.25
 type lastHeartbeat struct {
 	load    float64
 	current int
-	as      string // resulting cluster state
+	as      string // cluster state that the heartbeat maps to
 	says    string
 	fresh   bool // received since the last flush
 }
@@ -40,7 +40,7 @@ func (r *tracker) recordHeartbeat(id string, b lastHeartbeat) (news bool) {
 	return !known || old.as != b.as || old.says != b.says || math.Abs(old.load-b.load) >= loadChangeThreshold
 }
 
-// attachHeartbeat copies the agent's unreported heartbeat, if any, into s. Call with the lock held.
+// attachHeartbeat copies the agent's unreported heartbeat, if any, into the report s. Call with the lock held.
 func (r *tracker) attachHeartbeat(s *livenessReport) {
 	b, ok := r.mu.beats[s.Agent]
 	if !ok || !b.fresh {

@@ -50,7 +50,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 		if stop || e != nil {
 			if e == nil && len(again) == 0 { // the agent is one of the task's approvers
 				n.reassign(id)
-			} else { // a rule has changed since
+			} else { // a rule has changed since the task was submitted
 				n.unlease(shard, id)
 			}
 			open.Done()
@@ -63,7 +63,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 		return got
 	}
 	all := make(chan struct{})
-	go func() { // exits because the store completes every proposal
+	go func() { // this goroutine always exits, because the store completes every proposal
 		open.Wait()
 		close(all)
 	}()

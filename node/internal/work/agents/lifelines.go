@@ -41,11 +41,11 @@ type stealer struct {
 	mu struct {
 		sync.Mutex
 		lines map[uint64][]string     // by peer: capabilities of its idle agents
-		told  map[uint64]float64      // by peer: the load of its most loaded agent
+		told  map[uint64]float64      // the load of each peer's most loaded agent
 		robs  map[*agentSlot]struct{} // agents that are stealing, or pausing after a failed steal
 	}
 	// Owned by stealLoop.
-	hung     []string // capabilities last sent to the peers; nil: none
+	hung     []string // capabilities in the last lifeline sent; nil if there is none
 	hungAt   time.Time
 	look     time.Duration // delay before the next idle check
 	nextScan time.Time     // earliest time of the next scan
@@ -61,14 +61,14 @@ func (t *stealer) poke() {
 	route.Wake(t.wake)
 }
 
-// parked is called when an agent starts waiting or has started all its tasks.
+// parked schedules an idle check. It is called when an agent starts waiting or has started all its tasks.
 func (t *stealer) parked() {
 	if !t.armed.Load() && !t.armed.Swap(true) {
 		t.poke()
 	}
 }
 
-// handed is called when local agents receive tasks.
+// handed wakes stealLoop if an agent is waiting to steal. It is called when local agents receive tasks.
 func (t *stealer) handed() {
 	if t.lines.Load() {
 		t.poke()
@@ -131,7 +131,7 @@ func (n *Agents) stealLoop() {
 	}
 }
 
-// stealRound runs one iteration of stealLoop. It returns the delay before the next, or 0 to sleep
+// stealRound runs one iteration of stealLoop. It returns the delay before the next iteration, or 0 to sleep
 // until woken.
 func (n *Agents) stealRound() time.Duration {
 	t := n.Stealer
@@ -168,8 +168,8 @@ type idleAgent struct {
 	call parkedCall
 }
 
-// idleAgents returns the local agents that have been idle for idleMillis and are not stealing. young
-// reports whether others have waited for less.
+// idleAgents returns the local agents that have been idle for idleMillis and are not stealing. The result
+// young is true if some other agent is waiting but has not been idle that long.
 func (n *Agents) idleAgents() (idle []idleAgent, young bool) {
 	now := n.NowMillis()
 	t := n.Stealer
@@ -181,7 +181,7 @@ func (n *Agents) idleAgents() (idle []idleAgent, young bool) {
 		call, ok := s.Parked()
 		switch {
 		case !ok:
-		case n.Holds.Busy(s.agent): // it is prefetching, not idle
+		case n.Holds.Busy(s.agent): // the agent is prefetching, not idle
 		case now-call.since < idleMillis:
 			young = true
 		default:
@@ -249,7 +249,7 @@ func (n *Agents) offer(idle []idleAgent, caps []string) time.Duration {
 	defer t.mu.Unlock()
 	for id, can := range t.mu.lines {
 		if slices.ContainsFunc(ripe, func(c string) bool { return sched.Matches(can, c) }) {
-			delete(t.mu.lines, id) // lifelines fire once
+			delete(t.mu.lines, id) // a lifeline triggers only one notification
 			_ = n.Peers.Notify(id, route.NotifyStealable, b)
 		}
 	}
@@ -267,7 +267,7 @@ func (n *Agents) stealFromPeers(idle []idleAgent) {
 	told := t.mu.told
 	t.mu.told = map[uint64]float64{}
 	t.mu.Unlock()
-	t.hung = nil // the lifeline has fired
+	t.hung = nil // a peer has used up the lifeline, so it must be sent again
 	best, most := uint64(0), -1.0
 	for id, load := range told {
 		if load > most {
@@ -302,7 +302,7 @@ func (n *Agents) startSteal(s idleAgent, victims uint64) {
 		t.mu.Lock()
 		delete(t.mu.robs, s.agentSlot)
 		t.mu.Unlock()
-		t.armed.Store(true) // it may still be idle
+		t.armed.Store(true) // the agent may still be idle
 		t.poke()
 	})
 }
@@ -313,7 +313,7 @@ func (n *Agents) sendLifeline(caps []string) {
 	if len(caps) == 0 || slices.Equal(caps, t.hung) && n.Cfg.Now().Sub(t.hungAt) < lifelineResend {
 		return
 	}
-	n.NotifyPeers(route.NotifyIdle, caps) // repeated when a peer reconnects
+	n.NotifyPeers(route.NotifyIdle, caps) // sent again when a peer reconnects
 	t.hung, t.hungAt = caps, n.Cfg.Now()
 }
 

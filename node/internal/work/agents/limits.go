@@ -32,9 +32,9 @@ const (
 	UsageTimeout        = time.Second // timeout of one query
 )
 
-// QueryUsage queries the peers and lease tables for an agent's usage, unless all their promises
-// are still valid. Reserve capacity before calling it. alone reports whether the agent has no usage
-// on other nodes.
+// QueryUsage asks the peers and lease tables how many tasks an agent holds. It skips the query while every
+// peer's promise is valid (see [lease.Limits]). Reserve capacity before calling it. The result is true if the
+// agent has no leases or reserved capacity on other nodes.
 func (n *Agents) QueryUsage(ctx context.Context, agent string, u *lease.Usage) (alone bool) {
 	h, peers := n.Holds, n.Others()
 	all := append(slices.Clone(peers), lease.NodeRef{RaftID: n.ID.RaftID}) // includes the local lease tables
@@ -57,9 +57,9 @@ func (n *Agents) QueryUsage(ctx context.Context, agent string, u *lease.Usage) (
 
 var errNotReached = errors.New("node: not connected")
 
-// reserveCapacity reserves capacity for up to want tasks, and returns the amount and the capabilities
-// that it applies to. Unless alone is true, the caller must not block while it holds the
-// reservation.
+// reserveCapacity reserves capacity for at most want tasks. It returns the number reserved and the
+// capabilities that they may be used for. The result alone is true if the agent uses only this node; if it is
+// false, the caller must not block while it holds the reservation.
 func (n *Agents) reserveCapacity(ctx context.Context, s *agentSlot, want int) (room int, caps []string, alone bool) {
 	if !s.limits.Limited() {
 		return want, s.caps, true
@@ -90,8 +90,8 @@ func (n *Agents) reserveCapacity(ctx context.Context, s *agentSlot, want int) (r
 }
 
 // awaitCapacity waits until an agent at its limit may have capacity again. It returns false if ctx ends
-// first. An agent that uses only this node waits for freed. Otherwise the wait is an exponential
-// backoff with jitter, because competing nodes have released their reservations too.
+// first. If the agent uses only this node, the wait ends when the channel freed is closed. Otherwise it is an
+// exponential backoff with jitter, because competing nodes have released their reservations too.
 func (n *Agents) awaitCapacity(ctx context.Context, alone bool, freed <-chan struct{}, turn int) bool {
 	again := make(<-chan time.Time)
 	if !alone {
@@ -124,7 +124,7 @@ func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
 	return ""
 }
 
-// addTableUsage adds the agent's leases from the local lease tables to x.
+// addTableUsage adds the agent's leases from the local lease tables to the report x.
 func (n *Agents) addTableUsage(x *lease.UsageReport, agent string) {
 	for shard, r := range *n.Replicas.Of.Load() {
 		if r.LeaseTable == nil {
@@ -140,7 +140,7 @@ func (n *Agents) addTableUsage(x *lease.UsageReport, agent string) {
 	}
 }
 
-// allLed reports whether led includes every task shard.
+// allLed reports whether the set led contains every task shard.
 func (n *Agents) allLed(led map[uint32]bool) bool {
 	for shard := range n.Shards {
 		if shard != spec.ControlShard && !led[shard] {
@@ -150,8 +150,8 @@ func (n *Agents) allLed(led map[uint32]bool) bool {
 	return true
 }
 
-// UsageHere serves a peer's usage query. Afterwards, this node queries that peer before it
-// leases to the agent. A request for another node is forwarded once.
+// UsageHere serves a peer's query for an agent's usage. From then on, this node queries that peer before it
+// leases tasks to the agent. A query that is addressed to another node is forwarded once.
 func (n *Agents) UsageHere(ctx context.Context, q lease.UsageRequest) (lease.UsageReport, error) {
 	if at := q.At; at != 0 && at != n.ID.RaftID {
 		if q.At = 0; !n.Peers.Up(at) {
@@ -162,12 +162,12 @@ func (n *Agents) UsageHere(ctx context.Context, q lease.UsageRequest) (lease.Usa
 		return route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, at, route.MethodAgentUsage, q)
 	}
 	x := n.Holds.ReportUsage(&q)
-	n.addTableUsage(&x, q.Agent) // must follow the promise, so that every earlier lease is in a table or reserved
+	n.addTableUsage(&x, q.Agent) // must come after the promise, so that no earlier lease is missed
 	return x, nil
 }
 
-// askPeers queries the peers for an agent's usage. It retries failed queries through the peers that
-// responded. silent lists the peers that remain unreachable.
+// askPeers queries the peers for an agent's usage. It retries each failed query through the peers that did
+// respond. The result silent lists the peers that remain unreachable.
 func (n *Agents) askPeers(ctx context.Context, q lease.UsageRequest, peers []lease.NodeRef) (answers []lease.UsageReport, silent []uint64) {
 	ctx = context.WithoutCancel(ctx)
 	got, errs := make([]lease.UsageReport, len(peers)), make([]error, len(peers))

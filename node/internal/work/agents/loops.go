@@ -34,7 +34,7 @@ func (n *Agents) timerLoop() {
 				}
 			}
 			if len(pins) > 0 {
-				n.Background(func() { _, _ = n.CommitPins(n.Ctx, shard, pins) }) // a failed pin becomes due again
+				n.Background(func() { _, _ = n.CommitPins(n.Ctx, shard, pins) }) // a pin that fails is retried by its timer
 			}
 			for part := range slices.Chunk(cmds, route.MaxForwarded) {
 				n.Propose(shard, part)
@@ -58,9 +58,9 @@ func (n *Agents) agentLoop() {
 	})
 }
 
-// depthLoop announces the local queue depths to the peers. It announces a new backlog after
-// backlogGrace if local agents can serve it, and immediately otherwise. It repeats every
-// depthInterval until the backlog is gone.
+// depthLoop announces the local queue depths to the peers. A new backlog is announced after backlogGrace if
+// local agents can serve it, and immediately otherwise. The announcement is repeated every depthInterval
+// until the backlog is gone.
 func (n *Agents) depthLoop() {
 	var told []lease.Depth
 	var again, grace <-chan time.Time
@@ -141,7 +141,7 @@ func (n *Agents) heard(from uint64, list []lease.Depth) {
 			if left <= 0 {
 				break
 			}
-			if sched.Unguarded(d.Capability) != d.Capability { // restricted to eligible agents
+			if sched.Unguarded(d.Capability) != d.Capability { // only agents that meet the fleet's requirements may take these
 				left -= s.wakeAble(d.Capability, left)
 			} else if sched.Matches(s.caps, d.Capability) {
 				left -= s.wake(left)

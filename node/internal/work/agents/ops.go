@@ -167,7 +167,7 @@ func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[se
 	}
 }
 
-// SettleTask calls [SettleOp] with one settlement, and returns its rejection as an error.
+// SettleTask calls [SettleOp] with one settlement, and returns an error if the settlement is rejected.
 func SettleTask(ctx context.Context, t *ops.Table, s api.Settlement) (api.SettleVerdict, error) {
 	a, err := SettleOp.Call(ctx, t, SettleBody{s.AgentID, []api.Settlement{s}})
 	if err != nil {

@@ -30,8 +30,8 @@ func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 	}
 }
 
-// selfDeclared reports whether a task is an action that its agent performs outside any
-// session. A session's hello does not list those.
+// selfDeclared reports whether a task is an action that its agent performs outside any session. Such actions
+// are not listed in the hello message that opens a session.
 func (n *Agents) selfDeclared(id ledger.TaskID) bool {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
@@ -41,12 +41,12 @@ func (n *Agents) selfDeclared(id ledger.TaskID) bool {
 	return err == nil && ok && t.Txn != nil && t.Txn.Terms.Self
 }
 
-// orphanDelay is how long a session must last before its hello is trusted for leases of
-// other nodes. The connection of a delayed duplicate hello ends at once.
+// orphanDelay is how long a session must last before the lease list in its hello message is used to end
+// leases on other nodes. This filters out delayed duplicate hellos, whose connections end at once.
 const orphanDelay = 2 * time.Second
 
-// endRemoteOrphans ends the agent's leases from other nodes that its hello did not list.
-// Without this, the tasks of a restarted agent would wait for their leases to expire.
+// endRemoteOrphans ends the leases that the agent got through other nodes but did not list in its hello
+// message. Without this, the tasks of a restarted agent would wait for their leases to expire.
 func (w *work) endRemoteOrphans(listed []api.Held) {
 	n := w.n
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
@@ -54,7 +54,7 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 	}
 	var leases []lease.WireGrant
 	for shard := uint32(1); shard < n.Shards; shard++ {
-		list, _ := route.QueryLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error they expire
+		list, _ := route.QueryLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error, the leases expire normally
 		leases = append(leases, list...)
 	}
 	if len(leases) == 0 {
@@ -95,8 +95,8 @@ func (n *Agents) leasesOfHere(_ context.Context, q leasesOfRequest) ([]lease.Wir
 	return nil, problem.ErrNotLeader
 }
 
-// Recall asks an agent to return unstarted tasks, and reports whether it has a work session. The
-// agent responds with Return, or with Claim for tasks that it has started.
+// Recall asks an agent to return unstarted tasks, and reports whether the agent has a work session. The agent
+// responds with Return, or with Claim for tasks that it has started.
 func (s *sessions) Recall(agent string, list []api.Held) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,8 +15,8 @@ var observations = map[string]ledger.Observed{
 	api.VerdictRelease: ledger.ObservedRelease,
 }
 
-// endAttemptCommand translates a settlement without a result. Every API reaches the
-// ledger through here, and only the ledger decides whether the task runs again.
+// endAttemptCommand converts a settlement that carries no result into a ledger command. All APIs use this
+// function, and only the ledger decides whether the task runs again.
 func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.Command, error) {
 	observed, ok := observations[s.Verdict]
 	switch {
@@ -39,7 +39,7 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 	return c, nil
 }
 
-// beforeFormat3 returns the closest command that nodes of an older release can apply.
+// beforeFormat3 returns the command closest to c that nodes of an older release can apply.
 func beforeFormat3(c *ledger.EndAttempt) ledger.Command {
 	if c.Observed == ledger.ObservedRelease || c.DelayMillis > 0 {
 		c.Error += " (handled as a failed attempt, because the cluster's upgrade is not finished)"

@@ -21,7 +21,7 @@ const (
 // overview caches the latest overview.
 type overview struct {
 	sync.Mutex
-	at   int64 // ms; 0: none
+	at   int64 // when the overview was built, in ms; 0 if never
 	made api.Overview
 }
 

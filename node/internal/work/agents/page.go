@@ -47,8 +47,8 @@ func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageRe
 	return q.cut(all, &n.Ranker.weights), err
 }
 
-// outline holds enough of an agent to sort and page it. Decoding 13,000 manifests would take most
-// of a second.
+// outline holds only the fields of an agent that sorting and paging need. Decoding the full manifests of
+// 13,000 agents would take most of a second.
 type outline struct {
 	at    int // index among the stored agents
 	well  bool
@@ -120,7 +120,7 @@ func best(all []outline, n int) []outline {
 // bestAtOnce is the largest n for which best avoids a full sort.
 const bestAtOnce = 128
 
-// cut returns up to limit elements starting at from.
+// cut returns up to limit elements, starting at the given index.
 func cut[T any](all []T, from, limit int) []T {
 	all = all[min(max(from, 0), len(all)):]
 	return all[:min(max(limit, 0), len(all))]
@@ -148,8 +148,8 @@ func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trus
 	return all
 }
 
-// ofFleet reports whether a manifest belongs to a fleet. name is the JSON-encoded fleet ID;
-// searching for it first avoids decoding most manifests.
+// ofFleet reports whether a manifest belongs to a fleet. The name argument is the JSON-encoded fleet ID;
+// searching the raw bytes for it first avoids decoding most manifests.
 func ofFleet(manifest, name []byte, fleet string) bool {
 	var m struct {
 		FleetID string `json:"fleet_id"`
@@ -157,7 +157,7 @@ func ofFleet(manifest, name []byte, fleet string) bool {
 	return bytes.Contains(manifest, name) && json.Unmarshal(manifest, &m) == nil && m.FleetID == fleet
 }
 
-// Score penalties that rank healthy, available agents first.
+// These penalties are subtracted from scores, so that healthy, available agents rank first.
 const (
 	unhealthyPenalty = 10
 	busyPenalty      = 1

@@ -28,7 +28,7 @@ type ranker struct {
 	making  sync.Mutex
 }
 
-// ratedAgent is the rater's input for one agent.
+// ratedAgent holds the data from which one agent's rating is computed.
 type ratedAgent struct {
 	id     string
 	caps   []ledger.CapabilitySpec
@@ -38,16 +38,15 @@ type ratedAgent struct {
 	worked int64 // last completion seen by this process, in ms
 }
 
-// ratings is a snapshot of all agents' ranking inputs. The rankings derived from it do not keep it
-// alive.
+// ratings is a snapshot of all agents' ranking inputs. Rankings derived from a snapshot hold no reference to it.
 //
-// Looking up one of thousands of agents usually misses the CPU cache. The layout limits a lookup to
-// one cache line each of table, cards and caps, plus the agent's name.
+// Looking up one of thousands of agents usually misses the CPU cache. The layout limits a lookup to one cache
+// line each of table, cards and caps, plus the agent's name.
 type ratings struct {
 	at    int64
 	seed  maphash.Seed
-	table []uint32      // index into cards + 1, by name hash; open addressing, at most half full
-	cards []ratingEntry // by ID
+	table []uint32      // hash table by agent name, at most half full; each value is 1 + an index into cards
+	cards []ratingEntry // in agent ID order
 	caps  []cardCap
 	words map[string]uint32 // interned actions and targets, numbered from 1; "*" is 0
 	of    sync.Map          // capability → *ranking
@@ -59,7 +58,7 @@ type ratingEntry struct {
 	load, trust         float64
 	completed, attempts float64
 	prior               float64
-	first, count        uint32 // range in caps
+	first, count        uint32 // the range of caps that holds this agent's capabilities
 	well, Works         bool
 }
 
@@ -125,7 +124,7 @@ func (c *ratings) word(s string) uint32 {
 // standing returns an agent's ranking inputs and whether it has the capability.
 func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInputs, bool) {
 	able := false
-	for _, x := range c.caps[a.first : a.first+a.count] { // as sched.Matches does
+	for _, x := range c.caps[a.first : a.first+a.count] { // same matching rule as sched.Matches
 		if (x.action == action || x.action == 0) && (x.target == target || x.target == 0) {
 			able = true
 			break
@@ -134,8 +133,8 @@ func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInp
 	return lease.RankInputs{Success: trust.Estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
 }
 
-// able returns an agent's ranking inputs. ok is true if it is healthy and has the ranking's
-// capability.
+// able returns an agent's ranking inputs. ok is true if the agent is healthy and has the capability that the
+// ranking is for.
 func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok bool) {
 	a := c.Card(agent)
 	if a == nil || !a.well {
@@ -194,13 +193,13 @@ func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking
 	return x
 }
 
-// priorOf returns an agent's prior success rate: the mean of the rates in its manifest. It uses the
-// mean because measurements also span all capabilities.
+// priorOf returns the success rate assumed for an agent before it is measured: the mean of the rates in its
+// manifest. One mean is used because the measured rate also covers all capabilities together.
 func priorOf(caps []ledger.CapabilitySpec) float64 {
 	return meanRate(len(caps), func(i int) float64 { return float64(caps[i].ConfidenceMillis) / 1000 })
 }
 
-// undeclared is the default success rate.
+// undeclared is the success rate assumed when a manifest declares none.
 const undeclared = 0.5
 
 func meanRate(n int, rate func(int) float64) float64 {
@@ -214,7 +213,7 @@ func meanRate(n int, rate func(int) float64) float64 {
 	return sum / float64(n)
 }
 
-// declared is priorOf for API capabilities.
+// declared is like priorOf, but takes capabilities in their API form.
 func declared(caps []api.Capability) float64 {
 	return meanRate(len(caps), func(i int) float64 {
 		if caps[i].Confidence == nil {
@@ -224,7 +223,7 @@ func declared(caps []api.Capability) float64 {
 	})
 }
 
-// viewAgents returns the rater's input for all agents, from local state.
+// viewAgents collects, from local state, the data needed to rate every agent.
 func (n *Agents) viewAgents() []ratedAgent {
 	var out []ratedAgent
 	n.Control.View(func(c *ledger.Control) {

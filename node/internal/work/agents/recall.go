@@ -15,12 +15,11 @@ import (
 // Thresholds for choosing the agent to steal from.
 const (
 	heavyLoad    = 0.8 // agents above this load are stolen from first
-	exactVictims = 16  // with more candidates, two are sampled at random
+	exactVictims = 16  // with more candidates than this, two are sampled at random
 )
 
-// pickVictim returns the index of the agent to steal from. It picks the most loaded, considering
-// only agents above heavyLoad if there are any. With more than exactVictims candidates, it compares
-// a random two.
+// pickVictim returns the index of the agent to steal from. It picks the most loaded agent, considering only
+// agents above heavyLoad if there are any. With more than exactVictims candidates, it compares a random two.
 func pickVictim(list []lease.Victim) int {
 	var heavy []int
 	for i := range list {
@@ -55,7 +54,7 @@ func moreLoaded(a, b *lease.Victim) bool {
 
 // recalls tracks the tasks that agents were asked to return.
 type recalls struct {
-	open atomic.Int32 // size of the map; lets most responses skip the lock
+	open atomic.Int32 // size of the map, so that most responses can skip the lock
 	mu   struct {
 		sync.Mutex
 		of map[ledger.TaskID]*recallOrder
@@ -113,7 +112,8 @@ func (r *recalls) answered(id ledger.TaskID, epoch uint64, returned bool) bool {
 	return false
 }
 
-// end closes a recall and returns the tasks received so far. Tasks returned later are requeued.
+// end closes a recall and returns the tasks that the agent has returned so far. Tasks returned later are
+// requeued.
 func (r *recalls) end(o *recallOrder) []lease.Grant {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -126,7 +126,7 @@ func (r *recalls) end(o *recallOrder) []lease.Grant {
 	return o.returned
 }
 
-// ended resolves any pending recall of a task that the agent is settling.
+// ended resolves the pending recall, if any, of a task whose outcome the agent is reporting.
 func (n *Agents) ended(agent string, s *api.Settlement) {
 	if n.recalls.open.Load() == 0 {
 		return
@@ -146,8 +146,8 @@ func (s *sessions) workOf(agent string) *session {
 	return nil
 }
 
-// loadOf returns the larger of an agent's reported load and the used share of its capacity. Without
-// a limit, its capacity is the tasks held plus the tasks requested.
+// loadOf returns the larger of an agent's reported load and the used share of its capacity. If the agent has
+// no concurrency limit, its capacity is the number of tasks that it holds or has requested.
 func (n *Agents) loadOf(agent string, held int) float64 {
 	_, load := n.Tracker.Of(agent)
 	limit := 0

@@ -31,7 +31,7 @@ const remoteMargin = 0.1 // fraction of the sum of the weights
 
 // remoteIdle tracks the idle agents announced by peers and by this node.
 type remoteIdle struct {
-	some atomic.Bool // at is not empty
+	some atomic.Bool // true if any peer has announced an idle agent
 	mu   struct {
 		sync.Mutex
 		at map[string]uint64 // node of each idle agent
@@ -67,7 +67,7 @@ func (x *remoteIdle) Set(from uint64, agents []string) {
 	x.some.Store(len(x.mu.at) > 0)
 }
 
-// take removes an agent and returns its node, or 0 if unknown.
+// take removes an agent from the idle list and returns its node's ID, or 0 if it is not listed.
 func (x *remoteIdle) take(agent string) uint64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -77,7 +77,7 @@ func (x *remoteIdle) take(agent string) uint64 {
 	return at
 }
 
-// put restores an agent that take removed.
+// put returns an agent to the idle list after the take method has removed it.
 func (x *remoteIdle) put(agent string, at uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -132,7 +132,7 @@ func (n *Agents) announceIdle(idle []idleAgent) {
 	if len(agents) == 0 || slices.Equal(agents, x.announced) { // stale entries are removed on first use
 		return
 	}
-	n.NotifyPeers(route.NotifyIdleAgents, agents) // repeated when a peer reconnects
+	n.NotifyPeers(route.NotifyIdleAgents, agents) // sent again when a peer reconnects
 	x.announced = agents
 }
 
@@ -140,8 +140,8 @@ func (n *Agents) announceIdle(idle []idleAgent) {
 // is shutting down could neither deliver nor return them.
 func (n *Agents) WithdrawIdle() { n.NotifyPeers(route.NotifyIdleAgents, []string{}) }
 
-// betterRemote returns an idle remote agent that outranks agent by remoteMargin for a task. node
-// is 0 if there is none.
+// betterRemote returns an idle remote agent that outranks the given agent by remoteMargin for a task. The
+// returned node ID is 0 if there is no such agent.
 func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node uint64) {
 	if !n.RemoteIdle.some.Load() {
 		return "", 0
@@ -155,7 +155,7 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 		return "", 0
 	}
 	without := []string{agent, last}
-	if b.Logged { // only logged tasks have approvers
+	if b.Logged { // only tasks whose leases are in the log have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
 	w := &n.Ranker.weights
@@ -189,8 +189,9 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 	return some
 }
 
-// takeBestRemote removes and returns the best idle remote agent that scores above bound and is not in
-// without. node is 0 if there is none.
+// takeBestRemote removes the best remote agent from the idle list and returns it. It skips the agents in the
+// list named without, and those that do not beat the score that bound returns. The returned node ID is 0 if
+// no agent qualifies.
 func (n *Agents) takeBestRemote(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
 	n.Ranker.Refresh()
 	c := n.Ranker.Current.Load()
@@ -225,7 +226,8 @@ type remoteAssignment struct {
 	Tasks      []lease.WireGrant `json:"tasks"`
 }
 
-// assignRemote leases a task to an idle remote agent. past is the local agent that was skipped, if any.
+// assignRemote leases a task to an idle remote agent. The past argument names the local agent that was passed
+// over, if any.
 func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past string) {
 	capability := ""
 	if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
@@ -241,7 +243,7 @@ func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past st
 	if err != nil {
 		panic("agents: encode remote assignment: " + err.Error()) // plain fields always marshal
 	}
-	if n.Peers.Notify(node, route.NotifyRemoteAssignment, b) != nil { // it was not sent
+	if n.Peers.Notify(node, route.NotifyRemoteAssignment, b) != nil { // the notification was not sent
 		n.returnGrants(grantsOf(got))
 	}
 }
@@ -291,9 +293,9 @@ func (n *Agents) announceShards(list []lease.WireGrant) {
 	}
 }
 
-// reassign reassigns a task that was about to be leased to one of its approvers. It tries the best
-// waiting local agent that is not an approver, then an idle remote agent. If there is none, the
-// task is requeued after a delay.
+// reassign finds another agent for a task that was about to be leased to one of its approvers. It tries the
+// best waiting local agent that is not an approver, then an idle remote agent. If there is none, the task is
+// requeued after a delay.
 func (n *Agents) reassign(id ledger.TaskID) {
 	d := n.LeaseTable(id.Shard())
 	if d == nil {

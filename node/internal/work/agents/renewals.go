@@ -18,12 +18,12 @@ const (
 	maxRenewMillis  = 1_000 // maximum sleep, so that new sessions are noticed
 	renewalsAtOnce  = 8     // concurrent requests
 	renewalsTimeout = 5 * time.Second
-	recheckAfter    = 2 * heldLimit // outlasts a new leader's wait for reports
+	recheckAfter    = 2 * heldLimit // longer than a new leader waits for lease reports
 )
 
-// renewLoop renews the leases of all agents with a work session, in batches per shard. After a
-// failover it renews everything immediately and again after recheckAfter, so that a holder learns
-// promptly if it lost its lease.
+// renewLoop renews the leases of all agents with a work session, in batches per shard. After a failover it
+// renews all leases immediately and again after recheckAfter, so that a holder learns promptly if it lost its
+// lease.
 func (n *Agents) renewLoop() {
 	t := time.NewTimer(maxRenewMillis * time.Millisecond)
 	defer t.Stop()
@@ -82,9 +82,9 @@ type claimResult struct {
 	LeaseMillis int64  `json:"l,omitempty"`
 }
 
-// claims sends a batch of renewals, starts and progress reports to a shard leader. It drops the
-// leases that have ended and notifies their agents. It returns nil if the request fails; the next
-// round retries.
+// claims sends a batch of renewals, starts and progress reports to a shard leader. It drops the leases that
+// have ended and notifies their agents. If the request fails, it returns nil, and the next renewal round
+// retries.
 func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewRequest) []claimResult {
 	for i := range list {
 		list[i].Node = n.ID.RaftID
@@ -111,7 +111,7 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 	return answers
 }
 
-// renewManyHere is the leader's side of claims.
+// renewManyHere runs on the shard leader and handles a batch sent by [Agents.claims].
 func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]claimResult, error) {
 	if len(list) > lease.MaxRenewals {
 		return nil, problem.ErrShort

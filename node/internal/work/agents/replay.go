@@ -60,10 +60,11 @@ func (r *candidate) standing() lease.RankInputs {
 	return lease.RankInputs{Success: r.Success, Load: r.Load, Trust: r.Trust}
 }
 
-// winner returns the agent that w selects: the best one on the shard leader, unless a remote agent
-// leads by remoteMargin. Ties go to the earlier entry, and the actual winner is first.
+// winner returns the agent that the weights w select: the best agent waiting on the shard leader, unless a
+// remote agent leads it by remoteMargin. Ties go to the earlier entry; the agent that really got the lease is
+// listed first.
 func (c *leaseSample) winner(w lease.RankWeights) *candidate {
-	var best [2]*candidate // local, remote
+	var best [2]*candidate // the best local and the best remote candidate
 	for i := range c.Agents {
 		x := &c.Agents[i]
 		at := &best[0]

@@ -19,8 +19,8 @@ const (
 	// A node that is merely slow may hold started tasks, and reassigning them would run them twice.
 	// If its connection still carries traffic, the request therefore gets the full call timeout.
 	heldLimit = time.Second
-	// heldLate is how long the leader keeps querying a node that missed heldLimit. The node's
-	// agents keep any tasks that have not been reassigned.
+	// heldLate is how long the leader keeps querying a node that missed heldLimit. That node's agents keep
+	// any tasks that have not been reassigned.
 	heldLate = 10 * time.Second
 	// heldAgain is the delay before a failed report request is retried.
 	heldAgain = 20 * time.Millisecond
@@ -75,7 +75,7 @@ func (n *Agents) recoverLeases(shard uint32, term uint64) {
 					return // the node is stopping
 				}
 				n.Cfg.Logger.Warn("node did not report its leases; its tasks may be reassigned", "layer", "L5", "shard", shard, "node", v.NodeID, "error", err)
-				// Its hints are stale: a task assigned to an agent there would be stuck.
+				// The node's announced queue depths and idle agents are stale; a task sent there would be stuck.
 				n.Depths.Set(v.RaftID, nil)
 				n.RemoteIdle.Set(v.RaftID, nil)
 				n.Background(func() { n.lateReport(v.RaftID, shard, term) })
@@ -108,8 +108,8 @@ func (n *Agents) reportOf(ctx context.Context, node uint64, shard uint32, term u
 	return out, err
 }
 
-// reportContext returns the context for one request to a node. When ctx ends, the request is cancelled
-// only if heard returns false. Otherwise it lasts until all ends.
+// reportContext returns the context for one request to a node. When ctx ends, the request is cancelled only
+// if the heard callback returns false. Otherwise the request continues until the outer context, all, ends.
 func reportContext(ctx, all context.Context, heard func() bool) (context.Context, context.CancelFunc) {
 	call, cancel := context.WithCancel(all)
 	stop := context.AfterFunc(ctx, func() {
@@ -134,8 +134,8 @@ func (n *Agents) lateReport(node uint64, shard uint32, term uint64) {
 	}
 }
 
-// awaitReport retries ask until it succeeds, ctx ends or the node disconnects. A disconnect returns
-// no report and no error.
+// awaitReport calls the ask function until it succeeds, ctx ends or the node disconnects. After a disconnect,
+// awaitReport returns no report and no error.
 func awaitReport(ctx context.Context, up func() bool, ask func() ([]heldReport, error)) ([]heldReport, error) {
 	for up() {
 		list, err := ask()

@@ -19,7 +19,7 @@ import (
 type requirements struct {
 	trust  map[string]uint8 // 1-based index into guards, by fleet
 	fleets map[string]*ledger.Demands
-	alone  map[string]bool // agents that a fleet is restricted to
+	alone  map[string]bool // set of agents to which some fleet is restricted
 	guards []uint8         // nonzero guards that tasks can have
 	until  int64           // earliest expiry of a requirement, in ledger time; 0: none
 }
@@ -29,10 +29,10 @@ func DemandsAt(c *ledger.Control, now int64) []ledger.Demands {
 	return slices.DeleteFunc(c.Demands(), func(x ledger.Demands) bool { return x.EndMillis != 0 && x.EndMillis <= now })
 }
 
-const onlyGuard = 1 << 4 // above all other guards
+const onlyGuard = 1 << 4 // greater than every other guard value
 
-// onlyClass returns the class of tasks restricted to one agent. The slash cannot occur in an agent
-// ID.
+// onlyClass returns the class of tasks restricted to one agent. The name contains a slash, which cannot occur
+// in an agent ID.
 func onlyClass(agent string) string { return sched.Guarded(onlyGuard, "only:/"+agent) }
 
 func guardOf(trust uint8, tier ledger.Tier) uint8 { return trust | uint8(tier)<<2 }
@@ -142,8 +142,8 @@ func (n *Agents) Lacks(fleet, capability, agent string) ledger.Tier {
 	return ledger.TierNone
 }
 
-// Excludes returns why an agent may not take a task even if it is approved, or "" if it may. In a
-// restricted fleet, an agent named after the fleet may also receive handoffs.
+// Excludes returns why an agent may not take a task, even an approved one, or "" if the agent may take it. In
+// a fleet restricted to one agent, an agent named after the fleet may also receive handoffs.
 func (n *Agents) Excludes(fleet, capability, agent string) string {
 	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent && agent != fleet {
 		return "is excluded: fleet " + fleet + " is restricted to agent " + only
@@ -157,8 +157,7 @@ func (n *Agents) Excludes(fleet, capability, agent string) string {
 // HasRequirements reports whether any fleet has requirements.
 func (n *Agents) HasRequirements() bool { return n.autonomy.of.Load() != nil }
 
-// wakeAble wakes up to n parked calls that match a guarded capability, and returns the number
-// woken.
+// wakeAble wakes up to n waiting lease calls that match a guarded capability, and returns the number woken.
 func (s *agentSlot) wakeAble(capability string, n int) (woken int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

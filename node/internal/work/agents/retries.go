@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// filterRetries returns the handles that agent may lease, and looks for other agents to take the retries
-// that it failed.
+// filterRetries returns the handles that the agent may lease. For tasks that this agent has already failed,
+// it looks for another agent instead.
 func (n *Agents) filterRetries(d *lease.Table, handles []sched.Handle, agent string, nowMillis int64) []sched.Handle {
 	if d.Retried.Load() == 0 {
 		return handles
@@ -18,8 +18,8 @@ func (n *Agents) filterRetries(d *lease.Table, handles []sched.Handle, agent str
 	return n.findOthers(past, handles)
 }
 
-// findOthers offers withheld retries to other agents. A retry that finds no agent and cannot wait
-// is appended to mine.
+// findOthers offers other agents the retries that were withheld from one agent. If a retry finds no taker and
+// cannot wait, it is appended to the slice mine, which findOthers returns.
 func (n *Agents) findOthers(list []lease.WithheldRetry, mine []sched.Handle) []sched.Handle {
 	for _, p := range list {
 		may := func(agent string) bool { return !slices.Contains(p.Without, agent) }

@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// The audit log shows which agent got a task, but not the other candidates, because most leases
-// never reach the log. A sample of leases is therefore recorded with the candidates and their
-// ranking inputs, for replay with other weights (replay.go).
+// The audit log shows which agent got a task, but not the other candidates, because most leases never reach
+// the log. A sample of leases is therefore recorded with the candidates and their ranking inputs, for replay
+// with other weights (replay.go).
 //
-// A candidate that another equals or beats on every input cannot win under any weights, and is
-// omitted.
+// A candidate is omitted if another is at least as good on every input, because it could not win under any
+// weights.
 const (
-	// DefaultSampleLeases is the default number of leases per sampled record.
+	// DefaultSampleLeases is the default sampling interval: one lease in this many is recorded.
 	DefaultSampleLeases = 100
-	// samplesASecond limits the records per node and second.
+	// samplesASecond is the maximum number of samples that a node records per second.
 	samplesASecond = 10
 	// maxSampleBytes limits a record's candidate list. Each candidate takes about 60 bytes plus
 	// its name.
@@ -33,7 +33,7 @@ const (
 
 // candidateScope describes which other agents were candidates for a lease.
 type candidateScope struct {
-	here, away bool   // agents waiting on this node; on other nodes
+	here, away bool   // whether agents waiting on this node, and on other nodes, were candidates
 	past       string // local agent skipped in favour of a remote one
 }
 
@@ -41,7 +41,7 @@ type candidateScope struct {
 type leaseSample struct {
 	Weights weights     `json:"weights"`
 	Agents  []candidate `json:"agents"`             // the winner is first
-	Left    int         `json:"left_out,omitempty"` // candidates omitted for size
+	Left    int         `json:"left_out,omitempty"` // number of candidates omitted to limit the size
 }
 
 type weights struct {
@@ -55,7 +55,7 @@ type candidate struct {
 	Success float64 `json:"success"`
 	Load    float64 `json:"load"`
 	Trust   float64 `json:"trust"`
-	Away    bool    `json:"away,omitempty"` // it was not waiting on the shard leader
+	Away    bool    `json:"away,omitempty"` // the agent was not waiting on the shard leader
 }
 
 func rivalOf(agent string, s lease.RankInputs, away bool) candidate {
@@ -85,7 +85,7 @@ func (s *sampler) due(n, every int, nowMillis int64) bool {
 	return s.taken.Add(1) <= samplesASecond
 }
 
-// sample returns an audit record for the first lease in got, or nil if no sample is due.
+// sample returns an audit record for the first of the given leases, or nil if no sample is due.
 func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candidateScope) *ledger.Ruled {
 	if !n.samples.due(len(got), n.Cfg.SampleLeases, n.NowMillis()) {
 		return nil
@@ -106,7 +106,7 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candida
 	} else if x := n.Ranker.Choose(b.Capability, agent); x != nil {
 		c.Agents = []candidate{rivalOf(agent, x.RankInputs, away)}
 	} else {
-		return nil // it has just registered on another node
+		return nil // the agent has only just registered, through another node
 	}
 	n.rivals(&c, &b, of)
 	says := "given to " + agent + ", and no other waited"
@@ -116,13 +116,13 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candida
 	return &ledger.Ruled{ID: id, Fleet: b.Fleet, Capability: b.Capability, Guarantee: b.Guarantee, By: n.ID.NodeID, Packs: compliance.Ranking, Detail: says, Evidence: c.text()}
 }
 
-// rivals adds the other eligible waiting agents to c.
+// rivals adds the other eligible waiting agents to the sample c.
 func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 	if of == (candidateScope{}) {
 		return
 	}
 	without := []string{c.Agents[0].Agent}
-	if b.Logged { // only logged tasks have approvers
+	if b.Logged { // only tasks whose leases are in the log have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
 	enter := func(agent string, away bool, s lease.RankInputs, able bool) {

@@ -38,8 +38,8 @@ func (n *Agents) saveLeases(x lease.SavedLeases) {
 	}
 }
 
-// loadLeasesOnce loads the saved leases once. Call it before reporting leases to a leader or comparing
-// them with an agent's list.
+// loadLeasesOnce loads the saved leases on its first call. Call it before reporting leases to a leader or
+// comparing them with an agent's list.
 func (n *Agents) loadLeasesOnce() { n.Holds.Noted.Do(n.readHeldNotes) }
 
 func (n *Agents) readHeldNotes() {

@@ -42,7 +42,7 @@ type Agents struct {
 
 	// AttachPitfalls attaches known pitfalls from similar tasks to leases.
 	AttachPitfalls func([]api.Lease)
-	// Handoffs holds callbacks into the handoff service. Look finds pending offers for an agent
+	// Handoffs holds callbacks into the handoff service. Its Look function finds pending offers for an agent
 	// that is new on this node. Accept accepts an offer and reports whether the agent got the task.
 	Handoffs struct {
 		Look   func(agent string)
@@ -80,7 +80,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 
 // Run starts the background loops for dispatch, lease renewal and liveness.
 func (n *Agents) Run() {
-	n.Loop(n.saveLoop) // first, because it loads state that the others need
+	n.Loop(n.saveLoop) // starts first, because it loads state that the other loops need
 	n.Loop(n.timerLoop)
 	n.Loop(n.agentLoop)
 	n.Loop(n.depthLoop)

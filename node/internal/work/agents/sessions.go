@@ -17,7 +17,7 @@ type sessions struct {
 		sync.Mutex
 		of    map[string]*session
 		works int              // number of work sessions
-		away  map[string]int64 // recently disconnected agents: when they reconnected to a peer, or 0
+		away  map[string]int64 // when each recently disconnected agent reconnected to a peer; 0 if it has not
 	}
 }
 
@@ -26,9 +26,9 @@ type session struct {
 	fenced chan struct{} // closed when the session is replaced or terminated
 	why    error         // reason for termination; set before fenced is closed
 	opened time.Time
-	work   bool // a work session: the node renews its leases
+	work   bool // true for a work session, whose leases the node renews
 	turn   uint32
-	wanted atomic.Int64 // additional tasks that the agent last requested
+	wanted atomic.Int64 // number of additional tasks that the agent last requested
 
 	mu struct {
 		sync.Mutex
@@ -37,8 +37,9 @@ type session struct {
 	}
 }
 
-// sessionQueue limits the events queued for a slow reader. It is large enough to revoke all of an
-// agent's leases at once. On overflow the session ends, and the next hello reconciles the leases.
+// sessionQueue limits the events queued for a slow reader. It is large enough to revoke all of an agent's
+// leases at once. If the queue overflows, the session ends, and the leases are reconciled when the agent
+// reconnects.
 const sessionQueue = api.MaxCredit
 
 func newSessions(clock func() time.Time) *sessions {
@@ -91,8 +92,8 @@ func (s *sessions) working() map[string]struct{} {
 	return ids
 }
 
-// moved records that an agent connected to another node, so a recent disconnect does not count as a
-// loss. It fences the local session if older returns true, and reports whether it did.
+// moved records that an agent connected to another node, so a recent disconnect does not count as a loss. If
+// the callback older returns true for the agent's local session, moved ends that session and returns true.
 func (s *sessions) moved(id string, nowMillis int64, older func(*session) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +151,7 @@ func (s *sessions) All() []string {
 	return ids
 }
 
-// tell sends revocations to the connected holders.
+// tell notifies the agents connected to this node of their revoked leases.
 func (s *sessions) tell(gone []lease.Revoked) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,7 +174,7 @@ func (x *session) revoke(e api.SessionEvent) {
 	}
 }
 
-// takeEvents dequeues up to limit events, and signals again if more remain.
+// takeEvents dequeues up to limit events, and signals the notify channel again if more remain.
 func (x *session) takeEvents(limit int) ([]api.SessionEvent, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -69,7 +69,7 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 	return r, nil
 }
 
-// renewHere is the leader's side of start, renew and progress.
+// renewHere runs on the shard leader and handles Start, Renew and Progress.
 func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renewal, error) {
 	d := n.LeaseTable(q.ID.Shard())
 	if d == nil {
@@ -105,8 +105,8 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 	return r, e
 }
 
-// commitRenewal returns once every later leader will honour a renewal. A deposed leader
-// must not acknowledge one, because the worker extends its own deadline on the response.
+// commitRenewal returns only when any future leader is certain to honour the renewal. A deposed leader must
+// not acknowledge a renewal, because the worker extends its own deadline when it gets the response.
 func (n *Agents) commitRenewal(ctx context.Context, d *lease.Table, q *lease.RenewRequest) error {
 	if pin := d.PinForRenewal(q.ID, q.Agent, n.NowMillis()); pin != nil {
 		ended, err := n.CommitPins(ctx, q.ID.Shard(), []ledger.Command{pin})
@@ -174,8 +174,8 @@ func (g *gated) add(i int) {
 	g.list = append(g.list, i)
 }
 
-// judge runs the quality gates for the settlements indexed by some. It replaces their entries in
-// cmds with the resulting commands and clears all other entries.
+// judge runs the quality gates for the settlements at the given indexes. It replaces their entries in cmds
+// with the resulting commands and clears all other entries.
 func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, verdicts []api.SettleVerdict) {
 	asked := make([]ledger.Command, len(cmds))
 	for _, i := range some {

@@ -18,16 +18,17 @@ import (
 
 // heartbeatPolicy records whether and how often an agent sends heartbeats.
 type heartbeatPolicy struct {
-	beats bool   // it has sent a heartbeat
+	beats bool   // the agent has sent at least one heartbeat
 	every int64  // interval in the manifest, in ms; 0: none
-	of    uint64 // incarnation that the interval was read from
+	of    uint64 // the agent incarnation whose manifest gave the interval
 }
 
-// missed is the state reason of an agent that stopped sending heartbeats and thus loses its leases.
-// Nodes compare this text, and older releases use it for every unresponsive agent.
+// missed is the state reason of an agent that stopped sending heartbeats and thus loses its leases. Nodes
+// compare against this exact text, and older releases use it for every unresponsive agent.
 const missed = "silent for three heartbeats"
 
-// silentHolders returns liveness reports for the local lease holders that are not in heard.
+// silentHolders returns liveness reports for the local agents that hold a lease but have no report in the
+// given list.
 func (n *Agents) silentHolders(heard []livenessReport) (list []livenessReport) {
 	known := make(map[string]struct{}, len(heard))
 	for i := range heard {

@@ -36,7 +36,7 @@ type stealUnstartedRequest struct {
 	Load  float64  `json:"load"`
 }
 
-// victims returns the local agents, other than except, that tasks can be recalled from.
+// victims returns the local agents that tasks can be recalled from, leaving out the given agent.
 func (n *Agents) victims(except string) []lease.Victim {
 	list := slices.DeleteFunc(n.Holds.Waiting(), func(v lease.Victim) bool { return v.Agent == except || n.Sessions.workOf(v.Agent) == nil })
 	for i := range list {
@@ -107,7 +107,8 @@ func (n *Agents) move(q *stealUnstartedRequest, v *lease.Victim, returned []leas
 	return out
 }
 
-// moveHere is the leader's side of move. It responds only after the steal is committed.
+// moveHere runs on the shard leader and handles the request sent by move. It responds only after the steal is
+// committed.
 func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.WireGrant, error) {
 	if len(q.Tasks) == 0 || len(q.Tasks) > lease.MaxLeases || q.From == "" || q.To == "" || q.From == q.To {
 		return nil, problem.ErrShort
@@ -163,8 +164,8 @@ func (n *Agents) stealFrom(s *agentSlot, victims uint64, call *parkedCall) (some
 	return true
 }
 
-// pass records leases and delivers them to a waiting agent. Leases not collected within deliverWait
-// are returned.
+// pass records leases and delivers them to a waiting agent. If the agent does not collect them within
+// deliverWait, they are returned to their shards.
 func (n *Agents) pass(s *agentSlot, got []lease.Grant) {
 	leases := n.bodies(n.Ctx, s.agent, got)
 	if len(leases) == 0 {
@@ -228,7 +229,7 @@ func (s *agentSlot) deliver(list []api.Lease) <-chan struct{} {
 	return p.taken
 }
 
-// takeDelivery dequeues the oldest delivery if it has no more leases than room allows.
+// takeDelivery dequeues the oldest delivery, unless it has more leases than the given maximum.
 func (s *agentSlot) takeDelivery(room int) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()

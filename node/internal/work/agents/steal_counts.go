@@ -13,13 +13,13 @@ import (
 type stealCounts struct {
 	mu struct {
 		sync.Mutex
-		nodes  map[[2]string]uint64 // from, to
+		nodes  map[[2]string]uint64 // steals by source and destination node
 		agents map[string]*api.AgentSteals
 	}
 }
 
 const (
-	maxStealAgents   = 10_000 // further agents are not counted
+	maxStealAgents   = 10_000 // agents beyond this number are not counted
 	stealAgentsShown = 20
 )
 

@@ -13,19 +13,19 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A substitute for a failing agent is a healthy agent that has the same capability and demonstrably
-// does better. Either it completed a task recently and does not keep failing, or it holds a task
-// and its last attempt did not fail. Registration alone is not enough, so a queue never waits for
-// an agent that takes no work. If all agents fail, none backs off.
+// A substitute for a failing agent is a healthy agent that has the same capability and demonstrably does
+// better. A substitute either completed a task recently and does not keep failing, or it holds a task and its
+// last attempt did not fail. Registration alone is not enough, so a queue never waits for an agent that takes
+// no work. If all agents fail, none backs off.
 
 // substitutes lists the capabilities of a failing agent that other agents can take over.
 type substitutes struct {
-	covered   []string // capabilities of its manifest
+	covered   []string // the failing agent's capabilities that have a substitute
 	example   string   // one of the substitutes
-	completed int64    // ms: when one of them last completed a task
+	completed int64    // when a substitute last completed a task, in ms
 }
 
-// alternatives maps other healthy agents to the failing capabilities of s that they fully cover.
+// alternatives maps each other healthy agent to those capabilities of the failing agent s that it fully covers.
 func (n *Agents) alternatives(s *agentSlot) map[string][]string {
 	own, _ := n.scores.Progress(s.agent)
 	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool {
@@ -54,7 +54,7 @@ func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
 		out.covered = append(out.covered, without(covers[agent], out.covered)...)
 		out.example, out.completed = agent, max(out.completed, completed)
 	}
-	var quiet []string // not failing, but without a recent success
+	var quiet []string // agents that are not failing, but have no recent success
 	for _, agent := range slices.Sorted(maps.Keys(covers)) {
 		switch run, completed := n.scores.Progress(agent); {
 		case run.Length < api.RestAfter && completed > n.NowMillis()-lease.MaxRetryWait:
@@ -75,14 +75,14 @@ func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
 // Activity is a node's view of an agent that leases tasks through it.
 type Activity struct {
 	Agent    string   `json:"agent"`
-	Working  bool     `json:"working,omitempty"`  // it holds a task
-	Failing  bool     `json:"failing,omitempty"`  // its last attempt failed
-	Withheld []string `json:"withheld,omitempty"` // capabilities that it backs off from
+	Working  bool     `json:"working,omitempty"`  // the agent holds a task
+	Failing  bool     `json:"failing,omitempty"`  // the agent's last attempt failed
+	Withheld []string `json:"withheld,omitempty"` // capabilities that the agent is backing off from
 	Backoff  string   `json:"backoff,omitempty"`  // end time and reason of the backoff
 }
 
-// Activities queries all nodes about the given agents. It omits idle agents, and nodes that time
-// out or run an older release.
+// Activities queries all nodes about the given agents. The result omits idle agents, and has nothing from
+// nodes that time out or run an older release.
 func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
 	if len(agents) == 0 {
 		return nil

@@ -72,8 +72,8 @@ func (n *Agents) pushReady(list []lease.Ready) {
 	}
 }
 
-// classOf returns a task's scheduler class, falling back to the class that all fleets share for its
-// capability.
+// classOf returns a task's scheduler class. As a fallback, it returns the class that all fleets share for the
+// task's capability.
 func (n *Agents) classOf(r *lease.Ready) (sched.Class, error) {
 	class, err := n.Sched.ClassOf(r.Fleet, r.Capability)
 	if err != nil {

@@ -53,11 +53,11 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 	return out
 }
 
-// offersAtOnce limits the tasks read per shard lock acquisition, which blocks applying for about 20
-// µs.
+// offersAtOnce limits the tasks read each time the shard's lock is taken. One such read delays the
+// application of log entries by about 20 µs.
 const offersAtOnce = 64
 
-// offered is the fast path that renders the leases whose tasks are in local memory.
+// offered converts to API form the leases whose tasks are in local memory. This is the fast path.
 func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 	var t ledger.Task
 	for len(got) > 0 {
@@ -78,7 +78,7 @@ func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 	}
 }
 
-// bodiesHere renders leases for an agent of a node without a replica.
+// bodiesHere converts leases to API form on behalf of a node that has no replica of their shard.
 func (n *Agents) bodiesHere(_ context.Context, list []lease.WireGrant) ([]api.Lease, error) {
 	if len(list) > lease.MaxLeases {
 		return nil, problem.ErrShort

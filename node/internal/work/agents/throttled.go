@@ -7,12 +7,13 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// throttleSlackMillis is how long after a limit's reset a failure is still attributed to it.
+// throttleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.
 const throttleSlackMillis = 2000
 
-// deferThrottled turns the failure of an attempt whose proxied call was refused into a
-// release until the limit resets. Only the node knows of the refusal: a wrapper just sees
-// an exit code. The ledger still requires evidence before it repeats an effect.
+// deferThrottled handles attempts that failed after a budget or rate limit rejected their proxied call. It
+// turns each such failure into a release that lasts until the limit resets. Only the node knows of the
+// rejection; a wrapper process sees just an exit code. The ledger still requires evidence before it repeats
+// an effect.
 func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 	for i := range list {
 		s := &list[i]
@@ -30,7 +31,7 @@ func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 		}
 		s.RetryAfterSeconds = float64(max(throttle.UntilMillis-n.LedgerMillis(), 1)) / 1000
 		s.Error += " (deferred: " + throttle.Reason + ")"
-		// A release would leave a failed effect unknown, with no verifier to resolve it.
+		// Without a verifier, releasing a failed exactly_once task would leave its effect in doubt.
 		if stranded := api.ExactlyOnce(t.Guarantee) && len(t.Verify) == 0 && s.Verdict == api.VerdictFail && !s.NotDone; !stranded {
 			s.Verdict, s.Result = api.VerdictRelease, nil
 		}

@@ -17,15 +17,15 @@ import (
 // agent states.
 type tracker struct {
 	now     func() int64
-	ahead   func() int64 // offset of ledger time, used for displayed times
+	ahead   func() int64 // returns how far ledger time is ahead; used for displayed times
 	tallies *trust.Tallies
 	mu      struct {
 		sync.Mutex
 		fresh    map[string]int64         // last contact, for agents seen since the last flush
-		view     map[string]*agentView    // the leader's view
+		view     map[string]*agentView    // the control leader's view of each agent
 		beats    map[string]lastHeartbeat // latest heartbeats received by this node
 		loads    map[string]float64       // loads reported to this node or a peer
-		backoffs map[string]*backoff      // of agents whose last attempt here failed
+		backoffs map[string]*backoff      // backoff state of the agents whose last attempt on this node failed
 	}
 }
 
@@ -38,7 +38,7 @@ type agentView struct {
 	current   int
 	says      string // self-reported state, unless healthy
 	node      string // node that last saw the agent
-	at, ended int64  // last contact and disconnect, by that node's clock; 0: unknown
+	at, ended int64  // times of last contact and disconnect, by that node's clock; 0 if unknown
 }
 
 // livenessReport is a liveness report about one agent.
@@ -49,10 +49,10 @@ type livenessReport struct {
 	State   string   `json:"state,omitempty"`
 	Says    string   `json:"says,omitempty"` // self-reported state, for display
 	Node    string   `json:"node"`
-	Age     int64    `json:"age_ms,omitempty"` // relative, because node clocks are not comparable
+	Age     int64    `json:"age_ms,omitempty"` // an age rather than a time, because node clocks are not comparable
 	At      int64    `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
 	Backoff string   `json:"rests,omitempty"`  // reason for a backoff, if any
-	Whole   bool     `json:"whole,omitempty"`  // Backoff is valid even though Load is set
+	Whole   bool     `json:"whole,omitempty"`  // the Backoff field is valid even though Load is set
 	Holds   bool     `json:"holds,omitempty"`  // the agent is silent but holds a valid lease (silence.go)
 }
 
@@ -158,7 +158,7 @@ func (r *tracker) merge(list []livenessReport) (news []livenessReport) {
 	return news
 }
 
-// restart resets every agent's liveness timer on a new leader.
+// restart resets every agent's liveness timer. It is called when this node becomes the control leader.
 func (r *tracker) restart(ids []string) {
 	now := r.now()
 	r.mu.Lock()
@@ -227,8 +227,8 @@ func (n *Agents) flushSeen() {
 	})
 }
 
-// seenHere merges liveness reports on the control leader. It updates the replicated state of agents
-// that returned or reported a new state.
+// seenHere merges liveness reports on the control leader. It updates the replicated state of agents that came
+// back or reported a new state.
 func (n *Agents) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
 	list = n.Tracker.merge(list)
 	var cmds []ledger.Command
@@ -264,9 +264,9 @@ func (n *Agents) seenHere(ctx context.Context, list []livenessReport) (struct{},
 // timestamped shortly before they are sent.
 const livenessSlackMs = 20
 
-// ended records a disconnect and reports whether the agent is lost, meaning not seen since. Reports
-// from the same node are compared by that node's clock, because network delay can exceed the
-// tolerance.
+// ended records a disconnect and reports whether the agent is lost, that is, has not been seen since the
+// disconnect. Two reports from the same node are ordered by that node's clock, because network delay can
+// exceed livenessSlackMs.
 func (r *tracker) ended(q *goneRequest) (lost bool) {
 	last := r.last(q.Agent)
 	r.mu.Lock()

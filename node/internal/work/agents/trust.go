@@ -36,7 +36,7 @@ func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, 
 	return page, nil
 }
 
-// Trusted returns an agent's report rate, from 0 to 1.
+// Trusted returns how likely an agent is to report an outcome rather than lose its lease, from 0 to 1.
 func (n *Agents) Trusted(agent string) float64 { return n.scores.Of(agent).ReportRate() }
 
 // Judge computes agents' trust from their measurements and peer ratings.

@@ -14,7 +14,7 @@ import (
 // and need no copy.
 const witnessAfter = 20 * time.Millisecond
 
-// witnesses holds the leases not yet copied to the peers; see [lease.Witness].
+// witnesses holds the leases that have not yet been copied to the peers; see [lease.Witness].
 type witnesses struct {
 	sync.Mutex
 	fresh []lease.Witness

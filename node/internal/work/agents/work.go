@@ -26,13 +26,13 @@ type work struct {
 	session *session
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
-	lost    []api.SessionEvent // revocations of leases listed in the hello
+	lost    []api.SessionEvent // revocations for the leases in the hello message that have ended
 }
 
 var _ stream.Worker = (*work)(nil)
 
-// OpenWork opens a work session. It registers the agent if necessary, fences its older session on
-// any node, and renews the leases listed in the hello.
+// OpenWork opens a work session. It registers the agent if necessary, fences its older session on any node,
+// and renews the leases listed in the hello message.
 func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, error) {
 	if h.AgentID == "" {
 		return nil, problem.AgentIDMissing("hello requires agent_id")
@@ -58,7 +58,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	}
 	turn = n.Turns.next(h.AgentID, turn)
 	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
-	if resumed { // record its leases first, so that a new leader does not reassign them
+	if resumed { // record the agent's leases first, so that a new leader does not reassign them
 		now := n.NowMillis()
 		for _, x := range h.Held {
 			if id, err := n.tasks.ValidateClaim(x.TaskID, h.AgentID, x.Epoch); err == nil {
@@ -83,7 +83,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	return w, nil
 }
 
-// manifestOf registers the hello's manifest if it has changed, and returns the digest of the
+// manifestOf registers the manifest in the hello message if it has changed, and returns the digest of the
 // registered manifest.
 func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error) {
 	var digest string
@@ -147,14 +147,14 @@ func (n *Agents) APIAddrs() (addrs []string) {
 	return addrs
 }
 
-// Welcome returns the session's first message, and revocations for the hello's leases that have
-// ended.
+// Welcome returns the session's first message. It also returns a revocation for each lease that the agent
+// listed in its hello message but that has ended.
 func (w *work) Welcome() (api.WorkWelcome, []api.SessionEvent) { return w.welcome, w.lost }
 
 // stalledPause is how often a session with a stalled connection checks it again.
 const stalledPause = 100 * time.Millisecond
 
-// Take waits for up to limit tasks. It returns none when ctx ends or the node stops. A stalled connection
+// Take waits for up to limit tasks. It returns no tasks when ctx ends or the node stops. A stalled connection
 // gets no tasks, because they would be stuck there until their leases expired.
 func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 	for ctx.Err() == nil && w.n.Ctx.Err() == nil {
@@ -237,17 +237,17 @@ func (w *work) Return(list []api.Held) {
 	w.n.returnGrants(back)
 }
 
-// Told returns a channel that signals when Events may have results.
+// Told returns a channel that is signalled when the Events method may have new events to return.
 func (w *work) Told() <-chan struct{} { return w.session.notify }
 
 // Events returns up to limit pending events about held tasks.
 func (w *work) Events(limit int) ([]api.SessionEvent, error) { return w.session.takeEvents(limit) }
 
-// Over returns a channel that is closed when the session must end. Why returns the reason.
+// Over returns a channel that is closed when the session must end. The Why method then returns the reason.
 func (w *work) Over() <-chan struct{} { return w.session.fenced }
 
-// Leaving returns a channel that is closed when the node is shutting down and the agent should
-// connect to another.
+// Leaving returns a channel that is closed when the node is shutting down and the agent should connect to
+// another node.
 func (w *work) Leaving() <-chan struct{} { return w.n.Leaving }
 
 // Why returns the reason that the session ended.

@@ -13,8 +13,9 @@ type notifier struct {
 	count   int           // number of waiters
 }
 
-// subscribe subscribes to name. next returns a channel that is closed on the next notification; call it
-// before reading the state to avoid a missed wakeup. stop unsubscribes.
+// subscribe registers interest in a name. The returned function next gives a channel that is closed on the
+// next notification; call it before reading the state, to avoid a missed wakeup. The returned function stop
+// unsubscribes.
 func (b *notifiers) subscribe(name string) (next func() <-chan struct{}, stop func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

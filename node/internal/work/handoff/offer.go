@@ -125,7 +125,7 @@ func (n *Handoffs) checkTrust(ctx context.Context, t *api.Task, agent string) er
 	return nil
 }
 
-// mayTake applies trusts to the task of an existing offer.
+// mayTake runs checkTrust for the agent and the task of an existing offer.
 func (n *Handoffs) mayTake(ctx context.Context, h *api.Handoff, agent string) error {
 	if h.Person || !n.agents.HasRequirements() {
 		return nil
@@ -160,8 +160,8 @@ func lacking(has, wants []string) (lacks []string) {
 	return lacks
 }
 
-// choose returns the best-ranked agent that accepts handoffs, passes may and is not listed in not.
-// It picks an agent at its task limit only if there is no other.
+// choose returns the best-ranked agent that accepts handoffs, is allowed by the callback may, and is not in
+// the exclusion list. It picks an agent that is at its task limit only if there is no other.
 func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []string, may func(agent string) bool) (string, error) {
 	action, target, err := api.SplitCapability(capability)
 	if err != nil {

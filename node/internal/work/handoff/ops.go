@@ -13,7 +13,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Handoffs"}
 
-// InboxInput asks for the inbox of an agent or person, once it differs from Seen.
+// InboxInput requests the inbox of an agent or person. The request waits until the inbox differs from Seen.
 type InboxInput struct {
 	ID   string        `path:"id"`
 	Seen string        `query:"seen"`
@@ -46,7 +46,7 @@ var (
 		})
 )
 
-// checkResponder returns an error unless the caller may respond as the reply's agent or person.
+// checkResponder returns an error unless the caller may act as the agent or person named in the reply.
 func checkResponder(ctx context.Context, _ *ops.Table, in *ops.ByID[api.HandoffReply]) error {
 	if err := ops.CheckPerson(ctx, in.Body.Person); err != nil || in.Body.AgentID == "" {
 		return err

@@ -39,7 +39,8 @@ func (n *Handoffs) parse(id string) (x handoffID, err error) {
 
 func (x *handoffID) String() string { return ledger.HandoffID(x.Task, x.Number) }
 
-// Handoff returns a handoff, first waiting up to wait for an open offer to change state.
+// Handoff returns a handoff. If its offer is still open, Handoff first waits for a change of state, for at
+// most the given duration.
 func (n *Handoffs) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
 	x, err := n.parse(id)
 	if err != nil {
@@ -165,8 +166,8 @@ func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handof
 	return list, nil
 }
 
-// queryLeaders queries each shard's leader once. left lists the shards whose leader has changed or is
-// unknown.
+// queryLeaders queries each shard's leader once. The result left lists the shards whose leader has changed or
+// is unknown.
 func (n *Handoffs) queryLeaders(ctx context.Context, q listRequest) (list []api.Handoff, left []uint32, err error) {
 	byNode := map[uint64][]uint32{}
 	for _, shard := range q.Shards {
@@ -241,8 +242,8 @@ func (n *Handoffs) ofTask(ctx context.Context, f api.HandoffFilter) (list []api.
 // contexts.
 const MaxMessages = 16
 
-// Inbox lists the pending offers and messages of an agent or person. If seen is the token from the
-// previous response, Inbox blocks for up to wait until the contents change.
+// Inbox lists the pending offers and messages of an agent or person. If the seen argument is the token from
+// the previous response, Inbox blocks until the contents change or the wait duration expires.
 func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Duration) (api.Inbox, error) {
 	next, stop := n.notifiers.subscribe(who)
 	defer stop()
@@ -266,7 +267,7 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 	}
 }
 
-// markAlive records that who is alive, if it is a registered agent.
+// markAlive records that the named agent is alive. It does nothing if no such agent is registered.
 func (n *Handoffs) markAlive(who string) {
 	known := false
 	n.Control.View(func(c *ledger.Control) { _, known = c.Agent(who) })

@@ -105,7 +105,7 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.Handof
 func (n *Handoffs) loadOffers(agent string) {
 	offers, err := n.gather(n.Ctx, listRequest{For: agent, Filter: api.HandoffFilter{State: api.HandoffOffered, Limit: MaxMessages}})
 	if err != nil {
-		return // shutdown or a leaderless shard; the sender sees an unanswered offer
+		return // the node is stopping or a shard has no leader; the offer stays unanswered
 	}
 	for i := range offers {
 		n.agents.Offer(agent, agents.Offered{Handoff: offers[i].HandoffID, Capability: offers[i].Capability})
@@ -140,8 +140,8 @@ func personLease(seconds float64) (int64, error) {
 	return int64(seconds * 1000), nil
 }
 
-// open reads a handoff. It uses the local replica if that shows an open offer to me, and the leader
-// otherwise.
+// open reads a handoff. It uses the local replica if the replica shows an open offer to the given receiver,
+// and asks the leader otherwise.
 func (n *Handoffs) open(ctx context.Context, x handoffID, me string) (api.Handoff, error) {
 	if h, err := n.read(api.WithStale(ctx), x); err == nil && h.Open() && h.To == me {
 		return h, nil

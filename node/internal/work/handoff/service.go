@@ -58,7 +58,7 @@ func (n *Handoffs) Run() {
 type notification struct {
 	Handoff    string   `json:"handoff"`
 	For        []string `json:"for"`          // the sender, the receiver and previous receivers
-	To         string   `json:"to,omitempty"` // the agent that may accept it now
+	To         string   `json:"to,omitempty"` // the agent that may now accept the offer
 	Capability string   `json:"capability,omitempty"`
 }
 
@@ -88,8 +88,8 @@ func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
 	}
 }
 
-// Tell wakes the local waiters for names. If this node leads shard, it also notifies the other
-// nodes.
+// Tell wakes the local calls that wait on the given names. If this node leads the shard, it also notifies the
+// other nodes.
 func (n *Handoffs) Tell(shard uint32, names []string) {
 	list := []notification{{For: names}}
 	n.handleNotifications(0, list)
@@ -107,8 +107,8 @@ func (n *Handoffs) handleNotifications(_ uint64, list []notification) {
 	}
 }
 
-// expireOffers expires the timed-out offers on the shards that this node leads, or passes them to the
-// next best agent. If again is true, it also announces the open offers again, in case the receiver
+// expireOffers expires the timed-out offers on the shards that this node leads, or passes them to the next
+// best agent. If its argument is true, it also repeats the announcement of open offers, in case the receiver
 // moved to another node or a notification was lost.
 func (n *Handoffs) expireOffers(again bool) {
 	now := n.LedgerMillis()

@@ -2,10 +2,9 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// AdmitOffer validates a handoff offer before it is proposed. The offer moves the lease into the log.
-// Until it commits, nothing else may end or move the lease, or two agents could hold the task.
-// During recovery, leases from earlier terms are rejected, because another agent may hold a newer
-// one.
+// AdmitOffer validates a handoff offer before it is proposed. The offer moves the lease into the log. Until
+// the offer commits, nothing else may end or move the lease, or two agents could hold the task. During
+// recovery, leases from earlier terms are rejected, because another agent may hold a newer one.
 func (d *Table) AdmitOffer(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, v claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -16,7 +15,7 @@ func (d *Table) AdmitOffer(id ledger.TaskID, agent string, epoch uint64, nowMill
 	if v == claimUnknown {
 		d.restore(Report{ID: id, Agent: agent, Epoch: epoch}, nowMillis)
 		if i, v = d.claim(id, agent, epoch); v == ClaimValid {
-			d.mu.slots[i].gen++ // invalidates any queued handle
+			d.mu.slots[i].gen++ // makes any existing scheduler entry for the task stale
 		}
 	}
 	if v != ClaimValid {

@@ -2,8 +2,8 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Holder returns the agent that holds a task, if any. knows reports whether the table has recovered
-// all leases.
+// Holder returns the agent that holds a task, if any. The result knows reports whether the table has
+// recovered all leases.
 func (d *Table) Holder(id ledger.TaskID) (agent string, knows bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -28,8 +28,8 @@ func (d *Table) LeasesOf(agent string) (list []WireGrant, ok bool) {
 	return list, d.mu.term != 0 && d.mu.opened
 }
 
-// Held returns the tasks with a current or pending lease, excluding self-declared actions. ok is
-// false during recovery, or if there are more than most.
+// Held returns the tasks with a current or pending lease, excluding self-declared actions. ok is false during
+// recovery, or if the number of such tasks exceeds the given maximum.
 func (d *Table) Held(most int) (ids []ledger.TaskID, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

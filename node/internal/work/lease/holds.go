@@ -7,11 +7,11 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Holdings tracks the leases of the agents connected to this node. A new shard leader collects them
-// before it reassigns tasks. They also identify the agent to notify when a lease is revoked.
+// Holdings tracks the leases of the agents connected to this node. A new shard leader collects these leases
+// before it reassigns tasks. Holdings also identifies the agent to notify when a lease is revoked.
 type Holdings struct {
 	clock  func() time.Time
-	began  time.Time // promises made before this time are unknown
+	began  time.Time // start time; promises made by an earlier process are unknown
 	Rested func()    // called with the lock held when an agent has started all its tasks
 	Noted  sync.Once // loads the lease file of the previous process
 	mu     struct {
@@ -20,12 +20,12 @@ type Holdings struct {
 		free   []*hold // free list
 		agents map[string]*holder
 		last   *holder // caches the last lookup in agents
-		// aside is the capacity reserved by lease calls in progress.
+		// aside holds, for each agent, the capacity that lease calls in progress have reserved.
 		aside    map[string]int
 		freed    map[string]chan struct{}  // by agent; closed when capacity is freed
-		uses     map[string]*Usage         // only agents with limits
+		uses     map[string]*Usage         // has entries only for agents with concurrency limits
 		byCap    map[string]map[string]int // lease counts by agent and capability; "": unknown capability
-		promised map[promiseTo]time.Time   // expiry of the promises made to peers
+		promised map[promiseTo]time.Time   // when each promise made to a peer expires; see Limits
 		word     denials
 		// witnessed holds copies of leases that a new leader might otherwise miss (witness.go).
 		witnessed map[ledger.TaskID]Witness
@@ -36,7 +36,7 @@ type Holdings struct {
 type holder struct {
 	agent string
 	held  int
-	begun int   // tasks that the agent reported as started
+	begun int   // number of tasks that the agent reported as started
 	until int64 // latest known lease expiry, in ms
 }
 
@@ -49,7 +49,7 @@ type hold struct {
 	capability  string // "": unknown or not needed
 
 	action, target string     // empty: unknown
-	since          int64      // held since, ms
+	since          int64      // when the agent got the task, in ms
 	asked          int64      // time of the last recall, in ms; 0: never
 	stealInfo      *StealInfo // nil: not stolen
 	begun          bool       // the agent reported a start
@@ -69,8 +69,8 @@ func NewHoldings(clock func() time.Time) *Holdings {
 	return h
 }
 
-// Add records that agent holds a task for leaseMillis from now; 0 keeps the previous duration. An
-// older epoch never replaces a newer one. capability may be empty if unknown.
+// Add records that the agent holds a task for leaseMillis from now. If leaseMillis is 0, the previous
+// duration is kept. An older epoch never replaces a newer one. The capability may be empty if unknown.
 func (h *Holdings) Add(id ledger.TaskID, agent, capability string, epoch uint64, leaseMillis, nowMillis int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -158,7 +158,7 @@ func (h *Holdings) alloc() *hold {
 	return x
 }
 
-// forget removes a lease. x stays valid until the lock is released. Call with the lock held.
+// forget removes a lease. The entry x stays valid until the lock is released. Call with the lock held.
 func (h *Holdings) forget(id ledger.TaskID, x *hold) {
 	h.uncount(x)
 	h.mu.byTask.remove(&id)
@@ -168,8 +168,8 @@ func (h *Holdings) forget(id ledger.TaskID, x *hold) {
 // renewParts is the number of renewals per lease period.
 const renewParts = 3
 
-// ToRenew returns, by shard, the leases of connected agents that are due for renewal, and schedules
-// their next renewal. next is the earliest upcoming renewal time, or 0.
+// ToRenew returns, by shard, the leases of connected agents that are due for renewal, and schedules their
+// next renewal. The result next is the earliest upcoming renewal time, or 0 if there is none.
 func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due map[uint32][]RenewRequest, next int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -191,8 +191,8 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 	return due, next
 }
 
-// SetAside reserves capacity for up to want tasks within an agent's limit, and returns the amount
-// reserved. This keeps concurrent lease calls from exceeding the limit together. Call
+// SetAside reserves capacity for up to the wanted number of tasks within an agent's limit, and returns the
+// amount reserved. This keeps concurrent lease calls from exceeding the limit together. Call
 // [Holdings.Release] after adding the granted leases.
 func (h *Holdings) SetAside(agent string, want, limit int) int {
 	h.mu.Lock()
@@ -237,7 +237,7 @@ func (h *Holdings) freedChan(agent string) <-chan struct{} {
 	return ch
 }
 
-// uncount subtracts x from its agent's counts. Call with the lock held.
+// uncount subtracts the lease x from its agent's counts. Call with the lock held.
 func (h *Holdings) uncount(x *hold) {
 	h.signal(x.agent)
 	if of := h.mu.byCap[x.agent]; of != nil {
@@ -257,7 +257,7 @@ func (h *Holdings) uncount(x *hold) {
 	h.notifyAllStarted(by)
 }
 
-// Drop removes a task's lease if its epoch is at most epoch.
+// Drop removes a task's lease if its epoch is at most the given epoch.
 func (h *Holdings) Drop(id ledger.TaskID, epoch uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -317,7 +317,7 @@ func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
 		}
 		h.forget(e.ID, x)
 		if e.Epoch == x.epoch && e.Agent == x.agent && e.Settled {
-			continue // the holder ended it
+			continue // the holder itself ended the lease
 		}
 		reason := e.State.String()
 		if !e.State.Terminal() && e.State != ledger.StateUnknown {

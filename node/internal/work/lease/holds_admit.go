@@ -2,11 +2,10 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// denials records the leases that this node reported as not held. It must reject them if they arrive
-// later.
+// denials records the leases that this node reported as not held. The node must reject them if they arrive later.
 type denials struct {
-	// terms holds, by shard, the latest term whose leader received a lease report. Older leases
-	// missing from that report are invalid.
+	// terms holds, for each shard, the latest term whose leader received this node's lease report. A lease
+	// from an earlier term that was missing from the report is invalid.
 	terms map[uint32]uint64
 	// denied holds, by task, the latest epoch reported as not held.
 	denied map[ledger.TaskID]denial
@@ -42,8 +41,8 @@ func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bo
 	return true
 }
 
-// Told returns the local leases in a shard for the leader of term. Afterwards, [Holdings.Admit]
-// rejects in-memory leases from earlier terms.
+// Told returns this node's leases in a shard, as a report for the leader of the given term. Afterwards,
+// [Holdings.Admit] rejects in-memory leases from earlier terms.
 func (h *Holdings) Told(shard uint32, term, node uint64) (out []Report) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -9,7 +9,7 @@ type ActiveTask struct {
 	Since int64 // ms
 }
 
-// HeldBy returns up to limit tasks held by the agents that match mine.
+// HeldBy returns up to limit tasks held by the agents for which the callback returns true.
 func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []ActiveTask) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

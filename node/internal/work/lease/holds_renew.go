@@ -28,7 +28,7 @@ func (h *Holdings) RenewNow() {
 	}
 }
 
-// Yield removes a lease if agent holds it at epoch, and reports whether it did.
+// Yield removes a lease if the agent holds it with the given epoch, and reports whether it did.
 func (h *Holdings) Yield(id ledger.TaskID, agent string, epoch uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

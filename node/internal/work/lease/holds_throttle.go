@@ -9,7 +9,8 @@ type Throttle struct {
 	Reason      string `json:"reason"`
 }
 
-// SetThrottle marks the current attempt at a held task. The latest reset time wins.
+// SetThrottle records that the current attempt at a held task was throttled. If the attempt is throttled more
+// than once, the latest reset time is kept.
 func (h *Holdings) SetThrottle(id ledger.TaskID, t *Throttle) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -18,7 +19,7 @@ func (h *Holdings) SetThrottle(id ledger.TaskID, t *Throttle) {
 	}
 }
 
-// ThrottleOf returns the mark of an attempt, or nil.
+// ThrottleOf returns the Throttle recorded for an attempt, or nil if there is none.
 func (h *Holdings) ThrottleOf(id ledger.TaskID, epoch uint64) *Throttle {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -29,7 +29,7 @@ import (
 // node cannot lease unnoticed: it must query every shard leader, and the leaders, which this node
 // also queries, forward its request.
 type Limits struct {
-	All  int // 0: no limit
+	All  int // limit across all capabilities; 0 means no limit
 	Caps []CapLimit
 }
 
@@ -49,7 +49,7 @@ func (c *CapLimit) Covers(capability string) bool {
 }
 
 const (
-	// promiseTTL is the lifetime of a peer's promise.
+	// promiseTTL is how long a peer's promise to query before leasing stays valid; see [Limits].
 	promiseTTL = 5 * time.Second
 	// promiseSlack extends a promise on the node that made it, to cover requests in flight.
 	promiseSlack = time.Second
@@ -59,7 +59,7 @@ const (
 type Usage struct {
 	Limits
 	Asking   sync.Mutex // acquired before the Holdings lock
-	wake     func()     // wakes parked lease calls when a capability has capacity again
+	wake     func()     // wakes waiting lease calls when a capability has capacity again
 	queries  uint64     // number of queries from peers
 	promises map[uint64]time.Time
 	// Others is the number of tasks held or reserved on peers, as of the last query.
@@ -67,7 +67,7 @@ type Usage struct {
 	othersCaps []int
 }
 
-// Limit sets an agent's concurrency limits. wake is called with the lock held.
+// Limit sets an agent's concurrency limits. The wake callback is called with the lock held.
 func (h *Holdings) Limit(agent string, a Limits, wake func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -78,7 +78,7 @@ func (h *Holdings) Limit(agent string, a Limits, wake func()) {
 	}
 	u := &Usage{Limits: a, wake: wake, promises: map[uint64]time.Time{}, othersCaps: make([]int, len(a.Caps))}
 	if old := h.mu.uses[agent]; old != nil {
-		u.queries = old.queries + 1 // invalidates responses in flight
+		u.queries = old.queries + 1 // makes the responses to queries in flight stale
 	}
 	h.mu.uses[agent] = u
 	delete(h.mu.byCap, agent)
@@ -111,7 +111,7 @@ func (h *Holdings) PerCapability(agent string) bool {
 	return u != nil && len(u.Caps) > 0
 }
 
-// taken counts the agent's tasks on this node that count against c. Call with the lock held.
+// taken counts the agent's tasks on this node that count against the limit c. Call with the lock held.
 func (h *Holdings) taken(agent string, c *CapLimit) (n int) {
 	for capability, k := range h.mu.byCap[agent] {
 		if c.Covers(capability) {
@@ -135,8 +135,8 @@ func (h *Holdings) fits(agent, capability string) bool {
 	return true
 }
 
-// Open returns the capabilities in caps for which the agent has capacity, and the largest batch
-// that exceeds none of their limits.
+// Open returns the capabilities in caps for which the agent has capacity. It also returns the largest number
+// of tasks that can be leased without exceeding any of their limits.
 func (h *Holdings) Open(agent string, caps []string, room int) ([]string, int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -191,8 +191,8 @@ type usageQuery struct {
 	AllLed  bool     // the responses cover every shard's lease table
 }
 
-// FinishQuery records the responses in q and reports whether the agent has no leases or reserved capacity
-// on other nodes.
+// FinishQuery records the responses to the query q and reports whether the agent has no leases or reserved
+// capacity on other nodes.
 func (h *Holdings) FinishQuery(agent string, u *Usage, q *usageQuery) (alone bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -222,8 +222,8 @@ func (h *Holdings) FinishQuery(agent string, u *Usage, q *usageQuery) (alone boo
 	return alone
 }
 
-// mayRely reports whether an unreachable peer may hold a valid promise from this node, including
-// one made before a restart. Call with the lock held.
+// mayRely reports whether an unreachable peer may hold a valid promise from this node, including one that
+// this node made before it restarted. Call with the lock held.
 func (h *Holdings) mayRely(agent string, silent []uint64, now time.Time) bool {
 	for _, id := range silent {
 		if now.Before(h.mu.promised[promiseTo{agent, id}]) || now.Before(h.began.Add(promiseTTL+promiseSlack)) {
@@ -266,8 +266,8 @@ func (h *Holdings) StartQuery(u *Usage, peers []NodeRef) usageQuery {
 // OverLimit is a task count that exceeds every limit.
 const OverLimit = 1 << 30
 
-// countOthers adds the tasks in x that are neither held locally nor in seen to u, and reports
-// whether there were any. Call with the lock held.
+// countOthers adds the tasks in the report x to the usage u, and reports whether it added any. It skips the
+// tasks that are held locally or are in the set seen. Call with the lock held.
 func (h *Holdings) countOthers(u *Usage, agent string, x *UsageReport, seen map[ledger.TaskID]bool) (any bool) {
 	more, known := x.More, 0
 	for _, t := range x.Held {
@@ -307,7 +307,8 @@ func (h *Holdings) heldIn(agent string, shards []uint32) (n int) {
 	return n
 }
 
-// Within reduces the reserved capacity by the agent's usage on peers, and returns the remainder.
+// Within returns how much of the reserved capacity the agent may use, given its overall limit and its usage
+// on peers.
 func (h *Holdings) Within(agent string, room, limit int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -4,10 +4,10 @@ import "github.com/quorate/quorate/ledger"
 
 // UsageReport is a node's response about an agent's leases and reserved capacity.
 type UsageReport struct {
-	Held  []remoteLease `json:"held,omitempty"` // up to MaxLeases held locally, and as many per lease table
+	Held  []remoteLease `json:"held,omitempty"` // at most MaxLeases local leases, plus at most MaxLeases per lease table
 	Aside int           `json:"reserved,omitempty"`
-	More  int           `json:"more,omitempty"` // leases in lease tables that are not listed
-	Led   []uint32      `json:"led,omitempty"`  // shards that the node leads and has fully recovered
+	More  int           `json:"more,omitempty"` // number of further leases in lease tables that Held omits
+	Led   []uint32      `json:"led,omitempty"`  // shards that the node leads and whose leases it has recovered
 }
 
 type remoteLease struct {
@@ -19,8 +19,8 @@ type remoteLease struct {
 type UsageRequest struct {
 	Agent string `json:"agent"`
 	Node  uint64 `json:"node"`
-	Look  bool   `json:"look,omitempty"` // read-only query; no promise is needed
-	At    uint64 `json:"at,omitempty"`   // target node; 0: the recipient
+	Look  bool   `json:"look,omitempty"` // the query is read-only, so the peer makes no promise
+	At    uint64 `json:"at,omitempty"`   // the node to query; 0 means the recipient of this request
 }
 
 // ReportUsage returns the agent's usage on this node. If no capacity is reserved, this node also promises

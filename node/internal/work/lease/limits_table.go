@@ -14,11 +14,12 @@ type holderLink struct {
 	prev, next uint32      // slot + 1; 0: none
 }
 
-// holdersKept is the minimum number of indexed agents before those without leases are pruned.
+// holdersKept is the minimum number of indexed agents at which the agents without leases are removed from the
+// index.
 const holdersKept = 1024
 
-// linkHolder records that agent holds slot i, or will once its lease commits. Self-declared actions are
-// not indexed, because limits do not apply to them. Call with the lock held.
+// linkHolder records that the agent holds the task in slot i, or will hold it once its lease commits.
+// Self-declared actions are not indexed, because limits do not apply to them. Call with the lock held.
 func (d *Table) linkHolder(i uint32, agent string) {
 	s := d.mu.slots[i]
 	d.unlinkHolder(i)
@@ -63,7 +64,7 @@ func (d *Table) unlinkHolder(i uint32) {
 	*x = holderLink{}
 }
 
-// HeldBy lists up to MaxLeases of an agent's leases in the shard and counts the rest. knows is
+// HeldBy lists up to MaxLeases of an agent's leases in the shard and counts the rest. The result knows is
 // false until the table has recovered all leases.
 func (d *Table) HeldBy(agent string) (list []remoteLease, more int, knows bool) {
 	d.mu.Lock()

@@ -27,7 +27,7 @@ type Unconfirmed struct {
 	ID    ledger.TaskID
 	Node  uint64
 	Epoch uint64
-	Early bool // the lease may still be in transit, so "not held" does not end it
+	Early bool // the lease may still be in transit, so a "not held" response does not end it
 }
 
 // RenewRequest carries a start, renewal or progress report to the shard leader.
@@ -39,7 +39,7 @@ type RenewRequest struct {
 	Start    bool          `json:"start,omitempty"`
 	Progress []byte        `json:"progress,omitempty"`
 	Verb     string        `json:"verb"`
-	Hold     int64         `json:"hold_ms,omitempty"` // requested duration, used if longer than the task's
+	Hold     int64         `json:"hold_ms,omitempty"` // requested lease duration; used if longer than the task's own
 }
 
 // Limits of a lease request.

@@ -10,7 +10,7 @@ import (
 // the connection broke during delivery, or the agent restarted. The session would renew an orphan
 // indefinitely, so it is expired as if the agent were lost.
 
-// Orphans removes the agent's leases that are not in list, and returns commands that expire them.
+// Orphans removes the agent's leases that are not in the given list, and returns commands that expire them.
 func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 	said := make(map[string]uint64, len(list))
 	for _, x := range list {

@@ -6,17 +6,18 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// A lease that is not in the log would be lost with a silent leader. Such a lease is
-// pinned (see [ledger.Pin]) once it has lasted pinAfterMillis, so short tasks cost nothing.
-// It is pinned before the response if it reserves something or is extended.
+// A lease that is not in the log would be lost if its leader stopped responding. Such a lease is therefore
+// pinned, that is, written to the log (see [ledger.Pin]), once it has lasted pinAfterMillis. Short tasks thus
+// cost nothing. If the holder makes a reservation or extends the lease, the lease is pinned before the
+// request is acknowledged.
 //
-// Only a lease that is confirmed to have reached its agent's node is pinned. Otherwise a
-// grant lost in a failover would block its task until it expired.
+// Only a lease that is confirmed to have reached its agent's node is pinned. Otherwise a grant lost in a
+// failover would block its task until the lease expired.
 
 const pinAfterMillis = 300
 
-// RestorePins reinstates the replicated leases after [Table.Lead]. Renewals are not in
-// the log, so each lease starts a full period.
+// RestorePins reinstates the replicated leases after [Table.Lead]. Renewals are not in the log, so each lease
+// restarts with its full duration.
 func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -37,7 +38,7 @@ func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 	}
 }
 
-// pin returns the command that replicates a slot's lease, and schedules a retry.
+// pin returns the command that replicates a slot's lease, and schedules a retry in case the command fails.
 // Call with the lock held.
 func (d *Table) pin(s *slot, nowMillis int64) *ledger.Pin {
 	l := &s.lease

@@ -13,9 +13,9 @@ const (
 
 // RankInputs holds an agent's ranking inputs, each from 0 to 1.
 type RankInputs struct {
-	Success float64 // measured rate, with the mean declared rate as its prior
-	Load    float64 // the larger of reported load and used share of its limit
-	Trust   float64 // smoothed share of leases that it finished rather than lost
+	Success float64 // measured success rate, starting from the mean of the declared rates
+	Load    float64 // the larger of the reported load and the used share of the concurrency limit
+	Trust   float64 // smoothed share of leases that the agent finished rather than lost
 }
 
 // Score returns the weighted ranking score. Higher is better.
@@ -30,7 +30,7 @@ type RankWeights struct{ Success, Load, Trust float64 }
 type Rated struct {
 	Agent string
 	RankInputs
-	Works bool // it completed a task recently
+	Works bool // the agent completed a task recently
 }
 
 // Ranking is an immutable snapshot of the best agents for a capability.
@@ -57,9 +57,9 @@ type Choice struct {
 	Of *Ranking
 }
 
-// Explain explains why the shard leader, named by at, chose agent. A higher-ranked agent was not
-// waiting on the leader, or it would have won. If it was waiting on another node, its lead was too
-// small or it was no longer idle.
+// Explain describes why the shard leader chose the agent; the argument at is the leader's name. Any
+// higher-ranked agent cannot have been waiting on the leader, or it would have won. If such an agent was
+// waiting on another node, its lead was too small or it was no longer idle.
 func (c *Choice) Explain(agent, at string) string {
 	out := fmt.Sprintf("given to %s: success %s, load %s, trust %s", agent, share(c.Success), share(c.Load), share(c.Trust))
 	mine := c.Of.Weights.Score(c.RankInputs)
@@ -98,7 +98,7 @@ func share(x float64) string {
 	return strings.TrimPrefix(fmt.Sprintf("%.2f", x), "0")
 }
 
-// Enter inserts an agent into the ranking. Ties keep insertion order.
+// Enter inserts an agent into the ranking. Agents with equal scores stay in insertion order.
 func (x *Ranking) Enter(r Rated) {
 	i := len(x.Best)
 	for score := x.Weights.Score(r.RankInputs); i > 0 && score > x.Weights.Score(x.Best[i-1].RankInputs); i-- {

@@ -36,8 +36,8 @@ func (h *Holdings) Waiting() (out []Victim) {
 	return out
 }
 
-// Stealable returns the capabilities of the unstarted tasks that can be recalled from connected agents.
-// next is the earliest time at which another task becomes eligible, or 0.
+// Stealable returns the capabilities of the unstarted tasks that can be recalled from connected agents. The
+// result next is the earliest time at which another task becomes eligible, or 0.
 func (h *Holdings) Stealable(connected map[string]struct{}, nowMillis int64) (capabilities []string, next int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -102,7 +102,7 @@ func (h *Holdings) Begin(id ledger.TaskID, epoch uint64) {
 	}
 }
 
-// notifyAllStarted runs the callback if the agent has started all its tasks. Call with the lock held.
+// notifyAllStarted calls the Rested callback if the agent has started all its tasks. Call with the lock held.
 func (h *Holdings) notifyAllStarted(by *holder) {
 	if by.held == by.begun && h.Rested != nil {
 		h.Rested()

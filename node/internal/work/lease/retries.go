@@ -8,24 +8,24 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// An agent that fails its tasks is always idle, so it would also receive their retries. A retry
-// therefore avoids the agents that failed or lost the task, if another healthy agent has the
-// capability. It goes to the best waiting agent, local or remote. If none is waiting but another
-// agent completed a task recently, it goes to the next one that requests work.
+// An agent that fails its tasks is always idle, so it would also receive their retries. A retry therefore
+// avoids the agents that failed or lost the task, if another healthy agent has the capability. The retry goes
+// to the best waiting agent, local or remote. If none is waiting but another agent completed a task recently,
+// the retry waits for the next other agent that requests work.
 //
-// The delay depends on the failed agent's success rate. A reliable agent is eligible again almost
-// at once, and one that never succeeds only after MaxRetryWait. By then it has probably backed
-// off; see agents/backoff.go.
+// The delay depends on the failed agent's success rate. A reliable agent is eligible again almost at once,
+// and one that never succeeds only after MaxRetryWait. By then it has probably backed off; see
+// agents/backoff.go.
 const (
-	MaxRetryWait     = 10_000 // ms; also the window in which a completion counts as recent
+	MaxRetryWait     = 10_000 // in ms; also the window in which a completion counts as recent
 	retryCheckMillis = 1_000  // ms between checks for another waiting agent
-	maxTried         = 8      // most recent failed agents kept per task
+	maxTried         = 8      // how many of the agents that failed a task are remembered
 )
 
 // failedAttempts records a task's failed attempts in the current term.
 type failedAttempts struct {
 	agents []string
-	until  int64 // when any agent becomes eligible, in ms; 0: not set since the last attempt
+	until  int64 // when the failed agents may take the task again, in ms; 0 if not set since the last attempt
 }
 
 // WithheldRetry is a retry that was withheld from an agent.
@@ -35,7 +35,7 @@ type WithheldRetry struct {
 	Later   bool // the task may also wait for a busy agent
 }
 
-// failedBy records that agent's attempt failed. Call with the lock held.
+// failedBy records that the agent's attempt at the task in slot s failed. Call with the lock held.
 func (d *Table) failedBy(s *slot, agent string) {
 	list := []string{agent}
 	if s.tried == nil {
@@ -46,7 +46,7 @@ func (d *Table) failedBy(s *slot, agent string) {
 	s.tried = &failedAttempts{agents: list[max(len(list)-maxTried, 0):]}
 }
 
-// SplitRetries splits handles into the tasks that agent may lease and the retries that should go to
+// SplitRetries splits handles into the tasks that the agent may lease, and the retries that should go to
 // another agent. A retry that waits for a busy agent is deferred until the next check.
 func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int64) (rest []sched.Handle, past []WithheldRetry) {
 	d.mu.Lock()
@@ -80,8 +80,8 @@ func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int
 	return rest, past
 }
 
-// others reports whether another agent could take slot s instead of agent, and until when the task
-// waits for a busy one. Call with the lock held.
+// others reports whether a different agent could take the task in slot s. It also returns the time until
+// which the task should wait for such an agent if all are busy. Call with the lock held.
 func (d *Table) others(s *slot, agent string, nowMillis int64) (able bool, until int64) {
 	x := s.tried
 	if !slices.Contains(x.agents, agent) {
@@ -103,15 +103,15 @@ func (d *Table) others(s *slot, agent string, nowMillis int64) (able bool, until
 	return able, x.until
 }
 
-// RetryList holds the retries that wait for a different agent. Any other change to such a task
-// makes its handle stale.
+// RetryList holds the retries that wait for a different agent. Any other change to such a task makes its
+// scheduler handle stale.
 type RetryList struct {
 	Some atomic.Bool
 	mu   sync.Mutex
 	of   map[sched.Handle]WithheldRetry // by shard and slot
 }
 
-// maxRetryList limits a RetryList. Further retries are only deferred in their lease table.
+// maxRetryList is the maximum size of a RetryList. A retry that does not fit is only deferred in its lease table.
 const maxRetryList = 4096
 
 // Add adds a retry to the list, unless it is full.
@@ -127,7 +127,7 @@ func (x *RetryList) Add(p WithheldRetry) {
 	}
 }
 
-// Take removes and returns the tasks that match caps and that agent has not failed; room is the
+// Take removes and returns the tasks that match caps and that the agent has not failed, up to the given
 // maximum number.
 func (x *RetryList) Take(agent string, caps []string, room int) (out []sched.Handle) {
 	x.mu.Lock()

@@ -11,9 +11,9 @@ import (
 // not started twice. The file is only a hint: leaders validate its entries like any other report.
 const (
 	SavedLeasesFile = "held.json"
-	SaveInterval    = 5 * time.Second // younger leases are saved only on shutdown
-	// MaxSaved limits periodic saves. A node with more leases saves none, so its tasks are
-	// reassigned after a crash.
+	SaveInterval    = 5 * time.Second // leases younger than this are saved only on shutdown
+	// MaxSaved is the most leases that a periodic save writes. A node with more leases saves none, so its
+	// tasks are reassigned after a crash.
 	MaxSaved = 10_000
 )
 
@@ -29,8 +29,8 @@ type heldTask struct {
 	LeaseMillis int64         `json:"lease_ms"`
 }
 
-// HeldSince returns the leases held since millis or earlier, and a checksum to detect changes. It
-// returns nothing if the node holds more than limit leases.
+// HeldSince returns the leases acquired at or before the given time, and a checksum that changes when they
+// do. It returns nothing if the node holds more than limit leases.
 func (h *Holdings) HeldSince(millis int64, limit int) (list []heldTask, sum uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -64,8 +64,8 @@ func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []Wire
 	return moved, cmds, true
 }
 
-// MarkStolen records the origin of a lease that was moved in the log, and marks the lease as in
-// transit.
+// MarkStolen records which agent a lease was stolen from, after the move was committed to the log. It also
+// marks the lease as in transit.
 func (d *Table) MarkStolen(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMillis int64) {
 	d.Unconfirm(id, epoch, q.Node, nowMillis)
 	d.mu.Lock()

@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Table is the in-memory lease table of one task shard, active while this node leads the shard. It
-// tracks open tasks, their leases and their timers. Assignments are not written to the log, so the
-// table is lost on failover. The next leader rebuilds it from the replicated state and from the
-// leases that nodes report ([Table.Open]).
+// Table is the in-memory lease table of one task shard, active while this node leads the shard. It tracks
+// open tasks, their leases and their timers. Assignments are not written to the log, so the table is lost on
+// failover. The next leader rebuilds it from the replicated state and from the leases that nodes report
+// ([Table.Open]).
 //
-// Leases of exactly_once and self-leased tasks are in the log. The table learns of them from events
-// and only tracks their expiry.
+// Leases of exactly_once and self-leased tasks are in the log. The table learns of them from events and only
+// tracks their expiry.
 //
-// An epoch is the raft term << EpochTermShift | a per-task counter within the term. Later terms
-// have higher epochs and each term has one leader, so a task's epochs increase strictly.
+// An epoch has the raft term in its high bits (from EpochTermShift up) and a per-task counter in its low
+// bits. Later terms have higher epochs and each term has one leader, so a task's epochs increase strictly.
 type Table struct {
 	shard uint32
 	push  func([]Ready) // queues ready tasks; must not retain the slice; called without the lock
@@ -27,10 +27,10 @@ type Table struct {
 	// Offset returns how far ledger time is ahead of local time. Leases use local time; task delays
 	// and deadlines use ledger time.
 	Offset  func() int64
-	Why     func(capability, agent string) *Choice // called with the lock held
+	Why     func(capability, agent string) *Choice // explains the choice of an agent; called with the lock held
 	Class   func(*ledger.Brief) string             // returns a task's scheduling class; called with the lock held
-	CanPin  atomic.Bool                            // the shard has ledger format 3
-	Retried atomic.Int32                           // number of slots with failed attempts; 0 enables a fast path (retries.go)
+	CanPin  atomic.Bool                            // true once the shard has ledger format 3, which pins require
+	Retried atomic.Int32                           // number of slots with failed attempts; if 0, retries.go takes a fast path
 	counted countCache
 
 	mu struct {
@@ -38,15 +38,15 @@ type Table struct {
 		term     uint64  // 0: this node does not lead the shard
 		fresh    bool    // tasks created in this term may be leased
 		opened   bool    // recovery is complete, so all tasks may be leased
-		slots    []*slot // point into chunks, so growth copies only pointers
+		slots    []*slot // pointers into chunks, so that growing the slice copies no slots
 		chunk    []slot  // unused part of the last chunk
 		free     []uint32
-		byID     idTable[uint32] // slot + 1
+		byID     idTable[uint32] // each task's slot index + 1
 		wheel    wheel
 		leased   int
 		queued   uint64 // sequence number of the last task queued
 		holders  map[string]*holderList
-		prune    int                      // size at which holders is pruned
+		prune    int                      // size of the holders index that triggers pruning
 		lastSeen map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
 	}
 }
@@ -76,14 +76,14 @@ type slot struct {
 	brief      ledger.Brief
 	epoch      uint64          // epoch of the latest lease
 	last       string          // holder of the latest lease
-	old        bool            // predates this term, so an earlier leader may have leased it
+	old        bool            // the task predates this term, so an earlier leader may have leased it
 	lease      lease           // Agent is "" if the task is not leased
 	ending     bool            // a completion is being committed; the lease must not change
 	nextTry    int64           // earliest time to repeat a proposal
 	leasing    bool            // a lease is being committed
 	why        *Choice         // why the latest holder was chosen; nil: unknown
-	raised     uint8           // priority bands added as the deadline nears
-	deferred   bool            // out of the queue until nextTry
+	raised     uint8           // number of priority bands that the task has gained as its deadline nears
+	deferred   bool            // the task is kept out of the queue until nextTry
 	queued     uint64          // sequence number in the scheduler's queue
 	tried      *failedAttempts // nil: no attempt failed in this term
 	holderLink                 // current or pending holder
@@ -98,14 +98,14 @@ type lease struct {
 	Assigned  int64
 	Started   int64      // 0: assigned, not yet started
 	confirmed bool       // the agent's node confirmed receipt
-	confirmBy int64      // when to query the node if it has not
+	confirmBy int64      // when to query the node if it has not confirmed
 	stealInfo *StealInfo // nil: not stolen
 	Progress  []byte
 
 	hold    int64 // longest duration that the holder requested, if longer than the task's
-	began   int64 // first start report; 0: none
+	began   int64 // time of the first start report; 0 if there was none
 	pinAt   int64 // when to propose a pin; 0: the log is up to date
-	pinSent bool  // the log may have a pin
+	pinSent bool  // a pin was proposed, so the log may contain it
 }
 
 // Lease table timings, in milliseconds.
@@ -115,7 +115,7 @@ const (
 	leaseSlackMs   = 200   // delays an expiry so that a renewal in flight wins
 )
 
-// NewTable returns the lease table for a shard. push receives tasks as they become ready.
+// NewTable returns the lease table for a shard. The table calls push with tasks as they become ready.
 func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *ledger.Brief) string { return b.Capability }}
@@ -132,7 +132,7 @@ func (d *Table) handle(i, gen uint32) sched.Handle {
 // HandleShard returns the shard of a handle.
 func HandleShard(h sched.Handle) uint32 { return uint32(h >> (handleSlotBits + handleGenBits)) }
 
-// Lead loads the open tasks at the start of a term. No leases are granted until [Table.Begin] or
+// Lead loads the unfinished tasks at the start of a term. No leases are granted until [Table.Begin] or
 // [Table.Open]. It runs on the shard's goroutine, after all entries of earlier terms are applied.
 func (d *Table) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 	d.mu.Lock()
@@ -162,7 +162,7 @@ func (d *Table) clear() {
 	m.wheel.reset()
 	m.free = m.free[:0]
 	for i := range m.slots {
-		*m.slots[i] = slot{gen: m.slots[i].gen + 1} // invalidates queued handles
+		*m.slots[i] = slot{gen: m.slots[i].gen + 1} // makes the task's existing scheduler entries stale
 		m.free = append(m.free, uint32(i))
 	}
 	m.byID.clear()
@@ -226,14 +226,14 @@ func (d *Table) RestoreLate(term uint64, reports []Report, nowMillis int64) {
 		if i, ok := d.find(r.ID); ok && r.Epoch>>EpochTermShift < term {
 			if s := d.mu.slots[i]; s.old && s.lease.Agent == "" && !s.leasing && r.Epoch >= s.epoch {
 				if d.restore(r, nowMillis); s.lease.Agent != "" {
-					s.gen++ // invalidates its queued handle
+					s.gen++ // makes the task's existing scheduler entry stale
 				}
 			}
 		}
 	}
 }
 
-// unleased returns the ready, unleased tasks that match which. Call with the lock held.
+// unleased returns the ready, unleased tasks for which the callback returns true. Call with the lock held.
 func (d *Table) unleased(which func(*slot) bool) (out []Ready) {
 	for i := range d.mu.slots {
 		s := d.mu.slots[i]
@@ -269,7 +269,7 @@ func (d *Table) restore(r Report, nowMillis int64) {
 	d.rearm(i)
 }
 
-// extend records a lease duration that exceeds the task's, and schedules a pin for it.
+// extend records a lease duration that exceeds the task's default, and schedules a pin to write it to the log.
 func (s *slot) extend(holdMillis, nowMillis int64) {
 	if holdMillis > max(s.brief.LeaseMillis, s.lease.hold) {
 		s.lease.hold, s.lease.pinAt = holdMillis, nowMillis
@@ -377,7 +377,7 @@ func (d *Table) Applied(events []ledger.Event) {
 		if e.Agent != "" && e.Attempts > 0 && (e.Handoff == nil || e.State != ledger.StateRunning) {
 			d.failedBy(s, e.Agent)
 		}
-		s.gen++ // invalidates earlier handles
+		s.gen++ // makes the task's earlier scheduler entries stale
 		s.ending, s.nextTry, s.leasing, s.deferred, s.raised = false, 0, false, false, 0
 		if !d.watch(i) {
 			d.rearm(i)
@@ -395,7 +395,7 @@ func (d *Table) Applied(events []ledger.Event) {
 	}
 }
 
-// watch tracks a task's lease from the log, and reports whether there is one.
+// watch starts tracking a task's lease if the lease is recorded in the log, and reports whether it is.
 func (d *Table) watch(i uint32) bool {
 	s := d.mu.slots[i]
 	b := &s.brief
@@ -425,8 +425,8 @@ func (d *Table) Unlease(id ledger.TaskID, nowMillis int64) {
 	}
 }
 
-// Refused cancels a pending lease to an ineligible agent. The caller must reassign or defer the
-// task. ok is false if no lease is pending.
+// Refused cancels a pending lease whose agent turned out to be ineligible. The caller must reassign or defer
+// the task. ok is false if no lease is pending.
 func (d *Table) Refused(id ledger.TaskID) (r Ready, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -440,7 +440,7 @@ func (d *Table) Refused(id ledger.TaskID) (r Ready, ok bool) {
 	return d.ready(i), true
 }
 
-// Defer defers a ready task and requeues it at atMillis.
+// Defer takes a ready task out of the queue until atMillis.
 func (d *Table) Defer(h sched.Handle, atMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

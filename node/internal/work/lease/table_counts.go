@@ -12,7 +12,7 @@ type TableCounts struct {
 	Queued, Leased, Delayed int
 	Assigned, Running       int   // leased tasks that are still ready in the ledger
 	Offered                 int   // queued tasks, excluding self-declared actions
-	Oldest                  int64 // earliest ready time among Offered, in ms; 0: none
+	Oldest                  int64 // when the oldest Offered task became ready, in ms; 0 if there is none
 	Asked                   int64 // creation time of the oldest task awaiting approval
 }
 
@@ -33,8 +33,8 @@ type countCache struct {
 	list       map[string]*TableCounts
 }
 
-// Counts adds the open tasks to into, by capability. It scans in batches so that it does not block
-// leasing.
+// Counts adds the number of open tasks per capability to the given map. It scans in batches so that it does
+// not block leasing.
 func (d *Table) Counts(into map[string]*TableCounts) {
 	d.counted.Lock()
 	defer d.counted.Unlock()

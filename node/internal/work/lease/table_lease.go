@@ -15,13 +15,13 @@ type Grant struct {
 	LeaseMillis int64
 	Attempt     uint32
 	Theft       *StealInfo
-	// Set once the task has been read.
+	// Action and Target are set once the task has been read.
 	Action, Target string
-	Logged         bool // the lease is in the log, or must be committed first (epoch 0)
+	Logged         bool // the lease is in the log or, if Epoch is 0, must still be committed to it
 }
 
-// LeaseTo leases the tasks of handles to an agent connected to node. It skips stale handles and
-// leased tasks: the scheduler's queue is only a hint, and the table is authoritative.
+// LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale
+// handles and leased tasks: the scheduler's queue is only a hint, and the table is authoritative.
 func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) []Grant {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -83,10 +83,10 @@ func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, cla
 	case s.lease.Agent == agent && s.lease.Epoch == epoch:
 		return i, ClaimValid
 	case s.brief.State == ledger.StateUnknown && s.brief.Holder == agent && s.brief.Epoch == epoch:
-		return i, claimUnknown // the lost holder returned; the ledger decides
+		return i, claimUnknown // the holder was lost and has come back; the ledger decides
 	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch:
 		return i, ClaimStale
-	case epoch == s.epoch && agent == s.last: // returned, or never confirmed
+	case epoch == s.epoch && agent == s.last: // the lease was given back, or was never confirmed
 	case !s.old || epoch>>EpochTermShift == 0 || epoch>>EpochTermShift >= d.mu.term:
 		return i, ClaimStale // this task never had that epoch
 	}
@@ -100,8 +100,8 @@ type held struct {
 	Started     bool
 }
 
-// Renew extends a lease. It also marks the task as started and stores progress, if q requests it. A
-// lease that was lost in a failover is restored unless the task has been leased again.
+// Renew extends a lease. If the request q asks for it, Renew also marks the task as started and stores its
+// progress. A lease that was lost in a failover is restored unless the task has been leased again.
 func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -109,7 +109,7 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	if v == claimUnknown {
 		d.restore(Report{ID: q.ID, Agent: q.Agent, Node: q.Node, Epoch: q.Epoch}, nowMillis)
 		if i, v = d.claim(q.ID, q.Agent, q.Epoch); v == ClaimValid {
-			d.mu.slots[i].gen++ // invalidates any queued handle
+			d.mu.slots[i].gen++ // makes any existing scheduler entry for the task stale
 		}
 	}
 	if v != ClaimValid {
@@ -123,7 +123,7 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	}
 	if q.Start && s.lease.began == 0 {
 		if s.lease.began = nowMillis; s.brief.AttemptMillis > 0 {
-			s.lease.pinAt = nowMillis + pinAfterMillis // the next leader needs it for the time limit
+			s.lease.pinAt = nowMillis + pinAfterMillis // the next leader needs the start time to enforce the time limit
 		}
 	}
 	s.extend(q.Hold, nowMillis)
@@ -156,9 +156,9 @@ func (d *Table) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64)
 	}
 }
 
-// GiveBack returns an unstarted lease without counting an attempt. If the lease is in the log, the
-// caller must propose c. done is false if this node is not the leader or has not yet recovered the
-// lease.
+// GiveBack takes back an unstarted lease without counting an attempt. If the lease is in the log, the caller
+// must propose the returned command. The result done is false if this node is not the leader or has not yet
+// recovered the lease.
 func (d *Table) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done bool) {
 	d.mu.Lock()
 	if d.mu.term == 0 || !d.mu.opened && epoch>>EpochTermShift < d.mu.term {
@@ -207,7 +207,7 @@ func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, no
 	s.ending, s.nextTry = true, nowMillis+ProposeAgainMs
 	started = s.lease.Started
 	if started == 0 {
-		started = s.lease.Assigned // complete and fail imply start
+		started = s.lease.Assigned // a completion or failure implies that the task was started
 	}
 	return s.lease.Assigned + d.Offset(), started + d.Offset(), s.lease.From(), v
 }

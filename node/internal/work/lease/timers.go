@@ -6,8 +6,8 @@ import "github.com/quorate/quorate/ledger"
 // enforces the limit itself reports first.
 const attemptSlackMillis = 1_000
 
-// attemptDeadline returns when the current attempt exceeds its time limit, or 0. The
-// limit counts from the holder's start report, and until then from the grant.
+// attemptDeadline returns when the current attempt exceeds its time limit, or 0. The limit is measured from
+// the holder's start report or, if there is none yet, from the grant.
 func (s *slot) attemptDeadline(offset int64) int64 {
 	if s.brief.AttemptMillis == 0 || s.lease.Agent == "" {
 		return 0
@@ -53,9 +53,8 @@ func (d *Table) rearm(i uint32) {
 	d.mu.wheel.arm(i, max(due, s.nextTry))
 }
 
-// Due fires the timers. It returns the commands to propose (expiries, pins, ended delays
-// and passed deadlines) and the leases whose arrival must be checked. The ledger
-// validates each command again.
+// Due fires the timers that are due. It returns the commands to propose (expiries, pins, ended delays and
+// passed deadlines) and the leases whose arrival must be checked. The ledger validates each command again.
 func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) {
 	var back []Ready
 	d.mu.Lock()

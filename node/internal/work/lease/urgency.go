@@ -8,8 +8,8 @@ import (
 // A ready task gains one priority band each time the time left to its deadline halves: at a half, a
 // quarter and an eighth of the original window. Every task is thus critical during the last eighth.
 
-// raiseAt returns the time of the next priority boost after the given number of boosts, or 0 if
-// there is none.
+// raiseAt returns when a task that has had the given number of priority boosts gets its next one, or 0 if it
+// gets no more.
 func raiseAt(b *ledger.Brief, raised uint8) int64 {
 	if b.DeadlineMillis == 0 || raised >= uint8(ledger.PriorityCritical-b.Priority) {
 		return 0
@@ -34,8 +34,8 @@ func (s *slot) waits() bool {
 	return s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.leasing && !s.brief.Self
 }
 
-// raise boosts slot i if a boost is due. It invalidates the old handle and returns the entry to
-// requeue. Call with the lock held.
+// raise increases the priority of the task in slot i if a boost is due. It makes the task's scheduler entry
+// stale and returns a new entry to queue. Call with the lock held.
 func (d *Table) raise(i uint32, nowMillis int64) (Ready, bool) {
 	s := d.mu.slots[i]
 	n := raises(&s.brief, nowMillis)
@@ -44,7 +44,7 @@ func (d *Table) raise(i uint32, nowMillis int64) (Ready, bool) {
 	}
 	s.raised = n
 	if s.deferred {
-		return Ready{}, false // requeued when the deferral ends
+		return Ready{}, false // the task is requeued when its deferral ends
 	}
 	s.gen++
 	return d.ready(i), true
@@ -68,7 +68,7 @@ func (d *Table) Again() {
 	if d.mu.opened {
 		for i, s := range d.mu.slots {
 			if s.waits() && !s.brief.ID.IsZero() && !s.deferred {
-				s.gen++ // invalidates its queued handle
+				s.gen++ // makes the task's existing scheduler entry stale
 				out = append(out, d.ready(uint32(i)))
 			}
 		}

@@ -15,7 +15,7 @@ type wheel struct {
 
 type wheelLink struct {
 	next, prev uint32 // slot number + 1; prev of a first element is 0
-	due        int64  // ms, rounded to a tick, plus isFar; 0: not armed
+	due        int64  // due time in ms, rounded to a tick, plus the isFar flag; 0 if not armed
 }
 
 const (
@@ -77,8 +77,8 @@ func (w *wheel) disarm(slot uint32) {
 	w.pending--
 }
 
-// advance disarms every slot due at nowMillis and calls due for each, which may
-// arm it again.
+// advance disarms every timer that is due at nowMillis and passes its slot to the callback, which may arm the
+// timer again.
 func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 	now := nowMillis / wheelTickMillis
 	switch {

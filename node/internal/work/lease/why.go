@@ -12,12 +12,12 @@ const scanBatch = 16_384
 type QueueAhead struct {
 	Count       int   // tasks of the same class and fleet that are ahead
 	OtherFleets int   // tasks of the same class in other fleets, at any position
-	Leasing     bool  // its lease is being committed
+	Leasing     bool  // the task's lease is being committed
 	ShelvedTill int64 // when a deferred task is requeued; 0: not deferred
 }
 
-// key returns the value by which the scheduler compares queue heads. Each priority band, including
-// deadline boosts, counts as a fixed waiting time.
+// key returns the value by which the scheduler compares the first tasks of its queues. Each priority band,
+// including those gained near a deadline, counts as a fixed amount of extra waiting time.
 func (s *slot) key(nowMillis int64) int64 {
 	return min(s.brief.ReadyMillis, nowMillis) - int64(s.band())*sched.DefaultAgingMillis
 }
@@ -49,7 +49,7 @@ func (d *Table) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 			largest = max(largest, s.key(nowMillis))
 		}
 	})
-	var stops [4]uint64 // by band: first position not ahead of id; 0: none
+	var stops [4]uint64 // for each band, the first position that is not ahead of the task; 0 if none
 	stops[mine.band()] = mine.queued
 	d.rivals(&mine, func(s *slot) {
 		b, key := s.band(), s.key(nowMillis)
@@ -65,7 +65,7 @@ func (d *Table) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 	return q
 }
 
-// rivals calls fn, with the lock held, for the other queued tasks of the class.
+// rivals calls fn, with the lock held, for each other queued task in the same scheduler class.
 func (d *Table) rivals(of *slot, fn func(*slot)) {
 	for from := 0; ; from += scanBatch {
 		d.mu.Lock()

@@ -14,7 +14,7 @@ type Witness struct {
 	LeaseMillis int64         `json:"lease_ms"`
 }
 
-// Witness stores lease copies, up to [MaxSaved].
+// Witness stores copies of leases from other nodes, keeping at most [MaxSaved].
 func (h *Holdings) Witness(list []Witness) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -58,7 +58,7 @@ func (h *Holdings) WitnessedOf(shard uint32) (out []Report) {
 	return out
 }
 
-// dropWitness removes the copy of a lease that e has ended. Call with the lock held.
+// dropWitness removes the copy of a lease that the event e has ended. Call with the lock held.
 func (h *Holdings) dropWitness(e *ledger.Event) {
 	if x, ok := h.mu.witnessed[e.ID]; ok && (e.State.Terminal() || e.Epoch >= x.Epoch) {
 		delete(h.mu.witnessed, e.ID)

@@ -86,7 +86,8 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	return verdicts, nil
 }
 
-// traceAction attaches the intent's traceparent to c, defaulting to the request's.
+// traceAction attaches the intent's traceparent to the command c. If the intent has none, it uses the
+// request's traceparent.
 func traceAction(ctx context.Context, c *ledger.Declare, trace string) {
 	if of := api.TraceparentOf(ctx); trace == "" && spec.IsTraceparent(of) {
 		trace = of
@@ -100,8 +101,8 @@ func refusedAction(e *api.Error) api.ActionVerdict {
 	return api.ActionVerdict{Decision: api.DecisionRefused, TaskID: e.Task, State: e.State, Error: e}
 }
 
-// declareCommand validates an intent and converts it to a command. It returns the command even if
-// name validation or a rule rejects it, because its idempotency key may match a stored task.
+// declareCommand validates an intent and converts it to a command. It returns the command even if name
+// validation or a rule rejects the intent, because the idempotency key may match a stored task.
 func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyless uint32) (*ledger.Declare, *ledger.Ruled, *api.Error) {
 	switch {
 	case a.AgentID == "":
@@ -223,7 +224,7 @@ func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.Action
 	return v
 }
 
-// awaitStateChange waits until the task leaves the state from, and reports whether it did. It watches the
+// awaitStateChange waits until the task leaves the given state, and reports whether it did. It watches the
 // local replica if there is one.
 func (n *Tasks) awaitStateChange(ctx context.Context, id ledger.TaskID, from string) bool {
 	m := n.TaskShard(id.Shard())

@@ -22,7 +22,7 @@ const (
 // ancestor holds the retention state of a task that has descendants.
 type ancestor struct {
 	parent      ledger.TaskID
-	neededUntil int64 // ledger time until which its descendants are needed, or stillNeeded
+	neededUntil int64 // ledger time until which the task's descendants must be kept, or stillNeeded
 }
 
 // ancestry caches ancestors during one round of retention, so that each is read once.
@@ -31,7 +31,8 @@ type ancestry struct {
 	cache map[ledger.TaskID]int64
 }
 
-// neededUntil returns the latest time at which id or one of its ancestors needs its descendants.
+// neededUntil returns the time until which the task id, or any of its ancestors, needs its descendants to be
+// kept.
 func (a *ancestry) neededUntil(id ledger.TaskID) (until int64) {
 	if a.cache == nil || len(a.cache) > maxCachedAncestors {
 		a.cache = map[ledger.TaskID]int64{}
@@ -55,8 +56,8 @@ func (a *ancestry) neededUntil(id ledger.TaskID) (until int64) {
 	return until
 }
 
-// newAncestry returns an ancestry that reads from the cluster. An unreadable ancestor counts as
-// unfinished, and its shard is not retried in this round.
+// newAncestry returns an ancestry that reads from the cluster. An ancestor that cannot be read counts as
+// unfinished, and its shard is not read again in this round.
 func (n *Tasks) newAncestry() *ancestry {
 	failures := map[uint32]error{} // a nil entry means that the local replica, if any, has caught up
 	return &ancestry{read: func(id ledger.TaskID) (x ancestor) {

@@ -42,7 +42,7 @@ func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedRe
 	return a, nil
 }
 
-// relatedTasks returns the unfinished tasks in all shards for which mine returns true.
+// relatedTasks returns the unfinished tasks in all shards for which the callback returns true.
 func (n *Tasks) relatedTasks(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin) (bool, error)) (list []ledger.Kin, err error) {
 	for shard := uint32(1); shard < n.Shards; shard++ {
 		q := relatedRequest{Shard: shard, Of: of}
@@ -106,8 +106,8 @@ func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelle
 	return out, err
 }
 
-// inTree reports whether id is in the tree, and caches the result in below for every ancestor
-// visited. The search stops at a deleted task.
+// inTree reports whether the task id is in the tree being cancelled. It caches the result in the given map
+// for every ancestor that it visits. The search stops at a deleted task.
 func (n *Tasks) inTree(ctx context.Context, below map[ledger.TaskID]bool, id ledger.TaskID) (yes bool, err error) {
 	var path []ledger.TaskID
 	for !id.IsZero() {
@@ -138,7 +138,7 @@ func (n *Tasks) inTree(ctx context.Context, below map[ledger.TaskID]bool, id led
 	return yes, nil
 }
 
-// cancelMany cancels matching unfinished tasks until none remain or it has cancelled MaxCancel.
+// cancelMany cancels matching unfinished tasks until none remain or it has cancelled MaxCancel tasks.
 func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason string, mine func(*ledger.Kin) (bool, error)) (out api.Cancelled, err error) {
 	if e := spec.CheckBy(by); e != nil {
 		return out, e
@@ -214,7 +214,7 @@ func waves(list []ledger.Kin) (out [][]ledger.TaskID) {
 	return out
 }
 
-// cancelAll cancels tasks in batches of MaxSubmit and returns how many it cancelled. The rest had
+// cancelAll cancels tasks in batches of MaxSubmit and returns how many it cancelled. The other tasks had
 // already finished or are in doubt.
 func (n *Tasks) cancelAll(ctx context.Context, ids []ledger.TaskID, by, reason string) (done int, err error) {
 	for part := range slices.Chunk(ids, MaxSubmit) {

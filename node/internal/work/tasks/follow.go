@@ -16,8 +16,8 @@ const (
 	followMaxInterval = 2 * time.Second
 )
 
-// Follow returns a task as soon as its state, epoch, last error or progress differs from seen, or
-// when wait expires.
+// Follow returns a task as soon as its state, epoch, last error or progress differs from the copy that the
+// caller has seen, or when the wait duration expires.
 func (n *Tasks) Follow(ctx context.Context, id string, seen api.Task, wait time.Duration) (api.Task, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {

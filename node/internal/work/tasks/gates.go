@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// addClusterGates adds the cluster's gates to the task's own. Call it after computing the request digest.
-// Tasks that test an agent keep only their own gate, because cluster gates apply to production
-// work.
+// addClusterGates adds the cluster's gates to the task's own quality gate. Call it after computing the
+// request digest. Tasks that test an agent keep only their own gate, because cluster gates apply to
+// production work.
 func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
 	if n.rules.IsTestFleet(s.Fleet) {
 		return nil
@@ -20,8 +20,8 @@ func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) 
 	return e
 }
 
-// admissible runs the checks that need cluster state. It rejects terms that some node does not
-// support yet, and dependencies that do not exist.
+// admissible runs the checks that need cluster state. It rejects task options that some node does not support
+// yet, and dependencies that do not exist.
 func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 	if d, ok := c.(*ledger.Declare); ok && d.Terms.Format() > ledger.Format1 {
 		feature := "a gate"
@@ -35,8 +35,8 @@ func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 	return n.checkDependencies(ctx, spec.DeclaredSpec(c).After)
 }
 
-// Judge evaluates a result against the task's gate and returns the command to propose in place of
-// c.
+// Judge evaluates a result against the task's gate and returns the command to propose in place of the
+// completion c.
 func (n *Tasks) Judge(ctx context.Context, c *ledger.Complete) (ledger.Command, error) {
 	if m := n.TaskShard(c.ID.Shard()); m != nil {
 		if t, ok, err := m.Task(c.ID); err == nil && ok && t.Txn != nil && len(t.Txn.Terms.Gate) > 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// maxHeldListed is the maximum number of leased tasks to list from the lease table. With more than that,
-// a scan of all unfinished tasks fills a page quickly.
+// maxHeldListed is the maximum number of leased tasks to list from the lease table. If more tasks are leased,
+// they are so common that a scan of all unfinished tasks fills a page quickly.
 const maxHeldListed = 4096
 
 // held returns the shard's leased tasks that match f, sorted by ID. It reads the lease table to

@@ -110,13 +110,14 @@ func differing(t *ledger.Task, c ledger.Command) string {
 	return ""
 }
 
-// sameLevel reports whether two guarantee levels match, ignoring an increase made by a rule.
+// sameLevel reports whether two guarantee levels match, ignoring any difference that arose because a rule
+// raised the level.
 func sameLevel(had *ledger.Spec, was *ledger.Terms, asked *ledger.Spec, terms *ledger.Terms) bool {
 	return had.Guarantee == asked.Guarantee || had.Guarantee > asked.Guarantee && was.Rule != "" || had.Guarantee < asked.Guarantee && terms.Rule != ""
 }
 
-// sameTime reports whether a and b are equal, or whether a-from and b-now are within durationSlack
-// of each other.
+// sameTime reports whether the times a and b are equal, or whether the durations (a - from) and (b - now) are
+// within durationSlack of each other.
 func sameTime(a, from, b, now int64) bool {
 	if a == b || a == 0 || b == 0 {
 		return a == b
@@ -135,9 +136,9 @@ func sameTasks(a, b []ledger.TaskID) bool {
 	return len(a) == 0 && len(b) == 0 || slices.Equal(sorted(a), sorted(b))
 }
 
-// sameCommand reports whether two requests run the same command line. A request may omit the
-// command. That matches a task that has started or finished. For a task that has not started, it
-// matches only if the stored task has no command and needs no approval.
+// sameCommand reports whether two requests run the same command line. A request that omits the command
+// matches any task that has started or finished. It matches a task that has not started only if the stored
+// task has no command and needs no approval.
 func sameCommand(t *ledger.Task, had, asked json.RawMessage) bool {
 	was, said := api.PerformanceIn(had)
 	is, says := api.PerformanceIn(asked)
@@ -185,8 +186,9 @@ func (n *Tasks) recheckActions(ctx context.Context, r *rules.Rulings, cmds []*le
 		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
 }
 
-// recheckReusedKeys rechecks requests whose digest does not match the task stored under their key. It calls
-// found for equivalent requests, and differs with the mismatched field for the others.
+// recheckReusedKeys rechecks requests whose digest does not match the task stored under their key. For each
+// equivalent request it calls the found callback; for each other request it calls the differs callback with
+// the name of the mismatched field.
 func (n *Tasks) recheckReusedKeys(ctx context.Context, list []rules.Reused, found func(i int, c ledger.Command, a route.CommandResult), differs func(i int, field string)) {
 	var same rules.Rulings
 	for _, x := range list {

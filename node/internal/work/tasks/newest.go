@@ -27,7 +27,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, err
 	}
 	answers, errs := make([]listResponse, n.Shards), make([]error, n.Shards)
 	var all contain.Group
-	for shard := uint32(1); shard < n.Shards; shard++ { // concurrently, because each read waits for its leader
+	for shard := uint32(1); shard < n.Shards; shard++ { // shards are read concurrently, because each read waits for its leader
 		all.Go(func() {
 			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f}, n.newestHere)
 		})

@@ -14,7 +14,7 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Tasks"}
 
-// sessions finishes a session, which also releases its reservations. The node implements it.
+// sessions is the interface for finishing a session and releasing its reservations. The node implements it.
 type sessions interface {
 	CancelSession(ctx context.Context, session string, r api.SessionCancel) (api.Cancelled, error)
 	RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error)
@@ -42,7 +42,7 @@ type ReasonBody struct {
 	By     string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
-// FollowInput asks for a task as soon as it differs from Seen.
+// FollowInput requests a task. The request waits until the task differs from Seen.
 type FollowInput struct {
 	Seen api.Task
 	Wait time.Duration
@@ -147,7 +147,8 @@ func actAsDeclarers(ctx context.Context, _ *ops.Table, in *Batch[api.ActionReque
 	return nil
 }
 
-// visibleBeforeWaiting also finds a task that retention has just deleted, as a long poll does.
+// visibleBeforeWaiting checks that the caller may see a task. Like a long poll, it also finds a task that
+// retention has just deleted.
 func visibleBeforeWaiting(ctx context.Context, t *ops.Table, in *ops.Wait) error {
 	if in.Wait > 0 {
 		ctx = spec.WithTombstones(ctx)

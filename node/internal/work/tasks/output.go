@@ -22,8 +22,8 @@ const (
 	outputOverhead = 256 // approximate bytes per task, excluding the text
 )
 
-// outputs stores task output for viewing. It is not replicated state: a node loses it on shutdown,
-// but one other node keeps a copy.
+// outputs stores task output for viewing. It is not replicated state: a node loses it on shutdown, but one
+// other node keeps a copy of the output.
 type outputs struct {
 	limit int
 	now   func() time.Time
@@ -80,8 +80,8 @@ func (o *outputs) knows(id ledger.TaskID, agent string, epoch uint64) bool {
 	return a != nil && a.AgentID == agent
 }
 
-// add stores a log chunk and returns the next expected offset. It drops a chunk that would leave a
-// gap that the sender can still fill.
+// add stores a log chunk and returns the next expected offset. If the chunk would leave a gap and the sender
+// can still resend the missing data, the chunk is dropped.
 func (o *outputs) add(id ledger.TaskID, p *api.LogPiece) (next int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -76,7 +76,7 @@ func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.L
 	return api.LogKept{Next: next}, nil
 }
 
-// copyOutput sends a chunk to the next live node. If that node lacks earlier chunks, it sends those
+// copyOutput sends a chunk to the next live node. If that node lacks earlier chunks, copyOutput sends those
 // too. Copying is best effort.
 func (n *Tasks) copyOutput(ctx context.Context, id ledger.TaskID, p api.LogPiece) {
 	var to uint64
@@ -101,8 +101,8 @@ func (n *Tasks) copyOutput(ctx context.Context, id ledger.TaskID, p api.LogPiece
 	}
 }
 
-// Log returns a task's output from the position after. If there is none yet, it blocks for up to
-// wait.
+// Log returns a task's output that follows the given position. If there is none yet, Log blocks for at most
+// the wait duration.
 func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (api.TaskLog, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {

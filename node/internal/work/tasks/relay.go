@@ -15,8 +15,8 @@ import (
 // relayBatch is the number of cross-shard messages that a shard delivers per batch.
 const relayBatch = 256
 
-// relayInterval is how often the relay polls for messages that triggered no notification, such as
-// those of a shard that this node has just begun to lead.
+// relayInterval is how often the relay polls for messages that arrived without a notification, such as those
+// waiting in a shard that this node has just begun to lead.
 const relayInterval = 500 * time.Millisecond
 
 // relayLoop delivers the cross-shard messages of the shards that this node leads, retrying until
@@ -85,12 +85,12 @@ func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
 	if len(ack.Seqs) == 0 {
 		return false
 	}
-	a := n.DoLocal(ctx, from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend them
+	a := n.DoLocal(ctx, from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend the messages
 	return a.Err == nil && len(ack.Seqs) == len(letters)
 }
 
-// startSaga collects the steps of a session in which a step failed, and starts their rollback. It
-// is idempotent: the saga ID derives from the failed step.
+// startSaga collects the steps of a session in which a step failed, and starts their rollback. Calling it
+// twice is safe, because the saga ID is derived from the failed step.
 func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
 	steps, fixed, err := n.steps(ctx, ask.Fleet, ask.Session)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// l5Stolen is the Coordination Protocol state of an assigned task that its agent stole.
+// l5Stolen is the Coordination Protocol state of an assigned task that its agent stole from another agent.
 const l5Stolen = "STOLEN"
 
 // renderTask converts a task to its API form, overlaying the in-memory lease on the replicated

@@ -21,7 +21,7 @@ const (
 	retentionInterval  = 15 * time.Second
 	retentionPage      = 512 // tasks deleted per command
 	retentionIdlePages = 32  // consecutive pages without a deletion that end a round
-	retentionSessions  = 64  // session lookups after which a round ends with its current page
+	retentionSessions  = 64  // once a round has looked up this many sessions, it ends after the current page
 )
 
 // retentionPolicy holds each fleet's task retention, as read from the local control replica.
@@ -56,8 +56,8 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 	return p.withClockJumps(x.KeepMillis(t.Spec.Key != ""))
 }
 
-// withClockJumps extends a retention by any clock jumps within it, so that the full duration has really
-// elapsed.
+// withClockJumps extends a retention period by the size of any clock jumps during that period, so that tasks
+// are kept for the full duration in real time.
 func (p *retentionPolicy) withClockJumps(millis int64) int64 {
 	if millis == 0 {
 		return 0
@@ -90,16 +90,15 @@ func (n *Tasks) retentionLoop() {
 	})
 }
 
-// Evict deletes a batch of the shard's tasks whose retention has expired at now. It starts after
-// the task from, and returns the position for the next call.
+// Evict deletes a batch of the shard's tasks whose retention has expired at now. It starts after the given
+// task ID, and returns the ID at which the next call should continue.
 func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.TaskID) {
 	p := n.retentionPolicy()
 	return n.evictEnded(shard, &p, now, from)
 }
 
-// evictEnded scans the tasks after from and evicts the expired ones. IDs sort by creation time, so
-// it stops at tasks younger than the shortest retention. It returns the position for the next
-// round.
+// evictEnded scans the tasks after the given ID and evicts the expired ones. IDs sort by creation time, so it
+// stops at tasks younger than the shortest retention. It returns the position for the next round.
 func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from ledger.TaskID) (next ledger.TaskID) {
 	n.expireTombstones(shard, p, now)
 	m, keep := n.TaskShard(shard), p.shortest()
@@ -140,8 +139,8 @@ type evictions struct {
 	open   map[[2]string]bool // caches whether a {fleet, session} is still active
 }
 
-// of returns the eviction commands for a page, applying each task's fleet retention. The ledger
-// only checks that each task finished no later than the newest of them.
+// of returns the eviction commands for a page of tasks, using the retention of each task's fleet. The ledger
+// checks only that each task finished no later than the newest task being evicted.
 func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	var plain, settled []ledger.TaskID
 	var effects []ledger.EvictedEffect
@@ -158,7 +157,7 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 			continue
 		case t.Spec.Guarantee != ledger.ExactlyOnce:
 			settled = append(settled, t.ID)
-		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // older formats have no tombstone to keep the key
+		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // older formats have no tombstone in which to keep the idempotency key
 			continue
 		default:
 			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, &t.Txn.Terms)})

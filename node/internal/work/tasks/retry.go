@@ -7,13 +7,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// mayRetry checks the retry of a task that finished while waiting for dependencies. It rejects the
-// retry if a dependency cannot complete, because the task would fail again. Otherwise the task
-// resumes waiting, which requires ledger format 2.
+// mayRetry checks the retry of a task that finished while waiting for dependencies. It rejects the retry if a
+// dependency can no longer complete, because the task would fail again. Otherwise the task resumes waiting,
+// which requires ledger format 2.
 func (n *Tasks) mayRetry(ctx context.Context, id ledger.TaskID) error {
 	t, err := n.readTask(ctx, id)
 	if err != nil || len(t.After) == 0 || t.ReadyAt != nil || t.Epoch > 0 || t.State != "failed" && t.State != "cancelled" && t.State != "timed_out" {
-		return err // if nil, the ledger validates the retry
+		return err // if err is nil, the ledger validates the retry
 	}
 	open := false
 	for _, on := range t.After {

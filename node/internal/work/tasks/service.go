@@ -20,8 +20,8 @@ type Tasks struct {
 	outputs   *outputs
 	nextShard atomic.Uint64
 
-	// Callbacks provided by package agents. MarkAgentAlive records that an agent is alive, and Prolong
-	// renews the lease of an action.
+	// Package agents provides these callbacks. MarkAgentAlive records that an agent is alive, and
+	// RenewActionLease renews the lease of an action.
 	MarkAgentAlive   func(agent string)
 	RenewActionLease func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
 	// AutonomyOf returns the minimum trust tier that a fleet's agents need to receive unapproved

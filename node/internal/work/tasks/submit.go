@@ -74,9 +74,9 @@ type batchEncoder struct {
 	buf   []byte
 }
 
-// take returns a copy of c, so that the caller can reuse c. The copy is encoded unless looked is
-// true, meaning that the caller still needs its fields. left holds the remaining tasks of the
-// batch.
+// take returns a copy of c, so that the caller can reuse c. The copy is in encoded form, unless the looked
+// argument says that the caller still needs to read its fields. The last argument lists the remaining tasks
+// of the batch.
 func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger.Command {
 	if looked {
 		own := *c
@@ -84,7 +84,7 @@ func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) 
 	}
 	start := len(s.buf)
 	s.seals[0], s.buf = c.Seal(s.buf)
-	if start == 0 { // assume that the others are about this size, apart from their inputs
+	if start == 0 { // assume that the other tasks are about this size, apart from their inputs
 		room := (min(len(s.buf)-len(c.Spec.Input), route.CommandGuess) + route.CommandSpare) * len(left)
 		for i := range left {
 			room += len(left[i].Input)
@@ -111,7 +111,7 @@ func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 	o := a.Outcome
 	switch o.Code {
 	case ledger.OK:
-		if o.ID.IsZero() { // best_effort: proposed, not awaited
+		if o.ID.IsZero() { // a best_effort task is proposed without waiting for the commit
 			return api.SubmitVerdict{TaskID: spec.DeclaredID(c).String(), State: ledger.StateSubmitted.String()}
 		}
 		return api.SubmitVerdict{TaskID: o.ID.String(), State: o.State.String(), Replayed: o.Replayed}
@@ -122,9 +122,9 @@ func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 	return api.SubmitVerdict{Error: problem.Refused(o, spec.DeclaredID(c))}
 }
 
-// submitCommand validates a task and converts it to a command, reusing c for a plain task. It
-// returns the command even if name validation or a rule rejects it, because its idempotency key may
-// match a stored task.
+// submitCommand validates a task and converts it to a command, reusing c for a plain task. It returns the
+// command even if name validation or a rule rejects the task, because the idempotency key may match a stored
+// task.
 func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64) (ledger.Command, *ledger.Ruled, *api.Error) {
 	task := &c.Spec
 	if err := n.ParseSpecInto(task, s, now); err != nil {

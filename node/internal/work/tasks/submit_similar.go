@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Tasks in a batch usually differ only in input and idempotency key. The first is validated,
-// checked against the rules and encoded. The following ones copy their other fields from it.
+// Tasks in a batch usually differ only in input and idempotency key. Only the first task is validated,
+// checked against the rules and encoded. The following tasks copy their other fields from the first.
 
 // taskTemplate is an accepted plain task that serves as a template for the following tasks in the batch.
 type taskTemplate struct {
@@ -28,8 +28,8 @@ func plainTask(s *api.TaskSpec) bool {
 		len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
 }
 
-// newTemplate returns a template for specs[0], which was accepted as c. It returns the zero model if
-// the next task differs, or if any rule applies, because rules can read the input.
+// newTemplate returns a template for specs[0], which was accepted as the command c. It returns an empty
+// template if the next task differs. It also does so if any rule applies, because rules can read the input.
 func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTemplate) {
 	if len(specs) < 2 || n.Cfg.HasPolicy || !alike(&specs[0], &specs[1]) {
 		return m

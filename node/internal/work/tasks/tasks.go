@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// Task returns a task, first waiting up to wait for it to finish. The read is linearizable unless
-// ctx comes from api.WithStale.
+// Task returns a task, first waiting for it to finish for at most the given duration. The read is
+// linearizable unless ctx comes from api.WithStale.
 func (n *Tasks) Task(ctx context.Context, id string, wait time.Duration) (api.Task, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
@@ -101,7 +101,7 @@ func (n *Tasks) taskAndCaller(ctx context.Context, id string) (tid ledger.TaskID
 	return tid, by, nil
 }
 
-// Cancel cancels an unfinished task. Its holder is notified to stop.
+// Cancel cancels an unfinished task. The agent that holds the task is told to stop.
 func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error) {
 	tid, by, err := n.taskAndCaller(ctx, id)
 	if err != nil {
@@ -148,13 +148,13 @@ type listResponse struct {
 	size  int        // total payload bytes
 }
 
-// PageBytes is the payload size at which a page ends early. It keeps a response between nodes
-// within the 16 MiB limit, given that the last task can add up to 13 MiB: 4 MiB each of input,
-// context and result, plus overhead.
+// PageBytes is the payload size at which a page ends early. It keeps a response between nodes within the 16
+// MiB limit, even though the page's last task can add 13 MiB: 4 MiB each of input, context and result, plus
+// overhead.
 const PageBytes = 2 << 20
 
-// stepTasks is the minimum number of tasks that one scan step copies. The filter may discard some,
-// so a small page needs more than its limit.
+// stepTasks is the minimum number of tasks that one scan step copies. The filter may discard some, so filling
+// a small page can take more tasks than the page holds.
 const stepTasks = 64
 
 // payload returns the size in bytes of a task's user-supplied data.
@@ -234,7 +234,7 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 		lq.States = append(lq.States, st)
 	}
 	if d := n.LeaseTable(shard); d != nil && len(f.States) > 0 && !slices.Contains(f.States, ledger.StateReady.String()) {
-		lq.Ready = func(id *ledger.TaskID) bool { // skip queued tasks early; few of them are leased
+		lq.Ready = func(id *ledger.TaskID) bool { // skip queued tasks early, because few ready tasks are leased
 			_, _, held := d.Overlay(*id)
 			return held
 		}
@@ -322,7 +322,7 @@ func (w *waiters) on(id ledger.TaskID) (<-chan struct{}, func()) {
 	return x.ended, stop
 }
 
-// moves is like on, but fires on any change to the task's replicated state.
+// moves is like [waiters.on], but its channel is closed on any change to the task's replicated state.
 func (w *waiters) moves(id ledger.TaskID) (<-chan struct{}, func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -64,7 +64,7 @@ func (n *Tasks) readStored(ctx context.Context, id ledger.TaskID) (api.Task, err
 	return route.Read(ctx, n.Router, id.Shard(), route.MethodTask, id, n.storedHere)
 }
 
-// rejectEvicted turns the result of reading a tombstone into task_not_found.
+// rejectEvicted returns a task_not_found error if the result of a read is a tombstone.
 func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error) {
 	if err != nil || !t.Evicted {
 		return t, err
@@ -75,9 +75,9 @@ func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error)
 	return api.Task{}, problem.TaskEvicted(t.TaskID, t.State)
 }
 
-// fingerprint hashes the parts of a request that [differing] compares and a tombstone
-// drops. The first half covers the payloads. The second covers the command, and is zero if
-// the request names none. Fingerprints are stored, so this encoding must not change.
+// fingerprint hashes the parts of a request that [differing] compares but a tombstone does not keep. The
+// first half of the hash covers the payloads. The second half covers the command, and is zero if the request
+// names none. Fingerprints are stored, so this encoding must not change.
 func fingerprint(s *ledger.Spec, m *ledger.Terms) (sum [32]byte) {
 	b := fmt.Appendf(nil, "%x", s.Description)
 	for _, value := range [][]byte{s.Input, contextWithoutCommand(s.Context), s.Rollback, s.Verify, s.Approval, s.Compliance, m.Snapshot} {
@@ -92,7 +92,7 @@ func fingerprint(s *ledger.Spec, m *ledger.Terms) (sum [32]byte) {
 	return sum
 }
 
-// differingFromTombstone is [differing] for an evicted task.
+// differingFromTombstone is like [differing], but compares against the tombstone of an evicted task.
 func differingFromTombstone(t *ledger.Tombstone, c ledger.Command) string {
 	asked := ledger.Declare{ID: spec.DeclaredID(c), Spec: *spec.DeclaredSpec(c)}
 	if d, ok := c.(*ledger.Declare); ok {

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// govern is like change for an operator's command. It attributes state and validation errors to the
-// governance layer (L7).
+// govern is like [Tasks.change], but for an operator's command. It attributes state and validation errors to
+// the governance layer (L7).
 func (n *Tasks) govern(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
 	t, err := n.change(ctx, id, c)
 	if e := problem.FromOrNil(err); e != nil && (e.Code == "bad_state" || e.Code == "invalid_task") {
@@ -187,9 +187,9 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	return n.govern(ctx, c.ID, c)
 }
 
-// steps returns the tasks of a session that a rollback must handle, in undo order. Tasks that
-// finished without completing are included only if an attempt may have had an effect. fixed lists
-// the completed tasks that are irreversible.
+// steps returns the tasks of a session that a rollback must handle, in undo order. Tasks that finished
+// without completing are included only if an attempt may have had an effect. The result fixed lists the
+// completed tasks that are irreversible.
 func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledger.TaskID, fixed []string, err error) {
 	var found []api.Task
 	f := api.TaskFilter{FleetID: fleet, SessionID: session, Limit: api.MaxPage,
@@ -230,8 +230,8 @@ func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledge
 // undoable reports whether a task declares a rollback.
 func undoable(t *api.Task) bool { return len(t.Rollback) > 0 && string(t.Rollback) != "null" }
 
-// newestSteps truncates steps to the limit of one saga. If it does, part is a note to prefix to the
-// saga's description. A further rollback undoes the rest.
+// newestSteps truncates steps to the maximum that one saga can hold. If it drops any, the result part is a
+// note to put before the saga's description. A further rollback undoes the dropped steps.
 func newestSteps(steps []ledger.TaskID) (_ []ledger.TaskID, part string) {
 	if len(steps) <= ledger.MaxSteps {
 		return steps, ""
@@ -239,9 +239,9 @@ func newestSteps(steps []ledger.TaskID) (_ []ledger.TaskID, part string) {
 	return steps[:ledger.MaxSteps], fmt.Sprintf("too_many_steps: undoing only the newest %d of %d steps; repeat the rollback for the rest. ", ledger.MaxSteps, len(steps))
 }
 
-// undoOrder sorts steps for rollback. Dependents come before their dependencies, regardless of
-// clock skew between leaders. Ties go to unfinished steps, then to the latest finish time, then to
-// the newest ID. Dependencies are acyclic.
+// undoOrder sorts steps for rollback. Dependents come before their dependencies, regardless of clock skew
+// between leaders. Among independent steps, unfinished ones come first, then those that finished last, then
+// those with the newest ID. Dependencies are acyclic.
 func undoOrder(steps []api.Task) []*api.Task {
 	byID, waiting := make(map[string]*api.Task, len(steps)), map[string]int{} // waiting counts the dependents not yet ordered
 	for i := range steps {
@@ -302,7 +302,8 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 	return &api.Checkpoint{Version: s.Version, State: text.Within(s.State), AgentID: s.Agent, Epoch: s.Epoch, SavedAt: spec.TimePtr(s.Millis)}
 }
 
-// renderTxn adds the request digest and, for a task with terms, the transactional fields.
+// renderTxn adds the request digest to a task's API form. If the task has transactional options (terms), it
+// adds those fields too.
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest = hex.EncodeToString(t.RequestHash[:])
 	x := t.Txn

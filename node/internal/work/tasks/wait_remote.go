@@ -10,8 +10,7 @@ import (
 // remoteInterval is the poll interval when waiting for a task whose shard has no local replica.
 const remoteInterval = 200 * time.Millisecond
 
-// pollStateChange polls the shard's leader until the task leaves the state from, and reports whether
-// it did.
+// pollStateChange polls the shard's leader until the task leaves the given state, and reports whether it did.
 func (n *Tasks) pollStateChange(ctx context.Context, id ledger.TaskID, from string) bool {
 	t := time.NewTicker(remoteInterval)
 	defer t.Stop()
@@ -29,8 +28,8 @@ func (n *Tasks) pollStateChange(ctx context.Context, id ledger.TaskID, from stri
 	}
 }
 
-// pollUntilFinished returns a channel that is closed when the task finishes. It returns nil if the
-// shard has a local replica, which wakes waiters itself.
+// pollUntilFinished returns a channel that is closed when the task finishes. It returns nil if the shard has
+// a local replica, because the replica then wakes the waiting calls.
 func (n *Tasks) pollUntilFinished(ctx context.Context, id ledger.TaskID, from string) <-chan struct{} {
 	if n.TaskShard(id.Shard()) != nil {
 		return nil
