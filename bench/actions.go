@@ -19,7 +19,7 @@ import (
 
 // ActionsConfig configures [Actions]. Zero fields take their defaults.
 type ActionsConfig struct {
-	// Binary is the quorate executable for the nodes. The default is the current one.
+	// Binary is the quorate executable for the nodes. The default is the running executable.
 	Binary string
 	// Duration is the measured period (default 10 s), which follows WarmUp (default 2 s).
 	Duration, WarmUp time.Duration
@@ -36,9 +36,9 @@ type ActionsConfig struct {
 	Out     io.Writer
 }
 
-// ActionsReport holds the results of one run. Each action is an auto-approved exactly_once intent.
-// The agent declares it, receives the go decision once a quorum has fsynced the lease, and then
-// confirms it, which needs a second quorum fsync.
+// ActionsReport holds the results of one run. Each action is an auto-approved exactly_once task. The agent
+// declares the action and gets permission to run it once a quorum has fsynced the lease. The agent then
+// confirms the action, which needs a second quorum fsync.
 type ActionsReport struct {
 	Rate                int       `json:"rate_per_second"`
 	Batch               int       `json:"batch"`
@@ -86,8 +86,8 @@ type actions struct {
 	cfg ActionsConfig
 }
 
-// take returns an agent's next batch of actions and their scheduled times. In an open loop, it
-// waits until one is due.
+// take returns an agent's next batch of actions and their scheduled times. In an open loop, it waits until
+// an action is due.
 func (m *actions) take(ctx context.Context) (first int64, dues []time.Duration) {
 	if m.cfg.Rate == 0 {
 		dues = slices.Repeat([]time.Duration{m.Since()}, m.cfg.Batch)

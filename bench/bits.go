@@ -34,7 +34,7 @@ func (b *bits) set(n int64) bool {
 	return block[i/64].Or(mask)&mask == 0
 }
 
-// minus counts the elements of b that are not in other.
+// minus counts the elements of b that are not in the other set.
 func (b *bits) minus(other *bits) (n int) {
 	for i := range b.blocks {
 		mine, theirs := b.blocks[i].Load(), other.blocks[i].Load()

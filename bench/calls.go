@@ -20,7 +20,7 @@ import (
 
 // CallsConfig configures [Calls]. Zero fields take their defaults.
 type CallsConfig struct {
-	Binary      string        // quorate executable; default is the current one
+	Binary      string        // quorate executable; default is the running executable
 	Duration    time.Duration // length of the throughput phase and of the latency phase; default 5 s
 	Connections int           // concurrent callers; default 64, at most 4096
 	Streams     int           // concurrent streams; default 1000, at most 4096
@@ -42,7 +42,7 @@ type CallsReport struct {
 	Streams             int     `json:"streams"`
 	StreamsMiB          float64 `json:"streams_rss_mib"` // growth of the node's RSS
 	Made                int64   `json:"calls_made"`
-	Recorded            uint64  `json:"calls_recorded"` // in the audit log
+	Recorded            uint64  `json:"calls_recorded"` // calls found in the audit log
 }
 
 // calls is the state of one run.
@@ -196,7 +196,7 @@ func (m *calls) measureStreams(ctx context.Context, r *CallsReport) error {
 		m.completed.Add(1)
 		readers.Go(func() {
 			defer resp.Body.Close()
-			_, _ = io.Copy(io.Discard, resp.Body) // ends with stop
+			_, _ = io.Copy(io.Discard, resp.Body) // returns when stop is called
 		})
 		return nil
 	})

@@ -28,9 +28,9 @@ func (l SuiteLine) check() error {
 	return nil
 }
 
-// Compare prints the change in each metric common to two Suite result files, and whether it exceeds
-// the noise. Both files must come from the same machine under the same conditions. Across machines,
-// only the ratios reported by bench/peers are comparable.
+// Compare prints how each metric changed between two Suite result files, and whether the change exceeds the
+// noise. Both files must come from the same machine under the same conditions. Across machines, only the
+// ratios reported by bench/peers are comparable.
 func Compare(out io.Writer, before, after string) error {
 	old, errBefore := harness.ReadLines(before, SuiteLine.check)
 	now, errAfter := harness.ReadLines(after, SuiteLine.check)

@@ -8,7 +8,7 @@ import (
 
 // CurveConfig configures [Curve].
 type CurveConfig struct {
-	Lifecycle LifecycleConfig // used for each point, except for Rate, Kill, JSON and Plot
+	Lifecycle LifecycleConfig // settings for every point; Rate, Kill, JSON and Plot are ignored
 	Rates     []int           // tasks per second
 	Plot      string          // optional .svg or .png output file
 	Out       io.Writer

@@ -18,7 +18,7 @@ import (
 
 // EmbeddedConfig configures [Embedded]. Zero fields take their defaults.
 type EmbeddedConfig struct {
-	// Binary is the quorate executable for the other two nodes. The default is the current one.
+	// Binary is the quorate executable for the other two nodes. The default is the running executable.
 	Binary string
 	// Duration is the measured period (default 10 s), which follows WarmUp (default 2 s).
 	Duration, WarmUp time.Duration
@@ -52,7 +52,7 @@ func Embedded(ctx context.Context, cfg EmbeddedConfig) (r EmbeddedReport, err er
 		return r, fmt.Errorf("bench: %w", err)
 	}
 	defer cluster.Close()
-	// The cluster chooses the preferred leader, so that node is stopped and reopened in this process.
+	// The cluster chooses which node is the preferred leader, so stop that node and reopen it in this process.
 	local, err := preferredLeader(ctx, cluster)
 	if err == nil {
 		err = local.Stop(ctx)
@@ -78,7 +78,7 @@ func (c EmbeddedConfig) withDefaults() (EmbeddedConfig, error) {
 	return c, errors.Join(checkPeriods(c.Duration, c.WarmUp), within("window", c.Window, 1, maxWindow))
 }
 
-// preferredLeader returns the node to which the task shard's leadership always returns.
+// preferredLeader returns the node that the cluster prefers as the leader of the task shard.
 func preferredLeader(ctx context.Context, c *proc.Cluster) (n *proc.Node, err error) {
 	err = harness.Retry(ctx, drainWait, func() error {
 		v, err := c.Nodes()[0].View(ctx)
@@ -109,7 +109,7 @@ func awaitLeadership(ctx context.Context, n *node.Node) error {
 	}
 }
 
-// measureEmbedded runs the load on n. The CPU cost includes the processes of the other nodes.
+// measureEmbedded runs the load on node n. The reported CPU cost includes the other nodes' processes.
 func measureEmbedded(ctx context.Context, cfg EmbeddedConfig, n *node.Node, others []*proc.Node) (r EmbeddedReport, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -57,9 +57,9 @@ func ParseGroupArgs(args []string) (GroupArgs, error) {
 
 // Group timeouts.
 const (
-	electWait        = 60 * time.Second // for every shard to get its intended leader
-	groupStopTimeout = 20 * time.Second // for a process to exit before it is killed
-	responseGrace    = 60 * time.Second // for a response, in addition to the load duration
+	electWait        = 60 * time.Second // time for every shard to get its intended leader
+	groupStopTimeout = 20 * time.Second // time for a process to exit before it is killed
+	responseGrace    = 60 * time.Second // time for a response, in addition to the load duration
 )
 
 // Group is a set of processes that replicate commands over loopback, with data in a temporary
@@ -78,7 +78,7 @@ type member struct {
 	log  string
 }
 
-// StartGroup starts the processes and waits until shard i is led by process i modulo their number.
+// StartGroup starts n processes and waits until each shard i is led by process i mod n.
 func StartGroup(ctx context.Context, cfg GroupConfig) (*Group, error) {
 	if len(cfg.Command) == 0 || cfg.Peers < 1 || cfg.Peers > proc.MaxNodes || cfg.Shards < 1 {
 		return nil, fmt.Errorf("bench: invalid group configuration: %d processes, %d shards, command %q", cfg.Peers, cfg.Shards, cfg.Command)
@@ -130,8 +130,8 @@ func startMember(command []string, a GroupArgs) (*member, error) {
 	return m, nil
 }
 
-// request sends a command and waits for the response. If ctx is done first, it kills the process, whose
-// responses would be out of sync.
+// request sends a command to the process and waits for the response. If ctx is done first, it kills the
+// process, because a late response would be mistaken for the response to the next command.
 func (m *member) request(ctx context.Context, command groupCommand) (groupResponse, error) {
 	var resp groupResponse
 	stop := context.AfterFunc(ctx, func() { _ = m.cmd.Process.Kill() })

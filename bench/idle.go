@@ -17,7 +17,7 @@ import (
 
 // IdleConfig configures [Idle]. Zero fields take their defaults.
 type IdleConfig struct {
-	Binary   string        // quorate executable; default is the current one
+	Binary   string        // quorate executable; default is the running executable
 	Preset   string        // node preset: "edge" or empty
 	Shards   int           // task shards; default 4, or 1 with a preset
 	Agents   int           // agents connected over streams, spread across the nodes; at most 4096

@@ -12,12 +12,12 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// killWatch times the first completion on each shard whose leader was killed, measured from just
-// before the SIGKILL. It ignores completions requested earlier, which may already have been
+// killWatch measures, for each shard whose leader was killed, the time from just before the SIGKILL to the
+// first completion. It ignores completions requested before the kill, which may already have been
 // committed.
 type killWatch struct {
 	at      atomic.Int64 // kill time in nanoseconds on the measurement's clock; 0 if none
-	waiting atomic.Int64 // shards without a completion
+	waiting atomic.Int64 // number of shards that have had no completion since the kill
 	mu      struct {
 		sync.Mutex
 		node  string
@@ -25,7 +25,7 @@ type killWatch struct {
 	}
 }
 
-// noCompletion marks a shard without a completion.
+// noCompletion marks a shard that has had no completion since the kill.
 const noCompletion = time.Duration(-1)
 
 // killLeader kills the node that leads most task shards.
@@ -66,7 +66,7 @@ func (k *killWatch) begin(node string, shards []uint32, at time.Duration) {
 	k.at.Store(int64(at))
 }
 
-// completed records a completion requested at began and acknowledged at now.
+// completed records that a task completed. began is the request's time, and now is the acknowledgement's.
 func (k *killWatch) completed(id string, began, now time.Duration) {
 	at := time.Duration(k.at.Load())
 	if at == 0 || began < at || k.waiting.Load() == 0 {

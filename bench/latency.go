@@ -31,7 +31,7 @@ func observe(h *hdrhistogram.Histogram, d time.Duration) {
 	_ = h.RecordValue(min(max(d.Microseconds(), 1), maxLatency.Microseconds())) // fails only out of range
 }
 
-// record adds a latency for each due time in the measured period [from, to).
+// record adds the latency of each task whose due time falls in the measured period [from, to).
 func (l *latencies) record(now time.Duration, from, to int64, due []time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

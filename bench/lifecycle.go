@@ -21,7 +21,7 @@ import (
 
 // LifecycleConfig configures [Lifecycle]. Zero fields take their defaults.
 type LifecycleConfig struct {
-	// Binary is the quorate executable for the nodes. The default is the current one.
+	// Binary is the quorate executable for the nodes. The default is the running executable.
 	Binary string
 	// Duration is the measured period after the warm-up. The default is 10 s and the maximum an
 	// hour.
@@ -47,8 +47,8 @@ type LifecycleConfig struct {
 	Guarantee string
 	// AuditLevel is the nodes' audit level: "hash" (default) or "log".
 	AuditLevel string
-	// Live is the number of extra tasks, at most 4 Mi, that stay queued during the run because no
-	// agent can run them.
+	// Live is the number of extra tasks that stay queued during the run because no agent can run them. The
+	// maximum is 4 Mi.
 	Live int
 	// Backlog, if nonzero, is the number of tasks, at most 4 Mi, to submit before any agent starts.
 	// The run then measures how fast they drain, and ignores Duration, WarmUp, Rate and Window.
@@ -58,7 +58,7 @@ type LifecycleConfig struct {
 	Via string
 	// Secure enables TLS and token authentication. It is not supported with Via "http".
 	Secure bool
-	// Kill sends SIGKILL halfway through to the node that leads the most task shards.
+	// Kill, if true, sends SIGKILL to the node that leads the most task shards, halfway through the run.
 	Kill bool
 	// Profile is an optional directory for CPU profiles. The load generator's profile goes in the
 	// subdirectory "generator".
@@ -75,11 +75,11 @@ type LifecycleConfig struct {
 const (
 	maxDuration        = time.Hour
 	maxRate            = 1_000_000
-	minPayload         = 48 // holds the sequence number and the due time
+	minPayload         = 48 // enough bytes for the sequence number and the due time
 	maxPayload         = 64 << 10
 	maxBatch           = 1024
 	maxWindow          = 1 << 20
-	maxTasks           = 1 << 28 // one bit each, 32 MiB in total
+	maxTasks           = 1 << 28 // a bit set of this many tasks takes 32 MiB
 	maxAgents          = 4096
 	maxWaiting         = 4 << 20 // limit for Live and Backlog
 	submittersPerNode  = 4
@@ -163,7 +163,7 @@ type measurement struct {
 	nodes   []wire.Client  // for JSON requests
 	login   qclient.Config // base configuration for streaming clients
 
-	acked       bits          // submission acknowledged, by sequence number
+	acked       bits          // sequence numbers of tasks whose submission was acknowledged
 	backlogTook time.Duration // time taken to submit the backlog
 	failed      atomic.Int64  // failed requests that were retried
 	kill        killWatch
@@ -202,7 +202,7 @@ func (m *measurement) run(ctx context.Context) (rep LifecycleReport, err error) 
 	if err := m.fill(ctx); err != nil {
 		return LifecycleReport{}, err
 	}
-	m.began = time.Now() // exclude the time that fill took
+	m.began = time.Now() // exclude the time spent submitting the Live tasks
 	if m.cfg.Backlog > 0 {
 		m.from.Store(0) // measure from the start
 		if err := startSubmitters(submit, work, &submitters); err != nil {
@@ -258,8 +258,8 @@ func (m *measurement) fill(ctx context.Context) error {
 	return m.settle(ctx)
 }
 
-// settle waits until the nodes have flushed and compacted the tasks that fill submitted, so that
-// this one-time work does not distort the measurement.
+// settle waits until the nodes have flushed and compacted the Live tasks, so that this one-time work does
+// not distort the measurement.
 func (m *measurement) settle(ctx context.Context) error {
 	before, err := m.mark(m.cluster.Nodes())
 	for began := time.Now(); err == nil && time.Since(began) < settleLimit; {
@@ -339,7 +339,7 @@ func (m *measurement) drain(ctx context.Context) {
 	}
 }
 
-// markAll is like mark but also scrapes the nodes' metrics. It skips them in a run with a kill.
+// markAll is like mark, but also scrapes the nodes' metrics unless the run kills a node.
 func (m *measurement) markAll(ctx context.Context) (mark, error) {
 	k, err := m.mark(m.cluster.Nodes())
 	if err != nil || m.cfg.Kill {

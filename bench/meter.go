@@ -22,24 +22,24 @@ type MeterConfig struct {
 	Limit  int64 // total tasks, ignoring Window; 0 means unlimited
 }
 
-// A Meter schedules tasks for a load generator and records when they are acknowledged and
-// completed. In an open loop, latency counts from each task's scheduled time, so a stall is charged
-// to every task it delays. Its methods are safe for concurrent use.
+// A Meter schedules tasks for a load generator and records when they are acknowledged and completed. In an
+// open loop, latency counts from each task's scheduled time, so a stall adds to the latency of every task
+// that it delays. Its methods are safe for concurrent use.
 type Meter struct {
 	cfg       MeterConfig
 	began     time.Time
 	sched     *schedule
 	window    chan struct{}
 	next      atomic.Int64 // sequence number of the next task
-	done      bits         // completion acknowledged, by sequence number
+	done      bits         // sequence numbers of tasks whose completion was acknowledged
 	completed atomic.Int64 // number of elements in done
-	from, to  atomic.Int64 // measured period in nanoseconds since began; to is 0 until it ends
-	submitLag latencies    // from due to acknowledged
-	takeLag   latencies    // from due to handed to a worker
-	endLag    latencies    // from due to completion acknowledged
+	from, to  atomic.Int64 // measured period, in nanoseconds since m.began; m.to is 0 until it ends
+	submitLag latencies    // from a task's due time until its submission is acknowledged
+	takeLag   latencies    // from a task's due time until a worker receives it
+	endLag    latencies    // from a task's due time until its completion is acknowledged
 	perStep   struct {
 		sync.Mutex
-		counts []int64 // completions per timelineStep since began
+		counts []int64 // completions in each timelineStep since m.began
 	}
 }
 
@@ -80,7 +80,7 @@ func (m *Meter) Next(ctx context.Context) (first int64, due []time.Duration, ok 
 	return first, slices.Repeat([]time.Duration{m.Since()}, n), true
 }
 
-// admit waits for a free slot in the window and then takes up to a batch of slots.
+// admit waits until the window allows another task in flight, and then admits up to one batch of tasks.
 func (m *Meter) admit(ctx context.Context) (n int) {
 	select {
 	case m.window <- struct{}{}:
@@ -137,16 +137,16 @@ type MeterReport struct {
 	Completed   int64
 	PerSecond   float64
 	SubmitAcked Quantiles
-	Latency     Quantiles // from due to completed
+	Latency     Quantiles // from a task's due time to its completion
 }
 
-// Measure waits for the warm-up and then measures for duration, or longer if no task has completed
-// by then.
+// Measure waits for the warm-up and then measures for the given duration. It measures for longer if no task
+// has completed by then.
 func (m *Meter) Measure(ctx context.Context, warmUp, duration time.Duration) (MeterReport, error) {
 	return m.summarize(m.measure(ctx, nil, warmUp, duration, m.endLag.hasSamples))
 }
 
-// summarize turns the results of measure into a report.
+// summarize converts the result of Meter.measure into a report.
 func (m *Meter) summarize(got period, err error) (MeterReport, error) {
 	if err == nil && got.completed == 0 {
 		err = errors.New("bench: nothing was completed")
@@ -154,8 +154,8 @@ func (m *Meter) summarize(got period, err error) (MeterReport, error) {
 	return MeterReport{Seconds: got.seconds, Completed: got.completed, PerSecond: got.perSecond, SubmitAcked: m.submitLag.quantiles(), Latency: m.endLag.quantiles()}, err
 }
 
-// measure waits for the warm-up and then measures for duration, or longer until something has
-// completed and sampled returns true. The result includes the CPU time of nodes.
+// measure waits for the warm-up and then measures for the given duration. If necessary, it continues until
+// a task has completed and the function sampled returns true. The result includes the nodes' CPU time.
 func (m *Meter) measure(ctx context.Context, nodes []*proc.Node, warmUp, duration time.Duration, sampled func() bool) (period, error) {
 	harness.Sleep(ctx, warmUp)
 	before, err := m.mark(nodes)
@@ -169,8 +169,8 @@ func (m *Meter) measure(ctx context.Context, nodes []*proc.Node, warmUp, duratio
 	return after.since(before), cmp.Or(ctx.Err(), err)
 }
 
-// awaitSamples waits for duration, and then up to drainWait until sampled returns true, which can
-// take longer on a busy machine.
+// awaitSamples waits for the given duration. It then waits up to drainWait for the function sampled to
+// return true, because a busy machine may not have produced a sample yet.
 func awaitSamples(ctx context.Context, duration time.Duration, sampled func() bool) {
 	harness.Sleep(ctx, duration)
 	for began := time.Now(); !sampled() && time.Since(began) < drainWait && ctx.Err() == nil; {

@@ -26,7 +26,7 @@ type output struct {
 	out     io.Writer // nil discards the report
 }
 
-// onNodes starts a cluster of node processes, calls measure and prints its report.
+// onNodes starts a cluster of node processes, calls the function measure and prints the report that it returns.
 func onNodes[R printer](ctx context.Context, cfg proc.Config, o output, measure func(*proc.Cluster) (R, error)) (rep R, err error) {
 	if o.profile != "" {
 		cfg.Args = append(cfg.Args, "--profile", o.profile)
@@ -49,10 +49,10 @@ func onNodes[R printer](ctx context.Context, cfg proc.Config, o output, measure 
 	return rep, err
 }
 
-// clientSet is a list of clients, of which the i-th prefers node i.
+// clientSet is a list of clients. The i-th client prefers node i.
 type clientSet []*qclient.Client
 
-// dialNode returns a client that prefers the i-th node. If cfg has an actor, i is appended to it.
+// dialNode returns a client that prefers the i-th node. If cfg has an actor name, i is appended to that name.
 func dialNode(cluster *proc.Cluster, i int, cfg qclient.Config) (*qclient.Client, error) {
 	urls := cluster.URLs()
 	cfg.URLs = slices.Concat(urls[i%len(urls):], urls[:i%len(urls)])
@@ -103,7 +103,7 @@ func newCallers(cluster *proc.Cluster) *callers {
 	return c
 }
 
-// run measures while n goroutines run caller, which must return once its context is done.
+// run runs the function caller in n goroutines and measures them. caller must return once its context is done.
 func (c *callers) run(ctx context.Context, n int, warmUp, duration time.Duration, caller func(ctx context.Context, i int)) (period, error) {
 	work, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -119,8 +119,8 @@ func (c *callers) run(ctx context.Context, n int, warmUp, duration time.Duration
 	return got, err
 }
 
-// closedLoop sends one batch after another until ctx is done. send gets the batch's first sequence
-// number and its start time, and returns how many of its items were accepted.
+// closedLoop sends one batch after another until ctx is done. The function send receives the batch's first
+// sequence number and start time, and returns how many items were accepted.
 func (c *callers) closedLoop(ctx context.Context, batch int, send func(first int64, now time.Duration) (accepted int, err error)) {
 	due := make([]time.Duration, batch)
 	for ctx.Err() == nil {
@@ -150,7 +150,7 @@ func printCost(out io.Writer, item string, nodesMicros, generatorMicros float64,
 	}
 }
 
-// within returns an error unless the named setting is between lo and hi.
+// within returns an error if the value v of the named setting is not between lo and hi.
 func within[T int | time.Duration](name string, v, lo, hi T) error {
 	if v < lo || v > hi {
 		return fmt.Errorf("bench: %s %v: want %v to %v", name, v, lo, hi)

@@ -56,7 +56,7 @@ func niceTop(v float64) float64 {
 type canvas interface {
 	// line draws a polyline through points.
 	line(points [][2]float64, colour string, width float64, dashed bool)
-	// text draws s on a baseline through (x, y), aligned by its start, middle or end.
+	// text draws s with its baseline at y. The anchor selects whether s starts, is centered or ends at x.
 	text(x, y float64, at anchor, colour string, size float64, s string)
 	// verticalText draws s centered on (x, y), rotated to read from bottom to top.
 	verticalText(x, y float64, s string)
@@ -125,8 +125,8 @@ func checkPlot(path string) error {
 	return nil
 }
 
-// save writes the plot in the format of the file's extension, or in both formats if there is none.
-// It does nothing if path is empty.
+// save writes the plot as SVG or PNG, according to the extension of path. Without an extension it writes
+// both formats. It does nothing if path is empty.
 func (p plot) save(path string) error {
 	if path == "" {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/pkg/profile"
 )
 
-// StartProfile starts a CPU profile of this process in a per-process subdirectory of dir. stop
-// finishes it and also writes an allocation profile. If dir is empty, neither does anything.
+// StartProfile starts a CPU profile of this process in a per-process subdirectory of dir. The returned
+// function finishes that profile and writes an allocation profile. If dir is empty, nothing is profiled.
 func StartProfile(dir string) (stop func()) {
 	if dir == "" {
 		return func() {}

@@ -22,11 +22,11 @@ import (
 type Proposer interface {
 	// Leads lists the shards this process leads.
 	Leads() []uint32
-	// Transfer starts handing a shard over to the process with that index.
+	// Transfer starts moving a shard's leadership to the process with the given index.
 	Transfer(shard uint32, to int) error
-	// Pipeline returns functions to propose on a shard from a single goroutine. Call end after the
-	// last result. propose may retain the commands but must not modify them, and calls done once
-	// for each.
+	// Pipeline returns functions with which a single goroutine proposes commands on a shard. The function
+	// propose calls done once for each command; it may retain the commands but must not modify them. Call
+	// the function end after the last result.
 	Pipeline(shard uint32) (propose func(commands [][]byte, done func(error)), end func())
 }
 
@@ -49,8 +49,8 @@ type LoadSpec struct {
 	Depth        int `json:"depth"`   // proposals in flight per client
 	Burst        int `json:"burst"`   // maximum proposals per call
 	PayloadBytes int `json:"payload_bytes"`
-	// FollowUpBytes, if nonzero, is the size of a second proposal sent after each one commits. The
-	// pair counts as one operation.
+	// FollowUpBytes, if nonzero, is the size of a second proposal that is sent after each proposal commits.
+	// The pair counts as one operation.
 	FollowUpBytes int           `json:"follow_up_bytes,omitempty"`
 	Profile       string        `json:"profile,omitempty"` // directory for each process's CPU profile
 	WarmUp        time.Duration `json:"warm_up_ns"`
@@ -59,7 +59,7 @@ type LoadSpec struct {
 
 // Limits of a LoadSpec.
 const (
-	maxClients = 256 // each has its own histogram
+	maxClients = 256 // each client has its own histogram
 	maxDepth   = 1 << 16
 )
 
@@ -70,14 +70,14 @@ func (s LoadSpec) validate() error {
 }
 
 type loadResult struct {
-	Acked   int64         `json:"acked"` // during the measured period
+	Acked   int64         `json:"acked"` // operations acknowledged during the measured period
 	Failed  int64         `json:"failed"`
 	Seconds float64       `json:"seconds"`
 	CPU     time.Duration `json:"cpu_ns"` // process CPU during the measured period, including load generation
 	Hist    []byte        `json:"hist"`   // HDR histogram of latency in microseconds, one sample per burst
 }
 
-// ServeProposer executes harness commands from in until EOF.
+// ServeProposer reads commands from the benchmark harness and executes them, until its input ends.
 func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peers int, p Proposer) error {
 	commands := bufio.NewScanner(in)
 	enc := json.NewEncoder(out)
@@ -167,7 +167,7 @@ type load struct {
 	commands  [][]byte
 	followUps [][]byte
 	began     time.Time
-	from, to  atomic.Int64 // measured period in nanoseconds since began; 0 until known
+	from, to  atomic.Int64 // measured period, in nanoseconds since l.began; 0 until known
 	sampled   atomic.Bool  // a latency was measured
 	err       atomic.Pointer[error]
 }
@@ -256,8 +256,8 @@ func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 	}
 }
 
-// onResult returns the result callback for a burst of n proposals sent at start. last means that they
-// need no follow-up.
+// onResult returns the result callback for a burst of n proposals that was sent at the time start. If last
+// is true, the proposals need no follow-up.
 func (c *client) onResult(start time.Duration, n int, last bool) func(error) {
 	l := c.load
 	return func(err error) {

@@ -25,8 +25,8 @@ type RaftstoreConfig struct {
 	Shards []int
 	// PayloadBytes is the size of a proposal. The default is 128.
 	PayloadBytes int
-	// FollowUpBytes, if nonzero, is the size of a second proposal sent after each one commits. The
-	// pair counts as one operation.
+	// FollowUpBytes, if nonzero, is the size of a second proposal that is sent after each proposal commits.
+	// The pair counts as one operation.
 	FollowUpBytes int
 	// InFlight is the number of proposals in flight at saturation, across all shards. The default
 	// is 12,288.
@@ -39,8 +39,8 @@ type RaftstoreConfig struct {
 	Out     io.Writer // if nil, nothing is printed
 }
 
-// Shape of the saturating load. There is a client for every shard, and the clients divide evenly
-// among three processes.
+// Parameters of the saturating load. They give every shard at least one client, and divide the clients
+// evenly among three processes.
 const (
 	saturatedClients = 48
 	saturatedBurst   = 32

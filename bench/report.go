@@ -25,19 +25,19 @@ type LifecycleReport struct {
 	Backlog             int         `json:"backlog,omitempty"`                      // tasks submitted before any agent started
 	BacklogPerSecond    float64     `json:"backlog_submitted_per_second,omitempty"` // submission rate of the backlog
 	Seconds             float64     `json:"duration_seconds"`
-	Completed           int64       `json:"completed"` // during the measured period
+	Completed           int64       `json:"completed"` // tasks completed during the measured period
 	LifecyclesPerSecond float64     `json:"lifecycles_per_second"`
 	SubmitAcked         Quantiles   `json:"submit_to_acknowledged"`
 	Leased              Quantiles   `json:"submit_to_leased"`
-	Latency             Quantiles   `json:"submit_to_completed"`         // completion acknowledged
+	Latency             Quantiles   `json:"submit_to_completed"`         // until the completion is acknowledged
 	NodesCoreMicros     float64     `json:"nodes_core_us_per_lifecycle"` // total for all three nodes
 	GeneratorCoreMicros float64     `json:"generator_core_us_per_lifecycle"`
 	NodesCores          float64     `json:"nodes_cores"` // cores used on average
 	GeneratorCores      float64     `json:"generator_cores"`
 	Cores               int         `json:"cores"`
 	AskedAgain          int64       `json:"requests_asked_again"`    // requests retried after a timeout or retryable error
-	Lost                int         `json:"lost"`                    // acknowledged, never completed
-	ApplyHeldUp         *ApplyWaits `json:"apply_held_up,omitempty"` // nil after a kill
+	Lost                int         `json:"lost"`                    // tasks that were acknowledged but never completed
+	ApplyHeldUp         *ApplyWaits `json:"apply_held_up,omitempty"` // nil if the run killed a node
 	Kill                *KillReport `json:"kill,omitempty"`
 
 	taskStates string // task states, if any task was lost

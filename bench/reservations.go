@@ -15,7 +15,7 @@ import (
 
 // ReservationsConfig configures [Reservations]. Zero fields take their defaults.
 type ReservationsConfig struct {
-	Binary           string        // quorate executable for the nodes; default is the current one
+	Binary           string        // quorate executable for the nodes; default is the running executable
 	Duration, WarmUp time.Duration // default 5 s and 2 s
 	Connections      int           // callers, each with one request in flight; default 16, at most 4096
 	Batch            int           // reservations per request; default 128, at most 1024
@@ -41,7 +41,7 @@ type ReservationsReport struct {
 	Refused             int64     `json:"refused_or_lost"`
 }
 
-// benchTTL is the lifetime of each reservation. At 20,000 per second, 10,000 are held at once,
+// benchTTL is the lifetime of each reservation. At 20,000 reservations per second, 10,000 are held at once,
 // which is below ledger.MaxReservations.
 const benchTTL = 500 * time.Millisecond
 

@@ -199,7 +199,7 @@ func schedOwn(n, k int) {
 	}
 }
 
-// schedHandOff pushes single handles to one worker's lane while another worker steals them.
+// schedHandOff pushes handles one at a time to a worker's local queue while another worker steals them.
 func schedHandOff(n, k int) {
 	s := sched.New(sched.Config{})
 	c := s.Class("vet:go")
@@ -241,7 +241,7 @@ func schedSubmit(n, k int) {
 	wg.Wait()
 }
 
-// schedTask is a slab slot. A handle is valid only if its generation matches the slot's.
+// schedTask is one slot in the table of tasks. A handle is valid only if its generation matches the slot's.
 type schedTask struct {
 	generation uint32
 	body       func()

@@ -16,11 +16,11 @@ func Spread(values []float64) (lo, median, hi float64) {
 	return v[0], mid, v[len(v)-1]
 }
 
-// resamples is the number of bootstrap resamples. Each tail of a 95% interval then has 250.
+// resamples is the number of bootstrap resamples. Each tail outside a 95% interval then has 250 of them.
 const resamples = 10_000
 
-// Interval returns the 95% percentile bootstrap interval (Efron 1979) of statistic, which is called
-// with the median of each resampled series. The seed is fixed, so results are reproducible. With
+// Interval returns the 95% percentile bootstrap interval (Efron 1979) of the function statistic, which
+// receives the median of each resampled series. The seed is fixed, so results are reproducible. With only
 // three samples, the interval is little more than their range.
 func Interval(series [][]float64, statistic func(medians []float64) float64) (lo, hi float64) {
 	r := rand.New(rand.NewPCG(1, 2))
@@ -39,8 +39,8 @@ func Interval(series [][]float64, statistic func(medians []float64) float64) (lo
 	return draws[resamples*25/1000], draws[resamples*975/1000-1]
 }
 
-// Verdict classifies a change as better, worse or noise, given the interval [lo, hi] of
-// after/before. A NaN bound, from runs that completed nothing, is no evidence of a change.
+// Verdict classifies a change as better, worse or noise, given the interval [lo, hi] of the ratio of the
+// new value to the old. Runs that completed nothing give a NaN bound, which counts as noise.
 func Verdict(lo, hi float64, lowerIsBetter bool) string {
 	less, more := hi < 1, lo > 1
 	switch {

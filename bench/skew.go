@@ -18,13 +18,13 @@ import (
 
 // SkewConfig configures [Skew]. Zero fields take their defaults.
 type SkewConfig struct {
-	Binary string // quorate executable for the nodes; default is the current one
+	Binary string // quorate executable for the nodes; default is the running executable
 	// Turns is the number of rounds per kind of load. The default is 3 and the maximum 100.
 	Turns int
 	// Duration is the length of each measurement (default 3 s), which follows WarmUp (default 1 s).
 	Duration, WarmUp time.Duration
-	// Rate is the open-loop rate at which wait times are measured. The default is 40% of the first
-	// balanced throughput.
+	// Rate is the open-loop rate at which wait times are measured. The default is 40% of the throughput of
+	// the balanced load in the first round.
 	Rate int
 	JSON bool
 	Out  io.Writer
@@ -46,12 +46,12 @@ type SkewReport struct {
 	Loads   []SkewLine `json:"loads"`
 }
 
-// SkewLine holds the per-round results for one kind of load, and the median and range of their
-// ratios to the balanced load in the same round.
+// SkewLine holds the per-round results for one kind of load. It also holds the median and range of their
+// ratios to the results of the balanced load in the same round.
 type SkewLine struct {
 	Load            string     `json:"load"`
 	PerSecond       []float64  `json:"lifecycles_per_second"`
-	WaitP99Millis   []float64  `json:"wait_p99_ms"` // from due to leased, at the open-loop rate
+	WaitP99Millis   []float64  `json:"wait_p99_ms"` // from due time to lease, at the open-loop rate
 	ThroughputRatio float64    `json:"throughput_ratio"`
 	ThroughputRange [2]float64 `json:"throughput_ratio_range"`
 	WaitRatio       float64    `json:"wait_p99_ratio"`

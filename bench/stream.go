@@ -77,8 +77,7 @@ func (m *measurement) startStreamSubmitters(submit, work context.Context, submit
 	return nil
 }
 
-// submitVia submits batches until ctx is done. The batch in flight continues under the drain
-// context.
+// submitVia submits batches until ctx is done. The last batch may continue until the context drain is done.
 func (m *measurement) submitVia(ctx, drain context.Context, s *qclient.Submitter) {
 	for b := range m.batches(ctx) {
 		verdicts, err := s.Submit(drain, b.specs)

@@ -37,8 +37,8 @@ func (s *schedule) due(i int64) time.Duration {
 	return time.Duration(float64(i) / float64(s.rate) * float64(time.Second))
 }
 
-// take waits until tasks are due and returns at most limit of them. One caller sleeps while holding
-// the mutex, and the others queue behind it.
+// take waits until tasks are due and returns up to limit tasks. One caller sleeps while holding the mutex,
+// and the other callers wait for the mutex.
 func (s *schedule) take(ctx context.Context, now func() time.Duration, limit int) (first int64, n int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +119,7 @@ func decodeInput(b []byte) (in input, ok bool) {
 	return in, ok && bytes.HasPrefix(b, []byte(inputFill))
 }
 
-// cutNumber removes the prefix name and the following digits from b, and returns their value.
+// cutNumber removes the given name and the digits after it from the start of b, and returns the number.
 func cutNumber(b []byte, name string) (n int64, rest []byte, ok bool) {
 	b, ok = bytes.CutPrefix(b, []byte(name))
 	for ok && len(b) > 0 && b[0] >= '0' && b[0] <= '9' && n < 1<<59 {
@@ -143,8 +143,8 @@ func (m *measurement) spec(seq int64, due time.Duration) api.TaskSpec {
 	return s
 }
 
-// submitUntilAcked submits a batch, rotating through the nodes until all its tasks are
-// acknowledged. at is the index of the current node.
+// submitUntilAcked submits a batch, trying the nodes in rotation until all its tasks are acknowledged. *at
+// holds the index of the current node.
 func (m *measurement) submitUntilAcked(ctx context.Context, at *int, b batch) {
 	left := make([]int, len(b.specs)) // indexes not acknowledged yet
 	for i := range left {

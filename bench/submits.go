@@ -21,7 +21,7 @@ import (
 
 // SubmitsConfig configures [Submits]. Zero fields take their defaults.
 type SubmitsConfig struct {
-	Binary   string        // quorate executable for the nodes; default is the current one
+	Binary   string        // quorate executable for the nodes; default is the running executable
 	Duration time.Duration // measured period after WarmUp; default 5 s
 	WarmUp   time.Duration // default 2 s
 	// Connections is the number of callers, spread across the nodes, each with one request in
@@ -72,7 +72,7 @@ func Submits(ctx context.Context, cfg SubmitsConfig) (SubmitsReport, error) {
 		return SubmitsReport{}, err
 	}
 	return onNodes(ctx, proc.Config{Binary: cfg.Binary, Shards: -1}, output{cfg.Profile, cfg.JSON, cfg.Out}, func(cluster *proc.Cluster) (SubmitsReport, error) {
-		var submitters []batchSubmitter // shared by the callers if there are fewer
+		var submitters []batchSubmitter // callers share these if there are fewer submitters than callers
 		if cfg.Via == ViaHTTP {
 			for i := range cfg.Connections {
 				conn := newPlainConn(cluster, i)
@@ -113,8 +113,8 @@ func (c *callers) submitBatches(ctx context.Context, cfg SubmitsConfig, s batchS
 	})
 }
 
-// submitUnserved fills specs with tasks that no agent can run, numbered from first, and submits
-// them. It returns the number accepted and the last rejection.
+// submitUnserved fills specs with tasks that no agent can run and submits them. The argument first is the
+// first task's sequence number. It returns the number of accepted tasks and the last rejection.
 func submitUnserved(ctx context.Context, s batchSubmitter, specs []api.TaskSpec, keyPrefix string, first int64, due time.Duration, size int) (accepted int, err error) {
 	action, target, _ := api.SplitCapability(unservedCapability)
 	for i := range specs {
@@ -171,7 +171,7 @@ func (c *plainConn) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 
 var oneAccepted = make([]api.SubmitVerdict, 1)
 
-// post sends in as JSON and decodes the response into out, unless out is nil.
+// post sends a request with the JSON body in. If out is not nil, it decodes the response into out.
 func (c *plainConn) post(ctx context.Context, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 // SuiteConfig configures [Suite]. Zero fields take their defaults.
 type SuiteConfig struct {
-	Binary    string   // quorate executable; default is the current one
+	Binary    string   // quorate executable; default is the running executable
 	Workloads []string // names from SuiteWorkloads; default all
 	Rounds    int      // runs per case; default 3, at most 99
 	// Duration is the measured period of each run (default 5 s), which follows WarmUp (default 2
@@ -27,7 +27,7 @@ type SuiteConfig struct {
 	Backlog          int    // tasks in the backlog workload; default 1,000,000
 	Live             []int  // queue sizes in the live workload; default 0, 100,000 and 1,000,000
 	Dir              string // optional directory for results.jsonl and the SVG and PNG plots
-	JSON             bool   // print one SuiteLine per line
+	JSON             bool   // print each SuiteLine as a line of JSON
 	Out              io.Writer
 	Progress         io.Writer // optional; receives one line per run
 }
@@ -43,8 +43,8 @@ type SuiteLine struct {
 	Min      float64   `json:"min"`
 	Max      float64   `json:"max"`
 	Runs     []float64 `json:"runs"` // in run order
-	// OfFirst and OfFirstRange are the median and range of the per-round ratios to the workload's
-	// first case. They are zero for that case, and for metrics that it lacks.
+	// OfFirst and OfFirstRange are the median and range of the per-round ratios to the workload's first
+	// case. They are zero for the first case itself, and for metrics that the first case lacks.
 	OfFirst      float64    `json:"of_first,omitempty"`
 	OfFirstRange [2]float64 `json:"of_first_range,omitzero"`
 }
@@ -182,8 +182,8 @@ func (c SuiteConfig) withDefaults() (SuiteConfig, error) {
 	return c, errors.Join(errs...)
 }
 
-// Suite runs the workloads. It interleaves the cases and reverses their order every other round, so
-// that drift in machine speed favors none. Every run uses a new cluster.
+// Suite runs the workloads. It interleaves the cases and reverses their order every other round, so that
+// drift in machine speed favors no case. Every run uses a new cluster.
 func Suite(ctx context.Context, cfg SuiteConfig) ([]SuiteLine, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 )
 
-// ApplyWaits summarizes how often and how long applying entries was blocked by a state checkpoint
-// or a reader, across all nodes.
+// ApplyWaits summarizes, across all nodes, how often and for how long a state checkpoint or a reader
+// blocked a node from applying log entries.
 type ApplyWaits struct {
 	Count       uint64  `json:"count"`
 	Seconds     float64 `json:"seconds"` // total

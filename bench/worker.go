@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// settlesInFlight is the number of batches that a worker settles concurrently while leasing the
-// next. Each one waits for a quorum fsync.
+// settlesInFlight is the number of batches that a worker settles concurrently while it leases the next
+// batch. Each settlement waits for a quorum fsync.
 const settlesInFlight = 4
 
 // worker is an agent that leases tasks in batches and completes them immediately.

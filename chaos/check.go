@@ -32,7 +32,7 @@ type Violation struct {
 	Rule   string `json:"rule"`
 	Task   string `json:"task_id,omitempty"`
 	Detail string `json:"detail"`
-	// Guarantee names the guarantee that the rule checks; set in a [RunReport].
+	// Guarantee names the guarantee that the rule checks. It is set only in a [RunReport].
 	Guarantee string `json:"guarantee,omitempty"`
 }
 
@@ -54,7 +54,7 @@ func terminal(state string) bool {
 
 // taskHistory is the history of one task.
 type taskHistory struct {
-	submissions []Submission // acknowledged only
+	submissions []Submission // only those that were acknowledged
 	grants      []Grant
 	settlings   []Settling
 	sights      []Sight
@@ -202,7 +202,7 @@ func (c *checker) epochs(id string, l *taskHistory) {
 		if i > 0 && grants[i-1].Epoch == g.Epoch {
 			c.report(RuleEpoch, id, "epoch %d was granted to both %s and %s", g.Epoch, grants[i-1].AgentID, g.AgentID)
 		}
-		// No grant with a lower epoch may start after this one returned.
+		// A grant with a lower epoch must not have been requested after this grant was received.
 		for _, low := range grants[:i] {
 			if low.Epoch < g.Epoch && g.before(low.Span) {
 				c.report(RuleEpoch, id, "epoch %d (%s) was granted after epoch %d (%s)", low.Epoch, low.AgentID, g.Epoch, g.AgentID)
@@ -229,9 +229,9 @@ func (c *checker) latestTerms() map[uint32]uint64 {
 
 // stale checks that a settlement sent after a newer grant is rejected, unless it is a replay.
 //
-// There is one exception. These leases are not in the Raft log, so if the leader that made the
-// newer grant is replaced too, the next leader may not know of that grant and may accept the older
-// holder's result. The exception never applies to handoffs, whose leases are logged.
+// There is one exception. Ordinary leases are not in the Raft log. If the leader that made the newer grant
+// is replaced, the next leader may not know of that grant and may accept the older holder's result. The
+// exception never applies to handoffs, whose leases are in the log.
 func (c *checker) stale(id string, l *taskHistory) {
 	for _, s := range l.settlings {
 		if s.Answer != Acked || s.Replayed {
@@ -245,8 +245,8 @@ func (c *checker) stale(id string, l *taskHistory) {
 	}
 }
 
-// forgotten reports whether a grant may have been lost: epoch newer is from a later term than epoch
-// old, and a still later term followed.
+// forgotten reports whether a leader change may have lost the newer of two grants. That is possible if the
+// newer epoch is from a later Raft term than the old one, and yet another term followed.
 func (c *checker) forgotten(task string, old, newer uint64) bool {
 	id, err := ledger.ParseTaskID(task)
 	return err == nil && old>>ledger.EpochTermShift < newer>>ledger.EpochTermShift && c.latest[id.Shard()] > newer>>ledger.EpochTermShift

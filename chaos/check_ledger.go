@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ledgers checks that each ledger verifies and has no gaps, and that of any two, one is a prefix of
-// the other. Tasks are checked against each shard's longest ledger.
+// ledgers checks that each ledger passes verification and has no gaps, and that for any two ledgers, one is
+// a prefix of the other. Later checks of tasks use each shard's longest ledger.
 func (c *checker) ledgers() {
 	longest := map[uint32]chain{}
 	for _, b := range c.h.Books {
@@ -57,8 +57,8 @@ func (c *checker) prefix(shard uint32, a, b chain) {
 	}
 }
 
-// isTransition reports whether r is a task state transition. Rejections, unaccepted handoffs and
-// compliance decisions are not. An immediate retry, from ready to ready, is.
+// isTransition reports whether r is a task state transition. An immediate retry, from ready to ready,
+// counts as one. Rejections, unaccepted handoffs and compliance decisions do not.
 func isTransition(r api.Record) bool {
 	switch r.Verb {
 	case "refused", "handoff_queued", "handoff_refused", "handoff_withdrawn", "handoff_ended", ledger.VerbCompliance:
@@ -91,7 +91,7 @@ func (c *checker) recorded(id string, l *taskHistory) {
 // finishes once, and that attempt epochs strictly increase.
 func (c *checker) steps(id string, l *taskHistory) {
 	state, epoch, ended := "", uint64(0), false
-	stolen := uint64(0) // epoch of the preceding steal, which may appear again
+	stolen := uint64(0) // epoch of the last steal record; the next record may repeat it
 	for _, r := range l.records {
 		if !isTransition(r) {
 			continue
@@ -119,14 +119,14 @@ func (c *checker) steps(id string, l *taskHistory) {
 	}
 }
 
-// logged reports whether r belongs to a lease stored in the ledger. Such a lease's epoch appears at
-// the grant, and again when the attempt finishes or is rolled back.
+// logged reports whether r belongs to a lease that is stored in the ledger. The epoch of such a lease
+// appears twice: at the grant, and when the attempt finishes or is rolled back.
 func logged(r api.Record) bool {
 	return r.From == "running" || r.From == "unknown" || r.To == "rolling_back" || r.From == "rolling_back" || r.Verb == "resolve"
 }
 
-// undoes reports whether r may leave a terminal state: it starts a rollback or resolves a failed
-// one.
+// undoes reports whether r starts a rollback or resolves a failed one. Such a record may move a task out of
+// a terminal state.
 func undoes(r api.Record) bool {
 	return r.To == "rolling_back" || r.From == "failed" && (r.To == "rolled_back" || r.Verb == "resolve")
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Cluster is a running, secure cluster of three nodes that [RunOn] can break.
-// Its nodes auto-approve pay:counter and nothing else.
+// Cluster is a running, secure cluster of three nodes into which [RunOn] injects faults. Its nodes must
+// auto-approve the capability pay:counter and no other.
 //
-// A host is a node's ID, or any other name for a client. Dial and Cut are called
-// concurrently, the other methods from the goroutine of RunOn.
+// In the methods below, a host name is either a node's ID or, for a client, any other string. Dial and Cut
+// are called concurrently. The other methods are called only from the goroutine of RunOn.
 type Cluster interface {
 	// Nodes returns the API address of each node, by ID.
 	Nodes() map[string]string
@@ -31,18 +31,18 @@ type Cluster interface {
 	Dial(ctx context.Context, host, addr string) (net.Conn, error)
 	// Listen opens a listener that nodes and clients can reach.
 	Listen() (net.Listener, error)
-	// Cut silently holds traffic in one direction until heal is called. "*"
+	// Cut blocks traffic in one direction until heal is called, without causing connection errors. "*"
 	// matches every host. Cuts may overlap.
 	Cut(from, to string) (heal func())
 	// Freeze suspends a node until thaw is called.
 	Freeze(node string) (thaw func())
-	// Kill stops a node abruptly, and Stop gracefully.
+	// Kill stops a node abruptly. Stop shuts it down gracefully.
 	Kill(node string)
 	Stop(ctx context.Context, node string) error
-	// Start starts a node without waiting for it. An unknown ID creates a new
+	// Start starts a node without waiting for it to be ready. If the ID is unknown, Start creates a new
 	// node with the current cluster key.
 	Start(node string) error
-	// RotateKey starts a key rotation and keeps the new key.
+	// RotateKey starts a key rotation and saves the new key for later use.
 	RotateKey(ctx context.Context) error
 	// Backup takes a backup and returns its path.
 	Backup(ctx context.Context) (string, error)
@@ -50,8 +50,8 @@ type Cluster interface {
 	Restore(ctx context.Context, backup string, nodes []string) error
 }
 
-// endpoints gives clients three stable addresses, as DNS names would: when a
-// node is replaced, its address leads to its successor.
+// endpoints gives clients three stable addresses, as DNS names would. When a node is replaced, connections
+// to its address go to the node that replaced it.
 type endpoints struct {
 	cluster Cluster
 	token   string   // empty in upgrade runs, which have no authentication
@@ -83,7 +83,7 @@ func (e *endpoints) url(addr string) string {
 	return "https://" + addr
 }
 
-// replace makes a node the i-th member.
+// replace points the i-th address at the node with the given ID.
 func (e *endpoints) replace(i int, id string) {
 	addr := e.cluster.Nodes()[id]
 	e.mu.Lock()
@@ -107,7 +107,7 @@ func (e *endpoints) config(host string) client.Config {
 	return cfg
 }
 
-// verify accepts a known CA, and remembers a new one that a known one has signed.
+// verify accepts a TLS connection if its CA is known. It also accepts and saves a new CA signed by a known one.
 func (e *endpoints) verify(s tls.ConnectionState) (err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

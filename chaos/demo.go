@@ -22,7 +22,7 @@ import (
 type DemoConfig struct {
 	// Binary is the quorate executable for nodes and agents. The default is the current executable.
 	Binary string
-	// Limit is how many standard library packages to check, sampled evenly. The default is 72,
+	// Limit is how many standard library packages to check, sampled evenly. The default is 72, which takes
 	// about a minute on two cores.
 	Limit int
 	// Keep leaves the cluster and its agents running at the end.
@@ -36,9 +36,9 @@ type DemoConfig struct {
 const (
 	defaultDemoLimit = 72
 	submitBatch      = 16 // tasks per request
-	submitBelow      = 12 // submit more when fewer tasks are unfinished
+	submitBelow      = 12 // submit more tasks when fewer than this are unfinished
 	demoPoll         = 200 * time.Millisecond
-	demoStallTimeout = 3 * time.Minute // timeout without any completion
+	demoStallTimeout = 3 * time.Minute // the demo fails if no task completes for this long
 	demoDown         = 5 * time.Second // minimum time between kill and restart
 	demoAgentLease   = 20              // seconds; agents renew automatically
 )
@@ -78,9 +78,9 @@ type DemoReport struct {
 	Records      uint64         `json:"ledger_records"`
 	Verified     bool           `json:"ledger_verified_on_all_nodes"`
 	EqualHeads   bool           `json:"ledger_heads_equal"`
-	APIs         []string       `json:"apis,omitempty"` // with Keep
-	PIDs         []int          `json:"pids,omitempty"` // with Keep
-	Dir          string         `json:"dir,omitempty"`  // with Keep
+	APIs         []string       `json:"apis,omitempty"` // set only with Keep
+	PIDs         []int          `json:"pids,omitempty"` // set only with Keep
+	Dir          string         `json:"dir,omitempty"`  // set only with Keep
 }
 
 // Demo runs the failover demo. It returns an error if a task was lost, the ledgers differ or the
@@ -110,7 +110,7 @@ type demo struct {
 	specs     []api.TaskSpec  // all planned tasks
 	ids       []string        // IDs of submitted tasks, in the order of specs
 	counted   bool            // all tasks have finished and the report is filled in
-	kill      driver.Failover // Node is nil before the kill
+	kill      driver.Failover // kill.Node is nil until a node has been killed
 	restarted bool            // the killed node has been started again
 }
 
@@ -180,7 +180,8 @@ func (d *demo) startAgents(ctx context.Context) error {
 	})
 }
 
-// request tries each running node until call succeeds, fails permanently or times out.
+// request runs the function call against each running node in turn, until the call succeeds, fails
+// permanently or times out.
 func (d *demo) request(ctx context.Context, call func(context.Context, wire.Client) error) (last error) {
 	ctx, cancel := context.WithTimeout(ctx, driver.Timeout)
 	defer cancel()
@@ -264,7 +265,7 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 		}
 		d.view.show(prog, d.nodeStates())
 		if prog.ended == len(d.specs) {
-			if d.kill.Node == nil { // all tasks finished between polls: results must still survive a kill
+			if d.kill.Node == nil { // no poll saw the halfway point; kill a node now to check that results survive
 				if err := d.killBusyLeader(ctx, prog); err != nil {
 					return nil, err
 				}
@@ -282,8 +283,8 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 	}
 }
 
-// injectFault kills a leader once half of the tasks are done. It restarts the node at three quarters,
-// after at least demoDown.
+// injectFault kills a leader once half of the tasks are done. It restarts that node once three quarters are
+// done and the node has been down for at least demoDown.
 func (d *demo) injectFault(ctx context.Context, prog *progress) error {
 	switch {
 	case d.kill.Node == nil && prog.ended*2 >= len(d.specs):
@@ -294,7 +295,7 @@ func (d *demo) injectFault(ctx context.Context, prog *progress) error {
 	return nil
 }
 
-// killBusyLeader sends SIGKILL to the leader of the shard with most tasks left.
+// killBusyLeader sends SIGKILL to the leader of the shard that has the most unfinished tasks.
 func (d *demo) killBusyLeader(ctx context.Context, prog *progress) (err error) {
 	var busy uint32
 	for shard, n := range prog.liveByShard {

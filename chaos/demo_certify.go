@@ -59,8 +59,8 @@ func (d *demo) certify(ctx context.Context) error {
 	return nil
 }
 
-// release requests releases until the cluster returns want. Requirements and certificates take a
-// moment to reach every node.
+// release asks for a release action until the cluster's decision or error code equals want. It has to retry
+// because certificate requirements and certificates take a moment to reach every node.
 func (d *demo) release(ctx context.Context, cl *client.Client, want string) (string, error) {
 	for attempt := 0; ; attempt++ {
 		key := fmt.Sprintf("demo/release/%s/%d", want, attempt) // a new release each time

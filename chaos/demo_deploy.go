@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// In the deploy step, an agent changes an external target that ignores idempotency keys, and is
+// In the deploy step, an agent changes an external target that ignores idempotency keys. The agent is then
 // killed before it can confirm the effect.
 const (
 	deployKey   = "release-42"
@@ -25,8 +25,8 @@ const (
 // Deploy is the result of the demo's deploy step.
 type Deploy struct {
 	Deploys   int     `json:"deploys"`      // deploys that reached the target
-	InDoubt   float64 `json:"in_doubt_ms"`  // milliseconds after the crash
-	Settled   float64 `json:"settled_ms"`   // milliseconds after the crash
+	InDoubt   float64 `json:"in_doubt_ms"`  // time from the crash until the action was in doubt
+	Settled   float64 `json:"settled_ms"`   // time from the crash until the action was settled
 	State     string  `json:"state"`        // final state of the action
 	SettledBy string  `json:"verify_task"`  // ID of the verify task
 	Again     string  `json:"second_asked"` // outcome of repeating the deploy

@@ -47,11 +47,10 @@ func (d *demo) tally(tasks []api.Task) {
 	}
 }
 
-// gapWindow is how long after the kill gaps are measured.
+// gapWindow is the period after the kill in which gaps between completions are measured.
 const gapWindow = 10 * time.Second
 
-// gapAround returns the longest interval between completions that overlaps the gapWindow after
-// kill.
+// gapAround returns the longest gap between two completions that overlaps the gapWindow after the kill.
 func gapAround(ends []time.Time, kill time.Time) (longest time.Duration) {
 	slices.SortFunc(ends, time.Time.Compare)
 	for i := 1; i < len(ends); i++ {

@@ -24,7 +24,7 @@ type progress struct {
 	running     int
 	retries     int // attempts beyond the first
 	byAgent     map[string]int
-	byNode      map[string]int // by the agent's node at the time of the poll
+	byNode      map[string]int // task count per node that the agent was connected to when polled
 	liveByShard map[uint32]int
 }
 
@@ -68,7 +68,7 @@ func (p *progress) update(tasks []api.Task, agents []api.Agent) bool {
 // Progress display settings.
 const (
 	barCells     = 40
-	lineInterval = 3 * time.Second // between lines when the output is not a terminal
+	lineInterval = 3 * time.Second // time between progress lines when the output is not a terminal
 )
 
 // view displays progress. It redraws in place on a terminal, prints periodic lines otherwise, and
@@ -90,7 +90,7 @@ func newView(out io.Writer, silent bool) *view {
 	return v
 }
 
-// logf prints a permanent line.
+// logf prints a line that the next redraw does not erase.
 func (v *view) logf(format string, args ...any) {
 	v.clear()
 	v.log.Printf(format, args...)

@@ -141,7 +141,7 @@ func vet(ctx context.Context, dir string) (workResult, error) {
 	return res, fmt.Errorf("chaos: go vet in %s: %w: %.500s", dir, err, output)
 }
 
-// lint runs gofmt -l on files. Passing dir would include subdirectories.
+// lint runs gofmt -l on the listed files. It does not pass dir, because gofmt would then check subdirectories.
 func lint(ctx context.Context, root, dir string, files []string) (workResult, error) {
 	gofmt := filepath.Join(root, "bin", "gofmt")
 	if _, err := os.Stat(gofmt); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// copyAge is the age of a restored copy. By then, peers have recorded that the node had later
-// entries.
+// copyAge is how long a node keeps running after its data directory is copied. That gives its peers time to
+// record that the node has entries which the copy lacks.
 const copyAge = 3 * time.Second
 
 // restoreStaleCopy copies a node's data directory, runs the node for a while, kills it and restores the stale

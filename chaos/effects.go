@@ -19,18 +19,18 @@ import (
 const (
 	actors        = 3
 	actorInterval = 100 * time.Millisecond
-	actorActions  = 8 // concurrent actions per actor; limits load on slow machines
+	actorActions  = 8 // concurrent actions per actor; limits the load on slow machines
 	actionLease   = 2 * time.Second
-	// leaseTrustedFor is how long after its request an actor trusts a go decision. A delayed decision
-	// may already have expired.
+	// leaseTrustedFor is how long an actor relies on a "go" decision, counted from its request. If the
+	// response took longer, the lease may already have expired.
 	leaseTrustedFor = actionLease / 2
 	actionVerb      = "pay"
 	actionTarget    = "counter"
 	seedActor       = seedWorker + workers
 )
 
-// resolutionMethods lists the key prefixes that select how an in-doubt action is resolved: by a verify task,
-// by a human after an inconclusive verify task, or by a rollback.
+// resolutionMethods lists the key prefixes that select how an action with an unknown outcome is resolved:
+// by a verify task, by a human after an inconclusive verify task, or by a rollback.
 var resolutionMethods = []string{"verify", "human", "undo"}
 
 // Effect is a side effect outside the cluster.
@@ -56,8 +56,8 @@ type actor struct {
 	instance int
 }
 
-// act starts actions until begin is done, and runs them until drain is done. One in four uses a
-// random actor's key, so that actors race.
+// act starts new actions until the context begin is done, and keeps running them until the context drain is
+// done. One action in four uses a random actor's key, so that actors race.
 func (l *load) act(begin, drain context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedActor+uint64(n)))
 	var running sync.WaitGroup
@@ -179,7 +179,7 @@ func (a *actor) human(ctx context.Context, task string) {
 	}
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = a.any(a.rng).Resolve(rctx, task, r) // retried while in doubt; the verify task may resolve it first
+	_ = a.any(a.rng).Resolve(rctx, task, r) // retried while the outcome is unknown; the verify task may resolve it first
 }
 
 // hook runs verify and rollback tasks until ctx is done.
@@ -192,7 +192,7 @@ func (l *load) hook(ctx context.Context, action string) {
 			var subject struct {
 				Key string `json:"idempotency_key"`
 			}
-			_ = json.Unmarshal(t.Context, &subject) // an empty key matches no effect; the checker reports the result
+			_ = json.Unmarshal(t.Context, &subject) // an empty key matches no effect; the checker reports any wrong outcome
 			s := api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: json.RawMessage("null")}
 			if action == "undo" {
 				record(l.h, &l.h.Effects, Effect{Key: subject.Key, Undo: true})
@@ -205,8 +205,8 @@ func (l *load) hook(ctx context.Context, action string) {
 	})
 }
 
-// effects checks that no effect happened twice. A completed action must have its effect, a rolled-back
-// action must have been undone, and any other finished action must have no effect.
+// effects checks that no effect happened twice. If an action completed, its effect must have happened. If
+// it was rolled back, the effect must have been undone. Any other finished action must have had no effect.
 func (c *checker) effects() {
 	done, undone := map[string]int{}, map[string]int{}
 	for _, e := range c.h.Effects {

@@ -19,8 +19,8 @@ const (
 	Unknown Answer = "unknown" // no response, or an inconclusive one
 )
 
-// Span holds the logical clock ticks at which an operation started and returned. Operations whose
-// spans do not overlap are ordered in real time.
+// Span holds the logical clock ticks at which an operation started and returned. If two spans do not
+// overlap, one operation really finished before the other began.
 type Span struct {
 	Began int64 `json:"began"`
 	Ended int64 `json:"ended"`
@@ -104,7 +104,7 @@ func record[T any](h *History, list *[]T, v T) {
 	*list = append(*list, v)
 }
 
-// await polls done, with h locked, until it returns true.
+// await calls the function done repeatedly, with h locked, until it returns true.
 func (h *History) await(ctx context.Context, done func(*History) bool) error {
 	return driver.Until(ctx, "the load has produced the required events", func(context.Context) (bool, error) {
 		h.mu.Lock()

@@ -18,7 +18,7 @@ import (
 const (
 	submitters     = 3
 	workers        = 4
-	submitInterval = 80 * time.Millisecond // per submitter
+	submitInterval = 80 * time.Millisecond // time between submissions of one submitter
 	maxSubmitBatch = 12
 	maxLeaseBatch  = 24
 	leaseWait      = 500 * time.Millisecond
@@ -48,8 +48,8 @@ type load struct {
 
 func (l *load) any(rng *rand.Rand) wire.Client { return l.nodes[rng.IntN(len(l.nodes))] }
 
-// submit submits tasks until ctx is done. It retries each key until it is acknowledged or drain is
-// done. One submission in six reuses an earlier key.
+// submit submits tasks until ctx is done. It retries each submission until the cluster acknowledges it or
+// the context drain is done. One submission in six reuses an earlier key.
 func (l *load) submit(ctx, drain context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedSubmitter+uint64(n)))
 	var old []api.TaskSpec
@@ -80,7 +80,7 @@ func unique(specs []api.TaskSpec) []api.TaskSpec {
 
 func spec(key string, i int) api.TaskSpec {
 	action, target, _ := api.SplitCapability(capabilities[i%len(capabilities)])
-	retries := 1000 // abandoned attempts count, and retries must not run out
+	retries := 1000 // abandoned attempts use up retries, which must not run out
 	return api.TaskSpec{
 		Action: action, Target: target, IdempotencyKey: key, LeaseSeconds: taskLease,
 		Input:       json.RawMessage(fmt.Sprintf(`{"n":%d}`, i)),
@@ -141,7 +141,7 @@ func (l *load) worker(ctx context.Context, n int) {
 	defer w.late.Wait()
 	can := capabilities
 	if n == workers-1 {
-		can = can[:1] // only half of the capabilities
+		can = can[:1] // this worker gets only half of the capabilities
 	}
 	w.poll(ctx, can, func(tasks []api.Lease) { w.work(ctx, tasks) })
 }
@@ -149,12 +149,12 @@ func (l *load) worker(ctx context.Context, n int) {
 type worker struct {
 	*load
 	id   string
-	rng  *rand.Rand     // worker goroutine only
+	rng  *rand.Rand     // used only by the worker's goroutine
 	late sync.WaitGroup // deliberately late settlements
 }
 
-// poll registers the agent and passes its leases to handle until ctx is done. It moves to a random
-// node after each error.
+// poll registers the agent and calls the function handle with each batch of leases, until ctx is done. It
+// switches to a random node after each error.
 func (w *worker) poll(ctx context.Context, can []string, handle func([]api.Lease)) {
 	node, registered := w.any(w.rng), false
 	for ctx.Err() == nil {
@@ -224,7 +224,7 @@ func (w *worker) work(ctx context.Context, tasks []api.Lease) {
 	}
 }
 
-// settle retries until every outcome is known, with the same epoch, on random nodes.
+// settle sends settlements to random nodes, retrying with the same epochs until every outcome is known.
 func (l *load) settle(ctx context.Context, rng *rand.Rand, agent string, list []api.Settlement) {
 	for first := true; len(list) > 0 && ctx.Err() == nil; first = false {
 		node := l.any(rng)

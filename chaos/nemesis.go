@@ -20,19 +20,19 @@ import (
 const (
 	// recoveryWait bounds each wait for the cluster to recover or to change.
 	recoveryWait = driver.Timeout
-	silencePause = 15 * time.Second // between cuts of worker connections
+	silencePause = 15 * time.Second // time between cuts of worker connections
 )
 
 // nemesis injects faults. It repairs each node fault before the next one.
 type nemesis struct {
 	*run
 	admin *client.Client
-	done  map[string]int // faults by kind
+	done  map[string]int // number of injected faults, by kind
 	added int            // number of nodes added
 }
 
-// inject runs the first atLeast faults, and further ones until the deadline. It
-// returns an error only if the cluster does not recover.
+// inject injects at least atLeast faults, and continues with the list until the deadline. It returns an
+// error only if the cluster does not recover.
 func (n *nemesis) inject(ctx context.Context, faults []fault, atLeast int, deadline time.Time) error {
 	for i, f := range faults {
 		if i >= atLeast && time.Now().After(deadline) {
@@ -117,7 +117,7 @@ func (n *nemesis) injectOne(ctx context.Context, f fault) error {
 	return err
 }
 
-// isolate makes a node silent for a while, without closing its connections.
+// isolate blocks a node's traffic for a while, without closing its connections.
 func (n *nemesis) isolate(ctx context.Context, f fault, id string) {
 	switch f.kind {
 	case freezeLeader:
@@ -155,7 +155,7 @@ func (n *nemesis) silenceWorkers(ctx context.Context) {
 	}
 }
 
-// restart stops nodes, waits, and starts them again even after an error.
+// restart stops nodes, waits, and starts them again. It starts them even if stopping them failed.
 func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err error) {
 	for _, id := range victims {
 		if f.kind == stopLeader || f.kind == upgradeNode {

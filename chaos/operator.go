@@ -65,7 +65,7 @@ func (n *nemesis) awaitMembership(ctx context.Context, id, state string) error {
 	})
 }
 
-// restore kills the cluster and restores a backup that lacks the latest effects. It then adds a
+// restore kills the cluster and restores a backup that was taken before the latest effects. It then adds a
 // node and checks that all nodes require a token.
 func (n *nemesis) restore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, finalReadWait+2*n.cfg.Drain)

@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// processes is a [Cluster] of child processes. In a secure cluster, each node advertises proxy
-// addresses so that all its traffic can be cut.
+// processes is a [Cluster] of child processes. In a secure cluster, each node advertises the addresses of a
+// proxy, so that the run can block all traffic to and from the node.
 type processes struct {
 	*faultnet.Network
 	cluster     *proc.Cluster
@@ -28,7 +28,7 @@ type processes struct {
 	secure      bool
 	advertised  map[string]advertised
 	token       string
-	fingerprint string // of the current CA
+	fingerprint string // fingerprint of the current CA
 	watchers    sync.WaitGroup
 
 	mu      sync.Mutex               // guards running and crashes, and is held while a process starts
@@ -39,7 +39,7 @@ type processes struct {
 type advertised struct{ api, peer, gossip string }
 
 const (
-	// maxCrashes bounds the restarts of nodes that exit by themselves.
+	// maxCrashes limits how many times crashed processes are restarted.
 	maxCrashes    = 20
 	crashLogBytes = 64 << 10
 )
@@ -146,7 +146,7 @@ func (p *processes) Start(id string) (err error) {
 	})
 }
 
-// spawn runs a client command of the binary under test until Close.
+// spawn starts a client command, using the binary under test, and keeps it running until Close.
 func (p *processes) spawn(host, token string, args ...string) error {
 	flags := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--") })
 	args = slices.Concat(args[:flags], p.apiFlags(token), args[flags:])
@@ -159,8 +159,8 @@ func (p *processes) apiFlags(token string) []string {
 	return []string{"--api", "https://" + strings.Join(slices.Sorted(maps.Values(p.Nodes())), ",https://"), "--tls-ca", p.fingerprint, "--token", token}
 }
 
-// supervise starts a process. If it exits by itself, that is reported and it is
-// started again, so that the run can check the rest. The caller holds p.mu.
+// supervise starts a process. If the process exits unexpectedly, supervise reports a violation and restarts
+// it, so that the run can check the other rules. The caller must hold p.mu.
 func (p *processes) supervise(host string, start func() (*proc.Process, error)) error {
 	process, err := start()
 	if err != nil {
@@ -187,7 +187,7 @@ func (p *processes) supervise(host string, start func() (*proc.Process, error)) 
 
 var panicPattern = regexp.MustCompile(`(?m)^((?:panic|fatal error): .*)(?s:.*?)^github.com/quorate/quorate/(.*)\(`)
 
-// crashReason returns a log's last panic and its function, or else the last line.
+// crashReason returns the last panic in a log and the function that panicked, or else the log's last line.
 func crashReason(log []byte) string {
 	if all := panicPattern.FindAllSubmatch(log, -1); all != nil {
 		return fmt.Sprintf("%s, in %s", all[len(all)-1][1], all[len(all)-1][2])
@@ -196,7 +196,7 @@ func crashReason(log []byte) string {
 	return string(log[bytes.LastIndexByte(log, '\n')+1:])
 }
 
-// expectExit stops supervising a node and returns it.
+// expectExit returns the node with the given ID and stops treating its exit as a crash.
 func (p *processes) expectExit(id string) *proc.Node {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -206,12 +206,12 @@ func (p *processes) expectExit(id string) *proc.Node {
 
 func (p *processes) Kill(id string) { p.expectExit(id).Kill() }
 
-// Stop waits for as long as ctx allows: a slow shutdown is not a violation.
+// Stop stops a node and waits as long as ctx allows, because a slow shutdown is not a violation.
 func (p *processes) Stop(ctx context.Context, id string) error {
 	return p.expectExit(id).Process().Stop(ctx)
 }
 
-// Freeze ignores errors, which mean that the node has crashed; supervise reports that.
+// Freeze suspends a node. It ignores errors: they mean that the node has crashed, which supervise reports.
 func (p *processes) Freeze(id string) (thaw func()) {
 	process := p.cluster.Node(id).Process()
 	_ = process.Pause()

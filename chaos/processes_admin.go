@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/chaos/internal/oracle"
 )
 
-// command runs an operator's command of the binary under test and decodes its
-// output. It has a scratch home, so it cannot touch the user's logins and keys.
+// command runs an operator command with the binary under test and decodes its output. The command gets a
+// temporary home directory, so it cannot touch the user's logins and keys.
 func (p *processes) command(ctx context.Context, out any, args ...string) error {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, p.cluster.Binary(), append(args, "--json")...)
@@ -40,7 +40,7 @@ func (p *processes) RotateKey(ctx context.Context) error {
 	p.fingerprint = out.Authority
 	if out.KeyFile == "" {
 		p.log.Report(oracle.RuleRestoreKey, "rotate-key did not give the operator the new key, which a restore needs")
-		nodes := p.cluster.Nodes() // continue with the newest member's copy
+		nodes := p.cluster.Nodes() // fall back to the newest member's copy of the key
 		out.KeyFile = filepath.Join(nodes[len(nodes)-1].Data, "cluster.key")
 	}
 	keys, err := os.ReadFile(out.KeyFile)

@@ -20,7 +20,7 @@ const (
 	holdWait    = 500 * time.Millisecond
 	maxHoldTime = 300 * time.Millisecond // maximum hold time
 	seedHolder  = seedActor + actors
-	// holdTrustedFor is how long after its request a holder trusts a reservation.
+	// holdTrustedFor is how long a holder relies on a reservation, counted from when it sent the request.
 	holdTrustedFor = holdTTL / 2
 )
 

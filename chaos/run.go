@@ -28,8 +28,8 @@ import (
 type RunConfig struct {
 	// Binary is the quorate executable for the nodes. The default is the current executable.
 	Binary string
-	// From is the executable of another release. If set, nodes start on it and are upgraded to
-	// Binary one at a time, with a leader killed after each. Duration is ignored.
+	// From is the executable of another release. If From is set, nodes start on that release and are
+	// upgraded to Binary one at a time. A leader is killed after each upgrade, and Duration is ignored.
 	From string
 	// Seed determines the fault schedule. Zero picks a random seed.
 	Seed uint64
@@ -37,7 +37,7 @@ type RunConfig struct {
 	// minute or more continues until it has injected every kind of fault. The run then waits for
 	// all tasks and restores a backup.
 	Duration time.Duration
-	// Drain is how long to wait for the next task to finish after the last fault. The default is 60
+	// Drain is how long the run waits for any task to finish, once the faults are over. The default is 60
 	// s.
 	Drain time.Duration
 	// Keep leaves the data directories, the logs and the history for inspection.
@@ -48,7 +48,7 @@ type RunConfig struct {
 	Out io.Writer
 
 	pollingOnly bool // no authentication and only polling workers, as in the first release
-	// For tests. Pointers keep RunConfig comparable.
+	// The fields below are for tests. Some are pointers so that RunConfig stays comparable.
 	lyingVerifier bool                 // see load
 	extraFaults   *[]fault             // injected after the schedule
 	until         *func(*History) bool // after the last fault, the load continues until this returns true
@@ -56,10 +56,10 @@ type RunConfig struct {
 	later         release // all nodes but one start on this release instead of From
 }
 
-// externalWorkers returns further workers for [workload.Config.External].
+// externalWorkers returns the extra workers for [workload.Config.External].
 type externalWorkers func(*processes) map[string]func(token, target string) error
 
-// MaxRunDuration bounds a run: its whole history is held in memory.
+// MaxRunDuration limits the length of a run, because the whole history is held in memory.
 const MaxRunDuration = 24 * time.Hour
 
 const (
@@ -67,7 +67,7 @@ const (
 	defaultDrain       = 60 * time.Second
 	pollInterval       = 250 * time.Millisecond
 	finalReadWait      = 5 * time.Minute // timeout to verify and read all ledgers
-	maxPrintedPerRule  = 5               // violations; the JSON report has all
+	maxPrintedPerRule  = 5               // violations printed per rule; the JSON report has them all
 )
 
 // RunReport is the result of a run.
@@ -90,9 +90,9 @@ type RunReport struct {
 	Stays      int            `json:"reservations_held"`        // exclusive holds that were checked
 	Raised     int            `json:"formats_raised,omitempty"` // shards that moved to a newer ledger format
 	Violations []Violation    `json:"violations,omitempty"`
-	Dir        string         `json:"dir,omitempty"` // with Keep
+	Dir        string         `json:"dir,omitempty"` // set only with Keep
 	Replay     string         `json:"replay"`
-	// Exercised counts each kind of work of the application workload.
+	// Exercised counts how often the application workload did each kind of work.
 	Exercised map[string]int `json:"exercised,omitempty"`
 }
 
@@ -158,10 +158,10 @@ type run struct {
 	nodes     []wire.Client
 	h         *History           // history of the polling load
 	converged bool               // all ledgers had equal heads at the end
-	workload  *workload.Workload // nil with cfg.pollingOnly
+	workload  *workload.Workload // nil if cfg.pollingOnly is set
 	log       *oracle.Log
 
-	// Unset in RunOn.
+	// The fields below are unset in RunOn.
 	processes    *processes
 	cluster      *proc.Cluster
 	upgradeOrder []int
@@ -169,7 +169,7 @@ type run struct {
 
 func (r *run) onProcesses(ctx context.Context, rep *RunReport) (err error) {
 	r.progress.Printf("seed %d: starting three nodes", r.cfg.Seed)
-	if r.cfg.Binary == "" { // or an upgraded node would fall back to From
+	if r.cfg.Binary == "" { // otherwise an upgraded node would start with From again
 		if r.cfg.Binary, err = os.Executable(); err != nil {
 			return fmt.Errorf("chaos: %w", err)
 		}

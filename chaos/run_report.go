@@ -26,7 +26,8 @@ func (c RunConfig) replay() string {
 	return s
 }
 
-// addFindings adds the oracle's findings. For an aborted run, it ignores coverage and unfinished tasks.
+// addFindings adds the oracle's violations to the report. If the run was aborted, it omits those about
+// unexercised kinds of work and unfinished tasks.
 func (r *run) addFindings(rep *RunReport, finished bool) {
 	var required []string
 	if finished && r.cfg.fullLength() {
@@ -47,7 +48,7 @@ func (r *run) addFindings(rep *RunReport, finished bool) {
 	}
 }
 
-// guarantee names the guarantee that a rule of either checker protects.
+// guarantee returns the name of the guarantee that a rule checks, for rules of this package or of the oracle.
 func guarantee(rule string) string {
 	switch rule {
 	case RuleOnce, RuleKey, RuleAfterEnd:
@@ -142,7 +143,7 @@ func (r *run) print(rep RunReport, passed bool) {
 	}
 }
 
-// printExercised prints one line for each kind; GROUP/NAME kinds share a line.
+// printExercised prints the count of each kind of work. Kinds named GROUP/NAME share one line per group.
 func printExercised(out io.Writer, counts map[string]int) {
 	groups := map[string][]string{}
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {

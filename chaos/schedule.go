@@ -13,7 +13,7 @@ type fault struct {
 	down    time.Duration
 	node    int   // index of the node to upgrade
 	format  uint8 // ledger format that formatBarrier waits for
-	inbound bool  // a one-way partition cuts traffic to the node, not from it
+	inbound bool  // a one-way partition blocks traffic to the node instead of from it
 }
 
 type faultKind string
@@ -22,27 +22,27 @@ const (
 	killLeader    faultKind = "kill"    // SIGKILL, then start again
 	stopLeader    faultKind = "stop"    // SIGTERM, then start again
 	freezeLeader  faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
-	killTwo       faultKind = "kill2"   // two of three: no quorum until they return
+	killTwo       faultKind = "kill2"   // kill two of the three nodes, so there is no quorum until they restart
 	killAll       faultKind = "kill3"   // simulates a power failure
 	upgradeNode   faultKind = "upgrade" // SIGTERM, then start the other release
 	formatBarrier faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
 	staleCopy     faultKind = "copy"    // restore a stale copy of the data directory
 	damageLog     faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
 
-	partition   faultKind = "partition" // cut off from its peers; clients still reach it
+	partition   faultKind = "partition" // cut the node off from its peers; clients still reach it
 	oneWay      faultKind = "oneway"    // a partition in one direction
-	unplugNode  faultKind = "unplug"    // cut off from peers and clients
+	unplugNode  faultKind = "unplug"    // cut the node off from peers and clients
 	rotateKey   faultKind = "rotate"    // the cluster key is replaced
 	replaceNode faultKind = "replace"   // a new node joins, and this one is removed
 )
 
-// faultRound lists the faults of one round, which runs them in a seeded order.
+// faultRound lists the faults of one round. Each round injects them in an order determined by the seed.
 var faultRound = []faultKind{
 	killLeader, killLeader, freezeLeader, stopLeader, killTwo, killAll, staleCopy, damageLog,
 	partition, oneWay, unplugNode, rotateKey, replaceNode,
 }
 
-// silent reports whether others notice the fault only by a timeout.
+// silent reports whether other hosts can detect this kind of fault only through a timeout.
 func (k faultKind) silent() bool {
 	return k == freezeLeader || k == partition || k == oneWay || k == unplugNode
 }
@@ -51,12 +51,12 @@ func (k faultKind) silent() bool {
 const (
 	minFaultWait, maxFaultWait = 500 * time.Millisecond, 3 * time.Second
 	minFaultDown, maxFaultDown = 200 * time.Millisecond, 4 * time.Second
-	// A silent fault outlasts an election and the new leader's wait for leases.
+	// A silent fault lasts longer than an election plus the time that the new leader waits for leases.
 	minSilentDown, maxSilentDown = 4 * time.Second, 6 * time.Second
 )
 
-// schedule draws whole rounds of faults that take at least duration. The same
-// seed and shards give the same faults.
+// schedule returns enough complete rounds of faults to last at least the given duration. The same seed and
+// shard count give the same faults.
 func schedule(seed uint64, shards uint32, duration time.Duration) (out []fault) {
 	rng := rand.New(rand.NewPCG(seed, seedNemesis))
 	between := func(lo, hi time.Duration) time.Duration {

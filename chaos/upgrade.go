@@ -16,9 +16,10 @@ type release struct {
 	format uint8
 }
 
-// drawUpgradeOrder returns a seeded node upgrade order. With two earlier releases, the second node
-// starts on the older one and the others on the later one. The first upgrade then leaves three
-// builds running side by side, and the second lets the shards move to the later release's format.
+// drawUpgradeOrder returns the order in which to upgrade the nodes, determined by the seed. If the run has
+// two earlier releases, the second node in that order starts on the older release and the others on the
+// later one. Three builds then run side by side after the first upgrade, and the shards can move to the
+// later release's ledger format after the second.
 func (r *run) drawUpgradeOrder() []int {
 	nodes := r.cluster.Nodes()
 	order := rand.New(rand.NewPCG(r.cfg.Seed, seedNemesis)).Perm(len(nodes))
@@ -32,8 +33,9 @@ func (r *run) drawUpgradeOrder() []int {
 	return order
 }
 
-// upgrade returns a schedule that upgrades each node in order and kills a leader, on any release,
-// after each. If format is set, all shards must reach it before the last node is upgraded.
+// upgrade returns a schedule that upgrades the nodes in order. After each upgrade it kills a leader,
+// whichever release that leader runs. If format is nonzero, all shards must reach that ledger format before
+// the last node is upgraded.
 func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 	rng := rand.New(rand.NewPCG(seed, seedNemesis))
 	var out []fault

@@ -101,7 +101,7 @@ func (p dragonboatProposer) Transfer(shard uint32, to int) error {
 	return p.host.RequestLeaderTransfer(uint64(shard)+1, uint64(to)+1)
 }
 
-// Pipeline proposes asynchronously. A dedicated goroutine awaits the results in order.
+// Pipeline returns functions that propose asynchronously. A dedicated goroutine awaits the results in order.
 func (p dragonboatProposer) Pipeline(shard uint32) (func([][]byte, func(error)), func()) {
 	type inFlight struct {
 		rs   *dragonboat.RequestState

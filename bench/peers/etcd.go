@@ -104,8 +104,8 @@ func awaitEtcd(ctx context.Context, c *clientv3.Client) error {
 	})
 }
 
-// closedLoop runs clients that each call do sequentially, and counts the calls that finish in the
-// measured period.
+// closedLoop runs concurrent clients that each call the function do in a loop. It counts the calls that
+// finish in the measured period.
 func closedLoop(ctx context.Context, o Options, clients int, do func(ctx context.Context, client, n int) error) (perSecond float64, _ *hdrhistogram.Histogram, _ error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -80,8 +80,8 @@ func dragonboatLifecycles(ctx context.Context, o Options) ([]Value, error) {
 	return []Value{{Metric: metricLifecycles, Unit: lifecyclesUnit, Value: rows[0].Saturated.PerSecond}}, nil
 }
 
-// A queue is a peer system that can submit, deliver and complete tasks. work runs until ctx is done
-// and returns after its goroutines have exited. The first error aborts the run.
+// A queue is a peer system that can submit, deliver and complete tasks. Its work method runs until ctx is
+// done, and returns after its goroutines have exited. The first error aborts the run.
 type queue interface {
 	submit(ctx context.Context, m *bench.Meter) error
 	work(ctx context.Context, m *bench.Meter) error
@@ -113,7 +113,7 @@ func measureQueue(ctx context.Context, o Options, rate int, q queue) (bench.Mete
 	return rep, cmp.Or(context.Cause(ctx), err)
 }
 
-// measureQueues measures a closed loop and then each open-loop rate.
+// measureQueues measures a queue once in a closed loop, and then once at each open-loop rate.
 func measureQueues(ctx context.Context, o Options, open func(run int) (queue, error)) ([]Value, error) {
 	var vs []Value
 	for i, rate := range append([]int{0}, o.Rates...) {

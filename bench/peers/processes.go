@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 )
 
-// processes manages one peer's servers, which are this program re-executed with data in a temporary
-// directory.
+// processes manages the servers of one peer system. Each server is a new process of this program, with its
+// data in a temporary directory.
 type processes struct {
 	dir   string
 	all   []*exec.Cmd
@@ -34,8 +34,8 @@ func newProcesses(n int) (addrs []string, _ *processes, err error) {
 	return addrs, &processes{dir: dir}, nil
 }
 
-// start re-executes this program in a role. The child exits when its stdin closes, so it never
-// outlives the harness.
+// start runs this program as a child process in the given role. The child exits when its stdin closes, so
+// it never outlives the harness.
 func (p *processes) start(name, role string, args ...string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -85,7 +85,7 @@ func programNode(args []string) error {
 	case <-input:
 	case <-stop:
 	}
-	_ = cmd.Process.Kill() // its data is temporary
+	_ = cmd.Process.Kill() // the program's data is temporary
 	<-ended
 	return nil
 }

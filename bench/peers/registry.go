@@ -16,15 +16,15 @@ type Workload struct {
 	Peers   []Contender // default selection, in table order
 }
 
-// A Contender is one system in one workload. Run measures it once: it starts everything it needs,
-// leaves no processes or files behind, and returns one Value per metric. A peer's values are
-// compared with Quorate's for the same Metric; values without a counterpart are omitted.
+// A Contender is one system in one workload. Its Run function measures the system once. Run starts
+// everything it needs, leaves no processes or files behind, and returns one Value per metric. A peer's
+// values are compared with Quorate's for the same Metric; values without a counterpart are omitted.
 type Contender struct {
 	Name string
 	Note string                                                // configuration summary, printed below the table
 	Run  func(ctx context.Context, o Options) ([]Value, error) // called once per round
-	// Missing returns the reason why the contender cannot run, such as a program that is not
-	// installed. A nil function means that it can always run.
+	// Missing returns the reason why the contender cannot run, such as a program that is not installed. If
+	// Missing is nil, the contender can always run.
 	Missing func() error
 }
 

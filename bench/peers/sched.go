@@ -90,7 +90,7 @@ func xsyncQueue() bench.SchedContender {
 		bench.SchedOwn: own, bench.SchedHandOff: pass, bench.SchedHandOff1: pass, bench.SchedSubmit: pass}}
 }
 
-// antsPool returns the contender for ants. Like pond, it recovers from task panics itself.
+// antsPool returns the contender for the ants library. Like the pond library, ants recovers from task panics.
 func antsPool() bench.SchedContender {
 	return bench.SchedContender{Name: "ants", Work: map[string]func(int){bench.SchedTasks: func(n int) {
 		p, err := ants.NewPool(2)

@@ -58,8 +58,8 @@ func (r results) find(metric string) *series {
 	return nil
 }
 
-// runRounds measures Quorate and the peers in interleaved rounds. It reverses the order every other
-// round, so that drift in machine speed favors none. Any failure aborts the whole comparison.
+// runRounds measures Quorate and the peers in interleaved rounds. It reverses the order every other round,
+// so that drift in machine speed favors no contender. Any failure aborts the whole comparison.
 func runRounds(ctx context.Context, w Workload, peers []Contender, rounds int, o Options) ([]line, error) {
 	all := append([]Contender{w.Quorate}, peers...)
 	got := make([]results, len(all))

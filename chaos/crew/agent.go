@@ -90,8 +90,8 @@ func (a *agent) readFile(file string) error {
 	return err
 }
 
-// writeFunc appends a function to the file as last read, unless the hook denies the edit. After a
-// denial, the next attempt rereads the file.
+// writeFunc appends a function to the agent's last-read copy of the file and writes the result, unless the
+// hook denies the edit. After a denial, the next attempt rereads the file.
 func (a *agent) writeFunc(ctx context.Context, file, function string) (denial string, err error) {
 	if _, ok := a.seen[file]; !ok {
 		if err := a.readFile(file); err != nil {
@@ -127,8 +127,8 @@ func (a *agent) runShell(ctx context.Context, command string) (denial string, er
 	return "", err
 }
 
-// commitChanges commits all changes. If the git hook rejects other agents' files, it commits only its
-// own.
+// commitChanges commits all changes. If the git hook rejects the commit because it includes other agents'
+// files, the agent commits only its own files.
 func (a *agent) commitChanges(ctx context.Context, message string, own ...string) (rejected bool, err error) {
 	commit := fmt.Sprintf("git diff --quiet HEAD || git commit -q -m %q ", message)
 	var exit *exitError

@@ -22,7 +22,7 @@ import (
 
 // Config configures [Run]. Zero fields take their defaults.
 type Config struct {
-	// Binary is the quorate executable to run. The default is the current one.
+	// Binary is the quorate executable to run. The default is the running executable.
 	Binary string
 	// JSON prints the report as one JSON object, and no progress.
 	JSON bool
@@ -66,8 +66,8 @@ rules:
     message: a person must approve each deploy
 `
 
-// Run runs the demo. It returns an error if the demo fails, or if with Quorate work is lost or the
-// deploy does not happen exactly once. It leaves no processes running.
+// Run runs the demo. It returns an error if the demo cannot finish, or if the run with Quorate loses work
+// or does not deploy exactly once. It leaves no processes running.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.Out = cmp.Or(cfg.Out, io.Discard)
 	r := &run{cfg: cfg, log: driver.NewProgress(cfg.Out, cfg.JSON)}
@@ -202,7 +202,7 @@ func (r *run) kill(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("crew: %w", err)
 	}
-	if _, err := r.awaitCosts(ctx); err != nil { // a killed node loses its unrecorded calls
+	if _, err := r.awaitCosts(ctx); err != nil { // a killed node would lose the calls it has not recorded yet
 		return err
 	}
 	f, err := driver.KillLeader(ctx, r.cluster, t.Shard())

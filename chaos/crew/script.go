@@ -20,8 +20,8 @@ var work = []struct{ file, function, lost string }{
 	{"invoice.go", "due", "no agent took over when Gemini CLI hit its usage limit"},
 }
 
-// found is the final state of the repository and the deploy target. The name is part of the
-// released declaration of Report.
+// found is the final state of the repository and the deploy target. The type cannot be renamed, because its
+// name appears in the released declaration of Report.
 type found struct {
 	Work    int      `json:"functions_committed"`
 	Lost    []string `json:"functions_lost"`
@@ -55,7 +55,7 @@ func (r *run) play(ctx context.Context, p *workspace) error {
 	return errors.Join(claude.endSession(ctx), codex.endSession(ctx))
 }
 
-// sameFile makes two agents edit cart.go while the third is halfway through invoice.go.
+// sameFile makes two agents edit cart.go while the third agent is partway through editing invoice.go.
 func (r *run) sameFile(ctx context.Context, p *workspace, claude, codex, gemini *agent) error {
 	if _, err := claude.writeFunc(ctx, "cart.go", "discount"); err != nil {
 		return err
@@ -171,8 +171,8 @@ func (r *run) sameDeploy(ctx context.Context, p *workspace, agents ...*agent) er
 	return nil
 }
 
-// declareDeploy declares the deploy and waits for a decision. An empty lease means that it is already
-// done.
+// declareDeploy declares the deploy and waits for a decision. It returns an empty lease if the deploy has
+// already run.
 func (r *run) declareDeploy(ctx context.Context, a *agent) (lease string, err error) {
 	err = driver.Until(ctx, a.title+" knows whether to deploy", func(context.Context) (bool, error) {
 		d, err := a.useTool(ctx, "declare_effect", map[string]any{"me": a.me, "do": "deploy:shop", "key": "release-1"})

@@ -23,12 +23,12 @@ const (
 	MaxNodes         = 16
 	defaultReadyWait = 2 * time.Minute
 	defaultShards    = 4
-	stopWait         = time.Minute // for one node to drain on SIGTERM, even on a loaded machine
+	stopWait         = time.Minute // time for one node to drain after SIGTERM, even on a loaded machine
 )
 
 // Config configures a cluster. Zero fields take their defaults.
 type Config struct {
-	// Binary is the quorate executable. The default is the current one.
+	// Binary is the quorate executable. The default is the running executable.
 	Binary string
 	// Dir holds the nodes' data and logs. The default is a temporary directory, which Close removes
 	// unless Keep is set.
@@ -56,7 +56,7 @@ type Config struct {
 	Secure bool
 	// Keep prevents Close from removing the temporary directory.
 	Keep bool
-	// Detach lets the processes outlive this one. Call [Cluster.Release] to leave them running;
+	// Detach lets the child processes outlive this process. Call [Cluster.Release] to leave them running;
 	// Close still kills them.
 	Detach bool
 }
@@ -163,8 +163,8 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// spawnLoop starts all child processes from one locked OS thread. The kernel sends a child its
-// death signal when the parent thread exits, and Go may end any thread that is not locked.
+// spawnLoop starts all child processes from one locked OS thread. Linux sends a child its parent-death
+// signal when the thread that started it exits, and Go may end any thread that is not locked.
 func (c *Cluster) spawnLoop() {
 	runtime.LockOSThread()
 	for job := range c.jobs {

@@ -117,8 +117,8 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 	return n.await(ctx, "to be ready", func(ctx context.Context) error { return n.get(ctx, "/readyz", nil) })
 }
 
-// await polls check until it succeeds, the process exits or the timeout expires. A timeout error
-// includes the last failure.
+// await calls the function check until it succeeds, the node's process exits or the timeout expires. A
+// timeout error includes the last failure.
 func (n *Node) await(ctx context.Context, what string, check func(context.Context) error) error {
 	p := n.Process()
 	if p == nil {

@@ -28,8 +28,8 @@ type Process struct {
 	err  error         // result of cmd.Wait; valid once done is closed
 }
 
-// spawn starts cmd. Unless detach is true, it must run on a thread that outlives the child, because
-// the kernel's death signal is tied to that thread.
+// spawn starts cmd. Unless detach is true, spawn must run on a thread that outlives the child, because
+// Linux kills the child when that thread exits.
 func spawn(name, logPath string, cmd *exec.Cmd, detach bool) (*Process, error) {
 	if err := os.MkdirAll(filepath.Dir(logPath), 0o755); err != nil {
 		return nil, fmt.Errorf("proc: %w", err)
@@ -142,8 +142,8 @@ func (p *Process) RSS() (int64, error) {
 	return all, err
 }
 
-// OwnRSS returns RSS without file-backed pages. The executable's pages are shared by all nodes on a
-// host, and their number depends on the page cache.
+// OwnRSS returns RSS without file-backed pages. It excludes them because the executable's pages are shared
+// by all nodes on a host, and their number depends on the page cache.
 func (p *Process) OwnRSS() (int64, error) {
 	_, own, err := rssOf(p.PID())
 	return own, err

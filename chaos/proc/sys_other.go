@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// procAttr sets no death signal, which only Linux has. Children are killed only by Close.
+// procAttr sets no parent-death signal, because only Linux has one. Children are killed only by Close.
 func procAttr(detach bool) *syscall.SysProcAttr {
 	if detach {
 		return &syscall.SysProcAttr{Setsid: true}

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Check fails the test if a line in file is missing from now. If add is true, it also adds the new
-// lines to the file.
+// Check fails the test if the golden file has a line that is missing from the current lines, which are
+// passed as now. If add is true, it also adds the new lines to the file.
 func Check(t testing.TB, file string, add bool, now []string) {
 	t.Helper()
 	b, err := os.ReadFile(file)

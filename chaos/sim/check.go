@@ -37,7 +37,7 @@ type entrySum struct{ data, prevTerm uint64 }
 
 type committedEntry struct {
 	term, data uint64
-	seen       uint64 // term of the first replica to apply it; an upper bound on the committing leader's term
+	seen       uint64 // term of the first replica that applied the entry; the committing leader's term is no higher
 }
 
 type digestAt struct {
@@ -64,9 +64,9 @@ func hashOf(parts ...[]byte) uint64 {
 	return h.Sum64()
 }
 
-// appended checks log matching: entries with the same index and term are identical and follow
-// entries of the same term, so by induction their logs match. It also checks that no replica
-// overwrites a committed entry.
+// appended checks Raft's log matching property. Entries with the same index and term must be identical, and
+// so must the terms of the entries before them; by induction, the logs match up to there. It also checks
+// that no replica overwrites a committed entry.
 func (c *checker) appended(id uint64, shard uint32, entries []*pb.Entry, l *simLog) {
 	t := c.shards[shard]
 	pending := 0
@@ -106,7 +106,7 @@ func (c *checker) pendingChanges(id uint64, shard uint32, l *simLog) {
 	}
 }
 
-// leading checks election safety and, for a new leader, leader completeness.
+// leading checks Raft's election safety property and, for a new leader, its leader completeness property.
 func (c *checker) leading(r *replica, term uint64) {
 	t := c.shards[r.shard]
 	who, known := t.leaders[term]
@@ -152,8 +152,8 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 	}
 }
 
-// applied checks that all replicas apply the same entries in the same order, each command once,
-// with the same outcomes.
+// applied checks that all replicas apply the same entries in the same order, that they apply each command
+// once, and that they get the same outcomes.
 func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
 	for i := range outcomes {
@@ -234,8 +234,8 @@ func (c *checker) processed(r *replica) {
 	}
 }
 
-// acknowledged checks that a command is durable on a majority when it is acknowledged, and is
-// ordered after everything acknowledged before it was proposed.
+// acknowledged checks that a command is durable on a majority when it is acknowledged. It also checks that
+// the command is ordered after every command that was acknowledged before this one was proposed.
 func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 	t := c.shards[r.shard]
 	if op.index != index {
@@ -267,8 +267,8 @@ func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 	c.s.stats.Acknowledged++
 }
 
-// durable reports whether n would keep the entry through a power failure. A node whose log was
-// damaged is assumed to have had it.
+// durable reports whether node n would still have the entry after a power failure. A node whose log was
+// damaged counts as having the entry.
 func (c *checker) durable(n *node, shard uint32, index, term uint64) bool {
 	if n.lost(shard) {
 		return true
@@ -296,8 +296,8 @@ func (c *checker) read(r *replica, floor, index uint64) {
 	c.s.stats.Reads++
 }
 
-// replicated returns the last index stored on a majority, regardless of term. PlantOldTermCommit
-// wrongly treats it as committed.
+// replicated returns the last index stored on a majority, regardless of term. PlantOldTermCommit wrongly
+// treats that index as committed.
 func (c *checker) replicated(r *replica) uint64 {
 	voters := r.Standing().Conf.GetVoters()
 	for i := r.log.now.last(); i > r.log.now.truncated; i-- {

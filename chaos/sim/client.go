@@ -65,7 +65,7 @@ func (s *sim) onResult(r *replica, o *op, res raftstore.Result) {
 	}
 }
 
-// read issues a linearizable read, and sometimes completes it on another replica.
+// read issues a linearizable read. Sometimes it finishes the read on a different replica.
 func (s *sim) read() {
 	shard := s.rng.IntN(s.shards)
 	r := s.pick(shard)
@@ -116,7 +116,7 @@ func (s *sim) faults() {
 	if s.event(s.rates.crash) && n.up && n.crashCountdown == 0 {
 		n.crashCountdown = 1 + s.rng.IntN(40)
 	}
-	if s.event(s.rates.crash/8) && s.chance(3) { // all at once, as when a rack loses power
+	if s.event(s.rates.crash/8) && s.chance(3) { // crash all nodes at once, as when a rack loses power
 		s.tracef("all crash")
 		for _, n := range s.nodes {
 			n.crash()

@@ -13,19 +13,19 @@ import (
 // durable records. The store detects the damage and notifies the replica, which is then "in doubt":
 // it cannot trust its own log.
 
-// pastRecords is the maximum number of a shard's records that damage can destroy.
+// pastRecords is the maximum number of a shard's log records that one corruption can destroy.
 const pastRecords = 6
 
-// termRaise is how far a replica in doubt raises its term.
+// termRaise is the amount by which a replica in doubt increases its Raft term.
 const termRaise = 1 << 20
 
 // loss is the persistent state of a replica in doubt.
 type loss struct {
 	noticed bool   // the replica has been notified
-	term    uint64 // the term recorded at that time
+	term    uint64 // the term that was recorded when the replica was notified
 }
 
-// remember saves the log as it is before a record is written, so that damage can roll back to it.
+// remember saves a copy of a shard's log before a write, so that simulated damage can revert to that copy.
 func (d *disk) remember(shard uint32) {
 	if d.past == nil {
 		return
@@ -35,7 +35,7 @@ func (d *disk) remember(shard uint32) {
 	}
 }
 
-// damage marks all logs of a stopped node as damaged and, if lose is true, rolls them back.
+// damage marks all logs of a stopped node as damaged. If lose is true, it also reverts them to older copies.
 func (d *disk) damage(lose bool, rng *rand.Rand) {
 	for _, shard := range sorted(d.durable) {
 		l := &loss{term: d.durable[shard].term / termRaise * termRaise} // the store's markers keep only this precision
@@ -64,7 +64,7 @@ func (d *disk) shorten(shard uint32, old *logImage) {
 	d.durable[shard] = old
 }
 
-// doubt persists a replica's doubt state. Term 0 clears it.
+// doubt persists that a replica is in doubt about its log. A term of 0 clears that state.
 func (d *disk) doubt(shard uint32, term uint64) error {
 	switch l := d.doubts[shard]; {
 	case term == 0:
@@ -85,7 +85,7 @@ func (n *node) loadDoubt(shard uint32, cfg *raftstore.ReplicaConfig) {
 	cfg.Doubt = func(term uint64) error { return n.disk.doubt(shard, term) }
 }
 
-// recordLogEnds records the end of each of n's logs before they lose records.
+// recordLogEnds records the last position of each of n's logs. Call it before the logs lose records.
 func (n *node) recordLogEnds() {
 	for _, shard := range sorted(n.disk.durable) {
 		if end := n.disk.durable[shard].end(); n.lostUpTo[shard].before(end) {
@@ -97,7 +97,7 @@ func (n *node) recordLogEnds() {
 // lost reports whether a replica is missing entries that it had made durable.
 func (n *node) lost(shard uint32) bool { return n.lostUpTo[shard] != (logPosition{}) }
 
-// checkCaughtUp clears the loss once the replica has caught up to its former log end.
+// checkCaughtUp stops counting the replica as missing entries once its log has reached its former end.
 func (r *replica) checkCaughtUp() {
 	if at := r.Standing(); r.n.lost(r.shard) && !(logPosition{at.AppliedTerm, at.Applied}).before(r.n.lostUpTo[r.shard]) {
 		delete(r.n.lostUpTo, r.shard)

@@ -23,7 +23,7 @@ type disk struct {
 	durable    map[uint32]*logImage
 	wal        []walOp // unsynced records, in order
 	base       int     // number of records written before wal
-	seen       []walOp // PlantTailTrusted: records dropped by a failed fsync but still readable
+	seen       []walOp // for PlantTailTrusted: records dropped by a failed fsync but still readable
 	states     map[uint32]*state
 	journals   map[uint32]*journal
 	tombstones map[uint32]tombstone // tombstones of deleted replicas
@@ -32,15 +32,15 @@ type disk struct {
 	reached    map[replicaID]logPosition
 }
 
-// tombstone is what remains of a deleted replica. If the replica is recreated, it keeps its vote and
-// abstains from elections until its log is as long as before.
+// tombstone is the state that is kept for a deleted replica. A recreated replica keeps the old vote, and
+// does not take part in elections until its log is as long as the deleted replica's was.
 type tombstone struct{ term, vote, last uint64 }
 
 // logImage is a raft log with its hard state.
 type logImage struct {
 	term, vote, commit       uint64
 	truncated, truncatedTerm uint64
-	entries                  []*pb.Entry // truncated+1 … last; immutable
+	entries                  []*pb.Entry // entries from index truncated+1 to the last; never modified
 	installing               uint64      // index of a snapshot whose installation began
 }
 
@@ -101,8 +101,8 @@ type state struct {
 	rows        map[string][]byte
 }
 
-// with returns the state's rows after applying c. duplicateKey is a key that appears in c more than once,
-// which is a state machine bug.
+// with returns the state's rows after applying c. If a key appears in c more than once, which is a state
+// machine bug, it also returns that key as duplicateKey.
 func (s *state) with(c raftstore.Changes) (rows map[string][]byte, duplicateKey string) {
 	rows = maps.Clone(s.rows)
 	seen := make(map[string]bool, len(c.Puts)+len(c.Deletes))
@@ -123,7 +123,7 @@ func (s *state) with(c raftstore.Changes) (rows map[string][]byte, duplicateKey 
 	return rows, duplicateKey
 }
 
-// journal holds a shard's audit records. Only the first durable records survive a crash.
+// journal holds a shard's audit records. The field durable counts the records that survive a crash.
 type journal struct {
 	records [][]byte
 	durable int
@@ -267,7 +267,7 @@ func (l *simLog) Append(hs *pb.HardState, entries []*pb.Entry) error {
 	return nil
 }
 
-// Sync implements raftstore.Log. It calls then immediately or in a later step.
+// Sync implements raftstore.Log. It runs the callback either immediately or in a later simulation step.
 func (l *simLog) Sync(then func()) error {
 	n := l.n
 	n.step("before sync")
@@ -346,7 +346,7 @@ func (l *simLog) truncate(index uint64) {
 	l.n.disk.append(op)
 }
 
-// reset makes the log end at a snapshot.
+// reset discards the log's entries and restarts the log at a snapshot's index and term.
 func (l *simLog) reset(index, term uint64, hs *pb.HardState) {
 	op := walOp{shard: l.shard, reset: true, cut: index, cutTerm: term, hard: true,
 		term: hs.GetTerm(), vote: hs.GetVote(), commit: max(hs.GetCommit(), index)}

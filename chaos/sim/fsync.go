@@ -1,10 +1,10 @@
 package sim
 
-// This file simulates fsync failures. The process exits, as a real store does. The unsynced data
-// never reaches the disk but stays readable in the page cache until power is lost. A log must
-// therefore rewrite its tail on opening before relying on it.
+// This file simulates fsync failures. After one, the node exits, as a real store does. The unsynced data
+// never reaches the disk but stays readable in the page cache until power is lost. When a log is opened, it
+// must therefore rewrite its tail before relying on it.
 
-// failSync fails an fsync and crashes the node, if it has unsynced records.
+// failSync simulates a failed fsync and crashes the node. It does nothing if all records are already synced.
 func (s *sim) failSync(n *node) {
 	if !n.up || len(n.disk.wal) == 0 {
 		return

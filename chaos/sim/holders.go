@@ -23,7 +23,7 @@ type offeredTask struct {
 }
 
 // checkHolders checks that an offered task has one holder, even across leader changes, and that a former
-// holder can neither finish nor offer it.
+// holder can neither finish the task nor offer it.
 func (c *checker) checkHolders(t *shardHistory, e raftstore.Entry, outcomes [][]byte) error {
 	for i, b := range e.Commands {
 		o, err := ledger.DecodeOutcome(outcomes[i])
@@ -74,8 +74,8 @@ func (t *shardHistory) recordOffer(c *ledger.HandoffOffer) {
 	t.offers[at].to = c.To
 }
 
-// handoffCommand generates an offer, or a command for a recently offered task. One in three comes from a
-// randomly chosen current or former holder.
+// handoffCommand generates a handoff offer, or a command for a recently offered task. One command in three
+// comes from a randomly chosen current or former holder.
 func (s *sim) handoffCommand(id ledger.TaskID, n int) []byte {
 	t, node := s.check.shards[uint32(s.shard)], fmt.Sprint("op", n)
 	h := &offeredTask{id: id, history: []holder{{"a", 1 + s.rng.Uint64N(4)}}}

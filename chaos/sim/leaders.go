@@ -13,12 +13,12 @@ import (
 type control struct {
 	*ledger.Control
 	ignoresLeader
-	expiresEarly bool // PlantLeaderHurried
+	expiresEarly bool // enables PlantLeaderHurried
 }
 
 const (
 	numberBytes     = 4
-	leading         = 3 // candidate agents
+	leading         = 3 // number of agents that compete for leadership
 	contestedFleets = 2
 )
 

@@ -71,7 +71,7 @@ type registerMachine struct {
 	frozen  bool
 	chain   uint64
 	count   uint64
-	differs bool // PlantApplyDiffers
+	differs bool // enables PlantApplyDiffers
 }
 
 // Restore implements raftstore.Machine.

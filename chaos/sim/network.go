@@ -124,7 +124,7 @@ func (w *network) deliverPacket(p *packet) {
 	n.do(func() {
 		r := n.replicas[p.shard]
 		r.receive(p.from, p.msg)
-		if w.s.rng.IntN(4) != 0 { // several messages may be stepped before one Process
+		if w.s.rng.IntN(4) != 0 { // sometimes let several messages arrive before the replica processes them
 			r.process()
 		}
 	})

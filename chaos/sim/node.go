@@ -31,7 +31,8 @@ type node struct {
 	lostUpTo       map[uint32]logPosition // former end of each log that lost entries, until it catches up
 }
 
-// pendingSync is a log sync in progress. then is called once the first written records are durable.
+// pendingSync is a log sync in progress. Its callback runs once the number of durable records reaches the
+// value of its written field.
 type pendingSync struct {
 	r       *replica
 	written int
@@ -85,7 +86,7 @@ type snapshot struct {
 // crashed is the panic value that simulates a crash.
 type crashed struct{ where string }
 
-// step is a point at which a node may crash.
+// step marks a point in the code at which the simulation may crash the node.
 func (n *node) step(where string) {
 	if n.crashCountdown == 0 {
 		return
@@ -235,7 +236,7 @@ func (r *replica) send(m *pb.Message) {
 	s.net.send(r.n.id, m.GetTo(), r.shard, b)
 }
 
-// receive decodes a message and steps the replica with it.
+// receive decodes a message and passes it to the replica's Raft state machine.
 func (r *replica) receive(from uint64, b []byte) {
 	m, err := raftstore.DecodeMessage(r.n.id, from, b)
 	if err == nil {
@@ -255,7 +256,7 @@ func (r *replica) receive(from uint64, b []byte) {
 	}
 }
 
-// offer delivers a snapshot. It returns false if a checkpoint or log sync is in progress.
+// offer delivers a snapshot to the replica. It returns false if a checkpoint or log sync is in progress.
 func (r *replica) offer(from uint64, g *snapshot) bool {
 	if r.frozen != nil || slices.ContainsFunc(r.n.syncs, func(p pendingSync) bool { return p.r == r }) {
 		return false
@@ -273,8 +274,8 @@ func (r *replica) offer(from uint64, g *snapshot) bool {
 	return true
 }
 
-// install replaces log, state, journal and machine, step by step, as the
-// store does.
+// install installs a snapshot. Like the store, it replaces the log, checkpoint, journal and state machine
+// in separate steps.
 func (r *replica) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	g, d := r.staged, r.n.disk
 	if g == nil || g.index != sn.GetMetadata().GetIndex() {
@@ -322,7 +323,7 @@ func (r *replica) checkpoint() {
 	r.n.sim.later(r, func() { r.collect(&c) })
 }
 
-// collect gathers the remaining changes, makes the journal durable and then replaces the state.
+// collect gathers a checkpoint's remaining changes, makes the journal durable and then stores the checkpoint.
 func (r *replica) collect(c *raftstore.Changes) {
 	s, d := r.n.sim, r.n.disk
 	if c.More != nil {

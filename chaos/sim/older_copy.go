@@ -90,9 +90,9 @@ func (d *disk) copy() *disk {
 	return &c
 }
 
-// restoreOldDisk replaces a stopped node's disk with its older copy, but only if that is detectable: every
-// other member must have recorded a later position. As with damage, only one node at a time may
-// lose durable data.
+// restoreOldDisk replaces a stopped node's disk with its older copy. It does so only if the cluster can
+// detect that, which requires every other member to have recorded a later position for the node. As with
+// log damage, only one node at a time may lose durable data.
 func (s *sim) restoreOldDisk(n *node) {
 	old := n.copied
 	if old == nil || !slices.Equal(sorted(old.durable), sorted(n.disk.durable)) {

@@ -44,8 +44,8 @@ func (s *sim) reservation(n int) []byte {
 		Task: task, Agent: fmt.Sprint("w", s.rng.IntN(3)), Reason: fmt.Sprint("op", n), Millis: 100 + s.rng.Int64N(3000)}}).Append(nil)
 }
 
-// reserved checks that an agent holds a reservation exclusively until it releases it or it expires,
-// even across failovers. Each new holder of a name must have a higher epoch than all earlier ones.
+// reserved checks that an agent holds a reservation exclusively until the reservation is released or
+// expires, even across failovers. Each new holder of a name must have a higher epoch than all earlier ones.
 func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 	t := &c.shards[w.shard].reserved
 	if t.held == nil {

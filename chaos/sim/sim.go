@@ -96,7 +96,7 @@ type sim struct {
 	now         int
 	shards      int
 	ledger      bool
-	control     bool // with ledger: simulate the control shard instead of task shards
+	control     bool // when simulating the ledger, use the control shard instead of task shards
 	nodes       []*node
 	net         *network
 	check       *checker
@@ -119,7 +119,7 @@ type sim struct {
 	stats          Stats
 }
 
-// task is deferred work for a replica. It is dropped if the node crashes first.
+// task is deferred work for a replica. The work is dropped if the node crashes before it runs.
 type task struct {
 	due int
 	r   *replica
@@ -165,8 +165,8 @@ func (s *sim) millis() int64 { return 1_790_000_000_000 + int64(s.now)*10 }
 
 func sorted[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
-// seeded serializes runs, because each one replaces crypto/rand.Reader. That is the only way to
-// seed raft's election jitter.
+// seeded serializes runs, because each run replaces crypto/rand.Reader. Replacing that reader is the only
+// way to seed raft's random election timeouts.
 var seeded sync.Mutex
 
 // Run simulates one seed. Any error is a *Failure. Run replaces crypto/rand.Reader with a seeded
@@ -199,7 +199,7 @@ func Run(cfg Config) (stats Stats, err error) {
 	return stats, nil
 }
 
-// diskStream is chosen so that the seeds in TestShortRuns have no disk faults.
+// diskStream selects the random stream for disk faults. With this value, TestShortRuns' seeds have none.
 const diskStream = 17
 
 func newSim(cfg Config) *sim {
@@ -381,12 +381,12 @@ func (s *sim) led() bool {
 	return true
 }
 
-// leaderSteps is the time allowed to elect leaders, about 20 election timeouts. Votes may split and
-// terms may differ.
+// leaderSteps is the number of steps allowed for electing leaders, about 20 election timeouts. It allows
+// for split votes and for replicas that start with different terms.
 const leaderSteps = 800
 
-// settleSteps is the time allowed to converge, about 40 election timeouts. Votes may split and a
-// snapshot may be in flight.
+// settleSteps is the number of steps allowed for converging, about 40 election timeouts. It allows for
+// split votes and for a snapshot that is still in flight.
 const (
 	settleSteps = 1500
 	settleLoad  = 150 // initial steps during which clients keep sending commands

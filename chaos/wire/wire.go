@@ -137,7 +137,7 @@ func (c Client) Tasks(ctx context.Context) ([]api.Task, error) {
 	return allPages(ctx, c, "/v1/tasks", url.Values{"limit": {strconv.Itoa(api.MaxPage)}}, func(p api.TaskPage) ([]api.Task, string) { return p.Tasks, p.NextCursor })
 }
 
-// allPages follows a list's cursors. split returns a page's items and its next cursor.
+// allPages fetches every page of a list. The function split returns a page's items and its next cursor.
 func allPages[P, T any](ctx context.Context, c Client, path string, q url.Values, split func(P) ([]T, string)) (all []T, err error) {
 	for {
 		page, err := fetch[P](ctx, c, http.MethodGet, path+"?"+q.Encode(), nil)
@@ -202,13 +202,13 @@ func (c Client) Export(ctx context.Context) ([]api.Record, error) {
 	}
 }
 
-// fetch is do for a response that is returned as it is.
+// fetch calls Client.do and returns the decoded response.
 func fetch[T any](ctx context.Context, c Client, method, path string, in any) (out T, err error) {
 	err = c.do(ctx, method, path, in, &out)
 	return out, err
 }
 
-// do sends in as JSON and decodes the response into out. Either may be nil.
+// do sends a request with the JSON body in, and decodes the response into out. Both in and out may be nil.
 func (c Client) do(ctx context.Context, method, path string, in, out any) error {
 	resp, err := c.send(ctx, method, path, in)
 	if err != nil {

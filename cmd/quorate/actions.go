@@ -35,7 +35,7 @@ type termFlags struct {
 	AttemptTimeout time.Duration `help:"Time limit for one attempt, regardless of lease renewals. Default: no limit."`
 }
 
-// terms copies the flags into s.
+// terms copies the safety flags into the task spec s.
 func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 	if s.Verify, err = hookFlag("--verify", c.Verify, ""); err != nil {
 		return err
@@ -59,13 +59,13 @@ func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 	return err
 }
 
-// withVerifier adds a person to a verify hook, which may be empty.
+// withVerifier returns the verify hook with its "person" field set. The hook passed in may be empty.
 func withVerifier(verify json.RawMessage, person string) (json.RawMessage, error) {
 	if person == "" {
 		return verify, nil
 	}
 	hook := map[string]json.RawMessage{}
-	_ = json.Unmarshal(verify, &hook) // empty, or checked by hookFlag
+	_ = json.Unmarshal(verify, &hook) // verify is empty, or hookFlag has validated it
 	if _, ok := hook["person"]; ok {
 		return nil, fmt.Errorf("--verify already names a person; remove --verify-by %s", person)
 	}
@@ -101,13 +101,13 @@ func hookFlag(name, v, onFailure string) (json.RawMessage, error) {
 	return json.Marshal(hook)
 }
 
-// callerName returns the caller's name: the given agent, else the agent running this command, else the
-// user.
+// callerName returns the name to record as the caller. It uses the agent argument if that is set, then the
+// agent that runs this command, and finally the user's name.
 func callerName(agent string) string {
 	return cmp.Or(agent, os.Getenv("QUORATE_AGENT_ID"), logins.User())
 }
 
-// byFlag names the person who makes a decision.
+// byFlag holds the --by flag, which names the person who makes a decision.
 type byFlag struct {
 	By string `env:"QUORATE_ACTOR" help:"Name to record for the decision. Default: the current agent or user. A submitter cannot approve their own task."`
 }
@@ -136,7 +136,7 @@ type taskApproveCmd struct {
 	Digest  string `help:"The request_digest that you reviewed. Default: the task's current digest."`
 }
 
-// Run approves the request identified by the digest.
+// Run approves a task. A digest identifies the exact request that is approved.
 func (c *taskApproveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Digest == "" {
 		t, err := cl.Task(ctx, c.ID, 0)
@@ -334,7 +334,7 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// waitsFor describes why an action may not run yet.
+// waitsFor returns a message that explains why an action is not allowed to run yet.
 func waitsFor(v api.ActionVerdict) string {
 	if v.State == "awaiting_approval" {
 		return fmt.Sprintf("task %s awaits approval: another person must run `quorate task approve %[1]s`", v.TaskID)
@@ -342,7 +342,7 @@ func waitsFor(v api.ActionVerdict) string {
 	return fmt.Sprintf("task %s is %s: run `quorate task why %[1]s` for details", v.TaskID, v.State)
 }
 
-// outcome records an API error in v and attaches the matching exit code to it.
+// outcome stores an API error in v and returns the error with the matching exit code attached.
 func outcome(ctx context.Context, cl *client.Client, v *api.ActionVerdict, err error) error {
 	var e *api.Error
 	if !errors.As(err, &e) {

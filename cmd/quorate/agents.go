@@ -237,7 +237,7 @@ type agentAutonomyCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run shows or sets the trust tier that a fleet requires for unapproved tasks.
+// Run shows or sets the trust tier that a fleet's agents need to run tasks without approval.
 func (c *agentAutonomyCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
 	switch {
 	case c.Remove:
@@ -270,7 +270,7 @@ func withoutDashes(args []string) []string {
 // every task.
 func checkExecutable(command []string) error {
 	if len(command) == 0 {
-		return nil // reported by later validation
+		return nil // a later check reports the missing command
 	}
 	name := command[0]
 	path, err := exec.LookPath(name)

@@ -36,7 +36,7 @@ func (c *backupCmd) Run(ctx context.Context, con console, first *client.Client) 
 	if err != nil {
 		return err
 	}
-	all := c.apiFlags // each shard is read from its leader, which can be any node
+	all := c.apiFlags // backup reads each shard from its leader, which can be any node
 	for _, n := range v.Nodes {
 		if c.bySocket() {
 			break // other nodes require a token, which the admin socket does not
@@ -214,7 +214,7 @@ func printRestored(con console, r node.Restored) {
 	say(w, "\nstart each node with `quorate start --data-dir DIRECTORY --node-id NODE%s …`; see `quorate restore --help`\n", flags)
 }
 
-// printRestoredAccess prints how the new cluster is secured, its tokens and the warnings.
+// printRestoredAccess prints the restored cluster's security settings, its tokens and any warnings.
 func printRestoredAccess(con console, r node.Restored) {
 	say(con.out, "\nauthentication: %s\n", r.Authentication)
 	for _, a := range r.Authorities {

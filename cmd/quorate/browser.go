@@ -31,9 +31,9 @@ type consoleCmd struct {
 // consolePath is the URL path of the web console on every node.
 const consolePath = "/ui/"
 
-// Run opens the web console. A browser cannot pin a CA by fingerprint and does not have the login's
-// token. When either is needed, Run proxies the console on loopback until it exits and opens a
-// single-use sign-in URL.
+// Run opens the web console. A browser cannot pin a CA by fingerprint and does not have the login's token.
+// If the cluster needs either, Run serves the console through a loopback proxy until the command exits, and
+// opens a single-use sign-in URL.
 func (c *consoleCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
 	if c.bySocket() {
 		if cl, err = c.leaveSocket(ctx, cl); err != nil {
@@ -89,11 +89,11 @@ func (c *consoleCmd) leaveSocket(ctx context.Context, cl *client.Client) (*clien
 }
 
 // signInProxy returns a handler that proxies browser requests to the cluster. The first request that
-// presents key is signed in with token.
+// carries the single-use key signs the browser in with the given API token.
 func signInProxy(cl *client.Client, token, key string) http.Handler {
 	relay := cl.Relay()
 	proxy := newReverseProxy(relay, func(p *httputil.ProxyRequest) {
-		p.Out.Header.Del("Origin") // rejectCrossOrigin already checked it, and it would not match the node's host
+		p.Out.Header.Del("Origin") // rejectCrossOrigin has checked the header, which would not match the node's host
 		p.Out.Header.Set("X-Forwarded-Proto", "http")
 	})
 	var used atomic.Bool

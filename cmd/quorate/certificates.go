@@ -77,7 +77,7 @@ func (c *agentCertificateCmd) write(ctx context.Context, con console, cl *client
 	return say(con.err, "wrote the proof to %s and the cluster's keys to %s.keys; check it with `quorate ledger verify %s`\n", c.Out, c.Out, c.Out)
 }
 
-// certificate prints a verified certificate. It fails if the certificate has expired.
+// certificate prints a certificate that passed verification. It returns an error if the certificate has expired.
 func (c *ledgerVerifyCmd) certificate(con console, x *proof.Certificate, by *proof.Signed) error {
 	until, seen := time.UnixMilli(x.EndMillis).UTC(), time.UnixMilli(by.TimeMillis).UTC()
 	if !time.Now().Before(until) {

@@ -74,9 +74,9 @@ type apiFlags struct {
 	API   []string `name:"api" help:"Comma-separated node API addresses, or unix:PATH for the admin.sock in a local node's data directory. Default: the saved login, or http://127.0.0.1:7700." env:"QUORATE_API"`
 	Login string   `placeholder:"NAME" help:"Saved login to use. Default: the most recent quorate login."`
 	Token string   `help:"Bearer token. Default: the saved login's token." env:"QUORATE_TOKEN"`
-	// Patience is measured from the first failure, so it does not limit long polls.
+	// Patience is the retry timeout. It starts at the first failure, so it does not limit long polls.
 	Patience time.Duration `default:"10s" help:"How long to retry while the cluster is unavailable; 0 retries forever."`
-	// For https:// addresses.
+	// The TLS flags apply only to https:// addresses.
 	TLSCA   string                 `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) or cluster CA fingerprint (sha256:…) for verifying https:// addresses. Default: the saved login's CA, or the system roots." env:"QUORATE_TLS_CA"`
 	TLSCert string                 `name:"tls-cert" placeholder:"FILE" help:"Client certificate (PEM)." env:"QUORATE_TLS_CERT"`
 	TLSKey  string                 `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) for --tls-cert." env:"QUORATE_TLS_KEY"`
@@ -93,7 +93,7 @@ func (f *apiFlags) ProvideClient() (*client.Client, error) { return f.client() }
 // callerFlags are apiFlags for commands that the audit log attributes to the calling agent or user.
 type callerFlags struct{ apiFlags }
 
-// ProvideClient overrides that of apiFlags.
+// ProvideClient is like apiFlags.ProvideClient, but first sets the caller's name for the audit log.
 func (f *callerFlags) ProvideClient() (*client.Client, error) {
 	f.actor = callerName("")
 	return f.client()
@@ -129,8 +129,8 @@ func (f *apiFlags) AfterApply(k *kong.Context) error {
 	return f.complete()
 }
 
-// complete fills in missing connection flags from a saved login. Unless --login is set, it uses a
-// saved token only for that login's own addresses.
+// complete fills in missing connection flags from a saved login. Unless --login is set, a saved token is
+// sent only to the addresses that were saved with it.
 func (f *apiFlags) complete() error {
 	all, err := logins.Read()
 	if err != nil {

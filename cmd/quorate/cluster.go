@@ -78,7 +78,7 @@ func (c *statusCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	return err
 }
 
-// Status polls this many times, at this interval, which is long enough for an election to finish.
+// The number of polls and the interval between them. Together they allow an election to finish.
 const (
 	electionReads = 4
 	electionPause = 500 * time.Millisecond
@@ -142,7 +142,7 @@ func printDisks(con console, nodes []api.NodeStatus) {
 	}
 }
 
-// printSteals prints work-stealing counts between nodes and for the most affected agents.
+// printSteals prints how many tasks were stolen between nodes, and the agents that were most affected.
 func printSteals(con console, s api.Steals) {
 	if len(s.Nodes) == 0 {
 		return

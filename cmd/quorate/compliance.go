@@ -191,9 +191,9 @@ type replayCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// replay evaluates the audit log against alternative rules.
+// replay re-evaluates the decisions in the audit log under different rules.
 type replay struct {
-	noun, header string // noun for the summary line, and table header
+	noun, header string // noun used in the summary line; header row of the table
 	read         func(context.Context, *client.Client, api.AuditFilter) error
 	differences  func() []node.ComplianceDifference
 }
@@ -273,7 +273,7 @@ func (c *replayCmd) rules(in io.Reader) (*replay, error) {
 	return r, nil
 }
 
-// records returns a function that streams audit records with the given verb to add.
+// records returns a function that reads the audit records with the given verb and calls add for each one.
 func records(add func(*api.Record), verb string) func(context.Context, *client.Client, api.AuditFilter) error {
 	return func(ctx context.Context, cl *client.Client, f api.AuditFilter) error {
 		f.Verb = verb
@@ -376,8 +376,8 @@ func (c *reportCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// source opens an export from a file or the cluster, and stores its checkpoint and keys in r. The
-// caller must call done.
+// source opens an audit log export from a file or from the cluster, and stores the export's checkpoint and
+// keys in r. The caller must call the returned function done.
 func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (in io.Reader, done func(), err error) {
 	if c.Export != "" {
 		signed, err := readLimited(c.Export+".checkpoint", proof.MaxCheckpointBytes)

@@ -84,8 +84,8 @@ func (hookEventCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// hookTimeout is the timeout for all of one event's cluster requests, which block the agent. Tests
-// raise it.
+// hookTimeout limits the total time of the cluster requests for one hook event, because the coding agent
+// waits for them. Tests increase it.
 var hookTimeout = 3 * time.Second
 
 // handleHookEvent handles one event from a coding agent. An error never blocks the agent.
@@ -99,7 +99,7 @@ func handleHookEvent(ctx context.Context, con console) {
 		say(con.err, "quorate hook: %v\n", err) // agents show stderr in their debug output
 	}
 	if response != "" {
-		_, _ = io.WriteString(con.out, response+"\n") // JSON for the agent, so no terminal escaping
+		_, _ = io.WriteString(con.out, response+"\n") // the agent parses this JSON, so it is not escaped for a terminal
 	}
 }
 

@@ -69,8 +69,8 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Clie
 	return say(con.out, "stored credential %s: agents call /v1/proxy/%s/… on any node instead of %s\n", v.Name, v.Name, v.Origin)
 }
 
-// complete applies the preset to a new credential and checks its required flags. An update takes
-// nothing from the preset, which would undo narrower settings.
+// complete applies the preset to a new credential and checks the required flags. When it updates an
+// existing credential it does not apply the preset, which could overwrite stricter settings.
 func (c *credentialPutCmd) complete(ctx context.Context, cl *client.Client, in *api.NewCredential) error {
 	incomplete := func() bool { return in.Origin == "" || in.Header == "" || len(in.Allow) == 0 }
 	if !c.Replace && (c.Preset != "" || incomplete()) {
@@ -129,8 +129,8 @@ func (c *credentialRemoveCmd) Run(ctx context.Context, con console, cl *client.C
 	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveCredential)
 }
 
-// presets are credential templates for model providers. They apply whenever an agent is registered,
-// because an agent needs its model before it can take a task.
+// presets are credential templates for model providers. An agent may use these credentials as long as it is
+// registered, even without a task, because it has to call its model before it can take a task.
 var presets = map[string]api.NewCredential{
 	"anthropic": {Origin: "https://api.anthropic.com", Header: "x-api-key: @-", Allow: []string{"POST /v1/messages/**", "GET /v1/models/**"}, While: api.WhileRegistered},
 	"openai": {Origin: "https://api.openai.com", Header: "Authorization: Bearer @-", While: api.WhileRegistered,
@@ -149,8 +149,8 @@ func (c *credentialPutCmd) preset(in *api.NewCredential) {
 	}
 }
 
-// checkPreset rejects an update whose preset contradicts the stored origin or header. Either choice
-// could send the secret to the wrong service.
+// checkPreset rejects an update if the preset's origin or header differs from the stored credential's.
+// Picking either of the two values could send the secret to the wrong service.
 func (c *credentialPutCmd) checkPreset(old api.Credential) error {
 	p, ok := presets[c.Preset]
 	if ok && (c.Origin == "" && p.Origin != old.Origin || c.Header == "" && !strings.EqualFold(p.Header, old.Header)) {

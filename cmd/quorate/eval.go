@@ -57,7 +57,7 @@ type evalScore struct {
 // evalReport holds all scores and, if there are exactly two, their difference.
 type evalReport struct {
 	Scores     []evalScore `json:"scores"`
-	Difference *evalScore  `json:"difference,omitempty"` // second share minus first share
+	Difference *evalScore  `json:"difference,omitempty"` // second pass rate minus the first
 	Wrong      []evalWrong `json:"wrong,omitempty"`
 }
 
@@ -109,7 +109,8 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 	return c.show(con, e.report(subjects))
 }
 
-// subject is a named capability under test. The zero value uses each case's own capability.
+// subject is a capability being evaluated, with a display name. With the zero value, each case runs with
+// the capability that the case itself specifies.
 type subject struct{ name, action, target string }
 
 func (c *evalCmd) subjects() (list []subject, err error) {
@@ -264,7 +265,7 @@ func wilson(right, of int) (low, high float64) {
 	return max(middle-margin, 0), min(middle+margin, 1)
 }
 
-// scoreDifference returns b's share minus a's, with a confidence interval. It uses method 10 of R. G.
+// scoreDifference returns b's pass rate minus a's, with a confidence interval. It uses method 10 of R. G.
 // Newcombe, "Interval estimation for the difference between independent proportions", 1998.
 func scoreDifference(a, b evalScore) evalScore {
 	d := b.Share - a.Share
@@ -317,10 +318,10 @@ type evalQueue struct {
 	idle    map[string]stall
 }
 
-// stall records since when a capability has made no progress.
+// stall records the time at which a capability's tasks last made progress.
 type stall struct {
 	since  time.Time
-	ended  int // number of its tasks finished at that time
+	ended  int // number of the capability's tasks that had finished by then
 	warned bool
 }
 
@@ -356,7 +357,7 @@ func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// stalled returns the task IDs of each capability that is due a warning or a timeout.
+// stalled returns the task IDs, by capability, that have waited long enough for a warning or a timeout.
 func (q *evalQueue) stalled() map[string][]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -374,8 +375,8 @@ func (q *evalQueue) stalled() map[string][]string {
 	return found
 }
 
-// explainStall prints why a capability's tasks are waiting, unless an agent is running one. It returns an
-// error once the stall timeout has passed.
+// explainStall prints why a capability's tasks are waiting. It prints nothing if an agent is running one of
+// them. It returns an error once the stall timeout has passed.
 func (q *evalQueue) explainStall(ctx context.Context, capability string, ids []string) error {
 	for _, id := range ids {
 		t, err := q.cl.Task(ctx, id, 0)

@@ -5,8 +5,8 @@ import "github.com/alecthomas/kong"
 // maxGroupExamples limits the examples that a command group borrows from its subcommands.
 const maxGroupExamples = 3
 
-// examplesOf returns the examples for a command's help and man page. A command group without
-// examples of its own uses the first example of each of its first subcommands.
+// examplesOf returns the examples for a command's help and man page. A command group that has no examples
+// borrows one from each of its first few subcommands.
 func examplesOf(command *kong.Node) []string {
 	if own := examples[command.Path()]; len(own) > 0 {
 		return own

@@ -137,8 +137,8 @@ func parseBytes(s string) (int64, error) {
 	return int64(f * unit), nil
 }
 
-// trimLists trims whitespace around the items of every list and map flag, so "a, b" means a and b.
-// It applies to the command line, the environment and the configuration file.
+// trimLists trims whitespace around the items of every list and map flag, so "a, b" is read as "a,b". It
+// applies to the command line, the environment and the configuration file.
 func trimLists() kong.Option {
 	plain := kong.NewRegistry().RegisterDefaults()
 	return kong.OptionFunc(func(k *kong.Kong) error {
@@ -148,7 +148,7 @@ func trimLists() kong.Option {
 	})
 }
 
-// trimmed trims list items before passing them to the next mapper.
+// trimmed is a kong.Mapper that trims list items and then passes them to the mapper that it wraps.
 type trimmed struct{ next kong.Mapper }
 
 // Decode implements kong.Mapper. Positional arguments, such as a command after --, are not trimmed.

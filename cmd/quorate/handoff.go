@@ -36,11 +36,11 @@ type heldFlags struct {
 // holderTimeout is how long to wait for a new shard leader to learn who holds a task.
 const holderTimeout = 5 * time.Second
 
-// fill sets the agent ID and epoch if they were omitted. Inside an agent's command it uses the
-// lease that the command started with, even if that lease has expired.
+// fill sets the agent ID and epoch if their flags were omitted. When called from a command that an agent
+// runs for this task, it uses the lease that the command started with, even if that lease has expired.
 func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) error {
 	if task == os.Getenv("QUORATE_TASK_ID") {
-		epoch, _ := strconv.ParseUint(os.Getenv("QUORATE_EPOCH"), 10, 64) // 0 is looked up below
+		epoch, _ := strconv.ParseUint(os.Getenv("QUORATE_EPOCH"), 10, 64) // if this yields 0, the epoch is looked up below
 		f.AgentID, f.Epoch = cmp.Or(f.AgentID, os.Getenv("QUORATE_AGENT_ID")), cmp.Or(f.Epoch, epoch)
 	}
 	if f.AgentID != "" && f.Epoch != 0 {
@@ -135,7 +135,7 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 func mergeSavedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
 	t, err := cl.Task(ctx, task, 0)
 	saved, ok := hook.SavedPack(t.Checkpoint)
-	if err != nil || !ok { // other kinds of checkpoint reach the next holder unchanged
+	if err != nil || !ok { // any other checkpoint is passed unchanged to the task's next holder
 		return err
 	}
 	p.Description, p.Workspace, p.Snapshot = cmp.Or(p.Description, saved.Description), saved.Workspace, saved.Snapshot
@@ -241,7 +241,7 @@ func showPack(con console, handoff *api.Told) {
 	}
 	p, err := handoff.Pack()
 	if err != nil {
-		return // a newer format; --json still shows it
+		return // the context is in a newer format; --json can still show it
 	}
 	say(con.out, "%s wrote:\n", handoff.WrittenBy)
 	row := func(name, value string) {
@@ -282,7 +282,7 @@ type handoffWithdrawCmd struct {
 	replyFlags `embed:""`
 }
 
-// Run withdraws an offer. Without --agent-id it acts as the offer's sender.
+// Run withdraws a handoff offer. Without --agent-id it acts as the agent that made the offer.
 func (c *handoffWithdrawCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.AgentID == "" {
 		h, err := cl.Handoff(ctx, c.ID, 0)

@@ -84,7 +84,7 @@ func (c versionCmd) Run(con console) error {
 // versionFlag prints the version. It is accepted with any command.
 type versionFlag bool
 
-// BeforeReset implements kong's hook. It runs before required flags are checked.
+// BeforeReset is a kong hook that prints the version. Kong calls it before it checks required flags.
 func (versionFlag) BeforeReset(app *kong.Kong) error {
 	say(app.Stdout, "quorate %s\n", node.Version())
 	app.Exit(exitDone)
@@ -111,7 +111,7 @@ func helpOn(parser *kong.Kong, args []string) []string {
 	return append(slices.Clone(args[1:]), "--help")
 }
 
-// Run shows a page, an error code or the list of pages.
+// Run shows a documentation page, the description of an error code, or the list of pages.
 func (c *helpCmd) Run(con console) error {
 	if len(c.Topic) == 0 {
 		say(con.out, "Use `quorate help COMMAND` for a command's flags and `quorate help CODE` for an error code.\nUse `quorate help PAGE` to read one of these documentation pages:\n\n")
@@ -154,7 +154,7 @@ type completeCmd struct {
 	Words []string `arg:"" optional:"" passthrough:"" help:"Words after quorate, ending with the one being typed."`
 }
 
-// Run exists only to satisfy kong. The run function handles completion before parsing flags.
+// Run exists only because kong requires it. Completion is handled earlier, by func run, before flags are parsed.
 func (*completeCmd) Run() error { return nil }
 
 type manualCmd struct {

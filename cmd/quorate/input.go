@@ -63,7 +63,7 @@ func readPrefix(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-// maxSecret limits the size of a secret or token. It exceeds the largest that a node accepts.
+// maxSecret limits the size of a secret or token. It is larger than any secret that a node accepts.
 const maxSecret = 16 << 10
 
 // readHidden reads standard input. On a terminal it prompts, and does not echo the input.
@@ -86,7 +86,7 @@ func readSecret(con console) (string, error) {
 	return s, err
 }
 
-// secretFlag reads the secret of an optional flag whose only valid value is "@-".
+// secretFlag reads a secret from standard input if the flag is set. The flag's only valid value is "@-".
 func secretFlag(con console, noun, flag, value string) (string, error) {
 	switch value {
 	case "":

@@ -37,7 +37,7 @@ func (rotateKeyCmd) Help() string {
 backups need the new key; earlier backups still need the old one.`
 }
 
-// rotation is the JSON output.
+// rotation is the JSON output of the key rotation command.
 type rotation struct {
 	api.KeyRotation
 	KeyFile string `json:"key_file,omitempty"`
@@ -82,8 +82,8 @@ func (c *rotateKeyCmd) begin(ctx context.Context, con console, cl *client.Client
 	if _, err = cl.KeyRotation(ctx); err != nil { // create no file if the cluster is unreachable
 		return x, "", err
 	}
-	// Without flags the command also works where the key cannot be handed over: with a
-	// read-only home directory, or with a node of an earlier release.
+	// Without --key or --out, fall back to a key that only the nodes have. That works even with a read-only
+	// home directory, or with a node of an earlier release.
 	onNodesOnly := func(cause error) (api.KeyRotation, string, error) {
 		if c.Key != "" || c.Out != "" {
 			return x, "", cause
@@ -107,7 +107,7 @@ func (c *rotateKeyCmd) begin(ctx context.Context, con console, cl *client.Client
 	return x, file, err
 }
 
-// newKey reads the operator's key, or generates one and saves it durably.
+// newKey reads the key that the operator supplied, or generates a key and saves it durably.
 func (c *rotateKeyCmd) newKey() (key []byte, file string, err error) {
 	if c.Key != "" {
 		if key, err = readPrefix(c.Key, maxKeyFile); err == nil {

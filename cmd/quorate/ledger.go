@@ -187,7 +187,7 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	return err
 }
 
-// verifyNodes asks each node to verify its audit log. It leaves only the nodes that responded in c.API.
+// verifyNodes asks each node to verify its audit log. It then reduces c.API to the nodes that responded.
 func (c *ledgerVerifyCmd) verifyNodes(ctx context.Context) (all []api.LedgerVerification, unreachable []string, err error) {
 	var answered []string
 	for _, url := range c.API {
@@ -384,7 +384,7 @@ func (c *retentionCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	})
 }
 
-// changed returns the fleet's current retention, overridden by the flags that were set.
+// changed returns the fleet's current retention settings, with the values of any given flags applied.
 func (c *retentionCmd) changed(p *api.RetentionPage) api.Retention {
 	r := api.Retention{FleetID: c.Fleet, TasksMillis: p.DefaultMillis, KeysMillis: p.DefaultMillis, By: c.By}
 	for _, name := range []string{"*", c.Fleet} {

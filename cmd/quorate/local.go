@@ -20,9 +20,9 @@ type localCmd struct {
 	MCP      bool   `name:"mcp" help:"Run an MCP server on standard input and output, using the login's token."`
 }
 
-// Run proxies the cluster's API on loopback without TLS, for programs that cannot pin a CA by
-// fingerprint. HTTP callers must send their own tokens. An MCP client on standard input uses the
-// login's token, since the login's owner started it.
+// Run proxies the cluster's API on loopback without TLS, for programs that cannot pin a CA by fingerprint.
+// HTTP callers must send their own tokens. An MCP client on standard input gets the saved login's token,
+// because that client runs as the user who owns the login.
 func (c *localCmd) Run(ctx context.Context, con console) error {
 	if c.Key {
 		if c.Token == "" {

@@ -130,8 +130,7 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) 
 	return nil
 }
 
-// try checks the login with a request that every role may make, and returns the name to save it
-// under.
+// try checks the login with a request that is allowed for every role. It returns the name for the login.
 func (c *loginCmd) try(ctx context.Context, x *logins.Login) (string, error) {
 	cl, err := x.Client(5*time.Second, nil)
 	if err != nil {

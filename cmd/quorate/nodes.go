@@ -60,7 +60,7 @@ func printMembers(con console, nodes []api.ClusterNode) {
 	}
 }
 
-// printToAdmit prints the command that admits a waiting node.
+// printToAdmit prints the command that an operator runs to admit a node that is waiting to join.
 func printToAdmit(con console, nodeID string) {
 	say(con.out, "%s is waiting to be admitted: quorate node add --node-id %s\n", nodeID, nodeID)
 }
@@ -164,7 +164,7 @@ func (c *nodeChange) change(ctx context.Context, con console, cl *client.Client,
 	return nil
 }
 
-// await requests a change and, with --wait, polls the node until done returns true.
+// await requests a change to the node. With --wait, it then polls until the function done returns true.
 func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, done func(*api.ClusterNode) bool) (api.ClusterNode, error) {
 	n, err := cl.ChangeNode(ctx, c.ID, verb)
 	if err != nil {

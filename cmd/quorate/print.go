@@ -30,7 +30,7 @@ func printJSON(w io.Writer, v any) error {
 	return say(w, "%s\n", display.JSON(b))
 }
 
-// asJSON returns err if it is non-nil, and otherwise prints v as JSON.
+// asJSON prints v as JSON. If err is not nil, it prints nothing and returns err.
 func asJSON(con console, v any, err error) error {
 	if err != nil {
 		return err
@@ -135,7 +135,8 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// forEach calls do for each name, and prints the format done with the name after each success.
+// forEach calls the function do for each name. After each success it prints the name, using done as the
+// format string.
 func forEach(ctx context.Context, con console, names []string, done string, do func(context.Context, string) error) error {
 	for _, name := range names {
 		if err := do(ctx, name); err != nil {

@@ -19,8 +19,8 @@ func (f *apiFlags) bySocket() bool { return strings.HasPrefix(f.API[0], "unix:")
 // nodeListInterval is how often a proxy refreshes its node list.
 const nodeListInterval = 30 * time.Second
 
-// refreshNodes keeps cl's node list current until stop is called. Relayed requests do not refresh
-// the list, so a proxy would otherwise lose a cluster whose nodes are replaced.
+// refreshNodes keeps cl's node list current until stop is called. Proxied requests do not refresh the list,
+// so without this a proxy could not reach the cluster after all its nodes were replaced.
 func refreshNodes(ctx context.Context, cl *client.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -30,7 +30,7 @@ func refreshNodes(ctx context.Context, cl *client.Client) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-tick:
-				_, _ = cl.Tasks(api.WithStale(ctx), api.TaskFilter{Limit: 1}) // the next tick retries
+				_, _ = cl.Tasks(api.WithStale(ctx), api.TaskFilter{Limit: 1}) // on failure, the next tick tries again
 			}
 		}
 	})

@@ -77,7 +77,7 @@ func (w *resourceFlags) request(ctx context.Context) (r api.NewReservation, err 
 	return r, nil
 }
 
-// Run acquires a reservation. If --wait expires first, it leaves the queue and fails.
+// Run acquires a reservation. If --wait expires first, Run removes the request from the queue and fails.
 func (c *reservationHoldCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	r, err := c.request(ctx)
 	if err != nil {
@@ -227,7 +227,7 @@ type reservationRuleCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run prints or sets a fleet's rule.
+// Run prints or sets a fleet's reservation rule.
 func (c *reservationRuleCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Remove {
 		if err := cl.RemoveReservationRule(ctx, c.Fleet); err != nil {

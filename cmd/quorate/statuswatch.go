@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	pollRetryTime    = 3 * time.Second        // retry time per poll before the cluster is shown as unreachable
+	pollRetryTime    = 3 * time.Second        // how long a poll retries before the cluster is shown as unreachable
 	minWatchInterval = 200 * time.Millisecond // minimum polling interval
 	redrawInterval   = time.Second            // redraw interval, which keeps the clock ticking
 	plainColumns     = 80                     // size used when the output is not a terminal
 	plainRows        = 200
 )
 
-// watch polls the cluster until ctx is done. It redraws a terminal in place, and prints each change
-// to any other output. The client fails over if a node goes down.
+// watch polls the cluster until ctx is done. On a terminal it redraws the status in place; on any other
+// output it prints the status whenever it changes. The client fails over if a node goes down.
 func (c *statusCmd) watch(ctx context.Context, con console) error {
 	if c.Every < minWatchInterval {
 		return usageError{fmt.Errorf("--every %v: want at least %v", c.Every, minWatchInterval)}
@@ -100,7 +100,7 @@ func (c *statusCmd) firstSnapshot(ctx context.Context, cl *client.Client) (*stat
 type statusSnapshot struct {
 	api.Cluster
 	at  time.Time
-	err error // error of the latest poll since the snapshot
+	err error // set if the latest attempt to refresh the snapshot failed
 }
 
 func pollStatus(ctx context.Context, cl *client.Client) statusSnapshot {
@@ -110,7 +110,7 @@ func pollStatus(ctx context.Context, cl *client.Client) statusSnapshot {
 	return statusSnapshot{v, time.Now(), err}
 }
 
-// update replaces g with next. If next failed, it keeps the old snapshot and records the error.
+// update replaces g with a newer snapshot. If that poll failed, g keeps its data and records the error.
 func (g *statusSnapshot) update(next *statusSnapshot) {
 	if next.err != nil {
 		g.err = next.err
@@ -193,8 +193,8 @@ func (s *screen) close(g *statusSnapshot) {
 	_, _ = io.WriteString(s.out, "\x1b[?25h\x1b[?1049l"+strings.Join(g.lines(s.out, columns, rows, time.Now()), "\n")+"\n")
 }
 
-// lines renders the status, clipped to the given columns and rows. The writer to is used only to
-// decide whether to use color. If now is zero, values that change on their own are omitted, so that
+// lines renders the status, clipped to the given columns and rows. It writes nothing: the writer only
+// decides whether to use color. If now is the zero time, values that change with time are omitted, so that
 // two renderings can be compared.
 func (g *statusSnapshot) lines(to io.Writer, columns, rows int, now time.Time) []string {
 	var out []string
@@ -351,7 +351,8 @@ func plural(n int, one, more string) string {
 	return strconv.Itoa(n) + " " + more
 }
 
-// spread aligns left and right to the edges of a line. It drops right if both do not fit.
+// spread returns a line with one string at its left edge and one at its right. If they do not both fit, it
+// omits the right one.
 func spread(left, right string, columns int) string {
 	gap := columns - width(left) - width(right)
 	if gap < 2 {

@@ -29,8 +29,8 @@ func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.next.RoundTrip(r)
 }
 
-// releaseCutoff adds a cutoff header to release_files tool calls, so that a delayed call cannot
-// release a reservation made after it.
+// releaseCutoff adds a cutoff header to release_files tool calls. The header keeps a delayed call from
+// releasing a reservation that was made after the call was sent.
 type releaseCutoff struct {
 	next http.RoundTripper
 	cl   *client.Client
@@ -47,7 +47,7 @@ func (c releaseCutoff) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	if bytes.Contains(body, []byte(`"release_files"`)) { // other tools ignore the header
-		// If no node provides a cutoff, the call itself reports the failure.
+		// If no node returns a cutoff, send the call anyway; it will report the failure.
 		if cutoff, _ := c.cl.Cutoff(r.Context(), api.CutoffScope{}); cutoff != "" {
 			r.Header.Set(api.CutoffHeader, cutoff)
 		}
@@ -89,7 +89,7 @@ func relayMCP(ctx context.Context, con console, cl *client.Client, token string)
 			}
 		}
 	}
-	// A lost request fails only that call. After a permanent failure, there.Read ends the session.
+	// A lost request fails only that call. After a permanent failure, reading from the cluster ends the session.
 	go pass(here, func(ctx context.Context, m jsonrpc.Message) error {
 		err := there.Write(ctx, m)
 		if call, ok := m.(*jsonrpc.Request); ok && err != nil && call.IsCall() {

@@ -43,9 +43,9 @@ func (c *submitCmd) fileDefaults(in io.Reader) ([]byte, error) {
 	return json.Marshal(spec)
 }
 
-// file submits the tasks in a file or stream. A regular file is validated first, so a syntax error
-// submits nothing. A stream may be endless, so tasks before an error may already be submitted. A
-// task that the cluster rejects does not stop the others.
+// file submits the tasks in a file or stream. A regular file is validated first, so nothing is submitted if
+// it has a syntax error. A stream is submitted as it is read, so the tasks before an error may already be
+// submitted. If the cluster rejects a task, the others are still submitted.
 func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) error {
 	defaults, err := c.fileDefaults(con.in)
 	if err != nil {
@@ -95,7 +95,7 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 	return nil
 }
 
-// checkTasks validates a regular file and then restores its offset. It does nothing for a pipe.
+// checkTasks validates the tasks in a regular file and then seeks back to where it began. It skips pipes.
 func checkTasks(f *os.File, defaults []byte, b *batcher) error {
 	at, err := f.Seek(0, io.SeekCurrent)
 	if fi, statErr := f.Stat(); err != nil || statErr != nil || !fi.Mode().IsRegular() {
@@ -138,8 +138,8 @@ type readTask struct {
 	err  error
 }
 
-// submitAll submits the tasks from r. On a syntax error it flushes the buffered tasks only if
-// earlier ones were already submitted.
+// submitAll submits the tasks from r. After a syntax error, it submits the tasks that are still buffered
+// only if it has already submitted earlier ones.
 func (b *batcher) submitAll(ctx context.Context, r *taskFile) error {
 	tasks, done := make(chan readTask, fileChunk), make(chan struct{})
 	defer close(done)
@@ -249,8 +249,8 @@ func (b *batcher) flush(ctx context.Context) error {
 	return nil
 }
 
-// undecided returns an error if every task in a batch failed with a retryable error. Later batches
-// would fail the same way.
+// undecided returns an error if every task in a batch failed with a retryable error. The caller should then
+// stop, because later batches would fail the same way.
 func undecided(vs []api.SubmitVerdict) error {
 	var why error
 	for _, v := range vs {

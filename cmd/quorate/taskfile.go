@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// maxTaskBytes limits the text of one task. It allows for a 4 MiB input, a 4 MiB context and as
-// much whitespace again.
+// maxTaskBytes limits the JSON text of one task. It allows for a 4 MiB input, a 4 MiB context and 8 MiB of
+// whitespace.
 const maxTaskBytes = 16 << 20
 
 // taskFile reads tasks from JSON Lines, concatenated JSON objects or JSON arrays. It holds one task
@@ -42,7 +42,7 @@ func (f *taskFile) next() (s api.TaskSpec, line int, err error) {
 	return s, line, err
 }
 
-// decode is like next, but decodes into any type.
+// decode is like the next method, but decodes into a value of any type.
 func (f *taskFile) decode(v any) (line int, err error) {
 	for {
 		if err := f.skip(); err != nil {

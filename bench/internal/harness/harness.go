@@ -24,8 +24,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Retry calls try every 20 ms until it succeeds. After timeout, or once ctx is done, it returns the
-// last error.
+// Retry calls the function try every 20 ms until it succeeds. After timeout, or once ctx is done, Retry
+// returns the last error.
 func Retry(ctx context.Context, timeout time.Duration, try func() error) error {
 	for deadline := time.Now().Add(timeout); ; {
 		if err := try(); err == nil || time.Now().After(deadline) || !Sleep(ctx, 20*time.Millisecond) {
@@ -34,8 +34,8 @@ func Retry(ctx context.Context, timeout time.Duration, try func() error) error {
 	}
 }
 
-// ForEach calls do for each i from 0 to n-1, with at most limit calls at a time. The first error
-// cancels the other calls. It returns that error, or the reason why ctx is done.
+// ForEach calls the function do for each i from 0 to n-1, running up to limit calls at a time. The first
+// error cancels the other calls. ForEach returns that error, or the reason why ctx is done.
 func ForEach(ctx context.Context, limit, n int, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -65,7 +65,7 @@ func WriteLines[T any](out io.Writer, values ...T) error {
 	return nil
 }
 
-// ReadLines reads a file with one JSON value per line. check validates each value.
+// ReadLines reads a file with one JSON value per line, and validates each value with the function check.
 func ReadLines[T any](path string, check func(T) error) (values []T, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {

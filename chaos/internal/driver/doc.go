@@ -1,3 +1,3 @@
-// Package driver holds what the chaos run and the two demos have in common: progress output,
-// polling, killing a leader and comparing the nodes' ledgers.
+// Package driver holds the code that the chaos run shares with the two demos: progress output, polling,
+// killing a leader and comparing the nodes' ledgers.
 package driver

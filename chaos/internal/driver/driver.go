@@ -16,10 +16,10 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Timeout bounds each wait for a healthy cluster. It allows for a heavily loaded machine.
+// Timeout limits each wait for the cluster to become healthy. It is long enough for a heavily loaded machine.
 const Timeout = 2 * time.Minute
 
-// failoverPoll is short because the demos report the failover time.
+// failoverPoll is the polling interval during a failover. It is short because the demos report the time taken.
 const failoverPoll = 10 * time.Millisecond
 
 // Progress prints lines that start with the elapsed time. It is safe for concurrent use.
@@ -44,7 +44,8 @@ func (p *Progress) Printf(format string, args ...any) {
 	fmt.Fprintf(p.out, "%6.1fs  %s\n", time.Since(p.Began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// Until polls done until it returns true without an error. what names the event in the timeout error.
+// Until calls the function done repeatedly until it returns true without an error. The argument what
+// describes the awaited event in the timeout error.
 func Until(ctx context.Context, what string, done func(context.Context) (bool, error)) error {
 	return workload.Await(ctx, Timeout, func(ctx context.Context) error {
 		if ok, err := done(ctx); !ok || err != nil {
@@ -64,12 +65,12 @@ func Leader(ctx context.Context, c *proc.Cluster, shard uint32) (n *proc.Node, e
 	return n, err
 }
 
-// Failover describes the death of a leader.
+// Failover describes a killed leader and how long its shards took to recover.
 type Failover struct {
 	Node   *proc.Node
-	Shards []uint32 // that the node led, in ascending order
+	Shards []uint32 // shards that the node led, in ascending order
 	At     time.Time
-	Took   time.Duration // until all those shards had a new leader
+	Took   time.Duration // time until all those shards had a new leader
 }
 
 // KillLeader sends SIGKILL to the leader of a shard and waits for the failover.
@@ -99,8 +100,8 @@ func KillLeader(ctx context.Context, c *proc.Cluster, shard uint32) (f Failover,
 // Ledgers holds the result of verifying each node's ledger.
 type Ledgers []api.LedgerVerification
 
-// VerifyLedgers verifies every node's ledger until all heads match. If they still differ after
-// timeout, it returns the differing results, so that the caller can report them.
+// VerifyLedgers verifies every node's ledger, repeating until all ledger heads match. If they still differ
+// after timeout, it returns the differing results so that the caller can report them.
 func VerifyLedgers(ctx context.Context, nodes []wire.Client, timeout time.Duration) (found Ledgers, err error) {
 	err = workload.Await(ctx, timeout, func(ctx context.Context) (err error) {
 		now := make(Ledgers, len(nodes))

@@ -10,8 +10,7 @@ import (
 	"sync/atomic"
 )
 
-// Duplicator forwards each request to the next of its URLs, and can deliver
-// requests a second time.
+// Duplicator forwards requests to its URLs in rotation, and can deliver requests a second time.
 type Duplicator struct {
 	Client *http.Client
 	URLs   []string
@@ -27,8 +26,8 @@ type request struct {
 	body        []byte
 }
 
-// Record copies the writes that arrive while send runs. replay delivers them
-// again and returns how many got a response.
+// Record calls send and saves copies of the write requests that arrive meanwhile. The returned function
+// delivers the copies again and returns how many got a response.
 func (d *Duplicator) Record(send func()) (replay func(context.Context) int) {
 	var copies []request
 	d.recordTo(&copies)

@@ -13,7 +13,7 @@ const Any = "*"
 
 const bufferBytes = 64 << 10 // holds the largest datagram
 
-// Network is a set of proxies that share their cuts.
+// Network is a set of proxies. A cut between two hosts applies to all the proxies.
 type Network struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -22,8 +22,8 @@ type Network struct {
 
 	mu      sync.Mutex // guards the fields below
 	cuts    map[*cut]struct{}
-	dialed  map[string]string // host by local address, until the proxy accepts
-	senders map[string]string // host by UDP address
+	dialed  map[string]string // host name by local address, until the proxy accepts the connection
+	senders map[string]string // host name by UDP source address
 }
 
 type cut struct {
@@ -31,8 +31,8 @@ type cut struct {
 	healed   chan struct{}
 }
 
-// New returns an empty network. pids returns the host name of each child
-// process; it identifies the connections that [Network.Dial] did not make.
+// New returns an empty network. The function pids maps child process IDs to host names. The network uses it
+// to find the source of connections that were not made by [Network.Dial].
 func New(pids func() map[int]string) *Network {
 	n := &Network{pids: pids, cuts: map[*cut]struct{}{}, dialed: map[string]string{}, senders: map[string]string{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -45,7 +45,7 @@ func (n *Network) Close() {
 	n.wg.Wait()
 }
 
-// Cut silences one direction until heal is called. Cuts may overlap.
+// Cut blocks traffic in one direction until heal is called. Cuts may overlap.
 func (n *Network) Cut(from, to string) (heal func()) {
 	c := &cut{from, to, make(chan struct{})}
 	n.mu.Lock()
@@ -59,7 +59,7 @@ func (n *Network) Cut(from, to string) (heal func()) {
 	})
 }
 
-// blocking returns a cut that covers the direction, or nil.
+// blocking returns a cut that blocks traffic in the given direction, or nil if there is none.
 func (n *Network) blocking(from, to string) *cut {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -81,10 +81,10 @@ func (n *Network) awaitOpen(from, to string) {
 	}
 }
 
-// Dial connects to a proxy as the named host.
+// Dial connects to a proxy. The network treats the connection as coming from the named host.
 func (n *Network) Dial(ctx context.Context, from, addr string) (net.Conn, error) {
-	// The lock keeps the proxy from looking the connection up before it is
-	// registered. A loopback connect does not wait for the accept.
+	// Hold the lock so that the proxy cannot look up the connection before it is registered. This cannot
+	// deadlock, because a loopback connect does not wait for the accept.
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -107,7 +107,7 @@ func (n *Network) source(c net.Conn) string {
 	return socketOwner(c, n.pids())
 }
 
-// Proxy forwards TCP and UDP from the address front to a host's address back.
+// Proxy listens on the address front and forwards TCP and UDP to back, which is the host's real address.
 func (n *Network) Proxy(host, front, back string) error {
 	to, err := netip.ParseAddrPort(back)
 	if err != nil {
@@ -143,7 +143,7 @@ func (n *Network) Proxy(host, front, back string) error {
 	return nil
 }
 
-// forwardPackets needs no return path: gossip replies to advertised addresses.
+// forwardPackets forwards datagrams in one direction only, because gossip sends replies to advertised addresses.
 func (n *Network) forwardPackets(c net.PacketConn, host string, back net.Addr) {
 	buf := make([]byte, bufferBytes)
 	for {
@@ -179,14 +179,14 @@ func (n *Network) forward(in net.Conn, host, back string) {
 	wg.Wait()
 }
 
-// pump copies one direction, and closes dst when the end of src gets through.
+// pump copies data from src to dst. When src ends, it closes dst as soon as no cut blocks the direction.
 func (n *Network) pump(dst, src net.Conn, from, to string) {
 	defer dst.Close()
 	buf := make([]byte, bufferBytes)
 	for {
 		size, err := src.Read(buf)
 		n.awaitOpen(from, to)
-		_, _ = dst.Write(buf[:size]) // the opposite pump reports a closed dst
+		_, _ = dst.Write(buf[:size]) // if dst is closed, the pump in the other direction notices
 		if err != nil {
 			return
 		}

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// socketOwner returns the name of the process, among pids, that holds the other
-// end of a loopback connection. Peers speak TLS from ephemeral ports, so only
-// the kernel can tell. Without Linux's /proc it returns "".
+// socketOwner returns the name of the process in pids that holds the other end of a loopback connection.
+// Nodes connect over TLS from ephemeral ports, so only the kernel knows which process that is. On a system
+// without Linux's /proc, it returns "".
 func socketOwner(c net.Conn, pids map[int]string) string {
 	inode := peerInode(c)
 	if inode == "" {
-		inode = peerInode(c) // a table that changes while it is read can skip a row
+		inode = peerInode(c) // read again: a row can be missed if the table changes during a read
 	}
 	for pid, name := range pids {
 		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid

@@ -57,7 +57,7 @@ type Violation struct {
 	Detail string `json:"detail"`
 }
 
-// Check returns all violations. Each required kind must have been counted.
+// Check returns all violations. It is also a violation if a kind of work in required was never counted.
 func (l *Log) Check(required []string) []Violation {
 	found := slices.Clone(l.Reported)
 	for _, key := range slices.Sorted(maps.Keys(l.Tasks)) {
@@ -96,7 +96,7 @@ func (t *Task) checkEffect(bad reporter) {
 	}
 }
 
-// checkOutcome relies on every valid result containing the task's key.
+// checkOutcome checks a task's final state and result. It expects a valid result to contain the task's key.
 func (t *Task) checkOutcome(key string, bad reporter) {
 	completed := t.State == "completed"
 	switch {
@@ -120,7 +120,7 @@ func (t *Task) checkOutcome(key string, bad reporter) {
 func (t *Task) checkStarts(bad reporter) {
 	for i, first := range t.Starts {
 		for _, next := range t.Starts[i+1:] {
-			// A lower epoch is an older lease that the network delivered late.
+			// A start with a lower epoch is not a restart: it is an older lease that the network delivered late.
 			if !first.Reserved.IsZero() && next.Epoch >= first.Epoch && !next.At.Before(first.Reserved) && next.At.Before(t.LeasedUntil) {
 				bad(RuleRestarted, "was started again by %s %v after %s started it, with at least %v of the lease left",
 					next.Agent, next.At.Sub(first.At).Round(time.Millisecond), first.Agent, t.LeasedUntil.Sub(next.At).Round(time.Second))

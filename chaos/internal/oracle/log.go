@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// Task is what the submitter, the workers and the target observed of one task.
+// Task holds the observations that the submitter, the workers and the mock target made about one task.
 type Task struct {
 	ID     string `json:"task_id"`
-	Effect bool   `json:"effect,omitempty"` // exactly_once, and needs approval
+	Effect bool   `json:"effect,omitempty"` // the task is exactly_once and needs approval
 	Gated  bool   `json:"gated,omitempty"`
-	// MayFail marks a task that is rejected or has a bad input.
+	// MayFail is true if the task is expected to fail, because it is rejected or has a bad input.
 	MayFail bool `json:"may_fail,omitempty"`
-	// LeasedUntil is the earliest time at which its first lease can expire.
+	// LeasedUntil is the earliest time at which the task's first lease can expire.
 	LeasedUntil time.Time `json:"leased_until"`
-	// Approved is when its approval was first sent.
+	// Approved is when the task's approval was first sent.
 	Approved time.Time `json:"approved,omitzero"`
 	Starts   []Start   `json:"starts,omitempty"`
 	// Acts are the times at which the target performed the effect.
 	Acts []time.Time `json:"acts,omitempty"`
-	// Verified is set once a verifier has asked the target about it.
+	// Verified is true once a verifier has asked the target whether the effect happened.
 	Verified bool `json:"verified,omitempty"`
-	// Restored is when the cluster went back to a backup in which it was open.
+	// Restored is when the cluster was restored from a backup in which the task was unfinished.
 	Restored time.Time `json:"restored,omitzero"`
-	// State is its final state; empty if it never finished.
+	// State is the task's final state, or empty if the task never finished.
 	State  string `json:"state,omitempty"`
 	Result string `json:"result,omitempty"`
-	// Why is the cluster's explanation if it did not complete.
+	// Why is the cluster's explanation of why the task did not complete.
 	Why string `json:"why,omitempty"`
 }
 
@@ -36,8 +36,8 @@ type Start struct {
 	Agent string    `json:"agent_id"`
 	Epoch uint64    `json:"epoch"`
 	At    time.Time `json:"at"`
-	// Reserved is when the attempt was granted a reservation. From then on its
-	// lease must survive the loss of a leader.
+	// Reserved is when the attempt was granted a reservation. From then on, the task's lease must survive
+	// the loss of a leader.
 	Reserved time.Time `json:"reserved,omitzero"`
 }
 
@@ -89,7 +89,7 @@ func (l *Log) Task(key string, f func(*Task)) {
 	})
 }
 
-// Held records a hold that ends now, or at h.Until if that is earlier.
+// Held records the interval h. The interval ends now, or at h.Until if that is earlier.
 func (l *Log) Held(h Hold) {
 	if now := time.Now(); now.Before(h.Until) {
 		h.Until = now

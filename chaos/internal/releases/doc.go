@@ -1,3 +1,3 @@
-// Package releases lists the released commits and gives tests their source and
-// binaries from the repository's history.
+// Package releases lists the released commits. For tests, it extracts their source from the git history and
+// builds their binaries.
 package releases

@@ -39,8 +39,8 @@ func (r Release) git(t testing.TB, args ...string) string {
 	return run(t, run(t, ".", "git", "rev-parse", "--show-toplevel"), "git", args...)
 }
 
-// Lines returns the release's lines of a golden list. A release's own commit may
-// lack some, so it also reads the commit that added the release's data fixture.
+// Lines returns the lines that a golden list had in this release. Some lines may have been recorded after
+// the release commit, so it also reads the commit that added the release's data fixture.
 func (r Release) Lines(t testing.TB, list string) (lines []string) {
 	t.Helper()
 	recorded := r.git(t, "log", "--diff-filter=A", "--format=%H", "--", "node/testdata/released/"+r.Commit+".tar.zst")

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/chaos/internal/oracle"
 )
 
-// The mock remote agent follows A2A 1.0, which does not require it to
-// deduplicate messages or to create a task for each one.
+// The mock remote agent follows A2A 1.0. That protocol does not require an agent to deduplicate messages or
+// to create a task for each message.
 
 type object = map[string]any
 
@@ -52,7 +52,7 @@ func (w *Workload) serveA2A(rw http.ResponseWriter, r *http.Request) {
 	switch key, known := w.remoteTasks.Load(p.ID + p.ContextID); {
 	case req.Method == "SendMessage" && len(p.Message.Parts) > 0:
 		out["result"] = w.receiveMessage(r.Context(), p.Message.ContextID, p.Message.Parts[0].Data.Key)
-	case req.Method == "ListTasks" && known: // without artifacts, as specified
+	case req.Method == "ListTasks" && known: // the A2A spec omits artifacts from lists
 		out["result"] = object{"tasks": []object{remoteTask(p.ContextID, "COMPLETED")}}
 	case req.Method == "ListTasks":
 		out["result"] = object{"tasks": []object{}}
@@ -80,7 +80,7 @@ func (w *Workload) receiveMessage(ctx context.Context, id, key string) object {
 		return object{"message": dataMessage(r.result)}
 	}
 	t := remoteTask(id, "WORKING")
-	// Stop after the first node crash, so that the run can check the other rules.
+	// Once a node has crashed, stop sending data parts, so that the run can check the other rules.
 	if modeOf(key) == modeDataPart && !w.crashed() {
 		t["status"].(object)["message"] = dataMessage(json.RawMessage(`{"tool":"lookup"}`))
 	}

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// script is the command of the `agent run` workers. It calls the target through
-// named pipes, so it needs no HTTP client and works with any release's wrapper.
+// script is the shell script that the `agent run` workers execute. It calls the mock target through named
+// pipes, so it needs no HTTP client and works with `agent run` from any release.
 const script = `set -e
 mkfifo "$0.$$"
 exec 3<>"$0.$$"
@@ -35,7 +35,7 @@ func (w *Workload) startCommands() error {
 	}
 	w.workers.run(func(ctx context.Context) {
 		defer calls.Close()
-		// Closing a named pipe does not interrupt a read on every system.
+		// Unblock the reader by writing a line: on some systems, closing a named pipe does not interrupt a read.
 		defer context.AfterFunc(ctx, func() { fmt.Fprintln(calls) })()
 		for lines := bufio.NewScanner(calls); lines.Scan() && ctx.Err() == nil; {
 			var pid int
@@ -55,7 +55,7 @@ func (w *Workload) startCommands() error {
 	return nil
 }
 
-// serveCommand performs an attempt for as long as its command is alive.
+// serveCommand performs an attempt on behalf of a worker's script, and stops if the script's process exits.
 func (w *Workload) serveCommand(ctx context.Context, pipe string, pid int, a attempt) {
 	defer os.Remove(pipe)
 	reply, err := os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)

@@ -15,13 +15,13 @@ const (
 	contestName  = "contested"
 	contestLease = 20 * time.Second
 	contestWait  = 2 * time.Second
-	// proxyTimeout is shorter than a partition, so that clients retry at another
-	// node while their first request is still on its way.
+	// proxyTimeout is shorter than a partition lasts, so that clients retry at another node while their
+	// first request is still in flight.
 	proxyTimeout = 3 * time.Second
 )
 
-// contest makes two agents compete for a reservation or for a fleet's leadership,
-// through a proxy that delivers their releases twice.
+// contest makes two agents compete for a reservation or for a fleet's leadership. Their requests go through
+// a proxy that delivers release requests twice.
 type contest struct {
 	*Workload
 	leader       bool
@@ -61,8 +61,8 @@ func (w *Workload) startContests(ctx context.Context) error {
 	return nil
 }
 
-// round makes the owner acquire, release and acquire again. Then the release
-// arrives a second time, and the rival tries. It returns whether it got that far.
+// round makes the owner acquire, release and acquire again. It then replays the release request and lets
+// the rival try to acquire. It reports whether the round finished and the replayed request was delivered.
 func (c *contest) round(ctx context.Context) bool {
 	c.owner, c.rival = c.rival, c.owner
 	defer c.release(ctx, c.owner)
@@ -86,7 +86,7 @@ func (c *contest) round(ctx context.Context) bool {
 }
 
 func (c *contest) acquire(ctx context.Context, agent string) (h oracle.Hold, ok bool) {
-	// Half of the lease allows for the error of the cluster's clock.
+	// Count on only half of the lease, to allow for error in the cluster's clock.
 	h = oracle.Hold{Name: contestName, Leader: c.leader, Agent: agent, Until: time.Now().Add(contestLease / 2)}
 	if c.leader {
 		got, err := c.client.StandForLeader(ctx, api.Candidacy{FleetID: contestName, AgentID: agent, LeaseSeconds: contestLease.Seconds()}, contestWait)

@@ -61,20 +61,20 @@ func (w *Workload) runMCP(ctx context.Context) {
 		if err != nil {
 			finish = map[string]any{"lease": claim.Lease, "outcome": "failed", "error": err.Error()}
 		}
-		_ = m.call(ctx, "finish_task", finish, new(any)) // refused if the lease is over
+		_ = m.call(ctx, "finish_task", finish, new(any)) // the cluster rejects this if the lease has ended
 	}
 }
 
-// returnLostClaims ends attempts whose claim_task response was lost. Their
-// leases last 15 minutes, longer than a run can wait.
+// returnLostClaims ends the attempts whose claim_task response was lost. Otherwise their leases would last
+// 15 minutes, which is longer than a run can wait.
 func (w *Workload) returnLostClaims(ctx context.Context, m *mcpAgent) {
-	page, _ := w.agent.Tasks(ctx, api.TaskFilter{AgentID: poolMCP, States: []string{"running"}}) // repeated while idle
+	page, _ := w.agent.Tasks(ctx, api.TaskFilter{AgentID: poolMCP, States: []string{"running"}}) // on failure, the next idle poll tries again
 	for _, t := range page.Tasks {
 		_ = m.call(ctx, "finish_task", map[string]any{"lease": fmt.Sprintf("%s.%d.%s", t.TaskID, t.Epoch, poolMCP), "outcome": "unknown"}, new(any))
 	}
 }
 
-// call retries a tool until it succeeds or is refused permanently.
+// call retries a tool call until it succeeds or fails with a permanent error.
 func (m *mcpAgent) call(ctx context.Context, tool string, args map[string]any, out any) error {
 	for {
 		r, err := m.callOnce(ctx, tool, args)
@@ -109,7 +109,7 @@ func (m *mcpAgent) callOnce(ctx context.Context, tool string, args map[string]an
 
 func (m *mcpAgent) disconnect() {
 	if m.session != nil {
-		_ = m.session.Close() // its node may be gone
+		_ = m.session.Close() // the session's node may be down
 		m.session = nil
 	}
 }

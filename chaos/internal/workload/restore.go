@@ -14,9 +14,9 @@ import (
 
 const restoredTasks = 12
 
-// AcrossRestore approves effects, calls backup, lets the effects happen and calls
-// restore. The restored cluster then finishes them again, along with new ones,
-// while a webhook records event IDs. Call it after Stop.
+// AcrossRestore approves some exactly_once tasks, calls backup, lets the tasks run and then calls restore.
+// The restored cluster must finish those tasks again, along with new ones, while a webhook records event
+// IDs. Call AcrossRestore after Stop.
 func (w *Workload) AcrossRestore(ctx context.Context, backup, restore func(context.Context) error) error {
 	if _, err := w.admin.PutWebhook(ctx, api.NewWebhook{Name: "chaos", URL: w.targetURL + "/events", Target: poolRestore}); err != nil {
 		return fmt.Errorf("add webhook: %w", err)
@@ -47,7 +47,7 @@ func (w *Workload) submitEffects(ctx context.Context) (tasks []task) {
 	return tasks
 }
 
-// completeEffects runs workers until the tasks finish and their events arrive.
+// completeEffects runs workers until the tasks have finished and their webhook events have arrived.
 func (w *Workload) completeEffects(ctx context.Context, tasks []task) error {
 	workers := newGroup(ctx)
 	defer workers.stop()
@@ -81,7 +81,7 @@ func (w *Workload) serveEvent(rw http.ResponseWriter, r *http.Request) {
 	w.log.Count(countEvent)
 }
 
-// ProbeAuthentication reports a node that lists tokens for a caller who has none.
+// ProbeAuthentication reports a violation if a node lets an unauthenticated caller list tokens.
 func (w *Workload) ProbeAuthentication(ctx context.Context, node, addr string) error {
 	c := w.httpClient(w.cfg.Drain)
 	defer c.CloseIdleConnections()

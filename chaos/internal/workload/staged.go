@@ -13,17 +13,17 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// With random timing, a fault rarely hits a running task. These functions start
-// the tasks before the fault.
+// A randomly timed fault rarely hits a running task, so the functions in this file start tasks first and
+// then let the fault happen.
 
 const (
-	// silence is long enough for both ends to give up on a framed connection.
+	// silence is how long a link stays cut. It is long enough for both ends of a framed connection to time out.
 	silence   = 17 * time.Second
 	stageWait = 15 * time.Second
 )
 
-// Silence starts tasks on some workers and then calls unplug to cut their links.
-// The workers act just before the links heal, unless they have stopped.
+// Silence starts tasks on some workers and then calls unplug to cut those workers' links. A worker that is
+// still running its task performs the effect just before its link is restored.
 func (w *Workload) Silence(ctx context.Context, unplug func(host string) (heal func())) {
 	pools := []string{poolStreamCut}
 	if w.cfg.Spawn != nil {
@@ -31,8 +31,8 @@ func (w *Workload) Silence(ctx context.Context, unplug func(host string) (heal f
 	}
 	ends := make(chan struct{})
 	w.silenceEnds.Store(&ends)
-	// An interrupted submission would leave a task that is never approved. A fault can block it
-	// for any length of time, so its timeout starts only when the faults are over.
+	// An interrupted submission would leave a task that is never approved. A fault can block a submission
+	// for any length of time, so the submission timeout starts only when the faults are over.
 	submitting := newGroup(w.tasks.ctx)
 	defer submitting.stop()
 	submitting.run(func(open context.Context) {
@@ -70,8 +70,8 @@ func (w *Workload) awaitSilenceEnd(ctx context.Context) {
 	}
 }
 
-// Pin starts a long task of a shard on a worker that is connected to the node at
-// url, and a spare worker at another node. Call it before that node fails.
+// Pin starts a long task on the given shard, using a worker that is connected to the node at url. It also
+// starts a spare worker on another node. Call Pin before making the node at url fail.
 func (w *Workload) Pin(ctx context.Context, url string, shard uint32) {
 	pool := fmt.Sprint("pinned-", w.serial.Add(1))
 	workers := newGroup(w.workers.ctx)
@@ -89,7 +89,7 @@ func (w *Workload) Pin(ctx context.Context, url string, shard uint32) {
 	}
 	start(pool, func(pinned bool) bool { return pinned || started.Load() })
 	var tasks []task
-	for range workerSlots { // the cluster picks the shard
+	for range workerSlots { // the cluster picks each task's shard, so try several tasks
 		t, ok := w.submit(ctx, pool, modeLong)
 		if !ok {
 			break
@@ -108,8 +108,8 @@ func (w *Workload) Pin(ctx context.Context, url string, shard uint32) {
 	})
 }
 
-// awaitStarted waits until tasks run and have their reservations. After
-// stageWait the fault goes ahead anyway.
+// awaitStarted waits until the tasks are running and hold their reservations. It gives up after stageWait,
+// so that the fault is injected anyway.
 func (w *Workload) awaitStarted(ctx context.Context, tasks []task) {
 	_ = Await(ctx, stageWait, func(context.Context) (err error) {
 		for _, t := range tasks {

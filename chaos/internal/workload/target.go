@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	callTimeout = 300 * time.Millisecond // of a worker that calls the target
-	// lateResponse exceeds the 15 s that a node allows a webhook.
+	callTimeout = 300 * time.Millisecond // how long a worker waits for the target's response
+	// lateResponse is a delay longer than a node's 15 s timeout for webhooks.
 	lateResponse = 17 * time.Second
 	noResponse   = time.Hour
 	longWork     = 7 * time.Second
@@ -28,7 +28,7 @@ type attempt struct {
 	Epoch  uint64 `json:"epoch,string"`
 }
 
-// response is the target's result, which it sends after the delay.
+// response is the target's result for an attempt, and the delay before the target sends it.
 type response struct {
 	result json.RawMessage
 	delay  time.Duration
@@ -55,9 +55,9 @@ func (w *Workload) startTarget(ctx context.Context) (err error) {
 	return err
 }
 
-// perform does the work of an attempt. ctx ends when its worker stops it.
+// perform does the work of an attempt. ctx is canceled when the worker stops the attempt.
 func (w *Workload) perform(ctx context.Context, a attempt) (response, error) {
-	var n int // earlier attempts
+	var n int // number of earlier attempts
 	w.log.Task(a.Key, func(t *oracle.Task) {
 		n = len(t.Starts)
 		t.Starts = append(t.Starts, oracle.Start{Agent: a.Agent, Epoch: a.Epoch, At: time.Now()})
@@ -94,9 +94,8 @@ func (w *Workload) perform(ctx context.Context, a attempt) (response, error) {
 	return r, err
 }
 
-// call performs an attempt and waits for the response, with a short timeout.
-// The timeout starts after the target has acted: no verifier could account for
-// a request that is still on its way.
+// call performs an attempt and waits for the target's response, with a short timeout. The timeout starts
+// only after the target has acted, because a verifier cannot detect a request that is still in flight.
 func (w *Workload) call(ctx context.Context, a attempt) (json.RawMessage, error) {
 	r, err := w.perform(ctx, a)
 	if err != nil {
@@ -109,7 +108,7 @@ func (w *Workload) call(ctx context.Context, a attempt) (json.RawMessage, error)
 	return r.result, nil
 }
 
-// serveCall is call for external workers: it takes an attempt as JSON, and
+// serveCall is the HTTP version of the call method, for external workers. It reads an attempt as JSON, and
 // responds like a gateway whose upstream may time out.
 func (w *Workload) serveCall(rw http.ResponseWriter, r *http.Request) {
 	var a attempt
@@ -132,18 +131,18 @@ func decode(rw http.ResponseWriter, r *http.Request, v any) bool {
 	return err == nil
 }
 
-// happened reports to a verifier whether the target performed an effect.
+// happened reports whether the target performed the effect for key. Verifiers call it.
 func (w *Workload) happened(key string) (yes bool) {
 	w.log.Count(countVerification)
 	w.log.Task(key, func(t *oracle.Task) { t.Verified, yes = true, len(t.Acts) > 0 })
 	return yes
 }
 
-// workLong holds a reservation for the task while a rival queues for it.
+// workLong holds a reservation for the task while a rival agent waits in the queue for the same name.
 func (w *Workload) workLong(ctx context.Context, a attempt) {
 	got, err := w.agent.Reserve(ctx, api.NewReservation{AgentID: a.Agent, TaskID: a.TaskID, Name: a.Key, TTLSeconds: longLease.Seconds()}, 0)
 	if err != nil || got.State != api.ReservationHeld {
-		return // a lease this young may be lost with its leader
+		return // without a reservation, a new lease may be lost in a leader change
 	}
 	hold := oracle.Hold{Name: a.Key, Agent: a.Agent, From: time.Now()}
 	w.log.Task(a.Key, func(t *oracle.Task) { t.Starts[0].Reserved = hold.From })

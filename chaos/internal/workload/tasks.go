@@ -20,29 +20,29 @@ type mode string
 // Modes of exactly_once tasks.
 const (
 	modePrompt   mode = "prompt"    // the target acts and responds
-	modeLate     mode = "late"      // it acts and responds after the caller's timeout
-	modeNever    mode = "never"     // it acts and never responds
-	modeDropped  mode = "dropped"   // it neither acts nor responds
-	modePerson   mode = "person"    // like late, with a person as the verifier
+	modeLate     mode = "late"      // the target acts, and responds after the caller's timeout
+	modeNever    mode = "never"     // the target acts and never responds
+	modeDropped  mode = "dropped"   // the target neither acts nor responds
+	modePerson   mode = "person"    // like modeLate, with a person as the verifier
 	modeRejected mode = "rejected"  // the approver rejects the task
-	modeSlow     mode = "slow"      // the worker acts at the end of a silence, within its lease
-	modeOverdue  mode = "overdue"   // the same after its lease, unless it was stopped
-	modeListed   mode = "listed"    // A2A: the response is lost, and ListTasks has the task
+	modeSlow     mode = "slow"      // the worker acts just before its cut link heals, within its lease
+	modeOverdue  mode = "overdue"   // like modeSlow, but after the lease, unless the attempt was stopped
+	modeListed   mode = "listed"    // A2A: the response is lost, but ListTasks returns the task
 	modeDataPart mode = "data-part" // A2A: a status message starts with a data part
 )
 
 // Modes of at_least_once tasks.
 const (
-	modeLong  mode = "long"  // holds a reservation for longWork
-	modeHeld  mode = "held"  // holds a reservation throughout a silence
+	modeLong  mode = "long"  // the worker holds a reservation for longWork
+	modeHeld  mode = "held"  // the worker holds a reservation while its link is cut
 	modeGated mode = "gated" // the first result fails the task's gate
 	modeBad   mode = "bad"   // every attempt fails
-	modeGood  mode = "good"  // queued behind bad tasks
+	modeGood  mode = "good"  // the task succeeds, but is queued behind modeBad tasks
 )
 
 const (
-	// effectLease exceeds any freeze: a node that is frozen just before it calls
-	// a remote agent cannot stop itself.
+	// effectLease is longer than any node freeze. A node that is frozen just before it calls a remote agent
+	// still makes the call when it resumes, so the lease must not have expired by then.
 	effectLease  = 12 * time.Second
 	overdueLease = 6 * time.Second
 	longLease    = time.Minute
@@ -62,7 +62,7 @@ func countName(pool string, m mode) string { return pool + " tasks/" + string(m)
 // task is a submitted task.
 type task struct{ key, id string }
 
-// input is a task's input, and its result.
+// input is a task's input. A task's result has the same form.
 type input struct {
 	Key string `json:"key"`
 }
@@ -108,7 +108,7 @@ func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool)
 	spec, sent := taskSpec(pool, key), time.Now()
 	v, err := w.submitter.Submit(ctx, spec)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status < http.StatusInternalServerError {
-		// Older releases know neither people as verifiers nor attempt timeouts.
+		// Older releases support neither a person as the verifier nor attempt timeouts.
 		if m == modePerson {
 			return task{}, false
 		}
@@ -123,10 +123,10 @@ func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool)
 		t.ID, t.Effect, t.Gated, t.MayFail = v.TaskID, effect, m == modeGated, m == modeBad || m == modeRejected
 		t.LeasedUntil = sent.Add(time.Duration(spec.LeaseSeconds) * time.Second)
 	})
-	// A retried decision is refused if its first copy arrived. If none did, the
-	// task is reported as stalled.
+	// Ignore errors: the cluster rejects a retried decision if an earlier try succeeded. If no try
+	// succeeded, the task is reported as stalled.
 	if m == modeRejected {
-		Sleep(ctx, meanPause) // time for a worker to get it wrongly
+		Sleep(ctx, meanPause) // give a worker time to receive the unapproved task, which would be a bug
 		_, _ = w.approver.Reject(ctx, v.TaskID, api.Judgement{Reason: "rejected by the workload"})
 	} else if effect {
 		w.log.Task(key, func(t *oracle.Task) { t.Approved = time.Now() })
@@ -137,7 +137,7 @@ func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool)
 	return task{key, v.TaskID}, true
 }
 
-// finish waits for a task, records its outcome and returns whether it has one.
+// finish waits for a task and records its outcome. It reports whether the task finished.
 func (w *Workload) finish(ctx context.Context, t task) bool {
 	for {
 		got, err := w.submitter.Task(ctx, t.id, 2*time.Second)
@@ -163,14 +163,14 @@ func (w *Workload) finishAll(ctx context.Context, tasks []task) {
 	wg.Wait()
 }
 
-// resolve acts as a person who looks at the target, and who waits for the lease
-// to expire before concluding that nothing happened.
+// resolve simulates a person who resolves an unknown outcome by looking at the target. The person waits for
+// the lease to expire before concluding that the effect did not happen.
 func (w *Workload) resolve(ctx context.Context, t task) {
 	r := api.Resolution{As: "completed", Evidence: "the target's records"}
 	if !w.happened(t.key) && Sleep(ctx, effectLease) && !w.happened(t.key) {
 		r.As = "not-done"
 	}
-	_, _ = w.approver.Resolve(ctx, t.id, r) // repeated while the task is unknown
+	_, _ = w.approver.Resolve(ctx, t.id, r) // retried while the task's outcome is unknown
 }
 
 // abandon records why a task is stalled, and cancels it so that the run can end.
@@ -182,11 +182,11 @@ func (w *Workload) abandon(ctx context.Context, t task) {
 		why.Summary = err.Error()
 	}
 	w.log.Task(t.key, func(t *oracle.Task) { t.Why = why.State + ": " + why.Summary })
-	_, _ = w.admin.Cancel(ctx, t.id, "stalled") // it is reported either way
+	_, _ = w.admin.Cancel(ctx, t.id, "stalled") // the stall is reported even if this fails
 }
 
-// probeQueue queues a good task behind bad ones, for a pool of one worker. It
-// runs after the faults, because a restart would reset the worker's backoff.
+// probeQueue queues a task that succeeds behind tasks that always fail, in a pool with one worker. It runs
+// after the faults, because a restart would reset the worker's backoff.
 func (w *Workload) probeQueue(ctx context.Context) {
 	var tasks []task
 	for i := range badTasks + 1 {

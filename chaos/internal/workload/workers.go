@@ -14,11 +14,11 @@ const workerSlots = 32
 func (w *Workload) startWorkers(ctx context.Context) error {
 	for id, pool := range map[string]string{"stream-1": poolStream, "stream-2": poolStream, poolStreamCut: poolStreamCut, poolQueue: poolQueue, poolVerify: poolVerify} {
 		cfg := w.cfg.Client(id)
-		cfg.Lines = id != "stream-2" // which uses HTTP/2
+		cfg.Lines = id != "stream-2" // stream-2 uses HTTP/2 instead
 		w.startStream(w.workers, id, pool, cfg)
 	}
 	w.workers.run(w.runMCP)
-	// The node checks its own copy of the allowlist, which may lag.
+	// Retry, because the node checks its own copy of the allowlist, which may be out of date.
 	err := Await(ctx, w.cfg.Drain, func(ctx context.Context) error {
 		_, err := w.admin.AddRemoteAgent(ctx, api.NewRemoteAgent{URL: w.targetURL, AgentID: poolA2A, MaxTasks: workerSlots})
 		return err

@@ -25,13 +25,13 @@ type Config struct {
 	Client func(host string) client.Config
 	// Listen opens a listener that nodes and clients can reach.
 	Listen func() (net.Listener, error)
-	// Spawn starts the quorate command as the named host. If it is nil, there
-	// are no `agent run` workers.
+	// Spawn starts the quorate command as the named host. If Spawn is nil, the workload has no `agent run`
+	// workers.
 	Spawn func(host, token string, args ...string) error
 	// Dir holds the named pipes of the `agent run` workers.
 	Dir string
-	// External starts further workers, by pool. Each registers job:POOL and
-	// posts its tasks to the target's URL; see [Workload.serveCall].
+	// External maps pool names to functions that start extra workers. Each worker registers the capability
+	// job:POOL and posts its tasks to the target's URL; see [Workload.serveCall].
 	External map[string]func(token, target string) error
 	// Drain is how long a healthy cluster may take to finish runnable tasks.
 	Drain time.Duration
@@ -50,7 +50,7 @@ const (
 	poolRestore   = "restore"
 )
 
-// Counted kinds of work, besides the tasks of each pool and mode.
+// Kinds of work that the log counts, in addition to the tasks of each pool and mode.
 const (
 	countApproval     = "approvals"
 	countVerification = "verifications"
@@ -65,7 +65,7 @@ const (
 const (
 	clientHost   = "clients"
 	pollInterval = 200 * time.Millisecond
-	meanPause    = time.Second // between two tasks of a submitter
+	meanPause    = time.Second // mean time between two tasks of one submitter
 )
 
 // Workload is a running workload.
@@ -75,10 +75,10 @@ type Workload struct {
 	admin, submitter, approver, agent *client.Client
 	agentToken                        string
 	targetURL                         string
-	modes                             map[string][]mode // by pool
+	modes                             map[string][]mode // task modes of each pool
 	serial                            atomic.Int64
 	silenceEnds                       atomic.Pointer[chan struct{}]
-	remoteTasks                       sync.Map // key by A2A context ID
+	remoteTasks                       sync.Map // maps an A2A task or context ID to the task's key
 
 	workers, tasks *group
 	draining       atomic.Bool
@@ -136,8 +136,8 @@ func Start(ctx context.Context, cfg Config) (*Workload, error) {
 	return w, nil
 }
 
-// repeat calls round at seeded intervals until the workload drains. Drain waits
-// for the first round, so even a short run exercises every kind of work.
+// repeat calls the function round at seeded random intervals until Drain is called. Drain waits for the
+// first call, so even a short run exercises every kind of work.
 func (w *Workload) repeat(name string, round func(context.Context)) {
 	rng := rand.New(rand.NewPCG(w.cfg.Seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
 	w.tasks.run(func(ctx context.Context) {
@@ -206,12 +206,12 @@ func (w *Workload) httpClient(timeout time.Duration) *http.Client {
 	return &http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: cfg.Dial, TLSClientConfig: cfg.TLS}}
 }
 
-// Required returns the kinds of work that a full-length run must have counted.
+// Required returns the kinds of work that a full-length run must exercise at least once.
 func (w *Workload) Required() []string {
 	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent}
 	for pool, modes := range w.modes {
 		for _, m := range modes {
-			if m != modePerson { // older releases refuse it
+			if m != modePerson { // older releases reject this mode
 				kinds = append(kinds, countName(pool, m))
 			}
 		}
@@ -220,11 +220,11 @@ func (w *Workload) Required() []string {
 	return kinds
 }
 
-// Drain stops submitting and waits for open tasks. Call it when the faults are over.
+// Drain stops submitting and waits for unfinished tasks. Call it after the last fault.
 func (w *Workload) Drain() {
 	w.draining.Store(true)
 	w.tasks.run(w.probeQueue)
-	// A lease that was lost on its way to a worker has to expire first.
+	// Also wait longLease: if a lease was lost on its way to a worker, the task is stuck until it expires.
 	deadline := time.AfterFunc(longLease+w.cfg.Drain, w.tasks.cancel)
 	defer deadline.Stop()
 	w.tasks.Wait()
@@ -236,7 +236,7 @@ func (w *Workload) Stop() {
 	w.workers.stop()
 }
 
-// Close stops everything but the processes that Config started.
+// Close stops everything except the processes that were started through Config.
 func (w *Workload) Close() {
 	w.Stop()
 	for _, f := range w.closers {
@@ -244,8 +244,8 @@ func (w *Workload) Close() {
 	}
 }
 
-// failed reports an error of a request that the cluster should have accepted.
-// Clients retry transient errors until ctx ends, which is not a violation.
+// failed reports whether err is non-nil, and records a violation if the cluster should have accepted the
+// request. Clients retry transient errors until ctx is done, so that case is not a violation.
 func (w *Workload) failed(ctx context.Context, what string, err error) bool {
 	if err != nil && ctx.Err() == nil {
 		w.log.Report(oracle.RuleOperation, "%s: %v", what, err)

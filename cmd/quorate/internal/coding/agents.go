@@ -31,8 +31,8 @@ type Agent struct {
 	Confirm string   // step that the user must take after connecting
 	Program string   // executable that prints the version; empty if the version is irrelevant
 	Signs   []string // paths under the home directory that indicate an installation
-	Service string   // credential name of its model provider; empty if the URL cannot be changed
-	Start   string   // command that starts it with a custom model URL, if no setting exists for that
+	Service string   // name of the model provider's credential; empty if the model URL is fixed
+	Start   string   // command that starts the agent with a custom model URL, if it has no such setting
 	home    []entry
 	project []entry
 }
@@ -60,8 +60,8 @@ type File struct {
 	entries []entry
 }
 
-// hooks returns entries for agents that group handlers under a matcher. An event written as
-// NAME=TIMEOUT overrides the default timeout.
+// hooks returns hook entries for agents whose settings group an event's handlers under a tool matcher. An
+// event written as NAME=TIMEOUT overrides the default timeout.
 func hooks(file, edits, tool string, seconds string, events ...string) (list []entry) {
 	run := func(seconds string) string {
 		return `"hooks":[{"type":"command","command":HOOK,"timeout":` + seconds + `}]}`
@@ -74,13 +74,13 @@ func hooks(file, edits, tool string, seconds string, events ...string) (list []e
 	return list
 }
 
-// from restricts the last entry of list to the given agent version or newer.
+// from sets the minimum agent version of the last entry in list.
 func from(release string, list []entry) []entry {
 	list[len(list)-1].since = release
 	return list
 }
 
-// flat returns entries for agents that have a flat list of handlers per event.
+// flat returns hook entries for agents whose settings list each event's handlers directly, without groups.
 func flat(file, edits string, events ...string) []entry {
 	list := []entry{{file: file, path: "version", value: "1"}, {file: file, path: "hooks.preToolUse", list: true, value: `{"command":HOOK,"matcher":"` + edits + `","timeout":10}`}}
 	for _, e := range events {
@@ -93,7 +93,7 @@ func server(file, path string) []entry {
 	return []entry{{file: file, path: path, value: `{"command":COMMAND,"args":ARGS}`}}
 }
 
-// proxyEntries returns model proxy entries from pairs of key path and value.
+// proxyEntries returns the entries that enable the model proxy. paths alternates key paths and values.
 func proxyEntries(file string, paths ...string) (list []entry) {
 	for i := 0; i < len(paths); i += 2 {
 		list = append(list, entry{file: file, path: paths[i], value: paths[i+1], model: true})
@@ -146,8 +146,8 @@ var Agents = []*Agent{
 		home: []entry{
 			{file: ".config/opencode/opencode.json", path: "mcp.servers.quorate", value: openMCP},
 			{file: ".config/opencode/opencode.json", path: "provider.anthropic.options", value: `{"baseURL":"LOCAL/v1/proxy/anthropic/v1","apiKey":"{file:TOKENFILE}"}`, model: true},
-			// If its packages are missing and cannot be downloaded, opencode hangs for minutes on a
-			// plugin.
+			// opencode hangs for minutes on a plugin if the packages for plugins are missing and cannot be
+			// downloaded.
 			{file: ".config/opencode/plugins/quorate.js", value: plugin, needs: ".config/opencode/node_modules/@opencode-ai/plugin"},
 		},
 		project: []entry{{file: "opencode.json", path: "mcp.servers.quorate", value: openMCP}},
@@ -197,8 +197,8 @@ func (a *Agent) fill(command string, m Models) *strings.Replacer {
 		"LOCAL", m.Local, "KEY", quote(line), "PRINT", line, "TOKENFILE", m.Token)
 }
 
-// StartLine returns the command that starts the agent with the model proxy. It returns "" if the
-// agent's settings configure the proxy.
+// StartLine returns the command line that starts the agent so that it uses the model proxy. It returns ""
+// if the agent's settings file already points to the proxy.
 func (a *Agent) StartLine(command string, m Models) string {
 	return a.fill(command, m).Replace(a.Start)
 }
@@ -244,7 +244,7 @@ func quote(v any) string {
 	return string(b)
 }
 
-// For returns f without the entries that the given agent version does not support. An empty release
+// For returns f without the entries that the given agent version does not support. If release is empty, For
 // keeps only the entries that all versions support.
 func (f *File) For(release string) File {
 	out := File{Path: f.Path}
@@ -274,8 +274,8 @@ func (f *File) toml() bool { return strings.HasSuffix(f.Path, ".toml") }
 // hookMark appears in every Quorate hook handler, regardless of the binary's path.
 const hookMark = `quorate hook"`
 
-// ownMark identifies files that Quorate created in full. It must not change, since installed files
-// contain it.
+// ownMark is text that identifies a file written entirely by Quorate. It must not change, because files
+// that are already installed contain it.
 const ownMark = "`quorate disconnect` takes it away"
 
 // Put returns text with all of f's entries added.
@@ -306,8 +306,8 @@ func (f *File) Put(text []byte) ([]byte, error) {
 	return text, err
 }
 
-// checkUnset returns an error if the user has already set path. A custom model setting must not be
-// overwritten.
+// checkUnset returns an error if the user has already set the key at path, so that a custom model setting
+// is never overwritten.
 func (f *File) checkUnset(text []byte, path string) error {
 	if f.toml() || len(text) == 0 {
 		return nil // settings.PutKey checks TOML keys

@@ -60,7 +60,7 @@ func splitCommands(line string) (list [][]string) {
 	return list
 }
 
-// argsAfter returns the non-flag arguments after program, if words contains it.
+// argsAfter finds program in words and returns the non-flag arguments that follow it.
 func argsAfter(words []string, program string) (rest []string, ok bool) {
 	at := slices.IndexFunc(words, func(w string) bool { return filepath.Base(w) == program })
 	if at < 0 {
@@ -74,7 +74,8 @@ func argsAfter(words []string, program string) (rest []string, ok bool) {
 	return rest, true
 }
 
-// HumanOnlyCommand returns the first quorate command in a shell line that only people should run, or "".
+// HumanOnlyCommand returns the first quorate command in a shell line that agents must not run. It returns
+// "" if there is none.
 func HumanOnlyCommand(line string) string {
 	if !strings.Contains(line, "quorate") {
 		return ""

@@ -10,7 +10,7 @@ import (
 // Kind is the type of a hook event.
 type Kind int
 
-// Event kinds. Other needs no response.
+// Event kinds. An event of kind Other needs no response.
 const (
 	Other   Kind = iota
 	Start        // a session started
@@ -170,7 +170,7 @@ type input struct {
 	AgyDir     string `json:"Cwd"`
 }
 
-// uses sets e's kind, files and command from a tool call.
+// uses fills in e's kind, files and command from the tool call that the event describes.
 func (e *Event) uses(tool string, args json.RawMessage) {
 	var in input
 	if e.Kind = Other; json.Unmarshal(args, &in) != nil || !shells[tool] && !editors[tool] {
@@ -227,7 +227,7 @@ func (e *Event) Deny(why string) string {
 	return quote(map[string]any{"hookSpecificOutput": map[string]string{"hookEventName": e.name, "permissionDecision": "deny", "permissionDecisionReason": why}})
 }
 
-// AddContext returns the response that adds context at session start or to a prompt.
+// AddContext returns the response that adds text to the model's context, at session start or with a prompt.
 func (e *Event) AddContext(text string) string {
 	if e.Agent == Cursor {
 		return quote(map[string]string{"additional_context": text})

@@ -22,19 +22,19 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Options configure Connect and Disconnect. Errors name the flags that set them.
+// Options configure Connect and Disconnect. Error messages refer to the options by their flag names.
 type Options struct {
 	Agents  []string // names in coding.Agents; empty means all that are installed
 	Project bool     // change the current project's settings instead of the user's
 	DryRun  bool
 
 	API       []string                                          // the cluster's addresses
-	CA        string                                            // its CA file or fingerprint
-	Timeout   time.Duration                                     // how long to retry while it is unavailable
-	NewClient func(retry time.Duration) (*client.Client, error) // connects to it as the user
+	CA        string                                            // the cluster's CA file or fingerprint
+	Timeout   time.Duration                                     // how long to retry while the cluster is unavailable
+	NewClient func(retry time.Duration) (*client.Client, error) // connects to the cluster as the user
 	Out, Err  io.Writer
 
-	// Only Connect uses these.
+	// The remaining fields are used only by Connect.
 	SharePrompts *bool                       // nil keeps the previous choice
 	ThroughProxy bool                        // route model calls through quorate local
 	ProxyAddr    string                      // address of quorate local
@@ -149,8 +149,8 @@ func (o *Options) dial(ctx context.Context, retry time.Duration) (cl *client.Cli
 	return cl, at, err
 }
 
-// cluster returns a client and the connection details for agents. If no cluster responds, it offers
-// to start one, except in a dry run.
+// cluster returns a client for the user and the connection details to save for agents. If no cluster
+// responds and this is not a dry run, it offers to start one.
 func (o *Options) cluster(ctx context.Context, home string) (cl *client.Client, at logins.Login, err error) {
 	own, retry := personalNodeAddr(o.API), o.Timeout
 	if o.DryRun || own != "" {
@@ -208,8 +208,8 @@ func (o *Options) chosen(home string) (list []*coding.Agent) {
 	return list
 }
 
-// release returns the installed version of the agent, or "" if it is unknown or irrelevant. Project
-// settings are shared with other users, so they must not depend on it.
+// release returns the installed version of the agent, or "" if the version is unknown or irrelevant. It is
+// irrelevant for project settings, because other users share them and may run other versions.
 func (o *Options) release(ctx context.Context, a *coding.Agent) string {
 	if o.Project || a.Program == "" {
 		return ""
@@ -235,9 +235,9 @@ func (o *Options) dirs(ctx context.Context) (home, root string, err error) {
 	return home, root, err
 }
 
-// program returns the command that settings files use to invoke this binary. It prefers the bare
-// name if PATH resolves it to this binary, because agents ask the user to trust a hook again
-// whenever its command changes.
+// program returns the command that settings files use to run this binary. It returns plain "quorate" if
+// PATH resolves that to this binary. A stable command matters, because agents ask the user to trust a hook
+// again whenever its command changes.
 func program() string {
 	self, err := os.Executable()
 	if err != nil {
@@ -304,7 +304,7 @@ func (p *agentPlan) connect(out io.Writer) error {
 	return nil
 }
 
-// createToken creates a token that can act only as this agent's sessions, and saves the login.
+// createToken creates a token that can act only as sessions of this coding agent, and saves it in a login.
 func (p *agentPlan) createToken(ctx context.Context, cl *client.Client, at logins.Login) error {
 	name := strings.ToLower(strings.Join([]string{logins.User(), p.Name, logins.Hostname()}, "-"))
 	name = strings.Map(func(r rune) rune {
@@ -369,8 +369,8 @@ func (o *Options) Disconnect(ctx context.Context) error {
 	return errors.Join(failed, o.stopLocalProxy(ctx, home), o.stopPersonalCluster(ctx, home))
 }
 
-// revoke revokes an agent's token. It tries the user's default cluster first, then the agent's
-// cluster with the user's login for it.
+// revoke revokes an agent's token. It first tries the user's default cluster. It then tries the cluster
+// that the agent is connected to, using the user's saved login for that cluster.
 func (o *Options) revoke(ctx context.Context, x *logins.Agent) error {
 	try := func(cl *client.Client, err error) error {
 		if err != nil {

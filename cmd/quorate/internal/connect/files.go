@@ -58,8 +58,8 @@ func planFile(home, project string, f coding.File, release string, x *logins.Age
 
 func (p *filePlan) differs() bool { return !bytes.Equal(p.current, p.planned) }
 
-// writable returns an error if path is behind a symlink or belongs to another user. A symlink
-// usually points into a dotfiles repository, which must not be modified.
+// writable returns an error if path goes through a symlink or belongs to another user. A symlink usually
+// points into a dotfiles repository, which must not be modified.
 func writable(home, project, path string) error {
 	top := home
 	if project != "" {
@@ -241,11 +241,11 @@ func (p *agentPlan) showSharing(out io.Writer) (changed bool) {
 	return p.login != nil && p.login.PrivatePrompts != p.privatePrompts
 }
 
-// gitHookLines matches Quorate's lines in the pre-commit hook, with the first line of this or an
-// earlier release.
+// gitHookLines matches the block that Quorate adds to the pre-commit hook, including older releases'
+// version.
 var gitHookLines = regexp.MustCompile(`(?s)# quorate: (check for reserved files|files that somebody else has reserved)\n.*?# quorate: end\n`)
 
-// gitHook is the format of those lines. Its argument is the program to run.
+// gitHook is the format string of the pre-commit block. Its argument is the program to run.
 const gitHook = `# quorate: check for reserved files
 if command -v %[1]s >/dev/null; then %[1]s hook commit || exit 1; fi
 # quorate: end

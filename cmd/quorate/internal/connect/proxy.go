@@ -106,7 +106,8 @@ func (o *Options) startLocalProxy(ctx context.Context, home string, plans []agen
 	return display.Say(o.Out, "quorate local serves the cluster at %s whenever you are logged in\n", x.Models)
 }
 
-// stopLocalProxy stops quorate local, or restarts it with another agent's login if one still needs it.
+// stopLocalProxy stops quorate local. If another agent still needs the proxy, it restarts the proxy with
+// that agent's login.
 func (o *Options) stopLocalProxy(ctx context.Context, home string) error {
 	var remaining *logins.Agent
 	for _, x := range logins.Agents() {

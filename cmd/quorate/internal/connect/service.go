@@ -35,8 +35,8 @@ type service struct {
 // serviceMark identifies installed unit files, so it must not change.
 const serviceMark = "Made by `quorate connect`; `quorate disconnect` takes it away."
 
-// personalNodeAddr returns HOST:PORT if addrs is a single plain HTTP loopback address, where a personal node
-// could run. Otherwise it returns "".
+// personalNodeAddr returns HOST:PORT if addrs is a single plain HTTP loopback address, so that a
+// single-user node could be started there. Otherwise it returns "".
 func personalNodeAddr(addrs []string) string {
 	if len(addrs) != 1 {
 		return ""
@@ -48,7 +48,7 @@ func personalNodeAddr(addrs []string) string {
 	return u.Host
 }
 
-// newService returns the service for a personal node that listens on api.
+// newService returns the service that runs a single-user node with the given API address.
 func newService(home, api string) (*service, error) {
 	config, err := os.UserConfigDir()
 	if err != nil {
@@ -146,7 +146,7 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// reachable returns an error with manual instructions if no service manager is available.
+// reachable checks that a service manager is available. If not, its error explains how to proceed manually.
 func (s *service) reachable(ctx context.Context) error {
 	err := errors.New("no supported service manager")
 	if s.unit != "" {

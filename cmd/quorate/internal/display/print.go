@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// Lines is text whose newlines Say preserves.
+// Lines is a string type whose newlines Say prints as they are, without escaping.
 type Lines string
 
-// JSON is JSON that Say escapes for a terminal while keeping it valid.
+// JSON is encoded JSON. Say escapes it for a terminal in a way that keeps it valid JSON.
 type JSON []byte
 
 // Say is like fmt.Fprintf, but escapes control characters in its arguments, which may be untrusted.
@@ -49,7 +49,7 @@ func (j JSON) escaped() string {
 
 var colored = regexp.MustCompile("(?s)^(\x1b\\[[0-9]+m)(.*)(\x1b\\[0m)$")
 
-// EscapeLine escapes s for display on one terminal line. It preserves a color that spans all of s.
+// EscapeLine escapes s for display on one terminal line. If all of s has one ANSI color, the color is kept.
 func EscapeLine(s string) string {
 	if m := colored.FindStringSubmatch(s); m != nil {
 		return m[1] + text.Shown(m[2]) + m[3]

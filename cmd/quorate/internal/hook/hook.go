@@ -23,15 +23,15 @@ import (
 const (
 	// maxEvent limits the size of an event, which can contain a large file.
 	maxEvent = 64 << 20
-	// fileReservationTTL is how long a file stays reserved after a session's last edit. It allows for a
-	// build, a test run and a reply.
+	// fileReservationTTL is how long a file stays reserved after a session's last edit. It is long enough
+	// for the agent to build, run tests and reply.
 	fileReservationTTL = 30 * time.Minute
 )
 
-// Handle reads one event from a coding agent and returns the response, which may be empty. It denies
-// only edits to files or tasks held by others, commands reserved for people, and commands that the
-// fleet's rules forbid. The timeout covers all cluster requests. An error comes from one of them and
-// is only diagnostic: the response is still valid.
+// Handle reads one event from a coding agent and returns the response, which may be empty. It denies an
+// edit only if another agent holds the file or the task. It denies a command only if agents must not run it
+// or the fleet's rules forbid it. The timeout covers all cluster requests together. If one of them fails,
+// Handle returns the error for diagnosis, and the response is still valid.
 func Handle(ctx context.Context, in io.Reader, timeout time.Duration) (response string, err error) {
 	b, err := io.ReadAll(io.LimitReader(in, maxEvent))
 	if err != nil {
@@ -219,8 +219,8 @@ func (s *session) command(ctx context.Context, e coding.Event) (why string, err 
 	if t, err := s.tree(ctx, e.Dir, e.Dir); err == nil {
 		target = filepath.Base(t.Repository)
 	}
-	// A dry run: nothing is stored, and the verifier only makes the request valid. Rules get the
-	// command unredacted, or an argument that looks like a secret could hide from them.
+	// This is a dry run: nothing is stored, and Verify is set only to pass validation. The command is not
+	// redacted, because redaction could hide an argument that looks like a secret from the rules.
 	d, err := s.cl.Validate(ctx, api.ComplianceRequest{AgentID: s.id, Task: api.TaskSpec{Action: action, Target: target, Guarantee: "exactly_once", IdempotencyKey: s.id,
 		Verify: []byte(`{"action":"check"}`), Input: jsonOf(map[string]string{"command": e.Command})}})
 	if err != nil || d.Decision == "allow" || d.Decision == "raise_level" {
@@ -304,7 +304,8 @@ func CheckCommit(ctx context.Context, out io.Writer, newClient func() (*client.C
 	return nil
 }
 
-// reservedByOthers describes the exclusive reservations that agents other than me hold on paths.
+// reservedByOthers describes the exclusive reservations on paths that are held by any agent except the one
+// whose ID is in me.
 func reservedByOthers(ctx context.Context, cl *client.Client, repository, me string, paths []string) (list []string, err error) {
 	f := api.ReservationFilter{Repository: repository, State: api.ReservationHeld, Limit: api.MaxPage}
 	all, err := cl.Reservations(ctx, f)

@@ -25,8 +25,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// session is the hook's state for one session, stored in the user's cache directory. A file
-// lock serializes concurrent hook calls.
+// session is the hook's state for one coding agent session. It is stored in a file in the user's cache
+// directory, and a file lock serializes concurrent hook calls.
 type session struct {
 	Dir     string                `json:"dir,omitempty"`
 	Trees   map[string]storedTree `json:"trees,omitempty"` // keyed by root directory
@@ -65,7 +65,7 @@ const (
 	maxFiles = 200
 	// sessionLease is the lease duration of a session's task.
 	sessionLease = 15 * time.Minute
-	// takeoverWindow is how long other agents can take over a session's work.
+	// takeoverWindow is how long a session's unfinished task stays available for other agents to take over.
 	takeoverWindow = 7 * 24 * time.Hour
 )
 
@@ -117,8 +117,8 @@ func Check() (list []api.DoctorCheck) {
 	return list
 }
 
-// committingSession returns the session that started a commit in the working tree within the last minute.
-// It returns "" if there is none, which means that a person is committing.
+// committingSession returns the ID of the session that started a commit in the working tree within the last
+// minute. It returns "" if there is none, which means that a person is committing.
 func committingSession(root string) (id string) {
 	newest := time.Now().Add(-time.Minute)
 	for _, f := range sessionFiles() {
@@ -262,8 +262,8 @@ func (s *session) abandonedTasks(ctx context.Context) (api.TaskPage, error) {
 	return s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, States: queuedStates, Last: 50})
 }
 
-// unfinishedIn returns the tasks in left that belong to this repository. It cancels and omits tasks
-// whose changes in this working tree have since been committed or discarded.
+// unfinishedIn filters the abandoned tasks in left to those of this repository. If a task's changes in this
+// working tree have since been committed or discarded, it cancels the task and omits it.
 func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []api.Task) (list []api.Task) {
 	for i := range left {
 		if of, _, _ := strings.Cut(left[i].Target, "/"); of != filepath.Base(tree.Repository) {
@@ -275,7 +275,7 @@ func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []a
 		}
 		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == tree.ID {
 			if changed, err := changedFiles(ctx, tree.Root, packFiles(p)); err == nil && !changed {
-				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // the next session retries
+				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // on failure, the next session tries again
 				continue
 			}
 		}
@@ -341,7 +341,7 @@ const maxRedacted = 16 << 10
 
 // redactedExcerpt returns at most n characters of s without its secrets.
 func redactedExcerpt(s string, n int) string {
-	if len(s) > maxRedacted { // cut between words: part of a secret is not recognizable
+	if len(s) > maxRedacted { // cut at a word boundary, because a truncated secret would not be recognized
 		s = s[:max(0, strings.LastIndexAny(s[:maxRedacted], " \t\r\n"))]
 	}
 	return display.Short(text.Redact(s), n)
@@ -355,8 +355,8 @@ func (s *session) shareable(raw string) string {
 	return redactedExcerpt(raw, MaxExcerpt)
 }
 
-// applySharing applies the current setting to text that an earlier call, or release, has stored.
-// The environment can only turn sharing off.
+// applySharing applies the current prompt sharing setting to text that an earlier hook call has stored. An
+// environment variable can disable sharing, but cannot enable it.
 func (s *session) applySharing(x *logins.Agent) {
 	s.sharesPrompts = !x.PrivatePrompts
 	if value := os.Getenv("QUORATE_SHARE_PROMPTS"); value != "" {

@@ -47,10 +47,10 @@ func (s *session) ensureTask(ctx context.Context, repository string) (why string
 		return "", err
 	}
 	for i := range held {
-		if t := &held[i]; !t.SelfLeased { // edits outlast a declared effect, so they get their own task
+		if t := &held[i]; !t.SelfLeased { // skip declared effects: they end before the edits do
 			s.track(t.TaskID, t.Epoch, t.Checkpoint)
 			if creatorOf(t) != "" && !strings.HasPrefix(t.Target, filepath.Base(repository)+"/") {
-				s.KeepCheckpoint = true // it describes work in another repository
+				s.KeepCheckpoint = true // the checkpoint describes work in another repository
 			}
 			return "", nil
 		}
@@ -58,8 +58,8 @@ func (s *session) ensureTask(ctx context.Context, repository string) (why string
 	return "", s.createTask(ctx, s.workTarget(repository))
 }
 
-// track makes a held task the one that the hook renews, checkpoints and reserves files for. Files
-// that an earlier session changed in this working tree stay in the checkpoint.
+// track selects the task whose lease the hook renews and whose checkpoint and file reservations it
+// maintains. Files that an earlier session changed in this working tree stay in the checkpoint.
 func (s *session) track(id string, epoch uint64, saved *api.Checkpoint) {
 	s.Task, s.Epoch, s.Renewed, s.KeepCheckpoint = id, epoch, time.Now(), false
 	if saved == nil {
@@ -81,14 +81,15 @@ func (s *session) track(id string, epoch uint64, saved *api.Checkpoint) {
 // anyWork is the capability to take over any session's work.
 var anyWork = []api.Capability{{Action: workAction, Target: "*"}}
 
-// register registers the session's capabilities and whether it accepts handoffs through claim_task.
+// register registers the session as an agent with the given capabilities. If handoffs is true, the session
+// accepts handoffs through the claim_task tool.
 func (s *session) register(ctx context.Context, handoffs bool, capabilities ...api.Capability) error {
 	_, err := s.cl.Register(ctx, api.Manifest{AgentID: s.id, Description: s.title, Capabilities: capabilities, Handoffs: handoffs})
 	return err
 }
 
-// createTask submits the session's task and leases it. It temporarily registers only that task's
-// capability, so that the lease cannot return a different task.
+// createTask submits the session's task and leases it. Meanwhile the session is registered with only that
+// task's capability, so that the lease request cannot return a different task.
 func (s *session) createTask(ctx context.Context, target string) error {
 	const pauseAfter = 1 // seconds; a released task is delayed this long
 	end, maxRetries := time.Now().Add(takeoverWindow), 100
@@ -129,7 +130,8 @@ func (s *session) createTask(ctx context.Context, target string) error {
 // isRejection reports whether err is a definite rejection by the cluster.
 func isRejection(err error) bool { return err != nil && !isUnavailable(err) }
 
-// renew extends the lease on the session's task. Renewals are throttled unless now is set.
+// renew extends the lease on the session's task. It skips the renewal if the last one was recent, unless
+// the argument now is true.
 func (s *session) renew(ctx context.Context, now bool) error {
 	if s.Task == "" || !now && time.Since(s.Renewed) < sessionLease/5 {
 		return nil
@@ -154,7 +156,7 @@ func (s *session) saveContext(ctx context.Context, now bool) error {
 		return nil
 	}
 	t, err := s.cl.SaveCheckpoint(ctx, s.Task, api.SaveRequest{AgentID: s.id, Epoch: s.Epoch, Version: s.Version + 1, State: jsonOf(s.pack(ctx))})
-	if isRejection(err) { // the agent saved its own checkpoint or lost the task; the next edit detects the latter
+	if isRejection(err) { // the agent saved its own checkpoint, or lost the task, which the next edit detects
 		err = nil
 	} else if err == nil && t.Checkpoint != nil {
 		s.Version = t.Checkpoint.Version
@@ -232,7 +234,7 @@ func changedFiles(ctx context.Context, dir string, files []string) (bool, error)
 	return out != "", err
 }
 
-// creatorOf returns the session for which the hook created t, or "" for any other task.
+// creatorOf returns the ID of the session for which the hook created t, or "" if the hook did not create t.
 func creatorOf(t *api.Task) string {
 	id, _, ok := strings.Cut(t.IdempotencyKey, "/")
 	if !ok || t.Action != workAction || !strings.HasSuffix(t.Target, "/"+sessionSuffix(id)) {
@@ -244,15 +246,15 @@ func creatorOf(t *api.Task) string {
 // sessionSuffix returns the part of a session's agent ID that differs between sessions.
 func sessionSuffix(id string) string { return id[strings.LastIndexByte(id, '-')+1:] }
 
-// heldTasks lists the session's own task, the tasks that it claimed and the effects it declared.
+// heldTasks lists the tasks that the session holds: its own, those it claimed and its declared effects.
 func (s *session) heldTasks(ctx context.Context) ([]api.Task, error) {
 	page, err := s.cl.Tasks(ctx, api.TaskFilter{AgentID: s.id, States: []string{"assigned", "running"}, Limit: api.MaxPage})
 	return page.Tasks, err
 }
 
-// releaseTasks ends every lease of a session that stops. The hook sees edits and commits, so it can
-// finish the task that it created for them, if the session ended. It never sees whether any other
-// task was done: an effect becomes unknown, and a claimed task returns to the queue.
+// releaseTasks ends every lease of a session that has stopped. If the session has ended, the hook can
+// finish the task that it created itself, because it sees the edits and commits. It cannot tell whether any
+// other task was done, so it reports an effect's outcome as unknown and requeues a claimed task.
 func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) error {
 	if err := s.saveContext(ctx, true); err != nil {
 		return err
@@ -270,7 +272,7 @@ func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) e
 			if !ended && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
 				end.RetryAfterSeconds = sessionLease.Seconds()
 			}
-		case !ended || creatorOf(t) != s.id: // released
+		case !ended || creatorOf(t) != s.id: // keep the verdict "release"
 		case len(s.Files) == 0:
 			if _, err := s.cl.Cancel(ctx, t.TaskID, "the session changed no files"); err == nil {
 				continue
@@ -285,8 +287,8 @@ func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) e
 	return err
 }
 
-// settle reports the end of one attempt. Nodes of earlier releases reject the verdict "release",
-// so it then fails the attempt to requeue the task. That is safe: effects are never released.
+// settle reports the end of one attempt. If an older node rejects the verdict "release", settle reports a
+// failure instead, which requeues the task. That is safe because effects are never released.
 func (s *session) settle(ctx context.Context, end api.Settlement) error {
 	verdicts, err := s.cl.Settle(ctx, s.id, []api.Settlement{end})
 	if err == nil && len(verdicts) == 1 && verdicts[0].Error != nil {
@@ -314,6 +316,6 @@ func (s *session) end(ctx context.Context) error {
 		return err
 	}
 	s.ended = true
-	// Work taken over from another session is now open again, and may already be committed.
+	// A task that this session took over is now queued again. Cancel it if its changes are committed.
 	return errors.Join(settleErr, s.cl.Deregister(ctx, s.id), s.cancelCommitted(ctx))
 }

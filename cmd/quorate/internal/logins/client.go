@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TLS holds the TLS settings of a client. Errors name the flags that set them.
+// TLS holds the TLS settings of a client. Error messages refer to the settings by their flag names.
 type TLS struct {
 	CA        string                   // PEM file or cluster CA fingerprint
 	Cert, Key string                   // PEM files
@@ -40,7 +40,7 @@ func (x *Login) Client(retry time.Duration, onNewCA func(string)) (*client.Clien
 	return NewClient(client.Config{URLs: x.API, Token: x.Token, Patience: retry}, TLS{CA: x.CA(), OnNewCA: onNewCA})
 }
 
-// Ping sends a request that every role may make. It also lets cl discover the other nodes.
+// Ping sends a request that is allowed for every role. The response also tells cl about the other nodes.
 func Ping(ctx context.Context, cl *client.Client) error {
 	_, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1})
 	return err

@@ -69,12 +69,12 @@ func (l *Saved) Save() error {
 	return writePrivateJSON(path, l)
 }
 
-// Follow updates every saved login of x's cluster to a new CA fingerprint after a key rotation.
+// Follow stores a new CA fingerprint in every saved login for x's cluster. Call it after a key rotation.
 func (x *Login) Follow(authority string) {
 	for _, a := range Agents() {
 		if a.Authority == x.Authority {
 			a.Authority = authority
-			_ = a.Save() // the next command retries
+			_ = a.Save() // on failure, the next command tries again
 		}
 	}
 	all, err := Read() // reread, since another command may have changed the file
@@ -86,10 +86,10 @@ func (x *Login) Follow(authority string) {
 			y.Authority = authority
 		}
 	}
-	_ = all.Save() // the next command retries
+	_ = all.Save() // on failure, the next command tries again
 }
 
-// At returns the login that contains one of the addresses, or nil.
+// At returns the saved login that has one of the given addresses, or nil if there is none.
 func (l *Saved) At(addrs []string) *Login {
 	for _, x := range l.Clusters {
 		if slices.ContainsFunc(x.API, func(a string) bool {

@@ -27,8 +27,7 @@ func Script(shell string) string {
 // word is a completion candidate.
 type word struct{ text, help string }
 
-// answer is a completion result. If files is "files" or "dirs", the shell completes those paths
-// itself.
+// answer is a completion result. If its files field is "files" or "dirs", the shell completes paths itself.
 type answer struct {
 	words []word
 	files string
@@ -58,7 +57,7 @@ type line struct {
 	plain bool       // "--" was seen, so no flags follow
 }
 
-// next returns the completions for the last word of typed.
+// next returns the completions for the last word that the user has typed.
 func next(app *kong.Node, typed []string) answer {
 	if len(typed) == 0 {
 		typed = []string{""}
@@ -165,7 +164,7 @@ func (l *line) words(prefix string) (a answer) {
 	return a
 }
 
-// values returns the completions for a flag or argument value, each prefixed with before.
+// values returns the completions for a flag or argument value. The string before is prepended to each one.
 func values(v *kong.Value, before, prefix string) (a answer) {
 	if v.Enum != "" {
 		for _, x := range v.EnumSlice() {

@@ -72,7 +72,7 @@ func commandPage(c *kong.Node, version, exits string, examples func(*kong.Node) 
 	return p.String()
 }
 
-// shared returns the flags common to all leaves, so that they are documented once.
+// shared returns the flags that all the given commands have in common, so that they are documented once.
 func shared(leaves []*kong.Node) map[string]bool {
 	all := map[string]bool{}
 	for i, leaf := range leaves {

@@ -119,7 +119,7 @@ func (r *renderer) row(row []string) {
 	}
 }
 
-// wrap word-wraps text. The first line is prefixed with first, and later lines with rest.
+// wrap word-wraps text. The argument first is the first line's prefix, and rest is the other lines' prefix.
 func (r *renderer) wrap(first, rest, text string) {
 	r.WriteString(first)
 	at := len(first)

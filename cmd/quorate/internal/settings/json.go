@@ -32,7 +32,7 @@ func (v *value) member(key string) (int, *value) {
 	return -1, nil
 }
 
-// maxDepth limits nesting. Real settings have about ten levels.
+// maxDepth limits JSON nesting. Real settings files are at most about ten levels deep.
 const maxDepth = 100
 
 var errInvalidJSON = errors.New("invalid JSON")
@@ -224,7 +224,7 @@ func edit(text []byte, path []string, replace bool, x string) ([]byte, error) {
 	return insert(text, at, x), nil
 }
 
-// insert appends a member to v. It uses a new line if the existing members do.
+// insert appends a member to v. The member goes on its own line if the existing members are on separate lines.
 func insert(text []byte, v *value, x string) []byte {
 	outer, step := indentAt(text, v.start), unit(text)
 	inner := outer + step
@@ -256,8 +256,8 @@ func insert(text []byte, v *value, x string) []byte {
 	return out
 }
 
-// Drop removes the value at a key path, along with any parents that become empty. If containing is
-// set, it removes only a value, or the array elements, containing that text.
+// Drop removes the value at a key path, along with any parents that become empty. If the argument
+// containing is not empty, Drop removes only a value or array elements that include that text.
 func Drop(text []byte, path []string, containing string) ([]byte, error) {
 	root, err := parse(text)
 	if err != nil {

@@ -72,7 +72,7 @@ func DropTable(text []byte, name string) ([]byte, error) {
 	return out, nil
 }
 
-// onlyRemoved reports whether after equals before with only the value at path removed.
+// onlyRemoved reports whether the two documents are equal except that the value at path was removed.
 func onlyRemoved(before, after map[string]any, path []string) (gone bool) {
 	for key, b := range before {
 		a, ok := after[key]
