@@ -84,7 +84,7 @@ type benchSubmitsCmd struct {
 	Connections int           `default:"64" help:"Number of concurrent callers, each with one request in flight."`
 	Batch       int           `default:"1" help:"Tasks per request."`
 	Payload     int           `default:"128" help:"Task input size in bytes."`
-	Via         string        `default:"http" enum:"http,stream,line" help:"Transport: http, stream or line."`
+	Via         string        `default:"http" enum:"http,stream,line" help:"Transport: http, stream (the Go client over HTTP/2) or line (the Go client over framed connections)."`
 	Profile     string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes."`
 	JSON        bool          `name:"json" help:"Print JSON."`
 }

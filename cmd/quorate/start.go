@@ -70,7 +70,7 @@ type startCmd struct {
 	TLSCert         string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
 	TLSKey          string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
 	TLSCA           string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
-	Auth            bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always does."`
+	Auth            bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always requires tokens."`
 	NoAuth          bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
 	AcceptNewKey    bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
 	OIDCIssuer      string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
@@ -174,7 +174,7 @@ type devCmd struct {
 	Shards       int      `help:"Number of task shards in a new cluster; 0 uses the default of quorate start."`
 	DataDir      string   `placeholder:"DIR" help:"Directory for the cluster's data. Default: a temporary directory that is deleted on exit."`
 	AutoApprove  []string `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard."`
-	SampleLeases int      `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log. 0 disables sampling."`
+	SampleLeases int      `placeholder:"N" default:"100" help:"For one lease in every N, record in the audit log which agents were considered. 0 disables sampling."`
 	logFlags     `embed:""`
 }
 

@@ -14,7 +14,7 @@ import (
 // ClientFor returns an HTTP client for an address configured by an administrator. It can reach
 // private addresses only if the host is on the allowlist by its exact name.
 func (n *Service) ClientFor(address string) (*http.Client, error) {
-	if err := n.checkURL("url", address, true); err != nil {
+	if err := n.permitURL(address, true); err != nil {
 		return nil, err
 	}
 	u, err := url.Parse(address)

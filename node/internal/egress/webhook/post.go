@@ -159,17 +159,17 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 	return nil
 }
 
+// permitURL is checkURL with an allowlist that includes all acknowledged changes.
+func (n *Service) permitURL(text string, listed bool) error {
+	return n.CheckControl(n.Ctx, func() error { return n.checkURL("url", text, listed) })
+}
+
 // checkURL returns an error if text is not a valid, permitted destination URL.
 func (n *Service) checkURL(field, text string, listed bool) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" || u.User != nil || len(text) > maxURLBytes {
 		return problem.InvalidWebhook.Errorf("%s must be an https:// URL of at most %d bytes, without a user name, password or fragment", field, maxURLBytes)
 	}
-	return n.CheckControl(n.Ctx, func() error { return n.checkHost(field, u, listed) })
-}
-
-// checkHost returns an error if the allowlist does not permit u.
-func (n *Service) checkHost(field string, u *url.URL, listed bool) error {
 	host := u.Hostname()
 	may, private := n.hosts().allows(host)
 	ip, bad := netip.ParseAddr(host)

@@ -47,7 +47,7 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	case len(p.Token)+len(p.Credentials) > maxPushSecret || len(p.Scheme) > maxNameBytes || strings.ContainsFunc(p.Token+p.Credentials+p.Scheme, func(c rune) bool { return c < ' ' || c > '~' }):
 		return p, problem.InvalidWebhook.Errorf("token and authentication must be printable ASCII, at most %d bytes in total", maxPushSecret)
 	}
-	if err := n.checkURL("url", p.URL, false); err != nil {
+	if err := n.permitURL(p.URL, false); err != nil {
 		return p, err
 	}
 	if err := n.Upgraded(ctx, "push notifications"); err != nil || p.TaskID == "" {

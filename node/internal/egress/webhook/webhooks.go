@@ -64,7 +64,7 @@ func (n *Service) check(in *api.NewWebhook, listed bool) error {
 			return e
 		}
 	}
-	return n.checkURL("url", in.URL, listed)
+	return n.permitURL(in.URL, listed)
 }
 
 // PutWebhook creates or updates a webhook. A new webhook receives events from now on. An update keeps the
