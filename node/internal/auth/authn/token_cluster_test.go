@@ -166,3 +166,16 @@ func TestWrongTokens(t *testing.T) {
 		}
 	})
 }
+
+// Revoking a token cancels the requests that use it, but not the request that revokes it. An
+// invitation is consumed in the same way.
+func TestTokenRevokesItself(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Secure: true, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		for i := range 30 {
+			cl, token := c.Nodes[i%3].ClientAs(api.NewToken{Name: "ann", Roles: []string{api.RoleAdmin}})
+			if err := cl.RevokeToken(t.Context(), token.ID); err != nil {
+				t.Fatalf("round %d: %v", i, err)
+			}
+		}
+	})
+}

@@ -107,7 +107,8 @@ func (n *Service) Revoke(ctx context.Context, id string) error {
 	if found == nil {
 		return problem.NoToken(id)
 	}
-	return n.CommitControl(ctx, &ledger.TokenRemove{Hash: *found, By: by}, problem.RefusedOr(problem.NoToken(id)))
+	// Applying the command cancels ctx if the caller uses this token, as an enrolling node does.
+	return n.CommitControl(context.WithoutCancel(ctx), &ledger.TokenRemove{Hash: *found, By: by}, problem.RefusedOr(problem.NoToken(id)))
 }
 
 // List returns all tokens, oldest first.
