@@ -167,15 +167,19 @@ func TestWrongTokens(t *testing.T) {
 	})
 }
 
-// Revoking a token cancels the requests that use it, but not the request that revokes it. An
-// invitation is consumed in the same way.
-func TestTokenRevokesItself(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Secure: true, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
-		for i := range 30 {
-			cl, token := c.Nodes[i%3].ClientAs(api.NewToken{Name: "ann", Roles: []string{api.RoleAdmin}})
-			if err := cl.RevokeToken(t.Context(), token.ID); err != nil {
-				t.Fatalf("round %d: %v", i, err)
-			}
+// A request that revokes its own token, as an enrolling node's does, is canceled while the
+// revocation commits. It must still report success.
+func TestRevocationOutlivesItsRequest(t *testing.T) {
+	const latency = 20 * time.Millisecond
+	nodetest.Run(t, nodetest.Options{Secure: true, Latency: latency}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		leader := c.Leader(0)
+		_, token := leader.ClientAs(api.NewToken{Name: "ann", Roles: []string{api.RoleAdmin}})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		time.AfterFunc(3*latency, cancel) // the read barrier takes one round trip, and the commit another
+		if err := leader.RevokeToken(ctx, token.ID, "ann"); err != nil || ctx.Err() == nil {
+			t.Errorf("the revocation returned %v; its context ended with %v", err, ctx.Err())
 		}
 	})
 }
