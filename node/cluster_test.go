@@ -81,8 +81,8 @@ func (c *testCluster) open(count int, change func(*Config)) {
 	}
 	c.eventually("all nodes ready", func() error {
 		for _, n := range c.nodes {
-			if len(n.Gateway()) == 0 && n.Ready() != nil {
-				return n.Ready()
+			if err := n.Ready(); err != nil && len(n.Gateway()) == 0 {
+				return err
 			}
 		}
 		return nil

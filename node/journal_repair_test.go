@@ -187,8 +187,8 @@ func TestDamagedDirectory(t *testing.T) {
 	}
 	c.nodes[1] = n
 	c.eventually("the repair", func() error {
-		if n.Ready() != nil {
-			return n.Ready()
+		if err := n.Ready(); err != nil {
+			return err
 		}
 		v, err := n.VerifyLedger(t.Context())
 		if err == nil && !v.OK {
