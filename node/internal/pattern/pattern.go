@@ -32,11 +32,34 @@ func Grants(pattern, action, target string) bool {
 	return Match(a, action) && Match(t, target)
 }
 
-// Covers is like Grants, but a pattern that matches an action also matches the action's qualified forms. For
-// example, deploy covers deploy@small.
+// Covers reports whether a restriction's capability pattern applies to an action and target. Unlike Grants, it
+// compares [Normal] forms, and a pattern that matches an action also matches the action's qualified forms. For
+// example, deploy covers Deploy and deploy@small.
 func Covers(pattern, action, target string) bool {
 	a, t, _ := strings.Cut(pattern, ":")
-	return (Match(a, action) || a != "" && strings.Contains(action, "@") && Match(a+"@*", action)) && Match(t, target)
+	return (Match(t, target) || Match(Normal(t), Normal(target))) && (coversAction(a, action) || coversAction(normalAction(a), normalAction(action)))
+}
+
+func coversAction(pattern, action string) bool {
+	return Match(pattern, action) || pattern != "" && strings.Contains(action, "@") && Match(pattern+"@*", action)
+}
+
+// normalAction applies Normal to an action and to each of its qualifiers.
+func normalAction(action string) string {
+	if action = Normal(action); !strings.Contains(action, "@") || !strings.ContainsFunc(action, unicode.IsSpace) {
+		return action
+	}
+	parts := strings.Split(action, "@")
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
+	return strings.Join(parts, "@")
+}
+
+// Normal returns the form in which restrictions compare a name: case-folded and without surrounding space. It
+// does not allocate for a lowercase ASCII name.
+func Normal(name string) string {
+	return strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, strings.TrimSpace(name))
 }
 
 // Has reports whether s contains a wildcard.

@@ -37,7 +37,8 @@ func compare(t *testing.T, pattern, name string) {
 	for i := range len(name) {
 		want = want || name[i] == '@' && reference(pattern, name[:i])
 	}
-	if Covers(pattern+":t", name, "t") != want || Covers(pattern+":t", name, "u") {
+	normal := normalAction(pattern) == pattern && normalAction(name) == name // otherwise Covers may match more
+	if got := Covers(pattern+":t", name, "t"); got != want && (want || normal) || Covers(pattern+":t", name, "u") {
 		t.Fatalf("Covers(%q, %q) is not %t for its target only", pattern, name, want)
 	}
 }
@@ -83,5 +84,25 @@ func TestCheckCapability(t *testing.T) {
 		if err := CheckCapability(pattern); (err == nil) != valid {
 			t.Errorf("%q: %v", pattern, err)
 		}
+	}
+}
+
+func TestRestrictionsIgnoreCaseAndSpaceButGrantsDoNot(t *testing.T) {
+	for _, x := range [][3]string{
+		{"deploy:prod", "Deploy", "prod"}, {"deploy:prod", "deploy", "PROD"}, {"Deploy:Prod-*", "deploy", "prod-eu"},
+		{"deploy:prod", " deploy\u00a0", "prod "}, {"deploy:*", "DEPLOY @small", "web"}, {"deploy@small:*", "Deploy@Small@x", "web"},
+		{"ship:*", "\u017fhip", "web"}, {"löschen:*", "LÖSCHEN", "web"},
+	} {
+		if !Covers(x[0], x[1], x[2]) || Grants(x[0], x[1], x[2]) {
+			t.Errorf("%q: Covers = %v, Grants = %v; want true and false", x, Covers(x[0], x[1], x[2]), Grants(x[0], x[1], x[2]))
+		}
+	}
+	for _, x := range [][3]string{{"deploy:prod", "Deployer", "prod"}, {"deploy:prod", "de ploy", "prod"}, {"deploy@small:*", "Deploy", "web"}, {":*", "@small", "web"}} {
+		if Covers(x[0], x[1], x[2]) {
+			t.Errorf("%q is covered", x)
+		}
+	}
+	if n := testing.AllocsPerRun(10, func() { Covers("deploy:prod-*", "build@small", "prod-eu") }); n > 0 {
+		t.Errorf("Covers allocates %v times for lowercase names", n)
 	}
 }
