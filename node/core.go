@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
@@ -22,6 +23,7 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/remote"
 	"github.com/quorate/quorate/node/internal/egress/telemetry"
 	"github.com/quorate/quorate/node/internal/egress/webhook"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/registry"
@@ -51,6 +53,7 @@ type core struct {
 
 	blueprints *blueprint.Blueprints
 	resources  *resource.Store
+	fleets     *fleet.Service
 	trust      *trust.Service
 
 	audit        *audit.Audit
@@ -114,15 +117,18 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	}
 	n.Sched = sched.New(rank)
 	n.resources = resource.NewStore(n.Router, cfg.ring)
+	n.fleets = fleet.New(n.Router, n.resources)
 	n.trust = trust.New(n.Router)
-	n.rules = rules.New(n.Router, cfg.Policy, cfg.AutoApprove)
+	n.rules = rules.New(n.Router, n.fleets, cfg.Policy, cfg.AutoApprove)
 	n.quality = quality.New(n.Router)
 	n.tasks = tasks.New(n.Router, n.rules, n.quality)
-	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
+	n.fleets.HasTasks = n.tasks.HasTasks
+	tenants := &ops.Tenants{Home: n.fleets.Home, FleetOfTask: n.tasks.FleetOf, Serves: n.fleets.Serves}
+	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, tenants, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
 	n.quality.Checkers = n.trust.Checkers
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
-	n.tokenService = authn.New(n.Router)
+	n.tokenService = authn.New(n.Router, n.fleets)
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, cfg.ring)
 	n.proxy = proxy.New(n.Router, n.secrets, n.agents, n.tasks, cfg.proxy)
@@ -148,7 +154,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 
 	// This lists every service, in start order. The node starts those that implement runner, adds those that
 	// implement health.Checker to its health report, and searches the list for operation handlers.
-	n.services = []any{n.agents, n.trust, n.resources, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
+	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health}
 	if cfg.OTLPEndpoint != "" {

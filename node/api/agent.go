@@ -12,7 +12,8 @@ type Manifest struct {
 	Name         string          `json:"name,omitempty"`
 	Version      string          `json:"version,omitempty"`
 	Description  string          `json:"description,omitempty"`
-	FleetID      string          `json:"fleet_id,omitempty"`
+	FleetID      string          `json:"fleet_id,omitempty" doc:"Defaults to the token's fleet"`
+	Dedicated    bool            `json:"dedicated,omitempty" doc:"The agent receives only the tasks of its fleet and of the fleets that name that fleet as a pool. Always true if the token has a fleet. Other agents are shared by all open fleets"`
 	Capabilities []Capability    `json:"capabilities"`
 	MaxTasks     int             `json:"max_concurrent_tasks,omitempty" doc:"By default, limited only by how many tasks the agent requests"`
 	Heartbeat    float64         `json:"heartbeat_seconds,omitempty" doc:"Heartbeat interval. After three missed heartbeats the agent is considered lost, even if it holds leases. If this is unset and the agent never sends a heartbeat, only its leases determine liveness"`

@@ -17,6 +17,40 @@ type Caller struct {
 	// empty list allows any agent.
 	Agents []string
 	Token  string // ID of the token that authenticated the caller, if any
+
+	hidden func() []string
+}
+
+// Hiding returns a copy of the caller that may not access the fleets that hidden returns, in sorted
+// order. A node uses it to hide the closed fleets from an agent token without a fleet, even if a
+// fleet is closed during a request.
+func (c Caller) Hiding(hidden func() []string) Caller {
+	c.hidden = hidden
+	return c
+}
+
+// Hidden returns the sorted names of the fleets that are hidden from the caller by [Caller.Hiding].
+// The slice must not be modified.
+func (c Caller) Hidden() []string {
+	if c.hidden == nil {
+		return nil
+	}
+	return c.hidden()
+}
+
+// Confined reports whether there is a fleet that the caller may not access.
+func (c Caller) Confined() bool { return c.Fleet != "" || len(c.Hidden()) > 0 }
+
+// Sees reports whether the caller may access a fleet's objects. The empty name is [DefaultFleet].
+func (c Caller) Sees(fleet string) bool {
+	if fleet == "" {
+		fleet = DefaultFleet
+	}
+	if c.Fleet != "" {
+		return c.Fleet == fleet
+	}
+	_, hidden := slices.BinarySearch(c.Hidden(), fleet)
+	return !hidden
 }
 
 // Sources of a caller's name.

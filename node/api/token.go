@@ -16,7 +16,7 @@ const (
 type NewToken struct {
 	Name       string   `json:"name" doc:"Name that the audit log records for the token's holder; tokens with the same name count as one person"`
 	Roles      []string `json:"roles" enum:"viewer,submitter,agent,approver,auditor,admin"`
-	FleetID    string   `json:"fleet_id,omitempty" doc:"Restricts the token to this fleet; not allowed for agents, which serve all fleets"`
+	FleetID    string   `json:"fleet_id,omitempty" doc:"Restricts the token, and the agents that it registers, to this fleet"`
 	Agents     []string `json:"agents,omitempty" doc:"IDs of the agents that the token may act as, which may contain * wildcards; default all agents"`
 	TTLSeconds int64    `json:"ttl_seconds,omitempty" doc:"Lifetime of the token; by default it does not expire"`
 	By         string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`

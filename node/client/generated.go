@@ -9,6 +9,47 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// PutFleet calls PUT /v1/fleets/{fleet}. Create or replace a fleet's record. Omitted fields return to their defaults.
+func (c *Client) PutFleet(ctx context.Context, in api.Fleet) (out api.Fleet, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/fleets/"+segment(in.FleetID), in, &out)
+	return out, err
+}
+
+// Fleet calls GET /v1/fleets/{fleet}. Get a fleet's record and its use of its quota.
+func (c *Client) Fleet(ctx context.Context, fleet string) (out api.Fleet, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/fleets/"+segment(fleet), nil, &out)
+	return out, err
+}
+
+// Fleets calls GET /v1/fleets. List the declared fleets.
+func (c *Client) Fleets(ctx context.Context) (out api.FleetList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/fleets", nil, &out)
+	return out, err
+}
+
+// CloseFleet calls POST /v1/fleets/{fleet}/close. Close a fleet to shared agents and their tokens, and list those that lose access.
+func (c *Client) CloseFleet(ctx context.Context, in api.CloseFleet) (out api.FleetClosure, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/fleets/"+segment(in.FleetID)+"/close", in, &out)
+	return out, err
+}
+
+// RemoveFleet calls DELETE /v1/fleets/{fleet}. Delete a fleet's record. Its tasks, tokens and agents are kept.
+func (c *Client) RemoveFleet(ctx context.Context, fleet string) error {
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/fleets/"+segment(fleet), nil, nil)
+}
+
+// FleetSettings calls GET /v1/fleet-settings. Get the cluster-wide settings for fleets.
+func (c *Client) FleetSettings(ctx context.Context) (out api.FleetSettings, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/fleet-settings", nil, &out)
+	return out, err
+}
+
+// PutFleetSettings calls PUT /v1/fleet-settings. Replace the cluster-wide settings for fleets.
+func (c *Client) PutFleetSettings(ctx context.Context, in api.FleetSettings) (out api.FleetSettings, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/fleet-settings", in, &out)
+	return out, err
+}
+
 // PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to tasks submitted afterwards.
 func (c *Client) PutGate(ctx context.Context, in api.NamedGate) (out api.NamedGate, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/gates/"+segment(in.Name), in, &out)

@@ -1,14 +1,12 @@
 package ops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -41,6 +39,11 @@ func InFleet(field string) Rule {
 	return ByHandler.onField(field, func(ctx context.Context, _ *Table, fleet *string) error { return ScopeFleet(ctx, fleet) })
 }
 
+// IntoFleet is like [InFleet] for a field whose empty value is the default fleet, not all fleets.
+func IntoFleet(field string) Rule {
+	return ByHandler.onField(field, func(ctx context.Context, _ *Table, fleet *string) error { return ScopeObject(ctx, fleet) })
+}
+
 // Of returns a rule that checks the ID in the field with the given function. See [TaskVisible],
 // [AgentVisible] and [Visible].
 func Of(field string, visible func(ctx context.Context, t *Table, id string) error) Rule {
@@ -67,7 +70,7 @@ func (r Rule) And(other Rule) Rule {
 
 // As returns a copy of the rule that also requires that the caller may act as the agent in the field.
 func (r Rule) As(field string) Rule {
-	return r.onField(field, func(ctx context.Context, _ *Table, agent *string) error { return CheckActAs(ctx, *agent) })
+	return r.onField(field, func(ctx context.Context, t *Table, agent *string) error { return CheckActAs(ctx, t, *agent) })
 }
 
 func (r Rule) onField(path string, f func(context.Context, *Table, *string) error) Rule {
@@ -93,10 +96,14 @@ func (r Rule) onField(path string, f func(context.Context, *Table, *string) erro
 	return r
 }
 
-// ScopeFleet sets *fleet to the caller's fleet if it is empty, and rejects any other fleet. It does nothing
-// for an unrestricted caller.
+// ScopeFleet sets *fleet to the caller's fleet if it is empty, and rejects any other fleet. For a caller
+// without a fleet, it only rejects a hidden fleet; an empty *fleet then stays empty.
 func ScopeFleet(ctx context.Context, fleet *string) error {
-	mine := api.CallerOf(ctx).Fleet
+	c := api.CallerOf(ctx)
+	mine := c.Fleet
+	if mine == "" && *fleet != "" && !c.Sees(*fleet) {
+		return problem.FleetClosed(*fleet)
+	}
 	if mine == "" || *fleet == mine {
 		return nil
 	}
@@ -107,20 +114,23 @@ func ScopeFleet(ctx context.Context, fleet *string) error {
 	return nil
 }
 
-// ScopeTasksToFleet applies [ScopeFleet] to each task.
-func ScopeTasksToFleet(ctx context.Context, specs []api.TaskSpec) error {
-	for i := range specs {
-		if err := ScopeFleet(ctx, &specs[i].FleetID); err != nil {
-			return err
-		}
+// ScopeObject is like [ScopeFleet] for a field whose empty value is the default fleet, not all fleets.
+func ScopeObject(ctx context.Context, fleet *string) error {
+	if err := ScopeFleet(ctx, fleet); err != nil {
+		return err
+	}
+	if *fleet == "" && !api.CallerOf(ctx).Sees(api.DefaultFleet) {
+		return problem.FleetClosed(api.DefaultFleet)
 	}
 	return nil
 }
 
-// CheckActAs returns an error if the caller may not act as the given agent.
-func CheckActAs(ctx context.Context, agentID string) error {
-	if c := api.CallerOf(ctx); !c.SpeaksFor(agentID) {
-		return problem.AgentNotYours(c.Name, agentID, c.Agents)
+// ScopeTasksToFleet applies [ScopeObject] to each task.
+func ScopeTasksToFleet(ctx context.Context, specs []api.TaskSpec) error {
+	for i := range specs {
+		if err := ScopeObject(ctx, &specs[i].FleetID); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -133,11 +143,11 @@ func CheckPerson(ctx context.Context, person string) error {
 	return nil
 }
 
-// Visible returns an error unless the caller is unrestricted or fleetOf returns the caller's fleet. For an
+// Visible returns an error unless the caller may access the fleet that fleetOf returns. For an
 // object of another fleet, the error is missing(id), as if the object did not exist.
 func Visible[S any](ctx context.Context, t *Table, id string, missing func(id string) *api.Error, fleetOf func(S) (string, error)) error {
-	mine := api.CallerOf(ctx).Fleet
-	if mine == "" {
+	c := api.CallerOf(ctx)
+	if !c.Confined() {
 		return nil
 	}
 	s, err := Service[S](t)
@@ -145,40 +155,10 @@ func Visible[S any](ctx context.Context, t *Table, id string, missing func(id st
 		return err
 	}
 	fleet, err := fleetOf(s)
-	if err == nil && fleet != mine {
+	if err == nil && !c.Sees(fleet) {
 		return missing(id)
 	}
 	return err
-}
-
-// directory looks up tasks and agents for the services that cannot import packages tasks and agents.
-type directory interface {
-	Task(ctx context.Context, id string, wait time.Duration) (api.Task, error)
-	Agent(ctx context.Context, id string) (api.Agent, error)
-}
-
-// TaskVisible applies [Visible] to a task. It never waits, so its timing reveals nothing.
-func TaskVisible(ctx context.Context, t *Table, id string) error {
-	return Visible(ctx, t, id, problem.NoTask, func(d directory) (string, error) {
-		task, err := d.Task(ctx, id, 0)
-		return task.FleetID, err
-	})
-}
-
-// OptionalTaskVisible is like [TaskVisible], but accepts an empty ID.
-func OptionalTaskVisible(ctx context.Context, t *Table, id string) error {
-	if id == "" {
-		return nil
-	}
-	return TaskVisible(ctx, t, id)
-}
-
-// AgentVisible applies [Visible] to an agent, whose fleet is the one in its manifest.
-func AgentVisible(ctx context.Context, t *Table, id string) error {
-	return Visible(ctx, t, id, problem.NoAgent, func(d directory) (string, error) {
-		a, err := d.Agent(ctx, id)
-		return cmp.Or(a.FleetID, "default"), err
-	})
 }
 
 // OwnsInbox returns an error unless the caller may read the named inbox. The caller must be authenticated
@@ -190,5 +170,5 @@ func OwnsInbox(ctx context.Context, t *Table, who string) error {
 	if err := AgentVisible(ctx, t, who); err != nil {
 		return err
 	}
-	return CheckActAs(ctx, who)
+	return CheckActAs(ctx, t, who)
 }

@@ -44,7 +44,7 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	if err != nil {
 		return nil, nil, err
 	}
-	who := t.caller()
+	who := t.caller
 	if err := ops.Authorize(&who, o); err != nil {
 		return nil, nil, err
 	}

@@ -19,11 +19,11 @@ type inviter interface {
 // Operations on tokens and invitations.
 var (
 	CreateOp = ops.Declare(Ops, "create_token", "POST /v1/tokens", "Create a token. The secret is returned only once.",
-		ops.Operate, ops.ClusterWide, (*Service).Create)
+		ops.Operate, ops.InFleet("FleetID"), (*Service).Create)
 	_ = ops.Declare(Ops, "list_tokens", "GET /v1/tokens", "List tokens, without their secrets.",
-		ops.Operate, ops.ClusterWide, ops.NoInput((*Service).List))
+		ops.Operate, ops.ByHandler, ops.NoInput((*Service).List))
 	_ = ops.Declare(Ops, "revoke_token", "DELETE /v1/tokens/{id}", "Revoke a token on all nodes and close the connections that use it.",
-		ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).Revoke))
+		ops.Operate, ops.ByHandler, ops.NoOutput((*Service).Revoke))
 	_ = ops.Declare(Ops, "invite_node", "POST /v1/nodes/{id}/invite", "Create a single-use token with which an admitted node fetches the cluster key.",
 		ops.Operate, ops.ClusterWide, func(n inviter, ctx context.Context, id string) (api.Invitation, error) {
 			return n.InviteNode(ctx, id, "")

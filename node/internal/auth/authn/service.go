@@ -2,12 +2,14 @@ package authn
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -15,6 +17,7 @@ import (
 // Service manages the cluster's API tokens.
 type Service struct {
 	*route.Router
+	fleets *fleet.Service
 	tokens atomic.Pointer[map[hash]*token] // copy-on-write
 
 	mu sync.Mutex // serializes updates of tokens
@@ -25,17 +28,19 @@ type Service struct {
 // token is a cached token. Its context is canceled when the token expires or is revoked.
 type token struct {
 	ledger.Token
-	ctx  context.Context
-	end  context.CancelCauseFunc
-	used atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
+	caller api.Caller
+	ctx    context.Context
+	end    context.CancelCauseFunc
+	used   atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
 }
 
 // expiryInterval is the interval between scans for expired tokens.
 const expiryInterval = time.Second
 
 // New returns the token service of r's node and registers its RPC handlers.
-func New(r *route.Router) *Service {
-	n := &Service{Router: r}
+func New(r *route.Router, fleets *fleet.Service) *Service {
+	n := &Service{Router: r, fleets: fleets}
+	fleets.SharedTokens = n.sharedTokens
 	n.tokens.Store(&map[hash]*token{})
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableTokens, n.Changed)
@@ -59,7 +64,7 @@ func (n *Service) Changed() {
 	for _, x := range list {
 		t := old[x.Hash]
 		if t == nil {
-			t = &token{Token: x}
+			t = &token{Token: x, caller: n.callerOf(&x)}
 			t.ctx, t.end = context.WithCancelCause(n.Ctx)
 		}
 		next[x.Hash] = t
@@ -84,7 +89,16 @@ func (n *Service) cancelExpired() {
 
 func (t *token) expired(now int64) bool { return t.EndMillis != 0 && now >= t.EndMillis }
 
-// caller returns the identity that the token authenticates.
-func (t *token) caller() api.Caller {
-	return api.Caller{Name: t.Name, Known: api.KnownToken, Roles: t.Roles, Fleet: t.Fleet, Agents: t.Agents, Token: idOf(t.Hash)}
+// callerOf returns the identity that a token authenticates.
+func (n *Service) callerOf(t *ledger.Token) api.Caller {
+	c := api.Caller{Name: t.Name, Known: api.KnownToken, Roles: t.Roles, Fleet: t.Fleet, Agents: t.Agents, Token: idOf(t.Hash)}
+	if isShared(t.Roles, t.Fleet) {
+		return c.Hiding(n.fleets.Closed)
+	}
+	return c
+}
+
+// isShared reports whether a token is an agent token without a fleet, which has no access to closed fleets.
+func isShared(roles []string, fleet string) bool {
+	return fleet == "" && slices.Contains(roles, api.RoleAgent) && !slices.Contains(roles, api.RoleAdmin)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -42,6 +43,9 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 	if err := n.Upgraded(ctx, "tokens"); err != nil {
 		return api.Token{}, err
 	}
+	if err := n.checkFleet(ctx, &in); err != nil {
+		return api.Token{}, err
+	}
 	text := newToken()
 	c := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: in.Name, Roles: in.Roles, Fleet: in.FleetID, Agents: in.Agents, By: in.By}
 	now := n.LedgerMillis()
@@ -56,6 +60,36 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 	return made, nil
 }
 
+// checkFleet checks the fleet of a new token, and that a fleet's admin grants no more than it has.
+func (n *Service) checkFleet(ctx context.Context, in *api.NewToken) error {
+	if in.FleetID == "" {
+		return nil
+	}
+	caller := api.CallerOf(ctx)
+	if caller.Fleet != "" && len(caller.Agents) > 0 {
+		if len(in.Agents) == 0 {
+			in.Agents = caller.Agents
+		}
+		for _, p := range in.Agents {
+			if !caller.SpeaksFor(p) {
+				return problem.AgentNotYours(caller.Name, p, caller.Agents)
+			}
+		}
+	}
+	if slices.Contains(in.Roles, api.RoleAgent) { // an older release would give the token's agents every fleet's tasks
+		if e := fleet.CheckName("fleet_id", in.FleetID); e != nil {
+			return e
+		}
+		if err := n.RequireFormat(ctx, ledger.Format3, "agent tokens with a fleet"); err != nil {
+			return err
+		}
+	}
+	if e := n.fleets.Admit(ctx, in.FleetID); e != nil {
+		return e
+	}
+	return nil
+}
+
 func check(in *api.NewToken) error {
 	if in.Name == "" || len(in.Roles) == 0 {
 		return problem.InvalidToken.Errorf("a token needs a name and at least one of these roles: %s", strings.Join(ops.Roles(), ", "))
@@ -68,8 +102,6 @@ func check(in *api.NewToken) error {
 	switch {
 	case in.TTLSeconds < 0 || in.TTLSeconds > int64(maxTTL/time.Second):
 		return problem.InvalidToken.Errorf("ttl_seconds is %d; must be 1 second to 100 years, or 0 for no expiry", in.TTLSeconds)
-	case in.FleetID != "" && slices.Contains(in.Roles, api.RoleAgent):
-		return problem.InvalidToken.Errorf("an agent token cannot be restricted to a fleet, because agents work for all fleets")
 	case len(in.Agents) > maxAgents:
 		return problem.InvalidToken.Errorf("the token has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
 	}
@@ -87,7 +119,7 @@ func check(in *api.NewToken) error {
 	return nil
 }
 
-// Revoke revokes the token with the given ID.
+// Revoke revokes the token with the given ID. A fleet's admin can revoke only that fleet's tokens.
 func (n *Service) Revoke(ctx context.Context, id string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -99,7 +131,7 @@ func (n *Service) Revoke(ctx context.Context, id string) error {
 	var found *hash
 	n.Control.View(func(c *ledger.Control) {
 		for _, t := range c.Tokens() {
-			if idOf(t.Hash) == id {
+			if idOf(t.Hash) == id && manages(ctx, t.Fleet) {
 				found = &t.Hash
 			}
 		}
@@ -111,12 +143,28 @@ func (n *Service) Revoke(ctx context.Context, id string) error {
 	return n.CommitControl(context.WithoutCancel(ctx), &ledger.TokenRemove{Hash: *found, By: by}, problem.RefusedOr(problem.NoToken(id)))
 }
 
-// List returns all tokens, oldest first.
+// manages reports whether the caller may list and revoke a token of the given fleet.
+func manages(ctx context.Context, fleet string) bool {
+	mine := api.CallerOf(ctx).Fleet
+	return mine == "" || mine == fleet
+}
+
+// sharedTokens returns the unexpired agent tokens that have no fleet.
+func (n *Service) sharedTokens(ctx context.Context) ([]api.Token, error) {
+	list, err := n.List(ctx)
+	now := n.LedgerMillis()
+	return slices.DeleteFunc(list.Tokens, func(t api.Token) bool {
+		return !isShared(t.Roles, t.FleetID) || t.ExpiresAt != nil && t.ExpiresAt.UnixMilli() <= now
+	}), err
+}
+
+// List returns the tokens that the caller manages, oldest first.
 func (n *Service) List(ctx context.Context) (api.TokenList, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodTokens, usesRequest{}, n.listHere)
 	if err != nil {
 		return list, err
 	}
+	list.Tokens = slices.DeleteFunc(list.Tokens, func(t api.Token) bool { return !manages(ctx, t.FleetID) })
 	used := map[string]int64{}
 	own, _ := n.usesHere(ctx, usesRequest{})
 	note := func(u uses) {

@@ -88,6 +88,8 @@ const (
 
 	MethodHandoff  Method = 160 // one handoff, by task and number
 	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard
+
+	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes
 )
 
 // Kinds of best-effort notifications between nodes.

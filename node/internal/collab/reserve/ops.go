@@ -119,7 +119,7 @@ func decodeRequests(b []byte, into *requestBody) error {
 func scopeRequests(ctx context.Context, t *ops.Table, in *holdInput) error {
 	for i := range in.Body.list {
 		r := &in.Body.list[i]
-		if err := cmp.Or(ops.ScopeFleet(ctx, &r.FleetID), ops.CheckActAs(ctx, r.AgentID), ops.OptionalTaskVisible(ctx, t, r.TaskID)); err != nil {
+		if err := cmp.Or(ops.ScopeFleet(ctx, &r.FleetID), ops.CheckActAs(ctx, t, r.AgentID), ops.OptionalTaskVisible(ctx, t, r.TaskID)); err != nil {
 			return err
 		}
 	}
@@ -128,11 +128,11 @@ func scopeRequests(ctx context.Context, t *ops.Table, in *holdInput) error {
 
 // actAsIfNamed checks that the caller may act as the agent. An empty agent name passes, because ReleaseAll
 // itself skips the agents that the caller may not act as.
-func actAsIfNamed(ctx context.Context, _ *ops.Table, agent string) error {
+func actAsIfNamed(ctx context.Context, t *ops.Table, agent string) error {
 	if agent == "" {
 		return nil
 	}
-	return ops.CheckActAs(ctx, agent)
+	return ops.CheckActAs(ctx, t, agent)
 }
 
 func reservationVisible(ctx context.Context, t *ops.Table, id string) error {
@@ -156,7 +156,7 @@ func checkOwner(ctx context.Context, t *ops.Table, id string) error {
 	if err != nil {
 		return err
 	}
-	return ops.CheckActAs(ctx, r.AgentID)
+	return ops.CheckActAs(ctx, t, r.AgentID)
 }
 
 // checkRelease requires that the caller may act as the reservation's agent, or as the leader that
@@ -164,7 +164,7 @@ func checkOwner(ctx context.Context, t *ops.Table, id string) error {
 // reported as released, and nothing is changed.
 func checkRelease(ctx context.Context, t *ops.Table, in *ReleaseInput) error {
 	if in.Leader != "" {
-		return cmp.Or(ops.CheckActAs(ctx, in.Leader), reservationVisible(ctx, t, in.ID))
+		return cmp.Or(ops.CheckActAs(ctx, t, in.Leader), reservationVisible(ctx, t, in.ID))
 	}
 	err := checkOwner(ctx, t, in.ID)
 	if err == nil || problem.From(err).Code != "reservation_not_found" {

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/policy"
 )
@@ -9,6 +10,7 @@ import (
 // Rules decides whether a task is allowed, at which guarantee level and with how many approvals.
 type Rules struct {
 	*route.Router
+	Fleets *fleet.Service
 	packs  packCache
 	policy policy.Func
 	auto   policy.Func // the part of the policy that applies the auto-approval patterns
@@ -25,8 +27,8 @@ type Rules struct {
 
 // New returns a Rules that applies the embedding program's policy (own, which may be nil), the auto-approval
 // patterns (approved) and the fleets' rule packs.
-func New(r *route.Router, own policy.Func, approved []string) *Rules {
-	n := &Rules{Router: r, policy: autoApprove(approved), auto: autoApprove(approved), IsTestFleet: func(string) bool { return false }}
+func New(r *route.Router, fleets *fleet.Service, own policy.Func, approved []string) *Rules {
+	n := &Rules{Router: r, Fleets: fleets, policy: autoApprove(approved), auto: autoApprove(approved), IsTestFleet: func(string) bool { return false }}
 	if own != nil {
 		auto := n.policy
 		n.policy = func(in policy.Intent) policy.Ruling {

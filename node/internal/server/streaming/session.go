@@ -91,7 +91,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 		return fail(problem.OutOfOrder.Errorf("the first message of a session must contain hello"))
 	}
 	hello := helloOf(first.Hello)
-	if err := ops.CheckActAs(ctx, hello.AgentID); err != nil {
+	if err := ops.CheckSpeaksFor(ctx, hello.AgentID); err != nil {
 		return fail(err)
 	}
 	w, err := s.b.OpenWork(ctx, hello)

@@ -34,6 +34,9 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 	if err != nil {
 		return api.Agent{}, err
 	}
+	if err := n.stamp(ctx, &m); err != nil {
+		return api.Agent{}, err
+	}
 	b, jerr := json.Marshal(m)
 	if jerr != nil {
 		return api.Agent{}, problem.InvalidManifest(jerr.Error())
@@ -346,6 +349,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			if e.State == ledger.AgentGone {
 				n.Tracker.forget(e.ID)
 				n.scores.Forget(e.ID)
+				n.fleets.Forget(e.ID)
 				n.Holds.Limit(e.ID, lease.Limits{}, nil)
 				n.Background(func() { n.dismiss(e.ID) })
 			}

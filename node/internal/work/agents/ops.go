@@ -64,26 +64,26 @@ type theft struct {
 // Operations on leases.
 var (
 	LeaseOp = ops.Declare(Ops, "lease", "POST /v1/leases", "Lease tasks for an agent, waiting up to wait_seconds for the first one.",
-		ops.Work, ops.ClusterWide.As("AgentID"), (*Agents).LeaseWithoutSession, ops.LongPoll, ops.Decoder(decodeLease))
+		ops.Work, runs("AgentID"), (*Agents).LeaseWithoutSession, ops.LongPoll, ops.Decoder(decodeLease))
 	SettleOp = ops.Declare(Ops, "settle", "POST /v1/leases/settle", "Report the outcomes of a batch of held tasks. Returns one verdict per task.",
-		ops.Work, ops.ClusterWide.And(ops.Checked(actAsSettlers)), func(n *Agents, ctx context.Context, in SettleBody) (SettleAnswer, error) {
-			v, err := n.Settle(ctx, in.AgentID, in.Outcomes)
+		ops.Work, ops.Checked(actAsSettlers), func(n *Agents, ctx context.Context, in SettleBody) (SettleAnswer, error) {
+			v, err := n.settleOwn(ctx, in.AgentID, in.Outcomes)
 			return SettleAnswer{v}, err
 		}, ops.Limit(ops.Many), ops.Decoder(decodeSettlements))
 	StartOp = ops.Declare(Ops, "start", "POST /v1/tasks/{id}/start", "Mark a held task as running.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Agents).Start))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Start))
 	RenewOp = ops.Declare(Ops, "renew", "POST /v1/tasks/{id}/renew", "Renew a lease.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Agents).Renew))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Renew))
 	ProgressOp = ops.Declare(Ops, "progress", "POST /v1/tasks/{id}/progress", "Report progress and renew the lease.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Agents).Progress))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Progress))
 	_ = ops.Declare(Ops, "complete", "POST /v1/tasks/{id}/complete", "Complete a held task.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), settleHandler(api.VerdictComplete))
+		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictComplete))
 	_ = ops.Declare(Ops, "fail", "POST /v1/tasks/{id}/fail", "Fail an attempt. The retry policy determines whether the task runs again. An exactly_once task with a verifier is verified first, unless not_done is set.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), settleHandler(api.VerdictFail))
+		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictFail))
 	_ = ops.Declare(Ops, "release_task", "POST /v1/tasks/{id}/release", "Return or defer a held task without using an attempt. An exactly_once task is verified first, unless not_done is set.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), settleHandler(api.VerdictRelease))
+		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictRelease))
 	_ = ops.Declare(Ops, "steal_work", "POST /v1/coordination/steal-work", "Steal queued tasks for an idle agent. Equivalent to a lease request that does not wait.",
-		ops.Work, ops.ClusterWide, func(t *ops.Table, ctx context.Context, in theft) (api.Leases, error) {
+		ops.Work, ops.ByHandler, func(t *ops.Table, ctx context.Context, in theft) (api.Leases, error) {
 			return LeaseOp.Call(ctx, t, api.LeaseRequest{AgentID: cmp.Or(in.AgentID, in.Target), Max: in.Max})
 		}, ops.Decoder(ops.Lenient[theft]))
 )
@@ -91,24 +91,24 @@ var (
 // Operations on agents.
 var (
 	RegisterOp = ops.Declare(Ops, "register_agent", "POST /v1/agents/register", "Register an agent's capability manifest. Capabilities may be \"action:target\" strings. A Works With Agents manifest (with manifest_version) may be JSON or YAML.",
-		ops.Work, ops.ClusterWide.As("AgentID"), (*Agents).Register, ops.Decoder(ops.DecodeManifest))
+		ops.Work, ops.Checked(speaksForManifest), (*Agents).Register, ops.Decoder(ops.DecodeManifest))
 	ListOp = ops.Declare(Ops, "list_agents", "GET /v1/agents", "List agents. If an action is given, the best-ranked agent is first.",
 		ops.View, ops.ClusterWide, (*Agents).Agents, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_agent", "GET /v1/agents/{id}", "Get an agent.",
-		ops.View, ops.ClusterWide, (*Agents).Agent, ops.StaleReads)
+		ops.View, ops.Of("", ops.AgentVisible), (*Agents).Agent, ops.StaleReads)
 	DeregisterOp = ops.Declare(Ops, "deregister_agent", "DELETE /v1/agents/{id}", "Deregister an agent and reassign its tasks.",
-		ops.Work, ops.ClusterWide.As(""), ops.NoOutput(registrar.Deregister), ops.Ending)
+		ops.Work, runs(""), ops.NoOutput(registrar.Deregister), ops.Ending)
 	_ = ops.Declare(Ops, "heartbeats", "POST /v1/agents/heartbeats", "Send heartbeats for a batch of agents.",
-		ops.Work, ops.ClusterWide, heartbeatBatch)
+		ops.Work, ops.ByHandler, heartbeatBatch)
 	HeartbeatOp = ops.Declare(Ops, "heartbeat", "POST /v1/agents/{id}/heartbeat", "Send an agent's heartbeat and load.",
-		ops.Work, ops.ClusterWide.As("ID"), ops.WithID((*Agents).Heartbeat), ops.Decoder(ops.DecodeHeartbeat))
+		ops.Work, runs("ID"), ops.WithID((*Agents).Heartbeat), ops.Decoder(ops.DecodeHeartbeat))
 	SessionOp = ops.Declare(Ops, "session", "POST /v1/agents/{id}/session", "Open a session that streams NDJSON events. The agent is considered lost when the connection closes.",
-		ops.Work, ops.ClusterWide.As("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
+		ops.Work, runs("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
 			return n.Session(ctx, in.AgentID, in.Held, in.Send)
 		}),
 		ops.Custom[ops.ByID[SessionBody], api.SessionEvent])
 	_ = ops.Declare(Ops, "disconnect_agent", "POST /v1/agents/{id}/disconnect", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.",
-		ops.Operate, ops.ClusterWide, ops.NoOutput((*Agents).Disconnect))
+		ops.Operate, runs(""), ops.NoOutput((*Agents).Disconnect))
 	OverviewOp = ops.Declare(Ops, "overview", "", "List the fleets and their agents' capabilities.",
 		ops.View, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
 			return n.Overview(api.CallerOf(ctx).Fleet), nil
@@ -116,7 +116,7 @@ var (
 	ListTrustOp = ops.Declare(Ops, "list_trust", "GET /v1/trust", "List agents' trust measurements, scores and tiers.",
 		ops.View, ops.ClusterWide, (*Agents).Trusts)
 	TrustHistoryOp = ops.Declare(Ops, "trust_history", "GET /v1/trust/{id}/history", "Get an agent's daily trust scores.",
-		ops.View, ops.ClusterWide, (*Agents).History)
+		ops.View, ops.Of("", ops.AgentVisible), (*Agents).History)
 	_ = ops.Declare(Ops, "get_autonomy", "GET /v1/fleets/{fleet}/autonomy", "Get the minimum trust tier that agents need to receive a fleet's tasks without human approval.",
 		ops.View, ops.InFleet(""), (*Agents).Autonomy, ops.StaleReads)
 	_ = ops.Declare(Ops, "set_autonomy", "PUT /v1/fleets/{fleet}/autonomy", "Set the minimum trust tier that agents need to receive a fleet's tasks without human approval. Fleet * sets the default.",
@@ -146,11 +146,22 @@ func decodeSettlements(b []byte, into *SettleBody) error {
 	return nil
 }
 
-func actAsSettlers(ctx context.Context, _ *ops.Table, in *SettleBody) error {
+// speaksForManifest checks the token's agent patterns. [Agents.Register] checks the fleet.
+func speaksForManifest(ctx context.Context, _ *ops.Table, m *api.Manifest) error {
+	return ops.CheckSpeaksFor(ctx, m.AgentID)
+}
+
+func actAsSettlers(ctx context.Context, t *ops.Table, in *SettleBody) error {
+	checked := ""
 	for i := range in.Outcomes {
-		if err := ops.CheckActAs(ctx, cmp.Or(in.Outcomes[i].AgentID, in.AgentID)); err != nil {
+		agent := cmp.Or(in.Outcomes[i].AgentID, in.AgentID)
+		if i > 0 && agent == checked {
+			continue
+		}
+		if err := ops.CheckActAs(ctx, t, agent); err != nil {
 			return err
 		}
+		checked = agent
 	}
 	return nil
 }

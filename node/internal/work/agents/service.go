@@ -5,7 +5,9 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/registry/trust"
@@ -19,6 +21,9 @@ type Agents struct {
 	rules  *rules.Rules
 	tasks  *tasks.Tasks
 	scores *trust.Service
+
+	fleets  *fleet.Service
+	tenants *ops.Tenants
 
 	Holds      *lease.Holdings
 	Tracker    *tracker // liveness and statistics
@@ -51,8 +56,8 @@ type Agents struct {
 }
 
 // New returns an Agents that ranks agents with the given weights.
-func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Service, weights lease.RankWeights) *Agents {
-	n := &Agents{AttachPitfalls: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, Holds: lease.NewHoldings(r.Cfg.Now), Tracker: newTracker(r.NowMillis),
+func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Service, tenants *ops.Tenants, weights lease.RankWeights) *Agents {
+	n := &Agents{AttachPitfalls: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, fleets: decide.Fleets, tenants: tenants, Holds: lease.NewHoldings(r.Cfg.Now), Tracker: newTracker(r.NowMillis),
 		Sessions: newSessions(r.Cfg.Now), Stealer: newStealer(), RemoteIdle: newRemoteIdle(), Depths: newDepths()}
 	n.Holds.Rested = n.Stealer.parked
 	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies

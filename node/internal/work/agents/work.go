@@ -78,7 +78,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	}
 	claim, cancel := context.WithTimeout(ctx, route.CallTimeout)
 	defer cancel()
-	w.lost = n.claimMany(claim, h.AgentID, held)
+	w.lost = n.claimOwn(claim, h.AgentID, held)
 	w.welcome = api.WorkWelcome{NodeID: n.ID.NodeID, Resume: n.resumeToken(h.AgentID, turn+1), Digest: digest, Nodes: n.APIAddrs()}
 	return w, nil
 }
@@ -104,6 +104,9 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 		if m.AgentID != h.AgentID {
 			return "", problem.InvalidManifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
 		}
+		if err := n.stamp(ctx, &m); err != nil {
+			return "", err
+		}
 		b, err := json.Marshal(m)
 		if err != nil {
 			return "", problem.InvalidManifest(err.Error())
@@ -113,6 +116,9 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 		}
 		_, err = n.Register(ctx, m)
 		return digestOf(b), err
+	}
+	if err := n.CheckRuns(ctx, h.AgentID); err != nil {
+		return "", err
 	}
 	if !known() {
 		a, err := n.agentLocal(ctx, h.AgentID)
@@ -202,7 +208,7 @@ func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleV
 		list[i].AgentID = w.agent // a session cannot act as another agent
 		w.n.ended(w.agent, &list[i])
 	}
-	return w.n.Settle(ctx, w.agent, list)
+	return w.n.settleOwn(ctx, w.agent, list)
 }
 
 // Claim marks tasks as started or stores their progress. It returns revocations for the leases that
@@ -221,7 +227,7 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 			}
 		}
 	}
-	return w.n.claimMany(ctx, w.agent, list), nil
+	return w.n.claimOwn(ctx, w.agent, list), nil
 }
 
 // Return releases unstarted tasks without counting an attempt.

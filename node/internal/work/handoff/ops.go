@@ -47,11 +47,11 @@ var (
 )
 
 // checkResponder returns an error unless the caller may act as the agent or person named in the reply.
-func checkResponder(ctx context.Context, _ *ops.Table, in *ops.ByID[api.HandoffReply]) error {
+func checkResponder(ctx context.Context, t *ops.Table, in *ops.ByID[api.HandoffReply]) error {
 	if err := ops.CheckPerson(ctx, in.Body.Person); err != nil || in.Body.AgentID == "" {
 		return err
 	}
-	return ops.CheckActAs(ctx, in.Body.AgentID)
+	return ops.CheckActAs(ctx, t, in.Body.AgentID)
 }
 
 func handoffVisible(ctx context.Context, t *ops.Table, id string) error {

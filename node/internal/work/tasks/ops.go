@@ -138,9 +138,9 @@ func scopeBatch(ctx context.Context, _ *ops.Table, in *Batch[api.TaskSpec]) erro
 	return ops.ScopeTasksToFleet(ctx, in.Items)
 }
 
-func actAsDeclarers(ctx context.Context, _ *ops.Table, in *Batch[api.ActionRequest]) error {
+func actAsDeclarers(ctx context.Context, t *ops.Table, in *Batch[api.ActionRequest]) error {
 	for i := range in.Items {
-		if err := ops.CheckActAs(ctx, in.Items[i].AgentID); err != nil {
+		if err := ops.CheckActAs(ctx, t, in.Items[i].AgentID); err != nil {
 			return err
 		}
 	}

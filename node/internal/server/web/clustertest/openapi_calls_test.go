@@ -307,4 +307,11 @@ func (d *openAPIChecker) egress() {
 	d.call(200, "set_autonomy", "PUT /v1/fleets/f/autonomy", `{"tier":"trusted"}`)
 	d.call(200, "get_autonomy", "GET /v1/fleets/f/autonomy", "")
 	d.call(204, "remove_autonomy", "DELETE /v1/fleets/f/autonomy", "")
+	d.call(200, "put_fleet", "PUT /v1/fleets/team", `{"weight":2,"pools":["gpu"],"quota":{"max_waiting_tasks":10}}`)
+	d.call(200, "close_fleet", "POST /v1/fleets/team/close", `{"dry_run":true}`)
+	d.call(200, "get_fleet", "GET /v1/fleets/team", "")
+	d.call(200, "list_fleets", "GET /v1/fleets", "")
+	d.call(204, "remove_fleet", "DELETE /v1/fleets/team", "")
+	d.call(200, "put_fleet_settings", "PUT /v1/fleet-settings", `{}`)
+	d.call(200, "get_fleet_settings", "GET /v1/fleet-settings", "")
 }

@@ -1,0 +1,142 @@
+package fleet
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Service stores fleet records and caches those of the local control replica.
+type Service struct {
+	r        *route.Router
+	records  resource.Kind[api.Fleet]
+	settings resource.Kind[api.FleetSettings]
+
+	current      atomic.Pointer[snapshot]
+	declaredOnly atomic.Bool
+	watchers     []func()
+	homes        sync.Map // agent ID → *cachedHome
+
+	// Checks validate the parts of a record that other services interpret.
+	Checks []func(context.Context, *api.Fleet) error
+	// UsageOf returns a fleet's use of its quota, or nil if it is unknown.
+	UsageOf func(ctx context.Context, fleet string) *api.FleetUsage
+	// HasTasks reports whether the cluster stores a task of a fleet.
+	HasTasks func(ctx context.Context, fleet string) (bool, error)
+	// SharedTokens returns the agent tokens that have no fleet.
+	SharedTokens func(context.Context) ([]api.Token, error)
+}
+
+// snapshot is an immutable index of the fleet records.
+type snapshot struct {
+	all    []*api.Fleet // sorted by name
+	byName map[string]*api.Fleet
+	closed []string            // sorted
+	served map[string][]string // by pool: the other fleets that it serves
+}
+
+// New returns the fleet service of r's node.
+func New(r *route.Router, store *resource.Store) *Service {
+	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, "fleet"), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
+		UsageOf: func(context.Context, string) *api.FleetUsage { return nil }}
+	s.current.Store(&snapshot{})
+	s.records.Watch(s.reload)
+	s.settings.Watch(func(all []resource.Item[api.FleetSettings], err error) {
+		s.declaredOnly.Store(err != nil || len(all) > 0 && all[0].Value.RequireDeclared)
+	})
+	return s
+}
+
+// reload replaces the snapshot. A fleet whose record cannot be decoded counts as closed.
+func (s *Service) reload(items []resource.Item[api.Fleet], err error) {
+	next := &snapshot{byName: map[string]*api.Fleet{}, served: map[string][]string{}}
+	for _, item := range items {
+		f := fleetOf(item)
+		next.all, next.byName[f.FleetID] = append(next.all, &f), &f
+	}
+	if err != nil {
+		s.r.Cfg.Logger.Error("cannot read a fleet record; treating the fleet as closed", "layer", "L7", "error", err)
+		s.r.Control.View(func(c *ledger.Control) {
+			for _, x := range c.Resources("fleet") {
+				if next.byName[x.Fleet] == nil {
+					next.byName[x.Fleet] = &api.Fleet{FleetID: x.Fleet, Closed: true}
+				}
+			}
+		})
+	}
+	for name, f := range next.byName {
+		if f.Closed {
+			next.closed = append(next.closed, name)
+		}
+		for _, pool := range f.Pools {
+			next.served[pool] = append(next.served[pool], name)
+		}
+	}
+	slices.Sort(next.closed)
+	s.current.Store(next)
+	for _, fn := range s.watchers {
+		fn()
+	}
+}
+
+func fleetOf(item resource.Item[api.Fleet]) api.Fleet {
+	f := item.Value
+	f.FleetID, f.Revision, f.UpdatedBy, f.UpdatedAt = item.Fleet, item.Revision, item.By, &item.UpdatedAt
+	return f
+}
+
+// Watch calls fn after the records have changed. Services call it in their constructors, and fn
+// must not block.
+func (s *Service) Watch(fn func()) { s.watchers = append(s.watchers, fn) }
+
+// Of returns a fleet's record, or nil if it has none. The caller must not modify the record.
+func (s *Service) Of(name string) *api.Fleet { return s.current.Load().byName[name] }
+
+// All returns all records, sorted by name. The caller must not modify them.
+func (s *Service) All() []*api.Fleet { return s.current.Load().all }
+
+// Closed returns the sorted names of the closed fleets. The caller must not modify the slice.
+func (s *Service) Closed() []string { return s.current.Load().closed }
+
+// IsClosed reports whether a fleet is closed.
+func (s *Service) IsClosed(name string) bool {
+	f := s.Of(name)
+	return f != nil && f.Closed
+}
+
+// ServedBy returns the other fleets that name a fleet as a pool. The caller must not modify the slice.
+func (s *Service) ServedBy(pool string) []string { return s.current.Load().served[pool] }
+
+// Serves reports whether the agents dedicated to pool may receive a fleet's tasks. The empty pool
+// stands for shared agents, which serve every open fleet.
+func (s *Service) Serves(pool, fleet string) bool {
+	f := s.Of(fleet)
+	if pool == "" {
+		return f == nil || !f.Closed
+	}
+	return pool == fleet || f != nil && slices.Contains(f.Pools, pool)
+}
+
+// Admit returns an error if the cluster requires fleets to be declared and this one is not.
+func (s *Service) Admit(ctx context.Context, name string) *api.Error {
+	if !s.declaredOnly.Load() {
+		return nil
+	}
+	err := s.r.CheckControl(ctx, func() error {
+		if s.declaredOnly.Load() && (name == ledger.EveryFleet || s.Of(name) == nil) {
+			return problem.FleetUndeclared(name)
+		}
+		return nil
+	})
+	if err != nil {
+		return problem.From(err)
+	}
+	return nil
+}
