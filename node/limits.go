@@ -40,8 +40,11 @@ type (
 // ExamplePack returns a small example rule pack as YAML.
 func ExamplePack() []byte { return slices.Clone(compliance.Example) }
 
-// ExamplePacks returns all bundled rule packs by ID.
+// ExamplePacks returns the latest version of every bundled rule pack, by ID.
 func ExamplePacks() map[string][]byte { return compliance.Examples() }
+
+// ExamplePackNamed returns a bundled rule pack. The name is ID@version, or an ID for the latest version.
+func ExamplePackNamed(name string) (text []byte, ok bool) { return compliance.ExampleNamed(name) }
 
 // Limits per call.
 const (

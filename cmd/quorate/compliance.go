@@ -168,14 +168,13 @@ func printDecision(w io.Writer, d api.ComplianceDecision) {
 }
 
 type packExampleCmd struct {
-	Name string `arg:"" optional:"" help:"Example to print: gdpr-basics (default), ai-act-records, soc2-basics or dtac-basics."`
+	Name string `arg:"" optional:"" help:"Example to print: gdpr-basics (default), ai-act-records, soc2-basics or dtac-basics. Append @1.0.0 for that earlier version."`
 }
 
 func (c packExampleCmd) Run(con console) error {
-	all := node.ExamplePacks()
-	text, ok := all[cmp.Or(c.Name, "gdpr-basics")]
+	text, ok := node.ExamplePackNamed(cmp.Or(c.Name, "gdpr-basics"))
 	if !ok {
-		return usageError{fmt.Errorf("unknown example %q; use one of %s", c.Name, strings.Join(slices.Sorted(maps.Keys(all)), ", "))}
+		return usageError{fmt.Errorf("unknown example %q; use one of %s", c.Name, strings.Join(slices.Sorted(maps.Keys(node.ExamplePacks())), ", "))}
 	}
 	_, err := con.out.Write(text)
 	return err

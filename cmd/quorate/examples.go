@@ -112,10 +112,10 @@ var examples = map[string][]string{
 	"blueprint verify":    {"quorate blueprint verify small 'Debian 13, 32 GB, RTX 4090'"},
 	"blueprint remove":    {"quorate blueprint remove small"},
 	"compliance list":     {"quorate compliance list"},
-	"compliance show":     {"quorate compliance show gdpr-basics@1.0.0"},
+	"compliance show":     {"quorate compliance show gdpr-basics@1.1.0"},
 	"compliance put":      {"quorate compliance put pack.yaml"},
-	"compliance remove":   {"quorate compliance remove gdpr-basics@1.0.0"},
-	"compliance bind":     {"quorate compliance bind eu gdpr-basics@1.0.0"},
+	"compliance remove":   {"quorate compliance remove gdpr-basics@1.1.0"},
+	"compliance bind":     {"quorate compliance bind eu gdpr-basics@1.1.0"},
 	"compliance validate": {"quorate compliance validate task.json --try pack.yaml"},
 	"compliance example":  {"quorate compliance example soc2-basics > pack.yaml"},
 	"compliance replay": {

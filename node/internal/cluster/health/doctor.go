@@ -38,6 +38,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	checkDisks(&c, add)
 	n.checkMemory(add)
 	n.checkWildcards(add)
+	n.checkPacks(add)
 	if err := n.checkLedger(ctx, add); err != nil {
 		return d, err
 	}

@@ -21,6 +21,13 @@ func knownField(path string) bool {
 
 // prepare checks a validation and compiles its expression.
 func (v *Validation) prepare() error {
+	paths := slices.Concat(v.paths, v.reads)
+	if len(paths) == 0 && v.Field != "" {
+		paths = []string{v.Field}
+	}
+	for _, path := range paths {
+		v.locations = append(v.locations, strings.Split(path, "."))
+	}
 	if v.test != nil {
 		return nil
 	}
@@ -31,14 +38,24 @@ func (v *Validation) prepare() error {
 		}
 	}
 	if v.Expression != "" {
-		if v.Field != "" || operators > 0 {
+		if v.Field != "" || v.Type != "" || operators > 0 {
 			return errors.New("cel cannot be combined with a field or another operator")
 		}
 		var err error
 		v.program, err = expressions.Compile(v.Expression)
+		for u := range v.uses {
+			v.locations = append(v.locations, u.Path)
+		}
 		return err
 	}
+	if v.Type != "" && operators == 0 {
+		v.Exists, operators = new(true), 1
+	}
 	switch {
+	case v.Type != "" && !slices.Contains(types, v.Type):
+		return fmt.Errorf("field %q has type %q: want one of %s", v.Field, v.Type, strings.Join(types, ", "))
+	case v.Type != "" && v.Exists != nil && !*v.Exists:
+		return fmt.Errorf("field %q has a type, which requires the field, and exists: false; remove one of them", v.Field)
 	case operators != 1:
 		return fmt.Errorf("field %q has %d operators: want exactly one of equals, exists, in, not_in, greater_than, less_than, or cel", v.Field, operators)
 	case v.paths == nil && !knownField(v.Field):
@@ -46,54 +63,127 @@ func (v *Validation) prepare() error {
 	case len(v.In) > MaxValues || len(v.NotIn) > MaxValues:
 		return fmt.Errorf("field %q lists more than %d values", v.Field, MaxValues)
 	}
-	for _, list := range [][]any{{v.Equals}, v.In, v.NotIn} {
-		for _, x := range list {
-			switch x.(type) {
-			case nil, string, bool, int, int64, uint64, float64:
-			default:
-				return fmt.Errorf("field %q is compared with %T: want a string, number or boolean", v.Field, x)
-			}
+	for _, x := range v.operands() {
+		switch x.(type) {
+		case nil, string, bool, int, int64, uint64, float64:
+		default:
+			return fmt.Errorf("field %q is compared with %T: want a string, number or boolean", v.Field, x)
+		}
+		if v.Type != "" && typeOf(x) != v.Type {
+			return fmt.Errorf("field %q has type %s, but is compared with %v", v.Field, v.Type, x)
 		}
 	}
 	return nil
 }
 
-// holds reports whether the intent passes the validation. why is a human-readable explanation.
-func (v *Validation) holds(task map[string]any) (ok bool, why string) {
+// operands returns the values that the field is compared with.
+func (v *Validation) operands() []any {
+	switch {
+	case v.Equals != nil:
+		return []any{v.Equals}
+	case v.In != nil:
+		return v.In
+	case v.GreaterThan != nil:
+		return []any{*v.GreaterThan}
+	case v.LessThan != nil:
+		return []any{*v.LessThan}
+	}
+	return v.NotIn
+}
+
+// allowsAbsence reports whether a task without the field passes.
+func (v *Validation) allowsAbsence() bool {
+	return v.Type == "" && (v.NotIn != nil || v.Exists != nil && !*v.Exists)
+}
+
+// holds evaluates the validation. If a field has several locations, the value in each of them must pass.
+func (v *Validation) holds(task map[string]any) finding {
 	if v.program != nil {
-		return v.program.Holds(map[string]any{"task": task})
+		return v.evaluate(task)
 	}
 	if v.test != nil {
 		return v.test(task)
 	}
-	value, found := lookup(task, v.Field)
-	for _, path := range v.paths {
-		if value, found = lookup(task, path); found {
-			break
+	found, absent := false, passed
+	for _, path := range v.locations {
+		f := v.known.read(task, path)
+		switch {
+		case !f.ok:
+			return f.finding
+		case f.value != nil:
+			if x := v.compare(f.value, path); !x.ok || path[0] == "recorded" {
+				return x
+			}
+			found = true
+		case absent.ok && v.allowsAbsence():
+			absent = v.checkAbsence(f, path)
 		}
-	}
-	show := func() string {
-		if !found {
-			return "is missing"
-		}
-		return fmt.Sprintf("is %s", brief(value))
 	}
 	switch {
+	case found:
+		return passed
+	case v.allowsAbsence():
+		return absent
+	}
+	return finding{why: v.Field + " is missing"}
+}
+
+// checkAbsence rejects a task in which the absent field may be hidden in a list or a string, or in which a forbidden
+// value has another key.
+func (v *Validation) checkAbsence(f field, path []string) finding {
+	at := strings.Join(path[:f.depth], ".")
+	switch parent := f.parent.(type) {
+	case []any, string:
+		return malformed("%s is %s; want an object", at, withArticle(typeOf(parent)))
+	case map[string]any:
+		for key, value := range parent {
+			if _, isText := value.(string); !isText || v.known[key] || isEmpty(value) {
+				continue
+			}
+			if _, forbidden := respell(v.NotIn, value, normalize); forbidden {
+				return malformed("%s is missing, but another field of %s has a value that it must not have; set %[1]s, or correct its name in the rule", v.Field, at)
+			}
+		}
+	}
+	return passed
+}
+
+// compare applies the operator to a value that is present.
+func (v *Validation) compare(value any, path []string) finding {
+	operands := v.operands()
+	if v.Type != "" && typeOf(value) != v.Type {
+		return malformed("%s is %s; want %s", v.Field, withArticle(typeOf(value)), withArticle(v.Type))
+	}
+	if f := checkType(v.Field, value, operands); !f.ok {
+		return f
+	}
+	if (v.Type != "" || v.Exists != nil && *v.Exists) && isEmpty(value) {
+		return malformed("%s is empty", v.Field)
+	}
+	var ok bool
+	canonical := comparisonOf(path[len(path)-1])
+	switch n, _ := number(value); {
 	case v.Exists != nil:
-		return found == *v.Exists, v.Field + " " + show()
+		ok = *v.Exists
+	case v.GreaterThan != nil:
+		ok = n > *v.GreaterThan
+	case v.LessThan != nil:
+		ok = n < *v.LessThan
 	case v.NotIn != nil:
-		// A missing field passes not_in. Use exists to require it.
-		return !contains(v.NotIn, value, found), v.Field + " " + show()
-	case v.In != nil:
-		return contains(v.In, value, found), v.Field + " " + show()
-	case v.Equals != nil:
-		return found && equal(v.Equals, value), v.Field + " " + show()
+		if canonical == nil { // a forbidden value is forbidden in every spelling
+			canonical = normalize
+		}
+		if _, forbidden := respell(operands, value, canonical); forbidden {
+			return finding{why: v.Field + " has a forbidden value"}
+		}
+		ok = true
+	default:
+		_, ok = respell(operands, value, canonical)
 	}
-	n, isNumber := number(value)
-	if v.GreaterThan != nil {
-		return found && isNumber && n > *v.GreaterThan, v.Field + " " + show()
+	if ok {
+		return passed
 	}
-	return found && isNumber && n < *v.LessThan, v.Field + " " + show()
+	return finding{why: v.Field + " is " + brief(value)}
 }
 
 // lookup resolves a dot-separated path. JSON null counts as missing.

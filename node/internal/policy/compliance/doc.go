@@ -15,9 +15,10 @@
 // session_id, guarantee, reversible, approvers, data_classification, regulation_refs, description,
 // input and context. Unset fields are absent from the map; test for them with has(task.input.x).
 //
-// Evaluation fails closed: an expression that fails or exceeds its cost limit counts as a
-// violation.
+// Evaluation fails closed. These count as violations: an expression that fails or exceeds its cost
+// limit, a value of the wrong type, a duplicate or misspelt key, and a data class that is missing
+// from the pack's data_classes. Restrictions match every spelling of a name.
 //
-// The format and parser are in pack.go, the operators in check.go, the evaluator in evaluate.go,
-// and the example packs in packs/.
+// The format and parser are in pack.go, the operators in check.go, field lookup in fields.go, the
+// evaluator in evaluate.go, and the example packs in packs/.
 package compliance

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // Intent describes a task or action that is about to run.
@@ -36,6 +37,20 @@ type Violation struct {
 	level     string
 }
 
+// Outcomes of a rule that has no effect on an intent.
+const (
+	Passed        = "pass"
+	NotApplicable = "not_applicable" // the trigger does not match
+)
+
+// Verdict is the outcome of one rule.
+type Verdict struct {
+	Pack    string `json:"pack"` // ID@version
+	Rule    string `json:"rule"`
+	Outcome string `json:"outcome"`       // Passed, NotApplicable, or the strictest Effect of the rule's violations
+	Why     string `json:"why,omitempty"` // the message of that violation
+}
+
 // Decision is the result of evaluating packs against an intent.
 type Decision struct {
 	Packs      []string    `json:"packs"` // packs evaluated, as ID@version
@@ -45,6 +60,7 @@ type Decision struct {
 	Level      string      `json:"guarantee_required,omitempty"` // minimum guarantee level
 	Free       string      `json:"auto_approved_by,omitempty"`   // the manifest that waives approval
 	Violations []Violation `json:"violations"`
+	Verdicts   []Verdict   `json:"verdicts"` // one per rule, in order; a violation of ClassRule precedes the pack's rules
 
 	Seen map[string]string `json:"-"` // digests of the fields that rules read, for the audit record
 }
@@ -97,11 +113,17 @@ func levelRank(level string) int {
 func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 	d := Decision{Packs: []string{}, Violations: []Violation{}}
 	var task map[string]any
+	s := newSubject(in.Action, in.Target, in.Classification)
 	for _, p := range packs {
-		d.Packs = append(d.Packs, p.Name())
+		name := p.Name()
+		d.Packs, d.Verdicts = append(d.Packs, name), slices.Grow(d.Verdicts, len(p.Rules))
+		if v := p.checkClass(packs, s); v != nil {
+			d.judge(name, ClassRule, []Violation{*v}, in)
+		}
 		for i := range p.Rules {
 			r := &p.Rules[i]
-			if !r.Trigger.fits(in.Action, in.Target, in.Classification) {
+			if !r.Trigger.fits(s) {
+				d.Verdicts = append(d.Verdicts, Verdict{Pack: name, Rule: r.ID, Outcome: NotApplicable})
 				continue
 			}
 			if task == nil {
@@ -110,22 +132,34 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 					return d, err
 				}
 			}
-			d.Triggered++
 			if in.Recorded {
 				if d.Seen == nil {
 					d.Seen = map[string]string{}
 				}
 				r.recordFields(task, d.Seen)
 			}
-			for _, v := range r.violated(p, task) {
-				d.add(v, in)
-			}
+			d.judge(name, r.ID, r.violated(p, task, d.Seen), in)
 		}
 		if p.autoApproved != nil && task != nil && p.autoApproved(task) {
 			d.Free = p.Name()
 		}
 	}
 	return d, nil
+}
+
+// judge records the violations and the verdict of a triggered rule.
+func (d *Decision) judge(pack, rule string, violations []Violation, in *Intent) {
+	d.Triggered++
+	verdict, first := Verdict{Pack: pack, Rule: rule, Outcome: Passed}, len(d.Violations)
+	for _, v := range violations {
+		d.add(v, in)
+	}
+	for i, v := range d.Violations[first:] {
+		if i == 0 || strictness[v.Effect] > strictness[Effect(verdict.Outcome)] {
+			verdict.Outcome, verdict.Why = string(v.Effect), v.Message
+		}
+	}
+	d.Verdicts = append(d.Verdicts, verdict)
 }
 
 // add records a violation and applies its effect. A rule is satisfied if the intent already has the
@@ -150,15 +184,20 @@ func (d *Decision) add(v Violation, in *Intent) {
 	d.Violations = append(d.Violations, v)
 }
 
-func (r *Rule) violated(p *Pack, task map[string]any) (list []Violation) {
+// violated returns the rule's violations. It marks malformed fields in seen, which may be nil.
+func (r *Rule) violated(p *Pack, task map[string]any, seen map[string]string) (list []Violation) {
 	for i := range r.Validations {
 		check := &r.Validations[i]
-		ok, why := r.holds(check, task)
-		if ok {
+		f := r.holds(check, task)
+		if f.ok {
 			continue
 		}
 		v := Violation{Pack: p.Name(), Rule: r.ID, Reference: r.Reference, Severity: r.Severity, Effect: r.Effect, Message: cmp.Or(check.Message, r.Message),
-			Why: why, Evidence: r.evidence(task), approvers: r.Approvers, level: r.Level}
+			Why: f.why, Evidence: r.evidence(task), approvers: r.Approvers, level: r.Level}
+		if f.malformed {
+			v.Message = f.why + " (" + v.Message + ")"
+			check.markMalformed(seen)
+		}
 		if check.effect != "" {
 			v.Effect, v.approvers, v.level = check.effect, check.approvers, check.level
 		}
@@ -204,7 +243,7 @@ func (in *Intent) fields() (map[string]any, error) {
 	}
 	for name, text := range map[string]string{"fleet_id": in.Fleet, "agent_id": in.Agent, "session_id": in.Session,
 		"description": in.Description, "data_classification": in.Classification} {
-		if text != "" {
+		if !isEmpty(text) {
 			task[name] = text
 		}
 	}
@@ -212,9 +251,13 @@ func (in *Intent) fields() (map[string]any, error) {
 		if len(raw) == 0 {
 			continue
 		}
-		var v any
-		if err := json.Unmarshal(raw, &v); err != nil {
+		v, duplicates, err := decodeDocument(raw)
+		if err != nil {
 			return nil, fmt.Errorf("%s is not JSON: %w", name, err)
+		}
+		if duplicates {
+			others, _ := task[duplicateKeys].([]string)
+			task[duplicateKeys] = append(others, name)
 		}
 		task[name] = v
 	}

@@ -53,12 +53,19 @@ type Pack struct {
 	Version    string `yaml:"version" json:"version"`
 	Title      string `yaml:"title" json:"title,omitempty"`
 	Regulation string `yaml:"regulation" json:"regulation,omitempty"`
-	Rules      []Rule `yaml:"rules" json:"rules"`
+	// Classes lists all valid data classes. If it is set, a task that a rule selects by class must have one of them.
+	Classes []string `yaml:"data_classes" json:"data_classes,omitempty"`
+	Rules   []Rule   `yaml:"rules" json:"rules"`
 
-	digest       [32]byte
-	form         form
-	autoApproved func(task map[string]any) bool // manifests only: reports whether approval is waived
-	ignored      []string                       // manifests only: unsupported auto_approve patterns
+	digest             [32]byte
+	form               form
+	autoApproved       func(task map[string]any) bool // manifests only: reports whether approval is waived
+	ignored            []string                       // manifests only: unsupported auto_approve patterns
+	implied            []string                       // manifests only: classes that are valid although no rule names them; if set, all others are invalid
+	recognised, folded []string                       // the classes that the pack declares or names, as written and folded
+	known              keySet
+	flaws              []error // mistakes that earlier releases accepted, so that only Parse rejects them
+	extended           bool    // see NeedsFormat3
 }
 
 // Rule is one requirement.
@@ -84,12 +91,14 @@ type Rule struct {
 type Trigger struct {
 	Verbs           []string `yaml:"verbs" json:"verbs,omitempty"` // action:target patterns; either part may contain *
 	Classifications []string `yaml:"data_classification" json:"data_classification,omitempty"`
+
+	verbs, classes []string // normalized and folded
 }
 
-// Validation is one condition: a field and exactly one operator, or an
-// expression.
+// Validation is one condition: a field with one operator, a type or both, or an expression.
 type Validation struct {
 	Field       string   `yaml:"field" json:"field,omitempty"` // path, dot-separated: input.legal_basis
+	Type        string   `yaml:"type" json:"type,omitempty"`   // the field must be present, not empty, and of this type
 	Equals      any      `yaml:"equals" json:"equals,omitempty"`
 	Exists      *bool    `yaml:"exists" json:"exists,omitempty"`
 	In          []any    `yaml:"in" json:"in,omitempty"`
@@ -99,11 +108,13 @@ type Validation struct {
 	Expression  string   `yaml:"cel" json:"cel,omitempty"`
 	Message     string   `yaml:"message" json:"message,omitempty"` // overrides the rule's message
 
-	program *expr.Program
+	program   *expr.Program
+	locations [][]string // the paths of all fields that the validation reads
+	known     keySet
 
 	// The remaining fields are used by published packs and manifests.
 	paths     []string // candidate locations of the field
-	test      func(task map[string]any) (ok bool, why string)
+	test      func(task map[string]any) finding
 	reads     []string // payload fields that the test function reads
 	effect    Effect   // overrides the rule's effect
 	approvers int
@@ -134,7 +145,8 @@ func Parse(text []byte) (*Pack, error) {
 	p, err := decode(text)
 	if err == nil {
 		if err = p.checkScalars(doc.Body); err == nil {
-			err = cmp.Or(p.prepare(), p.checkPatterns())
+			err = p.prepare()
+			err = cmp.Or(err, p.checkPatterns(), errors.Join(p.flaws...))
 		}
 	}
 	if err != nil {
@@ -161,7 +173,7 @@ func decode(text []byte) (*Pack, error) {
 	if len(text) > MaxPackBytes {
 		return nil, fmt.Errorf("the pack has %d bytes; the limit is %d", len(text), MaxPackBytes)
 	}
-	p := &Pack{digest: sha256.Sum256(text), form: formOf(text)}
+	p := &Pack{digest: sha256.Sum256(text), form: formOf(text), known: keySet{}}
 	into, made := p.form.reader(p)
 	if err := yamlfile.DecodeAccepted(text, into, true); errors.Is(err, io.EOF) {
 		return nil, errors.New("the pack is empty")
@@ -193,8 +205,38 @@ func (p *Pack) prepare() error {
 			errs = append(errs, fmt.Errorf("rule %d (%s): the ID is used twice", i+1, r.ID))
 		}
 		seen[r.ID] = true
+		for k := range r.Validations {
+			p.adopt(r, &r.Validations[k])
+		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, p.prepareClasses()...)...)
+}
+
+// adopt records the keys that a prepared validation reads, and the task fields that it misspells.
+func (p *Pack) adopt(r *Rule, v *Validation) {
+	v.known, p.extended = p.known, p.extended || v.Type != ""
+	for _, path := range v.locations {
+		for _, key := range path[1:] {
+			p.known[key] = true
+		}
+		if v.program != nil && path[0] != "recorded" && !slices.Contains(roots, path[0]) {
+			p.flaws = append(p.flaws, fmt.Errorf("rule %s: cel: a task has no field %q; use one of: %s", r.ID, path[0], strings.Join(roots, ", ")))
+		}
+	}
+}
+
+// NeedsFormat3 reports whether releases before ledger format 3 reject the pack or ignore a part of it.
+func (p *Pack) NeedsFormat3() bool { return p.extended || p.Classes != nil }
+
+// Warnings describes the parts of a stored pack that let tasks pass unchecked.
+func (p *Pack) Warnings() (list []string) {
+	if p.Classes == nil && slices.ContainsFunc(p.Rules, func(r Rule) bool { return len(r.Trigger.classes) > 0 }) {
+		list = append(list, "it has no data_classes, so a task without a data class skips the rules that select a class")
+	}
+	for _, err := range p.flaws {
+		list = append(list, err.Error())
+	}
+	return list
 }
 
 // prepare fills in defaults, compiles expressions and returns all validation errors.
@@ -239,7 +281,7 @@ func (r *Rule) prepare() (errs []error) {
 	if r.Message == "" || len(r.Message) > MaxTextBytes {
 		bad("message: want 1 to %d bytes that tell the agent what is missing", MaxTextBytes)
 	}
-	errs = append(errs, r.Trigger.check()...)
+	errs = append(errs, r.Trigger.prepare()...)
 	if n := len(r.Validations); n == 0 || n > MaxValidations {
 		bad("%d validations: want 1 to %d", n, MaxValidations)
 	}
@@ -256,7 +298,8 @@ func (r *Rule) prepare() (errs []error) {
 	return errs
 }
 
-func (t *Trigger) check() (errs []error) {
+// prepare validates the trigger and normalizes its names.
+func (t *Trigger) prepare() (errs []error) {
 	if len(t.Verbs) == 0 && len(t.Classifications) == 0 {
 		errs = append(errs, errors.New("trigger: set verbs, data_classification or both"))
 	}
@@ -265,28 +308,35 @@ func (t *Trigger) check() (errs []error) {
 		if !ok || action == "" || target == "" {
 			errs = append(errs, fmt.Errorf("trigger: verb %q: want action:target, which may contain * wildcards", v))
 		}
+		t.verbs = append(t.verbs, normalize(action)+":"+normalize(target))
 	}
 	for _, c := range t.Classifications {
 		if c == "" {
 			errs = append(errs, errors.New("trigger: data_classification has an empty value"))
 		}
+		t.classes = append(t.classes, fold(c))
 	}
 	return errs
 }
 
-// Fits reports whether the trigger matches an intent.
-func (t *Trigger) Fits(in *Intent) bool { return t.fits(in.Action, in.Target, in.Classification) }
+// subject holds the names that triggers match, normalized.
+type subject struct{ action, target, class string }
 
-// fits reports whether the trigger matches the action or one of its unqualified forms. An empty
-// action matches every verb.
-func (t *Trigger) fits(action, target, classification string) bool {
-	return t.matches(pattern.Covers, action, target, classification)
+func newSubject(action, target, class string) subject {
+	return subject{normalize(action), normalize(target), fold(class)}
 }
 
-// matches reports whether the trigger matches. It compares verbs by calling the function match.
-func (t *Trigger) matches(match func(verb, action, target string) bool, action, target, classification string) bool {
-	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool { return match(v, action, target) }) {
-		return false
-	}
-	return len(t.Classifications) == 0 || slices.Contains(t.Classifications, classification)
+// Fits reports whether the trigger matches an intent.
+func (t *Trigger) Fits(in *Intent) bool {
+	return t.fits(newSubject(in.Action, in.Target, in.Classification))
+}
+
+func (t *Trigger) fits(s subject) bool {
+	return (len(t.classes) == 0 || slices.Contains(t.classes, s.class)) && t.covers(s)
+}
+
+// covers reports whether the trigger's verbs match the action or one of its unqualified forms. An empty
+// action matches every verb.
+func (t *Trigger) covers(s subject) bool {
+	return len(t.verbs) == 0 || s.action == "" || slices.ContainsFunc(t.verbs, func(v string) bool { return pattern.Covers(v, s.action, s.target) })
 }

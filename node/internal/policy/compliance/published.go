@@ -15,6 +15,7 @@ type publishedPack struct {
 	Regulation string          `yaml:"regulation"`
 	Version    string          `yaml:"version"`
 	Domain     string          `yaml:"domain"`
+	Classes    []string        `yaml:"data_classes"` // an extension; see Pack.Classes
 	Rules      []PublishedRule `yaml:"rules"`
 }
 
@@ -64,12 +65,17 @@ var notWord = regexp.MustCompile(`[^a-z0-9]+`)
 // into converts the pack to native rules in p.
 func (x *publishedPack) into(p *Pack) error {
 	p.ID = strings.Trim(notWord.ReplaceAllString(strings.ToLower(x.Regulation), "-"), "-")
-	p.Version, p.Title, p.Regulation = x.Version, x.Regulation, x.Regulation
+	p.Version, p.Title, p.Regulation, p.Classes = x.Version, x.Regulation, x.Regulation, x.Classes
 	var errs []error
 	for _, r := range x.Rules {
 		own, err := r.toNative(x.Regulation)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rule %s: %w", r.ID, err))
+		}
+		for i, c := range r.Validation {
+			if err := c.flaw(&own.Validations[i]); err != nil {
+				p.flaws = append(p.flaws, fmt.Errorf("rule %s: field %q: %w", r.ID, c.Field, err))
+			}
 		}
 		p.Rules = append(p.Rules, own)
 	}
@@ -148,6 +154,24 @@ func (c *PublishedCheck) toNative() (Validation, error) {
 		v.paths = pathsOf(v.Field)
 	}
 	return v, nil
+}
+
+// flaw returns an error if the check, converted to v, does not test what it appears to test.
+func (c *PublishedCheck) flaw(v *Validation) error {
+	if _, isBool := c.Value.(bool); c.Operator == "exists" && c.Value != nil && !isBool {
+		return errors.New("exists needs the value true or false, without quotes")
+	}
+	root, _, _ := strings.Cut(v.Field, ".")
+	names := append([]string{"parameters", "compliance", "guarantee_level"}, roots...)
+	if !v.allowsAbsence() || slices.Contains(names, root) {
+		return nil
+	}
+	for _, name := range names {
+		if fold(name) == fold(root) || isTypo(fold(name), fold(root)) {
+			return fmt.Errorf("%q looks like a misspelling of %q; for a field of the input, write parameters.%s", root, name, v.Field)
+		}
+	}
+	return nil
 }
 
 // compare sets v's operator and operand.

@@ -16,7 +16,7 @@ func (r *Rule) spellings(v *Validation, task map[string]any) []map[string]any {
 	action, target, class := subjectOf(task)
 	for _, plainer := range ledger.CoveringActions(action) {
 		// A manifest's built-in tests read the action only to grant auto-approval.
-		if v.test != nil || v.names(action, action[len(plainer):], target) || !r.Trigger.fits(plainer, target, class) {
+		if v.test != nil || v.names(action, action[len(plainer):], target) || !r.Trigger.fits(newSubject(plainer, target, class)) {
 			break
 		}
 		form := maps.Clone(task)
@@ -35,13 +35,13 @@ func (v *Validation) names(action, qualifier, target string) bool {
 }
 
 // holds evaluates v for every variant of task that Rule.spellings returns, and reports the first failure.
-func (r *Rule) holds(v *Validation, task map[string]any) (ok bool, why string) {
+func (r *Rule) holds(v *Validation, task map[string]any) finding {
 	for _, form := range r.spellings(v, task) {
-		if ok, why = v.holds(form); !ok {
-			break
+		if f := v.holds(form); !f.ok {
+			return f
 		}
 	}
-	return ok, why
+	return passed
 }
 
 // recall is like Rule.holds, but for a task from the audit log. If one variant of the task definitely fails,

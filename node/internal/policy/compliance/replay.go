@@ -25,6 +25,9 @@ type Past struct {
 // Absent is recorded in place of a digest if the intent did not have the field.
 const Absent = "none"
 
+// malformedField is recorded in place of a digest if the field was ambiguous or had the wrong type.
+const malformedField = "malformed"
+
 // maxSeenBytes limits the size of the field digests in one record.
 const maxSeenBytes = 1 << 10
 
@@ -33,8 +36,8 @@ func Seen(fields map[string]string) string {
 	var b strings.Builder
 	for _, f := range slices.Sorted(maps.Keys(fields)) {
 		s := f + " sha256:" + fields[f]
-		if fields[f] == Absent {
-			s = f + " " + Absent
+		if fields[f] == Absent || fields[f] == malformedField {
+			s = f + " " + fields[f]
 		}
 		if b.Len()+len(s) >= maxSeenBytes {
 			break
@@ -75,6 +78,9 @@ func (in *Past) approvers() (n int, known bool) {
 // recordFields records the digests of the task fields that the rule reads.
 func (r *Rule) recordFields(task map[string]any, into map[string]string) {
 	note := func(path string) {
+		if into[path] != "" {
+			return
+		}
 		if value, ok := lookup(task, path); ok {
 			into[path] = digestOf(value)
 		} else {
@@ -94,6 +100,15 @@ func (r *Rule) recordFields(task map[string]any, into map[string]string) {
 	}
 	for _, path := range r.Evidence {
 		note(path)
+	}
+}
+
+// markMalformed replaces the digests of the validation's fields, because a digest does not show what was wrong.
+func (v *Validation) markMalformed(seen map[string]string) {
+	for _, path := range v.locations {
+		if name := strings.Join(path, "."); seen[name] != "" {
+			seen[name] = malformedField
+		}
 	}
 }
 
@@ -128,10 +143,14 @@ func (p *Pack) Replay(in *Past) ReplayResult {
 	if n, known := in.approvers(); known {
 		task[approvers] = n
 	}
+	s := newSubject(in.Action, in.Target, in.Classification)
+	if v := p.checkClass([]*Pack{p}, s); v != nil && v.Effect == Refuse {
+		return ReplayResult{Effect: Refuse, Rule: ClassRule}
+	}
 	var sure, open ReplayResult
 	for i := range p.Rules {
 		r := &p.Rules[i]
-		if r.Effect == Warn || !r.Trigger.fits(in.Action, in.Target, in.Classification) {
+		if r.Effect == Warn || !r.Trigger.fits(s) {
 			continue
 		}
 		for k := range r.Validations {
@@ -166,7 +185,11 @@ var strictness = map[Effect]int{RaiseLevel: 1, RequireApproval: 2, Refuse: 3}
 // that was not recorded, recall returns that field's name as unknown.
 func (v *Validation) recall(task map[string]any, seen map[string]string) (ok bool, unknown string) {
 	if v.Expression != "" {
-		return recallExpression(v.program, task)
+		ok, unknown = recallExpression(v.program, task)
+		if ok && !slices.ContainsFunc(v.locations, func(path []string) bool { return task[path[0]] == nil }) {
+			ok = v.holds(task).ok // also with the names respelt
+		}
+		return ok, unknown
 	}
 	for _, path := range v.reads {
 		if seen[path] != Absent { // the value was not recorded
@@ -174,8 +197,7 @@ func (v *Validation) recall(task map[string]any, seen map[string]string) (ok boo
 		}
 	}
 	if v.test != nil {
-		ok, _ = v.test(task)
-		return ok, ""
+		return v.test(task).ok, ""
 	}
 	paths := v.paths
 	if paths == nil {
@@ -187,30 +209,33 @@ func (v *Validation) recall(task map[string]any, seen map[string]string) (ok boo
 				return false, path
 			}
 			if _, found := lookup(task, path); found || len(paths) == 1 {
-				ok, _ = v.holds(task)
-				return ok, ""
+				return v.holds(task).ok, ""
 			}
 			continue
 		}
 		switch digest, known := seen[path]; {
-		case !known:
+		case !known || digest == malformedField:
 			return false, path
 		case digest != Absent:
 			return v.fits(digest, path)
 		}
 	}
-	return v.Exists != nil && !*v.Exists || v.NotIn != nil, "" // the field was absent
+	return v.allowsAbsence(), "" // the field was absent
 }
 
 // fits evaluates the validation for a field of which only the digest is known. It compares that digest with
 // the digests of the validation's operands.
 func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
 	among := func(list []any) bool {
-		return slices.ContainsFunc(list, func(x any) bool { return digestOf(x) == digest })
+		anyCase := v.NotIn != nil || comparisonOf(path[strings.LastIndexByte(path, '.')+1:]) != nil
+		return slices.ContainsFunc(list, func(x any) bool {
+			s, isText := x.(string)
+			return digestOf(x) == digest || isText && anyCase && (digestOf(strings.ToLower(s)) == digest || digestOf(strings.ToUpper(s)) == digest)
+		})
 	}
 	switch {
 	case v.Exists != nil:
-		return *v.Exists, ""
+		return *v.Exists && !among([]any{"", []any{}, map[string]any{}}), ""
 	case v.In != nil:
 		return among(v.In), ""
 	case v.NotIn != nil:

@@ -35,6 +35,7 @@ type Program struct {
 	env  *Env
 	text string
 	run  cel.Program
+	uses []Use
 }
 
 // Text returns the expression's source.
@@ -67,7 +68,7 @@ func (e *Env) Compile(text string) (*Program, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cel: %w", err)
 	}
-	return &Program{e, text, run}, nil
+	return &Program{e, text, run, usesOf(ast.NativeRep().Expr())}, nil
 }
 
 // sizes is a cost estimator that assumes that every variable has one element or byte. The cost limit at run

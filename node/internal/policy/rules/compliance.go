@@ -51,6 +51,11 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 	if e := cmp.Or(spec.CheckBy(in.By), spec.CheckNames("the pack's name", p.Name())); e != nil {
 		return api.RulePack{}, e
 	}
+	if p.NeedsFormat3() {
+		if err := n.RequireFormat(ctx, ledger.Format3, "a rule pack with data_classes or type, or a manifest without enabled"); err != nil {
+			return api.RulePack{}, err
+		}
+	}
 	if !p.IsNative() {
 		if err := n.Upgraded(ctx, "rule packs in the published format"); err != nil {
 			return api.RulePack{}, err

@@ -1,19 +1,19 @@
-# To start from: records and people behind high-risk AI systems, in the direction of
-# Regulation (EU) 2024/1689. It is no legal advice, and following it proves no
-# conformity. Copy it, change the ID, and have those decide who answer for it.
-# Articles 19(1) and 26(6) want logs kept for at least six months: see
-# quorate ledger retention --records.
+# Example rules for the records and human oversight of high-risk AI systems, based on Regulation (EU) 2024/1689.
+# Articles 19(1) and 26(6) require keeping logs for six months; see quorate ledger retention --records.
+# This pack gives no legal advice. Copy it, change its ID, and review it with the people responsible for compliance.
 pack: ai-act-records
-version: 1.0.0
+version: 1.1.0
 title: Records and oversight of high-risk AI systems
 regulation: EU AI Act
+# A task that a rule selects by class must have one of these classes.
+data_classes: [public, internal, confidential, high_risk, biometric]
 rules:
   - id: system-is-named
     title: The record says which system acted
     regulation_ref: AI Act Art. 12(2)
     trigger: {data_classification: [high_risk, biometric]}
     validations:
-      - {field: input.system_id, exists: true}
+      - {field: input.system_id, type: string}
     message: an action of a high-risk system names the system (input.system_id)
     evidence: [input.system_id]
 
@@ -31,8 +31,8 @@ rules:
     regulation_ref: AI Act Art. 12(3)
     trigger: {verbs: ["identify:*"], data_classification: [biometric]}
     validations:
-      - {field: input.reference_database, exists: true}
-      - {field: input.sample_ref, exists: true}
+      - {field: input.reference_database, type: string}
+      - {field: input.sample_ref, type: string}
     message: a search names the reference database and the input (input.reference_database, input.sample_ref)
     evidence: [input.reference_database, input.sample_ref]
 

@@ -1,17 +1,18 @@
-# To start from: what agents do with clinical data, in the direction of section C of the
-# NHS Digital Technology Assessment Criteria. It is no legal advice and no assessment.
-# Copy it, change the ID, and have those decide who answer for it.
+# Example rules for clinical data, based on section C of the NHS Digital Technology Assessment Criteria.
+# This pack gives no legal advice. Copy it, change its ID, and review it with the people responsible for compliance.
 pack: dtac-basics
-version: 1.0.0
+version: 1.1.0
 title: Clinical safety and data protection
 regulation: NHS DTAC
+# A task that a rule selects by class must have one of these classes.
+data_classes: [public, internal, confidential, clinical]
 rules:
   - id: hazards-are-known
     title: A clinical change belongs to a safety case
     regulation_ref: DTAC C1.1 (DCB0129, DCB0160)
     trigger: {verbs: ["deploy:*", "modify:*", "migrate:*"], data_classification: [clinical]}
     validations:
-      - {field: input.safety_case_ref, exists: true}
+      - {field: input.safety_case_ref, type: string}
     message: a change of clinical data or software names its safety case (input.safety_case_ref)
     evidence: [input.safety_case_ref]
 
@@ -38,7 +39,7 @@ rules:
     regulation_ref: DTAC C2
     trigger: {verbs: ["export:*", "transfer:*", "share:*"], data_classification: [clinical]}
     validations:
-      - {field: input.dpia_ref, exists: true}
-      - {field: input.region, in: [uk, UK]}
+      - {field: input.dpia_ref, type: string}
+      - {field: input.region, in: [uk]}
     message: it names the data protection impact assessment (input.dpia_ref), and stays in the UK (input.region)
     evidence: [input.dpia_ref, input.region]

@@ -1,18 +1,19 @@
-# An example in the direction of the GDPR: what an agent must say before it
-# erases or exports personal data. It is no legal advice; copy it, change the
-# ID, and have those decide who answer for it.
+# Example rules for the erasure and export of personal data, based on the GDPR.
+# This pack gives no legal advice. Copy it, change its ID, and review it with the people responsible for compliance.
 pack: gdpr-basics
-version: 1.0.0
+version: 1.1.0
 title: Erasure and export of personal data
 regulation: GDPR
+# A task that a rule selects by class must have one of these classes.
+data_classes: [public, internal, confidential, personal, special_category]
 rules:
   - id: erasure-needs-request
     title: Erasure on a documented request
     regulation_ref: GDPR Art. 17(1)
     trigger: {verbs: ["erase:*", "delete:*"], data_classification: [personal, special_category]}
     validations:
-      - {field: input.subject_ref, exists: true}
-      - {field: input.request_id, exists: true}
+      - {field: input.subject_ref, type: string}
+      - {field: input.request_id, type: string}
       - field: input.legal_hold
         not_in: [true]
         message: the data is under a legal hold (Art. 17(3)); settle that first

@@ -1,17 +1,18 @@
-# To start from: changes, access and data, in the direction of the Trust Services
-# Criteria (2017). It is no legal advice and no audit. Copy it, change the ID, and have
-# those decide who answer for it.
+# Example rules for changes, access and confidential data, based on the Trust Services Criteria (2017).
+# This pack gives no legal advice. Copy it, change its ID, and review it with the people responsible for compliance.
 pack: soc2-basics
-version: 1.0.0
+version: 1.1.0
 title: Changes, access and confidential data
 regulation: SOC 2
+# A task that a rule selects by class must have one of these classes.
+data_classes: [public, internal, confidential]
 rules:
   - id: change-is-documented
     title: A change names its ticket
     regulation_ref: SOC 2 CC8.1
     trigger: {verbs: ["deploy:*", "migrate:*", "configure:*"]}
     validations:
-      - {field: input.change_ref, exists: true}
+      - {field: input.change_ref, type: string}
     message: a change names the ticket that describes it (input.change_ref)
     evidence: [input.change_ref]
 
@@ -24,14 +25,21 @@ rules:
     approvers: 1
     message: a change is approved by somebody who did not ask for it
 
-  - id: access-is-approved
-    title: Access is granted for a reason, by a person
+  - id: access-has-reason
+    title: A grant states its reason
     regulation_ref: SOC 2 CC6.3
     trigger: {verbs: ["grant:*"]}
-    validations: [{cel: task.approvers >= 1 && has(task.description)}]
+    validations: [{field: description, type: string}]
+    message: a grant of access states its reason (description)
+
+  - id: access-is-approved
+    title: A person approves a grant
+    regulation_ref: SOC 2 CC6.3
+    trigger: {verbs: ["grant:*"]}
+    validations: [{cel: task.approvers >= 1}]
     on_violation: require_approval
     approvers: 1
-    message: who grants access says why (description), and somebody approves
+    message: a grant of access needs one approval
 
   - id: confidential-data-is-encrypted
     title: Confidential data leaves encrypted

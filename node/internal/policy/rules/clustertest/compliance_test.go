@@ -20,7 +20,7 @@ func TestCompliance(t *testing.T) {
 			t.Errorf("invalid pack: %v", err)
 		}
 		p, err := a.PutPack(ctx, api.PackText{Text: string(node.ExamplePack()), By: "alice"})
-		if err != nil || p.Name != "gdpr-basics@1.0.0" || p.RuleCount != 6 {
+		if err != nil || p.Name != "gdpr-basics@1.1.0" || p.RuleCount != 6 {
 			t.Fatalf("%+v, %v", p, err)
 		}
 		if _, err := b.PutPack(ctx, api.PackText{Text: string(node.ExamplePack()) + "\n# changed\n"}); nodetest.Code(err) != "rule_pack_version_exists" {
@@ -95,7 +95,7 @@ func (c *governedFleet) checkDecisions(a, b *nodetest.Node) {
 	t, ctx := c.T(), c.T().Context()
 	c.Eventually("the binding reaches every node", func() error {
 		for _, n := range c.Nodes {
-			if v := c.verdict(n, "eu", "export:crm", `{}`, nil); v.Error == nil || v.Error.Code != "rule_violated" || !strings.Contains(v.Error.Detail, "export-lawful-basis (gdpr-basics@1.0.0)") {
+			if v := c.verdict(n, "eu", "export:crm", `{}`, nil); v.Error == nil || v.Error.Code != "rule_violated" || !strings.Contains(v.Error.Detail, "export-lawful-basis (gdpr-basics@1.1.0)") {
 				return v.Error
 			}
 		}
@@ -141,7 +141,7 @@ func (c *governedFleet) checkRecords(a *nodetest.Node) {
 		}
 		for _, r := range page.Records {
 			got[r.Code]++
-			if r.RulePack != "gdpr-basics@1.0.0" || r.Classification != "personal" || r.Actor != "bob" {
+			if r.RulePack != "gdpr-basics@1.1.0" || r.Classification != "personal" || r.Actor != "bob" {
 				t.Errorf("record %+v", r)
 			}
 		}
@@ -162,7 +162,7 @@ func (c *governedFleet) checkReplays(n *nodetest.Node) {
 		Compliance: []byte(`{"data_classification":"personal"}`)}}
 	first := c.verdict(n, "late", "export:crm", `{}`, keyed("k1"))
 	goes := n.ExpectDecision(act, api.DecisionGo)
-	if _, err := n.BindFleet(c.T().Context(), api.FleetPacks{FleetID: "late", Packs: []string{"gdpr-basics@1.0.0"}}); err != nil {
+	if _, err := n.BindFleet(c.T().Context(), api.FleetPacks{FleetID: "late", Packs: []string{"gdpr-basics@1.1.0"}}); err != nil {
 		c.T().Fatal(err)
 	}
 	c.Eventually("the rules to apply on this node", func() error { // without a key, which would be replayed
