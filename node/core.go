@@ -123,7 +123,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.quality = quality.New(n.Router)
 	n.tasks = tasks.New(n.Router, n.rules, n.quality)
 	n.fleets.HasTasks = n.tasks.HasTasks
-	tenants := &ops.Tenants{Home: n.fleets.Home, FleetOfTask: n.tasks.FleetOf, Serves: n.fleets.Serves}
+	tenants := &ops.Tenants{Home: n.fleets.Home, FleetOfTask: n.tasks.FleetOf}
 	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, tenants, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
 	n.quality.Checkers = n.trust.Checkers
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)

@@ -85,7 +85,7 @@ func (n *Node) Session(ctx context.Context, agentID string, held []api.Held, sen
 // Overview returns the fleets and their agents' capabilities. A caller that is limited to one fleet
 // sees only that fleet.
 func (n *Node) Overview(ctx context.Context) (api.Overview, error) {
-	return on(n, func(c *core) (api.Overview, error) { return c.agents.Overview(api.CallerOf(ctx).Fleet), nil })
+	return on(n, func(c *core) (api.Overview, error) { return c.agents.Overview(api.CallerOf(ctx)), nil })
 }
 
 // Trust returns an agent's trust metrics.

@@ -1,8 +1,10 @@
 package sched
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 )
 
@@ -63,9 +65,24 @@ func (s *Scheduler) fleetIndex(name string) uint32 {
 	return i
 }
 
-// strideOf returns the virtual-time cost of one handle for a fleet.
-func (c *Config) strideOf(fleet string) uint64 {
-	return oneTurn / uint64(max(c.FleetWeights[fleet], 1))
+// strideOf returns the virtual-time cost of one handle for a fleet. The caller must hold the
+// scheduler's lock.
+func (s *Scheduler) strideOf(fleet string) uint64 {
+	return oneTurn / uint64(min(max(cmp.Or(s.mu.weights[fleet], s.cfg.FleetWeights[fleet]), 1), MaxFleetWeight))
+}
+
+// SetFleetWeights replaces the weights of an earlier call. They override Config.FleetWeights, apply to
+// queued handles too, and are clamped to the range from 1 to MaxFleetWeight.
+func (s *Scheduler) SetFleetWeights(weights map[string]int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if maps.Equal(s.mu.weights, weights) {
+		return
+	}
+	s.mu.weights = maps.Clone(weights)
+	for name, c := range s.mu.names {
+		s.class(c).front.stride.Store(s.strideOf(name.fleet))
+	}
 }
 
 func (c *Config) validateFleets() (errs []error) {
@@ -97,7 +114,7 @@ func (sh *shares) of(c *front) uint64 {
 	}
 	p := &sh.virtualTime[c.fleet]
 	if *p == 0 {
-		*p = sh.at + 1 + uint64(rand.ExpFloat64()*float64(c.stride))
+		*p = sh.at + 1 + uint64(rand.ExpFloat64()*float64(c.stride.Load()))
 	}
 	*p = max(*p, sh.at)
 	return *p
@@ -106,5 +123,5 @@ func (sh *shares) of(c *front) uint64 {
 // charge accounts for n handles taken from a class.
 func (sh *shares) charge(c *front, n int) {
 	sh.at = sh.of(c)
-	sh.virtualTime[c.fleet] += uint64(n) * c.stride
+	sh.virtualTime[c.fleet] += uint64(n) * c.stride.Load()
 }

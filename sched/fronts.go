@@ -16,7 +16,7 @@ import "sync/atomic"
 // (TestNoStarvation).
 type front struct {
 	oldest [bands]atomic.Int64 // per band: oldest ready time<<1 | 1, or unsure, or 0 if empty
-	stride uint64              // virtual-time cost of a handle; see shares
+	stride atomic.Uint64       // virtual-time cost of a handle; see shares
 	fleet  uint32
 	_      [20]byte
 }

@@ -113,12 +113,13 @@ type Scheduler struct {
 	// mu guards rare operations: adding classes, and adding or removing workers.
 	mu struct {
 		sync.Mutex
-		names  map[className]Class // all classes; the published map may lag
-		kin    map[string]*class   // first class of each capability
-		fleets map[string]uint32
-		missed int      // lookups that missed the published map
-		free   []uint32 // unused worker indexes
-		all    map[*Worker]struct{}
+		names   map[className]Class // all classes; the published map may lag
+		kin     map[string]*class   // first class of each capability
+		fleets  map[string]uint32
+		weights map[string]int // from SetFleetWeights
+		missed  int            // lookups that missed the published map
+		free    []uint32       // unused worker indexes
+		all     map[*Worker]struct{}
 	}
 }
 
@@ -170,6 +171,11 @@ func Matches(caps []string, capability string) bool {
 func matches(pattern, capability string) bool {
 	if pattern == capability {
 		return true
+	}
+	pattern, offered, _ := CutScope(pattern)
+	capability, scope, exclusive := CutScope(capability)
+	if offered != scope && (offered != "" || exclusive) {
+		return false
 	}
 	if guarded(pattern) || guarded(capability) {
 		if pattern == "" || capability == "" || pattern[0] != capability[0] {
@@ -223,7 +229,8 @@ func (s *Scheduler) intern(n className) Class {
 	old := *s.classes.Load()
 	id := Class(len(old))
 	c := &class{id: id, name: n.capability, front: s.fronts.add(id)}
-	c.front.fleet, c.front.stride = s.fleetIndex(n.fleet), s.cfg.strideOf(n.fleet)
+	c.front.fleet = s.fleetIndex(n.fleet)
+	c.front.stride.Store(s.strideOf(n.fleet))
 	if kin := s.mu.kin[c.name]; kin != nil {
 		c.name, c.first = kin.name, kin.first // share the string
 	} else {

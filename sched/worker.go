@@ -123,7 +123,7 @@ func (w *Worker) UpdateCapabilities(caps []string) {
 	s := w.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.mu.all[w]; !ok {
+	if _, ok := s.mu.all[w]; !ok || slices.Equal(w.caps, caps) {
 		return
 	}
 	w.caps = slices.Clone(caps)

@@ -41,6 +41,7 @@ type agentRunCmd struct {
 	apiFlags   `embed:""`
 	ID         string        `required:"" help:"Agent ID."`
 	Can        []string      `required:"" placeholder:"ACTION:TARGET" help:"Capabilities of the agent; the target * matches any target."`
+	Fleet      string        `help:"Receive only the tasks of this fleet and of the fleets that name it as a pool. Default: the token's fleet, or else all open fleets."`
 	Max        int           `default:"1" help:"Maximum number of concurrent tasks."`
 	Timeout    time.Duration `help:"Time limit for one task."`
 	Grace      time.Duration `default:"5s" help:"Time between SIGTERM and SIGKILL when a command is stopped."`
@@ -64,7 +65,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	m := api.Manifest{AgentID: c.ID, Handoffs: c.Handoffs, Blueprint: c.Blueprint}
+	m := api.Manifest{AgentID: c.ID, FleetID: c.Fleet, Dedicated: c.Fleet != "", Handoffs: c.Handoffs, Blueprint: c.Blueprint}
 	if c.Model != "" {
 		if m.Metadata, err = json.Marshal(map[string]string{"model": c.Model}); err != nil {
 			return usageError{err}
@@ -128,11 +129,12 @@ type agentListCmd struct {
 	apiFlags `embed:""`
 	Can      string `placeholder:"ACTION:TARGET" help:"List only agents with this capability, best ranked first."`
 	State    string `help:"Filter by state."`
+	Fleet    string `env:"-" help:"Filter by fleet."`
 	onePage  `embed:""`
 }
 
 func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	f := api.AgentFilter{State: c.State, Limit: c.Limit, Cursor: c.Cursor}
+	f := api.AgentFilter{State: c.State, FleetID: c.Fleet, Limit: c.Limit, Cursor: c.Cursor}
 	var err error
 	if f.Action, f.Target, err = capability(c.Can); err != nil {
 		return err

@@ -38,6 +38,7 @@ type cli struct {
 	Compliance complianceCmd `cmd:"" help:"Manage rule packs and reports."`
 	Ledger     ledgerCmd     `cmd:"" help:"Query and verify the audit log."`
 
+	Fleet      fleetCmd      `cmd:"" help:"Manage tenants and their quotas."`
 	Token      tokenCmd      `cmd:"" help:"Manage API tokens."`
 	Credential credentialCmd `cmd:"" help:"Manage secrets for outbound calls."`
 	Budget     budgetCmd     `cmd:"" help:"Set spending and rate limits."`

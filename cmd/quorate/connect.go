@@ -21,8 +21,9 @@ type whichAgents struct {
 type connectCmd struct {
 	apiFlags     `embed:""`
 	whichAgents  `embed:""`
-	Yes          bool  `short:"y" help:"Do not ask for confirmation."`
-	SharePrompts *bool `negatable:"" help:"Show other agents a redacted excerpt of prompts and answers. Default: the previous choice, initially on."`
+	Fleet        string `help:"Fleet that the agents belong to; their tokens are restricted to it. Default: the previous choice, or the fleet of your own token."`
+	Yes          bool   `short:"y" help:"Do not ask for confirmation."`
+	SharePrompts *bool  `negatable:"" help:"Show other agents a redacted excerpt of prompts and answers. Default: the previous choice, initially on."`
 
 	throughProxy `embed:""`
 }
@@ -43,6 +44,7 @@ func (w *whichAgents) options(f *apiFlags, con console) *connect.Options {
 func (c *connectCmd) Run(ctx context.Context, con console) error {
 	o := c.options(&c.apiFlags, con)
 	o.SharePrompts, o.ThroughProxy, o.ProxyAddr = c.SharePrompts, c.ThroughProxy, c.Local
+	o.Fleet = c.Fleet
 	o.Confirm = func(question string) error { return c.confirm(con, question) }
 	return o.Connect(ctx)
 }

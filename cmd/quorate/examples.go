@@ -136,6 +136,13 @@ var examples = map[string][]string{
 	"ledger archive":    {"quorate ledger archive", "quorate ledger archive --list"},
 	"ledger keys":       {"quorate ledger keys > trusted.keys"},
 
+	"fleet put":      {"quorate fleet put payments --weight 2 --max-waiting-tasks 10000", "quorate fleet put payments --pool gpu"},
+	"fleet list":     {"quorate fleet list"},
+	"fleet get":      {"quorate fleet get payments"},
+	"fleet close":    {"quorate fleet close payments --dry-run"},
+	"fleet remove":   {"quorate fleet remove payments"},
+	"fleet settings": {"quorate fleet settings --require-declared"},
+
 	"token create": {"quorate token create --name ann --role approver --ttl 90d > ann.token"},
 	"token list":   {"quorate token list"},
 	"token revoke": {"quorate token revoke ann"},

@@ -28,7 +28,7 @@ var commandGroups = []struct {
 	{"Work", []string{"submit", "task", "action", "agent"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "blueprint", "compliance", "ledger"}},
-	{"Access and integrations", []string{"token", "credential", "budget", "webhook", "local"}},
+	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook", "local"}},
 	{"Operations", []string{"start", "status", "doctor", "node", "keygen", "cluster", "backup", "restore"}},
 }
 

@@ -35,6 +35,7 @@ type Options struct {
 	Out, Err  io.Writer
 
 	// The remaining fields are used only by Connect.
+	Fleet        string                      // empty keeps the previous choice
 	SharePrompts *bool                       // nil keeps the previous choice
 	ThroughProxy bool                        // route model calls through quorate local
 	ProxyAddr    string                      // address of quorate local
@@ -52,6 +53,7 @@ type agentPlan struct {
 	missingDependency bool          // a dependency of the hooks is missing
 	files             []filePlan
 
+	fleet          string
 	privatePrompts bool
 	models         coding.Models // model proxy settings, if any
 }
@@ -88,6 +90,9 @@ func (o *Options) Connect(ctx context.Context) error {
 		plans = append(plans, p)
 		changed = p.show(o.Out) || changed || !p.hasToken || p.models != p.login.ModelProxy()
 		changed = p.showSharing(o.Out) || changed
+		if !p.hasToken && p.fleet != "" {
+			display.Say(o.Out, "  %s gets a token for fleet %s\n", p.Title, p.fleet)
+		}
 	}
 	if !changed || o.DryRun {
 		return nil
@@ -133,6 +138,10 @@ func (o *Options) plan(ctx context.Context, home, root string, a *coding.Agent) 
 	if p.hasToken = p.login != nil; p.hasToken && !o.DryRun { // an unreachable cluster does not invalidate the token
 		e, ok := errors.AsType[*api.Error](ping(ctx, &p.login.Login))
 		p.hasToken = !ok || e.Status != 401
+	}
+	if p.fleet = o.Fleet; p.login != nil {
+		p.fleet = cmp.Or(o.Fleet, p.login.Fleet)
+		p.hasToken = p.hasToken && p.fleet == p.login.Fleet
 	}
 	return p
 }
@@ -313,20 +322,29 @@ func (p *agentPlan) createToken(ctx context.Context, cl *client.Client, at login
 		}
 		return '-'
 	}, name)
-	t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAgent}, Agents: []string{name + "*"}})
+	t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAgent}, FleetID: p.fleet, Agents: []string{name + "*"}})
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == 403 {
 		return e.WithHint("each agent needs its own token: ask an administrator to connect it, or to grant you the admin role temporarily")
 	}
 	if err != nil {
 		return err
 	}
-	x := &logins.Agent{Login: at, Name: name, TokenID: t.ID, Program: p.Name}
+	x := &logins.Agent{Login: at, Name: name, TokenID: t.ID, Fleet: t.FleetID, Program: p.Name}
 	x.Token = t.Token
-	if p.login != nil {
-		x.Changes, x.Models = p.login.Changes, p.login.Models
+	old := p.login
+	if old != nil {
+		x.Changes, x.Models = old.Changes, old.Models
 	}
 	p.login = x
-	return x.Save()
+	if err := x.Save(); err != nil || old == nil || old.Fleet == x.Fleet {
+		return err
+	}
+	if err := cl.RevokeToken(ctx, old.TokenID); err != nil { // the previous fleet's token must not stay usable
+		if e, ok := errors.AsType[*api.Error](err); !ok || e.Code != "token_not_found" {
+			return fmt.Errorf("cannot revoke its previous token; run `quorate token revoke %s`: %w", old.TokenID, err)
+		}
+	}
+	return nil
 }
 
 // Disconnect restores the agents' settings and revokes their tokens.

@@ -172,6 +172,7 @@ type Agent struct {
 	Login
 	Name    string   `json:"name"` // token name and prefix of session IDs
 	TokenID string   `json:"token_id,omitempty"`
+	Fleet   string   `json:"fleet,omitempty"` // fleet that the token is restricted to
 	Changes []Change `json:"changes,omitempty"`
 	Models  string   `json:"models,omitempty"` // URL of quorate local, if model calls are proxied
 	Program string   `json:"-"`                // name of the coding agent

@@ -90,7 +90,7 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 		s.Queue[c] = queueStats{Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
 	}
 	for _, d := range n.Sched.Depths() {
-		capability := sched.Unguarded(d.Capability)
+		capability, _, _ := sched.CutScope(sched.Unguarded(d.Capability))
 		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
 			q.Oldest = d.OldestMillis
 			s.Queue[capability] = q

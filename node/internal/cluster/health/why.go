@@ -68,7 +68,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			w.Summary = "waits for its agent to declare it again"
 			break
 		}
-		w.Summary, w.Details = n.whyWaiting(ctx, t.Action+":"+t.Target, id, t.ApprovedBy)
+		w.Summary, w.Details = n.whyWaiting(ctx, t.FleetID, t.Action+":"+t.Target, id, t.ApprovedBy)
 		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
 		n.whyDistrusted(ctx, &w, &t)
 	case "assigned", "running":
@@ -128,7 +128,7 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	if c == nil && !t.SelfLeased && here {
 		// The agent registered too recently to have been rated at assignment.
 		n.agents.Ranker.Refresh()
-		if c = n.agents.Ranker.Choose(t.Action+":"+t.Target, t.AgentID); c == nil {
+		if c = n.agents.Ranker.Choose(n.agents.Scoped(t.FleetID, t.Action+":"+t.Target), t.AgentID); c == nil {
 			w.Details = append(w.Details, "the agent had just registered and is not rated yet")
 		} else {
 			w.Details = append(w.Details, "the agent had just registered and was rated after the assignment")
@@ -149,21 +149,19 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 }
 
 // whyWaiting explains why a ready task is not assigned.
-func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
+func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
 	approved := func(a *ledger.Agent) bool {
 		return slices.ContainsFunc(approvers, func(c api.Consent) bool { return ledger.SameActor(c.By, a.ID) })
 	}
 	var could []ledger.Agent
 	well := 0
-	n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
-			if able(a.Capabilities, capability) {
-				if could = append(could, a); a.State == ledger.AgentHealthy && !approved(&a) {
-					well++
-				}
+	for _, a := range n.agents.Serving(fleet) {
+		if able(a.Capabilities, capability) {
+			if could = append(could, a); a.State == ledger.AgentHealthy && !approved(&a) {
+				well++
 			}
 		}
-	})
+	}
 	var details []string
 	full := 0
 	for i := range could {
@@ -181,6 +179,9 @@ func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.Ta
 		}
 	}
 	if well == 0 {
+		if n.agents.IsClosed(fleet) {
+			details = append(details, "fleet "+fleet+" is closed, so only its own agents and those of its pools receive its tasks")
+		}
 		return fmt.Sprintf("waits: no worker can do %s%s", capability, states(could)), details
 	}
 	workers := fmt.Sprintf("%d healthy workers", well)

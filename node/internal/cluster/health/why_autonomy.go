@@ -20,13 +20,11 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
 		return
 	}
 	var could []string
-	n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
-			if a.State == ledger.AgentHealthy && able(a.Capabilities, capability) && len(could) < maxWhyDetails {
-				could = append(could, a.ID)
-			}
+	for _, a := range n.agents.Serving(t.FleetID) {
+		if a.State == ledger.AgentHealthy && able(a.Capabilities, capability) && len(could) < maxWhyDetails {
+			could = append(could, a.ID)
 		}
-	})
+	}
 	var details []string
 	excluded := 0
 	for _, agent := range could {

@@ -299,7 +299,7 @@ func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s = &agentSlot{agent: id, max: int(a.MaxTasks), limits: LimitsOf(&a), declared: priorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
+	s = &agentSlot{agent: id, home: n.fleets.HomeOf(&a), max: int(a.MaxTasks), limits: LimitsOf(&a), declared: priorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
 	s.mu.waiting = map[*sched.Worker]parkedCall{}
 	for _, c := range a.Capabilities {
 		s.caps = append(s.caps, c.Action+":"+c.Target)
@@ -308,6 +308,10 @@ func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 	defer n.AgentSlots.Unlock()
 	if old := n.AgentSlots.Of[id]; old != nil {
 		return old, nil
+	}
+	if home := n.fleets.LocalHome(id); home != s.home { // the agent has just moved to another fleet or deregistered
+		s.mu.closed = true
+		return s, nil
 	}
 	if len(n.AgentSlots.Of) >= lease.MaxAgents {
 		return nil, problem.Overloaded("the number of agents on one node")
@@ -336,6 +340,9 @@ func (n *Agents) removeSlot(id string) {
 func (n *Agents) Registered(events []ledger.AgentEvent) {
 	n.Applied.Ring()
 	for _, e := range events {
+		if e.From == 0 || e.Reason == registeredAgain {
+			n.noteDedicated(n.PoolOf(e.ID))
+		}
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
 			n.removeSlot(e.ID) // the next lease sees the new capabilities
 		}

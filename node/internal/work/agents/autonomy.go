@@ -78,6 +78,9 @@ func (n *Agents) reclassify(of *requirements) {
 		n.autonomy.counts.Store(of)
 		return
 	}
+	for _, r := range *n.Replicas.Of.Load() {
+		r.LeaseTable.Reclassify()
+	}
 	n.Background(func() {
 		n.autonomy.queues.Lock()
 		defer n.autonomy.queues.Unlock()
@@ -88,21 +91,29 @@ func (n *Agents) reclassify(of *requirements) {
 				d.Again()
 			}
 		}
-		n.AgentSlots.Lock()
-		defer n.AgentSlots.Unlock()
-		for _, s := range n.AgentSlots.Of { // each agent may now qualify for different tasks
-			s.wake(lease.MaxAgents)
-		}
+		n.wakeAll()
 	})
+}
+
+// wakeAll wakes all waiting lease calls, because each agent may now qualify for different tasks.
+func (n *Agents) wakeAll() {
+	n.AgentSlots.Lock()
+	defer n.AgentSlots.Unlock()
+	for _, s := range n.AgentSlots.Of {
+		s.wake(lease.MaxAgents)
+	}
 }
 
 // classFor returns a task's scheduling class.
 func (n *Agents) classFor(b *ledger.Brief) string {
 	of := n.autonomy.of.Load()
 	if of == nil {
-		return b.Capability
+		return n.scopedCapability(b)
 	}
 	if agent := of.onlyOf(b.Fleet); agent != "" {
+		if n.fleets.IsClosed(b.Fleet) {
+			return sched.Exclusive(onlyClass(agent), b.Fleet)
+		}
 		return onlyClass(agent)
 	}
 	g := guardOf(0, of.tierOf(b.Fleet, b.Capability))
@@ -110,9 +121,9 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 		g |= t
 	}
 	if g == 0 {
-		return b.Capability
+		return n.scopedCapability(b)
 	}
-	return sched.Guarded(g, b.Capability)
+	return sched.Guarded(g, n.scopedCapability(b))
 }
 
 // trusted returns caps plus a guarded copy of them for each requirement that the agent meets.

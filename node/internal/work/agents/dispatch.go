@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -26,6 +28,7 @@ const remoteEvery = 8
 // agent's concurrent lease calls.
 type agentSlot struct {
 	agent  string
+	home   ops.Home
 	caps   []string
 	max    int // max_concurrent_tasks; 0 = no limit
 	limits lease.Limits
@@ -145,6 +148,11 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	if err != nil {
 		return none, err
 	}
+	if c := api.CallerOf(ctx); c.Confined() {
+		if err := n.mayRun(&c, slot.agent, slot.home); err != nil {
+			return none, err
+		}
+	}
 	closing := n.Closing()
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.WaitSeconds*float64(time.Second))+time.Millisecond)
 	defer cancel()
@@ -169,19 +177,21 @@ func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, wi
 		w.UpdateCapabilities(without(slot.caps, withheld))
 		defer w.UpdateCapabilities(slot.caps)
 	}
+	caller := api.CallerOf(ctx)
 	for turn := 0; ; turn++ {
 		freed := n.Holds.CapacityFreed(slot.agent, &slot.limits)
 		room, caps, alone := n.reserveCapacity(ctx, slot, limit)
-		caps = n.trusted(ctx, slot.agent, without(caps, withheld))
+		caps = n.within(slot.home.Pool(), slot.agent, n.trusted(ctx, slot.agent, without(caps, withheld)))
+		denied := slot.home.Dedicated && n.mayRun(&caller, slot.agent, slot.home) != nil // a fleet was closed during the call
 		var leases []api.Lease
-		if room > 0 {
+		if room > 0 && !denied {
 			leases = n.leaseOnce(ctx, slot, w, caps, room, alone)
 		}
 		if slot.limits.Limited() {
 			n.Holds.Release(slot.agent, room)
 		}
 		switch {
-		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || slot.gone():
+		case len(leases) > 0 || denied || ctx.Err() != nil || n.Closing() || slot.gone():
 			return leases
 		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // the agent is at its concurrency limit
 			return nil
@@ -200,7 +210,7 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 			return got
 		}
 	}
-	if len(s.limits.Caps) > 0 || n.autonomy.of.Load() != nil {
+	if len(s.limits.Caps) > 0 || s.home.Dedicated || n.autonomy.of.Load() != nil {
 		w.UpdateCapabilities(caps)
 	}
 	got := n.take(ctx, s, w, caps, room)
@@ -363,13 +373,17 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 	var refused []lease.Grant
 	now := n.NowMillis()
 	perCapability := n.Holds.PerCapability(agent)
+	scoped, pool := n.scopes.of.Load() != nil, ""
+	if scoped { // checked again, because the agent's pools may have changed while it waited
+		pool = n.PoolOf(agent)
+	}
 	for i, g := range got {
 		lease := fetched[i]
-		if lease.TaskID == "" {
+		if lease.TaskID == "" || scoped && !n.Serves(pool, cmp.Or(lease.FleetID, api.DefaultFleet)) {
 			refused = append(refused, g)
 			continue
 		}
-		g.Action, g.Target = lease.Action, lease.Target
+		g.Action, g.Target = lease.Action, n.Scoped(lease.FleetID, lease.Target)
 		capability := ""
 		if perCapability {
 			capability = lease.Action + ":" + lease.Target

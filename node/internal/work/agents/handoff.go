@@ -77,7 +77,13 @@ func (n *Agents) Offer(agent string, x Offered) {
 // resolved is dropped.
 func (n *Agents) acceptOffer(ctx context.Context, s *agentSlot, caps []string) []api.Lease {
 	s.mu.Lock()
-	at := slices.IndexFunc(s.mu.offers, func(x Offered) bool { return sched.Matches(caps, x.Capability) || !sched.Matches(s.caps, x.Capability) })
+	at := slices.IndexFunc(s.mu.offers, func(x Offered) bool {
+		capability := x.Capability
+		if s.home.Dedicated { // the handoff service checks the task's fleet
+			capability = sched.Scoped(capability, s.home.Fleet)
+		}
+		return sched.Matches(caps, capability) || !sched.Matches(s.caps, x.Capability)
+	})
 	if at < 0 {
 		s.mu.Unlock()
 		return nil

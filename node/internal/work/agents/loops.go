@@ -115,8 +115,9 @@ func (n *Agents) servedHere(list []lease.Depth) bool {
 	defer n.AgentSlots.Unlock()
 	for _, d := range list {
 		served := false
+		capability, _, _ := sched.CutScope(d.Capability)
 		for _, s := range n.AgentSlots.Of {
-			if served = sched.Matches(s.caps, d.Capability); served {
+			if served = sched.Matches(s.caps, capability) && n.mayServe(s.home.Pool(), d.Capability); served {
 				break
 			}
 		}
@@ -137,11 +138,12 @@ func (n *Agents) heard(from uint64, list []lease.Depth) {
 	defer n.AgentSlots.Unlock()
 	for _, d := range list {
 		left := d.Queued
+		_, scope, _ := sched.CutScope(d.Capability)
 		for _, s := range n.AgentSlots.Of {
 			if left <= 0 {
 				break
 			}
-			if sched.Unguarded(d.Capability) != d.Capability { // only agents that meet the fleet's requirements may take these
+			if scope != "" || s.home.Dedicated || sched.Unguarded(d.Capability) != d.Capability { // only agents that meet the fleet's requirements may take these
 				left -= s.wakeAble(d.Capability, left)
 			} else if sched.Matches(s.caps, d.Capability) {
 				left -= s.wake(left)

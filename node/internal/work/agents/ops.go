@@ -93,7 +93,7 @@ var (
 	RegisterOp = ops.Declare(Ops, "register_agent", "POST /v1/agents/register", "Register an agent's capability manifest. Capabilities may be \"action:target\" strings. A Works With Agents manifest (with manifest_version) may be JSON or YAML.",
 		ops.Work, ops.Checked(speaksForManifest), (*Agents).Register, ops.Decoder(ops.DecodeManifest))
 	ListOp = ops.Declare(Ops, "list_agents", "GET /v1/agents", "List agents. If an action is given, the best-ranked agent is first.",
-		ops.View, ops.ClusterWide, (*Agents).Agents, ops.StaleReads)
+		ops.View, ops.InFleet("FleetID"), listAgents, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_agent", "GET /v1/agents/{id}", "Get an agent.",
 		ops.View, ops.Of("", ops.AgentVisible), (*Agents).Agent, ops.StaleReads)
 	DeregisterOp = ops.Declare(Ops, "deregister_agent", "DELETE /v1/agents/{id}", "Deregister an agent and reassign its tasks.",
@@ -111,10 +111,10 @@ var (
 		ops.Operate, runs(""), ops.NoOutput((*Agents).Disconnect))
 	OverviewOp = ops.Declare(Ops, "overview", "", "List the fleets and their agents' capabilities.",
 		ops.View, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
-			return n.Overview(api.CallerOf(ctx).Fleet), nil
+			return n.Overview(api.CallerOf(ctx)), nil
 		})
 	ListTrustOp = ops.Declare(Ops, "list_trust", "GET /v1/trust", "List agents' trust measurements, scores and tiers.",
-		ops.View, ops.ClusterWide, (*Agents).Trusts)
+		ops.View, ops.ByHandler, (*Agents).Trusts)
 	TrustHistoryOp = ops.Declare(Ops, "trust_history", "GET /v1/trust/{id}/history", "Get an agent's daily trust scores.",
 		ops.View, ops.Of("", ops.AgentVisible), (*Agents).History)
 	_ = ops.Declare(Ops, "get_autonomy", "GET /v1/fleets/{fleet}/autonomy", "Get the minimum trust tier that agents need to receive a fleet's tasks without human approval.",
@@ -129,6 +129,13 @@ var (
 			return ops.None{}, err
 		})
 )
+
+func listAgents(n *Agents, ctx context.Context, f api.AgentFilter) (api.AgentPage, error) {
+	if api.CallerOf(ctx).Fleet != "" {
+		f.FleetID = "" // the caller's fleet confines the list, and unlike the filter it covers the agents that name no fleet
+	}
+	return n.Agents(ctx, f)
+}
 
 func decodeLease(b []byte, into *api.LeaseRequest) error {
 	err := ops.DecodeStrict(b, into)

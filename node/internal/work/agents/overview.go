@@ -15,7 +15,6 @@ const (
 	overviewFleets       = 20
 	overviewCapabilities = 20   // per fleet
 	overviewFresh        = 5000 // cache lifetime in ms; reading 10,000 manifests takes about 50 ms
-	defaultFleet         = "default"
 )
 
 // overview caches the latest overview.
@@ -25,9 +24,9 @@ type overview struct {
 	made api.Overview
 }
 
-// Overview returns the fleets and their agents' capabilities from the local replica. A non-empty
-// fleet restricts the result to that fleet.
-func (n *Agents) Overview(fleet string) api.Overview {
+// Overview returns the fleets and their agents' capabilities from the local replica. It lists only the
+// fleets that the caller may see.
+func (n *Agents) Overview(caller api.Caller) api.Overview {
 	n.overview.Lock()
 	defer n.overview.Unlock()
 	o := &n.overview
@@ -38,8 +37,8 @@ func (n *Agents) Overview(fleet string) api.Overview {
 		o.made.Fleets = fleetsOf(stored)
 	}
 	all := o.made
-	if fleet != "" {
-		all.Fleets = slices.DeleteFunc(slices.Clone(all.Fleets), func(f api.FleetOverview) bool { return f.FleetID != fleet })
+	if caller.Confined() {
+		all.Fleets = slices.DeleteFunc(slices.Clone(all.Fleets), func(f api.FleetOverview) bool { return !caller.Sees(f.FleetID) })
 	}
 	all.More = max(len(all.Fleets)-overviewFleets, 0)
 	all.Fleets = all.Fleets[:len(all.Fleets)-all.More]
@@ -60,10 +59,10 @@ func fleetsOf(stored []ledger.Agent) []api.FleetOverview {
 		if a.State != ledger.AgentHealthy || json.Unmarshal(a.Manifest, &m) != nil {
 			continue
 		}
-		f := fleets[cmp.Or(m.FleetID, defaultFleet)]
+		f := fleets[cmp.Or(m.FleetID, api.DefaultFleet)]
 		if f == nil {
 			f = &count{can: map[string]int{}}
-			fleets[cmp.Or(m.FleetID, defaultFleet)] = f
+			fleets[cmp.Or(m.FleetID, api.DefaultFleet)] = f
 		}
 		f.agents++
 		for _, c := range a.Capabilities {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -27,6 +28,14 @@ type agentPageRequest struct {
 	Tier   string          `json:"tier,omitempty"`
 	From   int             `json:"from,omitempty"` // number of agents to skip
 	Limit  int             `json:"limit"`
+	Fleet  string          `json:"fleet,omitempty"`  // the fleet that the caller is restricted to
+	Hidden []string        `json:"hidden,omitempty"` // the fleets that are hidden from the caller
+}
+
+// sees reports whether the caller of the request may see an agent with the given home.
+func (q *agentPageRequest) sees(home ops.Home) bool {
+	c := api.Caller{Fleet: q.Fleet}.Hiding(func() []string { return q.Hidden })
+	return home.VisibleTo(&c)
 }
 
 type agentPageResponse struct {
@@ -35,9 +44,15 @@ type agentPageResponse struct {
 	Recommended string      `json:"recommended,omitempty"`
 }
 
-// agentPage returns a page of agents in ID order, or by rank if the filter names an action.
+// agentPage returns a page of the agents that the caller may see, in ID order, or by rank if the filter names an action.
 func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
 	q.Filter.Cursor, q.Filter.Limit = "", 0
+	c := api.CallerOf(ctx)
+	if q.Fleet, q.Hidden = c.Fleet, c.Hidden(); c.Confined() {
+		if err := n.RequireFormat(ctx, ledger.Format3, "listing a fleet's agents"); err != nil { // an older leader would list all
+			return agentPageResponse{}, err
+		}
+	}
 	a, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgentPage, q, n.agentPageHere)
 	var refused *peer.RemoteError // older releases can only return the full list
 	if !errors.As(err, &refused) {
@@ -67,7 +82,17 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 		if q.Tier != "" {
 			scorer = n.scores.Scorer(c)
 		}
-		all := n.Tracker.outlines(c.EachAgent, scorer, &q, &n.Ranker.weights)
+		each := c.EachAgent
+		if q.Fleet != "" || len(q.Hidden) > 0 {
+			each = func(fn func(int, *ledger.Agent)) {
+				c.EachAgent(func(i int, a *ledger.Agent) {
+					if q.sees(n.fleets.HomeOf(a)) {
+						fn(i, a)
+					}
+				})
+			}
+		}
+		all := n.Tracker.outlines(each, scorer, &q, &n.Ranker.weights)
 		if p.Count = len(all); ranked {
 			all = best(all, max(q.From, 0)+max(q.Limit, 1))
 			if len(all) > 0 && all[0].well {

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
 )
 
 const (
@@ -24,6 +25,7 @@ type ranker struct {
 	weights lease.RankWeights
 	view    func() []ratedAgent
 	now     func() int64
+	serves  func(pool, fleet string) bool
 	Current atomic.Pointer[ratings]
 	making  sync.Mutex
 }
@@ -31,6 +33,7 @@ type ranker struct {
 // ratedAgent holds the data from which one agent's rating is computed.
 type ratedAgent struct {
 	id     string
+	pool   string // the fleet that the agent is dedicated to
 	caps   []ledger.CapabilitySpec
 	well   bool
 	load   float64
@@ -49,7 +52,10 @@ type ratings struct {
 	cards []ratingEntry // in agent ID order
 	caps  []cardCap
 	words map[string]uint32 // interned actions and targets, numbered from 1; "*" is 0
-	of    sync.Map          // capability → *ranking
+	of    sync.Map          // capability with its scope → *ranking
+
+	pools  []string // by card; nil if no agent is dedicated
+	serves func(pool, fleet string) bool
 }
 
 // ratingEntry is an agent's entry in the ratings.
@@ -89,6 +95,12 @@ func rate(at int64, agents []ratedAgent) *ratings {
 			x := &a.caps[k]
 			c.caps = append(c.caps, cardCap{number(x.Action), number(x.Target)})
 		}
+		if a.pool != "" {
+			if c.pools == nil {
+				c.pools = make([]string, n)
+			}
+			c.pools[i] = a.pool
+		}
 		at := c.place(a.id)
 		for c.table[at] != 0 {
 			at = (at + 1) % len(c.table)
@@ -105,12 +117,28 @@ func (c *ratings) place(agent string) int {
 
 // Card returns an agent's entry, or nil if it is not registered.
 func (c *ratings) Card(agent string) *ratingEntry {
-	for at := c.place(agent); c.table[at] != 0; at = (at + 1) & (len(c.table) - 1) {
-		if x := &c.cards[c.table[at]-1]; x.agent == agent {
-			return x
-		}
+	if i := c.index(agent); i >= 0 {
+		return &c.cards[i]
 	}
 	return nil
+}
+
+// index returns the position of an agent's entry, or -1.
+func (c *ratings) index(agent string) int {
+	for at := c.place(agent); c.table[at] != 0; at = (at + 1) & (len(c.table) - 1) {
+		if i := int(c.table[at] - 1); c.cards[i].agent == agent {
+			return i
+		}
+	}
+	return -1
+}
+
+// pool returns the fleet that the agent at position i is dedicated to, or "".
+func (c *ratings) pool(i int) string {
+	if c.pools == nil {
+		return ""
+	}
+	return c.pools[i]
 }
 
 // word returns the interned ID of an action or target.
@@ -133,14 +161,14 @@ func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInp
 	return lease.RankInputs{Success: trust.Estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
 }
 
-// able returns an agent's ranking inputs. ok is true if the agent is healthy and has the capability that the
-// ranking is for.
+// able returns an agent's ranking inputs. ok is true if the agent is healthy, and has the capability and
+// serves the fleet that the ranking is for.
 func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok bool) {
-	a := c.Card(agent)
-	if a == nil || !a.well {
+	i := c.index(agent)
+	if i < 0 || !c.cards[i].well || !admits(of.Class, c.pool(i), c.serves) {
 		return s, false
 	}
-	return c.standing(a, of.Action, of.Target)
+	return c.standing(&c.cards[i], of.Action, of.Target)
 }
 
 // Refresh recomputes the ratings if they are stale. Call it with no lock held.
@@ -153,7 +181,9 @@ func (r *ranker) Refresh() {
 		return // a refresh is in progress
 	}
 	defer r.making.Unlock()
-	r.Current.Store(rate(now, r.view()))
+	c := rate(now, r.view())
+	c.serves = r.serves
+	r.Current.Store(c)
 }
 
 // Choose returns the data that explains an assignment to agent. It returns nil before the first
@@ -172,15 +202,17 @@ func (r *ranker) Choose(capability, agent string) *lease.Choice {
 	return &lease.Choice{RankInputs: s, Of: of}
 }
 
-func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking {
-	if x, ok := c.of.Load(capability); ok {
+// ranking ranks the agents that may take a class, which is a capability with an optional scope.
+func (c *ratings) ranking(class string, w lease.RankWeights) *lease.Ranking {
+	if x, ok := c.of.Load(class); ok {
 		return x.(*lease.Ranking)
 	}
+	capability, _, exclusive := sched.CutScope(class)
 	action, target, _ := strings.Cut(capability, ":")
-	x := &lease.Ranking{Capability: capability, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, lease.RankShown+1)}
+	x := &lease.Ranking{Capability: capability, Class: class, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, lease.RankShown+1)}
 	for i := range c.cards { // hot loop: must not allocate
 		a := &c.cards[i]
-		if !a.well {
+		if pool := c.pool(i); !a.well || (pool != "" || exclusive) && !admits(class, pool, c.serves) {
 			continue
 		}
 		if s, able := c.standing(a, x.Action, x.Target); able {
@@ -189,7 +221,7 @@ func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking
 			x.Unable = a.agent
 		}
 	}
-	c.of.Store(capability, x)
+	c.of.Store(class, x)
 	return x
 }
 
@@ -228,7 +260,7 @@ func (n *Agents) viewAgents() []ratedAgent {
 	var out []ratedAgent
 	n.Control.View(func(c *ledger.Control) {
 		for _, a := range c.Agents() {
-			out = append(out, ratedAgent{id: a.ID, caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
+			out = append(out, ratedAgent{id: a.ID, pool: n.fleets.HomeOf(&a).Pool(), caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
 		}
 	})
 	for i := range out {

@@ -151,7 +151,8 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 		return "", 0
 	}
 	b, last := d.QueuedTask(h)
-	if b.Capability == "" || n.classFor(&b) != b.Capability { // restricted tasks are only pulled by eligible agents
+	class := n.classFor(&b)
+	if b.Capability == "" || sched.Unguarded(class) != class { // restricted tasks are only pulled by eligible agents
 		return "", 0
 	}
 	without := []string{agent, last}
@@ -159,7 +160,7 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
 	w := &n.Ranker.weights
-	return n.takeBestRemote(b.Capability, without, func(score func(agent string) (float64, bool)) float64 {
+	return n.takeBestRemote(class, without, func(score func(agent string) (float64, bool)) float64 {
 		mine, _ := score(agent)
 		return mine + remoteMargin*(w.Success+w.Load+w.Trust)
 	})
@@ -232,7 +233,7 @@ func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past st
 	capability := ""
 	if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
 		b, _ := d.QueuedTask(h)
-		capability = b.Capability
+		capability = n.classFor(&b)
 	}
 	got := n.leaseRemote([]sched.Handle{h}, agent, node, candidateScope{here: true, away: true, past: past})
 	if len(got) == 0 {

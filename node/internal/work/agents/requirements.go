@@ -145,6 +145,9 @@ func (n *Agents) Lacks(fleet, capability, agent string) ledger.Tier {
 // Excludes returns why an agent may not take a task, even an approved one, or "" if the agent may take it. In
 // a fleet restricted to one agent, an agent named after the fleet may also receive handoffs.
 func (n *Agents) Excludes(fleet, capability, agent string) string {
+	if !n.Serves(n.PoolOf(agent), fleet) {
+		return "does not serve fleet " + fleet
+	}
 	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent && agent != fleet {
 		return "is excluded: fleet " + fleet + " is restricted to agent " + only
 	}
@@ -154,10 +157,12 @@ func (n *Agents) Excludes(fleet, capability, agent string) string {
 	return ""
 }
 
-// HasRequirements reports whether any fleet has requirements.
-func (n *Agents) HasRequirements() bool { return n.autonomy.of.Load() != nil }
+// HasRequirements reports whether any fleet has requirements or a scope.
+func (n *Agents) HasRequirements() bool {
+	return n.autonomy.of.Load() != nil || n.scopes.of.Load() != nil
+}
 
-// wakeAble wakes up to n waiting lease calls that match a guarded capability, and returns the number woken.
+// wakeAble wakes up to n waiting lease calls that match a guarded or scoped capability, and returns the number woken.
 func (s *agentSlot) wakeAble(capability string, n int) (woken int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

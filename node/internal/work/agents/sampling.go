@@ -103,7 +103,7 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candida
 	c := leaseSample{Weights: weights{w.Success, w.Load, w.Trust}}
 	if s, known := n.localRankInputs(agent); known && !away {
 		c.Agents = []candidate{rivalOf(agent, s, false)}
-	} else if x := n.Ranker.Choose(b.Capability, agent); x != nil {
+	} else if x := n.Ranker.Choose(n.scopedCapability(&b), agent); x != nil {
 		c.Agents = []candidate{rivalOf(agent, x.RankInputs, away)}
 	} else {
 		return nil // the agent has only just registered, through another node
@@ -139,8 +139,8 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 		s, known := n.localRankInputs(agent)
 		enter(agent, false, s, known)
 	}
-	if ratings := n.Ranker.Current.Load(); of.away && ratings != nil && capability == b.Capability {
-		ranking := ratings.ranking(b.Capability, n.Ranker.weights)
+	if ratings := n.Ranker.Current.Load(); of.away && ratings != nil && capability == n.scopedCapability(b) {
+		ranking := ratings.ranking(capability, n.Ranker.weights)
 		for _, agent := range n.RemoteIdle.List() {
 			s, able := ratings.able(ranking, agent)
 			enter(agent, true, s, able)

@@ -43,6 +43,7 @@ type Agents struct {
 
 	witnesses witnesses
 	autonomy  autonomy
+	scopes    scopes
 	overview  overview
 
 	// AttachPitfalls attaches known pitfalls from similar tasks to leases.
@@ -61,7 +62,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 		Sessions: newSessions(r.Cfg.Now), Stealer: newStealer(), RemoteIdle: newRemoteIdle(), Depths: newDepths()}
 	n.Holds.Rested = n.Stealer.parked
 	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
-	n.Ranker = &ranker{weights: weights, view: n.viewAgents, now: n.NowMillis}
+	n.Ranker = &ranker{weights: weights, view: n.viewAgents, serves: n.fleets.Serves, now: n.NowMillis}
 	n.AgentSlots.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now
 	n.witnesses.wake = make(chan struct{}, 1)
@@ -80,6 +81,9 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableAutonomies, n.AutonomyChanged)
 	r.Control.Watch(ledger.TableDemands, n.AutonomyChanged)
+	r.Control.Watch(ledger.TableFormat, n.scanDedicated) // also runs when the replica is loaded
+	n.scopes.mu.dedicated, tenants.Serves = map[string]bool{}, n.Serves
+	n.fleets.Watch(n.updateScopes)
 	return n
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A substitute for a failing agent is a healthy agent that has the same capability and demonstrably does
+// A substitute for a failing agent is a healthy agent that serves the same fleets, has the same capability and demonstrably does
 // better. A substitute either completed a task recently and does not keep failing, or it holds a task and its
 // last attempt did not fail. Registration alone is not enough, so a queue never waits for an agent that takes
 // no work. If all agents fail, none backs off.
@@ -34,7 +34,7 @@ func (n *Agents) alternatives(s *agentSlot) map[string][]string {
 	covers := map[string][]string{}
 	n.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if a.ID == s.agent || a.State != ledger.AgentHealthy {
+			if a.ID == s.agent || a.State != ledger.AgentHealthy || n.fleets.HomeOf(a).Pool() != s.home.Pool() {
 				return
 			}
 			for _, pattern := range failing {

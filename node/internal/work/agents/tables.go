@@ -46,6 +46,7 @@ func (n *Agents) ControlLed() {
 func (n *Agents) NewTable(shard uint32) *lease.Table {
 	d := lease.NewTable(shard, n.pushReady)
 	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Ranker.Choose, n.Cfg.Clock.Ahead.Load, n.classFor
+	d.Scoped = n.scopedCapability
 	return d
 }
 

@@ -47,6 +47,21 @@ func (n *Agents) stamp(ctx context.Context, m *api.Manifest) error {
 	return problem.AgentOfOtherFleet(m.AgentID)
 }
 
+// HomeOf returns the home of an agent in its API form.
+func HomeOf(a *api.Agent) ops.Home {
+	return ops.Home{Fleet: cmp.Or(a.FleetID, api.DefaultFleet), Dedicated: a.Dedicated}
+}
+
+// PoolOf returns the fleet that an agent is dedicated to in the local replica, or "".
+func (n *Agents) PoolOf(agent string) string { return n.fleets.LocalHome(agent).Pool() }
+
+// AwaitAgent lets the local replica catch up if it lacks the agent, so that a new dedicated agent is
+// not taken for a shared one.
+func (n *Agents) AwaitAgent(ctx context.Context, agent string) error {
+	_, err := n.fleets.Home(ctx, agent)
+	return err
+}
+
 func (n *Agents) isLost(agent string) (lost bool) {
 	n.Control.View(func(c *ledger.Control) {
 		a, _ := c.Agent(agent)

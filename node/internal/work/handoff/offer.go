@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -85,11 +86,17 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 	case o.ToAgent != "":
 		c.To = o.ToAgent
 		a, err := n.agents.Agent(ctx, o.ToAgent)
+		if home, caller := agents.HomeOf(&a), api.CallerOf(ctx); err == nil && !home.VisibleTo(&caller) && !n.agents.Serves(home.Pool(), t.FleetID) {
+			err = problem.NoAgent(o.ToAgent)
+		}
 		if err != nil {
 			if problem.From(err).Code == problem.NoAgent("").Code {
 				err = problem.UnknownReceiver.Errorf("there is no agent %s", o.ToAgent)
 			}
 			return err
+		}
+		if !n.agents.Serves(agents.HomeOf(&a).Pool(), t.FleetID) { // the local replica may not have the agent yet
+			return problem.ReceiverUnable(o.ToAgent, "does not serve fleet "+t.FleetID)
 		}
 		if err := checkReceiver(&a, capability, o.Context.Tools); err != nil {
 			return err
@@ -112,9 +119,12 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 	return nil
 }
 
-// checkTrust returns an error if the agent lacks a certificate that the fleet requires, or if the task
-// is unapproved and the agent is below the fleet's trust tier.
+// checkTrust returns an error if the agent does not serve the fleet or lacks a certificate that it requires,
+// or if the task is unapproved and the agent is below the fleet's trust tier.
 func (n *Handoffs) checkTrust(ctx context.Context, t *api.Task, agent string) error {
+	if err := n.agents.AwaitAgent(ctx, agent); err != nil {
+		return err
+	}
 	why := n.agents.Excludes(t.FleetID, t.Action+":"+t.Target, agent)
 	if why == "" && len(t.ApprovedBy) == 0 {
 		why = n.agents.Distrusts(ctx, t.FleetID, t.Action+":"+t.Target, agent)
@@ -167,6 +177,7 @@ func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []s
 	if err != nil {
 		return "", problem.InvalidHandoff.Errorf("%v", err)
 	}
+	ctx = api.WithCaller(ctx, api.Caller{}) // shared agents and pools are candidates, although a fleet's token cannot list them
 	full := ""
 	f := api.AgentFilter{Action: action, Target: target, State: api.AgentHealthy, Limit: chooseFirst}
 	for range choosePages {

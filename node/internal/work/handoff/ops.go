@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -20,12 +21,12 @@ type InboxInput struct {
 	Wait time.Duration `query:"wait"`
 }
 
-var asResponder = ops.ClusterWide.And(ops.Checked(checkResponder))
+var asResponder = ops.Checked(checkResponder)
 
 // Operations on handoffs and inboxes.
 var (
 	OfferOp = ops.Declare(Ops, "offer_handoff", "POST /v1/handoff", "Offer a held task, with context, to another agent or a person. The sender keeps the task until the offer is accepted.",
-		ops.Work, ops.ClusterWide.As("AgentID"), (*Handoffs).Offer)
+		ops.Work, ops.OfLeasedTask("TaskID").As("AgentID"), (*Handoffs).Offer)
 	ListOp = ops.Declare(Ops, "list_handoffs", "GET /v1/handoff", "List the handoffs of unfinished tasks or, with task_id, all stored handoffs of one task.",
 		ops.View, ops.InFleet("FleetID"), (*Handoffs).Handoffs)
 	GetOp = ops.Declare(Ops, "get_handoff", "GET /v1/handoff/{id}", "Get a handoff, waiting up to ?wait= for the receiver to respond.",
@@ -39,8 +40,8 @@ var (
 	InboxOp = ops.Declare(Ops, "inbox", "GET /v1/agents/{id}/inbox", "Get the inbox of an agent or person. To wait for a change, set ?wait= and pass the previous response's seen value as ?seen=.",
 		ops.View, ops.Of("ID", ops.OwnsInbox), func(n *Handoffs, ctx context.Context, in InboxInput) (api.Inbox, error) {
 			box, err := n.Inbox(ctx, in.ID, in.Seen, in.Wait)
-			if mine := api.CallerOf(ctx).Fleet; mine != "" { // an agent also gets offers from other fleets
-				box.Messages = slices.DeleteFunc(box.Messages, func(m api.Message) bool { return m.Handoff != nil && m.Handoff.FleetID != mine })
+			if caller := api.CallerOf(ctx); caller.Confined() { // a name may have offers from several fleets
+				box.Messages = slices.DeleteFunc(box.Messages, func(m api.Message) bool { return m.Handoff != nil && !n.sees(&caller, m.Handoff) })
 			}
 			return box, err
 		})
@@ -48,7 +49,7 @@ var (
 
 // checkResponder returns an error unless the caller may act as the agent or person named in the reply.
 func checkResponder(ctx context.Context, t *ops.Table, in *ops.ByID[api.HandoffReply]) error {
-	if err := ops.CheckPerson(ctx, in.Body.Person); err != nil || in.Body.AgentID == "" {
+	if err := cmp.Or(handoffVisible(ctx, t, in.ID), ops.CheckPerson(ctx, in.Body.Person)); err != nil || in.Body.AgentID == "" {
 		return err
 	}
 	return ops.CheckActAs(ctx, t, in.Body.AgentID)
@@ -57,6 +58,16 @@ func checkResponder(ctx context.Context, t *ops.Table, in *ops.ByID[api.HandoffR
 func handoffVisible(ctx context.Context, t *ops.Table, id string) error {
 	return ops.Visible(ctx, t, id, problem.NoHandoff, func(n *Handoffs) (string, error) {
 		h, err := n.Handoff(ctx, id, 0)
+		if caller := api.CallerOf(ctx); err == nil && n.sees(&caller, &h) {
+			return cmp.Or(caller.Fleet, h.FleetID), nil
+		}
 		return h.FleetID, err
 	})
+}
+
+// sees reports whether a caller may see a handoff: it is in the caller's fleet, or the caller's fleet is
+// a pool of the task's fleet and has the sending or the receiving agent.
+func (n *Handoffs) sees(c *api.Caller, h *api.Handoff) bool {
+	return c.Sees(h.FleetID) || c.Fleet != "" && n.agents.Serves(c.Fleet, h.FleetID) &&
+		(n.agents.PoolOf(h.From) == c.Fleet || !h.Person && n.agents.PoolOf(h.To) == c.Fleet)
 }

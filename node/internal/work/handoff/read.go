@@ -106,11 +106,12 @@ type listRequest struct {
 	For     string            `json:"for,omitempty"` // selects the open offers to this receiver, with their handoff contexts
 	Filter  api.HandoffFilter `json:"filter"`
 	Barrier bool              `json:"barrier,omitempty"`
+	Hidden  []string          `json:"hidden,omitempty"` // fleets to leave out
 }
 
 func (q *listRequest) selects(b *ledger.Brief, h *ledger.Handoff) bool {
 	f := &q.Filter
-	return (q.For == "" || h.State.Open() && h.To == q.For) && (f.AgentID == "" || f.AgentID == h.From || f.AgentID == h.To) &&
+	return !slices.Contains(q.Hidden, b.Fleet) && (q.For == "" || h.State.Open() && h.To == q.For) && (f.AgentID == "" || f.AgentID == h.From || f.AgentID == h.To) &&
 		(f.FleetID == "" || f.FleetID == b.Fleet) && (f.Key == "" || f.Key == h.Key) && (f.State == "" || f.State == h.State.String())
 }
 
@@ -214,7 +215,7 @@ func (n *Handoffs) Handoffs(ctx context.Context, f api.HandoffFilter) (api.Hando
 	f.Limit = limit
 	var list []api.Handoff
 	if f.TaskID == "" {
-		list, err = n.gather(ctx, listRequest{Filter: f, Barrier: true})
+		list, err = n.gather(ctx, listRequest{Filter: f, Barrier: true, Hidden: api.CallerOf(ctx).Hidden()})
 	} else {
 		list, err = n.ofTask(ctx, f)
 	}
@@ -228,6 +229,9 @@ func (n *Handoffs) ofTask(ctx context.Context, f api.HandoffFilter) (list []api.
 	t, err := n.tasks.Task(ctx, f.TaskID, 0)
 	if err != nil {
 		return nil, err
+	}
+	if !api.CallerOf(ctx).Sees(t.FleetID) {
+		return nil, problem.NoTask(f.TaskID)
 	}
 	for _, h := range t.Handoffs {
 		if (f.AgentID == "" || f.AgentID == h.From || f.AgentID == h.To) && (f.FleetID == "" || f.FleetID == t.FleetID) &&

@@ -36,6 +36,7 @@ type Rated struct {
 // Ranking is an immutable snapshot of the best agents for a capability.
 type Ranking struct {
 	Capability string
+	Class      string // the capability with its fleet's scope
 	// Interned IDs of the capability's action and target.
 	Action, Target uint32
 	Weights        RankWeights

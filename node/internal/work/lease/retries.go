@@ -58,7 +58,7 @@ func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int
 			continue
 		}
 		s := d.mu.slots[i]
-		if s.tried == nil || !s.waits() {
+		if s.tried == nil || !s.waits() || s.classes != d.classes.Load() {
 			rest = append(rest, h)
 			continue
 		}
@@ -87,7 +87,7 @@ func (d *Table) others(s *slot, agent string, nowMillis int64) (able bool, until
 	if !slices.Contains(x.agents, agent) {
 		return false, 0
 	}
-	why := d.Why(s.brief.Capability, agent)
+	why := d.Why(d.Scoped(&s.brief), agent)
 	if why == nil {
 		return false, 0
 	}

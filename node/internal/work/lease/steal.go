@@ -55,7 +55,7 @@ func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []Wire
 				confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
 			s.lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
 			d.linkHolder(i, q.To)
-			s.why = d.Why(b.Capability, q.To)
+			s.why = d.Why(d.Scoped(b), q.To)
 			d.rearm(i)
 			c.Epoch, g.Epoch = s.epoch, s.epoch
 		}
@@ -72,7 +72,7 @@ func (d *Table) MarkStolen(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMi
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch {
 		d.mu.slots[i].lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
-		d.mu.slots[i].why = d.Why(d.mu.slots[i].brief.Capability, q.To)
+		d.mu.slots[i].why = d.Why(d.Scoped(&d.mu.slots[i].brief), q.To)
 	}
 }
 

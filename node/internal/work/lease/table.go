@@ -29,6 +29,8 @@ type Table struct {
 	Offset  func() int64
 	Why     func(capability, agent string) *Choice // explains the choice of an agent; called with the lock held
 	Class   func(*ledger.Brief) string             // returns a task's scheduling class; called with the lock held
+	Scoped  func(*ledger.Brief) string             // returns a task's capability with its fleet's scope, for Why
+	classes atomic.Uint32                          // number of calls of Reclassify
 	CanPin  atomic.Bool                            // true once the shard has ledger format 3, which pins require
 	Retried atomic.Int32                           // number of slots with failed attempts; if 0, retries.go takes a fast path
 	counted countCache
@@ -73,6 +75,7 @@ type Ready struct {
 // slot is one open task.
 type slot struct {
 	gen        uint32
+	classes    uint32 // Table.classes when the task was queued
 	brief      ledger.Brief
 	epoch      uint64          // epoch of the latest lease
 	last       string          // holder of the latest lease
@@ -119,6 +122,7 @@ const (
 func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *ledger.Brief) string { return b.Capability }}
+	d.Scoped = d.Class
 	d.mu.holders = map[string]*holderList{}
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	return d
@@ -282,6 +286,10 @@ func (d *Table) ready(i uint32) Ready {
 	if b.DeadlineMillis > 0 {
 		s.raised = max(s.raised, raises(b, d.Now()+d.Offset()))
 		d.rearm(i)
+	}
+	if now := d.classes.Load(); s.classes != now { // must be read before the class
+		s.classes = now
+		s.gen++
 	}
 	d.mu.queued++
 	s.queued = d.mu.queued

@@ -15,7 +15,7 @@ type Grant struct {
 	LeaseMillis int64
 	Attempt     uint32
 	Theft       *StealInfo
-	// Action and Target are set once the task has been read.
+	// Action and Target are set once the task has been read. Target ends with the fleet's scope, if it has one.
 	Action, Target string
 	Logged         bool // the lease is in the log or, if Epoch is 0, must still be committed to it
 }
@@ -23,12 +23,25 @@ type Grant struct {
 // LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale
 // handles and leased tasks: the scheduler's queue is only a hint, and the table is authoritative.
 func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) []Grant {
+	out, requeue := d.leaseTo(handles, agent, node, nowMillis, out)
+	if len(requeue) > 0 {
+		d.push(requeue)
+	}
+	return out
+}
+
+// Reclassify declares that Class may return other results than before. From now on, no task is leased from
+// the queue of its former class. Call [Table.Again] to requeue the waiting tasks.
+func (d *Table) Reclassify() { d.classes.Add(1) }
+
+func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) (_ []Grant, requeue []Ready) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened && !d.mu.fresh {
-		return out
+		return out, nil
 	}
 	var why *Choice
+	fleet := "" // of the task that why explains
 	out = slices.Grow(out, len(handles))
 	for _, h := range handles {
 		i, ok := d.slotOf(h)
@@ -39,8 +52,12 @@ func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		if s.brief.State != ledger.StateReady || s.lease.Agent != "" || s.ending || s.leasing || s.brief.Self || s.old && !d.mu.opened {
 			continue
 		}
-		if why == nil || why.Of.Capability != s.brief.Capability {
-			why = d.Why(s.brief.Capability, agent)
+		if s.classes != d.classes.Load() {
+			requeue = append(requeue, d.ready(i))
+			continue
+		}
+		if why == nil || why.Of.Capability != s.brief.Capability || fleet != s.brief.Fleet {
+			why, fleet = d.Why(d.Scoped(&s.brief), agent), s.brief.Fleet
 		}
 		if s.why = why; s.brief.Logged {
 			s.leasing = true
@@ -56,7 +73,7 @@ func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		d.rearm(i)
 		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1})
 	}
-	return out
+	return out, requeue
 }
 
 // claimVerdict is the result of validating a claim to a lease.

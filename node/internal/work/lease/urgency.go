@@ -65,9 +65,9 @@ func (d *Table) RearmAll() {
 func (d *Table) Again() {
 	d.mu.Lock()
 	var out []Ready
-	if d.mu.opened {
+	if d.mu.opened || d.mu.fresh {
 		for i, s := range d.mu.slots {
-			if s.waits() && !s.brief.ID.IsZero() && !s.deferred {
+			if s.waits() && !s.brief.ID.IsZero() && !s.deferred && (d.mu.opened || !s.old) {
 				s.gen++ // makes the task's existing scheduler entry stale
 				out = append(out, d.ready(uint32(i)))
 			}

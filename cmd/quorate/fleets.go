@@ -1,0 +1,202 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+type fleetCmd struct {
+	Put      fleetPutCmd      `cmd:"" help:"Declare a fleet or change its settings. Omitted flags keep their values."`
+	List     fleetListCmd     `cmd:"" help:"List the declared fleets."`
+	Get      fleetGetCmd      `cmd:"" help:"Show a fleet's settings and its use of its quota."`
+	Close    fleetCloseCmd    `cmd:"" help:"Close a fleet to shared agents and to agent tokens without a fleet."`
+	Remove   fleetRemoveCmd   `cmd:"" help:"Delete the records of fleets. Their tasks, tokens and agents are kept."`
+	Settings fleetSettingsCmd `cmd:"" help:"Show or set whether the cluster rejects undeclared fleets."`
+}
+
+type fleetPutCmd struct {
+	apiFlags         `embed:""`
+	Name             string   `arg:"" help:"Fleet name. The name * sets auto-approval for all fleets and the default quota."`
+	Description      string   `env:"-" help:"Description of the fleet."`
+	Closed           bool     `env:"-" help:"Close the fleet to shared agents and to agent tokens without a fleet. Use --closed=false to open it."`
+	Weight           int      `env:"-" help:"Relative share of the agents that serve several fleets, from 1 to 1000."`
+	Pool             []string `env:"-" placeholder:"FLEET" help:"Other fleets whose agents also receive this fleet's tasks. An empty value clears the list."`
+	AutoApprove      []string `env:"-" placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; either part may be *."`
+	DefaultDataClass string   `env:"-" placeholder:"CLASS" help:"Data classification of the tasks that name none."`
+	Pin              []string `env:"-" placeholder:"PACK" help:"Rule packs, as ID@version, that always apply and that the fleet's admins cannot unbind."`
+	MaxWaitingTasks  int64    `env:"-" help:"Quota on waiting tasks; 0 is no limit."`
+	MaxWaitingBytes  int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the size of waiting tasks, such as 64MiB; 0 is no limit."`
+	SubmitsPerSecond float64  `env:"-" help:"Quota on the submit rate; 0 is no limit."`
+	JSON             bool     `name:"json" help:"Print JSON."`
+}
+
+// Run changes the given settings. The revision of the record guards against a concurrent change.
+func (c *fleetPutCmd) Run(ctx context.Context, con console, cl *client.Client, k *kong.Context) error {
+	f, err := cl.Fleet(ctx, c.Name)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "resource_not_found" {
+		f, err = api.Fleet{FleetID: c.Name}, nil
+	}
+	if err != nil {
+		return err
+	}
+	items := func(list []string) []string { return slices.DeleteFunc(list, func(s string) bool { return s == "" }) }
+	set := map[string]func(){
+		"description":        func() { f.Description = c.Description },
+		"closed":             func() { f.Closed = c.Closed },
+		"weight":             func() { f.Weight = c.Weight },
+		"pool":               func() { f.Pools = items(c.Pool) },
+		"auto-approve":       func() { f.AutoApprove = items(c.AutoApprove) },
+		"default-data-class": func() { f.DefaultDataClass = c.DefaultDataClass },
+		"pin":                func() { f.PinnedPacks = items(c.Pin) },
+		"max-waiting-tasks":  func() { f.Quota.MaxWaitingTasks = c.MaxWaitingTasks },
+		"max-waiting-bytes":  func() { f.Quota.MaxWaitingBytes = c.MaxWaitingBytes },
+		"submits-per-second": func() { f.Quota.SubmitsPerSecond = c.SubmitsPerSecond },
+	}
+	for _, p := range k.Path {
+		if p.Flag != nil && !p.Resolved && set[p.Flag.Name] != nil { // a node's configuration file does not apply
+			set[p.Flag.Name]()
+		}
+	}
+	if f, err = cl.PutFleet(ctx, f); err != nil || c.JSON {
+		return asJSON(con, f, err)
+	}
+	return printFleet(con, &f)
+}
+
+type fleetListCmd struct {
+	clusterView `embed:""`
+}
+
+func (c *fleetListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Fleets(ctx)
+	if err != nil || c.JSON {
+		return asJSON(con, v, err)
+	}
+	return printList(con.out, "FLEET ACCESS WEIGHT POOLS PINNED-PACKS QUOTA", v.Fleets, func(f api.Fleet) []string {
+		return []string{f.FleetID, accessOf(&f), fmt.Sprint(cmp.Or(f.Weight, 1)), dash(strings.Join(f.Pools, ",")), dash(strings.Join(f.PinnedPacks, ",")), dash(quotaOf(&f.Quota))}
+	})
+}
+
+func accessOf(f *api.Fleet) string {
+	if f.Closed {
+		return "closed"
+	}
+	return "open"
+}
+
+func quotaOf(q *api.FleetQuota) string {
+	var limits []string
+	if q.MaxWaitingTasks > 0 {
+		limits = append(limits, fmt.Sprintf("%d waiting tasks", q.MaxWaitingTasks))
+	}
+	if q.MaxWaitingBytes > 0 {
+		limits = append(limits, fmt.Sprintf("%d waiting bytes", q.MaxWaitingBytes))
+	}
+	if q.SubmitsPerSecond > 0 {
+		limits = append(limits, fmt.Sprintf("%g submits/s", q.SubmitsPerSecond))
+	}
+	return strings.Join(limits, ", ")
+}
+
+type fleetGetCmd struct {
+	clusterView `embed:""`
+	Name        string `arg:"" help:"Fleet name."`
+}
+
+func (c *fleetGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	f, err := cl.Fleet(ctx, c.Name)
+	if err != nil || c.JSON {
+		return asJSON(con, f, err)
+	}
+	return printFleet(con, &f)
+}
+
+// printFleet prints the settings of a fleet that are not empty.
+func printFleet(con console, f *api.Fleet) error {
+	usage := ""
+	if u := f.Usage; u != nil {
+		usage = fmt.Sprintf("%d waiting tasks, %d waiting bytes", u.WaitingTasks, u.WaitingBytes)
+	}
+	err := say(con.out, "fleet %s is %s, with weight %d\n", f.FleetID, accessOf(f), cmp.Or(f.Weight, 1))
+	for _, row := range [][2]string{{"description", f.Description}, {"pools", strings.Join(f.Pools, ", ")}, {"auto-approve", strings.Join(f.AutoApprove, ", ")},
+		{"data class", f.DefaultDataClass}, {"pinned packs", strings.Join(f.PinnedPacks, ", ")}, {"quota", quotaOf(&f.Quota)}, {"usage", usage}} {
+		if row[1] != "" {
+			err = cmp.Or(err, say(con.out, "  %-13s %s\n", row[0], row[1]))
+		}
+	}
+	return err
+}
+
+type fleetCloseCmd struct {
+	apiFlags `embed:""`
+	Name     string `arg:"" help:"Fleet name."`
+	DryRun   bool   `help:"List the tokens and agents that would lose access, and change nothing."`
+	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+func (c *fleetCloseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.CloseFleet(ctx, api.CloseFleet{FleetID: c.Name, DryRun: c.DryRun})
+	if err != nil || c.JSON {
+		return asJSON(con, v, err)
+	}
+	format := "fleet %s is closed: %d tokens and %d agents have no access, and %d agents serve it\n"
+	if !v.Closed {
+		format = "if fleet %s is closed, %d tokens and %d agents lose access, and %d agents go on serving it\n"
+	}
+	if err := say(con.out, format, v.FleetID, len(v.Tokens), v.AgentCount, v.Serving); err != nil {
+		return err
+	}
+	var rows [][]string
+	for _, t := range v.Tokens {
+		rows = append(rows, []string{"token", t.Name, t.ID, ago(t.LastUsed)})
+	}
+	for _, id := range v.Agents {
+		rows = append(rows, []string{"agent", id, "-", "-"})
+	}
+	if v.Serving == 0 {
+		say(con.err, "to give it agents, create their token with: quorate token create --name NAME --role agent --fleet %s\n", v.FleetID)
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	return table(con.out, "KIND NAME ID LAST-USED", rows)
+}
+
+type fleetRemoveCmd struct {
+	apiFlags `embed:""`
+	Name     []string `arg:"" help:"Fleet names."`
+}
+
+func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveFleet)
+}
+
+type fleetSettingsCmd struct {
+	clusterView     `embed:""`
+	RequireDeclared *bool `env:"-" negatable:"" help:"Reject tasks, agents and tokens of fleets that are not declared, including the fleet named default."`
+}
+
+func (c *fleetSettingsCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
+	var v api.FleetSettings
+	if c.RequireDeclared != nil {
+		v, err = cl.PutFleetSettings(ctx, api.FleetSettings{RequireDeclared: *c.RequireDeclared})
+	} else {
+		v, err = cl.FleetSettings(ctx)
+	}
+	switch {
+	case err != nil || c.JSON:
+		return asJSON(con, v, err)
+	case v.RequireDeclared:
+		return say(con.out, "undeclared fleets are rejected\n")
+	}
+	return say(con.out, "undeclared fleets are accepted\n")
+}

@@ -1,0 +1,155 @@
+package agents
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/sched"
+)
+
+// scopes keeps each fleet's tasks with the agents that serve it. The scheduler class of a task has
+// its fleet as a scope if the fleet is closed, has pools or has had a dedicated agent. A dedicated
+// agent offers its capabilities only with the scopes of the fleets that it serves. Lease calls,
+// steals and remote assignments all match classes against capabilities, so they need no other check.
+//
+// A fleet without a scope costs one atomic load per task. A node whose replica lags may lack a
+// scope, which only delays the task: a scoped capability never matches an unscoped class.
+type scopes struct {
+	of atomic.Pointer[map[string]bool] // by fleet: whether the scope is exclusive; nil if there are none
+	mu struct {
+		sync.Mutex
+		dedicated map[string]bool // fleets that have had a dedicated agent since the node started
+	}
+}
+
+// Scoped returns a capability, or its target, with the scope of a fleet's tasks.
+func (n *Agents) Scoped(fleet, capability string) string {
+	of := n.scopes.of.Load()
+	if of == nil {
+		return capability
+	}
+	fleet = cmp.Or(fleet, api.DefaultFleet)
+	switch exclusive, ok := (*of)[fleet]; {
+	case !ok:
+		return capability
+	case exclusive:
+		return sched.Exclusive(capability, fleet)
+	}
+	return sched.Scoped(capability, fleet)
+}
+
+func (n *Agents) scopedCapability(b *ledger.Brief) string { return n.Scoped(b.Fleet, b.Capability) }
+
+// within returns the capabilities that an agent offers to the scheduler, given the fleet that it is dedicated to.
+func (n *Agents) within(pool, agent string, caps []string) []string {
+	if pool == "" {
+		return caps
+	}
+	served := n.fleets.ServedBy(pool)
+	out := make([]string, 0, len(caps)*(1+len(served))+1)
+	for _, c := range caps {
+		out = append(out, sched.Scoped(c, pool))
+		for _, fleet := range served {
+			out = append(out, sched.Scoped(c, fleet))
+		}
+	}
+	if n.autonomy.of.Load() != nil && slices.Contains(caps, onlyClass(agent)) { // the agent is being tested
+		out = append(out, onlyClass(agent))
+	}
+	return out
+}
+
+// Serves reports whether the agents dedicated to pool may hold a fleet's tasks. The empty pool
+// stands for shared agents. An open fleet that is restricted to one agent, as for a test, is served
+// by that agent's pool too.
+func (n *Agents) Serves(pool, fleet string) bool {
+	if n.fleets.Serves(pool, fleet) {
+		return true
+	}
+	only := n.autonomy.of.Load().onlyOf(fleet)
+	return only != "" && !n.fleets.IsClosed(fleet) && n.PoolOf(only) == pool
+}
+
+// IsClosed reports whether a fleet is closed to shared agents.
+func (n *Agents) IsClosed(fleet string) bool { return n.fleets.IsClosed(fleet) }
+
+// mayServe reports whether the scope of a class admits the agents dedicated to pool.
+func (n *Agents) mayServe(pool, class string) bool { return admits(class, pool, n.fleets.Serves) }
+
+func admits(class, pool string, serves func(pool, fleet string) bool) bool {
+	_, scope, exclusive := sched.CutScope(class)
+	if pool == "" {
+		return !exclusive
+	}
+	return scope != "" && serves(pool, scope)
+}
+
+// Serving returns the registered agents that may receive a fleet's tasks, whatever their capabilities.
+func (n *Agents) Serving(fleet string) (list []ledger.Agent) {
+	n.Control.View(func(c *ledger.Control) { list = c.Agents() })
+	return slices.DeleteFunc(list, func(a ledger.Agent) bool { return !n.Serves(n.fleets.HomeOf(&a).Pool(), fleet) })
+}
+
+// noteDedicated gives a scope to the fleets of dedicated agents.
+func (n *Agents) noteDedicated(pools ...string) {
+	s := &n.scopes
+	s.mu.Lock()
+	known := len(s.mu.dedicated)
+	for _, pool := range pools {
+		if pool != "" {
+			s.mu.dedicated[pool] = true
+		}
+	}
+	added := len(s.mu.dedicated) > known
+	s.mu.Unlock()
+	if added {
+		n.updateScopes()
+	}
+}
+
+// scanDedicated calls noteDedicated for all agents, after the control replica was loaded.
+func (n *Agents) scanDedicated() {
+	var pools []string
+	n.Control.View(func(c *ledger.Control) {
+		c.EachAgent(func(_ int, a *ledger.Agent) { pools = append(pools, n.fleets.HomeOf(a).Pool()) })
+	})
+	n.noteDedicated(pools...)
+}
+
+// updateScopes recomputes the scopes and the weights of the fleets, and requeues tasks if necessary.
+func (n *Agents) updateScopes() {
+	s := &n.scopes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next, weights := map[string]bool{}, map[string]int{}
+	for fleet := range s.mu.dedicated {
+		next[fleet] = false
+	}
+	for _, f := range n.fleets.All() {
+		if len(f.Pools) > 0 {
+			next[f.FleetID] = false
+		}
+		if f.Weight > 0 {
+			weights[f.FleetID] = f.Weight
+		}
+	}
+	for _, fleet := range n.fleets.Closed() {
+		next[fleet] = true
+	}
+	n.Sched.SetFleetWeights(weights)
+	was := s.of.Load()
+	if was == nil && len(next) == 0 {
+		return
+	}
+	s.of.Store(&next)
+	if was == nil || !maps.Equal(*was, next) {
+		n.reclassify(n.autonomy.of.Load())
+	} else { // only pools or other settings changed
+		n.Background(n.wakeAll)
+	}
+}
