@@ -152,10 +152,15 @@ func (t *Tasks) complete(c *Complete) Outcome {
 	if e == nil {
 		return o
 	}
+	if e.x != nil && (e.gated() || t.reportsGated(e, c.Result)) {
+		return e.outcome(NotJudged, false)
+	}
+	return t.completed(i, e, c)
+}
+
+// completed accepts the result of a valid claim.
+func (t *Tasks) completed(i uint32, e *entry, c *Complete) Outcome {
 	if e.x != nil {
-		if e.gated() {
-			return e.outcome(NotJudged, false)
-		}
 		t.settle(e)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
@@ -360,6 +365,8 @@ func (t *Tasks) retry(c *Retry) Outcome {
 	if e.x != nil {
 		if e.x.Waits, e.x.Cancel, e.x.Undo = nil, false, false; e.x.Role != RoleCheck {
 			e.x.Approvals = nil // a retry needs new approvals
+		} else if t.journal.rules >= Format3 {
+			e.x.Approvals = slices.Clone(e.x.Approvals[:len(e.x.Approvals)-len(e.x.Consents())])
 		}
 	}
 	if t.journal.rules >= Format2 && e.x != nil && e.ready == 0 && e.epoch == 0 { // its dependencies were never satisfied

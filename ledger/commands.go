@@ -50,6 +50,12 @@ var commands = [256]commandInfo{
 	kindUnpin:          onTxn[Unpin](Format3),
 	kindDeclareFormat3: onTxn[Declare](Format3),
 
+	// Rules and gates
+	kindTighten:            onTxn[Tighten](Format3),
+	kindJudgedVerification: onTxn[JudgedVerification](Format3),
+	kindFleetBindOwn:       onControl(Format3, (*Control).fleetBindOwn),
+	kindDocumentSwap:       onControl(Format3, (*Control).documentSwap),
+
 	// Tombstones
 	kindEvictEffects:     onTxn[EvictEffects](Format3),
 	kindExpireTombstones: onTxn[ExpireTombstones](Format3),

@@ -79,7 +79,9 @@ func (c *FleetBind) read(r *reader) { c.Fleet, c.Packs, c.By = r.string(), readS
 func (c *Control) Packs() []Pack { return c.packs.values() }
 
 // Bindings returns the bindings, sorted by fleet.
-func (c *Control) Bindings() []Binding { return c.bindings.values() }
+func (c *Control) Bindings() []Binding {
+	return slices.DeleteFunc(c.bindings.values(), func(b Binding) bool { return b.listsOwn() })
+}
 
 // Binding returns the packs bound to a fleet, in evaluation order.
 func (c *Control) Binding(fleet string) []Pack {
@@ -115,7 +117,7 @@ func (c *Control) packRemove(x *PackRemove) Outcome {
 		return o
 	}
 	for _, b := range c.bindings.rows {
-		if slices.Contains(b.Packs, x.Name) {
+		if slices.Contains(b.Packs, x.Name) && !b.listsOwn() {
 			return Outcome{Code: BadState, Detail: fmt.Sprintf("pack %s is bound to fleet %s", x.Name, b.Fleet)}
 		}
 	}
@@ -124,7 +126,7 @@ func (c *Control) packRemove(x *PackRemove) Outcome {
 	return Outcome{}
 }
 
-func (c *Control) fleetBind(x *FleetBind) Outcome {
+func (c *Control) replaceBinding(x *FleetBind) Outcome {
 	old, known := c.bindings.value(x.Fleet)
 	switch {
 	case x.Fleet == "" || max(len(x.Fleet), len(x.By)) > maxNameBytes || len(x.Packs) > MaxFleetPacks:
@@ -147,9 +149,13 @@ func (c *Control) fleetBind(x *FleetBind) Outcome {
 	} else {
 		c.bindings.put(&Binding{x.Fleet, x.Packs})
 	}
+	c.recordBinding(x)
+	return Outcome{}
+}
+
+func (c *Control) recordBinding(x *FleetBind) {
 	names := strings.Join(x.Packs, ",")
 	c.record(Record{Verb: VerbFleetBind, Actor: x.By, Fleet: x.Fleet, Pack: names, Detail: cut(names, maxDetailBytes)})
-	return Outcome{}
 }
 
 func (p *Pack) key() string { return p.Name }

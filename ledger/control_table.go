@@ -191,6 +191,8 @@ const (
 	TableDocuments   Table = rowDocument
 	TableAutonomies  Table = rowAutonomy
 	TableDemands     Table = rowDemands
+	TablePacks       Table = rowPack
+	TableBindings    Table = rowBinding
 	TableResources   Table = rowResource
 	TableTallyLog    Table = rowTallyLog // changes with each batch of tallies
 )

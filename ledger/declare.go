@@ -99,15 +99,19 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 		return t.dependency(c.ID, c.On, c.State)
 	case *Ack:
 		return t.ack(c)
-	case *Judged:
-		return t.judged(c)
 	}
 	return t.decideAuxiliary(c)
 }
 
-// decideAuxiliary applies reservation, tombstone and message commands.
+// decideAuxiliary applies gate, reservation, tombstone and message commands.
 func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	switch c := c.(type) {
+	case *Judged:
+		return t.judged(c)
+	case *JudgedVerification:
+		return t.judgedVerification(c)
+	case *Tighten:
+		return t.tighten(c)
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:
 		return t.decideReservation(c)
 	case *EvictEffects:
@@ -270,7 +274,7 @@ func (t *Tasks) waitingState(e *entry) State {
 		return StateSubmitted
 	}
 	e.notBefore = 0
-	if e.x != nil && int(e.x.Terms.Approvers) > len(e.x.Approvals) {
+	if e.x != nil && int(e.x.Terms.Approvers) > t.approvals(e.x) {
 		return StateAwaitingApproval
 	}
 	e.ready = t.now
@@ -425,7 +429,7 @@ func (t *Tasks) hold(c *Hold) Outcome {
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
-	case e.x == nil || int(c.Approvers) <= len(e.x.Approvals):
+	case e.x == nil || int(c.Approvers) <= t.approvals(e.x):
 		return e.outcome(NotDue, false)
 	}
 	waits := e.state == StateAwaitingApproval || e.state == StateSubmitted

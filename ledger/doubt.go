@@ -275,7 +275,8 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	case RoleVerify:
 		fresh.x.Verify = x.Verify
 	case RoleCheck:
-		fresh.x.Check, fresh.x.Approvals = x.Check, []Approval{{By: e.agent, Millis: t.now}}
+		fresh.x.Check, fresh.x.Approvals = x.Check, t.authors(e)
+		fresh.x.Next = uint32(len(fresh.x.Approvals) - 1)
 	default:
 		fresh.x.Rollback = x.Rollback
 	}
@@ -342,6 +343,7 @@ func (t *Tasks) notifyFinished(id TaskID) {
 	case RoleVerify:
 		t.verifyFinished(e)
 	case RoleRollback:
+		t.dropCheck(x)
 		t.rollbackFinished(e)
 	case RoleCheck:
 		t.checkFinished(e)

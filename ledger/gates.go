@@ -15,7 +15,7 @@ import (
 // Gate limits.
 const (
 	MaxGateBytes = 64 << 10 // size of Terms.Gate
-	MaxChecks    = 8        // check tasks per result
+	MaxChecks    = 8        // check tasks per result, before format 3
 )
 
 // Since format 2.
@@ -94,14 +94,22 @@ func (t *Tasks) checking(e *entry) (id TaskID) {
 	return e.x.Check
 }
 
+func (t *Tasks) invalidVerdict(c *Judged) bool {
+	limit := MaxChecks
+	if t.journal.rules >= Format3 {
+		limit = MaxChainedChecks
+	}
+	flawed := func(h Hook) bool { return h.flawed() || !h.Declared() }
+	return len(c.Reason) > maxErrorBytes || len(c.By) > maxNameBytes || len(c.Checks) > limit || slices.ContainsFunc(c.Checks, flawed) || !c.Passed && len(c.Checks) > 0
+}
+
 // judged applies a result and its gate's verdict.
 func (t *Tasks) judged(c *Judged) Outcome {
 	as := endCompleted
 	if !c.Passed {
 		as = endFailed
 	}
-	flawed := func(h Hook) bool { return h.flawed() || !h.Declared() }
-	if len(c.Reason) > maxErrorBytes || len(c.By) > maxNameBytes || len(c.Checks) > MaxChecks || slices.ContainsFunc(c.Checks, flawed) || !c.Passed && len(c.Checks) > 0 {
+	if t.invalidVerdict(c) {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or a name is too long, or the checks are invalid"}
 	}
 	i, e, o := t.checkClaim(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as, result: c.Result})
@@ -110,6 +118,8 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		return o
 	case !e.gated():
 		return e.outcome(BadState, false)
+	case c.Passed && t.reportsGated(e, c.Result):
+		return e.outcome(NotJudged, false)
 	case e.state == StateUnknown && !t.checking(e).IsZero():
 		if bytes.Equal(e.result, c.Result) {
 			return e.outcome(OK, true)

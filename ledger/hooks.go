@@ -14,15 +14,23 @@ func (t *Tasks) hooksOf(e *entry) (hooks []TaskID, open bool) {
 	if e.x == nil || e.x.Role != RoleNone {
 		return nil, false
 	}
-	for _, role := range []Role{RoleVerify, RoleRollback, RoleCheck} {
-		id := e.x.hook(role)
-		for round := uint32(0); !id.IsZero() && round < e.x.Rounds; round++ {
+	return t.hooksIn(e.x, RoleVerify, RoleRollback, RoleCheck)
+}
+
+func (t *Tasks) hooksIn(x *Txn, roles ...Role) (hooks []TaskID, open bool) {
+	for _, role := range roles {
+		id := x.hook(role)
+		for round := uint32(0); !id.IsZero() && round < x.Rounds; round++ {
 			_, h := t.find(id)
 			if h == nil || h.x == nil {
 				break
 			}
 			hooks, open = append(hooks, id), open || !h.state.Terminal()
 			id = h.x.hook(role)
+			if role == RoleRollback && !h.x.Check.IsZero() { // a named gate has the rollback's result checked
+				checks, running := t.hooksIn(h.x, RoleCheck)
+				hooks, open = append(hooks, checks...), open || running
+			}
 		}
 	}
 	return hooks, open

@@ -14,6 +14,11 @@ func fullGateCommands(id TaskID, spec Spec) []Command {
 			Passed: true, Reason: "no", By: "schema", Checks: []Hook{{Action: "review", Target: "go", Input: []byte(`{"v":1}`), MaxRetries: 3, LeaseMillis: 1000}}},
 		&DocumentPut{Name: "gate/review", Text: []byte(`{"action":"vet"}`), By: "ann"},
 		&DocumentRemove{Name: "gate/review", By: "ann"},
+		&Tighten{ID: id, Approvers: 2, Rule: "r", Pack: "p@1", Epoch: 7, Gate: []byte(`{"gates":["review"]}`)},
+		&JudgedVerification{Complete: Complete{ID: id, Agent: "w1", Epoch: 7, Result: []byte(`true`), AssignedMillis: 2, StartedMillis: 3, StolenFrom: "n2", Node: "n1"},
+			Passed: true, Reason: "why", By: "review", Checks: []Hook{{Action: "review", Target: "go", Input: []byte(`1`), MaxRetries: 2, LeaseMillis: 5}}},
+		&FleetBindOwn{Fleet: "web", Packs: []string{"p@1"}, By: "ann"},
+		&DocumentSwap{Name: "gate/review", Was: [32]byte{1}, Text: []byte(`{}`), By: "ann"},
 	}
 }
 

@@ -423,7 +423,7 @@ func (e *entry) describe(b *Brief) {
 	b.Self, b.Logged, b.Approved, b.Holder = false, false, false, ""
 	b.AttemptMillis, b.LeasedMillis = 0, 0
 	if e.x != nil {
-		b.Approved = len(e.x.Approvals) > 0 && e.x.Role != RoleCheck
+		b.Approved = len(e.x.Consents()) > 0
 		b.Self, b.Logged = e.x.Terms.Self, e.logged()
 		if e.open() {
 			b.AttemptMillis, b.LeasedMillis = e.x.Terms.AttemptMillis, e.x.Leased

@@ -29,7 +29,7 @@ func (h *Hook) read(r *reader) {
 }
 
 // Terms are a declared task's approval, verification and rollback requirements. They are immutable,
-// except that a [Hold] updates Approvers, Rule and Pack.
+// except that a [Hold] updates Approvers, Rule and Pack, and a [Tighten] also Gate.
 type Terms struct {
 	Self           bool     // performed by the declaring agent, never scheduled
 	Approvers      uint32   // number of distinct approvals required
@@ -152,7 +152,7 @@ type Saved struct {
 // tasks have none.
 type Txn struct {
 	Terms     Terms
-	Approvals []Approval // for a check task: the agent being checked, which may not run it
+	Approvals []Approval // a check task first lists the authors of the result, which may not run it
 	Waits     []TaskID   // dependencies not yet known to have finished
 	Watchers  []TaskID   // tasks that depend on this one
 	Node      string     // node that the holder of the replicated lease is connected to
@@ -166,7 +166,7 @@ type Txn struct {
 	Checks    []Hook // checks still to run after Check
 	Saga      TaskID // the saga that is rolling this task back
 	Steps     []TaskID
-	Next      uint32 // for a saga: index of the current step
+	Next      uint32 // for a saga: index of the current step; for a check task: number of authors minus one
 	Rounds    uint32 // number of hook tasks created
 	Asked     bool   // verification of the current unknown outcome has started
 	Cancel    bool   // cancelled while running; do not retry if the effect did not happen

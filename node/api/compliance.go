@@ -15,7 +15,8 @@ type RulePack struct {
 	SHA256     string          `json:"sha256" doc:"Hex SHA-256 of the text"`
 	EnteredBy  string          `json:"entered_by,omitempty"`
 	EnteredAt  time.Time       `json:"entered_at"`
-	Fleets     []string        `json:"fleets" doc:"Fleets whose intents are checked against it"`
+	Fleets     []string        `json:"fleets" doc:"Fleets that are bound to it; * stands for all fleets"`
+	PinnedIn   []string        `json:"pinned_in,omitempty" doc:"Fleets whose record pins it"`
 	Rules      json.RawMessage `json:"rules,omitempty" doc:"The parsed rules; omitted in lists"`
 	Text       string          `json:"text,omitempty" doc:"The YAML as submitted; omitted in lists"`
 }
@@ -33,9 +34,11 @@ type PackText struct {
 
 // FleetPacks lists, in order, the packs that a fleet's intents are checked against.
 type FleetPacks struct {
-	FleetID string   `json:"fleet_id,omitempty"`
-	Packs   []string `json:"packs" doc:"Pack names as ID@version; empty disables the checks for the fleet"`
-	By      string   `json:"by,omitempty"`
+	FleetID   string   `json:"fleet_id,omitempty"`
+	Packs     []string `json:"packs" doc:"Pack names as ID@version; empty unbinds the fleet"`
+	By        string   `json:"by,omitempty"`
+	Inherited []string `json:"inherited,omitempty" doc:"Read-only: packs that also apply, because they are pinned or bound to fleet *"`
+	Warning   string   `json:"warning,omitempty" doc:"Read-only"`
 }
 
 // ComplianceRequest is a request to evaluate an intent against the rules without declaring it.
@@ -66,4 +69,5 @@ type ComplianceDecision struct {
 	Approvers  int             `json:"approvers_required,omitempty" doc:"Minimum number of approvers"`
 	Guarantee  string          `json:"guarantee_required,omitempty" doc:"Minimum guarantee level"`
 	Violations []RuleViolation `json:"violations"`
+	Controls   []Control       `json:"controls,omitempty" doc:"Each policy control and its verdict"`
 }

@@ -14,15 +14,16 @@ type Gate struct {
 	Gates      []string        `json:"gates,omitempty" doc:"Named gates that also apply. Gates that match the task's fleet and capability are added automatically"`
 }
 
-// NamedGate is a gate stored in the cluster. It is attached to matching tasks when they are
-// submitted.
+// NamedGate is a gate stored in the cluster. It applies to every matching task whose result
+// arrives while the gate exists.
 type NamedGate struct {
 	Name       string `json:"name"`
 	FleetID    string `json:"fleet_id,omitempty" doc:"Match only tasks of this fleet, which may contain * wildcards"`
 	Capability string `json:"capability,omitempty" doc:"Match only tasks with this capability, as action:target; both parts may contain * wildcards"`
 	Gate
-	By    string     `json:"by,omitempty"`
-	PutAt *time.Time `json:"put_at,omitempty"`
+	FleetManaged bool       `json:"fleet_managed,omitempty" doc:"Let the fleet's administrators change and delete it. Always true if one of them makes the request"`
+	By           string     `json:"by,omitempty"`
+	PutAt        *time.Time `json:"put_at,omitempty"`
 }
 
 // GateList lists the cluster's gates and the agents that have checked results.

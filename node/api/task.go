@@ -211,6 +211,8 @@ type Why struct {
 	State   string   `json:"state" schema:"TaskState"`
 	Summary string   `json:"summary"`
 	Details []string `json:"details,omitempty"`
+	// Controls are evaluated when the request is made, so for a finished task they describe a retry.
+	Controls []Control `json:"controls,omitempty" doc:"Each policy control and its verdict under the current rules"`
 }
 
 // Renewal is the response to a start, renew or progress request.

@@ -225,6 +225,10 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 	now, full := n.NowMillis(), n.MemoryFull()
 	var buf []byte
 	for i, c := range cmds {
+		if x, ok := c.(*ledger.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
+			done(raftstore.Result{Outcome: ledger.Outcome{Code: ledger.NotJudged, ID: x.ID}.Append(nil), Ref: uint32(i)})
+			continue
+		}
 		fresh := isNew(c)
 		err := error(nil)
 		if full && fresh {
@@ -322,6 +326,12 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case *ledger.Judged:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.JudgedVerification:
+		return n.admit(shard, &c.Complete, nowMillis)
+	case *ledger.HandoffAccept:
+		if e := n.Policy.BeforeTransfer(c.ID); e != nil {
+			return e
+		}
 	case *ledger.EndAttempt:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, c.Observed.Verb()
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
@@ -340,12 +350,12 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 		return n.admitMessage(shard, c)
 	case *ledger.Declare:
 		if c.Terms.Self {
-			return n.admitAgain(shard, c.ID, c.Spec.Fleet, c.Spec.Key)
+			return n.admitAgain(shard, c.ID, c.Spec.Fleet, c.Spec.Key, c.Agent)
 		}
 		return nil
 	case *ledger.Recall:
 		if c.Agent != "" {
-			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key)
+			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
 		}
 		return nil
 	case *ledger.Fail:
@@ -363,8 +373,9 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 }
 
 // admitAgain re-evaluates the compliance rules when an existing intent, found by key or ID, is declared
-// again, because it might now be allowed to proceed. It returns an error if the rules cannot be evaluated.
-func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) error {
+// again, because it might now be allowed to proceed. It returns an error if the rules cannot be evaluated
+// or exclude the agent.
+func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key, agent string) error {
 	m := n.TaskShard(shard)
 	if m == nil {
 		return nil
@@ -375,7 +386,7 @@ func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) e
 	if id.IsZero() {
 		return nil
 	}
-	cmds, _, e := n.ReevaluateRules(id, "")
+	cmds, _, e := n.Policy.BeforeLease(id, agent)
 	if e != nil {
 		return e
 	}

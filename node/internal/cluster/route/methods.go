@@ -68,6 +68,9 @@ const (
 
 	MethodIdentity Method = 144 // an agent's key
 
+	MethodAutoApprove Method = 215 // a node's --auto-approve patterns
+	MethodBarAgent    Method = 216 // keeps a task from an agent that its approver runs
+
 	MethodPitfalls Method = 180
 	MethodMessages Method = 181 // pending messages for a recipient
 	MethodLeaders  Method = 182 // fleet leaders

@@ -44,8 +44,8 @@ type Router struct {
 
 	CursorKey []byte // protects pagination cursors
 
-	// ReevaluateRules re-evaluates the rules for a task that was evaluated before.
-	ReevaluateRules func(id ledger.TaskID, agent string) ([]ledger.Command, bool, *api.Error)
+	// Policy is consulted on a shard's leader before it proposes a command that starts or completes a task.
+	Policy Policy
 
 	LeadershipChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
 	Backlog           chan struct{} // capacity 1: work is queued that no local worker took
@@ -182,4 +182,14 @@ func (n *Router) BroadcastClock() {
 	for _, v := range n.Others() {
 		_ = n.Peers.Notify(v.RaftID, NotifyClock, notice) // resent periodically
 	}
+}
+
+// Policy applies the current rules to existing tasks. Its methods read local replicas and never block.
+type Policy interface {
+	// BeforeLease returns commands to propose before a task is leased, and whether the lease must not happen.
+	BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Command, stop bool, e *api.Error)
+	// BeforeTransfer returns an error if a leased task may not pass to another holder.
+	BeforeTransfer(id ledger.TaskID) *api.Error
+	// LacksGates reports whether a task's result must pass named gates that the ledger does not know of yet.
+	LacksGates(id ledger.TaskID) bool
 }
