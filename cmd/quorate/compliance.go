@@ -44,6 +44,9 @@ func (c *packListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 		return asJSON(con, p, err)
 	}
 	return printList(con.out, "PACK RULES REGULATION FLEETS BY ENTERED SHA256", p.Packs, func(x api.RulePack) []string {
+		for _, fleet := range x.PinnedIn {
+			x.Fleets = append(x.Fleets, fleet+"(pinned)")
+		}
 		return []string{x.Name, strconv.Itoa(x.RuleCount), dash(x.Regulation), dash(strings.Join(x.Fleets, ",")), dash(x.EnteredBy),
 			utcTime(x.EnteredAt), short(x.SHA256, 16)}
 	})
@@ -96,7 +99,7 @@ func (c *packRemoveCmd) Run(ctx context.Context, cl *client.Client) error {
 
 type packBindCmd struct {
 	apiFlags `embed:""`
-	Fleet    string   `arg:"" help:"Fleet ID."`
+	Fleet    string   `arg:"" help:"Fleet ID, or * for all fleets."`
 	Packs    []string `arg:"" optional:"" help:"Rule packs as ID@version, in evaluation order. Omit them to unbind the fleet."`
 	By       string   `help:"Name to record in the audit log."`
 }
@@ -106,7 +109,14 @@ func (c *packBindCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil {
 		return err
 	}
-	return say(con.out, "fleet %s: %s\n", b.FleetID, dash(strings.Join(b.Packs, ", ")))
+	if b.Warning != "" {
+		say(con.err, "warning: %s\n", b.Warning)
+	}
+	err = say(con.out, "fleet %s: %s\n", b.FleetID, dash(strings.Join(b.Packs, ", ")))
+	if err == nil && len(b.Inherited) > 0 {
+		err = say(con.out, "pinned or bound to all fleets: %s\n", strings.Join(b.Inherited, ", "))
+	}
+	return err
 }
 
 type validateCmd struct {
@@ -145,9 +155,10 @@ func (c *validateCmd) Run(ctx context.Context, con console, cl *client.Client) e
 		err = printJSON(con.out, d)
 	} else {
 		printDecision(con.out, d)
+		err = printControls(con.out, d.Controls)
 	}
 	if err == nil && d.Decision == "refuse" {
-		return api.Errorf(403, 7, "rule_violated", api.RetryNo, "the rules reject the task").WithHint("see the violated rules above")
+		return api.Errorf(403, 7, "rule_violated", api.RetryNo, "the rules reject the task").WithHint("see the verdicts above")
 	}
 	return err
 }

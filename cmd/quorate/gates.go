@@ -45,11 +45,12 @@ func (f gateFlags) gate() (g api.Gate, err error) {
 }
 
 type gatePutCmd struct {
-	apiFlags   `embed:""`
-	Name       string `arg:"" help:"Gate name."`
-	Fleet      string `help:"Apply only to tasks of this fleet; * is a wildcard."`
-	Capability string `placeholder:"ACTION:TARGET" help:"Apply only to tasks with this capability; * is a wildcard, as in deploy:prod-*."`
-	gateFlags  `embed:""`
+	apiFlags     `embed:""`
+	Name         string `arg:"" help:"Gate name."`
+	Fleet        string `help:"Apply only to tasks of this fleet; * is a wildcard."`
+	Capability   string `placeholder:"ACTION:TARGET" help:"Apply only to tasks with this capability; * is a wildcard, as in deploy:prod-*."`
+	gateFlags    `embed:""`
+	FleetManaged bool `help:"Let the fleet's administrators change and delete the gate. Implied by a fleet's token."`
 }
 
 func (c *gatePutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -57,11 +58,11 @@ func (c *gatePutCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	if err != nil {
 		return err
 	}
-	in := api.NamedGate{Name: c.Name, FleetID: c.Fleet, Capability: c.Capability, Gate: g}
+	in := api.NamedGate{Name: c.Name, FleetID: c.Fleet, Capability: c.Capability, Gate: g, FleetManaged: c.FleetManaged}
 	if _, err := cl.PutGate(ctx, in); err != nil {
 		return err
 	}
-	return say(con.out, "gate %s applies to tasks submitted from now on\n", c.Name)
+	return say(con.out, "gate %s applies to results reported from now on\n", c.Name)
 }
 
 type gateListCmd struct {

@@ -197,7 +197,18 @@ func (c *taskWhyCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	for _, d := range w.Details {
 		say(con.out, "  %s\n", d)
 	}
-	return nil
+	return printControls(con.out, w.Controls)
+}
+
+// printControls prints each policy control and its verdict.
+func printControls(w io.Writer, list []api.Control) error {
+	if len(list) == 0 {
+		return nil
+	}
+	say(w, "\n")
+	return printList(w, "CONTROL NAME VERDICT DETAIL", list, func(c api.Control) []string {
+		return []string{c.Control, dash(c.Name), c.Verdict, dash(c.Detail)}
+	})
 }
 
 type taskListCmd struct {

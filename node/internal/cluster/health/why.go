@@ -30,7 +30,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	if err != nil {
 		return api.Why{}, err
 	}
-	w := api.Why{TaskID: t.TaskID, State: t.State}
+	w := api.Why{TaskID: t.TaskID, State: t.State, Controls: n.tasks.Controls(ctx, id)}
 	switch t.State {
 	case "submitted":
 		if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {

@@ -79,7 +79,7 @@ func literalWildcards(c *ledger.Control, now int64) (list []string) {
 		note(pattern.Partial(x.Fleet), "requirements of fleet %s", x.Fleet)
 	}
 	for _, x := range c.Bindings() {
-		note(pattern.Has(x.Fleet), "packs of fleet %s", x.Fleet)
+		note(pattern.Partial(x.Fleet), "packs of fleet %s", x.Fleet)
 	}
 	for _, x := range c.Credentials() {
 		note(pattern.Has(x.Fleet), "credential %s (fleet %s)", x.Name, x.Fleet)

@@ -6,7 +6,7 @@
 // evaluation would have to stay deterministic across all replicas and releases. The ledger records
 // the verdict and applies its consequences (ledger/gates.go).
 //
-// A task's set of gates is fixed at submission. The definitions of cluster gates are read when the
-// result arrives, so a faulty gate can be fixed while tasks are pending. Results of tasks without a
-// gate bypass this package.
+// Cluster gates are matched and read when the result arrives, so they apply to tasks that were
+// already queued or running, and a faulty gate can be fixed while tasks are pending. Results of tasks
+// without a gate bypass this package.
 package quality

@@ -135,7 +135,7 @@ func (r *Replay) Judge(ctx context.Context, read func(ctx context.Context, id st
 					stop(err)
 					return
 				}
-				if t != nil && t.Role != "" { // gates do not apply to tasks that the ledger creates
+				if t != nil && t.Role != "" { // hook tasks are not replayed
 					continue
 				}
 				d := r.judge(x, t)

@@ -32,6 +32,8 @@ type Quality struct {
 	*route.Router
 	// Checkers returns statistics for the agents that have checked other agents' results.
 	Checkers func() []api.Checker
+	// FleetOfAgent returns the fleet of a registered agent.
+	FleetOfAgent func(agent string) (fleet string, known bool)
 
 	all      atomic.Pointer[[]*storedGate] // sorted by name; nil if there are none
 	compiled struct {
@@ -158,84 +160,6 @@ func (n *Quality) gates() []*storedGate {
 	return nil
 }
 
-// WithClusterGates takes a task's own encoded gate, which may be empty, and adds the names of the cluster
-// gates that match the task.
-func (n *Quality) WithClusterGates(own []byte, fleet, action, target string) ([]byte, *api.Error) {
-	var names []string
-	for _, g := range n.gates() {
-		if fits(&g.NamedGate, fleet, action, target) {
-			names = append(names, g.Name)
-		}
-	}
-	if len(names) == 0 {
-		return own, nil
-	}
-	var g api.Gate
-	if len(own) > 0 {
-		if err := json.Unmarshal(own, &g); err != nil {
-			return nil, problem.Internal(err)
-		}
-	}
-	g.Gates = append(g.Gates, names...)
-	slices.Sort(g.Gates)
-	g.Gates = slices.Compact(g.Gates)
-	return encode(&g)
-}
-
-func fits(g *api.NamedGate, fleet, action, target string) bool {
-	return (g.FleetID == "" || pattern.Match(g.FleetID, fleet)) && (g.Capability == "" || pattern.Covers(g.Capability, action, target))
-}
-
-// Judge evaluates a result against a task's gates and returns the verdict as a command.
-func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Complete) (*ledger.Judged, error) {
-	var own api.Gate
-	if err := json.Unmarshal(gate, &own); err != nil {
-		return nil, problem.Internal(err)
-	}
-	list := []*api.NamedGate{{Gate: own}}
-	for _, g := range n.gates() {
-		if !slices.Contains(own.Gates, g.Name) {
-			continue
-		}
-		if g.unreadable != nil { // an error, not a rejection, because the agent is not at fault
-			e := *g.unreadable
-			return nil, &e
-		}
-		list = append(list, &g.NamedGate)
-	}
-	v := &ledger.Judged{Complete: *c}
-	var by, wrong []string
-	for _, g := range list {
-		j, err := n.judge(&g.Gate)
-		if err != nil {
-			return nil, problem.Internal(err)
-		}
-		var says string
-		if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.failures(input, c.Result) }); err != nil {
-			says = err.Error() // fail closed if the evaluation panics
-		}
-		if says != "" {
-			wrong = append(wrong, strings.TrimPrefix(g.Name+": "+says, ": "))
-		}
-		if name := cmp.Or(g.Name, j.names); name != "" {
-			by = append(by, name)
-		}
-		if g.Check != nil {
-			h, e := n.Hook("check", *g.Check, target)
-			if e != nil {
-				return nil, e
-			}
-			v.Checks = append(v.Checks, h)
-		}
-	}
-	v.By, v.Reason = cut(strings.Join(by, ", "), maxNameBytes), spec.SanitizeText(cut(strings.Join(wrong, "; "), maxReasonBytes))
-	if v.Passed = len(wrong) == 0; !v.Passed {
-		v.Checks = nil
-	}
-	v.Checks = v.Checks[:min(len(v.Checks), ledger.MaxChecks)]
-	return v, nil
-}
-
 // cut truncates s to at most limit bytes, on a character boundary.
 func cut(s string, limit int) string {
 	if len(s) <= limit {
@@ -248,11 +172,17 @@ func cut(s string, limit int) string {
 func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, error) {
 	none := api.NamedGate{}
 	by := in.By
+	in.FleetManaged = in.FleetManaged || api.CallerOf(ctx).Fleet != ""
 	if e := n.checkNamed(&in); e != nil {
 		return none, e
 	}
 	if err := n.Upgraded(ctx, "gates"); err != nil {
 		return none, err
+	}
+	if in.FleetManaged { // an earlier release could not parse the gate
+		if err := n.RequireFormat(ctx, ledger.Format3, "gates that a fleet manages"); err != nil {
+			return none, err
+		}
 	}
 	in.By, in.PutAt = "", nil
 	var b bytes.Buffer
@@ -262,7 +192,7 @@ func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, err
 	if b.Len() > ledger.MaxGateBytes {
 		return none, problem.PayloadTooLarge("the gate", b.Len(), ledger.MaxGateBytes)
 	}
-	if err := n.CommitControl(ctx, &ledger.DocumentPut{Name: ledger.ClassGate + "/" + in.Name, Text: b.Bytes(), By: by}, problem.RefusedOr(problem.NoGate(in.Name))); err != nil {
+	if err := n.write(ctx, in.Name, b.Bytes(), by); err != nil {
 		return none, err
 	}
 	in.By, in.PutAt = by, spec.TimePtr(n.LedgerMillis())
@@ -276,6 +206,8 @@ func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
 		return problem.InvalidGate.Errorf("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
 	case len(in.Gates) > 0:
 		return problem.InvalidGate.Errorf("a cluster gate cannot refer to other gates")
+	case in.FleetManaged && (in.FleetID == "" || pattern.Has(in.FleetID)):
+		return problem.InvalidGate.Errorf("fleet_managed requires a fleet_id without wildcards")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
@@ -300,14 +232,22 @@ func (n *Quality) Remove(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "gates"); err != nil {
 		return err
 	}
-	return n.CommitControl(ctx, &ledger.DocumentRemove{Name: ledger.ClassGate + "/" + name, By: by}, problem.RefusedOr(problem.NoGate(name)))
+	return n.write(ctx, name, nil, by)
 }
 
 type none struct{}
 
-// List lists the cluster's gates by name.
+// List lists the gates and the checking agents that the caller may see, by name.
 func (n *Quality) List(ctx context.Context) (api.GateList, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodGates, none{}, n.listHere)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodGates, none{}, n.listHere)
+	if caller := api.CallerOf(ctx); caller.Confined() {
+		list.Gates = slices.DeleteFunc(list.Gates, func(g api.NamedGate) bool { return !visible(&caller, &g) })
+		list.Checkers = slices.DeleteFunc(slices.Clone(list.Checkers), func(x api.Checker) bool {
+			fleet, known := n.FleetOfAgent(x.AgentID)
+			return !known || !caller.Sees(fleet)
+		})
+	}
+	return list, err
 }
 
 func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {

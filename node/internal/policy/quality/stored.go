@@ -15,6 +15,7 @@ import (
 // storedGate is a cluster gate as read from the control shard.
 type storedGate struct {
 	api.NamedGate
+	text []byte
 	// unreadable is set if this release cannot parse the gate. No result can pass such a gate.
 	unreadable *api.Error
 }
@@ -22,7 +23,7 @@ type storedGate struct {
 // parseStored parses a stored gate. An unknown field is an error, because it may be a condition
 // from a newer release. If even the gate's scope cannot be read, the gate applies to every task.
 func parseStored(x *ledger.Document) *storedGate {
-	g := &storedGate{}
+	g := &storedGate{text: x.Text}
 	name := strings.TrimPrefix(x.Name, ledger.ClassGate+"/")
 	d := json.NewDecoder(bytes.NewReader(x.Text))
 	d.DisallowUnknownFields()

@@ -1,9 +1,18 @@
-// Package rules decides whether a task is allowed, which guarantee level it needs and how many
-// people must approve it.
+// Package rules is the policy decision point. It decides whether a task is allowed, which guarantee
+// level it needs and how many people must approve it.
 //
-// [Rules] consults the embedding program's policy and the rule packs bound to the task's fleet. It
-// stores the packs, and records their decisions before those take effect. Package compliance parses
-// and evaluates the packs.
+// One function combines the embedding program's policy, auto-approval and the fleet's rule packs. It
+// is called at these points:
+//
+//   - [Rules.Rule], on the node that receives a new task, for the task and its hooks.
+//   - [Rules.BeforeLease], on the shard's leader, before any lease of any task. This covers tasks that
+//     the ledger creates or requeues, and rules that changed after the submission.
+//   - [Rules.BeforeTransfer], before a handoff or a steal moves a lease.
+//   - [Rules.Explain] and [Rules.ValidateCompliance], which report the verdicts and change nothing.
+//
+// Certificates and autonomy depend on the agent. The scheduler enforces them for queued tasks, and
+// this package for declared actions. Package quality evaluates results, and package compliance parses
+// and evaluates the packs. All restrictions match capabilities through pattern.Covers.
 //
 // This package never starts or finishes a task itself.
 package rules

@@ -4,6 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/policy"
 )
 
@@ -12,9 +16,10 @@ func TestAutoApprove(t *testing.T) {
 	for pattern, want := range map[string]string{"*": "deploy:web pay:bill", "*:*": "deploy:web pay:bill", "deploy:*": "deploy:web", "*:bill": "pay:bill", "pay:bill": "pay:bill",
 		"deploy": "not ACTION:TARGET", "dep*:web": "matches nothing", "deploy:web ": "matches nothing", "": "not ACTION:TARGET"} {
 		var got []string
-		rule := autoApprove([]string{pattern})
+		r := route.New(&route.Settings{}, bootstrap.Identity{}, 0, nil, nil)
+		n := New(r, fleet.New(r, resource.NewStore(r, nil)), nil, []string{pattern})
 		for _, in := range []policy.Intent{{Action: "deploy", Target: "web"}, {Action: "pay", Target: "bill"}} {
-			if rule(in).Approve {
+			if n.Approves("default", in.Action+":"+in.Target) {
 				got = append(got, in.Action+":"+in.Target)
 			}
 		}

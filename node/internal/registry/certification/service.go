@@ -121,7 +121,11 @@ func (n *Certificates) change(ctx context.Context, agent string, c ledger.Comman
 	if err := n.Upgraded(ctx, "certification"); err != nil {
 		return err
 	}
-	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedCertificate(agent, o) })
+	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedCertificate(agent, o) })
+	if err == nil {
+		n.Propagate(ctx)
+	}
+	return err
 }
 
 var tierNames = []string{api.TierBlueprint, api.TierReady, api.TierCertified}
@@ -177,6 +181,8 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 		return in, problem.InvalidDemand.Errorf("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
 	case !(in.Seconds >= 0 && in.Seconds <= api.CertificateLife.Seconds()):
 		return in, problem.InvalidDemand.Errorf("for_seconds %g must be between 0 and one year", in.Seconds)
+	case in.OnlyAgent != "" && !remove && api.CallerOf(ctx).Fleet != "": // it would exempt the fleet from gates and approvals
+		return in, problem.FleetNotYours(api.CallerOf(ctx).Fleet, "only_agent, which only a cluster administrator can set")
 	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
 		return in, problem.InvalidDemand.Errorf("only_agent cannot be set for all fleets")
 	case !remove && len(in.Demands) > 0 && pattern.Partial(in.FleetID):

@@ -117,7 +117,7 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 		return onlyClass(agent)
 	}
 	g := guardOf(0, of.tierOf(b.Fleet, b.Capability))
-	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.rules.Approves(b.Capability) {
+	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.rules.Approves(b.Fleet, b.Capability) {
 		g |= t
 	}
 	if g == 0 {
@@ -177,7 +177,7 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 // Distrusts returns why an agent may not take a fleet's unapproved task, or "" if it may.
 func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string) string {
 	g := n.autonomy.counts.Load().trustOf(fleet)
-	if g == 0 || n.rules.Approves(capability) || n.scoreOf(ctx, agent) >= guards[g-1].score {
+	if g == 0 || n.rules.Approves(fleet, capability) || n.scoreOf(ctx, agent) >= guards[g-1].score {
 		return ""
 	}
 	return "is not " + guards[g-1].level + ": fleet " + fleet + " assigns it only tasks that a person approved"
@@ -242,5 +242,9 @@ func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (
 	if err := n.Upgraded(ctx, "autonomy"); err != nil {
 		return a, err
 	}
-	return a, n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.BadParameter.Errorf("%s", o.Detail) })
+	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.BadParameter.Errorf("%s", o.Detail) })
+	if err == nil {
+		n.Propagate(ctx)
+	}
+	return a, err
 }

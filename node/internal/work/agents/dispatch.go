@@ -185,7 +185,7 @@ func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, wi
 		denied := slot.home.Dedicated && n.mayRun(&caller, slot.agent, slot.home) != nil // a fleet was closed during the call
 		var leases []api.Lease
 		if room > 0 && !denied {
-			leases = n.leaseOnce(ctx, slot, w, caps, room, alone)
+			leases = n.withoutOwnApprovals(ctx, slot.agent, n.leaseOnce(ctx, slot, w, caps, room, alone))
 		}
 		if slot.limits.Limited() {
 			n.Holds.Release(slot.agent, room)
@@ -303,7 +303,7 @@ func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of c
 			k++
 		}
 		if d := n.LeaseTable(shard); d != nil {
-			out = d.LeaseTo(n.filterRetries(d, hs[:k], agent, now), agent, node, now, out)
+			out = d.LeaseTo(n.screen(d, n.filterRetries(d, hs[:k], agent, now), agent, now), agent, node, now, out)
 		}
 		hs = hs[k:]
 	}

@@ -43,14 +43,14 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 				n.unlease(shard, id)
 			}
 		}
-		again, stop, e := n.rules.Revalidate(id, agent)
+		again, stop, e := n.rules.BeforeLease(id, agent)
 		if len(again) > 0 {
 			n.Propose(shard, again)
 		}
 		if stop || e != nil {
 			if e == nil && len(again) == 0 { // the agent is one of the task's approvers
 				n.reassign(id)
-			} else { // a rule has changed since the task was submitted
+			} else { // the current rules stop the task
 				n.unlease(shard, id)
 			}
 			open.Done()

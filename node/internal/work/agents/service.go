@@ -69,6 +69,9 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 	t.MarkAgentAlive, t.RenewActionLease, t.AutonomyOf = n.Tracker.seen, n.Renew, n.AutonomyOf
 	decide.RequiresApproval = func(fleet, capability, agent string) bool { return n.Distrusts(n.Ctx, fleet, capability, agent) != "" }
 	decide.IsTestFleet = func(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
+	decide.Requirements = func(fleet, capability string) (ledger.Tier, string) {
+		return n.Needs(fleet, capability), n.AutonomyOf(fleet)
+	}
 	decide.CheckCertificate = func(fleet, capability, agent string) *api.Error {
 		if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent {
 			return problem.NotTheAgent.Errorf("fleet %s is restricted to agent %s; agent %s is not allowed", fleet, only, agent)

@@ -119,6 +119,7 @@ func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Wir
 		return nil, problem.ErrNotLeader
 	}
 	now := n.NowMillis()
+	n.screenSteal(&q)
 	moved, cmds, ok := d.Move(&q, n.NodeName(q.Node), now)
 	if !ok {
 		return nil, problem.ErrNotLeader

@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"time"
@@ -61,7 +62,7 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 		if err := n.checkReply(ctx, &h, &r); err != nil {
 			return none, err
 		}
-		if err := n.mayTake(ctx, &h, me); err != nil {
+		if err := cmp.Or(n.mayTake(ctx, &h, me), n.tasks.CheckSeparation(ctx, h.TaskID)); err != nil {
 			return none, err
 		}
 	}
@@ -120,7 +121,7 @@ func (n *Handoffs) acceptFor(ctx context.Context, agent, id string) (g lease.Gra
 		return g, false
 	}
 	h, err := n.open(ctx, x, agent)
-	if err != nil || h.State != api.HandoffOffered || h.To != agent || n.mayTake(ctx, &h, agent) != nil {
+	if err != nil || h.State != api.HandoffOffered || h.To != agent || n.mayTake(ctx, &h, agent) != nil || n.tasks.CheckSeparation(ctx, h.TaskID) != nil {
 		return g, false
 	}
 	out, err := n.do(ctx, x.Task, id, &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: agent, Node: n.ID.NodeID})

@@ -135,6 +135,9 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 		shard = n.KeyShard(task.Fleet, task.Key)
 	}
 	hash := ledger.DeclareHash(task, &terms)
+	if err = n.addClusterGates(&terms, task); err != nil {
+		return nil, nil, err
+	}
 	id := ledger.NewTaskID(shard, now, n.Random())
 	var ruled *ledger.Ruled
 	if err = spec.CheckNew(task, &terms, now); err == nil {
@@ -150,6 +153,9 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 
 // actionVerdict converts the ledger's outcome for an intent into the agent's verdict.
 func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.CommandResult) api.ActionVerdict {
+	if o := a.Outcome; a.Err == nil && o.Code == ledger.OK && o.State == ledger.StateRunning && !o.Replayed && o.ID != c.ID {
+		a.Outcome, a.Err = n.resumed(ctx, c, o)
+	}
 	if a.Err != nil {
 		return refusedAction(problem.From(a.Err))
 	}

@@ -1,60 +1,166 @@
 package tasks
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// addClusterGates adds the cluster's gates to the task's own quality gate. Call it after computing the
-// request digest. Tasks that test an agent keep only their own gate, because cluster gates apply to
-// production work.
-func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
-	if n.rules.IsTestFleet(s.Fleet) {
-		return nil
+// currentGate returns a task's gate with the named gates that match it now. Tasks that test an agent
+// keep only their own gate, because named gates apply to production work.
+func (n *Tasks) currentGate(s quality.Subject) ([]byte, *api.Error) {
+	if !n.quality.Any() || n.rules.IsTestFleet(s.Fleet) {
+		return s.Gate, nil
 	}
-	m.Gate, e = n.quality.WithClusterGates(m.Gate, s.Fleet, s.Action, s.Target)
+	return n.quality.WithClusterGates(s)
+}
+
+// addClusterGates adds the named gates to a new task's own gate. Call it after computing the request digest.
+func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
+	m.Gate, e = n.currentGate(quality.Subject{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Gate: m.Gate})
 	return e
 }
 
-// admissible runs the checks that need cluster state. It rejects task options that some node does not support
-// yet, and dependencies that do not exist.
-func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
-	if d, ok := c.(*ledger.Declare); ok && d.Terms.Format() > ledger.Format1 {
-		feature := "a gate"
-		if d.Terms.Format() == ledger.Format3 {
-			feature = "an attempt time limit or a person as verifier"
-		}
-		if err := n.RequireFormat(ctx, d.Terms.Format(), feature); err != nil {
-			return problem.From(err)
-		}
+func storedSubject(t *ledger.Task) quality.Subject {
+	s := quality.Subject{Fleet: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target, Input: t.Spec.Input}
+	if x := t.Txn; x != nil {
+		s.Gate, s.Verdict = x.Terms.Gate, x.Role == ledger.RoleVerify || x.Role == ledger.RoleCheck
 	}
-	return n.checkDependencies(ctx, spec.DeclaredSpec(c).After)
+	return s
 }
 
-// Judge evaluates a result against the task's gate and returns the command to propose in place of the
-// completion c.
+// lacksGates reports whether named gates match an unfinished task that does not list them, or the task that it
+// verifies. The shard's leader calls it before it proposes a completion.
+func (n *Tasks) lacksGates(id ledger.TaskID) bool {
+	if !n.quality.Any() {
+		return false
+	}
+	d, m := n.LeaseTable(id.Shard()), n.TaskShard(id.Shard())
+	if d == nil || m == nil {
+		return false
+	}
+	b, open := d.BriefOf(id)
+	if !open || !n.quality.AnyFor(b.Fleet) || n.FormatOf(id.Shard()) < ledger.Format3 {
+		return false
+	}
+	t, ok, err := m.Task(id)
+	if err != nil || !ok {
+		return false
+	}
+	s := storedSubject(&t)
+	if gate, e := n.currentGate(s); e != nil || !bytes.Equal(gate, s.Gate) {
+		return true
+	}
+	return t.Txn != nil && t.Txn.Role == ledger.RoleVerify && n.lacksGates(t.Txn.Of)
+}
+
+// gatedSubject reads a task and stores with it the named gates that it lacks. verifies is the task that it
+// verifies, if any. The local replica is used if it knows of a gate; otherwise it may be behind.
+func (n *Tasks) gatedSubject(ctx context.Context, id ledger.TaskID) (s quality.Subject, verifies ledger.TaskID, err error) {
+	if m := n.TaskShard(id.Shard()); m != nil {
+		if t, ok, err := m.Task(id); err == nil && ok && t.Txn != nil && t.Txn.Role != ledger.RoleVerify {
+			s = storedSubject(&t)
+		}
+	}
+	if len(s.Gate) == 0 {
+		t, err := n.readTask(ctx, id)
+		if err == nil && t.Role == ledger.RoleVerify.String() {
+			verifies, err = ledger.ParseTaskID(t.AboutTaskID)
+		}
+		if err == nil {
+			err = n.AwaitControl(ctx) // the shard's leader may know a newer gate
+		}
+		if err != nil {
+			return s, verifies, err
+		}
+		s = quality.Subject{Fleet: t.FleetID, Action: t.Action, Target: t.Target, Gate: t.Gate, Input: t.Input,
+			Verdict: !verifies.IsZero() || t.Role == ledger.RoleCheck.String()}
+	}
+	gate, e := n.currentGate(s)
+	if e != nil {
+		return s, verifies, e
+	}
+	if !bytes.Equal(gate, s.Gate) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		a := n.Do(ctx, id.Shard(), []ledger.Command{&ledger.Tighten{ID: id, Gate: gate}})[0]
+		if err = a.Err; err == nil && a.Outcome.Code != ledger.OK && a.Outcome.Code != ledger.NotDue {
+			err = problem.Refused(a.Outcome, id)
+		}
+	}
+	s.Gate = gate
+	return s, verifies, err
+}
+
+// Judge evaluates a result against the task's current gates and returns the command to propose in place of the
+// completion c. If a verifier reports the result of another task, that result must pass the other task's gates.
 func (n *Tasks) Judge(ctx context.Context, c *ledger.Complete) (ledger.Command, error) {
-	if m := n.TaskShard(c.ID.Shard()); m != nil {
-		if t, ok, err := m.Task(c.ID); err == nil && ok && t.Txn != nil && len(t.Txn.Terms.Gate) > 0 {
-			return judged(n.quality.Judge(t.Txn.Terms.Gate, t.Spec.Input, t.Spec.Target, c))
-		}
-	}
-	t, err := n.readTask(ctx, c.ID)
+	s, verifies, err := n.gatedSubject(ctx, c.ID)
 	if err != nil {
 		return nil, err
 	}
-	return judged(n.quality.Judge(t.Gate, t.Input, t.Target, c))
+	v, err := n.quality.Judge(s, c.Result)
+	if err != nil {
+		return nil, err
+	}
+	v.Complete = *c
+	if !verifies.IsZero() && v.Passed && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		return n.judgeVerification(ctx, verifies, v)
+	}
+	if len(s.Gate) == 0 { // the gate was deleted just now
+		return c, nil
+	}
+	return v, nil
 }
 
-func judged(c *ledger.Judged, err error) (ledger.Command, error) {
+// judgeVerification returns the command for a verify task whose own gates have passed.
+func (n *Tasks) judgeVerification(ctx context.Context, of ledger.TaskID, own *ledger.Judged) (ledger.Command, error) {
+	s, _, err := n.gatedSubject(ctx, of)
 	if err != nil {
 		return nil, err
 	}
-	return c, nil
+	v := own
+	if result, happened := ledger.VerifiedResult(own.Result); happened {
+		if v, err = n.quality.Judge(s, result); err != nil {
+			return nil, err
+		}
+		v.Complete = own.Complete
+	}
+	return (*ledger.JudgedVerification)(v), nil
+}
+
+// mayAccept checks a resolution that completes the unknown task t. A result that comes with it must pass
+// the schemas and expressions of the task's gates. Without one, the person overrules the gates. The task's
+// own agent can do neither.
+func (n *Tasks) mayAccept(ctx context.Context, id ledger.TaskID, t *api.Task, r *api.Resolution) error {
+	s, _, err := n.gatedSubject(ctx, id)
+	if err != nil || len(s.Gate) == 0 {
+		return err
+	}
+	if ledger.SameActor(r.By, t.AgentID) || actsAs(ctx, t.AgentID) {
+		return problem.OwnResult(t.TaskID, r.By)
+	}
+	if len(r.Result) == 0 {
+		return nil
+	}
+	v, err := n.quality.Judge(s, r.Result)
+	if err == nil && !v.Passed {
+		return problem.ResultRejected.TaskErrorf(t.TaskID, "the result fails the quality gate: %s", v.Reason)
+	}
+	return err
+}
+
+// gateControls returns the verdicts of a task's gates.
+func (n *Tasks) gateControls(t *ledger.Task) []api.Control {
+	s := storedSubject(t)
+	completed := t.State == ledger.StateCompleted
+	if gate, e := n.currentGate(s); e == nil && !completed {
+		s.Gate = gate
+	}
+	return n.quality.Controls(s, t.Result, completed)
 }
 
 // gatePitfalls returns the error of a gated task's previous attempt as a pitfall for the next holder. The

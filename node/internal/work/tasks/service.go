@@ -32,6 +32,7 @@ type Tasks struct {
 // New returns a Tasks that checks submissions against the rules and results against quality gates.
 func New(r *route.Router, decide *rules.Rules, judge *quality.Quality) *Tasks {
 	n := &Tasks{Router: r, rules: decide, quality: judge, waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
+	r.Policy, decide.GateControls, judge.FleetOfAgent = leaderPolicy{decide, n}, n.gateControls, decide.FleetOfAgent
 	n.registerHandlers()
 	return n
 }

@@ -152,7 +152,7 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 		ruled, err = n.rules.Rule(id, hash, task, &terms, "")
 	}
 	task.Context = spec.Traced(task.Context, s.Traceparent) // added after hashing, so that the trace does not affect the digest
-	if has || len(terms.Gate) > 0 || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
+	if has || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
 		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms}, ruled, err
 	}
 	c.ID, c.RequestHash = id, hash

@@ -31,10 +31,7 @@ func plainTask(s *api.TaskSpec) bool {
 // newTemplate returns a template for specs[0], which was accepted as the command c. It returns an empty
 // template if the next task differs. It also does so if any rule applies, because rules can read the input.
 func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTemplate) {
-	if len(specs) < 2 || n.Cfg.HasPolicy || !alike(&specs[0], &specs[1]) {
-		return m
-	}
-	if packs, err := n.rules.PacksOf(c.Spec.Fleet); err != nil || len(packs) > 0 {
+	if len(specs) < 2 || n.Cfg.HasPolicy || !alike(&specs[0], &specs[1]) || n.rules.Governs(c.Spec.Fleet) {
 		return m
 	}
 	return taskTemplate{spec: &specs[0], fleet: c.Spec.Fleet, stencil: ledger.NewStencil(c)}

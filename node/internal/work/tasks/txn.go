@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -55,7 +56,14 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 		}
 	}
 	if !reject {
-		if t, err := n.Task(ctx, id, 0); err == nil && t.State == ledger.StateReady.String() && n.AutonomyOf(t.FleetID) != "" {
+		t, err := n.Task(ctx, id, 0)
+		if err == nil {
+			err = n.mayApproveHook(ctx, tid, t, j.By)
+		}
+		if err != nil {
+			return api.Task{}, err
+		}
+		if t.State == ledger.StateReady.String() && n.AutonomyOf(t.FleetID) != "" {
 			return n.consent(ctx, c)
 		}
 	}
@@ -116,7 +124,12 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 		return api.Task{}, err
 	case r.Epoch != 0 && r.Epoch != t.Epoch:
 		return api.Task{}, problem.Stale(tid, r.Epoch).WithHint("the task is at epoch %d: check whether that attempt had the effect, then resolve it again", t.Epoch)
-	case n.FormatOf(spec.ControlShard) < ledger.Format3:
+	case as == ledger.ResolveCompleted && (t.State == ledger.StateUnknown.String() || t.RollbackFailed):
+		if err := n.mayAccept(ctx, tid, &t, &r); err != nil {
+			return api.Task{}, err
+		}
+	}
+	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return n.govern(ctx, tid, &c)
 	}
 	return n.govern(ctx, tid, &ledger.ResolveAttempt{Resolve: c, Epoch: t.Epoch})
@@ -319,10 +332,7 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000
 	out.Gate, out.CheckTaskID = x.Terms.Gate, name(x.Check)
 	out.ApproversNeeded, out.Rule, out.RulePack = int(x.Terms.Approvers), x.Terms.Rule, x.Terms.Pack
-	for _, a := range x.Approvals {
-		if x.Role == ledger.RoleCheck { // for a check task, Approvals lists the agents excluded from judging
-			break
-		}
+	for _, a := range x.Consents() {
 		out.ApprovedBy = append(out.ApprovedBy, api.Consent{By: a.By, At: spec.TimeOf(a.Millis)})
 	}
 	for _, id := range x.Waits {
@@ -335,7 +345,12 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 		out.OnDependencyFailure = "skip"
 	}
 	out.Role, out.AboutTaskID, out.VerifyTaskID, out.RollbackTaskID = x.Role.String(), name(x.Of), name(x.Verify), name(x.Rollback)
-	out.SagaTaskID, out.StepsDone, out.RollbackFailed = name(x.Saga), int(x.Next), x.Stuck
+	if out.SagaTaskID, out.RollbackFailed = name(x.Saga), x.Stuck; x.Role == ledger.RoleSaga {
+		out.StepsDone = int(x.Next)
+	}
+	if len(out.Compliance) == 0 && x.Terms.Classification != "" { // the fleet's default
+		out.Compliance, _ = json.Marshal(api.Compliance{Classification: x.Terms.Classification})
+	}
 	for i := range x.Handoffs {
 		out.Handoffs = append(out.Handoffs, spec.RenderHandoff(spec.BriefOf(t), &x.Handoffs[i], false))
 	}

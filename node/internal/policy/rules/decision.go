@@ -1,0 +1,174 @@
+package rules
+
+import (
+	"cmp"
+	"encoding/json"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/policy"
+)
+
+// decision is the combined ruling on an intent.
+type decision struct {
+	policy.Ruling
+	own   policy.Ruling       // the embedding program's part
+	packs compliance.Decision // the rule packs' part
+}
+
+// decide evaluates the embedding program's policy, auto-approval and the packs; the strictest ruling
+// wins. Submission, leasing, handoffs and explanations all decide through this function.
+func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, e *api.Error) {
+	if n.policy != nil {
+		d.own = strictestRuling(n.policy, in)
+	}
+	r := d.own
+	if !r.Refuse && !r.Approve && r.Approvers == 0 {
+		if granted, from := n.autoApproval(in.Fleet, in.Action, in.Target); granted != "" {
+			if r.Approve, r.Rule, r.Pack = true, "auto-approve "+granted, "configuration"; from != "" {
+				r.Pack = "fleet " + from
+			}
+		} else if n.IsTestFleet(in.Fleet) {
+			r.Approve, r.Rule, r.Pack = true, "agent test", "fleet "+in.Fleet
+		}
+	}
+	if len(packs) > 0 {
+		var err error
+		if d.packs, err = compliance.Evaluate(packs, complianceIntent(in)); err != nil {
+			return d, problem.Invalid(err.Error())
+		}
+		r = withPacks(r, &d.packs)
+	}
+	r.Rule, r.Pack = truncate(r.Rule, spec.MaxNameBytes), truncate(r.Pack, spec.MaxNameBytes)
+	d.Ruling = r
+	return d, nil
+}
+
+func withPacks(r policy.Ruling, x *compliance.Decision) policy.Ruling {
+	if x.Triggered == 0 {
+		return r
+	}
+	if v := x.Decisive(); v != nil && !r.Refuse {
+		r.Rule, r.Pack, r.Message = v.Rule, v.Pack, v.Message
+		r.Refuse = x.Refused
+		r.Approvers = max(r.Approvers, x.Approvers)
+		r.Approve = r.Approve && x.Approvers == 0
+		if level, err := ledger.ParseGuarantee(x.Level); err == nil {
+			r.Guarantee = max(r.Guarantee, level)
+		}
+	}
+	if x.Free != "" && !r.Refuse && r.Approvers == 0 {
+		r.Approve, r.Rule, r.Pack = true, "auto_approve", x.Free
+	}
+	return r
+}
+
+func truncate(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	return strings.ToValidUTF8(s[:limit], "")
+}
+
+// defaultClass returns the data class of a fleet's tasks that name none.
+func (n *Rules) defaultClass(fleet string) string {
+	if f := n.Fleets.Of(fleet); f != nil {
+		return f.DefaultDataClass
+	}
+	return ""
+}
+
+// namesClass reports whether a task was submitted with a data class.
+func namesClass(s *ledger.Spec) bool {
+	var c api.Compliance
+	return len(s.Compliance) > 0 && json.Unmarshal(s.Compliance, &c) == nil && strings.TrimSpace(c.Classification) != ""
+}
+
+// classify gives a task that names no data class the current default of its fleet.
+func (n *Rules) classify(s *ledger.Spec, m *ledger.Terms) {
+	if class := n.defaultClass(s.Fleet); class != "" && !namesClass(s) {
+		m.Classification = class
+	}
+}
+
+func intentOf(s *ledger.Spec, m *ledger.Terms, agent string) policy.Intent {
+	return policy.Intent{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Agent: agent, By: s.SubmittedBy, Session: s.Session, Guarantee: s.Guarantee,
+		Classification: m.Classification, Regulations: m.Regulations, Description: s.Description, Reversible: s.Reversible,
+		Approvers: int(m.Approvers), Input: s.Input, Context: s.Context}
+}
+
+// hookIntent returns the intent of a verify, rollback or check task. A hook acts for its original
+// task, so it has that task's requester, description, context and data class, and also its input
+// unless the hook has its own.
+func hookIntent(of policy.Intent, h *ledger.Hook) policy.Intent {
+	of.Action, of.Target, of.Guarantee, of.Reversible, of.Approvers = h.Action, h.Target, ledger.AtLeastOnce, false, 0
+	if len(h.Input) > 0 {
+		of.Input = h.Input
+	}
+	return of
+}
+
+// hook is a task that a task declares, with the decision on it.
+type hook struct {
+	name   string // for example "rollback migrate:db"
+	intent policy.Intent
+	decision
+}
+
+// decideHooks evaluates the hooks in a task's terms. in is the task's own intent.
+func (n *Rules) decideHooks(in policy.Intent, m *ledger.Terms, packs []*compliance.Pack) (list []hook, e *api.Error) {
+	var gate api.Gate
+	var check ledger.Hook
+	if len(m.Gate) > 0 && json.Unmarshal(m.Gate, &gate) == nil && gate.Check != nil {
+		check = ledger.Hook{Action: gate.Check.Action, Target: cmp.Or(gate.Check.Target, in.Target), Input: gate.Check.Input}
+	}
+	for _, x := range [...]struct {
+		role ledger.Role
+		*ledger.Hook
+	}{{ledger.RoleVerify, &m.Verify}, {ledger.RoleRollback, &m.Rollback}, {ledger.RoleCheck, &check}} {
+		if !x.Declared() {
+			continue
+		}
+		intent := hookIntent(in, x.Hook)
+		d, e := n.decide(intent, packs)
+		if e != nil {
+			return nil, e
+		}
+		list = append(list, hook{x.role.String() + " " + x.Action + ":" + x.Target, intent, d})
+	}
+	return list, nil
+}
+
+// storedIntent returns the intent of an existing task, from the local replica.
+func (n *Rules) storedIntent(t *ledger.Task) policy.Intent {
+	s, m, agent := t.Spec, ledger.Terms{}, ""
+	if t.Txn != nil {
+		m = t.Txn.Terms
+	}
+	if t.Txn != nil && !t.Txn.Of.IsZero() {
+		if of, ok := n.localTask(t.Txn.Of); ok {
+			in := hookIntent(n.storedIntent(&of), &ledger.Hook{Action: s.Action, Target: s.Target, Input: s.Input})
+			in.Approvers = int(m.Approvers)
+			return in
+		}
+	}
+	if m.Self {
+		agent = t.Agent
+	}
+	_, s.Context = spec.Untraced(s.Context)
+	n.classify(&s, &m)
+	return intentOf(&s, &m, agent)
+}
+
+func (n *Rules) localTask(id ledger.TaskID) (t ledger.Task, ok bool) {
+	m := n.TaskShard(id.Shard())
+	if m == nil {
+		return t, false
+	}
+	t, ok, err := m.Task(id)
+	return t, ok && err == nil
+}
