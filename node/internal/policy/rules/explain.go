@@ -95,6 +95,13 @@ func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
 	packs, _ := n.PacksOf(in.Fleet) // these calls fail only if decideStored does
 	hooks, _ := n.decideHooks(in, &m, packs)
 	_, need := approvalsOf(&t, d.Ruling)
+	if given := len(t.Txn.Consents()); given < in.Approvers && len(packs) > 0 { // a rule is met by approvals that were given, not just required
+		unmet := in
+		unmet.Approvers = given
+		if x, e := n.decide(unmet, packs); e == nil && !x.Refuse {
+			d.packs = x.packs
+		}
+	}
 	if need <= int(m.Approvers) && (need > 0 || m.Rule != "") {
 		d.Rule, d.Pack = m.Rule, m.Pack
 	}

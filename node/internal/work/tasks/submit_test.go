@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/clock"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -21,11 +23,7 @@ import (
 // alone returns a Tasks that can validate submissions but has no log.
 func alone() *Tasks {
 	r := route.New(&route.Settings{Now: time.Now, Clock: clock.New(time.Now)}, bootstrap.Identity{Shards: 5}, 100, nil, nil)
-	n := New(r, nil, quality.New(r))
-	n.Control = &route.ControlMachine{}
-	n.Control.Mu.Control = ledger.NewControl(nil, nil)
-	n.rules = rules.New(n.Router, nil, nil)
-	return n
+	return New(r, rules.New(r, fleet.New(r, resource.NewStore(r, nil)), nil, nil), quality.New(r))
 }
 
 // The fast path for a task similar to the previous one builds the same command as the slow path.
