@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/quorate/quorate/node"
@@ -258,6 +259,28 @@ var finishes = []finish{
 			close(started)
 			return api.Settlement{Verdict: "complete", Result: []byte(<-results)}
 		}})
+		<-started
+		return report
+	}},
+	{name: "remote agent", begin: func(s *scene) func(string) {
+		results, report := s.once()
+		host, started := s.NewHost(), make(chan bool)
+		var url string
+		url = host.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				fmt.Fprintf(w, `{"name":"x","description":"x","version":"1","supportedInterfaces":[{"url":%q,"protocolBinding":"JSONRPC","protocolVersion":"1.0"}],`+
+					`"skills":[{"id":"%s:%s","name":"x","description":"","tags":[]}]}`, url, action, s.target)
+				return
+			}
+			close(started)
+			fmt.Fprintf(w, `{"jsonrpc":"2.0","id":1,"result":{"task":{"id":"r","contextId":"c","status":{"state":"TASK_STATE_COMPLETED"},`+
+				`"artifacts":[{"artifactId":"a","parts":[{"data":%s}]}]}}}`, <-results)
+		}))
+		s.must(s.Nodes[0].AllowHost(s.t.Context(), host.IP(), "ann"))
+		s.Eventually("the remote agent to be added", func() error {
+			_, err := s.Nodes[0].AddRemoteAgent(s.t.Context(), api.NewRemoteAgent{URL: url, AgentID: s.worker + "-remote"})
+			return err
+		})
 		<-started
 		return report
 	}},
