@@ -176,7 +176,7 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 
 // Distrusts returns why an agent may not take a fleet's unapproved task, or "" if it may.
 func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string) string {
-	g := n.autonomy.counts.Load().trustOf(fleet)
+	g := n.autonomy.of.Load().trustOf(fleet)
 	if g == 0 || n.rules.Approves(fleet, capability) || n.scoreOf(ctx, agent) >= guards[g-1].score {
 		return ""
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
@@ -128,7 +129,7 @@ var starts = []start{
 		return s.allAccepted(stream.Submit(s.t.Context(), []api.TaskSpec{s.spec()}))
 	}},
 	{name: "fleet leader", operations: []string{"distribute_work"}, obtain: polled, create: func(s *scene) bool {
-		leader, err := s.Admin.StandForLeader(s.t.Context(), api.Candidacy{FleetID: "default", AgentID: "helper1"}, 0)
+		leader, err := s.Admin.StandForLeader(s.t.Context(), api.Candidacy{FleetID: "default", AgentID: "helper1", LeaseSeconds: 86400}, time.Minute)
 		if !s.accepted(nil, err) {
 			return false
 		}
@@ -300,7 +301,7 @@ var finishes = []finish{
 			s.t.Fatal("the handoff failed")
 		}
 		return func(result string) {
-			s.post("/wwa/v1/handoff/"+s.handoff+"/complete", "", `{"agent_id":%q,"result":%s}`, s.worker, result)
+			s.post("/wwa/v1/handoff/"+s.handoff+"/complete", "", `{"status":"completed","receiver_id":%q,"results":%s}`, s.worker, result)
 		}
 	}},
 	{name: "late report", begin: func(s *scene) func(string) {
