@@ -23,7 +23,6 @@ import (
 // special handling. If no fleet uses autonomy, the cost is one atomic load per lease.
 type autonomy struct {
 	of     atomic.Pointer[requirements] // nil if no fleet has requirements
-	counts atomic.Pointer[requirements] // catches up with the field above once queues are reclassified
 	queues sync.Mutex                   // held while reclassifying queued tasks
 	mu     struct {
 		sync.Mutex
@@ -53,7 +52,14 @@ func (n *Agents) AutonomyChanged() {
 	if n.autonomy.of.Swap(of) == nil && of == nil {
 		return
 	}
-	n.reclassify(of)
+	n.reclassify()
+}
+
+// autoApprovalChanged runs after a fleet record changes. Auto-approved tasks need no trust tier.
+func (n *Agents) autoApprovalChanged() {
+	if of := n.autonomy.of.Load(); of != nil && len(of.trust) > 0 {
+		n.reclassify()
+	}
 }
 
 func (n *Agents) currentRequirements() (of *requirements) {
@@ -68,14 +74,13 @@ func (n *Agents) expireRequirements() {
 		return
 	}
 	if of := n.currentRequirements(); n.autonomy.of.CompareAndSwap(was, of) {
-		n.reclassify(of)
+		n.reclassify()
 	}
 }
 
-// reclassify moves queued tasks to the scheduler classes that the given fleet requirements call for.
-func (n *Agents) reclassify(of *requirements) {
+// reclassify moves queued tasks to the scheduler classes that the current fleet requirements call for.
+func (n *Agents) reclassify() {
 	if n.Store == nil { // still starting: there are no queues or waiting agents
-		n.autonomy.counts.Store(of)
 		return
 	}
 	for _, r := range *n.Replicas.Of.Load() {
@@ -84,8 +89,6 @@ func (n *Agents) reclassify(of *requirements) {
 	n.Background(func() {
 		n.autonomy.queues.Lock()
 		defer n.autonomy.queues.Unlock()
-		of := n.autonomy.of.Load()
-		defer n.autonomy.counts.Store(of)
 		for shard := range n.LedHere() {
 			if d := n.LeaseTable(shard); d != nil {
 				d.Again()

@@ -148,7 +148,7 @@ func (n *Agents) updateScopes() {
 	}
 	s.of.Store(&next)
 	if was == nil || !maps.Equal(*was, next) {
-		n.reclassify(n.autonomy.of.Load())
+		n.reclassify()
 	} else { // only pools or other settings changed
 		n.Background(n.wakeAll)
 	}

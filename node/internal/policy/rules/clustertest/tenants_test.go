@@ -128,6 +128,21 @@ func TestAutoApprovalIsReplicated(t *testing.T) {
 	})
 }
 
+func TestQueuedTasksMeetTheCurrentAutoApproval(t *testing.T) {
+	runScene(t, nodetest.Options{}, func(t *testing.T, s *scene) {
+		leaseControls[7].impose(s)
+		approve := record(api.Fleet{AutoApprove: []string{action + ":*"}})
+		revoke := approve(s)
+		submitted(s)
+		if revoke(); polled(s) {
+			t.Fatal("an untrusted agent received a task that is no longer auto-approved")
+		}
+		if approve(s); !polled(s) {
+			t.Error("an untrusted agent did not receive an auto-approved task")
+		}
+	})
+}
+
 func TestApprovingTokenCannotPerformTheTask(t *testing.T) {
 	runScene(t, nodetest.Options{Secure: true}, func(t *testing.T, s *scene) {
 		ctx := t.Context()
