@@ -301,7 +301,7 @@ var finishes = []finish{
 			s.t.Fatal("the handoff failed")
 		}
 		return func(result string) {
-			s.post("/wwa/v1/handoff/"+s.handoff+"/complete", "", `{"status":"completed","receiver_id":%q,"results":%s}`, s.worker, result)
+			s.post("/wwa/v1/handoff/sender/complete", "", `{"status":"completed","handoff_id":%q,"results":%s}`, s.handoff, result)
 		}
 	}},
 	{name: "late report", begin: func(s *scene) func(string) {
