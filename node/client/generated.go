@@ -50,7 +50,7 @@ func (c *Client) PutFleetSettings(ctx context.Context, in api.FleetSettings) (ou
 	return out, err
 }
 
-// PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to tasks submitted afterwards.
+// PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to all results that arrive afterwards.
 func (c *Client) PutGate(ctx context.Context, in api.NamedGate) (out api.NamedGate, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/gates/"+segment(in.Name), in, &out)
 	return out, err

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -132,6 +133,8 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions
 	ids := make([]ledger.TaskID, len(list))
+	caller := api.CallerOf(ctx)
+	approver := rules.ActsAndApproves(&caller)
 	for i := range list {
 		s := &list[i]
 		if s.AgentID == "" {
@@ -139,6 +142,9 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		}
 		verdicts[i].TaskID = s.TaskID
 		id, c, err := n.settleCommand(&ends[i], s)
+		if err == nil && approver && s.Verdict == api.VerdictComplete { // it could use another agent's lease
+			err = n.tasks.CheckSeparation(ctx, s.TaskID)
+		}
 		if err != nil {
 			verdicts[i].Error = problem.From(err)
 			continue

@@ -44,7 +44,7 @@ func TestWildcardsApplyOrAreReported(t *testing.T) {
 			}
 		}
 
-		_, bindErr := c.Admin.BindFleet(ctx, "*", []string{"p@1"}, "")
+		_, bindErr := c.Admin.BindFleet(ctx, "prod-*", []string{"p@1"}, "")
 		_, budgetErr := c.Admin.PutBudget(ctx, api.Budget{Name: "b", FleetID: "*", Calls: 1})
 		_, secretErr := c.Admin.PutCredential(ctx, api.NewCredential{Name: "k", Origin: "https://api.example", Header: "K: @-", Secret: "s", Allow: []string{"GET /**"}, FleetID: "prod-*"})
 		for i, err := range []error{demand("prod-*", "a:b"), demand("default", "a: b"), gate("", "a: b"), bindErr, budgetErr, secretErr} {
@@ -54,7 +54,7 @@ func TestWildcardsApplyOrAreReported(t *testing.T) {
 		}
 
 		// Earlier releases accepted this binding.
-		if a := c.Nodes[0].Router().Do(ctx, 0, []ledger.Command{&ledger.FleetBind{Fleet: "*", Packs: []string{"p@1"}}})[0]; a.Err != nil || a.Outcome.Code != ledger.OK {
+		if a := c.Nodes[0].Router().Do(ctx, 0, []ledger.Command{&ledger.FleetBind{Fleet: "prod-*", Packs: []string{"p@1"}}})[0]; a.Err != nil || a.Outcome.Code != ledger.OK {
 			t.Fatalf("%+v", a)
 		}
 		d, err := c.Admin.Doctor(ctx)
@@ -64,7 +64,7 @@ func TestWildcardsApplyOrAreReported(t *testing.T) {
 		}
 		for name, want := range map[string]string{
 			"wildcards ok":             "gate g (fleet *), gate g (write:prod-*), requirement of fleet default (deploy:prod-*)",
-			"literal wildcards warn":   "packs of fleet *, agent worker (read:prod-*)",
+			"literal wildcards warn":   "packs of fleet prod-*, agent worker (read:prod-*)",
 			"filter of webhook w warn": "not a wildcard",
 		} {
 			if !strings.Contains(checks[name], want) {

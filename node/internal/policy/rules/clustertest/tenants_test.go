@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 )
@@ -156,8 +158,18 @@ func TestApprovingTokenCannotPerformTheTask(t *testing.T) {
 		if got, err := both.Lease(ctx, api.LeaseRequest{AgentID: "puppet", WaitSeconds: 5}); err != nil || len(got.Tasks) > 0 || time.Since(began) < 5*time.Second {
 			t.Fatalf("after %s: %+v, %v", time.Since(began), got, err)
 		}
+		stop := s.StartWorker(both, client.WorkConfig{Manifest: s.Manifest("streamed", action+":"+s.target), Perform: func(context.Context, *client.Task) api.Settlement {
+			t.Error("the task reached the approver's agent over a stream")
+			return api.Settlement{Verdict: "release"}
+		}})
+		s.Advance(5 * time.Second)
+		_ = stop() // it reports the cancellation
 		if !polled(s) || s.lease.Attempt != 1 {
 			t.Fatalf("another agent got %+v", s.lease)
+		}
+		v, err := both.Settle(ctx, s.worker, []api.Settlement{{TaskID: s.origin, Epoch: s.lease.Epoch, Verdict: "complete"}})
+		if err != nil || v[0].Error == nil || v[0].Error.Code != "self_approval" {
+			t.Fatalf("completing with another agent's lease: %+v, %v", v, err)
 		}
 		h, err := s.Admin.Offer(ctx, api.Offer{TaskID: s.origin, AgentID: s.worker, Epoch: s.lease.Epoch, ToAgent: "puppet"})
 		s.must(nil, err)
