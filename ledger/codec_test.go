@@ -91,6 +91,12 @@ func emptyCommand(k kind) Command {
 	if k == kindDeclareGated { // without a gate it encodes as another kind
 		return &Declare{Terms: Terms{Gate: []byte{'0'}}}
 	}
+	switch k { // without a fleet they encode as other kinds
+	case kindMessageSendInFleet:
+		return &MessageSend{Fleet: "f"}
+	case kindMessageReadInFleet:
+		return &MessageRead{Fleet: "f"}
+	}
 	return newCommand(k)
 }
 
@@ -231,7 +237,11 @@ func commandName(c Command) string {
 	if c.kind() == kindDeclareGated {
 		return "DeclareGated"
 	}
-	return fmt.Sprintf("%T", c)[len("*ledger."):]
+	name := fmt.Sprintf("%T", c)[len("*ledger."):]
+	if c.kind() == kindMessageSendInFleet || c.kind() == kindMessageReadInFleet {
+		name += "InFleet"
+	}
+	return name
 }
 
 // TestCommandsV1 checks that version 1 commands still decode.

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -126,5 +127,41 @@ func TestElectionTermsIncrease(t *testing.T) {
 	do(&ClusterRestored{ClusterID: [16]byte{1}, Name: "n", Shards: 2, Members: []Node{{RaftID: 1, NodeID: "n1"}}, EpochFloor: 1 << 40})
 	if a, b := lead("a"), lead("new"); a <= 1<<40 || b <= 1<<40 {
 		t.Errorf("terms %d and %d after the cluster was restored", a, b)
+	}
+}
+
+// One fleet can fill neither another fleet's inbox of the same name nor the shard.
+func TestFleetsHaveSeparateMailLimits(t *testing.T) {
+	s := NewTasks(1, newMemCold(), func([]byte) {})
+	if err := s.Restore(nil); err != nil {
+		t.Fatal(err)
+	}
+	at := At{TimeMillis: 1000}
+	do := func(c Command) Outcome {
+		at.Index++
+		o, _ := s.Apply(at, c.Append(nil), nil)
+		return o
+	}
+	fill := func(fleet string, to func(i int) string) (n int) {
+		for do(&MessageSend{ID: fmt.Sprint(n), To: to(n), From: fmt.Sprint("w", n%8), Envelope: []byte("1"), Millis: 1000, Fleet: fleet}).Code == OK {
+			n++
+		}
+		return n
+	}
+	ann, many := func(int) string { return "ann" }, func(i int) string { return fmt.Sprint("p", i) }
+	do(&Format{Version: FormatNow})
+	got := []int{fill("web", ann), fill("pay", ann), fill("web", many), fill("ops", many)}
+	if want := []int{MaxMailbox, MaxMailbox, maxShardMessages - 2*MaxMailbox, maxShardMessages / smallFleetPart}; !slices.Equal(got, want) {
+		t.Errorf("accepted %v, want %v", got, want)
+	}
+	for i := 0; fill(fmt.Sprint("f", i), many) > 0; i++ {
+	}
+	if want := maxShardMessages + maxShardMessages/spareMailPart; s.mail.count != want {
+		t.Errorf("the shard holds %d messages, want %d", s.mail.count, want)
+	}
+	for at.TimeMillis += 1000; do(&MessagesDue{}).Code == OK; {
+	}
+	if s.mail.count+s.mail.bytes+len(s.mail.fleets) != 0 {
+		t.Errorf("%d messages, %d bytes and %v are left", s.mail.count, s.mail.bytes, s.mail.fleets)
 	}
 }

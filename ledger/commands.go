@@ -79,6 +79,9 @@ var commands = [256]commandInfo{
 	kindMessageRead: onTxn[MessageRead](Format2),
 	kindMessagesDue: onTxn[MessagesDue](Format2),
 
+	kindMessageSendInFleet: onTxn[MessageSend](Format3),
+	kindMessageReadInFleet: onTxn[MessageRead](Format3),
+
 	// Commands that are safe to deliver late
 	kindUnreserveAsOf:       onTxn[UnreserveAsOf](Format3),
 	kindLeaderResignAsOf:    onControl(Format3, (*Control).leaderResignAsOf),
@@ -155,6 +158,7 @@ var commands = [256]commandInfo{
 	kindScoresPut:      onControl(Format3, (*Control).scoresPut),
 
 	kindCredentialUpdate: onControl(Format3, (*Control).credentialUpdate),
+	kindFleetManaged:     onControl(Format3, (*Control).fleetManaged),
 }
 
 // commandOf is a pointer to the command type T.

@@ -70,6 +70,7 @@ type Control struct {
 	budgets     controlTable[Budget, *Budget]
 	shares      controlTable[Share, *Share]
 	outlets     controlTable[Outlet, *Outlet]
+	managers    controlTable[manager, *manager]
 	documents   controlTable[Document, *Document]
 	resources   controlTable[Resource, *Resource]
 	tallies     controlTable[Tally, *Tally]

@@ -149,7 +149,13 @@ func (c *Control) Budgets() []*Budget { return slices.Clone(c.budgets.rows) }
 // Shares returns the amounts that nodes have drawn. Callers must not modify them.
 func (c *Control) Shares() []*Share { return slices.Clone(c.shares.rows) }
 
-func (c *Control) budgetPut(x *BudgetPut) Outcome {
+func (c *Control) budgetPut(x *BudgetPut) Outcome { return c.putBudget(x, "") }
+
+func (c *Control) putBudget(x *BudgetPut, manager string) Outcome {
+	return c.delegate(c.storeBudget(x), TableBudgets, x.Name, manager, Record{Verb: VerbBudgetPut, Actor: x.By, Fleet: x.Fleet})
+}
+
+func (c *Control) storeBudget(x *BudgetPut) Outcome {
 	if x.Name == "" || strings.Contains(x.Name, "\x00") || max(len(x.Name), len(x.Credential), len(x.Fleet), len(x.Agent), len(x.By)) > maxNameBytes || x.Limits == [NumMeters]uint64{} {
 		return invalidf("a budget requires a name and at least one limit, and no name may exceed %d bytes", maxNameBytes)
 	}
@@ -181,6 +187,7 @@ func (c *Control) budgetRemove(x *BudgetRemove) Outcome {
 	old, o := c.budgets.removable(x.Name, x.By, "budget")
 	if old != nil {
 		c.budgets.remove(x.Name)
+		c.managers.remove(managedKey(TableBudgets, x.Name))
 		c.shares.removeFunc(func(s *Share) bool { return s.Budget == x.Name })
 		c.record(Record{Verb: VerbBudgetRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}

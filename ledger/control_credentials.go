@@ -109,15 +109,21 @@ func (c *Control) keyRetired(key string) bool {
 }
 
 func (c *Control) credentialPut(x *CredentialPut) Outcome {
-	return c.storeCredential(&x.Credential, false)
+	return c.putCredential(&x.Credential, false, "")
 }
 
-func (c *Control) credentialUpdate(x *CredentialUpdate) Outcome {
+func (c *Control) credentialUpdate(x *CredentialUpdate) Outcome { return c.updateCredential(x, "") }
+
+func (c *Control) updateCredential(x *CredentialUpdate, manager string) Outcome {
 	var stored [32]byte
 	if old := c.credentials.get(x.Name); old != nil {
 		stored = CredentialDigest(old)
 	}
-	return c.storeCredential(&x.Credential, stored != x.Expect)
+	return c.putCredential(&x.Credential, stored != x.Expect, manager)
+}
+
+func (c *Control) putCredential(x *Credential, stale bool, manager string) Outcome {
+	return c.delegate(c.storeCredential(x, stale), TableCredentials, x.Name, manager, Record{Verb: VerbCredentialPut, Actor: x.By, Fleet: x.Fleet})
 }
 
 // storeCredential stores x unless it is stale, which means that it was derived from a credential
@@ -157,6 +163,7 @@ func (c *Control) credentialRemove(x *CredentialRemove) Outcome {
 	old, o := c.credentials.removable(x.Name, x.By, "credential")
 	if old != nil {
 		c.credentials.remove(x.Name)
+		c.managers.remove(managedKey(TableCredentials, x.Name))
 		c.record(Record{Verb: VerbCredentialRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
 	return o

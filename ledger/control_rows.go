@@ -50,8 +50,10 @@ import (
 //	                    resource: kind, fleet, name, revision, JSON, key, ciphertext, by, updated at, request
 //	'T' agent ID        tally: agent, completed, failed, lost, passed, refused, up ms, watched ms, [day, score]
 //	'U'                 tally log: since, [log index], imported at
+//	'O' table u8, name  fleet-managed credential or budget: key, fleet
 //
-// Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go).
+// Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go), and row 'S' with a flag that
+// adds 0 and the fleet to its key.
 //
 // The metadata holds the versions (see format.go), ledger time, record count and chain hash (32 bytes).
 const (
@@ -89,6 +91,7 @@ const (
 	rowResource   = 'R'
 	rowTally      = 'T'
 	rowTallyLog   = 'U'
+	rowManager    = 'O'
 )
 
 // reset empties the state. The order of the tables is that of Digest, which replicas compare: append
@@ -133,6 +136,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		c.resources.init(c, rowResource, unlimited),
 		c.tallies.init(c, rowTally, unlimited),
 		c.tallyLog.init(c, rowTallyLog, unlimited),
+		c.managers.init(c, rowManager, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

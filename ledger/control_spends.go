@@ -15,6 +15,8 @@ type Spend struct {
 	Calls      uint64
 	In, Out    uint64 // tokens
 	Nano       uint64 // cost, in billionths of a currency unit
+
+	byFleet bool // since Format3: the key includes the fleet, because another fleet has a total for the same name
 }
 
 // MaxSpends is the number of usage totals kept. Those of the oldest day are evicted first.
@@ -25,7 +27,11 @@ const dayMillis = 24 * 3600 * 1000
 // key returns the row key, which sorts by day.
 func (s *Spend) key() string {
 	b := append(binary.BigEndian.AppendUint32(nil, s.Day), s.Task[:]...)
-	return string(b) + s.Credential + "\x00" + s.Agent
+	key := string(b) + s.Credential + "\x00" + s.Agent
+	if s.byFleet {
+		key += "\x00" + s.Fleet
+	}
+	return key
 }
 
 // Spends returns the usage totals, oldest first. Callers must not modify them.
@@ -38,6 +44,9 @@ func (c *Control) spend(x *Call) {
 		return
 	}
 	s := Spend{Day: uint32(c.now / dayMillis), Credential: x.Credential, Agent: x.Agent, Fleet: x.Fleet, Task: x.Task}
+	if old := c.spends.get(s.key()); old != nil && old.Fleet != s.Fleet && c.journal.rules >= Format3 {
+		s.byFleet = true
+	}
 	if old := c.spends.get(s.key()); old != nil {
 		s = *old
 	}
@@ -49,11 +58,16 @@ func (c *Control) spend(x *Call) {
 
 func (s *Spend) append(dst []byte) []byte {
 	dst = appendString(appendString(appendString(appendUint(dst, uint64(s.Day)), s.Credential), s.Agent), s.Fleet)
-	return appendUint(appendUint(appendUint(appendUint(append(dst, s.Task[:]...), s.Calls), s.In), s.Out), s.Nano)
+	dst = appendUint(appendUint(appendUint(appendUint(append(dst, s.Task[:]...), s.Calls), s.In), s.Out), s.Nano)
+	if s.byFleet {
+		dst = appendBool(dst, true)
+	}
+	return dst
 }
 
 func (s *Spend) read(r *reader) {
 	s.Day, s.Credential, s.Agent, s.Fleet = r.uint32(), r.string(), r.string(), r.string()
 	r.fixed(s.Task[:])
 	s.Calls, s.In, s.Out, s.Nano = r.uint(), r.uint(), r.uint(), r.uint()
+	s.byFleet = r.err == nil && len(r.rest()) > 0 && r.bool()
 }

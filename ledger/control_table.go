@@ -188,6 +188,7 @@ const (
 	TableCredentials Table = rowCredential
 	TableBudgets     Table = rowBudget
 	TableOutlets     Table = rowOutlet // excluding delivery progress
+	TableManagers    Table = rowManager
 	TableDocuments   Table = rowDocument
 	TableAutonomies  Table = rowAutonomy
 	TableDemands     Table = rowDemands

@@ -78,6 +78,14 @@ func (c *TokenRemove) read(r *reader) {
 // Tokens returns the tokens, sorted by hash.
 func (c *Control) Tokens() []Token { return c.tokens.values() }
 
+// TokenWithPrefix returns a token whose hash starts with prefix.
+func (c *Control) TokenWithPrefix(prefix []byte) (Token, bool) {
+	if list := c.tokens.withPrefix(string(prefix)); len(list) > 0 {
+		return *list[0], true
+	}
+	return Token{}, false
+}
+
 func (x *TokenPut) bad() string {
 	long := max(len(x.Name), len(x.Fleet), len(x.By))
 	for _, s := range slices.Concat(x.Roles, x.Agents) {

@@ -16,37 +16,61 @@ type mail struct {
 	bytes int   // total envelope size
 	next  int64 // lower bound on the next expiry; 0: no messages
 
+	fleets map[string]mailUsage
+
 	news    []string // recipients of new messages since the last TakeMailNews
 	changed []uint64 // numbers of the messages changed since the last Freeze
 }
 
-// mailbox holds one recipient's messages, sorted by number.
+// mailUsage is a fleet's part of a shard's messages.
+type mailUsage struct{ count, bytes int }
+
+// use adds to the number and size of a fleet's messages.
+func (s *mail) use(fleet string, count, bytes int) {
+	s.count, s.bytes = s.count+count, s.bytes+bytes
+	u := s.fleets[fleet]
+	if u.count, u.bytes = u.count+count, u.bytes+bytes; u.count == 0 {
+		delete(s.fleets, fleet)
+	} else {
+		s.fleets[fleet] = u
+	}
+}
+
+// full reports whether the shard has no room for a fleet's message of the given size.
+func (s *mail) full(fleet string, size int) bool {
+	count, bytes := maxShardMessages, maxShardMail
+	if u := s.fleets[fleet]; fleet != "" && u.count < count/smallFleetPart && u.bytes+size <= bytes/smallFleetPart {
+		count, bytes = count+count/spareMailPart, bytes+bytes/spareMailPart
+	}
+	return s.count >= count || s.bytes+size > bytes
+}
+
+// mailbox holds one recipient's messages of all fleets, sorted by number.
 type mailbox struct {
 	list   []*Message
 	unread int
 }
 
-func (b *mailbox) at(id string) int {
-	return slices.IndexFunc(b.list, func(m *Message) bool { return m.ID == id })
+func (b *mailbox) at(fleet, id string) int {
+	return slices.IndexFunc(b.list, func(m *Message) bool { return m.ID == id && m.Fleet == fleet })
 }
 
-func (b *mailbox) from(sender string, now int64) (n int) {
+func (b *mailbox) from(fleet, sender string, now int64) (n int) {
 	for _, m := range b.list {
-		if m.From == sender && !m.Read && m.EndMillis > now {
+		if m.From == sender && m.Fleet == fleet && !m.Read && m.EndMillis > now {
 			n++
 		}
 	}
 	return n
 }
 
-// waiting returns the number of unread messages. It excludes expired ones only if the mailbox would
-// otherwise be full.
-func (b *mailbox) waiting(now int64) (n int) {
+// waiting returns an upper bound on a fleet's unread messages, which is exact if it reaches the limit.
+func (b *mailbox) waiting(fleet string, now int64) (n int) {
 	if b.unread < MaxMailbox {
 		return b.unread
 	}
 	for _, m := range b.list {
-		if !m.Read && m.EndMillis > now {
+		if m.Fleet == fleet && !m.Read && m.EndMillis > now {
 			n++
 		}
 	}
@@ -70,8 +94,8 @@ func (t *Tasks) MessagesEnd() (millis int64, size int) {
 	return t.mail.next, t.mail.bytes + t.mail.count*messageFixed
 }
 
-// Messages calls fn for each of a recipient's unread messages, oldest first, until fn returns
-// false.
+// Messages calls fn for each of a recipient's unread messages in all fleets, oldest first, until
+// fn returns false.
 func (t *Tasks) Messages(to string, fn func(*Message) bool) {
 	if b := t.mail.boxes[to]; b != nil {
 		for _, m := range b.list {
@@ -86,13 +110,13 @@ func (t *Tasks) Messages(to string, fn func(*Message) bool) {
 func (t *Tasks) MailboxRoom(c *MessageSend) Outcome {
 	b := t.mail.boxes[c.To]
 	switch {
-	case b != nil && b.at(c.ID) >= 0:
+	case b != nil && b.at(c.Fleet, c.ID) >= 0:
 		return Outcome{}
-	case b != nil && b.waiting(t.now) >= MaxMailbox:
+	case b != nil && b.waiting(c.Fleet, t.now) >= MaxMailbox:
 		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages is reached for %s", MaxMailbox, c.To)}
-	case b != nil && b.unread >= MaxFromOne && b.from(c.From, t.now) >= MaxFromOne:
+	case b != nil && b.unread >= MaxFromOne && b.from(c.Fleet, c.From, t.now) >= MaxFromOne:
 		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages from %s is reached for %s", MaxFromOne, c.From, c.To)}
-	case t.mail.count >= maxShardMessages || t.mail.bytes+len(c.Envelope) > maxShardMail:
+	case t.mail.full(c.Fleet, len(c.Envelope)):
 		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("shard %d is full: it holds %d messages", t.shard, t.mail.count)}
 	}
 	return Outcome{}
@@ -105,9 +129,12 @@ func (t *Tasks) messageSend(c *MessageSend) Outcome {
 	if o := t.MailboxRoom(c); o.Code != OK {
 		return o
 	}
-	m := &Message{ID: c.ID, To: c.To, From: c.From, Task: c.Task, Envelope: c.Envelope, Number: t.mail.last + 1, SentMillis: t.now, EndMillis: t.now + c.Millis}
+	m := &Message{ID: c.ID, To: c.To, From: c.From, Task: c.Task, Envelope: c.Envelope, Number: t.mail.last + 1, SentMillis: t.now, EndMillis: t.now + c.Millis, Fleet: c.Fleet}
 	if b := t.mail.boxes[c.To]; b != nil {
-		if i := b.at(c.ID); i >= 0 {
+		if i := b.at("", c.ID); i >= 0 && c.Fleet != "" && b.list[i].From == c.From {
+			return Outcome{Replayed: true} // first sent before the upgrade to Format3
+		}
+		if i := b.at(c.Fleet, c.ID); i >= 0 {
 			if old := b.list[i]; old.From == m.From && (old.Read || bytes.Equal(old.Envelope, m.Envelope)) {
 				return Outcome{Replayed: true}
 			}
@@ -123,7 +150,7 @@ func (t *Tasks) messageSend(c *MessageSend) Outcome {
 
 func (s *mail) enter(m *Message) {
 	if s.boxes == nil {
-		s.boxes = map[string]*mailbox{}
+		s.boxes, s.fleets = map[string]*mailbox{}, map[string]mailUsage{}
 	}
 	b := s.boxes[m.To]
 	if b == nil {
@@ -134,8 +161,7 @@ func (s *mail) enter(m *Message) {
 	if !m.Read {
 		b.unread++
 	}
-	s.count++
-	s.bytes += len(m.Envelope)
+	s.use(m.Fleet, 1, len(m.Envelope))
 	s.soon(m.EndMillis)
 }
 
@@ -148,7 +174,7 @@ func (s *mail) soon(end int64) {
 func (t *Tasks) noteMessage(m *Message, verb string) {
 	t.mail.changed = append(t.mail.changed, m.Number)
 	t.changes = mix(mix(t.changes, m.Number), uint64(m.EndMillis))
-	t.rec = Record{Verb: verb, Index: t.index, TimeMillis: t.now, Agent: m.From, Parent: m.Task, Detail: cut("to "+m.To+": "+m.ID, maxDetailBytes)}
+	t.rec = Record{Verb: verb, Index: t.index, TimeMillis: t.now, Fleet: m.Fleet, Agent: m.From, Parent: m.Task, Detail: cut("to "+m.To+": "+m.ID, maxDetailBytes)}
 	switch verb {
 	case VerbMessage:
 		t.rec.RequestDigest = digest(m.Envelope)
@@ -167,12 +193,12 @@ func (t *Tasks) messageRead(c *MessageRead) Outcome {
 		return o
 	}
 	for _, id := range c.IDs {
-		i := b.at(id)
+		i := b.at(c.Fleet, id)
 		if i < 0 || b.list[i].Read {
 			continue
 		}
 		m := *b.list[i] // copy: readers may hold the old message
-		t.mail.bytes -= len(m.Envelope)
+		t.mail.use(m.Fleet, 0, -len(m.Envelope))
 		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageDedupMillis)
 		b.list[i] = &m
 		b.unread--
@@ -231,8 +257,7 @@ func (s *mail) drop(m *Message) {
 	if len(b.list) == 0 {
 		delete(s.boxes, m.To)
 	}
-	s.count--
-	s.bytes -= len(m.Envelope)
+	s.use(m.Fleet, -1, -len(m.Envelope))
 }
 
 // freezeMail encodes the rows that changed.
@@ -286,7 +311,11 @@ func (s *mail) digest(h uint64) uint64 {
 	var sum uint64
 	for _, b := range s.boxes { // a sum, because map order is not deterministic
 		for _, m := range b.list {
-			sum += mix(hashBytes(m.Number, m.Envelope), uint64(m.EndMillis))
+			one := hashBytes(m.Number, m.Envelope)
+			if m.Fleet != "" {
+				one = hashBytes(one, []byte(m.Fleet))
+			}
+			sum += mix(one, uint64(m.EndMillis))
 		}
 	}
 	return mix(mix(h, s.last), sum)

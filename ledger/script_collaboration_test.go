@@ -12,6 +12,8 @@ func fullCollaborationCommands() []Command {
 		&PitfallRemove{ID: 1 << 63, Fleet: "fleet", By: "ann", Reason: "wrong"},
 		&MessageSend{ID: "m1", To: "w2", From: "w1", Task: NewTaskID(3, 1_790_000_000_000, 7), Envelope: []byte(`{"version":"1.0"}`), Millis: 3_600_000},
 		&MessageRead{To: "w2", IDs: []string{"m1", "m2"}},
+		&MessageSend{ID: "m1", To: "w2", From: "w1", Envelope: []byte(`{}`), Millis: 1000, Fleet: "fleet"},
+		&MessageRead{To: "w2", IDs: []string{"m1"}, Fleet: "fleet"},
 		&MessagesDue{},
 		&LeaderStand{Fleet: "fleet", Agent: "w1", Trust: 818, Millis: 120_000},
 		&LeaderResign{Fleet: "fleet", Agent: "w1"},
@@ -69,9 +71,9 @@ func (s *script) messageCommand(name, agent string) Command {
 	to := s.text("to", "w2")
 	switch name {
 	case "message":
-		return &MessageSend{ID: s.text("id", ""), To: to, From: agent, Envelope: []byte(strings.Repeat(s.text("says", "1"), int(s.num("times", 1)))), Millis: s.num("for", 1000)}
+		return &MessageSend{ID: s.text("id", ""), To: to, From: agent, Envelope: []byte(strings.Repeat(s.text("says", "1"), int(s.num("times", 1)))), Millis: s.num("for", 1000), Fleet: s.text("fleet", "")}
 	case "read":
-		return &MessageRead{To: to, IDs: s.list2("id")}
+		return &MessageRead{To: to, IDs: s.list2("id"), Fleet: s.text("fleet", "")}
 	case "messages-due":
 		return &MessagesDue{}
 	}

@@ -18,6 +18,7 @@ func fullCredentialCommands() []Command {
 			Task: NewTaskID(3, 1_790_000_000_000, 7), Method: "GET", Path: "/repos/a", Status: 200, In: 10, Out: 5, Nano: 105_000}}},
 		&BudgetPut{Budget{Name: "models", Credential: "m", Fleet: "fleet", Agent: "w-*", Each: true, Limits: [NumMeters]uint64{0, 600, 5_000_000, 20_000_000_000, 8}, By: "ann", Millis: 5}},
 		&BudgetRemove{Name: "models", By: "ann"},
+		&FleetManaged{Fleet: "fleet", ByFleet: true, Change: (&BudgetRemove{Name: "models"}).Append(nil)},
 		&BudgetDraw{Node: 1 << 40, Number: 7, Budget: "models", Of: "w-1", Meter: MeterTokens, Window: 20_000, More: 1000, Back: 5},
 	}
 }

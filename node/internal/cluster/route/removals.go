@@ -4,7 +4,9 @@ import "github.com/quorate/quorate/ledger"
 
 // removes reports whether c is a delete command.
 func removes(c ledger.Command) bool {
-	switch c.(type) {
+	switch c := c.(type) {
+	case *ledger.FleetManaged:
+		return removes(c.Unwrap())
 	case *ledger.AgentDeregister, *ledger.BudgetRemove, *ledger.CertificateEnd, *ledger.CredentialRemove, *ledger.DocumentRemove, *ledger.OutletRemove,
 		*ledger.AgentDeregisterAsOf, *ledger.PackRemove, *ledger.PitfallRemove, *ledger.ResourceDelete, *ledger.TokenRemove:
 		return true
