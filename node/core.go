@@ -130,25 +130,26 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
 	n.tokenService = authn.New(n.Router, n.fleets)
 	n.keys = keyring.New(n.Router, cfg.ring)
-	n.secrets = credential.New(n.Router, cfg.ring)
-	n.proxy = proxy.New(n.Router, n.secrets, n.agents, n.tasks, cfg.proxy)
+	n.secrets = credential.New(n.Router, n.fleets, cfg.ring)
+	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)
 	n.ids = identity.New(n.Router)
 	n.certificates = certification.New(n.Router, n.agents, n.tasks)
 	n.registry = registry.New(n.Router, n.agents, n.ids, n.tasks)
-	n.reserve = reserve.New(n.Router, n.agents.Trusted)
-	n.leaders = election.New(n.Router, n.agents.Trusted)
-	n.messages = message.New(n.Router)
+	n.reserve = reserve.New(n.Router, n.fleets, n.agents.Trusted)
+	n.leaders = election.New(n.Router, n.fleets, n.agents.Trusted)
+	n.messages = message.New(n.Router, n.fleets, n.tasks.Task)
 	n.handoffs.ListMessages, n.handoffs.TransferReservations = n.messages.Waiting, n.reserve.Follow
-	n.pitfalls = pitfall.New(n.Router)
+	n.pitfalls = pitfall.New(n.Router, n.fleets)
 	n.agents.AttachPitfalls = n.pitfalls.Warn
 	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
 	var err error
 	if n.audit, err = audit.New(n.Router); err != nil {
 		return err
 	}
-	n.webhooks = webhook.New(n.Router, n.audit, n.tasks, cfg.ring)
+	n.webhooks = webhook.New(n.Router, n.fleets, n.audit, n.tasks, cfg.ring)
 	n.webhooks.RenderPush = a2a.Notification
-	n.remote = remote.New(n.Router, n.webhooks, self)
+	n.secrets.AllowsPrivate = n.webhooks.AllowsPrivate
+	n.remote = remote.New(n.Router, n.fleets, n.webhooks, self)
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.audit, n.tasks, n.agents, n.handoffs, n.members)
 

@@ -195,10 +195,12 @@ type agentAddCmd struct {
 	Token    string   `name:"its-token" placeholder:"@-" help:"Pass @- to read the remote agent's token from standard input."`
 	Header   string   `name:"its-header" placeholder:"TEXT" help:"Header that carries the token, with @- as the placeholder, such as 'x-api-key: @-'. Default: the card's scheme, or Authorization: Bearer."`
 	JSON     bool     `name:"json" help:"Print JSON."`
+
+	Dedicated bool `help:"Give the agent only its fleet's tasks. Implied by a closed fleet and by a fleet's token."`
 }
 
 func (c *agentAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.NewRemoteAgent{URL: c.A2A, AgentID: c.ID, Can: c.Can, FleetID: c.Fleet, MaxTasks: c.Max, Header: c.Header}
+	in := api.NewRemoteAgent{URL: c.A2A, AgentID: c.ID, Can: c.Can, FleetID: c.Fleet, MaxTasks: c.Max, Header: c.Header, Dedicated: c.Dedicated}
 	var err error
 	if in.Token, err = secretFlag(con, "token", "--its-token", c.Token); err != nil {
 		return err

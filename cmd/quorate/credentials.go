@@ -28,7 +28,7 @@ type credentialPutCmd struct {
 	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com."`
 	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
 	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest."`
-	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents."`
+	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents. Default: the token's fleet."`
 	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; * is a wildcard. Default: all."`
 	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require."`
 	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain * wildcards."`
@@ -36,10 +36,12 @@ type credentialPutCmd struct {
 	Keep     bool     `help:"Keep the stored secret. The origin and header must not change."`
 	Replace  bool     `help:"Reset the settings that you omit to their defaults. This can widen access."`
 	JSON     bool     `name:"json" help:"Print JSON."`
+
+	FleetManaged bool `help:"Let the fleet's administrators change and delete the credential."`
 }
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Replace: c.Replace}
+	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Replace: c.Replace, FleetManaged: c.FleetManaged}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
@@ -113,7 +115,8 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Clie
 		return asJSON(con, v, err)
 	}
 	rows := [][]string{{"origin", v.Origin}, {"header", v.Header}, {"allow", strings.Join(v.Allow, ", ")}, {"while", v.While},
-		{"fleet", dash(v.FleetID)}, {"agents", dash(strings.Join(v.Agents, ", "))}, {"put", fmt.Sprintf("%s by %s", v.PutAt.Format(time.RFC3339), dash(v.PutBy))}}
+		{"fleet", dash(v.FleetID)}, {"agents", dash(strings.Join(v.Agents, ", "))}, {"put", fmt.Sprintf("%s by %s", v.PutAt.Format(time.RFC3339), dash(v.PutBy))},
+		{"managed by", managedBy(v.FleetManaged)}}
 	if v.Problem != "" {
 		rows = append(rows, []string{"problem", v.Problem})
 	}

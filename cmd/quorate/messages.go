@@ -37,6 +37,7 @@ type messageSendCmd struct {
 	Person        bool   `help:"Treat the recipient as a person."`
 	correspondent `embed:""`
 	Task          string `placeholder:"ID" help:"Related task. Defaults to the current task when the command is started by quorate agent run."`
+	Fleet         string `env:"-" help:"Fleet of the recipient's inbox. Default: the fleet of the receiving agent, the task, the token or the sender."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
 
@@ -46,6 +47,7 @@ func (c *messageSendCmd) Run(ctx context.Context, con console, cl *client.Client
 		return err
 	}
 	m := api.Envelope{TaskID: cmp.Or(c.Task, os.Getenv("QUORATE_TASK_ID")), Sender: c.identity(), Recipient: api.Correspondent{AgentID: c.To}, Message: api.MessageBody{Payload: payload}}
+	m.FleetID = c.Fleet
 	if c.Person {
 		m.Recipient = api.Correspondent{Person: c.To}
 	}
@@ -60,6 +62,7 @@ type messageReadCmd struct {
 	apiFlags      `embed:""`
 	correspondent `embed:""`
 	Task          string `placeholder:"ID" help:"Filter by task."`
+	Fleet         string `env:"-" help:"Read only the inbox in this fleet. Default: every fleet that the token may access."`
 	Keep          bool   `help:"Leave the messages unread."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
@@ -67,7 +70,7 @@ type messageReadCmd struct {
 // Run prints messages, and then marks them read.
 func (c *messageReadCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	me := c.identity()
-	list, err := cl.Messages(ctx, api.MessageFilter{Recipient: me.Name(), TaskID: c.Task, Limit: api.MaxPage})
+	list, err := cl.Messages(ctx, api.MessageFilter{Recipient: me.Name(), TaskID: c.Task, Limit: api.MaxPage, FleetID: c.Fleet})
 	if err != nil {
 		return err
 	}
@@ -85,7 +88,7 @@ func (c *messageReadCmd) Run(ctx context.Context, con console, cl *client.Client
 	for i := range list.Messages {
 		ids[i] = list.Messages[i].MessageID
 	}
-	return cl.ReadMessages(ctx, me.Name(), ids...)
+	return cl.ReadFleetMessages(ctx, c.Fleet, me.Name(), ids...)
 }
 
 // messageText returns the payload's text field, or the whole payload if it has none.

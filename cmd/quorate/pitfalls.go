@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
@@ -22,7 +23,7 @@ type pitfallReportCmd struct {
 	Error    string `arg:"" help:"Error message or description of the problem."`
 	Fix      string `help:"Fix or workaround."`
 	Agent    string `required:"" env:"QUORATE_AGENT_ID" help:"ID of the reporting agent."`
-	Fleet    string `env:"QUORATE_FLEET_ID" help:"Fleet to share the pitfall with. Default: the fleet named default."`
+	Fleet    string `env:"QUORATE_FLEET_ID" help:"Fleet to share the pitfall with. Default: the token's fleet, or the fleet named default."`
 	On       string `placeholder:"ACTION:TARGET" help:"Capability of the task that hit the problem. Set automatically when the command is started by quorate agent run."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
@@ -31,7 +32,12 @@ func (c *pitfallReportCmd) Run(ctx context.Context, con console, cl *client.Clie
 	if action := os.Getenv("QUORATE_ACTION"); c.On == "" && action != "" {
 		c.On = action + ":" + os.Getenv("QUORATE_TARGET")
 	}
-	p, err := cl.ReportPitfall(ctx, api.NewPitfall{AgentID: c.Agent, FleetID: c.Fleet, Tool: c.Tool, Error: c.Error, Fix: c.Fix, Capability: c.On})
+	in := api.NewPitfall{AgentID: c.Agent, FleetID: c.Fleet, Tool: c.Tool, Error: c.Error, Fix: c.Fix, Capability: c.On}
+	p, err := cl.ReportPitfall(ctx, in)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "fleet_not_yours" && c.Fleet == os.Getenv("QUORATE_FLEET_ID") {
+		in.FleetID = "" // the variable names the task's fleet, but a pool agent reports to its own
+		p, err = cl.ReportPitfall(ctx, in)
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}

@@ -41,7 +41,7 @@ type reservationHoldCmd struct {
 	apiFlags      `embed:""`
 	resourceFlags `embed:""`
 	owner         `embed:""`
-	Fleet         string        `help:"Fleet of the agent. Default: the fleet named default."`
+	Fleet         string        `help:"Fleet of the agent. Default: the token's fleet, or the fleet named default."`
 	Shared        bool          `help:"Take a shared reservation, which conflicts only with exclusive ones."`
 	Reason        string        `help:"Reason shown to other agents."`
 	For           time.Duration `default:"10m" help:"Duration of the reservation. Repeat the command to renew it."`

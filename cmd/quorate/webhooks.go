@@ -25,17 +25,19 @@ type webhookAddCmd struct {
 	URL      string   `arg:"" name:"url" help:"URL that receives the events."`
 	Event    []string `placeholder:"VERB" help:"Send only these events, named as in quorate ledger log, such as complete, fail or approve. Default: all."`
 	State    []string `placeholder:"STATE" help:"Send only events in which a task enters one of these states, such as failed or awaiting_approval."`
-	Fleet    string   `help:"Send only events of this fleet."`
+	Fleet    string   `help:"Send only events of this fleet. Default: the token's fleet."`
 	Action   string   `help:"Send only events of tasks with this action."`
 	Target   string   `help:"Send only events of tasks with this target."`
 	Agent    string   `help:"Send only events of this agent."`
 	Secret   string   `placeholder:"@-" help:"Pass @- to read the signing secret from standard input. Default: generate a secret and print it once."`
 	Replace  bool     `help:"Remove the stored filters that you omit."`
 	JSON     bool     `name:"json" help:"Print JSON."`
+
+	FleetManaged bool `help:"Let the fleet's administrators change and delete the webhook."`
 }
 
 func (c *webhookAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.NewWebhook{Name: c.Name, URL: c.URL, Events: c.Event, States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent, Replace: c.Replace}
+	in := api.NewWebhook{Name: c.Name, URL: c.URL, Events: c.Event, States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent, Replace: c.Replace, FleetManaged: c.FleetManaged}
 	var err error
 	if in.Secret, err = secretFlag(con, "secret", "--secret", c.Secret); err != nil {
 		return err

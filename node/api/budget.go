@@ -17,6 +17,9 @@ type Budget struct {
 	By         string      `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	PutAt      *time.Time  `json:"put_at,omitempty"`
 	Use        []BudgetUse `json:"use,omitempty" doc:"Share that nodes have reserved in the current minute or day"`
+
+	FleetManaged bool   `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it. Always true if one of them makes the request"`
+	Warning      string `json:"warning,omitempty" doc:"Set in the response to a put if the budget matches no calls yet"`
 }
 
 // BudgetUse is the consumption of one budget limit. Nodes reserve shares of a limit and spend them

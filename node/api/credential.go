@@ -26,6 +26,8 @@ type NewCredential struct {
 	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
 	Replace bool     `json:"replace,omitempty" doc:"Reset omitted settings to their defaults. Otherwise an existing credential keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
+
+	FleetManaged bool `json:"fleet_managed,omitempty" doc:"Let the fleet's administrators change and delete it. Always true if one of them makes the request. An update that keeps the secret and the fleet also keeps this setting"`
 }
 
 // Credential is a stored credential without its secret.
@@ -42,6 +44,8 @@ type Credential struct {
 	PutBy   string    `json:"put_by,omitempty"`
 	PutAt   time.Time `json:"put_at"`
 	Problem string    `json:"problem,omitempty" doc:"Reason that the responding node cannot use the credential"`
+
+	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
 }
 
 // CredentialList is the response to GET /v1/credentials.

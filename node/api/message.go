@@ -41,6 +41,7 @@ type Envelope struct {
 	Timestamp     *time.Time    `json:"timestamp,omitempty"`
 	TTLSeconds    float64       `json:"ttl_seconds,omitempty" doc:"Time until an unread message expires: 1 s to 30 days; default 3600, or 7 days for a person"`
 	Message       MessageBody   `json:"message"`
+	FleetID       string        `json:"fleet_id,omitempty" doc:"Fleet of the recipient's inbox. Defaults to the fleet of the receiving agent; for a person, to that of the task, the token or the sending agent"`
 }
 
 // Correspondent is the agent or person that sends or receives a message.
@@ -73,6 +74,7 @@ type MessageFilter struct {
 	TaskID    string    `query:"task_id"`
 	Since     time.Time `query:"since"` // only messages sent after this time
 	Limit     int       `query:"limit"`
+	FleetID   string    `query:"fleet_id"` // empty: every fleet that the caller may access
 }
 
 // MessageList lists messages, oldest first.
@@ -85,4 +87,5 @@ type MessageList struct {
 type MessagesRead struct {
 	Recipient  string   `json:"recipient" doc:"Agent or person that read the messages"`
 	MessageIDs []string `json:"message_ids" doc:"At most 1024"`
+	FleetID    string   `json:"fleet_id,omitempty" doc:"Defaults to every fleet that the caller may access"`
 }

@@ -10,6 +10,8 @@ type NewRemoteAgent struct {
 	Token    string   `json:"token,omitempty" doc:"Token for authenticating to the agent; never returned"`
 	Header   string   `json:"header,omitempty" doc:"Header that carries the token, with @- as its placeholder; defaults to the card's scheme, then to Authorization: Bearer @-"`
 	By       string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
+
+	Dedicated bool `json:"dedicated,omitempty" doc:"Give the agent only its fleet's tasks. Always true if the fleet is closed or the token has a fleet"`
 }
 
 // RemoteAgent is a registered remote A2A agent.

@@ -15,6 +15,8 @@ type NewWebhook struct {
 	Secret  string   `json:"secret,omitempty" doc:"Signing secret; if omitted, one is generated and returned once"`
 	Replace bool     `json:"replace,omitempty" doc:"Remove omitted filters. Otherwise an existing webhook keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
+
+	FleetManaged bool `json:"fleet_managed,omitempty" doc:"Let the fleet's administrators change and delete it; its host must then be on the allowlist. Always true if one of them makes the request. An update that keeps the URL and the secret also keeps this setting, unless replace is set"`
 }
 
 // Webhook describes a webhook and its delivery status.
@@ -35,6 +37,8 @@ type Webhook struct {
 	Tries     uint64     `json:"tries,omitempty" doc:"Failed delivery attempts for the next event"`
 	Error     string     `json:"error,omitempty" doc:"Error of the last failed delivery"`
 	Lost      uint64     `json:"lost_events,omitempty" doc:"Total number of events dropped"`
+
+	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
 }
 
 // WebhookList is the response to GET /v1/webhooks.

@@ -19,7 +19,7 @@ func (c *Client) SendMessage(ctx context.Context, m api.Envelope) (api.Sent, err
 
 // Messages lists a recipient's unread messages without marking them as read.
 func (c *Client) Messages(ctx context.Context, f api.MessageFilter) (api.MessageList, error) {
-	q := query("recipient", f.Recipient, "task_id", f.TaskID)
+	q := query("recipient", f.Recipient, "task_id", f.TaskID, "fleet_id", f.FleetID)
 	if !f.Since.IsZero() {
 		q.Set("since", f.Since.Format(time.RFC3339))
 	}
@@ -31,5 +31,11 @@ func (c *Client) Messages(ctx context.Context, f api.MessageFilter) (api.Message
 
 // ReadMessages marks a recipient's messages as read, which deletes them.
 func (c *Client) ReadMessages(ctx context.Context, recipient string, ids ...string) error {
-	return c.call(ctx, requestTimeout, "POST", "/v1/messages/read", api.MessagesRead{Recipient: recipient, MessageIDs: ids}, nil)
+	return c.ReadFleetMessages(ctx, "", recipient, ids...)
+}
+
+// ReadFleetMessages is like [Client.ReadMessages], but only for the recipient's inbox in one fleet.
+// An empty fleet selects every fleet that the caller may access.
+func (c *Client) ReadFleetMessages(ctx context.Context, fleet, recipient string, ids ...string) error {
+	return c.call(ctx, requestTimeout, "POST", "/v1/messages/read", api.MessagesRead{Recipient: recipient, MessageIDs: ids, FleetID: fleet}, nil)
 }

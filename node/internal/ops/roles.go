@@ -19,6 +19,7 @@ const (
 	Submit  Scope = "submit"  // submit and cancel tasks
 	Work    Scope = "work"    // perform tasks as an agent
 	Approve Scope = "approve" // approve, reject and resolve tasks
+	Receive Scope = "receive" // mark messages as read
 	Audit   Scope = "audit"   // read audit records and proofs
 	Operate Scope = "operate" // manage nodes, rules, retention and tokens; take backups
 	Join    Scope = "join"    // join the cluster as a node
@@ -36,12 +37,12 @@ var roles = []struct {
 	may  []Scope
 }{
 	{api.RoleViewer, []Scope{View}},
-	{api.RoleSubmitter, []Scope{View, Submit}},
-	{api.RoleAgent, []Scope{View, Submit, Work}},
-	{api.RoleApprover, []Scope{View, Approve}},
+	{api.RoleSubmitter, []Scope{View, Submit, Receive}},
+	{api.RoleAgent, []Scope{View, Submit, Work, Receive}},
+	{api.RoleApprover, []Scope{View, Approve, Receive}},
 	{api.RoleAuditor, []Scope{View, Audit}},
 	{RoleNode, []Scope{Join}},
-	{api.RoleAdmin, []Scope{View, Submit, Work, Approve, Audit, Operate, Join}},
+	{api.RoleAdmin, []Scope{View, Submit, Work, Approve, Receive, Audit, Operate, Join}},
 }
 
 // RoleNode is the role of a joining node before it has the cluster key. Ordinary tokens cannot be given this

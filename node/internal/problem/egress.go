@@ -120,12 +120,32 @@ var (
 		meaning: "The host is not on the webhook allowlist. A private address must be listed explicitly.",
 		varies:  "The hint gives the command that adds the host.",
 	})
+	nameTaken = declare(entry{
+		code: "name_taken", status: 409, layer: 2, retry: api.RetryNo,
+		meaning: "A credential or budget outside the token's fleet has this name. Names are unique in the cluster.",
+		hint:    "choose another name, for example one that starts with the fleet's name",
+	})
+	managedByCluster = declare(entry{
+		code: "managed_by_cluster", status: 403, layer: 2, retry: api.RetryNo,
+		meaning: "A cluster administrator stored this object for the fleet, so the fleet's tokens cannot change or delete it.",
+		hint:    "ask a cluster administrator to change it, or create your own under another name",
+	})
 	outletsFull = declare(entry{
 		code: "outlets_full", status: 429, layer: 2, retry: api.RetryLater,
 		meaning: "The cluster has reached its limit of push subscriptions for unfinished tasks.",
 		hint:    "poll or stream the tasks instead",
 	})
 )
+
+// NameTaken rejects a name that belongs to an object that the caller may not see.
+func NameTaken(noun, name string) *api.Error {
+	return nameTaken.Errorf("the %s name %.80q is in use outside this fleet", noun, name)
+}
+
+// ManagedByCluster rejects a fleet's change to an object that a cluster administrator stored for it.
+func ManagedByCluster(noun, name string) *api.Error {
+	return managedByCluster.Errorf("%s %.80q is managed by the cluster's administrators", noun, name)
+}
 
 func NoKeyForSecrets() *api.Error {
 	return clusterKeyNeeded.Errorf("this cluster has no key to encrypt secrets with")
@@ -181,6 +201,8 @@ func RefusedWebhook(what string, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
 		return NoWebhook.Errorf("there is no %.300s", what)
+	case ledger.Exists:
+		return InvalidWebhook.Errorf("the name %.80s is in use by another fleet", what)
 	case ledger.MailboxFull:
 		return outletsFull.Errorf("%s", o.Detail)
 	}

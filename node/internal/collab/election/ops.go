@@ -3,6 +3,7 @@ package election
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -29,7 +30,7 @@ type StandInput struct {
 // FleetBeat is a heartbeat that names the agent and its fleet in the body.
 type FleetBeat struct {
 	AgentID string `json:"agent_id"`
-	FleetID string `json:"fleet_id,omitempty" doc:"Defaults to the fleet named default"`
+	FleetID string `json:"fleet_id,omitempty" doc:"Defaults to the token's fleet, then to the fleet named default"`
 	api.Heartbeat
 }
 
@@ -40,24 +41,27 @@ type leadersQuery struct {
 // Operations on fleet leadership.
 var (
 	StandOp = ops.Declare(Ops, "stand_for_leader", "POST /v1/coordination/elect-leader", "Run for leader of a fleet, waiting up to ?wait= for an election. The most trusted candidate gets the leadership lease.",
-		ops.Work, ops.InFleet("Body.FleetID").As("Body.AgentID"), func(n *Leaders, ctx context.Context, in StandInput) (api.FleetLeader, error) {
+		ops.Work, ops.IntoFleet("Body.FleetID").As("Body.AgentID"), func(n *Leaders, ctx context.Context, in StandInput) (api.FleetLeader, error) {
 			return n.Stand(ctx, in.Body, in.Wait)
 		},
 		ops.Decoder(decodeCandidacy))
 	HeartbeatOp = ops.Declare(Ops, "fleet_heartbeat", "POST /v1/coordination/heartbeat", "Send an agent's heartbeat and get its fleet's leader. A heartbeat from the leader renews its lease.",
-		ops.Work, ops.InFleet("FleetID").And(ops.Of("AgentID", ops.AgentVisible)).As("AgentID"), func(n coordinator, ctx context.Context, in FleetBeat) (api.FleetHeartbeat, error) {
+		ops.Work, ops.IntoFleet("FleetID").And(ops.Of("AgentID", ops.AgentVisible)).As("AgentID"), func(n coordinator, ctx context.Context, in FleetBeat) (api.FleetHeartbeat, error) {
 			return n.FleetHeartbeat(ctx, in.FleetID, in.AgentID, in.Heartbeat)
 		}, ops.Decoder(DecodeFleetBeat))
 	_ = ops.Declare(Ops, "resign", "POST /v1/coordination/resign", "Resign as a fleet's leader, or withdraw as a candidate.",
-		ops.Work, ops.InFleet("FleetID").As("AgentID"), func(n *Leaders, ctx context.Context, in api.Resignation) (api.FleetLeader, error) {
+		ops.Work, ops.IntoFleet("FleetID").As("AgentID"), func(n *Leaders, ctx context.Context, in api.Resignation) (api.FleetLeader, error) {
 			return n.Resign(cutoff.WithEpoch(ctx, in.Term), in.FleetID, in.AgentID)
 		}, ops.Ending)
 	_ = ops.Declare(Ops, "list_leaders", "GET /v1/coordination/leaders", "List fleets and their leaders.",
 		ops.View, ops.InFleet("FleetID"), func(n *Leaders, ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
-			return n.List(ctx, q.FleetID)
+			list, err := n.List(ctx, q.FleetID)
+			c := api.CallerOf(ctx)
+			list.Leaders = slices.DeleteFunc(list.Leaders, func(l api.FleetLeader) bool { return !c.Sees(l.FleetID) })
+			return list, err
 		}, ops.StaleReads)
 	_ = ops.Declare(Ops, "distribute_work", "POST /v1/coordination/distribute-work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.",
-		ops.Work, ops.InFleet("FleetID").As("AgentID"), func(n coordinator, ctx context.Context, in api.Distribution) (api.Distributed, error) {
+		ops.Work, ops.IntoFleet("FleetID").As("AgentID"), func(n coordinator, ctx context.Context, in api.Distribution) (api.Distributed, error) {
 			if size := len(in.Tasks); size > api.MaxBatch {
 				return api.Distributed{}, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", size, api.MaxBatch)
 			}

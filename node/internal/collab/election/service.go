@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -22,13 +23,14 @@ const (
 // Leaders runs the leader elections of fleets.
 type Leaders struct {
 	*route.Router
+	fleets  *fleet.Service
 	trust   func(agent string) float64 // returns an agent's trust, from 0 to 1
 	changed route.Notifier             // signalled when leaders or candidates change
 }
 
 // New returns a Leaders and registers its RPC handler. The trust function ranks the candidates.
-func New(r *route.Router, trust func(agent string) float64) *Leaders {
-	n := &Leaders{Router: r, trust: trust}
+func New(r *route.Router, fleets *fleet.Service, trust func(agent string) float64) *Leaders {
+	n := &Leaders{Router: r, fleets: fleets, trust: trust}
 	route.Handle(r, route.MethodLeaders, n.listHere)
 	r.Control.Watch(ledger.TableLeaderships, n.changed.Ring)
 	return n
@@ -140,6 +142,9 @@ func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duratio
 	}
 	if !spec.Between(in.LeaseSeconds, time.Second, maxLease) {
 		return none, problem.InvalidCandidacy.Errorf("lease_seconds %g must be between 1 and %g", in.LeaseSeconds, maxLease.Seconds())
+	}
+	if e := n.fleets.Admit(ctx, in.FleetID); e != nil {
+		return none, e
 	}
 	c := &ledger.LeaderStand{Fleet: in.FleetID, Agent: in.AgentID, Trust: uint32(n.trust(in.AgentID) * 1000), Millis: int64(in.LeaseSeconds * 1000)}
 	if err := n.do(ctx, c); err != nil {

@@ -10,6 +10,11 @@
 // messages for one recipient are in one shard. That shard can therefore count them, reject new ones
 // for a full inbox before logging them, and serve reads.
 //
+// # Fleets
+//
+// Every message belongs to a fleet, and a recipient has a separate inbox in each. A message that was
+// stored before ledger format 3 has no fleet in the ledger; readers derive it from the envelope.
+//
 // # Delivery
 //
 // Messages appear in the inbox alongside handoff offers (package handoff). A long poll on the inbox

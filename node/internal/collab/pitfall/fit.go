@@ -106,14 +106,18 @@ func (x *item) before(o *item) int {
 	return cmp.Or(cmp.Compare(o.Reports, x.Reports), cmp.Compare(o.LastMillis, x.LastMillis), cmp.Compare(x.ID, o.ID))
 }
 
-// Warn attaches the relevant pitfalls to each lease.
-func (n *Pitfalls) Warn(leases []api.Lease) {
-	x := n.index.Load()
-	if x == nil {
-		return
+// Warn attaches the relevant pitfalls to each of an agent's leases. They come from the task's fleet,
+// except that a pool agent, which may not read that fleet's pitfalls, gets those of its own.
+func (n *Pitfalls) Warn(agent string, leases []api.Lease) {
+	if x := n.index.Load(); x != nil {
+		x.attach(n.fleets.LocalHome(agent).Pool(), leases)
 	}
+}
+
+// attach adds pitfalls to leases. pool is the fleet that their agent is dedicated to, if any.
+func (x *index) attach(pool string, leases []api.Lease) {
 	for i := range leases {
-		if f := x.fleets[leases[i].FleetID]; f != nil {
+		if f := x.fleets[cmp.Or(pool, leases[i].FleetID)]; f != nil {
 			leases[i].Pitfalls = append(leases[i].Pitfalls, f.fit(&leases[i])...)
 		}
 	}

@@ -67,11 +67,10 @@ func BenchmarkWarn(b *testing.B) {
 	}
 	for _, fleet := range []string{"f", "without"} {
 		b.Run(fleet, func(b *testing.B) {
-			n := &Pitfalls{}
-			n.index.Store(indexOf(list, nil))
+			x := indexOf(list, nil)
 			leases := []api.Lease{{FleetID: fleet, Action: "do", Target: "thing17", Description: "Use tool17 to do it, and say what came of it."}}
 			for b.Loop() {
-				n.Warn(leases)
+				x.attach("", leases)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -20,13 +21,14 @@ import (
 // Pitfalls stores pitfalls and matches them to tasks.
 type Pitfalls struct {
 	*route.Router
+	fleets  *fleet.Service
 	index   atomic.Pointer[index] // nil if there are no pitfalls
 	changed chan struct{}         // capacity 1; signals a change to pitfalls
 }
 
 // New returns a Pitfalls and registers its RPC handler.
-func New(r *route.Router) *Pitfalls {
-	n := &Pitfalls{Router: r, changed: make(chan struct{}, 1)}
+func New(r *route.Router, fleets *fleet.Service) *Pitfalls {
+	n := &Pitfalls{Router: r, fleets: fleets, changed: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodPitfalls, n.findHere)
 	r.Control.Watch(ledger.TablePitfalls, n.Changed)
 	return n
@@ -69,6 +71,9 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 		in.FleetID = "default"
 	}
 	if e := check(&in); e != nil {
+		return none, e
+	}
+	if e := n.fleets.Admit(ctx, in.FleetID); e != nil {
 		return none, e
 	}
 	if err := n.Upgraded(ctx, "pitfalls"); err != nil {
@@ -147,17 +152,18 @@ func (n *Pitfalls) matchingID(c *ledger.PitfallReport) uint64 {
 
 // findRequest selects pitfalls in the control shard.
 type findRequest struct {
-	ID         uint64 `json:"id,string,omitempty"`
-	Fleet      string `json:"fleet,omitempty"`
-	Tool       string `json:"tool,omitempty"`
-	Words      string `json:"words,omitempty"`
-	Capability string `json:"capability,omitempty"`
-	Limit      int    `json:"limit,omitempty"`
+	ID         uint64   `json:"id,string,omitempty"`
+	Fleet      string   `json:"fleet,omitempty"`
+	Tool       string   `json:"tool,omitempty"`
+	Words      string   `json:"words,omitempty"`
+	Capability string   `json:"capability,omitempty"`
+	Limit      int      `json:"limit,omitempty"`
+	Hidden     []string `json:"hidden,omitempty"` // fleets to omit
 }
 
 func (q *findRequest) selects(p *ledger.Pitfall) bool {
 	return (q.ID == 0 || q.ID == p.ID) && (q.Fleet == "" || q.Fleet == p.Fleet) && (q.Tool == "" || strings.EqualFold(q.Tool, p.Tool)) &&
-		(q.Capability == "" || q.Capability == p.Capability)
+		(q.Capability == "" || q.Capability == p.Capability) && !slices.Contains(q.Hidden, p.Fleet)
 }
 
 // findHere returns up to q.Limit+1 pitfalls, ordered by the number of matching words and then by
@@ -219,7 +225,7 @@ func (n *Pitfalls) Find(ctx context.Context, f api.PitfallFilter) (api.PitfallLi
 	if err != nil {
 		return out, err
 	}
-	list, err := n.find(ctx, findRequest{Fleet: f.FleetID, Tool: f.Tool, Words: f.Keyword, Capability: f.Capability, Limit: limit})
+	list, err := n.find(ctx, findRequest{Fleet: f.FleetID, Tool: f.Tool, Words: f.Keyword, Capability: f.Capability, Limit: limit, Hidden: api.CallerOf(ctx).Hidden()})
 	if err != nil {
 		return out, problem.From(err)
 	}

@@ -37,6 +37,9 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	rules := map[string]ledger.Strictness{}
 	for i := range list {
 		c, e := n.parse(&list[i])
+		if e == nil {
+			e = n.fleets.Admit(ctx, c.Fleet)
+		}
 		if e != nil {
 			out[i].Error = e
 			continue

@@ -119,8 +119,13 @@ func decodeRequests(b []byte, into *requestBody) error {
 func scopeRequests(ctx context.Context, t *ops.Table, in *holdInput) error {
 	for i := range in.Body.list {
 		r := &in.Body.list[i]
-		if err := cmp.Or(ops.ScopeFleet(ctx, &r.FleetID), ops.CheckActAs(ctx, t, r.AgentID), ops.OptionalTaskVisible(ctx, t, r.TaskID)); err != nil {
+		if err := cmp.Or(ops.ScopeObject(ctx, &r.FleetID), ops.CheckActAs(ctx, t, r.AgentID)); err != nil {
 			return err
+		}
+		if r.TaskID != "" {
+			if err := ops.LeasedTaskVisible(ctx, t, r.TaskID); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

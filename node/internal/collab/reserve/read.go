@@ -156,6 +156,7 @@ type listRequest struct {
 	Path       string        `json:"path,omitempty"` // normalized path key
 	Task       ledger.TaskID `json:"task,omitzero"`
 	State      string        `json:"state,omitempty"`
+	Hidden     []string      `json:"hidden,omitempty"` // fleets to omit
 }
 
 type listResponse struct {
@@ -166,7 +167,7 @@ type listResponse struct {
 
 func (q *listRequest) selects(x *ledger.Reservation) bool {
 	is := func(want, has string) bool { return want == "" || want == has }
-	return is(q.Fleet, x.Fleet) && is(q.Agent, x.Agent) && is(q.Session, x.Session) && is(q.Repository, x.Repository) &&
+	return is(q.Fleet, x.Fleet) && !slices.Contains(q.Hidden, x.Fleet) && is(q.Agent, x.Agent) && is(q.Session, x.Session) && is(q.Repository, x.Repository) &&
 		(q.Task.IsZero() || q.Task == x.Task) && (q.Name == "" || x.Repository == "" && x.Things[0].Name == q.Name) &&
 		(q.State == "" || (q.State == api.ReservationHeld) == x.Held()) &&
 		(q.Path == "" || x.Repository != "" && slices.ContainsFunc(x.Things, func(t ledger.Thing) bool { return ledger.Overlap(t.Key, q.Path) }))
@@ -212,11 +213,13 @@ func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservatio
 	return list, more
 }
 
-// list collects the matching reservations from the leaders of q.Shards.
+// list collects the matching reservations from the leaders of q.Shards, except those of fleets that are
+// hidden from the caller.
 func (n *Reserve) list(ctx context.Context, q listRequest) (list []ledger.Reservation, more bool, err error) {
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return nil, false, err
 	}
+	q.Hidden = api.CallerOf(ctx).Hidden()
 	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
 	for {
@@ -369,10 +372,10 @@ func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.Reser
 // ofOtherFleet is shown in place of the ID of an agent that the caller may not see.
 const ofOtherFleet = "(of another fleet)"
 
-// redactOtherFleets redacts other fleets' reservations for a caller that is scoped to one fleet. Only their
+// redactOtherFleets redacts other fleets' reservations for a caller that may not access every fleet. Only their
 // state and expiry remain visible.
 func redactOtherFleets(ctx context.Context, list []api.ReservationHolder) []api.ReservationHolder {
-	if api.CallerOf(ctx).Fleet == "" {
+	if !api.CallerOf(ctx).Confined() {
 		return list
 	}
 	for i := range list {

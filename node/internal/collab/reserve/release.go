@@ -118,13 +118,15 @@ func (n *Reserve) ReadCutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff
 	return api.Cutoff{Cutoff: c.String()}, err
 }
 
-// Over releases the reservations of a session or agent that has ended. If there are none, it writes
-// nothing to the log.
+// Over releases the reservations of a session or agent that has ended, in the fleets that the caller may
+// access. If there are none, it writes nothing to the log.
 func (n *Reserve) Over(ctx context.Context, f api.ReservationFilter) error {
 	if n.FormatOf(spec.ControlShard) < ledger.Format2 {
 		return nil // older formats have no reservations
 	}
-	_, err := n.ReleaseAll(api.WithCaller(ctx, api.Caller{}), f, "", "the session or agent has ended")
+	c := api.CallerOf(ctx)
+	f.FleetID = cmp.Or(f.FleetID, c.Fleet)
+	_, err := n.ReleaseAll(api.WithCaller(ctx, api.Caller{}.Hiding(c.Hidden)), f, "", "the session or agent has ended")
 	return err
 }
 

@@ -4,12 +4,14 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // Reserve creates, lists and releases reservations.
 type Reserve struct {
 	*route.Router
+	fleets *fleet.Service
 
 	// Trust returns an agent's trust score, from 0 to 1. Among simultaneous requests, the most
 	// trusted agent goes first.
@@ -23,8 +25,8 @@ type Reserve struct {
 type ownedByTask map[ledger.TaskID][]ledger.Reservation
 
 // New returns a Reserve and registers its RPC handlers.
-func New(r *route.Router, trust func(agent string) float64) *Reserve {
-	n := &Reserve{Router: r, Trust: trust, changed: make(chan struct{}, 1)}
+func New(r *route.Router, fleets *fleet.Service, trust func(agent string) float64) *Reserve {
+	n := &Reserve{Router: r, fleets: fleets, Trust: trust, changed: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodReservations, n.listHere)
 	route.Handle(r, route.MethodReservation, n.readLocal)
 	route.Handle(r, route.MethodHolders, n.holdersHere)

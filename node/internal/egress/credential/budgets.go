@@ -29,7 +29,11 @@ func (n *Credentials) Budgets() []*ledger.Budget { return *n.budgets.Load() }
 
 // PutBudget creates or updates a budget. An update does not reset the amount spent.
 func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget, error) {
+	in.FleetManaged = in.FleetManaged || api.CallerOf(ctx).Fleet != ""
 	if err := checkBudget(&in); err != nil {
+		return api.Budget{}, err
+	}
+	if err := n.admit(ctx, in.FleetID); err != nil {
 		return api.Budget{}, err
 	}
 	if err := n.Upgraded(ctx, "budgets"); err != nil {
@@ -37,11 +41,50 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 	}
 	b := &ledger.BudgetPut{Budget: ledger.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}}
 	b.Limits = [ledger.NumMeters]uint64{ledger.MeterCalls: in.Calls, ledger.MeterTokens: in.Tokens, ledger.MeterNano: uint64(math.Round(in.Money * nano)), ledger.MeterOpen: in.Open}
-	if err := n.CommitControl(ctx, b, problem.RefusedOr(problem.NoBudget(in.Name))); err != nil {
+	manager := ""
+	if in.FleetManaged {
+		manager = in.FleetID
+	}
+	if err := n.changeBudget(ctx, in.Name, manager, b, problem.NameTaken("budget", in.Name)); err != nil {
 		return api.Budget{}, err
 	}
 	b.Millis = n.LedgerMillis()
-	return budgetToAPI(&b.Budget), nil
+	out := budgetToAPI(&b.Budget, in.FleetManaged)
+	out.Warning = n.budgetWarning(&b.Budget)
+	return out, nil
+}
+
+// changeBudget commits a put or a removal. manager is the fleet that manages the budget, if any. The
+// error is hidden if the name belongs to a budget that the caller may not see.
+func (n *Credentials) changeBudget(ctx context.Context, name, manager string, c ledger.Command, hidden *api.Error) error {
+	if manager != "" {
+		err := n.CheckControl(ctx, func() (err error) {
+			n.Control.View(func(c *ledger.Control) {
+				for _, b := range c.Budgets() {
+					if b.Name == name {
+						err = stored{"budget", name, b.Fleet, c.ManagedBy(ledger.TableBudgets, name) != ""}.checkChange(ctx, hidden)
+					}
+				}
+			})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if c, err = n.managed(ctx, manager, c); err != nil {
+			return err
+		}
+	}
+	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
+		if o.Code == ledger.Exists {
+			return hidden
+		}
+		return problem.RefusedOr(problem.NoBudget(name))(o)
+	})
+	if err == nil {
+		n.Propagate(ctx)
+	}
+	return err
 }
 
 func checkBudget(in *api.Budget) error {
@@ -52,6 +95,8 @@ func checkBudget(in *api.Budget) error {
 		return problem.InvalidBudget.Errorf("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
 	case max(in.Calls, in.Tokens, in.Open) > maxLimit || !(in.Money >= 0 && in.Money <= maxMoney) || in.Money > 0 && in.Money < 1e-6:
 		return problem.InvalidBudget.Errorf("a limit is out of range: counts must be 0 to %d, and money_per_day 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
+	case in.FleetManaged && in.FleetID == "":
+		return problem.InvalidBudget.Errorf("fleet_managed requires fleet_id")
 	case pattern.Has(in.FleetID + in.Credential):
 		return problem.InvalidBudget.Errorf("fleet_id and credential do not support wildcards; give an exact name, or omit the field to match all")
 	}
@@ -75,12 +120,29 @@ func (n *Credentials) RemoveBudget(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "budgets"); err != nil {
 		return err
 	}
-	return n.CommitControl(ctx, &ledger.BudgetRemove{Name: name, By: by}, problem.RefusedOr(problem.NoBudget(name)))
+	return n.changeBudget(ctx, name, api.CallerOf(ctx).Fleet, &ledger.BudgetRemove{Name: name, By: by}, problem.NoBudget(name))
 }
 
-// BudgetList returns the budgets, sorted by name, with their current usage.
+// BudgetList returns the budgets that the caller may see, sorted by name, with their current usage.
 func (n *Credentials) BudgetList(ctx context.Context) (api.BudgetList, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodBudgets, none{}, n.budgetsHere)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBudgets, none{}, n.budgetsHere)
+	c := api.CallerOf(ctx)
+	if !c.Confined() {
+		return list, err
+	}
+	list.Budgets = slices.DeleteFunc(list.Budgets, func(b api.Budget) bool {
+		x, known := n.Known(b.Credential)
+		return !visible(&c, b.FleetID) || b.FleetID == "" && known && !visible(&c, x.Fleet)
+	})
+	for i := range list.Budgets {
+		if b := &list.Budgets[i]; b.FleetID == "" { // a cluster-wide budget lists the agents of every fleet
+			b.Use = slices.DeleteFunc(b.Use, func(u api.BudgetUse) bool {
+				home := n.fleets.LocalHome(u.AgentID)
+				return u.AgentID != "" && (home.Fleet == "" || !home.VisibleTo(&c))
+			})
+		}
+	}
+	return list, err
 }
 
 func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, error) {
@@ -92,7 +154,7 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 	n.Control.View(func(c *ledger.Control) {
 		shares := c.Shares()
 		for _, b := range c.Budgets() {
-			v := budgetToAPI(b)
+			v := budgetToAPI(b, c.ManagedBy(ledger.TableBudgets, b.Name) != "")
 			for _, s := range shares {
 				if s.Budget == b.Name && s.Window == s.Meter.Window(now) && b.Limits[s.Meter] > 0 {
 					v.Use = append(v.Use, use(b, s))
@@ -115,18 +177,23 @@ func use(b *ledger.Budget, s *ledger.Share) api.BudgetUse {
 	return u
 }
 
-func budgetToAPI(b *ledger.Budget) api.Budget {
+func budgetToAPI(b *ledger.Budget, fleetManaged bool) api.Budget {
 	at := time.UnixMilli(b.Millis).UTC()
 	return api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[ledger.MeterCalls], Tokens: b.Limits[ledger.MeterTokens],
-		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at}
+		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged}
 }
 
 // Costs returns the costs of proxied calls, sorted by day and then by amount, both descending.
 func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCosts, f, n.costsHere)
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCosts, costRequest{f, api.CallerOf(ctx).Hidden()}, n.costsHere)
 }
 
-func (n *Credentials) costsHere(ctx context.Context, f api.CostFilter) (api.CostList, error) {
+type costRequest struct {
+	api.CostFilter
+	Hidden []string `json:"hidden,omitempty"` // fleets to omit
+}
+
+func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostList, error) {
 	out := api.CostList{Costs: []api.Cost{}}
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err
@@ -138,7 +205,10 @@ func (n *Credentials) costsHere(ctx context.Context, f api.CostFilter) (api.Cost
 			if !s.Task.IsZero() {
 				task = s.Task.String()
 			}
-			if f.AgentID != "" && f.AgentID != s.Agent || f.TaskID != "" && f.TaskID != task || f.FleetID != "" && f.FleetID != s.Fleet || f.Days > 0 && int64(s.Day) <= today-int64(f.Days) {
+			if f.AgentID != "" && f.AgentID != s.Agent || f.TaskID != "" && f.TaskID != task || f.Days > 0 && int64(s.Day) <= today-int64(f.Days) {
+				continue
+			}
+			if fleet := cmp.Or(s.Fleet, api.DefaultFleet); f.FleetID != "" && f.FleetID != fleet || slices.Contains(f.Hidden, fleet) {
 				continue
 			}
 			x := api.Cost{Day: time.Unix(int64(s.Day)*24*3600, 0).UTC().Format(time.DateOnly), Credential: s.Credential, AgentID: s.Agent, FleetID: s.Fleet, TaskID: task,

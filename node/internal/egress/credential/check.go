@@ -40,6 +40,8 @@ func check(in *api.NewCredential) error {
 		return problem.InvalidCredential.Errorf("the credential has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
 	case slices.Contains(in.Agents, ""):
 		return problem.InvalidCredential.Errorf("an agent pattern is empty; use an agent ID, which may contain * wildcards")
+	case in.FleetManaged && in.FleetID == "":
+		return problem.InvalidCredential.Errorf("fleet_managed requires fleet_id")
 	case pattern.Has(in.FleetID):
 		return problem.InvalidCredential.Errorf("fleet_id %.64q does not support wildcards; name one fleet", in.FleetID)
 	}

@@ -6,4 +6,7 @@
 //
 // The ciphertext is bound to the credential's name, origin and header, so changing the origin or
 // header requires providing the secret again.
+//
+// A credential or budget that a fleet's administrator stores is fleet-managed. Every other one can be
+// changed only by a cluster administrator, even if it names a fleet. Names are unique in the cluster.
 package credential

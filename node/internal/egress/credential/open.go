@@ -16,13 +16,15 @@ import (
 // Parsed is a credential with its parsed rules and prices and its cached secret.
 type Parsed struct {
 	*ledger.Credential
+	FleetManaged bool
+
 	rules  []rule
 	prices []price
 	secret atomic.Pointer[string] // nil until first decrypted
 }
 
-func newOpen(x *ledger.Credential) *Parsed {
-	o := &Parsed{Credential: x}
+func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
+	o := &Parsed{Credential: x, FleetManaged: fleetManaged}
 	for _, a := range x.Allow {
 		if r, ok := parseRule(a); ok { // the rule was validated when it was stored
 			o.rules = append(o.rules, r)
@@ -35,6 +37,8 @@ func newOpen(x *ledger.Credential) *Parsed {
 	}
 	return o
 }
+
+func (o *Parsed) stored() stored { return stored{"credential", o.Name, o.Fleet, o.FleetManaged} }
 
 // Known looks up a credential in the local replica without waiting for it to catch up.
 func (n *Credentials) Known(name string) (x *Parsed, ok bool) {

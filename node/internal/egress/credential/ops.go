@@ -1,6 +1,8 @@
 package credential
 
 import (
+	"time"
+
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -13,27 +15,36 @@ var Ops = &ops.Group{Tag: "Credentials and budgets"}
 // Operations on credentials and budgets.
 var (
 	_ = ops.Declare(Ops, "put_credential", "PUT /v1/credentials/{name}", "Store or replace a secret that agents can use through /v1/proxy/{name}/ but cannot read. Requires a cluster key.",
-		ops.Operate, ops.ClusterWide, (*Credentials).Put, ops.Decoder(decodeSecret))
+		ops.Operate, ops.InFleet("FleetID"), (*Credentials).Put, ops.Decoder(decodeSecret))
 	_ = ops.Declare(Ops, "list_credentials", "GET /v1/credentials", "List credentials, without their secrets.",
-		ops.Operate, ops.ClusterWide, ops.NoInput((*Credentials).List))
+		ops.Operate, ops.ByHandler, ops.NoInput((*Credentials).List))
 	_ = ops.Declare(Ops, "get_credential", "GET /v1/credentials/{name}", "Get a credential, without its secret.",
-		ops.Operate, ops.ClusterWide, (*Credentials).Get)
+		ops.Operate, ops.ByHandler, (*Credentials).Get)
 	_ = ops.Declare(Ops, "remove_credential", "DELETE /v1/credentials/{name}", "Delete a credential.",
-		ops.Operate, ops.ClusterWide, ops.NoOutput((*Credentials).Remove))
+		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).Remove))
 	_ = ops.Declare(Ops, "put_budget", "PUT /v1/budgets/{name}", "Create or update a budget, which sets rate, daily and concurrency limits on proxied calls. Changing a limit does not reset its usage.",
-		ops.Operate, ops.ClusterWide, (*Credentials).PutBudget, ops.Client("PutBudget"))
+		ops.Operate, ops.InFleet("FleetID"), (*Credentials).PutBudget, ops.Client("PutBudget"))
 	_ = ops.Declare(Ops, "list_budgets", "GET /v1/budgets", "List budgets and their usage.",
-		ops.View, ops.ClusterWide, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
+		ops.View, ops.ByHandler, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
 	_ = ops.Declare(Ops, "remove_budget", "DELETE /v1/budgets/{name}", "Delete a budget.",
-		ops.Operate, ops.ClusterWide, ops.NoOutput((*Credentials).RemoveBudget), ops.Client("RemoveBudget"))
+		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).RemoveBudget), ops.Client("RemoveBudget"))
 	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, credential, agent and task.",
 		ops.View, ops.InFleet("FleetID"), (*Credentials).Costs, ops.Client("Costs"))
 )
 
-// decodeSecret decodes a body that errors must never quote.
+// decodeSecret decodes a body that errors must never quote. It ignores the read-only fields of a listed
+// credential, so that one can be put back.
 func decodeSecret(b []byte, into *api.NewCredential) error {
-	if err := text.Decode(b, into); err != nil {
+	var body struct {
+		api.NewCredential
+		ListedName string    `json:"name"`
+		PutBy      string    `json:"put_by"`
+		PutAt      time.Time `json:"put_at"`
+		Problem    string    `json:"problem"`
+	}
+	if err := text.Decode(b, &body); err != nil {
 		return problem.MalformedCredential.Errorf("the body is not valid JSON, or has an unknown field or a field of the wrong type")
 	}
+	*into = body.NewCredential
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -20,8 +21,12 @@ import (
 // Credentials manages the cluster's credentials and budgets.
 type Credentials struct {
 	*route.Router
-	ring *keyring.Ring                      // nil if the cluster has no key
-	all  atomic.Pointer[map[string]*Parsed] // by name; copy-on-write
+	// AllowsPrivate reports whether the allowlist permits a host's private addresses.
+	AllowsPrivate func(host string) bool
+
+	fleets *fleet.Service
+	ring   *keyring.Ring                      // nil if the cluster has no key
+	all    atomic.Pointer[map[string]*Parsed] // by name; copy-on-write
 
 	budgets atomic.Pointer[[]*ledger.Budget]
 }
@@ -31,8 +36,8 @@ type Credentials struct {
 const reencryptInterval = 500 * time.Millisecond
 
 // New returns the credential service of r's node and registers its RPC handlers.
-func New(r *route.Router, ring *keyring.Ring) *Credentials {
-	n := &Credentials{Router: r, ring: ring}
+func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring) *Credentials {
+	n := &Credentials{Router: r, fleets: fleets, ring: ring}
 	n.all.Store(&map[string]*Parsed{})
 	n.budgets.Store(&[]*ledger.Budget{})
 	route.Handle(r, route.MethodCredentials, n.listHere)
@@ -40,6 +45,7 @@ func New(r *route.Router, ring *keyring.Ring) *Credentials {
 	route.Handle(r, route.MethodCosts, n.costsHere)
 	r.Control.Watch(ledger.TableCredentials, n.Changed)
 	r.Control.Watch(ledger.TableBudgets, n.Changed)
+	r.Control.Watch(ledger.TableManagers, n.Changed)
 	return n
 }
 
@@ -55,15 +61,21 @@ func (n *Credentials) Run() {
 func (n *Credentials) Changed() {
 	var list []*ledger.Credential
 	var budgets []*ledger.Budget
-	n.Control.View(func(c *ledger.Control) { list, budgets = c.Credentials(), c.Budgets() })
+	managed := map[string]bool{}
+	n.Control.View(func(c *ledger.Control) {
+		list, budgets = c.Credentials(), c.Budgets()
+		for _, x := range list {
+			managed[x.Name] = c.ManagedBy(ledger.TableCredentials, x.Name) != ""
+		}
+	})
 	n.budgets.Store(&budgets)
 	old := *n.all.Load()
 	next := make(map[string]*Parsed, len(list))
 	for _, x := range list {
-		if had := old[x.Name]; had != nil && had.Credential == x {
+		if had := old[x.Name]; had != nil && had.Credential == x && had.FleetManaged == managed[x.Name] {
 			next[x.Name] = had
 		} else {
-			next[x.Name] = newOpen(x)
+			next[x.Name] = newOpen(x, managed[x.Name])
 		}
 	}
 	n.all.Store(&next)
@@ -83,18 +95,40 @@ func (n *Credentials) Remove(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "credentials"); err != nil {
 		return err
 	}
-	return n.change(ctx, name, &ledger.CredentialRemove{Name: name, By: by})
+	var c ledger.Command = &ledger.CredentialRemove{Name: name, By: by}
+	if fleet := api.CallerOf(ctx).Fleet; fleet != "" {
+		err := n.CheckControl(ctx, func() error {
+			if x, ok := n.Known(name); ok {
+				return x.stored().checkChange(ctx, problem.NoCredential(name))
+			}
+			return problem.NoCredential(name)
+		})
+		if err != nil {
+			return err
+		}
+		if c, err = n.managed(ctx, fleet, c); err != nil {
+			return err
+		}
+	}
+	return n.change(ctx, name, c)
 }
 
 func (n *Credentials) change(ctx context.Context, name string, c ledger.Command) error {
-	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedCredential(name, o) })
+	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedCredential(name, o) })
+	if err == nil {
+		n.Propagate(ctx)
+	}
+	return err
 }
 
 type none struct{}
 
-// List returns the credentials, sorted by name, without their secrets.
+// List returns the credentials that the caller may see, sorted by name, without their secrets.
 func (n *Credentials) List(ctx context.Context) (api.CredentialList, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCredentials, none{}, n.listHere)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodCredentials, none{}, n.listHere)
+	c := api.CallerOf(ctx)
+	list.Credentials = slices.DeleteFunc(list.Credentials, func(x api.Credential) bool { return !visible(&c, x.FleetID) })
+	return list, err
 }
 
 func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList, error) {
@@ -103,7 +137,7 @@ func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList,
 	}
 	out := api.CredentialList{Credentials: []api.Credential{}}
 	for _, x := range *n.all.Load() {
-		v := credentialToAPI(x.Credential)
+		v := credentialToAPI(x.Credential, x.FleetManaged)
 		if _, err := n.secret(x); err != nil {
 			v.Problem = err.Error()
 		}
@@ -126,9 +160,9 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 	return list.Credentials[i], nil
 }
 
-func credentialToAPI(x *ledger.Credential) api.Credential {
+func credentialToAPI(x *ledger.Credential, fleetManaged bool) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
-		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC()}
+		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged}
 	if x.Registered {
 		v.While = api.WhileRegistered
 	}
@@ -164,6 +198,7 @@ func (n *Credentials) reencrypt() {
 func (n *Credentials) Check(_ context.Context, add route.AddCheck) {
 	n.checkSecrets(add)
 	n.checkBudgets(add)
+	n.checkScopes(add)
 }
 
 // checkSecrets adds a health warning for secrets that this node cannot decrypt.

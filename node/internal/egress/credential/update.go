@@ -38,8 +38,17 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 		return api.Credential{}, problem.From(err)
 	}
 	old := (*n.all.Load())[in.Name]
-	x, err := n.merge(in, old)
+	if old != nil {
+		if err := old.stored().checkChange(ctx, problem.NameTaken("credential", in.Name)); err != nil {
+			return api.Credential{}, err
+		}
+	}
+	in.FleetManaged = in.FleetManaged || api.CallerOf(ctx).Fleet != ""
+	x, err := n.merge(&in, old)
 	if err != nil {
+		return api.Credential{}, err
+	}
+	if err := n.admit(ctx, x.Fleet); err != nil {
 		return api.Credential{}, err
 	}
 	update := &ledger.CredentialUpdate{Credential: x}
@@ -47,23 +56,44 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 		update.Expect = ledger.CredentialDigest(old.Credential)
 	}
 	var c ledger.Command = update
-	if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older formats have no compare-and-swap
+	if in.FleetManaged {
+		if c, err = n.managed(ctx, x.Fleet, c); err != nil {
+			return api.Credential{}, err
+		}
+	} else if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older formats have no compare-and-swap
 		c = &ledger.CredentialPut{Credential: x}
 	}
 	if err := n.change(ctx, in.Name, c); err != nil {
 		return api.Credential{}, err
 	}
 	x.Millis = n.LedgerMillis()
-	return credentialToAPI(&x), nil
+	return credentialToAPI(&x, in.FleetManaged), nil
 }
 
-// merge validates the update and returns the credential to store. old is the current credential, or nil.
-func (n *Credentials) merge(in api.NewCredential, old *Parsed) (x ledger.Credential, err error) {
-	if old != nil && !in.Replace {
-		inherit(&in, credentialToAPI(old.Credential))
+// merge completes and validates the update, and returns the credential to store. old is the current credential, or nil.
+func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Credential, err error) {
+	if old != nil && old.FleetManaged && !in.FleetManaged && in.Secret != "" {
+		// The credential now holds a cluster administrator's secret, so the fleet must not have chosen where it goes.
+		if in.Origin == "" {
+			return x, problem.InvalidCredential.Errorf("fleet %s manages credential %s; give the origin to take it over, or set fleet_managed to leave the new secret to the fleet", old.Fleet, old.Name)
+		}
+		trusted := *old.Credential
+		trusted.CA = ""
+		old = newOpen(&trusted, false)
 	}
-	if err := check(&in); err != nil {
+	if old != nil && !in.Replace {
+		inherit(in, credentialToAPI(old.Credential, old.FleetManaged))
+	}
+	if old != nil && old.FleetManaged && in.Secret == "" && in.FleetID == old.Fleet {
+		in.FleetManaged = true
+	}
+	if err := check(in); err != nil {
 		return x, err
+	}
+	if in.FleetManaged {
+		if err := n.CheckOrigin(in.Origin); err != nil {
+			return x, err
+		}
 	}
 	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
 		Agents: in.Agents, Registered: in.While == api.WhileRegistered, Prices: in.Prices, CA: in.CA, By: in.By}
@@ -71,9 +101,9 @@ func (n *Credentials) merge(in api.NewCredential, old *Parsed) (x ledger.Credent
 		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
 			return x, problem.InvalidCredential.Errorf("the secret is required, unless you update a credential without changing its origin, CA or header")
 		}
-		if in.Secret, err = n.secret(old); err != nil {
-			return x, err
-		}
+		x.Key, x.Sealed = old.Key, old.Sealed // the same ciphertext makes an unchanged put a no-op
+		_, err = n.secret(old)
+		return x, err
 	}
 	key := n.ring.Now().Keys[0]
 	x.Key, x.Sealed = key.Authority(), key.Seal([]byte(in.Secret), purpose(&x))

@@ -3,7 +3,6 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -84,33 +83,29 @@ func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task
 	if agent != "" && !c.SpeaksFor(agent) {
 		return worker{}, problem.AgentNotYours(c.Name, agent, c.Agents)
 	}
-	fleet := x.Fleet
-	if c.Fleet != "" {
-		if fleet != "" && fleet != c.Fleet {
-			return worker{}, problem.FleetNotYours(c.Fleet, "fleet "+fleet)
-		}
-		fleet = c.Fleet
-	}
 	mine := func(id string) bool {
 		return (agent == "" || agent == id) && c.SpeaksFor(id) && (len(x.Agents) == 0 || api.Caller{Agents: x.Agents}.SpeaksFor(id))
 	}
-	who, ok := n.findHeldTask(ctx, heldTasksRequest{agent, c.Agents, x.Agents, fleet, task})
-	if !ok && x.Registered {
-		who, ok = n.registered(mine, c.Name, fleet)
-		if !ok && fleet == "" && len(c.Agents) > 0 && mine(c.Name) { // a coding agent calls its model before it registers, and this token would be allowed to register it
-			who, ok = worker{Agent: c.Name}, true
+	who, ok := n.findHeldTask(ctx, heldTasksRequest{agent, c.Agents, x.Agents, x.Fleet, task, tenancyOf(&c)})
+	fleet := cmp.Or(x.Fleet, c.Fleet)
+	registered := x.Registered && (x.Fleet == "" || c.Sees(x.Fleet)) // a pool agent must hold one of the fleet's tasks
+	if !ok && registered {
+		who, ok = n.registered(mine, &c, fleet)
+		// A coding agent calls its model before it registers, and this token would be allowed to register it.
+		if !ok && fleet == c.Fleet && len(c.Agents) > 0 && mine(c.Name) && n.fleets.LocalHome(c.Name).Fleet == "" {
+			who, ok = worker{Agent: c.Name, Fleet: fleet}, true
 		}
 	}
 	if !ok {
-		return who, problem.CredentialNotYours.Errorf("%s may not use credential %s now", cmp.Or(agent, c.Name), x.Name).WithHint("%s", missing(x, fleet))
+		return who, problem.CredentialNotYours.Errorf("%s may not use credential %s now", cmp.Or(agent, c.Name), x.Name).WithHint("%s", missing(registered, fleet))
 	}
 	n.authorized.note(x, q, who, now)
 	return who, nil
 }
 
-func missing(x *credential.Parsed, fleet string) string {
+func missing(registered bool, fleet string) string {
 	what := "the agent must hold a task"
-	if x.Registered {
+	if registered {
 		what = "the caller must be a registered agent"
 	}
 	if fleet != "" {
@@ -126,6 +121,8 @@ type heldTasksRequest struct {
 	And   []string `json:"and,omitempty"`
 	Fleet string   `json:"fleet,omitempty"`
 	Task  string   `json:"task,omitempty"`
+
+	Caller tenancy `json:"caller,omitzero"`
 }
 
 // findHeldTask finds a task held by a matching agent, checking this node first and then all others.
@@ -150,7 +147,7 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (worker, b
 	for range others {
 		select {
 		case list := <-found:
-			if len(list) > 0 {
+			if len(list) > 0 && n.mayCharge(q.Caller, list[0].Agent, list[0].Fleet) { // an older node ignores q.Caller
 				return list[0], true
 			}
 		case <-ctx.Done():
@@ -162,17 +159,14 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (worker, b
 
 // workingHere returns the newest task that a matching agent has leased through this node, if any.
 func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
-	mine, and := api.Caller{Agents: q.Mine}, api.Caller{Agents: q.And}
-	held := n.agents.Holds.HeldBy(func(id string) bool {
-		return (q.Agent == "" || q.Agent == id) && mine.SpeaksFor(id) && and.SpeaksFor(id)
-	}, maxWorking)
+	held := n.agents.Holds.HeldBy(n.agentsOf(q), maxWorking)
 	slices.SortFunc(held, func(a, b lease.ActiveTask) int { return cmp.Compare(b.Since, a.Since) })
 	for _, h := range held {
 		if q.Task != "" && h.ID.String() != q.Task {
 			continue
 		}
 		t, err := n.tasks.Task(ctx, h.ID.String(), 0)
-		if err == nil && t.AgentID == h.Agent && (t.State == "running" || t.State == "assigned") && (q.Fleet == "" || t.FleetID == q.Fleet) {
+		if err == nil && t.AgentID == h.Agent && (t.State == "running" || t.State == "assigned") && (q.Fleet == "" || t.FleetID == q.Fleet) && n.mayCharge(q.Caller, h.Agent, t.FleetID) {
 			return []worker{{h.Agent, t.TaskID, t.FleetID, t.Priority}}, nil
 		}
 	}
@@ -181,20 +175,20 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 
 // registered finds the registered agent to attribute a call to. It picks the agent whose ID equals the
 // token's name, or else the only matching agent. If several match, it uses the token's name.
-func (n *Proxy) registered(mine func(string) bool, name, fleet string) (who worker, ok bool) {
+func (n *Proxy) registered(mine func(string) bool, caller *api.Caller, fleet string) (who worker, ok bool) {
+	name, t := caller.Name, tenancyOf(caller)
 	n.Control.View(func(c *ledger.Control) {
 		fits := func(a *ledger.Agent) bool {
-			var m struct {
-				Fleet string `json:"fleet_id"`
-			}
 			if !mine(a.ID) {
 				return false
 			}
-			_ = json.Unmarshal(a.Manifest, &m) // validated at registration
-			if fleet != "" && m.Fleet != fleet {
+			home := n.fleets.HomeOf(a)
+			if !t.runs(home) || fleet != "" && home.Fleet != fleet {
 				return false
 			}
-			who = worker{Agent: a.ID, Fleet: m.Fleet}
+			if who = (worker{Agent: a.ID, Fleet: home.Fleet}); !caller.Sees(home.Fleet) {
+				who.Fleet = "" // a shared agent cannot charge a closed fleet by naming it
+			}
 			return true
 		}
 		if a, known := c.Agent(name); known && fits(&a) {

@@ -96,6 +96,15 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 	if err != nil {
 		return nil, err
 	}
+	caller := api.CallerOf(r.Context())
+	if err := n.checkFleet(&caller, x); err != nil {
+		return nil, err
+	}
+	if x.FleetManaged { // the host may have been removed from the allowlist
+		if err := n.secrets.CheckOrigin(x.Origin); err != nil {
+			return nil, err
+		}
+	}
 	if !x.Allows(r.Method, p.parts) {
 		return nil, problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("it allows %s", strings.Join(x.Allow, ", "))
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/testhook"
@@ -44,6 +45,7 @@ type Config struct {
 type Proxy struct {
 	*route.Router
 	cfg     Config
+	fleets  *fleet.Service
 	secrets *credential.Credentials
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
@@ -55,7 +57,7 @@ type Proxy struct {
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
-func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, cfg Config) *Proxy {
+func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, cfg Config) *Proxy {
 	if cfg.ResponseTimeout == 0 {
 		cfg.ResponseTimeout = AnswerWithin
 	}
@@ -70,7 +72,7 @@ func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		}
 	}
-	n := &Proxy{Router: r, cfg: cfg, secrets: s, agents: a, tasks: t}
+	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t}
 	n.calls.batchReady = make(chan struct{}, 1)
 	n.budgetShares.list, n.budgetShares.lines, n.budgetShares.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
 	n.relay = &httputil.ReverseProxy{

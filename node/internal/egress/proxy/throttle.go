@@ -1,10 +1,10 @@
 package proxy
 
 import (
-	"cmp"
 	"errors"
 	"net/http"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -23,7 +23,10 @@ type throttleNotice struct {
 // caller's token, the query covers all of them, unless the request's headers name an agent or task.
 func callerTasks(r *http.Request, c *call) heldTasksRequest {
 	caller := api.CallerOf(r.Context())
-	q := heldTasksRequest{Agent: r.Header.Get(agentHeader), Task: r.Header.Get(taskHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: cmp.Or(caller.Fleet, c.of.Fleet)}
+	q := heldTasksRequest{Agent: r.Header.Get(agentHeader), Task: r.Header.Get(taskHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: c.of.Fleet, Caller: tenancyOf(&caller)}
+	if caller.Fleet != "" {
+		q.Fleet = c.who.Fleet
+	}
 	if len(q.Mine) == 0 {
 		q.Agent = c.who.Agent
 	}
@@ -47,11 +50,27 @@ func (n *Proxy) throttle(c *call, untilMillis int64, reason string) {
 
 func (n *Proxy) markThrottled(_ uint64, notice throttleNotice) {
 	q := notice.Caller
-	for _, held := range n.agents.Holds.HeldBy(q.matchesAgent, maxThrottled) {
+	for _, held := range n.agents.Holds.HeldBy(n.agentsOf(q), maxThrottled) {
 		if q.Task == "" || q.Task == held.ID.String() {
 			n.agents.Holds.SetThrottle(held.ID, &notice.Limit)
 		}
 	}
+}
+
+// agentsOf returns a filter for the agents that a request selects. The filter takes no lock.
+func (n *Proxy) agentsOf(q heldTasksRequest) func(id string) bool {
+	if q.Caller.Own == "" && len(q.Caller.Hidden) == 0 {
+		return q.matchesAgent
+	}
+	mine := map[string]bool{}
+	n.Control.View(func(c *ledger.Control) {
+		c.EachAgent(func(_ int, a *ledger.Agent) {
+			if q.matchesAgent(a.ID) && q.Caller.runs(n.fleets.HomeOf(a)) {
+				mine[a.ID] = true
+			}
+		})
+	})
+	return func(id string) bool { return mine[id] }
 }
 
 func (q heldTasksRequest) matchesAgent(id string) bool {

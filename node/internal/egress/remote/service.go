@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/egress/webhook"
@@ -34,18 +35,19 @@ const (
 var Ops = &ops.Group{Tag: "Agents"}
 
 var _ = ops.Declare(Ops, "add_remote_agent", "POST /v1/agents/remote", "Register or update a remote agent that receives tasks over A2A 1.0.",
-	ops.Operate, ops.ClusterWide, (*Service).Add)
+	ops.Operate, ops.InFleet("FleetID"), (*Service).Add)
 
 // Service manages remote agents and runs their workers.
 type Service struct {
 	router       *route.Router
+	fleets       *fleet.Service
 	destinations *webhook.Service
 	cluster      Cluster
 }
 
 // New returns the remote agent service of r's node. Call New before destinations.Run.
-func New(r *route.Router, destinations *webhook.Service, cluster Cluster) *Service {
-	s := &Service{router: r, destinations: destinations, cluster: cluster}
+func New(r *route.Router, fleets *fleet.Service, destinations *webhook.Service, cluster Cluster) *Service {
+	s := &Service{router: r, fleets: fleets, destinations: destinations, cluster: cluster}
 	destinations.RunOnControlLeader(class, s.supervise)
 	return s
 }
@@ -55,10 +57,13 @@ type record struct {
 	Remote
 	Fleet string `json:"fleet,omitempty"`
 	About string `json:"about,omitempty"`
+
+	Dedicated    bool `json:"dedicated,omitempty"`
+	FleetManaged bool `json:"fleet_managed,omitempty"` // an administrator of the fleet chose the address
 }
 
 func (x *record) manifest(id string) (api.Manifest, error) {
-	m := api.Manifest{AgentID: id, FleetID: x.Fleet, Description: x.About, Endpoint: x.Card, MaxTasks: x.Max}
+	m := api.Manifest{AgentID: id, FleetID: x.Fleet, Dedicated: x.Dedicated, Description: x.About, Endpoint: x.Card, MaxTasks: x.Max}
 	for _, can := range x.Can {
 		action, target, err := api.SplitCapability(can)
 		if err != nil {
@@ -85,6 +90,9 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 		}
 		in.AgentID = u.Host
 	}
+	if err := s.checkReplace(ctx, in.AgentID); err != nil {
+		return none, err
+	}
 	m, err := x.manifest(in.AgentID)
 	if err != nil {
 		return none, err
@@ -98,7 +106,7 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 	if err := s.router.Upgraded(ctx, "remote agents"); err != nil {
 		return none, err
 	}
-	encrypted, err := s.destinations.PutDestination(ops.As(ctx, in.By), class, in.AgentID, in.Token, x)
+	encrypted, err := s.destinations.PutDestination(ops.As(ctx, in.By), class, in.AgentID, x.Fleet, in.Token, x)
 	if err != nil {
 		return none, err
 	}
@@ -107,7 +115,9 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 
 // discover reads the agent's card and applies the request's overrides to it.
 func (s *Service) discover(ctx context.Context, in api.NewRemoteAgent) (x record, err error) {
-	client, err := s.destinations.ClientFor(in.URL)
+	x.FleetManaged = api.CallerOf(ctx).Fleet != ""
+	x.Dedicated = in.Dedicated || x.FleetManaged || s.fleets.IsClosed(in.FleetID)
+	client, err := s.destinations.ClientFor(in.URL, x.FleetManaged)
 	if err != nil {
 		return x, err
 	}
@@ -136,6 +146,9 @@ func (s *Service) discover(ctx context.Context, in api.NewRemoteAgent) (x record
 
 // Remove deletes a remote agent. It does nothing if id is not a remote agent.
 func (s *Service) Remove(ctx context.Context, id string) error {
+	if err := s.checkReplace(ctx, id); err != nil {
+		return err
+	}
 	return s.destinations.RemoveDestination(ctx, class+id)
 }
 
@@ -159,14 +172,19 @@ func (s *Service) work(ctx context.Context, id string, d *ledger.Outlet) error {
 	if err != nil {
 		return err
 	}
-	w := Worker{Cluster: s.cluster, Logger: s.router.Cfg.Logger, Manifest: m, Client: client, Lookup: s.lookup}
+	w := Worker{Cluster: s.cluster, Logger: s.router.Cfg.Logger, Manifest: m, Client: client}
+	w.Lookup = func(other string) (*Client, error) { return s.lookup(x, other) }
+	if x.FleetManaged {
+		w.Cluster = confined{s.cluster, s.fleets, x.Fleet}
+	}
 	w.Run(s.router.Ctx, ctx)
 	return nil
 }
 
-// lookup returns the client of a remote agent, or nil if id is not a remote agent.
-func (s *Service) lookup(id string) (client *Client, err error) {
-	if d := s.destinations.Destination(class + id); d != nil {
+// lookup returns the client of a remote agent, or nil if id is not a remote agent. A fleet-managed
+// agent finds only the agents of its fleet, because the ID comes from a checkpoint that the fleet can write.
+func (s *Service) lookup(from *record, id string) (client *Client, err error) {
+	if d := s.destinations.Destination(class + id); d != nil && (!from.FleetManaged || d.Fleet == from.Fleet) {
 		_, client, err = s.open(id, d)
 	}
 	return client, err
@@ -182,7 +200,7 @@ func (s *Service) open(id string, d *ledger.Outlet) (*record, *Client, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	client, err := s.destinations.ClientFor(x.URL)
+	client, err := s.destinations.ClientFor(x.URL, x.FleetManaged)
 	if err != nil {
 		return nil, nil, err
 	}

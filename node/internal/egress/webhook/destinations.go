@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// ClientFor returns an HTTP client for an address configured by an administrator. It can reach
-// private addresses only if the host is on the allowlist by its exact name.
-func (n *Service) ClientFor(address string) (*http.Client, error) {
-	if err := n.permitURL(address, true); err != nil {
+// ClientFor returns an HTTP client for an address. It can reach private addresses only if the host is
+// on the allowlist by its exact name. If a fleet chose the address, even a public host must be listed.
+func (n *Service) ClientFor(address string, chosenByFleet bool) (*http.Client, error) {
+	if err := n.permitURL(address, !chosenByFleet); err != nil {
 		return nil, err
 	}
 	u, err := url.Parse(address)
@@ -36,13 +36,13 @@ func (n *Service) RunOnControlLeader(class string, run func(ctx context.Context,
 
 // PutDestination creates or updates the destination named class+id, and stores its settings as JSON. It
 // reports whether the secret was stored encrypted.
-func (n *Service) PutDestination(ctx context.Context, class, id, secret string, settings any) (encrypted bool, err error) {
-	x := ledger.Outlet{Name: class + id, By: api.CallerOf(ctx).Name}
+func (n *Service) PutDestination(ctx context.Context, class, id, fleet, secret string, settings any) (encrypted bool, err error) {
+	x := ledger.Outlet{Name: class + id, Fleet: fleet, By: api.CallerOf(ctx).Name}
 	if x.About, err = json.Marshal(settings); err != nil {
 		return false, problem.Internal(err)
 	}
 	n.seal(&x, secret)
-	return x.Key != "", n.change(ctx, id, &ledger.OutletPut{Outlet: x})
+	return x.Key != "", n.change(ctx, id, n.guarded(ctx, &ledger.OutletPut{Outlet: x}))
 }
 
 // Destination returns a destination from the local replica, or nil if it does not exist.

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -13,7 +14,7 @@ var Ops = &ops.Group{Tag: "Webhooks"}
 // Operations on webhooks and A2A push subscriptions.
 var (
 	_ = ops.Declare(Ops, "put_webhook", "PUT /v1/webhooks/{name}", "Create or update a webhook. New events are signed and delivered at least once, in order for each task.",
-		ops.Operate, ops.InFleet("FleetID"), (*Service).PutWebhook)
+		ops.Operate, ops.InFleet("FleetID"), (*Service).PutWebhook, ops.Decoder(decodeWebhook))
 	_ = ops.Declare(Ops, "list_webhooks", "GET /v1/webhooks", "List webhooks with their delivery status, and the host allowlist.",
 		ops.Operate, ops.ByHandler, ops.NoInput((*Service).Webhooks))
 	_ = ops.Declare(Ops, "remove_webhook", "DELETE /v1/webhooks/{name}", "Delete a webhook and drop its undelivered events.",
@@ -31,3 +32,20 @@ var (
 	RemovePushOp = ops.Declare(Ops, "remove_push", "", "Delete a push subscription.",
 		ops.Submit, ops.OfTask("TaskID"), ops.NoOutput(func(n *Service, ctx context.Context, p api.Push) error { return n.RemovePush(ctx, p.TaskID, p.ID) }))
 )
+
+// decodeWebhook ignores the read-only fields of a listed webhook, so that one can be put back.
+func decodeWebhook(b []byte, into *api.NewWebhook) error {
+	var body struct {
+		api.NewWebhook
+		Sealed    bool       `json:"secret_sealed"`
+		CreatedBy string     `json:"created_by"`
+		CreatedAt time.Time  `json:"created_at"`
+		Failing   *time.Time `json:"failing_since"`
+		Tries     uint64     `json:"tries"`
+		Error     string     `json:"error"`
+		Lost      uint64     `json:"lost_events"`
+	}
+	err := ops.DecodeStrict(b, &body)
+	*into = body.NewWebhook
+	return err
+}

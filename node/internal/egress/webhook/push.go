@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ type push struct {
 	TaskID string `json:"task_id"`
 	URL    string `json:"url"`
 	Scheme string `json:"scheme,omitempty"`
+	pushCreator
 }
 
 type pushSecret struct {
@@ -58,9 +60,14 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	} else if len(list) >= maxPushes {
 		return p, problem.InvalidWebhook.Errorf("the task already has the maximum of %d push subscriptions", len(list))
 	}
-	x := ledger.Outlet{Name: pushName(p.TaskID, p.ID), By: api.CallerOf(ctx).Name}
-	var err error
-	if x.About, err = json.Marshal(push{TaskID: p.TaskID, URL: p.URL, Scheme: p.Scheme}); err != nil {
+	fleet, err := n.tasks.FleetOf(ctx, p.TaskID)
+	if err != nil {
+		return p, err
+	}
+	c := api.CallerOf(ctx)
+	x := ledger.Outlet{Name: pushName(p.TaskID, p.ID), Fleet: fleet, By: c.Name}
+	creator := pushCreator{TokenID: c.Token, Shared: c.Fleet == "" && slices.Contains(c.Roles, api.RoleAgent) && !slices.Contains(c.Roles, api.RoleAdmin)}
+	if x.About, err = json.Marshal(push{p.TaskID, p.URL, p.Scheme, creator}); err != nil {
 		return p, problem.Internal(err)
 	}
 	if p.Token+p.Credentials != "" {
@@ -81,10 +88,10 @@ func (n *Service) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 	list := []api.Push{}
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
-			if id, ok := strings.CutPrefix(x.Name, pushName(task, "")); ok {
+			if id, ok := strings.CutPrefix(x.Name, pushName(task, "")); ok && n.authorized(c, x) {
 				p, _, _ := n.pushOf(x)
 				p.ID = id
-				if by := api.CallerOf(ctx); by.Proven() && by.Name != x.By { // only the creator may see the token and the URL query
+				if by := api.CallerOf(ctx); by.Proven() && !creatorOf(x).is(&by, x.By) { // only the creator may see the token and the URL query
 					p.Token = ""
 					p.URL, _, _ = strings.Cut(p.URL, "?")
 				}
@@ -118,7 +125,8 @@ func (n *Service) RemovePush(ctx context.Context, task, id string) error {
 	return err
 }
 
-// runPush delivers a task's current status and every change until the task finishes.
+// runPush delivers a task's current status and every change until the task finishes, or until the
+// token that created the subscription loses access to it.
 func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	p, secret, err := n.pushOf(x)
 	s, ok := n.cursorOf(x.Name, shard)
@@ -146,6 +154,10 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 			n.endPush(ctx, x.Name)
 			return
 		}
+		if !n.stillAuthorized(x) {
+			n.endPush(ctx, x.Name)
+			return
+		}
 		mark, body, ended := n.RenderPush(&t)
 		if mark != s.Mark {
 			if l.id, err = n.pushID(p.TaskID, mark, &s); err != nil {
@@ -153,7 +165,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 				continue
 			}
 			l.body = body
-			if !n.deliverPush(ctx, x.Name, l, &s) {
+			if !n.deliverPush(ctx, x, l, &s) {
 				return
 			}
 			s.Seq, s.Mark, s.Tries, s.Millis, s.Why = s.Seq+1, mark, 0, 0, ""
@@ -170,8 +182,16 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 
 // deliverPush retries one notification until it is accepted or dropped. It returns false if ctx is
 // done or the subscription was deleted.
-func (n *Service) deliverPush(ctx context.Context, name string, l *notification, s *ledger.Sent) bool {
+func (n *Service) deliverPush(ctx context.Context, x *ledger.Outlet, l *notification, s *ledger.Sent) bool {
 	for ctx.Err() == nil {
+		if creatorOf(x).TokenID != "" && n.AwaitControl(ctx) != nil { // the token may have been revoked through another node
+			route.Sleep(ctx, firstPause)
+			continue
+		}
+		if !n.stillAuthorized(x) {
+			n.endPush(ctx, x.Name)
+			return false
+		}
 		err := contain.Call(n.Cfg.Logger, "push notification", func() error { return n.post(ctx, l) })
 		if err == nil {
 			return true
@@ -180,7 +200,7 @@ func (n *Service) deliverPush(ctx context.Context, name string, l *notification,
 			s.Lost++
 			return true
 		}
-		if !n.saveCursor(ctx, name, *s) {
+		if !n.saveCursor(ctx, x.Name, *s) {
 			return false
 		}
 		route.Sleep(ctx, backoffAfter(s.Tries))

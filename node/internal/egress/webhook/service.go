@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -29,9 +30,10 @@ const (
 // Service manages webhooks, push subscriptions, other destinations and the host allowlist.
 type Service struct {
 	*route.Router
-	audit *audit.Audit
-	tasks *tasks.Tasks
-	ring  *keyring.Ring // nil if the cluster has no key
+	fleets *fleet.Service
+	audit  *audit.Audit
+	tasks  *tasks.Tasks
+	ring   *keyring.Ring // nil if the cluster has no key
 
 	all     atomic.Pointer[snapshot]
 	changed chan struct{} // capacity 1
@@ -59,8 +61,8 @@ const (
 )
 
 // New returns the webhook service of r's node. It reads events from a and task status from t.
-func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Service {
-	n := &Service{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
+func New(r *route.Router, fleets *fleet.Service, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Service {
+	n := &Service{Router: r, fleets: fleets, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.leaderWorkers = map[string]func(context.Context, *ledger.Outlet){}
 	n.all.Store(&snapshot{})
 	route.Handle(r, route.MethodLogPosition, n.placeHere)
@@ -69,6 +71,12 @@ func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *S
 }
 
 func (n *Service) hosts() hosts { return n.all.Load().hosts }
+
+// AllowsPrivate reports whether the allowlist has a host's exact name, which permits its private addresses.
+func (n *Service) AllowsPrivate(host string) bool {
+	_, private := n.hosts().allows(host)
+	return private
+}
 
 // Changed reloads the destinations from the local control shard replica. The state machine calls it
 // after each change.
@@ -271,10 +279,18 @@ func (n *Service) change(ctx context.Context, name string, c ledger.Command) err
 	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedWebhook(name, o) })
 }
 
+// guarded makes the ledger reject a fleet's change to a destination that another fleet has just created.
+func (n *Service) guarded(ctx context.Context, c ledger.Command) ledger.Command {
+	if mine := api.CallerOf(ctx).Fleet; mine != "" && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		return &ledger.FleetManaged{Fleet: mine, ByFleet: true, Change: c.Append(nil)}
+	}
+	return c
+}
+
 // remove deletes a destination that the caller has just looked up. NotFound counts as success, because a lost
 // response causes a retry, which finds the destination already deleted.
 func (n *Service) remove(ctx context.Context, x *ledger.Outlet) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name}})[0]
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{n.guarded(ctx, &ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name})})[0]
 	switch {
 	case a.Err != nil:
 		return problem.From(a.Err)

@@ -30,10 +30,12 @@ const (
 // nameChars are the characters allowed in a name, which appears in URL paths.
 const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
-func (n *Service) check(in *api.NewWebhook, listed bool) error {
+func (n *Service) check(ctx context.Context, in *api.NewWebhook, listed bool) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
 		return problem.InvalidWebhook.Errorf("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
+	case in.FleetManaged && in.FleetID == "":
+		return problem.InvalidWebhook.Errorf("fleet_managed requires fleet_id")
 	case max(len(in.Events), len(in.States)) > maxFilter:
 		return problem.InvalidWebhook.Errorf("events and states are limited to %d entries each", maxFilter)
 	case len(in.Secret) > maxSecretBytes || in.Secret != "" && len(in.Secret) < 16:
@@ -64,6 +66,11 @@ func (n *Service) check(in *api.NewWebhook, listed bool) error {
 			return e
 		}
 	}
+	if in.FleetID != "" {
+		if e := n.fleets.Admit(ctx, in.FleetID); e != nil {
+			return e
+		}
+	}
 	return n.permitURL(in.URL, listed)
 }
 
@@ -78,11 +85,14 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return none, problem.From(err)
 	}
-	old, many := n.webhookOf(classWebhook + in.Name)
+	old, many := n.webhookOf(classWebhook+in.Name, fleet)
 	if old != nil && fleet != "" && old.Fleet != fleet {
 		return none, problem.InvalidWebhook.Errorf("the webhook name %s is in use by another fleet", in.Name)
 	}
-	listed := fleet == ""
+	if old != nil && fleet != "" && !fleetManaged(old) {
+		return none, problem.ManagedByCluster("webhook", in.Name)
+	}
+	listed := fleet == "" && !in.FleetManaged
 	if old != nil && !in.Replace {
 		var h webhook
 		if err := json.Unmarshal(old.About, &h); err != nil {
@@ -91,7 +101,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 		h.fillIn(&in, old.Fleet)
 		listed = listed && (h.Listed || h.URL != in.URL) // a URL that a fleet-scoped caller chose still needs an allowlist entry
 	}
-	if err := n.check(&in, listed); err != nil {
+	if err := n.check(ctx, &in, listed); err != nil {
 		return none, err
 	}
 	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
@@ -101,9 +111,10 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	secret, err := in.Secret, error(nil)
 	switch {
 	case secret == "" && old != nil:
-		if secret, err = n.Secret(old); err != nil {
+		if _, err = n.Secret(old); err != nil {
 			return none, err
 		}
+		x.Key, x.Sealed = old.Key, old.Sealed // the same ciphertext makes an unchanged put a no-op
 	case secret == "":
 		b := make([]byte, 24)
 		rand.Read(b)
@@ -120,8 +131,10 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if x.About, err = json.Marshal(webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: listed}); err != nil {
 		return none, problem.Internal(err)
 	}
-	n.seal(&x, secret)
-	if err := n.change(ctx, in.Name, &ledger.OutletPut{Outlet: x}); err != nil {
+	if secret != "" {
+		n.seal(&x, secret)
+	}
+	if err := n.change(ctx, in.Name, n.guarded(ctx, &ledger.OutletPut{Outlet: x})); err != nil {
 		return none, err
 	}
 	x.Millis = n.LedgerMillis()
@@ -140,11 +153,15 @@ func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
 	}
 }
 
-// webhookOf returns the named webhook, if any, and the total number of webhooks.
-func (n *Service) webhookOf(name string) (found *ledger.Outlet, many int) {
+// fleetManaged reports whether the administrators of a webhook's fleet may change it.
+func fleetManaged(x *ledger.Outlet) bool { return webhookToAPI(x).FleetManaged }
+
+// webhookOf returns the named webhook, if any, and the number of webhooks that a fleet manages. The
+// empty fleet counts those of the cluster's administrators.
+func (n *Service) webhookOf(name, manager string) (found *ledger.Outlet, many int) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
-			if strings.HasPrefix(x.Name, classWebhook) {
+			if strings.HasPrefix(x.Name, classWebhook) && fleetManaged(x) == (manager != "") && (manager == "" || manager == x.Fleet) {
 				many++
 			}
 			if x.Name == name {
@@ -159,7 +176,7 @@ func webhookToAPI(x *ledger.Outlet) api.Webhook {
 	h := new(webhook)
 	_ = json.Unmarshal(x.About, h) // encoded by PutWebhook
 	v := api.Webhook{Name: x.Name[len(classWebhook):], URL: h.URL, Events: h.Events, States: h.States, FleetID: x.Fleet, Action: h.Action, Target: h.Target, AgentID: h.AgentID,
-		Sealed: x.Key != "", CreatedBy: x.By, CreatedAt: time.UnixMilli(x.Millis).UTC()}
+		Sealed: x.Key != "", CreatedBy: x.By, CreatedAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: x.Fleet != "" && !h.Listed}
 	for i := range x.Sent {
 		s := &x.Sent[i]
 		if v.Lost += s.Lost; s.Tries > 0 && (v.Failing == nil || s.Millis < v.Failing.UnixMilli()) {
@@ -194,7 +211,7 @@ func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outl
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
 	}
-	x, _ := n.webhookOf(classWebhook + name)
+	x, _ := n.webhookOf(classWebhook+name, "")
 	if fleet := api.CallerOf(ctx).Fleet; x == nil || fleet != "" && fleet != x.Fleet {
 		return nil, problem.NoWebhook.Errorf("there is no webhook %.80s", name)
 	}
@@ -207,6 +224,9 @@ func (n *Service) RemoveWebhook(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	if api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) {
+		return problem.ManagedByCluster("webhook", name)
+	}
 	return n.remove(ctx, x)
 }
 
@@ -215,6 +235,9 @@ func (n *Service) TestWebhook(ctx context.Context, name string) (api.WebhookTest
 	x, err := n.visibleWebhook(ctx, name)
 	if err != nil {
 		return api.WebhookTest{}, err
+	}
+	if api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) {
+		return api.WebhookTest{}, problem.ManagedByCluster("webhook", name)
 	}
 	h := new(webhook)
 	if err := json.Unmarshal(x.About, h); err != nil {
@@ -255,7 +278,11 @@ func (n *Service) AllowHost(ctx context.Context, host string) (api.AllowedHost, 
 
 // ForbidHost removes a host from the allowlist.
 func (n *Service) ForbidHost(ctx context.Context, host string) error {
-	return n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
+	err := n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
+	if err == nil {
+		n.Propagate(ctx)
+	}
+	return err
 }
 
 // Check adds a health warning for each webhook whose deliveries keep failing, or whose filter

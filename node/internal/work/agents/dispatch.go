@@ -404,7 +404,7 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 		return nil
 	}
 	n.Counters.Leased.Add(float64(len(kept)))
-	n.AttachPitfalls(out)
+	n.AttachPitfalls(agent, out)
 	return out
 }
 

@@ -47,7 +47,7 @@ type Agents struct {
 	overview  overview
 
 	// AttachPitfalls attaches known pitfalls from similar tasks to leases.
-	AttachPitfalls func([]api.Lease)
+	AttachPitfalls func(agent string, leases []api.Lease)
 	// Handoffs holds callbacks into the handoff service. Its Look function finds pending offers for an agent
 	// that is new on this node. Accept accepts an offer and reports whether the agent got the task.
 	Handoffs struct {
@@ -58,7 +58,7 @@ type Agents struct {
 
 // New returns an Agents that ranks agents with the given weights.
 func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Service, tenants *ops.Tenants, weights lease.RankWeights) *Agents {
-	n := &Agents{AttachPitfalls: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, fleets: decide.Fleets, tenants: tenants, Holds: lease.NewHoldings(r.Cfg.Now), Tracker: newTracker(r.NowMillis),
+	n := &Agents{AttachPitfalls: func(string, []api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, fleets: decide.Fleets, tenants: tenants, Holds: lease.NewHoldings(r.Cfg.Now), Tracker: newTracker(r.NowMillis),
 		Sessions: newSessions(r.Cfg.Now), Stealer: newStealer(), RemoteIdle: newRemoteIdle(), Depths: newDepths()}
 	n.Holds.Rested = n.Stealer.parked
 	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies

@@ -1,0 +1,107 @@
+package credential
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/dial"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// visible reports whether a caller may see a credential or budget of the given fleet. One without a
+// fleet is cluster-wide, so a fleet's token does not see it.
+func visible(c *api.Caller, fleet string) bool {
+	if fleet == "" {
+		return c.Fleet == ""
+	}
+	return c.Sees(fleet)
+}
+
+// stored describes an existing credential or budget.
+type stored struct {
+	noun, name, fleet string
+	fleetManaged      bool
+}
+
+// checkChange returns an error unless the caller may change the object. The error is hidden if the
+// caller may not even see it.
+func (s stored) checkChange(ctx context.Context, hidden *api.Error) error {
+	switch c := api.CallerOf(ctx); {
+	case !visible(&c, s.fleet):
+		return hidden
+	case c.Fleet != "" && !s.fleetManaged:
+		return problem.ManagedByCluster(s.noun, s.name)
+	}
+	return nil
+}
+
+// managed wraps the command that changes a fleet-managed object.
+func (n *Credentials) managed(ctx context.Context, fleet string, c ledger.Command) (ledger.Command, error) {
+	err := n.RequireFormat(ctx, ledger.Format3, "credentials and budgets that a fleet manages")
+	return &ledger.FleetManaged{Fleet: fleet, ByFleet: api.CallerOf(ctx).Fleet != "", Change: c.Append(nil)}, err
+}
+
+// admit rejects an undeclared fleet if the cluster requires declarations.
+func (n *Credentials) admit(ctx context.Context, fleet string) error {
+	if fleet != "" {
+		if e := n.fleets.Admit(ctx, fleet); e != nil {
+			return e
+		}
+	}
+	return nil
+}
+
+// CheckOrigin returns an error if a fleet-managed credential may not call an origin: its host is a
+// non-public IP address or localhost, and is not on the allowlist. The proxy never connects to a
+// non-public address of any other host.
+func (n *Credentials) CheckOrigin(origin string) error {
+	u, err := url.Parse(origin)
+	if err != nil {
+		return problem.Internal(err)
+	}
+	host := u.Hostname()
+	if ip, err := netip.ParseAddr(host); !isIPOrLocalhost(host) || err == nil && dial.Public(ip) || n.AllowsPrivate(host) {
+		return nil
+	}
+	return problem.HostNotListed.Errorf("host %.256s has a private address and is not on the allowlist", host).
+		WithHint("ask a cluster administrator to store the credential, or to run quorate webhook allow %.256s", host)
+}
+
+// budgetWarning returns why a budget matches no calls, or "". It does not reveal another fleet's credentials.
+func (n *Credentials) budgetWarning(b *ledger.Budget) string {
+	x, known := n.Known(b.Credential)
+	switch {
+	case b.Credential == "" || known && (x.Fleet == "" || b.Fleet == "" || x.Fleet == b.Fleet):
+		return ""
+	case b.Fleet != "":
+		return fmt.Sprintf("fleet %s has no credential %q, so budget %s limits nothing until it is stored", b.Fleet, b.Credential, b.Name)
+	}
+	return fmt.Sprintf("there is no credential %q, so budget %s limits nothing until it is stored", b.Credential, b.Name)
+}
+
+// checkScopes adds health warnings for budgets that match no calls, and for credentials that shared
+// agents can use by claiming a declared fleet.
+func (n *Credentials) checkScopes(add route.AddCheck) {
+	for _, b := range n.Budgets() {
+		if warning := n.budgetWarning(b); warning != "" {
+			add(2, "credential of budget "+b.Name, "warn", "store the credential, or correct the name with quorate budget set", "%s", warning)
+		}
+	}
+	var names []string
+	for _, x := range *n.all.Load() {
+		if f := n.fleets.Of(x.Fleet); f != nil && !f.Closed && x.Registered {
+			names = append(names, x.Name)
+		}
+	}
+	if slices.Sort(names); len(names) > 0 {
+		add(2, "credentials of open fleets", "warn", "give the agents tokens of their fleet, then run quorate fleet close",
+			"any agent token without a fleet can use these credentials by registering in their fleet: %s", strings.Join(names, ", "))
+	}
+}
