@@ -245,7 +245,7 @@ func (s *session) command(ctx context.Context, e coding.Event) (why string, err 
 // offers returns a message about the first handoff offered to this session, if any.
 func (s *session) offers(ctx context.Context) (string, error) {
 	in, err := s.cl.Inbox(ctx, s.id, "", 0)
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "agent_not_found" {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "agent_not_registered" {
 		err = nil // with a fleet's token, a session has no inbox until it registers
 	}
 	if err != nil {
