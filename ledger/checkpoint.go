@@ -200,7 +200,8 @@ func (t *Tasks) restore(meta []byte) error {
 			return false
 		}
 		open[e.state]++
-		if t.keep(&e); e.x != nil && len(e.x.Handoffs) > 0 {
+		_, kept := t.keep(&e)
+		if t.waiting.update(kept); e.x != nil && len(e.x.Handoffs) > 0 {
 			t.indexHandoffs(e.id)
 		}
 		return true

@@ -24,6 +24,7 @@ type entry struct {
 	ended     ending
 	flags     entryFlags
 	listed    uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean
+	waiting   uint32 // bytes counted in Tasks.waiting; 0: not counted
 }
 
 // ending records how the last attempt ended, to distinguish a duplicate request from a stale one.

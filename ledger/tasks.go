@@ -20,6 +20,7 @@ type Tasks struct {
 	counts   [NumStates]uint64
 	endedSum uint64 // checksum of all finished tasks; see entry.sum
 	journal  journal
+	waiting  waitingIndex
 
 	slab  slab
 	pack  byteArena
@@ -94,7 +95,7 @@ func (t *Tasks) reset() {
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
 	t.pins, t.changed, t.changes = pinTable{}, nil, 0
-	t.pending = nil
+	t.pending, t.waiting = nil, waitingIndex{}
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the
@@ -364,6 +365,7 @@ func (t *Tasks) setState(i uint32, e *entry, to State) (from State) {
 	}
 	e.state, e.updated, e.completed = to, t.now, 0
 	t.counts[to]++
+	t.waiting.update(e)
 	if from != 0 && len(t.pins.byTask) > 0 {
 		t.dropPin(e)
 	}

@@ -123,7 +123,7 @@ func (n *Node) proxyHandler(d *apiAuthenticator) func(http.ResponseWriter, *http
 		if err != nil {
 			return err
 		}
-		return c.proxy.Serve(w, r.WithContext(ctx))
+		return ops.Denied(ctx, use.Name, c.proxy.Serve(w, r.WithContext(ctx)))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/meter"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -36,6 +37,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/quota"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
 	"github.com/quorate/quorate/sched"
@@ -54,6 +56,7 @@ type core struct {
 	blueprints *blueprint.Blueprints
 	resources  *resource.Store
 	fleets     *fleet.Service
+	meter      *meter.Meter
 	trust      *trust.Service
 
 	audit        *audit.Audit
@@ -122,6 +125,8 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.rules = rules.New(n.Router, n.fleets, cfg.Policy, cfg.AutoApprove)
 	n.quality = quality.New(n.Router)
 	n.tasks = tasks.New(n.Router, n.rules, n.quality)
+	n.meter = meter.New(n.Router, n.fleets)
+	n.tasks.Quotas = quota.New(n.Router, n.fleets, n.meter)
 	n.fleets.HasTasks = n.tasks.HasTasks
 	tenants := &ops.Tenants{Home: n.fleets.Home, FleetOfTask: n.tasks.FleetOf}
 	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, tenants, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
@@ -129,6 +134,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
 	n.tokenService = authn.New(n.Router, n.fleets)
+	n.tokenService.Denials = n.meter
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, n.fleets, cfg.ring)
 	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)
@@ -222,6 +228,7 @@ var wrapMachine func(raftstore.Machine) raftstore.Machine
 // taskEvents handles a shard's ledger events. It runs on every replica, after the lease table has seen them.
 func (n *core) taskEvents(shard uint32, events []ledger.Event) {
 	n.Applied.Ring()
+	n.meter.Changed(shard, events)
 	n.tasks.Changed(shard, events)
 	n.agents.Changed(events)
 	n.handoffs.Changed(shard, events)
@@ -233,6 +240,7 @@ func (n *core) taskEvents(shard uint32, events []ledger.Event) {
 func (n *core) onLead(shard uint32, term uint64) {
 	if shard == spec.ControlShard {
 		n.agents.ControlLed()
+		n.tasks.Quotas.Led(term)
 		n.Background(n.members.Announce)
 	} else {
 		n.Background(func() { n.agents.StartTable(shard, term) })

@@ -45,6 +45,12 @@ func mayBeDone(err error) bool {
 	return !undelivered(err)
 }
 
+// overQuota reports whether err is a rejection by a fleet's quota.
+func overQuota(err error) bool {
+	var e *api.Error
+	return errors.As(err, &e) && e.Code == "quota_exceeded"
+}
+
 // notFound reports whether err is an API error with status 404.
 func notFound(err error) bool {
 	var e *api.Error
@@ -109,6 +115,10 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 			if ctx.Err() != nil {
 				return ended(ctx, last)
 			}
+			if overQuota(err) { // every node would give the same answer
+				last = err
+				break
+			}
 			if err = c.nodes.failover(at, err); !retryable(err) {
 				return err
 			}
@@ -156,7 +166,7 @@ func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([
 	if len(verdicts) != len(items) {
 		return nil, fmt.Errorf("client: got %d verdicts for %d items", len(verdicts), len(items))
 	}
-	for {
+	for sent := len(items); ; {
 		var open []int
 		var rest []I
 		var why error
@@ -165,7 +175,10 @@ func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([
 				open, rest, why = append(open, i), append(rest, items[i]), e
 			}
 		}
-		if len(open) == 0 || !r.again(ctx, why) {
+		if len(open) < sent && overQuota(why) { // a quota that admits some items only slows the batch down
+			r.since = time.Now()
+		}
+		if sent = len(open); len(open) == 0 || !r.again(ctx, why) {
 			return verdicts, nil
 		}
 		more, err := send(rest)

@@ -96,7 +96,12 @@ func Declare[S, In, Out any](g *Group, name, route, doc string, scope Scope, rul
 }
 
 // Call runs the operation if the caller in ctx has access to it.
-func (o *Op[In, Out]) Call(ctx context.Context, t *Table, in In) (out Out, err error) {
+func (o *Op[In, Out]) Call(ctx context.Context, t *Table, in In) (Out, error) {
+	out, err := o.call(ctx, t, in)
+	return out, Denied(ctx, o.Name, err)
+}
+
+func (o *Op[In, Out]) call(ctx context.Context, t *Table, in In) (out Out, err error) {
 	c := api.CallerOf(ctx)
 	if err := Permit(&c, &o.Operation); err != nil {
 		return out, err

@@ -105,7 +105,7 @@ func (t *Table) Permit(ctx context.Context, names ...string) error {
 	c := api.CallerOf(ctx)
 	for _, name := range names {
 		if err := Permit(&c, t.Named(name)); err != nil {
-			return err
+			return Denied(ctx, name, err)
 		}
 	}
 	return nil

@@ -13,6 +13,11 @@ var (
 		meaning: "The node's limit on streams and long polls was reached, either for one host or identity (429) or in total (503).",
 		hint:    "close some streams, or connect to another node",
 	})
+	QuotaExceeded = declare(entry{
+		code: "quota_exceeded", status: 429, layer: 7, retry: api.RetryLater,
+		meaning: "The fleet has reached its quota of waiting tasks, waiting bytes or submissions per second.",
+		hint:    "retry later, or ask a platform admin to raise the quota; `quorate fleet get` shows the quota and its usage",
+	})
 	TooManyBytes = declare(entry{
 		code: "too_many_bytes", status: 503, layer: 2, retry: api.RetryLater,
 		meaning: "The node has reached its memory limit for in-flight requests and messages.",

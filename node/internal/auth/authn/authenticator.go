@@ -37,6 +37,12 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	if err != nil {
 		return nil, nil, err
 	}
+	who := api.Caller{Name: ops.HostOf(r.RemoteAddr)}
+	defer func() {
+		if err != nil {
+			n.Denials.Denied(who, o.Name, err)
+		}
+	}()
 	if text == "" {
 		return nil, nil, problem.TokenMissing()
 	}
@@ -44,11 +50,11 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	if err != nil {
 		return nil, nil, err
 	}
-	who := t.caller
+	who = t.caller
 	if err := ops.Authorize(&who, o); err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithCancelCause(api.WithCaller(r.Context(), who))
+	ctx, cancel := context.WithCancelCause(api.WithCaller(ops.WithDenials(r.Context(), n.Denials), who))
 	stop := context.AfterFunc(t.ctx, func() { cancel(context.Cause(t.ctx)) })
 	return ctx, func() { stop(); cancel(nil) }, nil
 }
@@ -66,7 +72,7 @@ func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (
 	if keyed {
 		n.anonymous.note(r)
 	}
-	return r.Context(), func() {}, nil
+	return ops.WithDenials(r.Context(), n.Denials), func() {}, nil
 }
 
 // bearer returns the request's bearer token, or "".

@@ -11,12 +11,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // Service manages the cluster's API tokens.
 type Service struct {
 	*route.Router
+	Denials ops.DenialRecorder // set before the node starts
+
 	fleets *fleet.Service
 	tokens atomic.Pointer[map[hash]*token] // copy-on-write
 

@@ -6,12 +6,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/meter"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // Metrics serves the node's metrics in the Prometheus text format.
 func (n *Health) Metrics() http.Handler {
-	return promhttp.HandlerFor(n.Counters.Registry, promhttp.HandlerOpts{})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		promhttp.HandlerFor(meter.Visible(n.Counters.Registry, api.CallerOf(r.Context())), promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	})
 }
 
 // gauges is a Prometheus collector that reads the node's state at scrape time.

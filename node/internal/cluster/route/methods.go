@@ -89,6 +89,10 @@ const (
 	MethodAutonomy  Method = 172 // a fleet's autonomy settings
 	MethodTrustDays Method = 170 // an agent's score by day
 
+	MethodQuota      Method = 220 // admit tasks under a fleet's quota, on the control shard's leader
+	MethodFleetUsage Method = 221 // a fleet's waiting tasks in a shard
+	MethodKnownKeys  Method = 222 // which idempotency keys may be in use in a shard
+
 	MethodHandoff  Method = 160 // one handoff, by task and number
 	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard
 
@@ -112,6 +116,8 @@ const (
 	NotifyBusy             uint8 = 184 // a credential's upstream service asked callers to back off
 	NotifyDisconnect       uint8 = 146 // disconnect an agent
 	NotifyInbox            uint8 = 160 // changed inboxes and handoffs
+
+	NotifyQuotaUsed uint8 = 220 // the tasks that a quota admitted were proposed
 
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
 )

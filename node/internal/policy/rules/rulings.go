@@ -42,6 +42,15 @@ func (r *Rulings) drop(i int) {
 	}
 }
 
+// Withdraw discards the decision for the i-th task, which another check has rejected. If its key may be in use,
+// ReplayStored still looks the key up.
+func (r *Rulings) Withdraw(i int, c ledger.Command, keyInUse bool) {
+	r.drop(i)
+	if r.Asked = slices.DeleteFunc(r.Asked, func(x Asked) bool { return x.I == i }); keyInUse {
+		r.Asked = append(r.Asked, Asked{i, c})
+	}
+}
+
 // ReplayStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a rule change
 // never alters the response to a repeated request. ReplayStored passes each stored outcome, or the lookup
 // error, to the callback found.

@@ -92,11 +92,11 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 	}
 	hello := helloOf(first.Hello)
 	if err := ops.CheckSpeaksFor(ctx, hello.AgentID); err != nil {
-		return fail(err)
+		return fail(ops.Denied(ctx, "work", err))
 	}
 	w, err := s.b.OpenWork(ctx, hello)
 	if err != nil {
-		return fail(err)
+		return fail(ops.Denied(ctx, "work", err))
 	}
 	defer w.Close()
 	x := &session{log: s.cfg.Logger, w: w, out: newSender(st.Send, s.cfg.SendTimeout, c.cut), settle: make(chan struct{}, maxSettling)}
@@ -105,7 +105,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 	defer x.jobs.Wait()
 	defer x.cancel(nil)
 	if err := x.greet(); err != nil {
-		return fail(err)
+		return fail(ops.Denied(ctx, "work", err))
 	}
 	x.spawn(x.push)
 	x.jobs.Go(func() {

@@ -379,7 +379,7 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 func (s *server) submit(ctx context.Context, m *wire.SubmitRequest, by string) *wire.SubmitResponse {
 	specs := m.Received()
 	var verdicts []api.SubmitVerdict
-	err := ops.ScopeTasksToFleet(ctx, specs)
+	err := ops.Denied(ctx, "submit", ops.ScopeTasksToFleet(ctx, specs))
 	if err == nil {
 		err = contain.Call(s.cfg.Logger, "submission", func() (err error) { verdicts, err = s.b.Submit(ctx, specs, by); return err })
 	}

@@ -86,7 +86,7 @@ func (s *server) handler(o operation) http.Handler {
 			r.Body = http.MaxBytesReader(w, b, limit)
 		}
 		if err := o.handleWithTimeout(s, w, r); err != nil {
-			s.failRequest(r.Context(), w, err)
+			s.failRequest(r.Context(), w, ops.Denied(r.Context(), o.Name, err))
 		}
 	}))
 	if o.Ends {

@@ -46,6 +46,8 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 			cmds[i] = c
 		}
 	}
+	view := viewOfActions(list, cmds, verdicts)
+	admissions := n.applyQuotas(ctx, &rulings, view)
 	var waitsFor *ledger.Declare
 	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) {
 		waitsFor = c.(*ledger.Declare)
@@ -76,6 +78,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	}
 	wait.Wait()
 	n.recheckActions(ctx, &rulings, cmds, verdicts)
+	n.finishBatch(ctx, admissions, view)
 	n.Counters.Submitted.Add(float64(len(list)))
 	if len(list) == 1 && cmds[0] != nil {
 		waitsFor = cmds[0]

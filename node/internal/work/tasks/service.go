@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/work/quota"
 )
 
 // Tasks implements the client operations on tasks and actions.
@@ -19,6 +20,8 @@ type Tasks struct {
 	waiters   *waiters
 	outputs   *outputs
 	nextShard atomic.Uint64
+
+	Quotas *quota.Service // set before the node starts
 
 	// Package agents provides these callbacks. MarkAgentAlive records that an agent is alive, and
 	// RenewActionLease renews the lease of an action.

@@ -60,6 +60,8 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 			cmds[i] = c
 		}
 	}
+	view := viewOfTasks(specs, cmds, verdicts)
+	defer n.finishBatch(ctx, n.applyQuotas(ctx, &rulings, view), view)
 	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i], cmds[i] = submitVerdict(c, a), nil })
 	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i].Error, cmds[i] = err, nil })
 	n.Decide(ctx, cmds, func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }, func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })

@@ -132,7 +132,7 @@ func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
 	if err := n.mayRetry(ctx, tid); err != nil {
 		return api.Task{}, err
 	}
-	return n.change(ctx, tid, &ledger.Retry{ID: tid, By: by})
+	return n.withinQuota(ctx, tid, func() (api.Task, error) { return n.change(ctx, tid, &ledger.Retry{ID: tid, By: by}) })
 }
 
 // listRequest requests a page of tasks from a shard's leader.

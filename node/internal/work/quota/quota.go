@@ -1,0 +1,212 @@
+package quota
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/meter"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Service admits tasks on every node, and is the arbiter on the control shard's leader.
+type Service struct {
+	Meter *meter.Meter
+
+	r        *route.Router
+	fleets   *fleet.Service
+	inUse    atomic.Bool   // some fleet has a quota
+	term     atomic.Uint64 // the last term in which this node led the control shard
+	accounts accounts
+}
+
+// usageTimeout limits how long a shard without a leader delays reading a fleet's record.
+const usageTimeout = 2 * time.Second
+
+// New returns the quota service of r's node and registers its RPC handlers.
+func New(r *route.Router, fleets *fleet.Service, m *meter.Meter) *Service {
+	s := &Service{Meter: m, r: r, fleets: fleets, accounts: accounts{byFleet: map[string]*account{}}}
+	fleets.Watch(func() {
+		s.inUse.Store(slices.ContainsFunc(fleets.All(), func(f *api.Fleet) bool { return f.Quota != api.FleetQuota{} }))
+	})
+	fleets.UsageOf = func(ctx context.Context, name string) *api.FleetUsage {
+		if name == ledger.EveryFleet {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+		defer cancel()
+		if u, err := s.Usage(ctx, name); err == nil {
+			return &u
+		}
+		return nil
+	}
+	route.Handle(r, route.MethodQuota, s.admitHere)
+	route.Handle(r, route.MethodFleetUsage, s.usageHere)
+	route.Handle(r, route.MethodKnownKeys, s.keysHere)
+	route.OnJSONNotice(r, route.NotifyQuotaUsed, s.reportHere)
+	return s
+}
+
+// InUse reports whether any fleet has a quota. It costs one atomic load.
+func (s *Service) InUse() bool { return s.inUse.Load() }
+
+// Limits reports whether a quota applies to a fleet.
+func (s *Service) Limits(name string) bool { return s.of(name) != api.FleetQuota{} }
+
+// of returns a fleet's own quota, or the default quota if it sets none.
+func (s *Service) of(name string) api.FleetQuota {
+	for _, name := range []string{name, ledger.EveryFleet} {
+		if f := s.fleets.Of(name); f != nil && f.Quota != (api.FleetQuota{}) {
+			return f.Quota
+		}
+	}
+	return api.FleetQuota{}
+}
+
+// Task is a task that a caller wants to create or requeue.
+type Task struct {
+	Bytes     int64  `json:"bytes,omitempty"`
+	Immediate bool   `json:"immediate,omitempty"` // it starts at once, so only the rate limits it
+	Key       string `json:"-"`                   // idempotency key, if any
+	Async     bool   `json:"-"`                   // it is acknowledged before it is committed
+}
+
+func (t Task) usage() api.FleetUsage {
+	if t.Immediate {
+		return api.FleetUsage{}
+	}
+	return api.FleetUsage{WaitingTasks: 1, WaitingBytes: t.Bytes}
+}
+
+// Admission is the decision about some tasks of one fleet. The caller must call Finish.
+type Admission struct {
+	s *Service
+	request
+	response
+	errs   []*api.Error
+	repeat []bool
+}
+
+// retryAfter is the delay that a rejection suggests if it cannot be computed.
+const retryAfter = time.Second
+
+// Admit decides which tasks fit into a fleet's quota. If it cannot reach the arbiter, it rejects all of them.
+func (s *Service) Admit(ctx context.Context, fleet string, tasks []Task) *Admission {
+	a := &Admission{s: s, request: request{Fleet: fleet, Quota: s.of(fleet), Tasks: tasks}, errs: make([]*api.Error, len(tasks)), repeat: make([]bool, len(tasks))}
+	if len(tasks) > 1 {
+		a.findRepeats(ctx)
+	}
+	// Repeats go last. Otherwise they would take the room of the new tasks each time that a batch is sent again.
+	var order []int
+	q := request{Fleet: fleet, Quota: a.Quota}
+	for _, repeat := range []bool{false, true} {
+		q.Repeats = len(tasks) - len(order) // in the last round
+		for i, t := range tasks {
+			if a.repeat[i] == repeat {
+				order, q.Tasks = append(order, i), append(q.Tasks, t)
+			}
+		}
+	}
+	r, err := route.QueryLeader(ctx, s.r, spec.ControlShard, route.MethodQuota, q, s.admitHere)
+	a.response, a.Exceeded = r, make([]string, len(tasks))
+	for k, i := range order {
+		if err != nil {
+			a.errs[i] = new(*problem.From(err))
+		} else if a.Exceeded[i] = r.Exceeded[k]; a.Exceeded[i] != "" {
+			a.errs[i] = a.rejection(i)
+		}
+	}
+	if len(tasks) == 1 && a.errs[0] != nil {
+		a.findRepeats(ctx)
+	}
+	return a
+}
+
+// findRepeats marks the tasks whose keys may be in use. It only reads, so a flood adds nothing to the raft log.
+func (a *Admission) findRepeats(ctx context.Context) {
+	byShard := map[uint32][]int{}
+	for i, t := range a.Tasks {
+		if t.Key != "" {
+			shard := a.s.r.KeyShard(a.Fleet, t.Key)
+			byShard[shard] = append(byShard[shard], i)
+		}
+	}
+	var wait contain.Group
+	for shard, list := range byShard {
+		wait.Go(func() {
+			q := shardRequest{Shard: shard, Fleet: a.Fleet}
+			for _, i := range list {
+				q.Keys = append(q.Keys, a.Tasks[i].Key)
+			}
+			known, _ := route.QueryLeader(ctx, a.s.r, shard, route.MethodKnownKeys, q, a.s.keysHere) // after an error, any key may be in use
+			for k, i := range list {
+				a.repeat[i] = k >= len(known) || known[k]
+			}
+		})
+	}
+	wait.Wait()
+}
+
+func (a *Admission) rejection(i int) *api.Error {
+	limit, after := "", int(retryAfter.Milliseconds())
+	switch size, most := a.Tasks[i].Bytes, a.Quota.MaxWaitingBytes; {
+	case a.Exceeded[i] == meter.SubmitRate:
+		limit, after = fmt.Sprintf("%g submissions per second", a.Quota.SubmitsPerSecond), a.RefillMillis
+	case a.Exceeded[i] == meter.WaitingTasks:
+		limit = fmt.Sprintf("%d waiting tasks", a.Quota.MaxWaitingTasks)
+	case size > most:
+		e := problem.QuotaExceeded.Errorf("the task has %d bytes, and fleet %s has a quota of %d waiting bytes", size, a.Fleet, most)
+		e.After = after
+		return e.WithHint("send a smaller task, or ask a platform admin to raise the quota with `quorate fleet put`")
+	default:
+		limit = fmt.Sprintf("%d waiting bytes", most)
+	}
+	e := problem.QuotaExceeded.Errorf("fleet %s has reached its quota of %s", a.Fleet, limit)
+	e.After = after
+	return e
+}
+
+// Rejected returns the error for task i, or nil if it was admitted. If mayRepeat is true, the caller must look up
+// the task's key, because a repeated request gets its original result.
+func (a *Admission) Rejected(i int) (e *api.Error, mayRepeat bool) { return a.errs[i], a.repeat[i] }
+
+// Finish records the rejections and tells the arbiter what became of the admitted tasks. The callback returns the
+// result that the caller gets for task i.
+func (a *Admission) Finish(ctx context.Context, operation string, result func(i int) (replayed bool, e *api.Error)) {
+	if a.Arbiter == 0 {
+		return
+	}
+	r, admitted := report{Fleet: a.Fleet, Grant: a.Grant}, false
+	for i, t := range a.Tasks {
+		replayed, e := result(i)
+		if a.errs[i] != nil {
+			if e == a.errs[i] {
+				a.s.Meter.OverQuota(a.Fleet, api.CallerOf(ctx), operation, a.Exceeded[i], e)
+			}
+			continue
+		}
+		switch admitted = true; {
+		case e != nil && e.Retry == api.RetrySameKey:
+			r.Unknown = true
+		case e != nil || replayed:
+			r.Unused++
+		case t.Async:
+			r.Uncommitted = true
+		}
+	}
+	switch {
+	case !admitted:
+	case a.Arbiter == a.s.r.ID.RaftID:
+		a.s.reportHere(a.Arbiter, r)
+	default:
+		a.s.r.NotifyPeer(a.Arbiter, route.NotifyQuotaUsed, r)
+	}
+}

@@ -1,0 +1,140 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/quota"
+)
+
+// batchView gives the quota check access to a batch of tasks or actions.
+type batchView struct {
+	operation string
+	size      int
+	fleet     func(i int) string
+	command   func(i int) ledger.Command // nil if the item was already rejected
+	reject    func(i int, e *api.Error)
+	result    func(i int) (replayed bool, e *api.Error)
+}
+
+func viewOfTasks(specs []api.TaskSpec, cmds []ledger.Command, verdicts []api.SubmitVerdict) batchView {
+	return batchView{operation: "submit", size: len(specs),
+		fleet:   func(i int) string { return specs[i].FleetID },
+		command: func(i int) ledger.Command { return cmds[i] },
+		reject:  func(i int, e *api.Error) { verdicts[i].Error, cmds[i] = e, nil },
+		result:  func(i int) (bool, *api.Error) { return verdicts[i].Replayed, verdicts[i].Error }}
+}
+
+func viewOfActions(list []api.ActionRequest, cmds []*ledger.Declare, verdicts []api.ActionVerdict) batchView {
+	return batchView{operation: "declare_action", size: len(list),
+		fleet: func(i int) string { return list[i].FleetID },
+		command: func(i int) ledger.Command {
+			if cmds[i] == nil {
+				return nil
+			}
+			return cmds[i]
+		},
+		reject: func(i int, e *api.Error) { verdicts[i], cmds[i] = refusedAction(e), nil },
+		result: func(i int) (bool, *api.Error) { return verdicts[i].Replayed, verdicts[i].Error }}
+}
+
+// admitted is the decision about the items of a batch that belong to one fleet.
+type admitted struct {
+	*quota.Admission
+	items []int
+}
+
+// applyQuotas rejects the items that exceed their fleet's quota. Call it after the rules were evaluated and before
+// their decisions are recorded, and pass its result to finishBatch.
+func (n *Tasks) applyQuotas(ctx context.Context, rulings *rules.Rulings, b batchView) (list []admitted) {
+	if !n.Quotas.InUse() {
+		return nil
+	}
+	byFleet := map[string][]int{}
+	for i := range b.size {
+		if fleet := cmp.Or(b.fleet(i), api.DefaultFleet); b.command(i) != nil && n.Quotas.Limits(fleet) {
+			byFleet[fleet] = append(byFleet[fleet], i)
+		}
+	}
+	for fleet, items := range byFleet {
+		cmds, tasks := make([]ledger.Command, len(items)), make([]quota.Task, len(items))
+		for k, i := range items {
+			cmds[k], tasks[k] = quotaTask(b.command(i))
+		}
+		a := n.Quotas.Admit(ctx, fleet, tasks)
+		for k, i := range items {
+			if e, mayRepeat := a.Rejected(k); e != nil {
+				b.reject(i, e)
+				rulings.Withdraw(i, cmds[k], mayRepeat)
+			}
+		}
+		list = append(list, admitted{a, items})
+	}
+	return list
+}
+
+// quotaTask returns the decoded form of a command that creates a task, and the task's share of a quota.
+func quotaTask(c ledger.Command) (ledger.Command, quota.Task) {
+	if sealed, ok := c.(*ledger.Sealed); ok {
+		c = sealed.Open()
+	}
+	if d, ok := c.(*ledger.Declare); ok {
+		// An agent must be able to perform an action while the queue is full, or the queue could never drain.
+		immediate := d.Terms.Self && d.Terms.Approvers == 0 && len(d.Spec.After) == 0 && d.Spec.NotBeforeMillis == 0
+		return c, quota.Task{Bytes: int64(len(d.Spec.Append(nil)) + len(d.Terms.Snapshot)), Key: d.Spec.Key, Immediate: immediate}
+	}
+	s := &c.(*ledger.Submit).Spec
+	return c, quota.Task{Bytes: int64(len(s.Append(nil))), Key: s.Key, Async: s.Guarantee == ledger.BestEffort && s.Key == ""}
+}
+
+// finishBatch completes the admissions, and counts the items that were denied.
+func (n *Tasks) finishBatch(ctx context.Context, list []admitted, b batchView) {
+	for _, a := range list {
+		a.Finish(ctx, b.operation, func(k int) (bool, *api.Error) { return b.result(a.items[k]) })
+	}
+	for i := range b.size {
+		if _, e := b.result(i); e != nil {
+			n.Quotas.Meter.DeniedIn(cmp.Or(b.fleet(i), api.DefaultFleet), api.CallerOf(ctx), b.operation, e)
+		}
+	}
+}
+
+// retryOverhead bounds the encoded size of a task's numbers, IDs and submitter.
+const retryOverhead = 512
+
+// withinQuota calls retry if the quota of the task's fleet has room for the task.
+func (n *Tasks) withinQuota(ctx context.Context, id ledger.TaskID, retry func() (api.Task, error)) (api.Task, error) {
+	if !n.Quotas.InUse() {
+		return retry()
+	}
+	t, err := n.readTask(ctx, id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if !n.Quotas.Limits(t.FleetID) || t.State != "failed" && t.State != "cancelled" && t.State != "timed_out" {
+		return retry() // the ledger rejects a retry in any other state
+	}
+	size := retryOverhead + len(t.FleetID) + len(t.Action) + len(t.Target) + len(t.Description) + len(t.IdempotencyKey) + len(t.SessionID) +
+		len(t.Input) + len(t.Context) + len(t.Rollback) + len(t.Verify) + len(t.Approval) + len(t.Compliance) + len(t.Snapshot) + len(id)*len(t.After)
+	if m := n.TaskShard(id.Shard()); m != nil {
+		if stored, ok, err := m.Task(id); err == nil && ok {
+			if size = len(stored.Spec.Append(nil)); stored.Txn != nil {
+				size += len(stored.Txn.Terms.Snapshot)
+			}
+		}
+	}
+	a := n.Quotas.Admit(ctx, t.FleetID, []quota.Task{{Bytes: int64(size)}})
+	e, _ := a.Rejected(0)
+	defer a.Finish(ctx, "retry", func(int) (bool, *api.Error) { return false, e })
+	if e != nil {
+		return api.Task{}, e
+	}
+	if t, err = retry(); err != nil {
+		e = problem.From(err)
+	}
+	return t, err
+}
