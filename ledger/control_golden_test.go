@@ -94,6 +94,7 @@ func TestControlGolden(t *testing.T) {
 				continue
 			}
 			before := c.Digest()
+			checkClone(t, c)
 			puts, deletes, meta := c.Freeze()
 			fmt.Fprintln(sum, puts, deletes, meta)
 			for _, kv := range puts {

@@ -101,7 +101,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 	removed := c.removed.hashedBy(c.removed.init(c, rowRemoved, unlimited), (*removedID).hash)
 	removed.restore = c.restoreRemoved
 	c.tables = []tableCodec{
-		{rowCluster, c.clusterRow, c.restoreCluster, c.clusterDigest},
+		{rowCluster, c.clusterRow, c.restoreCluster, c.clusterDigest, nil},
 		c.nodes.init(c, rowNode, unlimited),
 		c.keys.init(c, rowKey, maxNodeKeys),
 		removed,
@@ -124,7 +124,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		c.autonomies.init(c, rowAutonomy, MaxRetentionFleets),
 		c.members.init(c, rowMember, unlimited),
 		c.invites.init(c, rowInvite, maxInvites),
-		{rowPlacement, c.placementRow, c.restorePlacement, c.placementDigest},
+		{rowPlacement, c.placementRow, c.restorePlacement, c.placementDigest, nil},
 		c.retired.hashedBy(c.retired.init(c, rowRetired, unlimited), (*RemovedNode).hash),
 		c.packs.init(c, rowPack, MaxPacks),
 		c.bindings.init(c, rowBinding, MaxBoundFleets),

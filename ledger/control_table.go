@@ -34,6 +34,15 @@ type tableCodec struct {
 	// digest adds the rows to h. An empty table leaves h unchanged, so that a new kind of table
 	// does not change the digest of a cluster that runs an older format.
 	digest func(h uint64) uint64
+	// table is the controlTable, or nil if the state has another form.
+	table copier
+}
+
+// copier is a table that can copy the rows of another table of its own type.
+type copier interface{ copyFrom(other copier) }
+
+func (t *controlTable[T, P]) copyFrom(other copier) {
+	t.rows = slices.Clone(other.(*controlTable[T, P]).rows)
 }
 
 // unlimited is the limit of a table whose size is bounded by other rules.
@@ -42,7 +51,7 @@ const unlimited = 1<<31 - 1
 // init attaches an empty table to c and returns its codec.
 func (t *controlTable[T, P]) init(c *Control, prefix byte, limit int) tableCodec {
 	*t = controlTable[T, P]{c: c, prefix: prefix, limit: limit, compare: strings.Compare}
-	return tableCodec{prefix, t.row, t.restore, t.digest}
+	return tableCodec{prefix, t.row, t.restore, t.digest, t}
 }
 
 func (t *controlTable[T, P]) search(key string) (int, bool) {

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/apply"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/health"
@@ -164,6 +165,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health}
+	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	if cfg.OTLPEndpoint != "" {
 		n.services = append(n.services, telemetry.New(n.Router, n.audit, *cfg.spans()))
 	}

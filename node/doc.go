@@ -8,7 +8,7 @@
 // The services live under node/internal. This package wires them together
 // (core.go) and provides Config, Open, Restore and the methods of Node.
 //
-//	cluster/   peer transport, routing, bootstrap, membership, health, stored configuration
+//	cluster/   peer transport, routing, bootstrap, membership, health, stored configuration, apply
 //	work/      tasks, leases, agents, handoffs
 //	audit/     audit records and Merkle proofs
 //	auth/      tokens, CA, key rotation

@@ -48,6 +48,8 @@ type cli struct {
 	Start   startCmd   `cmd:"" help:"Run a node."`
 	Status  statusCmd  `cmd:"" help:"Show cluster status."`
 	Doctor  doctorCmd  `cmd:"" help:"Diagnose problems."`
+	Apply   applyCmd   `cmd:"" help:"Apply configuration files, such as those from export."`
+	Export  exportCmd  `cmd:"" help:"Print the configuration for apply."`
 	Node    nodeCmd    `cmd:"" help:"Add, drain and remove nodes."`
 	Keygen  keygenCmd  `cmd:"" help:"Generate a cluster key."`
 	Cluster clusterCmd `cmd:"" help:"Rotate the cluster key."`

@@ -26,6 +26,8 @@ var examples = map[string][]string{
 	"":           {"quorate dev", "quorate submit --help"},
 	"dev":        {"quorate dev", "quorate dev --nodes 1 --data-dir ./data"},
 	"connect":    {"quorate connect --dry-run", "quorate connect claude-code codex --yes"},
+	"apply":      {"quorate apply -f teams.yaml --dry-run", "quorate apply -f config/ --prune"},
+	"export":     {"quorate export > cluster.yaml", "quorate export --fleet web --json"},
 	"disconnect": {"quorate disconnect", "quorate disconnect codex --dry-run"},
 	"login": {
 		`quorate login https://n1:7700 --authority "$FINGERPRINT" < ann.token`,

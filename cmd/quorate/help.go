@@ -29,7 +29,7 @@ var commandGroups = []struct {
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "blueprint", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook", "local"}},
-	{"Operations", []string{"start", "status", "doctor", "node", "keygen", "cluster", "backup", "restore"}},
+	{"Operations", []string{"start", "status", "doctor", "apply", "node", "keygen", "cluster", "backup", "restore"}},
 }
 
 // printHelp implements kong.HelpPrinter. It prints the overview or a command's help, followed by
@@ -66,7 +66,7 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 	for _, c := range others {
 		names = append(names, c.Name)
 	}
-	say(b, "\nOther: %s\n", strings.Join(names, ", "))
+	say(b, "Other: %s\n", strings.Join(names, ", "))
 	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")
 }
 

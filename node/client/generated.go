@@ -89,3 +89,9 @@ func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList,
 	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days)).Encode(), nil, &out)
 	return out, err
 }
+
+// ExportConfig calls GET /v1/export. List the configuration that the caller may manage, in the form that apply accepts and without secrets.
+func (c *Client) ExportConfig(ctx context.Context, f api.ExportFilter) (out api.ConfigExport, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/export"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
+	return out, err
+}

@@ -51,8 +51,9 @@ type StatusResponse struct {
 
 // Group is the set of operations of one service.
 type Group struct {
-	Tag  string // heading in the OpenAPI document
-	bind []func(*Table) Operation
+	Tag   string // heading in the OpenAPI document
+	bind  []func(*Table) Operation
+	kinds []*Managed
 }
 
 // Op is an operation with its input and output types.

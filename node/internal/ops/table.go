@@ -12,6 +12,7 @@ type Table struct {
 	All []Operation
 
 	find      func(reflect.Type) (any, error)
+	groups    []*Group
 	named     map[string]*Operation
 	overrides map[string]any
 }
@@ -19,7 +20,7 @@ type Table struct {
 // NewTable returns a table of the operations in groups. The find callback returns the service of a given
 // type, or an error if the node cannot serve requests yet.
 func NewTable(find func(reflect.Type) (any, error), groups ...*Group) *Table {
-	t := &Table{find: find, named: map[string]*Operation{}, overrides: map[string]any{}}
+	t := &Table{find: find, groups: groups, named: map[string]*Operation{}, overrides: map[string]any{}}
 	for _, g := range groups {
 		for _, bind := range g.bind {
 			o := bind(t)

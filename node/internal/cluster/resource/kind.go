@@ -79,7 +79,7 @@ func decodeAll[T any](stored []*ledger.Resource) (items []Item[T], err error) {
 
 // read calls fn with a state that includes every acknowledged write, unless ctx allows stale reads.
 func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
-	if s.r.Store.Reader(spec.ControlShard) == nil {
+	if !s.r.HasControlReplica() {
 		return problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
 	}
 	if !api.IsStale(ctx) {

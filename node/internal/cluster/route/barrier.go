@@ -20,7 +20,7 @@ func Read[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q,
 // Barrier waits until this node, which must be the leader, has applied every write acknowledged
 // before the call. It returns immediately for a stale read.
 func (n *Router) Barrier(ctx context.Context, shard uint32) error {
-	if api.IsStale(ctx) {
+	if api.IsStale(ctx) || n.sandbox != nil {
 		return nil
 	}
 	_, err := n.Store.ReadIndex(ctx, shard)
@@ -37,6 +37,9 @@ func (n *Router) LocalReadIndex(ctx context.Context, q ShardRequest) (HeadRespon
 // WaitCaughtUp waits until the local replica of a shard, if any, has applied every write acknowledged
 // before the call.
 func (n *Router) WaitCaughtUp(ctx context.Context, shard uint32) error {
+	if n.sandbox != nil {
+		return nil
+	}
 	a, err := QueryLeader(ctx, n, shard, MethodHead, ShardRequest{Shard: shard, Barrier: true}, n.LocalReadIndex)
 	if err != nil || n.Store.Reader(shard) == nil {
 		return err

@@ -50,6 +50,9 @@ func (n *Router) CommitControl(ctx context.Context, c ledger.Command, refused fu
 // failures until ctx is done. A command that is still unresolved then gets an unknown-outcome error
 // if it may have been proposed, and a no-leader error otherwise.
 func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	if n.sandbox != nil {
+		return n.applyInSandbox(shard, cmds)
+	}
 	ctx, cancel := WithCallTimeout(ctx)
 	defer cancel()
 	answers, changed := n.attempt(ctx, shard, cmds)

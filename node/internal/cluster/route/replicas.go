@@ -98,6 +98,9 @@ func (n *Router) Members() []lease.NodeRef {
 
 // Others returns all members except this node.
 func (n *Router) Others() []lease.NodeRef {
+	if n.sandbox != nil {
+		return nil
+	}
 	return slices.DeleteFunc(n.Members(), func(x lease.NodeRef) bool { return x.RaftID == n.ID.RaftID })
 }
 

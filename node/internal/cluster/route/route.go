@@ -42,6 +42,9 @@ func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 // QueryLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
 // instead of an unknown outcome.
 func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
+	if n.sandbox != nil {
+		return querySandbox(ctx, n.sandbox.live, shard, m, q, local)
+	}
 	r, lost, err := onLeader(ctx, n, shard, m, q, local)
 	if lost {
 		err = problem.LeaderTimeout(shard)
@@ -52,6 +55,10 @@ func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Metho
 // onLeader implements OnLeader. lost is true if a response was lost and no later attempt got a
 // result.
 func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (r R, lost bool, err error) {
+	if n.sandbox != nil {
+		r, err = onSandbox(ctx, shard, q, local)
+		return r, false, err
+	}
 	ctx, cancel := WithCallTimeout(ctx)
 	defer cancel()
 	var zero R
@@ -124,12 +131,20 @@ func CallPeer[Q, R any](ctx context.Context, n *Router, id uint64, m Method, q Q
 
 // CallRaw sends an RPC to one node and returns the response body, or the error that it encodes.
 func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) ([]byte, error) {
+	if n.sandbox != nil {
+		return nil, problem.Internal(errors.New("a dry run cannot call a peer"))
+	}
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
 	b, err := n.Peers.Call(ctx, id, m, body)
 	if err != nil {
 		return nil, err
 	}
+	return decodeResponse(b)
+}
+
+// decodeResponse is the inverse of EncodeResponse.
+func decodeResponse(b []byte) ([]byte, error) {
 	if len(b) == 0 {
 		return nil, problem.Internal(errors.New("empty response from a peer"))
 	}

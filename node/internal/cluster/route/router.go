@@ -55,6 +55,7 @@ type Router struct {
 	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving           chan struct{} // closed when draining starts
 
+	sandbox     *sandbox // nil unless the router was created by Sandbox
 	handlers    [256]handler
 	notices     [256]func(from uint64, body []byte)
 	noticeTypes [256]reflect.Type // types of JSON notifications
@@ -87,7 +88,7 @@ func (n *Router) Loop(fn func()) {
 // Background runs fn once in a goroutine, unless the node is stopping. The node waits for it on
 // shutdown.
 func (n *Router) Background(fn func()) {
-	if n.Ctx.Err() == nil {
+	if n.Ctx.Err() == nil && n.sandbox == nil {
 		n.TasksWG.Go(contain.Func(n.Cfg.Logger, "background job", fn))
 	}
 }
@@ -133,6 +134,10 @@ func (n *Router) Every(interval time.Duration, fn func()) {
 
 // Propose proposes commands without waiting for the results. Callers must check the state later.
 func (n *Router) Propose(shard uint32, cmds []ledger.Command) {
+	if n.sandbox != nil {
+		n.applyInSandbox(shard, cmds)
+		return
+	}
 	ps := make([]raftstore.Proposal, len(cmds))
 	for i, c := range cmds {
 		ps[i] = raftstore.Proposal{Command: c.Append(nil), Done: func(raftstore.Result) {}}

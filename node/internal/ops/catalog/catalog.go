@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/apply"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/cluster/members"
@@ -32,5 +33,6 @@ import (
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
 	return ops.NewTable(find, tasks.Ops, agents.Ops, remote.Ops, handoff.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
-		members.Ops, fleet.Ops, rules.Ops, quality.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops)
+		members.Ops, fleet.Ops, rules.Ops, quality.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
+		apply.Ops)
 }

@@ -241,6 +241,8 @@ func (d *openAPIChecker) collaboration() {
 	d.call(200, "list_costs", "GET /v1/costs", "")
 	d.call(204, "remove_budget", "DELETE /v1/budgets/calls", "")
 	d.call(200, "put_gate", "PUT /v1/gates/tests", `{"capability":"write:*","expression":"result.tests > 0"}`)
+	d.call(200, "apply", "POST /v1/apply", `{"objects":[{"object":{"kind":"gate","name":"tests","expression":"true"}}]}`)
+	d.call(200, "export", "GET /v1/export", "")
 	d.call(200, "list_gates", "GET /v1/gates", "")
 	d.call(204, "remove_gate", "DELETE /v1/gates/tests", "")
 	d.call(200, "osi_model", "GET /v1/osi-model", "")

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/configfile"
+)
+
+type applyCmd struct {
+	callerFlags `embed:""`
+	File        []string `short:"f" required:"" sep:"none" env:"-" placeholder:"FILE|DIR|-" help:"YAML or JSON file, directory, or - for standard input. May be repeated."`
+	DryRun      bool     `help:"Validate the files and print the differences without changing anything."`
+	Prune       bool     `env:"-" help:"Also delete the stored objects of every kind that the files omit and that you may manage. Try it with --dry-run first."`
+	Fleet       string   `env:"-" help:"Change and prune only this fleet's objects, and use it as the default fleet_id."`
+	JSON        bool     `name:"json" help:"Print JSON."`
+}
+
+func (c *applyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	objects, err := configfile.Load(c.File, con.in)
+	if err != nil {
+		return usageError{err}
+	}
+	result, err := cl.Apply(ctx, api.ApplyRequest{Objects: objects, DryRun: c.DryRun, Prune: c.Prune, FleetID: c.Fleet})
+	if err != nil && result.Error == nil {
+		if !c.DryRun && !c.JSON && (errors.Is(err, client.ErrNoAnswer) || problem(err).Retry != api.RetryNo) {
+			say(con.err, "some changes may have been applied; --dry-run lists the remaining ones, and applying again makes them\n")
+		}
+		return err
+	}
+	if c.JSON {
+		return errors.Join(err, printJSON(con.out, result))
+	}
+	c.print(con.out, result)
+	for _, x := range result.Changes {
+		if x.Warning != "" {
+			say(con.err, "warning: %s: %s %s: %s\n", x.Source, x.Kind, x.Name, x.Warning)
+		}
+	}
+	return err
+}
+
+// changeStyles holds the mark, the color and the past tense of each action that is printed.
+var changeStyles = map[string]struct {
+	mark  string
+	color int
+	done  string
+}{
+	api.ChangeCreate: {"+", green, "created"},
+	api.ChangeUpdate: {"~", yellow, "updated"},
+	api.ChangeDelete: {"-", red, "deleted"},
+	api.ChangeKeep:   {"!", yellow, "kept"},
+}
+
+func (c *applyCmd) print(w io.Writer, result api.ApplyResult) {
+	count := map[string]int{}
+	for _, x := range result.Changes {
+		style, name := changeStyles[x.Action], strings.TrimSpace(x.Kind+" "+x.Name)
+		switch {
+		case x.Action == api.ChangeUnchanged:
+		case x.Action == api.ChangeKeep:
+			say(w, "%s: %s\n", paint(w, style.color, style.mark+" "+name+" is not pruned"), x.Reason)
+		case c.DryRun:
+			say(w, "%s\n", paint(w, style.color, style.mark+" "+name))
+			printFields(w, x)
+		case x.Status == api.ChangeApplied:
+			say(w, "%s %s\n", name, style.done)
+		case x.Status == api.ChangeUnknown:
+			say(w, "%s may or may not be %s\n", name, style.done)
+			continue
+		default:
+			say(w, "%s NOT %s\n", name, style.done)
+			continue
+		}
+		count[x.Action]++
+	}
+	format := "%d created, %d updated, %d deleted, %d unchanged\n"
+	if c.DryRun {
+		format = "dry run: %d to create, %d to update, %d to delete, %d unchanged\n"
+	}
+	say(w, format, count[api.ChangeCreate], count[api.ChangeUpdate], count[api.ChangeDelete], count[api.ChangeUnchanged])
+	if result.Error != nil {
+		say(w, "incomplete: apply again to make the remaining changes\n")
+	}
+}
+
+// maxValueLines is the length from which a diff abbreviates a value of a created or deleted object.
+const maxValueLines = 20
+
+// printFields prints the differences in an object's fields.
+func printFields(w io.Writer, x api.ConfigChange) {
+	for _, f := range x.Fields {
+		if f.Secret {
+			say(w, "    %s\n", paint(w, green, "+ "+f.Field+": (hidden)"))
+		}
+		for _, side := range []struct {
+			action string
+			value  json.RawMessage
+		}{{api.ChangeDelete, f.Old}, {api.ChangeCreate, f.New}} {
+			if side.value == nil {
+				continue
+			}
+			style := changeStyles[side.action]
+			lines := strings.Split(strings.TrimSuffix(configfile.FormatField(f.Field, side.value), "\n"), "\n")
+			if len(lines) > maxValueLines && x.Action != api.ChangeUpdate {
+				lines = []string{fmt.Sprintf("%s: (%d lines; --json shows them)", f.Field, len(lines)-1)}
+			}
+			for _, line := range lines {
+				say(w, "    %s\n", paint(w, style.color, strings.TrimSpace(style.mark+" "+line)))
+			}
+		}
+	}
+}
+
+type exportCmd struct {
+	apiFlags `embed:""`
+	Fleet    string `help:"Export only this fleet's objects. Default: all that you may manage."`
+	JSON     bool   `name:"json" help:"Print a JSON array, which apply also accepts, instead of YAML."`
+}
+
+func (c *exportCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	all, err := cl.ExportConfig(ctx, api.ExportFilter{FleetID: c.Fleet})
+	if err != nil || c.JSON {
+		return asJSON(con, all.Objects, err)
+	}
+	_, err = con.out.Write(configfile.Format(all.Objects))
+	return err
+}

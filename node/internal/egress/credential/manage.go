@@ -1,0 +1,46 @@
+package credential
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// credentialObject is a credential in a configuration file.
+type credentialObject struct {
+	api.Credential
+	Secret string `json:"secret,omitempty"`
+}
+
+var (
+	_ = ops.Manage(Ops, ops.Kind[credentialObject]{
+		Name: "credential", Order: ops.OrderMiddle, Key: []string{"name"}, ReadOnly: []string{"put_by", "put_at", "problem"},
+		List: ops.Listed("list_credentials", func(l api.CredentialList) (all []credentialObject) {
+			for _, c := range l.Credentials {
+				all = append(all, credentialObject{Credential: c})
+			}
+			return all
+		}),
+		Put: "put_credential", Fixed: map[string]any{"replace": true}, Remove: "remove_credential",
+		Secret: "secret", StoredSecret: storedSecret,
+	})
+	_ = ops.Manage(Ops, ops.Kind[api.Budget]{
+		Name: "budget", Order: ops.OrderLast, Key: []string{"name"}, ReadOnly: []string{"put_at", "use"},
+		List: ops.Listed("list_budgets", func(l api.BudgetList) []api.Budget { return l.Budgets }),
+		Put:  "put_budget", Remove: "remove_budget",
+	})
+)
+
+func storedSecret(_ context.Context, t *ops.Table, c credentialObject) (string, error) {
+	n, err := ops.Service[*Credentials](t)
+	if err != nil {
+		return "", err
+	}
+	x := (*n.all.Load())[c.Name]
+	if x == nil {
+		return "", problem.NoCredential(c.Name)
+	}
+	return n.secret(x)
+}
