@@ -138,11 +138,11 @@ func (p *planner) read(o api.ConfigObject, source string) {
 			names = append(names, k.Name)
 		}
 		slices.Sort(names)
-		e := problem.InvalidObject.Errorf("unknown kind %.80q", name)
+		detail := fmt.Sprintf("unknown kind %.80q", name)
 		if name == "" {
-			e = problem.InvalidObject.Errorf("the field kind is missing")
+			detail = "the field kind is missing"
 		}
-		name, err = "", e.WithHint("valid kinds: %s", strings.Join(names, ", "))
+		name, err = "", problem.InvalidObject.Errorf("%s", detail).WithHint("valid kinds: %s", strings.Join(names, ", "))
 	default:
 		kind := p.kinds[at]
 		var x *object
