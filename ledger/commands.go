@@ -151,6 +151,7 @@ var commands = [256]commandInfo{
 	kindDocumentPut:      onControl(Format2, (*Control).documentPut),
 	kindDocumentRemove:   onControl(Format2, (*Control).documentRemove),
 
+	kindAgentOwner:     onControl(Format3, (*Control).agentOwner),
 	kindResourcePut:    onControl(Format3, (*Control).resourcePut),
 	kindResourceDelete: onControl(Format3, (*Control).resourceDelete),
 	kindTalliesImport:  onControl(Format3, (*Control).talliesImport),

@@ -58,6 +58,7 @@ type Control struct {
 	rekeys       controlTable[rekeyHistory, *rekeyHistory]
 	identities   controlTable[Identity, *Identity]
 	permits      controlTable[Permit, *Permit]
+	owners       controlTable[owner, *owner]
 	opinions     controlTable[ratings, *ratings]
 	certificates controlTable[Certificate, *Certificate]
 	leaderships  controlTable[Leadership, *Leadership]

@@ -57,6 +57,9 @@ func invalidf(format string, args ...any) Outcome { return invalid(fmt.Sprintf(f
 
 func (c *Control) record(r Record) {
 	r.Index, r.TimeMillis = c.index, c.now
+	if r.Fleet == "" && r.Agent != "" {
+		r.Fleet = c.Owner(r.Agent)
+	}
 	c.journal.write(&r)
 }
 
@@ -257,6 +260,9 @@ func (c *Control) agentDeregister(x *AgentDeregister) Outcome {
 	c.record(Record{Verb: VerbAgentDeregister, Agent: x.ID})
 	c.emitEvent(x.ID, a.State, AgentGone, "deregistered")
 	c.withdrawEverywhere(x.ID)
+	if !c.AgentIDInUse(x.ID) {
+		c.owners.remove(x.ID)
+	}
 	return Outcome{}
 }
 

@@ -17,6 +17,7 @@ func fullResourceAndTallyCommands() []Command {
 		&TalliesImport{tallies, 1_790_000_000_000, []uint64{0, 9}},
 		&TalliesAdd{1, 9, 12, tallies},
 		&ScoresPut{tallies},
+		&AgentOwner{"w1", "fleet", "ann"},
 	}
 }
 

@@ -74,6 +74,7 @@ const (
 	rowOpinions  = 'o'
 
 	rowCertificate = 'C'
+	rowOwner       = 'W'
 
 	rowStrictness = 'v'
 	rowAutonomy   = 'h'
@@ -137,6 +138,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		c.tallies.init(c, rowTally, unlimited),
 		c.tallyLog.init(c, rowTallyLog, unlimited),
 		c.managers.init(c, rowManager, unlimited),
+		c.owners.init(c, rowOwner, MaxAgentOwners),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

@@ -96,8 +96,12 @@ const scanTasks = 4096
 
 // Scan returns one page of the tasks that match q, in ID order. It examines a bounded number of
 // tasks and returns a cursor for the next page.
-func (t *Tasks) Scan(q Query) (Page, error) {
-	s := scan{t: t, q: &q, mem: t.order.from(q.After), page: Page{Next: q.After}}
+func (t *Tasks) Scan(q Query) (Page, error) { return t.Count(q, nil) }
+
+// Count is like [Tasks.Scan], but passes the fleet and state of each matching task to count instead
+// of copying the task into the page. A nil count makes it a Scan.
+func (t *Tasks) Count(q Query, count func(fleet string, s State)) (Page, error) {
+	s := scan{t: t, q: &q, mem: t.order.from(q.After), page: Page{Next: q.After}, count: count}
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
 		s.memory(nil) // all unfinished tasks are in memory
 		return s.page, nil
@@ -143,6 +147,8 @@ type scan struct {
 	page Page
 	seen int
 	bad  error
+
+	count func(fleet string, s State) // if set, receives the matches in place of the page
 }
 
 // full reports whether the page has reached a limit, and sets page.More accordingly.
@@ -173,7 +179,11 @@ func (s *scan) entry(it orderItem) bool {
 	s.page.Next = it.id
 	s.seen++
 	if e := s.t.slab.at(it.place); !e.evicted() && s.q.selects(e) {
-		s.page.Tasks = append(s.page.Tasks, s.t.inMemory(e))
+		if s.count != nil {
+			s.count(e.class.fleet, e.state)
+		} else {
+			s.page.Tasks = append(s.page.Tasks, s.t.inMemory(e))
+		}
 	}
 	return true
 }
@@ -191,7 +201,11 @@ func (s *scan) row(w *row, id TaskID, value []byte) bool {
 	}
 	s.page.Next = id
 	s.seen++
-	if s.q.selectsRow(w) {
+	switch {
+	case !s.q.selectsRow(w):
+	case s.count != nil:
+		s.count(string(w.v.fleet), w.e.state)
+	default:
 		s.page.Tasks = append(s.page.Tasks, w.task())
 	}
 	return true

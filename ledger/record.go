@@ -178,6 +178,7 @@ const (
 	VerbFleetAutonomy     = "fleet_autonomy"
 	VerbFleetRequirements = "fleet_requirements" // certification requirements
 	VerbFleetReservations = "fleet_reservations"
+	VerbAgentOwner        = "agent_owner"  // Fleet became the owner of the agent ID, unless Detail is "removed"
 	VerbResourcePut       = "resource_put" // Detail is KIND/NAME; Epoch is the revision; ResultDigest is that of the JSON
 	VerbResourceDelete    = "resource_delete"
 )

@@ -139,6 +139,7 @@ type ledgerVerifyCmd struct {
 	Checkpoint string `placeholder:"FILE" help:"Signed checkpoint. Default: FILE.checkpoint, or the one embedded in the proof."`
 	Keys       string `placeholder:"FILE" help:"Trusted public keys, one per line. Default: FILE.keys."`
 	Signatures int    `help:"Number of signatures required. Default: a majority of the keys."`
+	Fleet      string `help:"Accept an export made with a token of this fleet, which withholds all other records."`
 	All        bool   `help:"Verify every cluster member, not only the nodes in --api."`
 	JSON       bool   `name:"json" help:"Print JSON."`
 }
@@ -148,6 +149,9 @@ type ledgerVerifyCmd struct {
 func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	if c.File != "" {
 		return c.offline(con)
+	}
+	if c.Fleet != "" {
+		return usageError{errors.New("--fleet applies only to an export; name its file")}
 	}
 	if c.All {
 		if err := c.members(ctx); err != nil {

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -32,7 +33,14 @@ func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console, cl *clie
 	if err != nil {
 		return fileError(err)
 	}
-	n, err := io.Copy(f, in)
+	export := bufio.NewReader(in)
+	first, _ := export.ReadBytes('\n') // a read error occurs again below
+	var header proof.Header
+	verify := c.Out
+	if json.Unmarshal(first, &header) == nil && header.Fleet != "" {
+		verify += " --fleet " + header.Fleet
+	}
+	n, err := io.Copy(f, io.MultiReader(bytes.NewReader(first), export))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return api.Errorf(502, 7, "export_cut_off", api.RetryLater, "after %d bytes: %v", n, err).WithHint("remove %s and export again", c.Out)
 	}
@@ -41,7 +49,7 @@ func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console, cl *clie
 			return fileError(err)
 		}
 	}
-	say(con.err, "wrote %d bytes to %s, plus %s.checkpoint and %s.keys; check it with `quorate ledger verify %s`\n", n, c.Out, c.Out, c.Out, c.Out)
+	say(con.err, "wrote %d bytes to %s, plus %s.checkpoint and %s.keys; check it with `quorate ledger verify %s`\n", n, c.Out, c.Out, c.Out, verify)
 	return nil
 }
 
@@ -125,7 +133,9 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	if err != nil {
 		return verificationError(err)
 	}
-	verify := proof.Verify
+	verify := func(r io.Reader, signed *proof.Checkpoint) (proof.Report, error) {
+		return proof.VerifyFleet(r, signed, c.Fleet)
+	}
 	if archive {
 		verify = proof.VerifyArchive
 	}
@@ -136,8 +146,11 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	if rep.CRLF {
 		say(con.err, "the file's line endings were converted to CR LF; it is otherwise unchanged\n")
 	}
+	if rep.Withheld > 0 {
+		say(con.err, "%d records outside fleet %s are withheld; only their hashes were verified\n", rep.Withheld, c.Fleet)
+	}
 	if c.JSON {
-		return printJSON(con.out, map[string]any{"ok": true, "cluster_id": rep.Cluster, "records": rep.Records, "shards": rep.Shards, "signed_by": cp.By})
+		return printJSON(con.out, map[string]any{"ok": true, "cluster_id": rep.Cluster, "records": rep.Records, "withheld": rep.Withheld, "shards": rep.Shards, "signed_by": cp.By})
 	}
 	if archive {
 		return say(con.out, "records %d to %d of shard %d of cluster %s verify, byte for byte; checkpoint signed by %s\n",

@@ -1,6 +1,7 @@
 package proof
 
 import (
+	"bytes"
 	"encoding/hex"
 	"encoding/json"
 
@@ -36,6 +37,8 @@ type Header struct {
 	Version   int       `json:"version"`
 	ClusterID string    `json:"cluster_id"`
 	Shards    []Section `json:"shards"`
+	// Fleet is set in a fleet export, which has only the leaf hashes of all other records.
+	Fleet string `json:"fleet_id,omitempty"`
 }
 
 // NewHeader returns the header for an export of the records that c covers. For each shard that does
@@ -96,8 +99,30 @@ type Lines struct {
 
 // Append appends a record's line, followed by a milestone if one is due.
 func (x *Lines) Append(dst, body []byte, r *ledger.Record) []byte {
-	dst = AppendLine(dst, body, r)
-	x.Tree.Append(Leaf(body))
+	return x.appendLeaf(AppendLine(dst, body, r), Leaf(body))
+}
+
+const withheldStart = `{"withheld":"`
+
+// Withhold is like [Lines.Append], but the line has only the record's leaf hash.
+func (x *Lines) Withhold(dst, body []byte) []byte {
+	leaf := Leaf(body)
+	return x.appendLeaf(append(hex.AppendEncode(append(dst, withheldStart...), leaf[:]), "\"}\n"...), leaf)
+}
+
+// Withheld returns the leaf hash in a line that [Lines.Withhold] wrote, and false for any other line.
+func Withheld(line []byte) (tlog.Hash, bool) {
+	rest, starts := bytes.CutPrefix(bytes.TrimSuffix(line, []byte("\n")), []byte(withheldStart))
+	digits, ends := bytes.CutSuffix(rest, []byte(`"}`))
+	if !starts || !ends {
+		return tlog.Hash{}, false
+	}
+	leaf, err := parseHash(string(digits))
+	return leaf, err == nil
+}
+
+func (x *Lines) appendLeaf(dst []byte, leaf tlog.Hash) []byte {
+	x.Tree.Append(leaf)
 	if x.Tree.Size%MilestoneEvery == 0 {
 		dst = AppendMilestone(dst, x.Shard, &x.Tree)
 	}

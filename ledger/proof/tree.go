@@ -35,7 +35,16 @@ func (t *Tree) Append(leaf tlog.Hash) {
 // AppendRecord adds a record to the tree. It appends the leaf hash and the hash of each completed
 // subtree to stored, in the storage order of package tlog.
 func (t *Tree) AppendRecord(stored, body []byte, h *Hasher) []byte {
-	stored = h.leaf(stored, body)
+	return t.appendParents(h.leaf(stored, body), h)
+}
+
+// AppendLeaf is like [Tree.AppendRecord] for a record of which only the leaf hash is known.
+func (t *Tree) AppendLeaf(stored []byte, leaf tlog.Hash, h *Hasher) []byte {
+	return t.appendParents(append(stored, leaf[:]...), h)
+}
+
+// appendParents adds the leaf hash at the end of stored to the tree.
+func (t *Tree) appendParents(stored []byte, h *Hasher) []byte {
 	for n := t.Size; n&1 == 1; n >>= 1 {
 		last := len(t.Peaks) - 1
 		stored = h.node(stored, t.Peaks[last][:], stored[len(stored)-tlog.HashSize:])

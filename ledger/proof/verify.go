@@ -51,13 +51,20 @@ type Report struct {
 	// CRLF reports whether the file's line endings were converted to CR LF. Records never contain a
 	// raw carriage return, so the conversion is harmless.
 	CRLF bool
+	// Withheld counts the records of which a fleet export has only the leaf hash.
+	Withheld uint64
 }
 
 // Verify reads an export and checks every byte against a checkpoint. The caller must first verify
 // the checkpoint's signatures with [Open]. Verify buffers only one line at a time. The error is a
 // *Fault or a read error.
-func Verify(r io.Reader, c *Checkpoint) (Report, error) {
-	v := verifier{in: bufio.NewReaderSize(r, 64<<10), c: c}
+func Verify(r io.Reader, c *Checkpoint) (Report, error) { return VerifyFleet(r, c, "") }
+
+// VerifyFleet is like [Verify] for the export of one fleet. It proves that the records in the export
+// are in the signed log, but not that the withheld records belong to other fleets. The empty name
+// requires a complete export.
+func VerifyFleet(r io.Reader, c *Checkpoint, fleet string) (Report, error) {
+	v := verifier{in: bufio.NewReaderSize(r, 64<<10), c: c, fleet: fleet}
 	err := v.run()
 	return v.report, err
 }
@@ -65,6 +72,7 @@ func Verify(r io.Reader, c *Checkpoint) (Report, error) {
 type verifier struct {
 	in     *bufio.Reader
 	c      *Checkpoint
+	fleet  string // if set, records may be withheld
 	report Report
 	lineNo int
 	long   []byte
@@ -185,6 +193,12 @@ func (v *verifier) readHeader() error {
 	if json.Unmarshal(b, &h) != nil || h.Format != ExportFormat || h.Version != exportVersion || !bytes.Equal(h.Append(nil), b) {
 		return v.fault(Altered, 0, "the first line is not a version %d audit export header", exportVersion)
 	}
+	switch {
+	case h.Fleet != v.fleet && v.fleet == "":
+		return v.fault(Missing, 0, "the export has only the records of fleet %.80q; name that fleet to verify it", h.Fleet)
+	case h.Fleet != v.fleet:
+		return v.fault(Foreign, 0, "the file is not an export of fleet %.80q", v.fleet)
+	}
 	v.report.Cluster = h.ClusterID
 	if h.ClusterID != hex.EncodeToString(v.c.Cluster[:]) {
 		return v.fault(Foreign, 0, "the export is from cluster %s, but the checkpoint is from cluster %x", h.ClusterID, v.c.Cluster)
@@ -225,6 +239,11 @@ func (v *verifier) step(s *Section) error {
 		v.due, v.last = false, v.lines.Tree.Size
 		return nil
 	}
+	if leaf, ok := Withheld(b); ok && v.fleet != "" {
+		v.report.Withheld++
+		v.appendLeaf(leaf)
+		return nil
+	}
 	body, rec := v.decode(b)
 	if rec == nil && bytes.HasPrefix(b, []byte(`{"root":"`)) {
 		return v.fault(Missing, v.expected(), "found a milestone root instead of this record")
@@ -235,10 +254,14 @@ func (v *verifier) step(s *Section) error {
 	if rec.Shard != s.Shard || rec.Seq != v.expected() {
 		return v.misplaced(s, rec)
 	}
-	v.lines.Tree.Append(Leaf(body))
 	v.report.Records++
-	v.due = v.lines.Tree.Size%MilestoneEvery == 0
+	v.appendLeaf(Leaf(body))
 	return nil
+}
+
+func (v *verifier) appendLeaf(leaf tlog.Hash) {
+	v.lines.Tree.Append(leaf)
+	v.due = v.lines.Tree.Size%MilestoneEvery == 0
 }
 
 const lineStart = `{"bytes":"`

@@ -153,6 +153,9 @@ func (c *Config) page(out io.Writer, rows io.Reader, sum *Summary) error {
 	e.printf("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">%s<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>%s</head><body>\n", generator, text(about), when, style)
 	e.printf("<h1>%s: %s in scope, %d refused, %d decided by people, %d with missing evidence.</h1>\n", text(about), plural(sum.Actions, "action"), sum.Refused, sum.Approved, sum.Lacks)
 	e.printf("<p>%s, %s. Generated from an audit log of %s, each hashed and checked against the signed checkpoint below. This report records decisions; it is not legal advice or a certification.</p>\n", when, text(fleet), plural(int(sum.Records), "record"))
+	if c.partial {
+		e.printf("<p>The export had only this fleet’s records, and the hashes of all others. Only an export of the whole log proves that no action is missing.</p>\n")
+	}
 	c.required(e)
 	e.printf("<section class=\"check\">\n<h2>Verify this report</h2>\n<p>Each row embeds its audit records and their Merkle proofs for this signed checkpoint. Get the cluster’s public keys from a trusted source, save them as <code>keys</code>, and run <code>quorate ledger verify PAGE --keys keys</code>. Verification works offline.")
 	if left := sum.Actions - c.Proofs; left > 0 {

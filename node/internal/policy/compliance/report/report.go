@@ -24,6 +24,8 @@ type Config struct {
 	Keys       string    // signers' public keys, one per line
 	Packs      []api.RulePack
 	Dir        string // directory for temporary files; defaults to the system's temporary directory
+
+	partial bool // the export withholds the records of other fleets
 }
 
 // Summary holds the totals of a report.

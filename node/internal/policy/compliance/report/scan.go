@@ -64,6 +64,12 @@ func (s *scan) run(dir string) error {
 	if json.Unmarshal(line, &h) != nil || h.Format != proof.ExportFormat || len(h.Shards) != len(s.cp.Shards) {
 		return fmt.Errorf("%w: the header is invalid or belongs to another export", ErrExport)
 	}
+	if s.c.partial = h.Fleet != ""; s.c.partial {
+		if s.c.Fleet != "" && s.c.Fleet != h.Fleet {
+			return fmt.Errorf("the export has only the records of fleet %s, not those of fleet %s", h.Fleet, s.c.Fleet)
+		}
+		s.c.Fleet = h.Fleet
+	}
 	s.trees = map[uint32]*tree{}
 	for _, x := range h.Shards {
 		if err := s.section(dir, &x); err != nil {
@@ -112,15 +118,17 @@ func (s *scan) section(dir string, x *proof.Section) error {
 		if err != nil {
 			return err
 		}
-		rest, is := bytes.CutPrefix(line, []byte(`{"bytes":"`))
-		if !is { // an intermediate root, not a record
-			continue
+		if rest, is := bytes.CutPrefix(line, []byte(`{"bytes":"`)); is {
+			end := max(bytes.IndexByte(rest, '"'), 0)
+			if s.body, err = base64.StdEncoding.AppendDecode(s.body[:0], rest[:end]); err != nil {
+				return fmt.Errorf("%w: shard %d, record %d", ErrExport, x.Shard, t.Size+1)
+			}
+			made = t.AppendRecord(made[:0], s.body, hasher)
+		} else if leaf, is := proof.Withheld(line); is && s.c.partial {
+			made, s.body = t.AppendLeaf(made[:0], leaf, hasher), s.body[:0]
+		} else {
+			continue // an intermediate root, not a record
 		}
-		end := max(bytes.IndexByte(rest, '"'), 0)
-		if s.body, err = base64.StdEncoding.AppendDecode(s.body[:0], rest[:end]); err != nil {
-			return fmt.Errorf("%w: shard %d, record %d", ErrExport, x.Shard, t.Size+1)
-		}
-		made = t.AppendRecord(made[:0], s.body, hasher)
 		if t.out != nil {
 			if _, err := t.out.Write(made); err != nil {
 				return err
