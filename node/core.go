@@ -139,8 +139,9 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, n.fleets, cfg.ring)
 	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)
-	n.ids = identity.New(n.Router)
-	n.certificates = certification.New(n.Router, n.agents, n.tasks)
+	n.ids = identity.New(n.Router, n.fleets)
+	n.agents.ClaimID = n.ids.Claim
+	n.certificates = certification.New(n.Router, n.agents, n.ids, n.tasks)
 	n.registry = registry.New(n.Router, n.agents, n.ids, n.tasks)
 	n.reserve = reserve.New(n.Router, n.fleets, n.agents.Trusted)
 	n.leaders = election.New(n.Router, n.fleets, n.agents.Trusted)
@@ -158,7 +159,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.secrets.AllowsPrivate = n.webhooks.AllowsPrivate
 	n.remote = remote.New(n.Router, n.fleets, n.webhooks, self)
 	n.members = members.New(n.Router, n.audit, n.agents)
-	n.health = health.New(n.Router, n.audit, n.tasks, n.agents, n.handoffs, n.members)
+	n.health = health.New(n.Router, n.fleets, n.audit, n.tasks, n.agents, n.handoffs, n.members)
 
 	// This lists every service, in start order. The node starts those that implement runner, adds those that
 	// implement health.Checker to its health report, and searches the list for operation handlers.

@@ -22,7 +22,7 @@ var methodNames = map[route.Method]string{
 	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodStealUnstarted: "rob",
 	route.MethodCatchUp: "catch_up", route.MethodAutoApprove: "auto_approve", route.MethodBarAgent: "bar_agent",
 	route.MethodMove: "transfer", route.MethodReturnLeases: "give_back", route.MethodAgentUsage: "elsewhere", route.MethodHolding: "holding",
-	route.MethodStats: "stats", route.MethodAgents: "agents", route.MethodLiveness: "seen", route.MethodAgentGone: "gone", route.MethodRenewMany: "renew_many",
+	route.MethodStats: "stats", route.MethodFleetStats: "fleet_stats", route.MethodAgents: "agents", route.MethodLiveness: "seen", route.MethodAgentGone: "gone", route.MethodRenewMany: "renew_many",
 	route.MethodPacks: "packs", route.MethodRetention: "retention", route.MethodWhy: "why", route.MethodBodies: "bodies", route.MethodRecords: "records",
 	route.MethodShard: "shard", route.MethodChange: "change", route.MethodHosts: "hosts", route.MethodCreate: "create", route.MethodDrop: "drop",
 	route.MethodRetired: "retired", route.MethodNodes: "nodes", route.MethodCosign: "cosign", route.MethodHead: "head", route.MethodLinks: "links",

@@ -4,6 +4,7 @@ package api
 // format.
 type Blueprint struct {
 	ID             string    `json:"id"`
+	FleetID        string    `json:"fleet_id,omitempty" doc:"Fleet of the token that submitted it; empty for a blueprint that all fleets see"`
 	Name           string    `json:"name"`
 	Model          string    `json:"model"`
 	ModelFamily    string    `json:"model_family,omitempty"`

@@ -82,12 +82,12 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]positi
 		}
 		from = start.position
 	}
-	count := 0
+	count, caller := 0, api.CallerOf(ctx)
 	var fnErr error
 	bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, next position) bool {
 		at[shard] = next
 		some = true
-		if x := renderRecord(r, body); selects(f, &x) {
+		if x := renderRecord(r, body); selects(f, &x) && mayRead(&caller, shard, r.Verb, r.Fleet) {
 			x.Bytes = nil
 			fnErr = fn(api.Event{ID: n.eventID(at), Record: x})
 		}

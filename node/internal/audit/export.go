@@ -8,12 +8,18 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // Export streams records in the export format of package ledger/proof, using constant memory. The map sizes
 // gives the number of records per shard; if it is nil, Export writes every record that this node has.
+// For a caller that is restricted to a fleet, it withholds all other records.
 func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
+	caller := api.CallerOf(ctx)
+	if caller.Fleet == "" && caller.Confined() {
+		return problem.CoversClosedFleets("an export without a filter")
+	}
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID)}
 	starts, before := map[uint32]floor{}, map[uint32]proof.Tree{}
 	for shard := range n.Shards {
@@ -43,18 +49,19 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 	}
 	buf := bufio.NewWriterSize(w, 64<<10)
 	h := proof.NewHeader(&c, before)
+	h.Fleet = caller.Fleet
 	if _, err := buf.Write(h.Append(nil)); err != nil {
 		return err
 	}
 	for _, s := range c.Shards {
-		if err := n.exportShard(ctx, s, starts[s.Shard], buf); err != nil {
+		if err := n.exportShard(ctx, s, starts[s.Shard], h.Fleet, buf); err != nil {
 			return err
 		}
 	}
 	return buf.Flush()
 }
 
-func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, w io.Writer) error {
+func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, fleet string, w io.Writer) error {
 	lines := proof.Lines{Shard: s.Shard, Tree: from.tree.Clone()}
 	var out []byte
 	var failed error
@@ -62,7 +69,11 @@ func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, w io.
 		return nil
 	}
 	bad, err := n.walkShard(ctx, s.Shard, from.position, func(r *ledger.Record, body []byte, at position) bool {
-		out = lines.Append(out[:0], body, r)
+		if fleet == "" || r.Fleet == fleet {
+			out = lines.Append(out[:0], body, r)
+		} else {
+			out = lines.Withhold(out[:0], body)
+		}
 		_, failed = w.Write(out)
 		return failed == nil && r.Seq < s.Size
 	})

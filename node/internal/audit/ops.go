@@ -82,20 +82,17 @@ type HeadsQuery struct {
 // Operations on the audit log.
 var (
 	ListOp = ops.Declare(Ops, "list_records", "GET /v1/audit", "List audit records.",
-		ops.Audit, ops.InFleet("FleetID"), (*Audit).Audit, ops.StaleReads)
-	ExportOp = ops.Declare(Ops, "export_records", "GET /v1/audit/export", "Export the audit log as NDJSON with canonical bytes. Without a filter, the export covers the whole log up to sizes (SHARD:SIZE,…) and can be verified offline.",
-		ops.Audit, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in ExportInput) error {
-			return n.ExportAudit(ctx, in.Filter, in.Each)
-		}),
-		ops.Custom[ExportQuery, api.Record])
+		ops.Audit, ops.InFleet("FleetID"), (*Audit).readable, ops.StaleReads)
+	ExportOp = ops.Declare(Ops, "export_records", "GET /v1/audit/export", "Export the audit log as NDJSON with canonical bytes. Without a filter, the export covers the whole log up to sizes (SHARD:SIZE,…) and can be verified offline; for a token of one fleet, it has only the hashes of the records outside that fleet.",
+		ops.Audit, ops.InFleet("Filter.FleetID"), ops.NoOutput((*Audit).exportReadable), ops.Custom[ExportQuery, api.Record])
 	ExportAllOp = ops.Declare(Ops, "export_all_records", "", "Export the whole audit log.",
-		ops.Audit, ops.ClusterWide, ops.NoOutput(func(n *Audit, ctx context.Context, in ExportAllInput) error { return n.Export(ctx, in.Sizes, in.To) }))
+		ops.Audit, ops.ByHandler, ops.NoOutput(func(n *Audit, ctx context.Context, in ExportAllInput) error { return n.Export(ctx, in.Sizes, in.To) }))
 	CheckpointOp = ops.Declare(Ops, "audit_checkpoint", "GET /v1/audit/checkpoint", "Create an audit checkpoint: a signed note (text/plain) of all shards' tree heads, cosigned by the other nodes.",
-		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).Checkpoint), ops.Custom[ops.None, ops.None])
+		ops.Audit, ops.ByHandler, ops.NoInput((*Audit).Checkpoint), ops.Custom[ops.None, ops.None])
 	KeysOp = ops.Declare(Ops, "audit_keys", "GET /v1/audit/keys", "Get the public keys that verify audit checkpoints (text/plain, one per line).",
-		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).AuditKeys), ops.Custom[ops.None, ops.None])
+		ops.Audit, ops.ByHandler, ops.NoInput((*Audit).AuditKeys), ops.Custom[ops.None, ops.None])
 	ProofOp = ops.Declare(Ops, "audit_proof", "GET /v1/audit/proof", "Get an inclusion proof for a record (shard, seq) or a consistency proof for a shard's log (shard, from_size).",
-		ops.Audit, ops.ClusterWide, func(n *Audit, ctx context.Context, q ProofQuery) (any, error) {
+		ops.Audit, ops.ByHandler, func(n *Audit, ctx context.Context, q ProofQuery) (any, error) {
 			switch {
 			case q.Shard == nil || (q.Seq != 0) == (q.FromSize != nil):
 				return nil, problem.BadParameter.Errorf("a proof requires shard and exactly one of seq and from_size")
@@ -105,7 +102,7 @@ var (
 			return n.ProveRecord(ctx, *q.Shard, q.Seq)
 		})
 	HeadsOp = ops.Declare(Ops, "ledger_heads", "GET /v1/audit/heads", "Get the responding node's tree heads, either current or at the given sizes (SHARD:SIZE,…).",
-		ops.Audit, ops.ClusterWide, func(n *Audit, ctx context.Context, q HeadsQuery) (out HeadsAnswer, err error) {
+		ops.Audit, ops.ByHandler, func(n *Audit, ctx context.Context, q HeadsQuery) (out HeadsAnswer, err error) {
 			sizes, err := ParseSizes(q.Sizes)
 			if sizes != nil {
 				out.Heads, err = n.LedgerHeadsAt(ctx, sizes)
@@ -119,7 +116,7 @@ var (
 	BackupOp = ops.Declare(Ops, "backup", "GET /v1/backup/{shard}", "Stream a backup of one shard, for `quorate backup`. Only the shard's leader serves this request.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput(func(n backuper, ctx context.Context, in BackupInput) error { return n.Backup(ctx, in.Shard, in.To) }),
 		ops.Custom[string, ops.None])
-	EventsOp = ops.Declare(Ops, "events", "GET /v1/events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records.",
+	EventsOp = ops.Declare(Ops, "events", "GET /v1/events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records. Records of tokens, keys, credentials and other configuration require the role auditor.",
 		ops.View, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in EventsInput) error {
 			return n.Events(ctx, in.EventRequest, in.Ready, in.Each)
 		}),
@@ -127,7 +124,7 @@ var (
 	_ = ops.Declare(Ops, "archive_records", "POST /v1/audit/archive", "Archive the responding node's expired audit records and remove them from its journals.",
 		ops.Operate, ops.ClusterWide, ops.NoInput((*Audit).Archive))
 	ArchivedOp = ops.Declare(Ops, "archived_records", "GET /v1/audit/archive", "List the audit records that were removed from the journals, and their archives.",
-		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).Archived))
+		ops.Audit, ops.ByHandler, ops.NoInput((*Audit).Archived))
 )
 
 // maxSizes limits the number of shards in the sizes parameter.

@@ -45,6 +45,11 @@ func FleetClosed(fleet string) *api.Error {
 	return fleetClosed.Errorf("fleet %s is closed to agent tokens without a fleet", fleet)
 }
 
+// CoversClosedFleets rejects a shared agent token's request for something that cannot be filtered by fleet.
+func CoversClosedFleets(what string) *api.Error {
+	return fleetClosed.Errorf("%s would include a fleet that is closed to agent tokens without a fleet", what).WithHint("use a token that does not have the role agent")
+}
+
 // FleetInUse rejects the deletion of a closed fleet's record.
 func FleetInUse(fleet string) *api.Error {
 	return fleetInUse.Errorf("fleet %s is closed and still has tasks; deleting its record would open them to shared agents", fleet)

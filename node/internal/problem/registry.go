@@ -36,6 +36,11 @@ var (
 		meaning: "A verified blueprint cannot be replaced.",
 		hint:    "submit it under another ID, or remove the verified one first: quorate blueprint remove ID",
 	})
+	BlueprintTaken = declare(entry{
+		code: "blueprint_taken", status: 409, layer: 1, retry: api.RetryNo,
+		meaning: "The blueprint ID is in use outside the token's fleet. Blueprint IDs are unique in the cluster.",
+		hint:    "submit it under another ID",
+	})
 	NotCertified = declare(entry{
 		code: "not_certified", status: 403, layer: 6, retry: api.RetryNo,
 		meaning: "The fleet requires a certificate that the agent does not have. A certificate lapses when it expires or when the agent's key, model or capabilities change.",

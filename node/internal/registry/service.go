@@ -147,11 +147,11 @@ func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error
 	if err := n.AwaitControl(ctx); err != nil {
 		return e, err
 	}
-	found := false
+	found, caller := false, api.CallerOf(ctx)
 	n.Control.View(func(c *ledger.Control) {
 		a, known := c.Agent(id)
 		x, has := c.Identity(id)
-		if found = known || has; found {
+		if found = (known || has) && n.ids.Visible(c, &caller, id); found {
 			e = n.entry(c, &a, &x, true)
 		}
 	})
@@ -215,9 +215,10 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 		return page, err
 	}
 	action, target, _ := strings.Cut(f.Capability, ":")
+	caller := api.CallerOf(ctx)
 	n.Control.View(func(c *ledger.Control) {
 		each(c.Agents(), c.Identities(), string(cur.After), func(a *ledger.Agent, x *ledger.Identity) bool {
-			if f.Capability != "" && !agents.CanDo(a.Capabilities, action, target) {
+			if f.Capability != "" && !agents.CanDo(a.Capabilities, action, target) || !n.ids.Visible(c, &caller, cmp.Or(a.ID, x.Agent)) {
 				return true
 			}
 			e := n.entry(c, a, x, false)

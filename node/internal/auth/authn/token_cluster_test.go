@@ -132,9 +132,8 @@ func TestTokenOfOneFleet(t *testing.T) {
 				_, err := prod.Submit(ctx, api.TaskSpec{Action: "do", Target: "it", FleetID: "lab"})
 				return err
 			}, "fleet_not_yours"},
-			"a mixed session": {func() error { _, err := prod.CancelSession(ctx, "s", api.SessionCancel{}); return err }, "fleet_not_yours"},
-			"the cluster":     {func() error { _, err := prod.Cluster(ctx); return err }, "fleet_not_yours"},
-			"records":         {func() error { _, err := prod.Audit(ctx, api.AuditFilter{FleetID: "lab", Shard: -1}); return err }, "fleet_not_yours"},
+			"another's session": {func() error { _, err := prod.CancelSession(ctx, "s", api.SessionCancel{FleetID: "lab"}); return err }, "fleet_not_yours"},
+			"records":           {func() error { _, err := prod.Audit(ctx, api.AuditFilter{FleetID: "lab", Shard: -1}); return err }, "fleet_not_yours"},
 		} {
 			if err := x.do(); nodetest.Code(err) != x.want {
 				t.Errorf("%s: %v, want %s", what, err, x.want)

@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Doctor runs the health checks of every layer, and returns their results with hints.
+// Doctor runs the health checks of every layer, and returns their results with hints. For a caller
+// that may not access every fleet, it omits the checks that can name the objects of other fleets.
 func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	c, err := n.Cluster(ctx)
 	if err != nil {
@@ -37,18 +38,26 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	n.checkPlacement(&c, add)
 	checkDisks(&c, add)
 	n.checkMemory(add)
+	if !api.CallerOf(ctx).Confined() {
+		err = n.checkAllFleets(ctx, add)
+	}
+	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
+	return d, err
+}
+
+// checkAllFleets runs the checks that read the data of every fleet.
+func (n *Health) checkAllFleets(ctx context.Context, add route.AddCheck) error {
 	n.checkWildcards(add)
 	n.checkPacks(add)
 	if err := n.checkLedger(ctx, add); err != nil {
-		return d, err
+		return err
 	}
 	n.members.CheckHistories(ctx, add)
 	n.audit.CheckArchive(add)
 	for _, s := range n.Checkers {
 		s.Check(ctx, add)
 	}
-	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
-	return d, nil
+	return nil
 }
 
 // checkExecution checks that every queued task has a capable agent.

@@ -20,18 +20,18 @@ type reporter interface {
 
 // Operations that report status.
 var (
-	ClusterOp = ops.Declare(Ops, "cluster", "GET /v1/cluster", "Get the status of the cluster's nodes, shards, queues and agents.",
-		ops.View, ops.ClusterWide, ops.NoInput(reporter.Cluster))
+	ClusterOp = ops.Declare(Ops, "cluster", "GET /v1/cluster", "Get the status of the cluster's nodes, shards, queues and agents. Tasks and agents are counted only in the fleets that the caller may access.",
+		ops.View, ops.ByHandler, ops.NoInput(reporter.Cluster))
 	DoctorOp = ops.Declare(Ops, "doctor", "GET /v1/doctor", "Run health checks for each layer and suggest fixes.",
-		ops.View, ops.ClusterWide, ops.NoInput(reporter.Doctor))
+		ops.View, ops.ByHandler, ops.NoInput(reporter.Doctor))
 	WhyOp = ops.Declare(Ops, "why", "GET /v1/tasks/{id}/why", "Explain a task's state and what it is waiting for.",
 		ops.View, ops.OfTask(""), (*Health).Why)
 	LayersOp = ops.Declare(Ops, "osi_model", "GET /v1/osi-model", "List the layers of the Agent OSI Model, with the cluster's features and health in each.",
-		ops.View, ops.ClusterWide, ops.NoInput(osiLayers))
+		ops.View, ops.ByHandler, ops.NoInput(osiLayers))
 	LayerOp = ops.Declare(Ops, "osi_layer", "GET /v1/osi-model/layer/{n}", "Get one layer of the Agent OSI Model.",
-		ops.View, ops.ClusterWide, osiLayer)
+		ops.View, ops.ByHandler, osiLayer)
 	DependenciesOp = ops.Declare(Ops, "osi_dependencies", "GET /v1/osi-model/dependencies", "List the dependencies between layers.",
-		ops.View, ops.ClusterWide, func(reporter, context.Context, ops.None) (out api.LayerDependencies, _ error) {
+		ops.View, ops.ByHandler, func(reporter, context.Context, ops.None) (out api.LayerDependencies, _ error) {
 			for _, x := range api.LayerTable() {
 				out.Dependencies = append(out.Dependencies, api.LayerDependency{Layer: x.Layer, Name: x.Name, DependsOn: x.DependsOn})
 			}

@@ -2,8 +2,10 @@ package health
 
 import (
 	"context"
+	"sync"
 
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -21,6 +23,8 @@ type Health struct {
 	handoffs *handoff.Handoffs
 	named    capabilityLabels // capability labels in metrics
 	ledger   ledgerCheckCache
+	fleets   *fleet.Service
+	censuses sync.Map // shard → *census
 
 	Checkers []Checker // set before the node starts
 }
@@ -31,8 +35,8 @@ type Checker interface {
 }
 
 // New returns a Health that reads from the given services.
-func New(r *route.Router, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
-	n := &Health{Router: r, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
+func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
+	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
 	n.registerRPCs()
 	return n
 }

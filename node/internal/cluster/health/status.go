@@ -66,29 +66,42 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 	}
 }
 
-func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
-	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Sessions: len(n.agents.Sessions.All()), Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus(), Steals: n.agents.Counts.List()}
-	var states stateCounts
-	counts := map[string]*lease.TableCounts{}
+// nodeStats returns the part of this node's stats that is not about tasks or agents.
+func (n *Health) nodeStats() stats {
+	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
 	for _, st := range n.Store.Status() {
-		if st.Leader != n.ID.RaftID {
-			continue
-		}
-		s.Led = append(s.Led, n.ShardStatus(st.Shard))
-		if m := n.TaskShard(st.Shard); m != nil {
-			m.View(states.add)
-			n.LeaseTable(st.Shard).Counts(counts)
+		if st.Leader == n.ID.RaftID {
+			s.Led = append(s.Led, n.ShardStatus(st.Shard))
 		}
 	}
-	states.overlay(counts)
+	return s
+}
+
+// setTasks sets the task counts and the queues from the counts of ledgers and lease tables.
+func (s *stats) setTasks(states *stateCounts, leases map[string]*lease.TableCounts) {
+	states.overlay(leases)
 	for state, k := range states {
 		if k > 0 {
 			s.Tasks[ledger.State(state).String()] = int(k)
 		}
 	}
-	for c, q := range counts {
+	for c, q := range leases {
 		s.Queue[c] = queueStats{Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
 	}
+}
+
+func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
+	s := n.nodeStats()
+	s.Sessions, s.Steals = len(n.agents.Sessions.All()), n.agents.Counts.List()
+	var states stateCounts
+	counts := map[string]*lease.TableCounts{}
+	for _, st := range s.Led {
+		if m := n.TaskShard(st.Shard); m != nil {
+			m.View(states.add)
+			n.LeaseTable(st.Shard).Counts(counts)
+		}
+	}
+	s.setTasks(&states, counts)
 	for _, d := range n.Sched.Depths() {
 		capability, _, _ := sched.CutScope(sched.Unguarded(d.Capability))
 		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
@@ -152,16 +165,15 @@ func (n *Health) placeStatus(out *api.ShardStatus) {
 }
 
 // gather collects stats from every node, including this one.
-func (n *Health) gather(ctx context.Context) map[uint64]stats {
+func (n *Health) gather(ctx context.Context, of scope) (map[uint64]stats, error) {
 	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
 	defer cancel()
-	own, _ := n.statsHere(ctx, struct{}{}) // never fails
-	all := map[uint64]stats{n.ID.RaftID: own}
+	all := map[uint64]stats{}
 	var mu sync.Mutex
 	var wg contain.Group
 	for _, v := range n.Others() {
 		wg.Go(func() {
-			s, err := route.CallPeer[struct{}, stats](ctx, n.Router, v.RaftID, route.MethodStats, struct{}{})
+			s, err := n.statsOf(ctx, v.RaftID, of)
 			if err != nil {
 				return // shown as unreachable
 			}
@@ -170,13 +182,21 @@ func (n *Health) gather(ctx context.Context) map[uint64]stats {
 			all[v.RaftID] = s
 		})
 	}
+	own, err := n.statsOf(ctx, n.ID.RaftID, of)
 	wg.Wait()
-	return all
+	all[n.ID.RaftID] = own
+	return all, err
 }
 
-// Cluster returns the cluster's status, merged from all nodes' stats.
+// Cluster returns the cluster's status, merged from all nodes' stats. It counts only the tasks and
+// agents that the caller may access.
 func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
-	all := n.gather(ctx)
+	caller := api.CallerOf(ctx)
+	of := scope{caller.Fleet, caller.Hidden()}
+	all, err := n.gather(ctx, of)
+	if err != nil {
+		return api.Cluster{}, err
+	}
 	c := api.Cluster{Cluster: n.ID.Cluster, ClusterID: hex.EncodeToString(n.ID.ClusterID[:]), NodeID: n.ID.NodeID, Phase: "member",
 		Version: n.Cfg.Version, Nodes: []api.NodeStatus{}, Shards: []api.ShardStatus{}, Queue: []api.QueueStatus{}, Tasks: map[string]int{}, Agents: map[string]int{}}
 	led := map[uint32]api.ShardStatus{}
@@ -208,7 +228,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 		c.Shards = append(c.Shards, s)
 	}
 	n.clusterNodes(&c, all)
-	n.clusterQueue(&c, queue)
+	n.clusterQueue(&c, queue, of.caller())
 	return c, nil
 }
 
@@ -238,13 +258,25 @@ func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
 	}
 }
 
-func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats) {
+func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, caller *api.Caller) {
 	now := n.LedgerMillis()
 	var all []ledger.Agent
 	n.Control.View(func(ctl *ledger.Control) { all = ctl.Agents() })
-	for _, a := range all {
-		c.Agents[a.State.String()]++
-	}
+	confined := caller.Confined()
+	all = slices.DeleteFunc(all, func(a ledger.Agent) bool { // keeps the agents that can work for the caller
+		if !confined {
+			c.Agents[a.State.String()]++
+			return false
+		}
+		home := n.fleets.HomeOf(&a)
+		if home.VisibleTo(caller) {
+			c.Agents[a.State.String()]++
+		}
+		if caller.Fleet == "" {
+			return !home.VisibleTo(caller)
+		}
+		return !n.fleets.Serves(home.Pool(), caller.Fleet)
+	})
 	for name, q := range queue {
 		s := api.QueueStatus{Capability: name, Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
 		if q.Oldest > 0 && now > q.Oldest {
@@ -281,5 +313,6 @@ func (n *Health) Ready() error {
 // registerRPCs registers the package's peer RPC handlers.
 func (n *Health) registerRPCs() {
 	route.Handle(n.Router, route.MethodStats, n.statsHere)
+	route.Handle(n.Router, route.MethodFleetStats, n.fleetStatsHere)
 	route.Handle(n.Router, route.MethodWhy, n.whyHere)
 }

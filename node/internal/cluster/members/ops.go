@@ -19,7 +19,7 @@ type nodeDirectory interface {
 // Operations on nodes.
 var (
 	ListOp = ops.Declare(Ops, "list_nodes", "GET /v1/nodes", "List the cluster's nodes, including removed nodes and admitted nodes that have not joined.",
-		ops.View, ops.ClusterWide, ops.NoInput(nodeDirectory.Nodes))
+		ops.View, ops.ByHandler, ops.NoInput(nodeDirectory.Nodes))
 	_ = ops.Declare(Ops, "add_node", "POST /v1/nodes", "Admit a node by ID, so that it can be started with --join. The ID must not belong to a current or removed node.",
 		ops.Operate, ops.ClusterWide, func(n *Members, ctx context.Context, in api.AddNode) (api.ClusterNode, error) {
 			return n.AddNode(ctx, in.NodeID, in.PeerAddr)

@@ -92,6 +92,7 @@ const (
 	MethodQuota      Method = 220 // admit tasks under a fleet's quota, on the control shard's leader
 	MethodFleetUsage Method = 221 // a fleet's waiting tasks in a shard
 	MethodKnownKeys  Method = 222 // which idempotency keys may be in use in a shard
+	MethodFleetStats Method = 205 // like MethodStats, for some fleets only
 
 	MethodHandoff  Method = 160 // one handoff, by task and number
 	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard

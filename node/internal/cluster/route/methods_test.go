@@ -65,8 +65,17 @@ var (
 		MethodPitfalls:  180, MethodCredentials: 183, MethodLogPosition: 184, MethodHeldTasks: 185, MethodBudgets: 186, MethodCosts: 187,
 		MethodMessages: 181,
 		MethodLeaders:  182,
+
+		MethodAutoApprove: 215,
+		MethodBarAgent:    216,
+		MethodQuota:       220,
+		MethodFleetUsage:  221,
+		MethodKnownKeys:   222,
+		MethodFleetStats:  205,
+		MethodCatchUp:     200,
 	}
 	notifyNumbers = map[uint8]uint8{
+		NotifyQuotaUsed:        220,
 		NotifyThrottled:        187,
 		NotifyDepths:           1,
 		NotifyConfirm:          3,

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/identity"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -21,12 +22,13 @@ import (
 type Certificates struct {
 	*route.Router
 	agents *agents.Agents
+	ids    *identity.Identities
 	tasks  *tasks.Tasks
 }
 
 // New returns a Certificates.
-func New(r *route.Router, a *agents.Agents, t *tasks.Tasks) *Certificates {
-	return &Certificates{r, a, t}
+func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.Tasks) *Certificates {
+	return &Certificates{r, a, ids, t}
 }
 
 func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certificate {
@@ -51,8 +53,8 @@ func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.C
 			out = n.shown(&x, c.Cluster().ID)
 		}
 	})
-	if !known {
-		return out, problem.NoCertificate(agent)
+	if !known || !n.ids.Sees(ctx, agent) {
+		return api.Certificate{}, problem.NoCertificate(agent)
 	}
 	return out, nil
 }
@@ -74,9 +76,10 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 	if err := n.AwaitControl(ctx); err != nil {
 		return page, err
 	}
+	caller := api.CallerOf(ctx)
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Certificates() {
-			if x.Agent <= string(cur.After) || f.Tier != "" && f.Tier != x.Tier.String() {
+			if x.Agent <= string(cur.After) || f.Tier != "" && f.Tier != x.Tier.String() || !n.ids.Visible(c, &caller, x.Agent) {
 				continue
 			}
 			if len(page.Certificates) == limit {

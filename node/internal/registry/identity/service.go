@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -24,11 +25,14 @@ const (
 )
 
 // Identities manages agents' public keys.
-type Identities struct{ *route.Router }
+type Identities struct {
+	*route.Router
+	fleets *fleet.Service
+}
 
 // New returns an Identities and registers its RPC handler.
-func New(r *route.Router) *Identities {
-	n := &Identities{r}
+func New(r *route.Router, fleets *fleet.Service) *Identities {
+	n := &Identities{r, fleets}
 	route.Handle(n.Router, route.MethodIdentity, n.readLocal)
 	return n
 }
@@ -61,8 +65,8 @@ func (n *Identities) current(ctx context.Context, agentID string) (ledger.Identi
 		return ledger.Identity{}, problem.From(err)
 	}
 	x, ok := n.at(agentID)
-	if !ok {
-		return x, problem.NoIdentity(agentID)
+	if !ok || !n.Sees(ctx, agentID) {
+		return ledger.Identity{}, problem.NoIdentity(agentID)
 	}
 	return x, nil
 }
@@ -99,6 +103,13 @@ func (n *Identities) keys(x *ledger.Identity) [][32]byte {
 
 // Identity returns an agent's identity.
 func (n *Identities) Identity(ctx context.Context, agentID string) (api.Identity, error) {
+	if api.CallerOf(ctx).Confined() {
+		x, err := n.current(ctx, agentID)
+		if err != nil {
+			return api.Identity{}, err
+		}
+		return n.Render(&x), nil
+	}
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodIdentity, getRequest{agentID}, n.readLocal)
 }
 
@@ -116,6 +127,9 @@ func (n *Identities) Register(ctx context.Context, in api.NewIdentity) (api.Iden
 	}
 	if e := spec.CheckText("agent_id", in.AgentID); e != nil {
 		return api.Identity{}, e
+	}
+	if err := n.claimForKey(ctx, in.AgentID); err != nil {
+		return api.Identity{}, err
 	}
 	c := &ledger.IdentityPut{Agent: in.AgentID, Key: key, About: in.Owner, By: api.CallerOf(ctx).Name}
 	if in.ExpiresAt != nil {

@@ -76,7 +76,7 @@ func (s *server) cardFor(ctx context.Context, r *http.Request, unauthorized bool
 	if len(c.Skills) == 0 { // a valid card needs at least one skill
 		about := "No agent is registered yet."
 		if fleet := api.CallerOf(ctx).Fleet; fleet != "" {
-			about = "No agent is registered in fleet " + text.Shown(fleet) + ". Agents in other fleets may run its tasks; ask the cluster's operator for their skills."
+			about = "No agent is registered in fleet " + text.Shown(fleet) + ". Shared agents and pools may run its tasks; ask the cluster's operator for their skills."
 		}
 		if unauthorized {
 			about = "Call GetExtendedAgentCard with a token to list the skills."

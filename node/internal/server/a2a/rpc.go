@@ -6,7 +6,9 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -97,6 +99,9 @@ func init() { // avoids an initialization cycle
 		"GetExtendedAgentCard": newMethod((*server).extendedCard, "get_task"),
 	}
 }
+
+// Methods returns the sorted names of the JSON-RPC methods.
+func Methods() []string { return slices.Sorted(maps.Keys(methods)) }
 
 // call holds one request and the state of its response.
 type call struct {

@@ -14,6 +14,7 @@ import (
 	messages "github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	taskspec "github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -32,8 +33,8 @@ type sendParams struct {
 // pingAfter is the keepalive interval of an idle stream.
 const pingAfter = 15 * time.Second
 
-// skillIn returns the first skill named in the given metadata objects.
-func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
+// metadataString returns the first non-empty value of a key in the given metadata objects.
+func metadataString(key string, metadata ...json.RawMessage) (string, *api.Error) {
 	for _, b := range metadata {
 		if len(b) == 0 || string(b) == "null" {
 			continue
@@ -46,8 +47,8 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 			return "", e
 		}
 		s := ""
-		if v, ok := m["skill"]; ok && json.Unmarshal(v, &s) != nil {
-			return "", problem.BadMessage.Errorf("metadata.skill must be a string")
+		if v, ok := m[key]; ok && json.Unmarshal(v, &s) != nil {
+			return "", problem.BadMessage.Errorf("metadata.%s must be a string", key)
 		}
 		if s != "" {
 			return s, nil
@@ -83,7 +84,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a
 		}
 		return t, nil, err
 	}
-	skill, e := skillIn(m.Metadata, in.Metadata)
+	skill, e := metadataString("skill", m.Metadata, in.Metadata)
 	if e != nil {
 		return t, nil, e
 	}
@@ -93,6 +94,13 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a
 	}
 	spec, err := a2awire.SpecOf(m, skill)
 	if err != nil {
+		return t, nil, err
+	}
+	class, e := metadataString("data_classification", m.Metadata, in.Metadata)
+	if e != nil {
+		return t, nil, e
+	}
+	if err := taskspec.Classify(&spec, class); err != nil {
 		return t, nil, err
 	}
 	spec.FleetID = in.Tenant

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -65,7 +66,7 @@ const (
 	failedFor  = 24 * time.Hour   // how long a failed task needs attention
 )
 
-// frames caches one frame for each fleet that callers belong to. The first request that finds a stale frame
+// frames caches one frame for each set of fleets that callers may access. The first request that finds a stale frame
 // reloads it, and the others wait.
 type frames struct {
 	mu   sync.Mutex
@@ -86,15 +87,19 @@ func (f *frames) forget() {
 	f.each = nil
 }
 
+// visibleFleets returns a cache key for the fleets that a caller may access.
+func visibleFleets(c api.Caller) string { return fmt.Sprintf("%q %q", c.Fleet, c.Hidden()) }
+
 func (f *frames) of(v *visit) *frame {
 	f.mu.Lock()
 	if f.each == nil || len(f.each) > maxFrames {
 		f.each = map[string]*slot{}
 	}
-	s := f.each[v.who.Fleet]
+	key := visibleFleets(v.who)
+	s := f.each[key]
 	if s == nil {
 		s = &slot{}
-		f.each[v.who.Fleet] = s
+		f.each[key] = s
 	}
 	f.mu.Unlock()
 	s.mu.Lock()

@@ -53,11 +53,12 @@ func (s *pageCache) of(r *http.Request, who api.Caller) *cachedResponse {
 	if r.Method != http.MethodGet || moment == "" {
 		return nil
 	}
+	fleets := visibleFleets(who)
 	if !who.Proven() {
-		who = api.Caller{Fleet: who.Fleet} // pages do not show an unauthenticated caller's name, so such callers can share an entry
+		who = api.Caller{} // pages do not show an unauthenticated caller's name, so such callers can share an entry
 	}
 	_, err := r.Cookie(cookie)
-	key := fmt.Sprintf("%q %v %q", r.URL.RequestURI(), err == nil, who)
+	key := fmt.Sprintf("%q %v %s %q %q %q %q", r.URL.RequestURI(), err == nil, fleets, who.Name, who.Known, who.Roles, who.Agents)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if moment != s.moment {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
+	taskspec "github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -20,17 +21,21 @@ type taskFields struct {
 	Verify         string          `json:"verify"`
 	VerifyBy       string          `json:"verify_by"`
 	AttemptTimeout float64         `json:"attempt_timeout_seconds"`
+	Class          string          `json:"data_classification"`
 }
 
 // attemptProperties is the schema of the optional taskFields.
 const attemptProperties = `"verify":{"type":"string","description":"action:target that checks whether it happened"},` +
 	`"verify_by":{"type":"string","description":"person who decides whether it happened"},` +
-	`"attempt_timeout_seconds":{"type":"number"}`
+	`"attempt_timeout_seconds":{"type":"number"},"data_classification":{"type":"string"}`
 
 // spec returns the task that the arguments describe. Only exactly_once tasks are verified, so naming a
 // verifier makes the task exactly_once.
 func (in *taskFields) spec() (t api.TaskSpec, err error) {
 	t = api.TaskSpec{Input: in.Input, IdempotencyKey: in.Key, AttemptTimeoutSeconds: in.AttemptTimeout}
+	if err := taskspec.Classify(&t, in.Class); err != nil {
+		return t, err
+	}
 	if t.Action, t.Target, err = capability(in.Do); err != nil || in.Verify == "" && in.VerifyBy == "" {
 		return t, err
 	}

@@ -127,19 +127,9 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 		t := &page.Tasks[i]
 		out.NeedsYou = append(out.NeedsYou, line{t.TaskID, t.Action + ":" + t.Target, t.LastError})
 	}
-	healthy, err := agents.ListOp.Unchecked(ctx, s.table, api.AgentFilter{State: "healthy", Limit: api.MaxPage}) // the tool reveals only the number of agents
-	if err != nil {
-		return nil, err
-	}
-	out.Agents = len(healthy.Agents)
-	if c := api.CallerOf(ctx); c.Fleet == "" {
-		all, err := health.ClusterOp.Call(ctx, s.table, ops.None{})
-		if err != nil {
-			return nil, err
-		}
-		out.Tasks = all.Tasks
-	}
-	return out, nil
+	cluster, err := health.ClusterOp.Call(ctx, s.table, ops.None{})
+	out.Tasks, out.Agents = cluster.Tasks, cluster.Agents[api.AgentHealthy]
+	return out, err
 }
 
 // maxRows is the maximum number of rows that a tool returns.

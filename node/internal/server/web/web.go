@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/server/limiter"
@@ -133,8 +134,17 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		}
 		s.write(w, 200, map[string]string{"status": "ready"})
 	})
-	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.View}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { node.Metrics().ServeHTTP(w, r) })))
+	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.View}, http.HandlerFunc(s.metrics)))
 	return s.knownHosts(s.outer(mux))
+}
+
+// metrics serves the node's metrics. They cover all fleets, so a caller must have access to all.
+func (s *server) metrics(w http.ResponseWriter, r *http.Request) {
+	if api.CallerOf(r.Context()).Confined() {
+		s.fail(w, problem.CoversClosedFleets("the metrics"))
+		return
+	}
+	s.node.Metrics().ServeHTTP(w, r)
 }
 
 // withTombstones makes reads of an evicted exactly_once task return its final state. Protocols that respond

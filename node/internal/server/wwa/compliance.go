@@ -34,7 +34,11 @@ func (f *adapter) compliance() []ops.Operation {
 	list := []ops.Operation{
 		path("GET", "/compliance/packs", ops.View, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return f.packs(ctx, "") }),
 		path("GET", "/compliance/applicable", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			return f.packs(ctx, cmp.Or(r.Query.Get("fleet_id"), "default"))
+			fleet := r.Query.Get("fleet_id")
+			if err := ops.ScopeObject(ctx, &fleet); err != nil {
+				return nil, err
+			}
+			return f.packs(ctx, cmp.Or(fleet, api.DefaultFleet))
 		}),
 		path("GET", "/compliance/packs/{name}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			packs, err := f.read(ctx, r.Path("name"))

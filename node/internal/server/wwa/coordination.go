@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/election"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -37,26 +38,36 @@ func (f *adapter) fleetHeartbeat(ctx context.Context, _ *ops.Request, body []byt
 	return object{"agent_id": x.AgentID, "status": x.State, "interval_seconds": x.IntervalSeconds, "leader_id": x.Leader.LeaderID, "term": x.Leader.Term}, err
 }
 
+// classifiedTask is a task that may give its data classification as a top-level field.
+type classifiedTask struct {
+	api.TaskSpec
+	Class string `json:"data_classification"`
+}
+
 // distributeWork submits one task or a list of tasks for scheduling.
 func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
-		FleetID string         `json:"fleet_id"`
-		Tasks   []api.TaskSpec `json:"tasks"`
-		api.TaskSpec
+		Tasks []classifiedTask `json:"tasks"`
+		classifiedTask
 	}
 	if err := ops.DecodeLenient(body, &in); err != nil {
 		return nil, err
 	}
 	if in.Tasks == nil {
-		in.Tasks = []api.TaskSpec{in.TaskSpec}
+		in.Tasks = []classifiedTask{in.classifiedTask}
 	}
 	if len(in.Tasks) > api.MaxBatch {
 		return nil, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(in.Tasks), api.MaxBatch)
 	}
-	for i := range in.Tasks {
-		in.Tasks[i].FleetID = cmp.Or(in.Tasks[i].FleetID, in.FleetID)
+	specs := make([]api.TaskSpec, len(in.Tasks))
+	for i, t := range in.Tasks {
+		specs[i] = t.TaskSpec
+		specs[i].FleetID = cmp.Or(t.FleetID, in.FleetID)
+		if err := spec.Classify(&specs[i], cmp.Or(t.Class, in.Class)); err != nil {
+			return nil, err
+		}
 	}
-	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: in.Tasks, By: api.CallerOf(ctx).Name})
+	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: specs, By: api.CallerOf(ctx).Name})
 	if err == nil && len(v) == 1 && v[0].Error != nil {
 		err = v[0].Error
 	}

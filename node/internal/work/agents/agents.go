@@ -47,7 +47,7 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 	if len(b) > MaxManifestBytes {
 		return api.Agent{}, problem.InvalidManifest(fmt.Sprintf("it has %d bytes; the limit is %d", len(b), MaxManifestBytes))
 	}
-	a := n.Do(ctx, spec.ControlShard, n.registration(&ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m))[0]
+	a := n.commitRegistration(ctx, &ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m)
 	if a.Err != nil {
 		return api.Agent{}, problem.From(a.Err)
 	}

@@ -19,13 +19,13 @@ func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.Capability
 	return caps
 }
 
-// ByBlueprint returns the agents' attempt statistics, grouped by blueprint.
-func (n *Agents) ByBlueprint() map[string]*api.BlueprintMeasure {
+// ByBlueprint returns the attempt statistics of the agents that the caller may see, grouped by blueprint.
+func (n *Agents) ByBlueprint(caller *api.Caller) map[string]*api.BlueprintMeasure {
 	out := map[string]*api.BlueprintMeasure{}
 	n.Control.View(func(c *ledger.Control) {
 		for _, a := range c.Agents() {
 			id := blueprint.Named(a.Capabilities)
-			if id == "" {
+			if id == "" || !n.fleets.HomeOf(&a).VisibleTo(caller) {
 				continue
 			}
 			m := out[id]

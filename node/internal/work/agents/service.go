@@ -24,6 +24,8 @@ type Agents struct {
 
 	fleets  *fleet.Service
 	tenants *ops.Tenants
+	// ClaimID records the fleet, if any, that owns the ID of an agent that is about to register.
+	ClaimID func(ctx context.Context, agent, fleet string) error
 
 	Holds      *lease.Holdings
 	Tracker    *tracker // liveness and statistics

@@ -7,8 +7,10 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // stamp sets a manifest's fleet from the caller's token, and checks that the caller may register it.
@@ -60,6 +62,14 @@ func (n *Agents) PoolOf(agent string) string { return n.fleets.LocalHome(agent).
 func (n *Agents) AwaitAgent(ctx context.Context, agent string) error {
 	_, err := n.fleets.Home(ctx, agent)
 	return err
+}
+
+// commitRegistration claims the ID of a stamped manifest for its fleet, then registers the agent.
+func (n *Agents) commitRegistration(ctx context.Context, c *ledger.AgentRegister, m *api.Manifest) route.CommandResult {
+	if err := n.ClaimID(ctx, m.AgentID, ops.Home{Fleet: m.FleetID, Dedicated: m.Dedicated}.Pool()); err != nil {
+		return route.CommandResult{Err: problem.From(err)}
+	}
+	return n.Do(ctx, spec.ControlShard, n.registration(c, m))[0]
 }
 
 func (n *Agents) isLost(agent string) (lost bool) {

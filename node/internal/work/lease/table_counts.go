@@ -43,7 +43,7 @@ func (d *Table) Counts(into map[string]*TableCounts) {
 	d.mu.Unlock()
 	if from := time.Now(); !many || from.After(d.counted.until) {
 		d.counted.list = map[string]*TableCounts{}
-		for at := 0; d.countRun(at, d.counted.list); at += scanBatch {
+		for at := 0; d.countRun(at, nil, d.counted.list); at += scanBatch {
 		}
 		now := time.Now()
 		d.counted.until = now.Add(min(max(countedFor, countedShare*now.Sub(from)), countedMost))
@@ -60,14 +60,20 @@ func (d *Table) Counts(into map[string]*TableCounts) {
 	}
 }
 
-func (d *Table) countRun(from int, into map[string]*TableCounts) (more bool) {
+// CountFleets is like [Table.Counts] for the fleets that include accepts. It does not cache.
+func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*TableCounts) {
+	for at := 0; d.countRun(at, include, into); at += scanBatch {
+	}
+}
+
+func (d *Table) countRun(from int, include func(fleet string) bool, into map[string]*TableCounts) (more bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var c *TableCounts
 	last := ""
 	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
 		s := d.mu.slots[i]
-		if s.brief.ID.IsZero() {
+		if s.brief.ID.IsZero() || include != nil && !include(s.brief.Fleet) {
 			continue
 		}
 		if c == nil || s.brief.Capability != last { // adjacent slots often share a capability

@@ -82,7 +82,7 @@ func (n *Tasks) CancelSession(ctx context.Context, session string, r api.Session
 
 // CancelTree cancels a task and all its descendants, including those whose parents have finished.
 func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelled, error) {
-	by := api.CallerOf(ctx).Name
+	caller := api.CallerOf(ctx)
 	root, err := n.TaskID(id)
 	if err != nil {
 		return api.Cancelled{}, err
@@ -101,7 +101,13 @@ func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelle
 		}
 	}
 	below := map[ledger.TaskID]bool{root: true} // caches whether a task is in the tree
-	out, err := n.cancelMany(ctx, ledger.KinOf{}, by, reason, func(k *ledger.Kin) (bool, error) { return n.inTree(ctx, below, k.Parent) })
+	out, err := n.cancelMany(ctx, ledger.KinOf{}, caller.Name, reason, func(k *ledger.Kin) (bool, error) {
+		if in, err := n.inTree(ctx, below, k.Parent); !in || err != nil || !caller.Confined() {
+			return in, err
+		}
+		fleet, err := n.FleetOf(ctx, k.ID.String()) // an administrator may have linked another fleet's task
+		return err == nil && caller.Sees(fleet), err
+	})
 	out.Cancelled += own
 	return out, err
 }

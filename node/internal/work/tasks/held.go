@@ -13,11 +13,11 @@ import (
 // they are so common that a scan of all unfinished tasks fills a page quickly.
 const maxHeldListed = 4096
 
-// held returns the shard's leased tasks that match f, sorted by ID. It reads the lease table to
-// avoid scanning a large queue. ok is false if f also selects other states or the lease table
+// held returns the shard's leased tasks that match q, sorted by ID. It reads the lease table to
+// avoid scanning a large queue. ok is false if q also selects other states or the lease table
 // cannot list every leased task.
-func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (list []api.Task, ok bool, err error) {
-	d := n.LeaseTable(shard)
+func (n *Tasks) held(m *route.TaskMachine, q *listRequest) (list []api.Task, ok bool, err error) {
+	d, f := n.LeaseTable(q.Shard), &q.Filter
 	if d == nil || len(f.States) == 0 || slices.ContainsFunc(f.States, func(s string) bool {
 		return s != ledger.StateAssigned.String() && s != ledger.StateRunning.String()
 	}) {
@@ -44,7 +44,7 @@ func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (lis
 		}
 		is := func(want, have string) bool { return want == "" || want == have }
 		if is(f.FleetID, t.Spec.Fleet) && (f.Action == "" || ledger.ActionCovers(f.Action, t.Spec.Action)) && is(f.Target, t.Spec.Target) && is(f.SessionID, t.Spec.Session) {
-			if x := n.renderTask(&t); Matches(f, &x) {
+			if x := n.renderTask(&t); q.matches(&x) {
 				list = append(list, x)
 			}
 		}

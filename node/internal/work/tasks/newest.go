@@ -17,7 +17,7 @@ const aheadMillis = 10_000
 
 // newest returns the most recent tasks that match f, newest first. It returns fewer than f.Last if
 // their payloads exceed the page size.
-func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
+func (n *Tasks) newest(ctx context.Context, f api.TaskFilter, hidden []string) (api.TaskPage, error) {
 	page := api.TaskPage{Tasks: []api.Task{}}
 	if f.Last < 0 || f.Cursor != "" || f.Limit != 0 || f.RollbackFailed {
 		return page, problem.BadParameter.Errorf("last=%d must be between 1 and %d and cannot be combined with limit, cursor or rollback_failed", f.Last, api.MaxPage)
@@ -29,7 +29,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, err
 	var all contain.Group
 	for shard := uint32(1); shard < n.Shards; shard++ { // shards are read concurrently, because each read waits for its leader
 		all.Go(func() {
-			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f}, n.newestHere)
+			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.newestHere)
 		})
 	}
 	all.Wait()
@@ -64,7 +64,7 @@ func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, er
 		return listResponse{}, err
 	}
 	out := listResponse{Tasks: []api.Task{}}
-	if list, ok, err := n.held(m, q.Shard, &q.Filter); ok || err != nil {
+	if list, ok, err := n.held(m, &q); ok || err != nil {
 		slices.Reverse(list)
 		out.Tasks = append(out.Tasks, list[:fitting(list, q.Filter.Last)]...)
 		return out, err
@@ -85,7 +85,7 @@ func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, er
 			return out, problem.Internal(err)
 		}
 		for i := range page.Tasks {
-			if t := n.renderTask(&page.Tasks[i]); Matches(&q.Filter, &t) {
+			if t := n.renderTask(&page.Tasks[i]); q.matches(&t) {
 				if q.Filter.Brief {
 					shorten(&t)
 				}

@@ -2,13 +2,10 @@ package tasks
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Ops holds the API operations of this package.
@@ -61,9 +58,9 @@ var (
 			return n.Submit(ops.As(ctx, in.By), in.Items)
 		}, ops.Custom[api.TaskSpec, SubmitAnswer], ops.Limit(ops.Lines))
 	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first.",
-		ops.View, ops.InFleet("FleetID"), (*Tasks).Tasks, ops.StaleReads)
+		ops.View, ops.Checked(scopeList), (*Tasks).visibleTasks, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
-		ops.View, ops.Checked(visibleBeforeWaiting), ops.WithWait((*Tasks).Task), ops.StaleReads)
+		ops.View, ops.Checked(visibleOrHeld), ops.WithWait((*Tasks).Task), ops.StaleReads)
 	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
 		ops.View, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
 			return n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
@@ -73,7 +70,7 @@ var (
 	_ = ops.Declare(Ops, "cancel_tree", "POST /v1/tasks/{id}/cancel_tree", "Cancel a task and all its descendants (by parent_task_id). Repeat the request while the response has more set.",
 		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).CancelTree))
 	_ = ops.Declare(Ops, "cancel_session", "POST /v1/sessions/{id}/cancel", "Cancel a session's unfinished tasks without undoing completed ones. Repeat the request while the response has more set.",
-		ops.Submit, ops.InFleet("Body.FleetID").And(ops.Of("ID", sessionInFleet)), ops.WithID(sessions.CancelSession))
+		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.CancelSession))
 	EraseOp = ops.Declare(Ops, "erase", "POST /v1/tasks/{id}/erase", "Permanently erase a finished task's payloads. Their digests remain in the audit log.",
 		ops.Operate, ops.OfTask("ID"), withReason((*Tasks).Erase))
 	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task.",
@@ -83,13 +80,13 @@ var (
 			return n.Log(ctx, in.ID, in.After, in.Wait)
 		})
 	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Tasks).AppendLog))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Tasks).AppendLog))
 )
 
 // Operations for intents, approvals, rollbacks and checkpoints.
 var (
 	DeclareOp = ops.Declare(Ops, "declare_action", "POST /v1/actions", "Declare an intent that the calling agent will perform, or an array of intents. A single intent returns 201 (go), 200 (already done, with Idempotent-Replayed, or a repeated go), 202 (awaiting approval) or 409 (in doubt, or in progress elsewhere, with Retry-After). An array returns 200 with one verdict each.",
-		ops.Work, ops.ClusterWide.And(ops.Checked(actAsDeclarers)), func(n *Tasks, ctx context.Context, in Batch[api.ActionRequest]) ([]api.ActionVerdict, error) {
+		ops.Work, ops.Checked(scopeActions), func(n *Tasks, ctx context.Context, in Batch[api.ActionRequest]) ([]api.ActionVerdict, error) {
 			return n.Declare(ops.As(ctx, in.By), in.Items)
 		}, ops.Custom[api.ActionRequest, api.ActionVerdict], ops.Limit(ops.Many))
 	ApproveOp = ops.Declare(Ops, "approve", "POST /v1/tasks/{id}/approve", "Approve a task that is awaiting approval.",
@@ -101,17 +98,17 @@ var (
 	_ = ops.Declare(Ops, "rollback", "POST /v1/tasks/{id}/rollback", "Undo a task's effect by running its rollback.",
 		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Rollback))
 	RollbackSessionOp = ops.Declare(Ops, "rollback_session", "POST /v1/sessions/{id}/rollback", "Undo a session's steps in reverse order. Returns the task that performs the rollback.",
-		ops.Submit, ops.InFleet("Body.FleetID").And(ops.Of("ID", sessionInFleet)), ops.WithID(sessions.RollbackSession))
+		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.RollbackSession))
 	CheckpointOp = ops.Declare(Ops, "save_checkpoint", "POST /v1/tasks/{id}/checkpoint", "Save a checkpoint of a held task for its next holder.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), saveHandler(false))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), saveHandler(false))
 	_ = ops.Declare(Ops, "save_snapshot", "POST /v1/tasks/{id}/snapshot", "Save a snapshot of the target's state before a held task's effect.",
-		ops.Work, ops.ClusterWide.As("Body.AgentID"), saveHandler(true))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), saveHandler(true))
 )
 
 // Operations on retention.
 var (
 	_ = ops.Declare(Ops, "list_retentions", "GET /v1/retention", "List the fleets' retention settings.",
-		ops.View, ops.ClusterWide, ops.NoInput((*Tasks).Retentions), ops.StaleReads)
+		ops.View, ops.ByHandler, ops.NoInput((*Tasks).visibleRetentions), ops.StaleReads)
 	SetRetentionOp = ops.Declare(Ops, "set_retention", "PUT /v1/fleets/{fleet}/retention", "Set how long a fleet's finished tasks and idempotency keys are kept. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), (*Tasks).SetRetention)
 	RemoveRetentionOp = ops.Declare(Ops, "remove_retention", "DELETE /v1/fleets/{fleet}/retention", "Reset a fleet's task retention to the default.",
@@ -131,47 +128,5 @@ func withReason[Out any](f func(n *Tasks, ctx context.Context, id, reason string
 func saveHandler(snapshot bool) func(*Tasks, context.Context, ops.ByID[api.SaveRequest]) (api.Task, error) {
 	return func(n *Tasks, ctx context.Context, in ops.ByID[api.SaveRequest]) (api.Task, error) {
 		return n.Save(ctx, in.ID, in.Body, snapshot)
-	}
-}
-
-func scopeBatch(ctx context.Context, _ *ops.Table, in *Batch[api.TaskSpec]) error {
-	return ops.ScopeTasksToFleet(ctx, in.Items)
-}
-
-func actAsDeclarers(ctx context.Context, t *ops.Table, in *Batch[api.ActionRequest]) error {
-	for i := range in.Items {
-		if err := ops.CheckActAs(ctx, t, in.Items[i].AgentID); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// visibleBeforeWaiting checks that the caller may see a task. Like a long poll, it also finds a task that
-// retention has just deleted.
-func visibleBeforeWaiting(ctx context.Context, t *ops.Table, in *ops.Wait) error {
-	if in.Wait > 0 {
-		ctx = spec.WithTombstones(ctx)
-	}
-	return ops.TaskVisible(ctx, t, in.ID)
-}
-
-// sessionInFleet returns an error unless all of the session's tasks belong to the caller's fleet.
-func sessionInFleet(ctx context.Context, t *ops.Table, session string) error {
-	mine := api.CallerOf(ctx).Fleet
-	if mine == "" {
-		return nil
-	}
-	for f := (api.TaskFilter{SessionID: session, Limit: api.MaxPage}); ; {
-		page, err := ListOp.Unchecked(ctx, t, f)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(page.Tasks, func(x api.Task) bool { return x.FleetID != mine }) {
-			return problem.FleetNotYours(mine, "a session with tasks of other fleets")
-		}
-		if f.Cursor = page.NextCursor; f.Cursor == "" {
-			return nil
-		}
 	}
 }

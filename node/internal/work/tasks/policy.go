@@ -44,7 +44,7 @@ func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 			return e
 		}
 	}
-	return n.checkDependencies(ctx, s.After)
+	return n.checkLinks(ctx, s)
 }
 
 // actsAs reports whether the caller may approve and may also act as the agent.

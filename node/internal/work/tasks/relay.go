@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -146,7 +147,7 @@ func (n *Tasks) stuckHere(m *route.TaskMachine, q *listRequest) (out listRespons
 		if err != nil {
 			return out, problem.Internal(err)
 		}
-		if ok && (f.FleetID == "" || f.FleetID == t.Spec.Fleet) && (f.SessionID == "" || f.SessionID == t.Spec.Session) && out.add(n.renderTask(&t), id, f.Limit) {
+		if ok && (f.FleetID == "" || f.FleetID == t.Spec.Fleet) && !slices.Contains(q.Hidden, t.Spec.Fleet) && (f.SessionID == "" || f.SessionID == t.Spec.Session) && out.add(n.renderTask(&t), id, f.Limit) {
 			break
 		}
 	}

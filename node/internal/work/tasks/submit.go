@@ -160,18 +160,3 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	c.ID, c.RequestHash = id, hash
 	return c, ruled, err
 }
-
-// checkDependencies returns an error naming the first dependency that does not exist. A shard sees only
-// its own tasks, so each dependency is read from its own shard.
-func (n *Tasks) checkDependencies(ctx context.Context, after []ledger.TaskID) *api.Error {
-	for _, id := range after {
-		if _, err := n.readTask(ctx, id); err != nil {
-			e := problem.From(err)
-			if e.Code == "task_not_found" {
-				return problem.DependencyMissing.Errorf("after: there is no task %s", id)
-			}
-			return e
-		}
-	}
-	return nil
-}

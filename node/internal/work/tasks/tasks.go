@@ -140,6 +140,12 @@ type listRequest struct {
 	Shard  uint32         `json:"shard"`
 	After  []byte         `json:"after,omitempty"`
 	Filter api.TaskFilter `json:"filter"`
+	Hidden []string       `json:"hidden,omitempty"` // fleets to omit; older releases ignore it
+}
+
+// matches is like [Matches], but also rejects the tasks of hidden fleets.
+func (q *listRequest) matches(t *api.Task) bool {
+	return Matches(&q.Filter, t) && !slices.Contains(q.Hidden, t.FleetID)
 }
 
 type listResponse struct {
@@ -178,6 +184,20 @@ func (a *listResponse) add(t api.Task, id ledger.TaskID, limit int) bool {
 
 // Tasks returns one page of tasks, ordered by shard and ID.
 func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
+	return n.list(ctx, f, nil)
+}
+
+// visibleTasks is like [Tasks.Tasks], but omits the fleets that the caller may neither access nor serve.
+func (n *Tasks) visibleTasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
+	c := api.CallerOf(ctx)
+	page, err := n.list(ctx, f, c.Hidden())
+	page.Tasks = slices.DeleteFunc(page.Tasks, func(t api.Task) bool {
+		return !c.Sees(t.FleetID) && (c.Fleet == "" || !n.rules.Fleets.Serves(c.Fleet, t.FleetID))
+	})
+	return page, err
+}
+
+func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (api.TaskPage, error) {
 	page := api.TaskPage{Tasks: []api.Task{}}
 	limit, err := problem.PageLimit(max(f.Limit, f.Last))
 	if err != nil {
@@ -192,7 +212,7 @@ func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, erro
 		f.States[i] = state.String()
 	}
 	if f.Last != 0 {
-		return n.newest(ctx, f)
+		return n.newest(ctx, f, hidden)
 	}
 	cur, err := problem.OpenCursor(n.CursorKey, "tasks", f.Cursor)
 	if err != nil {
@@ -203,7 +223,7 @@ func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, erro
 	}
 	for size := 0; cur.Shard < n.Shards; {
 		f.Limit = limit - len(page.Tasks)
-		a, err := route.Read(ctx, n.Router, cur.Shard, route.MethodTasks, listRequest{Shard: cur.Shard, After: cur.After, Filter: f}, n.tasksHere)
+		a, err := route.Read(ctx, n.Router, cur.Shard, route.MethodTasks, listRequest{Shard: cur.Shard, After: cur.After, Filter: f, Hidden: hidden}, n.tasksHere)
 		if err != nil {
 			return page, err
 		}
@@ -256,7 +276,7 @@ func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, err
 	if q.Filter.RollbackFailed {
 		return n.stuckHere(m, &q)
 	}
-	if list, ok, err := n.held(m, q.Shard, &q.Filter); err != nil {
+	if list, ok, err := n.held(m, &q); err != nil {
 		return listResponse{}, err
 	} else if ok {
 		return n.heldPage(list, &q)
@@ -277,7 +297,7 @@ func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, err
 		}
 		for i := range page.Tasks {
 			t := n.renderTask(&page.Tasks[i])
-			if !Matches(&q.Filter, &t) {
+			if !q.matches(&t) {
 				continue
 			}
 			if out.add(t, page.Tasks[i].ID, q.Filter.Limit) {

@@ -1,0 +1,139 @@
+package tasks
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+func scopeBatch(ctx context.Context, _ *ops.Table, in *Batch[api.TaskSpec]) error {
+	return ops.ScopeTasksToFleet(ctx, in.Items)
+}
+
+func scopeActions(ctx context.Context, t *ops.Table, in *Batch[api.ActionRequest]) error {
+	for i := range in.Items {
+		a := &in.Items[i]
+		if err := ops.ScopeObject(ctx, &a.FleetID); err != nil {
+			return err
+		}
+		if i > 0 && a.AgentID == in.Items[i-1].AgentID {
+			continue
+		}
+		if err := ops.CheckActAs(ctx, t, a.AgentID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkLinks checks the tasks that a new task names as dependencies or as its parent. A shard sees only
+// its own tasks, so each is read from its own shard. A parent need not exist.
+func (n *Tasks) checkLinks(ctx context.Context, s *ledger.Spec) *api.Error {
+	for _, id := range s.After {
+		t, err := n.readTask(ctx, id)
+		if e := problem.FromOrNil(err); e != nil && e.Code != "task_not_found" {
+			return e
+		}
+		if err != nil || !api.CallerOf(ctx).Sees(t.FleetID) {
+			return problem.DependencyMissing.Errorf("after: there is no task %s", id)
+		}
+		if e := n.checkCrossing("after", id, t.FleetID, s.Fleet); e != nil {
+			return e
+		}
+	}
+	if s.Parent.IsZero() {
+		return nil
+	}
+	caller := api.CallerOf(ctx)
+	if shard := s.Parent.Shard(); shard == spec.ControlShard || shard >= n.Shards || !caller.Confined() && len(n.rules.Fleets.Closed()) == 0 {
+		return nil
+	}
+	fleet, err := n.FleetOf(ctx, s.Parent.String())
+	switch e := problem.FromOrNil(err); {
+	case e != nil && e.Code == "task_not_found":
+		return nil
+	case e != nil:
+		return e
+	case !caller.Sees(fleet):
+		return problem.DependencyMissing.Errorf("parent_task_id: fleet %s has no task %s", s.Fleet, s.Parent).WithHint("name a task of the same fleet, or omit parent_task_id")
+	}
+	return n.checkCrossing("parent_task_id", s.Parent, fleet, s.Fleet)
+}
+
+// checkCrossing rejects a link between the tasks of two fleets if either fleet is closed.
+func (n *Tasks) checkCrossing(field string, id ledger.TaskID, its, own string) *api.Error {
+	if its == own || !n.rules.Fleets.IsClosed(its) && !n.rules.Fleets.IsClosed(own) {
+		return nil
+	}
+	return problem.DependencyMissing.Errorf("%s: task %s is in fleet %s, not in %s, and one of these fleets is closed", field, id, its, own).WithHint("name a task of the same fleet")
+}
+
+// heldStates lists the states of a leased task.
+var heldStates = []string{ledger.StateAssigned.String(), ledger.StateRunning.String()}
+
+// mayRunDedicated reports whether the caller is a fleet's token that may run the agent. Such an agent
+// holds tasks only of that fleet and of the fleets that use it as a pool.
+func mayRunDedicated(ctx context.Context, t *ops.Table, agent string) (bool, error) {
+	c := api.CallerOf(ctx)
+	if c.Fleet == "" || agent == "" || !ops.HasScope(&c, ops.Work) || !c.SpeaksFor(agent) {
+		return false, nil
+	}
+	home, err := ops.HomeOf(ctx, t, agent)
+	return err == nil && home.Pool() == c.Fleet, err
+}
+
+// scopeList restricts a filter to the caller's fleet, unless it selects the tasks that one of the
+// caller's own agents holds. Those can belong to the fleets that use the agent's fleet as a pool.
+func scopeList(ctx context.Context, t *ops.Table, f *api.TaskFilter) error {
+	onlyHeld := len(f.States) > 0 && !f.RollbackFailed && !slices.ContainsFunc(f.States, func(s string) bool { return !slices.Contains(heldStates, s) })
+	if f.FleetID == "" && onlyHeld {
+		if holder, err := mayRunDedicated(ctx, t, f.AgentID); holder || err != nil {
+			return err
+		}
+	}
+	return ops.ScopeFleet(ctx, &f.FleetID)
+}
+
+// visibleOrHeld checks that the caller may see a task, or runs the pool agent that holds it. Like a
+// long poll, it also finds a task that retention has just deleted.
+func visibleOrHeld(ctx context.Context, t *ops.Table, in *ops.Wait) error {
+	if in.Wait > 0 {
+		ctx = spec.WithTombstones(ctx)
+	}
+	hidden := ops.TaskVisible(ctx, t, in.ID)
+	if hidden == nil || problem.From(hidden).Code != "task_not_found" || ops.LeasedTaskVisible(ctx, t, in.ID) != nil {
+		return hidden
+	}
+	n, err := ops.Service[*Tasks](t)
+	if err != nil {
+		return err
+	}
+	task, err := n.Task(ctx, in.ID, 0)
+	if err != nil {
+		return err
+	}
+	holder, err := mayRunDedicated(ctx, t, task.AgentID)
+	if err != nil {
+		return err
+	}
+	if !holder || !slices.Contains(heldStates, task.State) {
+		return hidden
+	}
+	in.Wait = 0 // a wait could return another agent's result
+	return nil
+}
+
+// visibleRetentions returns the default retention and that of the fleets that the caller may access.
+func (n *Tasks) visibleRetentions(ctx context.Context) (api.RetentionPage, error) {
+	c := api.CallerOf(ctx)
+	hidden := func(fleet string) bool { return fleet != ledger.EveryFleet && !c.Sees(fleet) }
+	page, err := n.Retentions(ctx)
+	page.Retentions = slices.DeleteFunc(page.Retentions, func(r api.Retention) bool { return hidden(r.FleetID) })
+	page.Records = slices.DeleteFunc(page.Records, func(r api.RecordRetention) bool { return hidden(r.FleetID) })
+	return page, err
+}
