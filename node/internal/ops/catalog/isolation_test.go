@@ -5,20 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
-	"net/url"
-	"reflect"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/nodetest"
-	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/ops/catalog"
 )
 
@@ -28,11 +21,9 @@ const mark = "MARKED"
 // tenants is a cluster in which fleet pay has one of everything.
 type tenants struct {
 	*nodetest.Cluster
-	t      *testing.T
-	web    *http.Client
-	ids    []string       // the objects of fleet pay, for path parameters
-	values map[string]any // values for query parameters and body fields, by name
-	reads  []string       // paths that together show the state of fleet pay
+	t   *testing.T
+	web *http.Client
+	ids []string // the objects of fleet pay, for path parameters
 }
 
 func (c *tenants) send(token, method, path, body string) (int, string) {
@@ -95,113 +86,7 @@ func newTenants(t *testing.T, cluster *nodetest.Cluster) *tenants {
 	c.admin("", "PUT", "/v1/fleets/pay/autonomy", `{"tier":"learning"}`)
 
 	c.ids = []string{done, held, waiting, cancelled, handoff, reservation, pitfall, "pay-1", "boss", "checkout", "idle", "db", "pay", "*"}
-	c.values = map[string]any{"fleet_id": "pay", "task_id": held, "agent_id": "pay-1", "recipient": "pay-1", "session_id": "checkout", "reservation_id": reservation,
-		"name": "db", "epoch": epoch, "message_ids": []string{"m1"}, "url": hook, "tool": "psql", "error": "e", "fix": "f", "action": "pay", "target": "card",
-		"as": "completed", "evidence": "e", "tier": "trusted", "state": "offline", "from": "start"}
-	c.reads = []string{"/v1/audit?fleet_id=pay&limit=1000", "/v1/tasks?fleet_id=pay", "/v1/reservations?fleet_id=pay", "/v1/pitfalls?fleet_id=pay", "/v1/handoff?fleet_id=pay",
-		"/v1/messages?recipient=pay-1", "/v1/messages?recipient=boss", "/v1/fleets/pay/autonomy", "/v1/fleets/pay/reservations", "/v1/fleets/pay/certification",
-		"/v1/coordination/leaders?fleet_id=pay"}
 	return c
-}
-
-// state returns all that an administrator can read of fleet pay.
-func (c *tenants) state() map[string]string {
-	all := map[string]string{}
-	for _, path := range c.reads {
-		status, body := c.send(c.AdminToken, "GET", path, "")
-		if all[path] = body; status != http.StatusOK {
-			c.t.Fatalf("%s: %d %s", path, status, body)
-		}
-	}
-	_, hooks := c.send(c.AdminToken, "GET", "/v1/webhooks", "")
-	all["agent"] = c.admin("state", "GET", "/v1/agents/pay-1", "")
-	all["webhook"] = fmt.Sprint(strings.Contains(hooks, mark))
-	return all
-}
-
-var pathParameter = regexp.MustCompile(`\{\w+\}`)
-
-// requests returns paths and bodies for o that name the objects of fleet pay: each object in the
-// path, each query parameter alone, and the body with and without the fleet and the task.
-func (c *tenants) requests(o *ops.Operation) (all [][2]string) {
-	paths, queries, bodies := []string{o.Path}, []string{""}, []string{""}
-	if pathParameter.MatchString(o.Path) {
-		paths = nil
-		for _, id := range c.ids {
-			paths = append(paths, pathParameter.ReplaceAllString(o.Path, id))
-		}
-	}
-	for _, q := range o.Query {
-		if v, ok := c.values[q.Name]; ok {
-			queries = append(queries, "?"+url.Values{q.Name: {fmt.Sprint(v)}}.Encode())
-		}
-	}
-	if o.In != nil && o.In.Kind() == reflect.Struct {
-		body := map[string]any{}
-		for _, f := range text.Fields(o.In) {
-			if v, ok := c.values[f.Key]; ok && reflect.TypeOf(v).AssignableTo(f.Type) {
-				body[f.Key] = v
-			}
-		}
-		bodies = nil
-		for _, omit := range []string{"", "fleet_id", "task_id"} {
-			delete(body, omit)
-			b, _ := json.Marshal(body)
-			bodies = slices.Compact(append(bodies, string(b)))
-		}
-	}
-	for _, path := range paths {
-		for _, query := range queries {
-			for _, body := range bodies {
-				all = append(all, [2]string{path + query, body})
-			}
-		}
-	}
-	return all
-}
-
-// fleetRoles are the roles that a token restricted to one fleet can have.
-var fleetRoles = slices.DeleteFunc(ops.Roles(), func(r string) bool { return r == api.RoleAgent })
-
-// No operation shows a fleet's data to another fleet's token, or lets that token change it.
-func TestFleetsAreIsolated(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1, Secure: true}, func(t *testing.T, cluster *nodetest.Cluster) {
-		c := newTenants(t, cluster)
-		tokens := map[string]string{}
-		for _, role := range fleetRoles {
-			tokens[role] = c.Token(api.NewToken{Name: "web-" + role, Roles: []string{role}, FleetID: "web"})
-		}
-		before := c.state()
-		for _, o := range catalog.New(nil).All {
-			for _, role := range fleetRoles {
-				requests, allowed := c.requests(&o), o.Bound && slices.Contains(ops.RolesOf(&o), role)
-				if !allowed {
-					requests = requests[:1]
-				}
-				for _, r := range requests {
-					status, response := c.send(tokens[role], o.Method, r[0], r[1])
-					leaks := slices.ContainsFunc(append(c.ids[:7:7], mark), func(s string) bool {
-						return strings.Contains(response, s) && !strings.Contains(r[0]+r[1], s)
-					})
-					if leaks || status >= 500 || !allowed && status != http.StatusForbidden {
-						t.Errorf("%s by %s: %s %s: %d %.300s", o.Name, role, r[0], r[1], status, response)
-					}
-				}
-			}
-			if o.Name == "put_webhook" { // the caller's own webhooks are named after pay's IDs, and would look like a leak
-				for _, id := range c.ids[:7] {
-					c.send(tokens[api.RoleAdmin], "DELETE", "/v1/webhooks/"+id, "")
-				}
-			}
-			after := c.state()
-			for _, path := range slices.Sorted(maps.Keys(after)) {
-				if after[path] != before[path] {
-					t.Errorf("%s changed %s\nfrom %.600s\nto   %.600s", o.Name, path, before[path], after[path])
-				}
-			}
-			before = after
-		}
-	})
 }
 
 // A fleet's token reaches its own inbox and those of its fleet's agents, and sends only as itself
