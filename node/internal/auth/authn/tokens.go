@@ -21,6 +21,9 @@ import (
 const (
 	maxTTL    = 100 * 365 * 24 * time.Hour
 	maxAgents = 64 // agent ID patterns
+	// MaxFleetTokens limits the tokens of a fleet whose own admin creates them, so that one fleet cannot
+	// use up the cluster's limit.
+	MaxFleetTokens = 1024
 )
 
 // uses maps token IDs to the time of their last use on one node.
@@ -66,6 +69,9 @@ func (n *Service) checkFleet(ctx context.Context, in *api.NewToken) error {
 		return nil
 	}
 	caller := api.CallerOf(ctx)
+	if caller.Fleet != "" && n.countOf(caller.Fleet) >= MaxFleetTokens {
+		return problem.InvalidToken.Errorf("fleet %s has reached its limit of %d tokens; revoke unused ones", caller.Fleet, MaxFleetTokens)
+	}
 	if caller.Fleet != "" && len(caller.Agents) > 0 {
 		if len(in.Agents) == 0 {
 			in.Agents = caller.Agents
@@ -88,6 +94,16 @@ func (n *Service) checkFleet(ctx context.Context, in *api.NewToken) error {
 		return e
 	}
 	return nil
+}
+
+// countOf returns the number of a fleet's tokens in the local replica.
+func (n *Service) countOf(fleet string) (count int) {
+	for _, t := range *n.tokens.Load() {
+		if t.Fleet == fleet {
+			count++
+		}
+	}
+	return count
 }
 
 func check(in *api.NewToken) error {

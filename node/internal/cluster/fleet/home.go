@@ -58,5 +58,13 @@ func (s *Service) CurrentHome(ctx context.Context, agent string) (ops.Home, erro
 	return s.LocalHome(agent), err
 }
 
+// LastHome returns the home that was last read for an agent, even if it has just deregistered.
+func (s *Service) LastHome(agent string) (home ops.Home) {
+	if x, ok := s.homes.Load(agent); ok {
+		home = x.(*cachedHome).home
+	}
+	return home
+}
+
 // Forget drops the cached home of a deregistered agent.
 func (s *Service) Forget(agent string) { s.homes.Delete(agent) }

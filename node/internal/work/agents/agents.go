@@ -351,6 +351,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // the agent keeps its leases until they expire
 				continue
 			}
+			pool := n.fleets.LastHome(e.ID).Pool()
 			n.removeSlot(e.ID)
 			n.Holds.DropAgent(e.ID)
 			if e.State == ledger.AgentGone {
@@ -360,7 +361,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 				n.Holds.Limit(e.ID, lease.Limits{}, nil)
 				n.Background(func() { n.dismiss(e.ID) })
 			}
-			n.Background(func() { n.expireAgent(e.ID) })
+			n.Background(func() { n.expireAgent(e.ID, pool) })
 		}
 	}
 }
@@ -368,11 +369,16 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 // registeredAgain is the event reason for a replaced manifest.
 const registeredAgain = "registered"
 
-// expireAgent proposes the expiry of an agent's leases in the shards that this node leads.
-func (n *Agents) expireAgent(id string) {
+// expireAgent proposes the expiry of an agent's leases in the shards that this node leads. If the agent
+// is dedicated to a pool, it skips the actions that another fleet declared under the same name.
+func (n *Agents) expireAgent(id, pool string) {
 	for shard, r := range *n.Replicas.Of.Load() {
 		d := r.LeaseTable
-		if cmds := d.Lost(id); len(cmds) > 0 {
+		cmds := slices.DeleteFunc(d.Lost(id), func(c ledger.Command) bool {
+			b, _ := d.BriefOf(c.(*ledger.Expire).ID)
+			return pool != "" && b.Self && !n.Serves(pool, b.Fleet)
+		})
+		if len(cmds) > 0 {
 			n.Cfg.Logger.Info("agent lost; expiring its leases", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
 			n.DoLocal(n.Ctx, shard, cmds)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -298,8 +299,13 @@ func TestAgentIDsBelongToOneFleet(t *testing.T) {
 
 		// An unregistered name holds an action of fleet pay. Registering that name gives no access to it.
 		v := n.MustDeclare(api.ActionRequest{AgentID: "bot", TaskSpec: api.TaskSpec{FleetID: "pay", Action: "send", Target: "it", IdempotencyKey: "k"}})
-		if got := agentOf(c, n, "web", "bot").settle(api.Lease{TaskID: v.TaskID, Epoch: v.Epoch}, completed); got != "task_not_found" {
+		namesake := agentOf(c, n, "web", "bot")
+		if got := namesake.settle(api.Lease{TaskID: v.TaskID, Epoch: v.Epoch}, completed); got != "task_not_found" {
 			t.Errorf("settling another fleet's action: %s", got)
+		}
+		expectCode(t, namesake.Deregister(ctx, "bot"), "<nil>")
+		if c.Advance(time.Second); c.Task(v.TaskID).State != "running" {
+			t.Errorf("deregistering the namesake left the action %s", c.Task(v.TaskID).State)
 		}
 
 		// A shared agent with the fleet's label moves to the fleet's token by registering again.
@@ -376,6 +382,13 @@ func TestFleetAdminManagesItsTokens(t *testing.T) {
 		}
 		expectCode(t, admin.RevokeToken(ctx, foreign.ID), "token_not_found")
 		expectCode(t, admin.RevokeToken(ctx, made.ID), "<nil>")
+		for range authn.MaxFleetTokens - 1 {
+			if _, err := admin.CreateToken(ctx, api.NewToken{Name: "worker", Roles: []string{api.RoleViewer}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, err = admin.CreateToken(ctx, api.NewToken{Name: "worker", Roles: []string{api.RoleViewer}})
+		expectCode(t, err, "invalid_token")
 		_, err = admin.PutFleet(ctx, api.Fleet{FleetID: "web", Weight: 1000})
 		expectCode(t, err, "fleet_not_yours")
 	})
