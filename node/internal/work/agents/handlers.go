@@ -1,0 +1,45 @@
+package agents
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// registerHandlers registers the peer RPC and notification handlers.
+func (n *Agents) registerHandlers() {
+	route.Handle(n.Router, route.MethodRenew, n.renewHere)
+	route.Handle(n.Router, route.MethodRenewMany, n.renewManyHere)
+	route.Handle(n.Router, route.MethodHeld, n.heldHere)
+	route.Handle(n.Router, route.MethodStealUnstarted, n.serveStealUnstarted)
+	route.Handle(n.Router, route.MethodMove, n.moveHere)
+	route.Handle(n.Router, route.MethodReturnLeases, n.giveBackHere)
+	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
+	route.Handle(n.Router, route.MethodAgentUsage, n.UsageHere)
+	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
+	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)
+	route.Handle(n.Router, route.MethodAgents, n.agentsHere)
+	route.Handle(n.Router, route.MethodAgentPage, n.agentPageHere)
+	route.Handle(n.Router, route.MethodTrustDays, n.historyHere)
+	route.Handle(n.Router, route.MethodAutonomy, n.autonomyHere)
+	route.Handle(n.Router, route.MethodLiveness, n.seenHere)
+	route.Handle(n.Router, route.MethodAgentGone, n.goneHere)
+	route.Handle(n.Router, route.MethodBodies, n.bodiesHere)
+	n.HandleBytes(route.MethodSteal, func(_ context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveSteal(body), nil })
+	route.OnJSONNotice(n.Router, route.NotifyLoad, func(_ uint64, s livenessReport) {
+		if s.Load != nil {
+			n.Tracker.recordLoad(s.Agent, *s.Load)
+		}
+	})
+	route.OnJSONNotice(n.Router, route.NotifyLoads, n.heardLoads)
+	route.OnJSONNotice(n.Router, route.NotifyDepths, n.heard)
+	n.OnNotice(route.NotifyIdle, n.Stealer.idleHeard)
+	n.OnNotice(route.NotifyStealable, n.Stealer.handleStealable)
+	n.OnNotice(route.NotifyIdleAgents, n.RemoteIdle.handleAnnouncement)
+	route.OnJSONNotice(n.Router, route.NotifyRemoteAssignment, n.onRemoteAssignment)
+	route.OnJSONNotice(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })
+	n.OnNotice(route.NotifySession, func(from uint64, body []byte) { n.handleRemoteSession(from, string(body)) })
+	n.OnNotice(route.NotifyDisconnect, n.cutHeard)
+	n.OnNotice(route.NotifyConfirm, func(_ uint64, body []byte) { n.grantsConfirmed(body) })
+}
