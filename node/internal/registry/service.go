@@ -131,6 +131,7 @@ func (n *Registry) Permit(ctx context.Context, id string, in api.CapabilityChang
 	if err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedAgent(id, o) }); err != nil {
 		return api.Entry{}, err
 	}
+	n.Propagate(ctx)
 	return n.Entry(ctx, id)
 }
 

@@ -95,6 +95,10 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if err := n.checkBinding(ctx, &in); err != nil {
 		return api.FleetPacks{}, err
 	}
+	warning, err := n.addSuperseded(ctx, &in)
+	if err != nil {
+		return api.FleetPacks{}, err
+	}
 	c, err := n.bindCommand(ctx, &ledger.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By})
 	if err == nil {
 		err = n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
@@ -108,7 +112,7 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 		return api.FleetPacks{}, err
 	}
 	n.Propagate(ctx)
-	out := api.FleetPacks{FleetID: in.FleetID, Packs: append([]string{}, in.Packs...)}
+	out := api.FleetPacks{FleetID: in.FleetID, Packs: append([]string{}, in.Packs...), Warning: warning}
 	for _, p := range n.applying(in.FleetID) {
 		if !slices.Contains(in.Packs, p.Name) {
 			out.Inherited = append(out.Inherited, p.Name)

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/nodetest"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 )
 
@@ -30,6 +31,26 @@ func runScene(t *testing.T, o nodetest.Options, test func(*testing.T, *scene)) {
 		putPacks(t, c)
 		test(t, newScene(t, c, 1))
 		c.VerifyLedgers()
+	})
+}
+
+// A script that uploads a built-in pack and binds the version of an earlier release still works.
+func TestBindSupersededExample(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		ctx, examples := t.Context(), compliance.Examples()
+		for _, text := range []string{string(examples["soc2-basics"]), string(examples["gdpr-basics"]) + "# edited\n"} {
+			if _, err := c.Nodes[0].PutPack(ctx, api.PackText{Text: text}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if b, err := c.Admin.BindFleet(ctx, "default", []string{"soc2-basics@1.0.0"}, ""); err != nil || !strings.Contains(b.Warning, "bind soc2-basics@1.1.0") {
+			t.Errorf("%+v, %v", b, err)
+		}
+		for _, name := range []string{"gdpr-basics@1.0.0", "dtac-basics@1.0.0"} {
+			if _, err := c.Admin.BindFleet(ctx, "default", []string{name}, ""); nodetest.Code(err) != "rule_pack_not_found" {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
 	})
 }
 
