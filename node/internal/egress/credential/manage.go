@@ -33,7 +33,7 @@ var (
 	})
 )
 
-func storedSecret(_ context.Context, t *ops.Table, c credentialObject) (string, error) {
+func storedSecret(ctx context.Context, t *ops.Table, c credentialObject) (string, error) {
 	n, err := ops.Service[*Credentials](t)
 	if err != nil {
 		return "", err
@@ -41,6 +41,9 @@ func storedSecret(_ context.Context, t *ops.Table, c credentialObject) (string, 
 	x := (*n.all.Load())[c.Name]
 	if x == nil {
 		return "", problem.NoCredential(c.Name)
+	}
+	if api.CallerOf(ctx).Fleet != "" && !x.FleetManaged { // a comparison would confirm a guess
+		return "", problem.ManagedByCluster("credential", c.Name)
 	}
 	return n.secret(x)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
 )
 
 var (
@@ -30,6 +31,9 @@ func storedSecret(ctx context.Context, t *ops.Table, w api.Webhook) (string, err
 	x, err := n.visibleWebhook(ctx, w.Name)
 	if err != nil {
 		return "", err
+	}
+	if api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) { // a comparison would confirm a guess
+		return "", problem.ManagedByCluster("webhook", w.Name)
 	}
 	return n.Secret(x)
 }
