@@ -129,6 +129,9 @@ type Config struct {
 	// idempotency keys, unless the fleet has its own retention (SetRetention). Audit records are
 	// not affected. At least MinTaskRetention; default 0, forever.
 	TaskRetention time.Duration
+	// EffectKeyRetention is the minimum time for which the idempotency key of an exactly_once task is
+	// kept, even after the task is deleted. At least MinTaskRetention; default 90 days; negative, forever.
+	EffectKeyRetention time.Duration
 	// AuditLevel is "hash" or "log". The default, "hash", adds audit records to Merkle trees for
 	// checkpoints and proofs. "log" only stores them.
 	AuditLevel string
@@ -289,6 +292,9 @@ func (c Config) validate() error {
 	}
 	if c.TaskRetention != 0 && c.TaskRetention < tasks.MinTaskRetention {
 		bad("task retention %v: want at least %v, or 0 to keep tasks forever", c.TaskRetention, tasks.MinTaskRetention)
+	}
+	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {
+		bad("effect key retention %v: want at least %v", c.EffectKeyRetention, tasks.MinTaskRetention)
 	}
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)

@@ -40,50 +40,51 @@ func (f logFlags) logger(w io.Writer) *slog.Logger {
 }
 
 type startCmd struct {
-	DataDir         string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
-	NodeID          string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
-	API             string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
-	Peer            string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
-	Gossip          string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
-	Join            []string       `placeholder:"A,B" help:"Gossip addresses of other nodes (default port 7702). The list may include this node."`
-	Advertise       string         `placeholder:"HOST" help:"Host that others use to reach this node, or any of api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. Default: detected when listening on 0.0.0.0."`
-	BootstrapExpect int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
-	Cluster         string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
-	Shards          *int           `placeholder:"N" help:"Number of task shards in a new cluster; it cannot be changed later. 0 uses one per four CPUs of the bootstrapping node."`
-	RepairAfter     time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while more than three nodes remain."`
-	AgentInterval   time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
-	MaxPayload      *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
-	DiskReserve     *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
-	DiskBudget      *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
-	MemoryBudget    *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput."`
-	Preset          string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
-	TaskRetention   *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
-	ArchiveDir      string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
-	AuditLevel      string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
-	AutoApprove     []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
-	RankSuccess     float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`
-	RankLoad        float64        `help:"Weight of load in agent ranking."`
-	RankTrust       float64        `help:"Weight of trust in agent ranking."`
-	SampleLeases    int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
-	FleetWeight     map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
-	ClusterKey      string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
-	TLSCert         string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
-	TLSKey          string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
-	TLSCA           string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
-	Auth            bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always requires tokens."`
-	NoAuth          bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
-	AcceptNewKey    bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
-	OIDCIssuer      string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
-	OIDCClient      string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"OIDC client ID."`
-	OIDCSecret      string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the OIDC client secret. Read at each sign-in."`
-	OIDCGroup       []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. A user's first matching entry determines the fleet."`
-	OTLPEndpoint    string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
-	OTLPHeader      []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
-	InsecureListen  bool           `help:"Allow unauthenticated listeners on non-loopback addresses. This covers the API without tokens or --tls-ca, and all listeners without --cluster-key."`
-	AllowHost       []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted."`
-	Pprof           string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
-	Profile         string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
-	logFlags        `embed:""`
+	DataDir            string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
+	NodeID             string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
+	API                string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
+	Peer               string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
+	Gossip             string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
+	Join               []string       `placeholder:"A,B" help:"Gossip addresses of other nodes (default port 7702). The list may include this node."`
+	Advertise          string         `placeholder:"HOST" help:"Host that others use to reach this node, or any of api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. Default: detected when listening on 0.0.0.0."`
+	BootstrapExpect    int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
+	Cluster            string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
+	Shards             *int           `placeholder:"N" help:"Number of task shards in a new cluster; it cannot be changed later. 0 uses one per four CPUs of the bootstrapping node."`
+	RepairAfter        time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while more than three nodes remain."`
+	AgentInterval      time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
+	MaxPayload         *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
+	DiskReserve        *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
+	DiskBudget         *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
+	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput."`
+	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
+	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
+	EffectKeyRetention time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
+	ArchiveDir         string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
+	AuditLevel         string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
+	AutoApprove        []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
+	RankSuccess        float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`
+	RankLoad           float64        `help:"Weight of load in agent ranking."`
+	RankTrust          float64        `help:"Weight of trust in agent ranking."`
+	SampleLeases       int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
+	FleetWeight        map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
+	ClusterKey         string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
+	TLSCert            string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
+	TLSKey             string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
+	TLSCA              string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
+	Auth               bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always requires tokens."`
+	NoAuth             bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
+	AcceptNewKey       bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
+	OIDCIssuer         string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
+	OIDCClient         string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"OIDC client ID."`
+	OIDCSecret         string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the OIDC client secret. Read at each sign-in."`
+	OIDCGroup          []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. A user's first matching entry determines the fleet."`
+	OTLPEndpoint       string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
+	OTLPHeader         []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
+	InsecureListen     bool           `help:"Allow unauthenticated listeners on non-loopback addresses. This covers the API without tokens or --tls-ca, and all listeners without --cluster-key."`
+	AllowHost          []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted."`
+	Pprof              string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
+	Profile            string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
+	logFlags           `embed:""`
 }
 
 // pprofPort is the default port for --pprof.
@@ -123,7 +124,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes),
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
-		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
+		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
 }
 

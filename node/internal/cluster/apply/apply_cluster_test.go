@@ -284,6 +284,7 @@ func TestFleetAdmin(t *testing.T) {
 		ann.expect(plain, team, "create credential own, create gate own, create budget own, create webhook own")
 		admin.expect(prune, admin.export(""), "")
 		ann.expectRejected(plain, `{kind: budget, name: web-llm, money_per_day: 1000}`, "stdin:1: budget web-llm: ")
+		ann.expectRejected(api.ApplyRequest{DryRun: true}, strings.Replace(own, "kind: credential\n", "kind: credential\nsecret_env: APPLY_TEST_SECRET\n", 1), "credential llm: ") // a correct guess of the platform's secret
 		ann.expect(plain, `{kind: autonomy, tier: trusted}`, "update autonomy web tier")
 		for _, object := range []string{
 			`{kind: fleet, fleet_id: web, weight: 9}`, `{kind: fleet_settings}`, `{kind: webhook_host, host: b.org}`, `{kind: retention, fleet_id: "*", tasks_ms: 86400000}`,
