@@ -290,12 +290,7 @@ func (c Config) validate() error {
 	if (c.GossipListener == nil) != (c.GossipPacketConn == nil) {
 		bad("gossip listener and gossip packet connection: want both or neither")
 	}
-	if c.TaskRetention != 0 && c.TaskRetention < tasks.MinTaskRetention {
-		bad("task retention %v: want at least %v, or 0 to keep tasks forever", c.TaskRetention, tasks.MinTaskRetention)
-	}
-	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {
-		bad("effect key retention %v: want at least %v", c.EffectKeyRetention, tasks.MinTaskRetention)
-	}
+	c.validateRetention(bad)
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}
@@ -339,4 +334,13 @@ func (c Config) validate() error {
 		bad("agent ranking or fleet weights: %w", err)
 	}
 	return errors.Join(errs...)
+}
+
+func (c *Config) validateRetention(bad func(format string, args ...any)) {
+	if c.TaskRetention != 0 && c.TaskRetention < tasks.MinTaskRetention {
+		bad("task retention %v: want at least %v, or 0 to keep tasks forever", c.TaskRetention, tasks.MinTaskRetention)
+	}
+	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {
+		bad("effect key retention %v: want at least %v", c.EffectKeyRetention, tasks.MinTaskRetention)
+	}
 }

@@ -31,6 +31,7 @@ type termFlags struct {
 	AllowedBy []string `help:"People allowed to approve. Default: anyone except the submitter and the agent."`
 	Snapshot  string   `help:"State of the target before the task, passed to the rollback: JSON or @FILE."`
 	Gate      string   `placeholder:"JSON" help:"Quality gate for the result: JSON or @FILE with the fields schema, expression or check."`
+	DataClass string   `placeholder:"CLASS" help:"Classification of the data that the task accesses. Default: the fleet's default class."`
 
 	AttemptTimeout time.Duration `help:"Time limit for one attempt, regardless of lease renewals. Default: no limit."`
 }
@@ -44,6 +45,11 @@ func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 		return err
 	}
 	s.AttemptTimeoutSeconds = c.AttemptTimeout.Seconds()
+	if c.DataClass != "" {
+		if s.Compliance, err = json.Marshal(api.Compliance{Classification: c.DataClass}); err != nil {
+			return err
+		}
+	}
 	if s.Rollback, err = hookFlag("--rollback", c.Rollback, c.OnFailure); err != nil {
 		return err
 	}

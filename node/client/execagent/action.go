@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -81,11 +82,18 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	return conclude(v, s, api.ExactlyOnce(lease.Guarantee))
 }
 
+// notAccepted lists the states of a task whose result has not passed its gate.
+var notAccepted = []string{"unknown", "submitted", "awaiting_approval", "ready", "failed"}
+
 // conclude returns the outcome of an action from its settlement and from v.State, the
 // state that the cluster gave the task in response.
 func conclude(v api.ActionVerdict, s api.Settlement, once bool) (api.ActionVerdict, error) {
 	doubt := s.Verdict != api.VerdictFail && !s.NotDone
 	switch {
+	case s.Verdict == api.VerdictComplete && slices.Contains(notAccepted, v.State):
+		v.Decision = api.DecisionUnknown
+		return v, api.Errorf(409, 7, "unknown_verify_first", api.RetryNo, "the command succeeded, but task %s is %s: its quality gate rejected the result or is still checking it", v.TaskID, v.State).
+			WithHint("run `quorate task why %s`", v.TaskID)
 	case s.Verdict == api.VerdictComplete:
 		v.Decision, v.State = api.DecisionDone, "completed"
 		return v, nil

@@ -2,6 +2,9 @@ package ops
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -35,6 +38,8 @@ type Tenants struct {
 	FleetOfTask func(ctx context.Context, id string) (string, error)
 	// Serves reports whether the agents dedicated to pool may receive a fleet's tasks.
 	Serves func(pool, fleet string) bool
+	// HeldByPool returns the fleet of each task that an agent of a pool holds, by task ID.
+	HeldByPool func(ctx context.Context, pool, agent string) (map[string]string, error)
 }
 
 // CheckActAs returns an error if the caller may not act as the given agent: its token names other
@@ -118,4 +123,36 @@ func (s *Tenants) CheckHolder(ctx context.Context, id string) error {
 		return problem.NoTask(id)
 	}
 	return err
+}
+
+// ScopeWork is like [ScopeObject] for an action or a reservation of an agent. If the agent belongs to a pool,
+// the object is in the fleet of the task that the agent holds, so that it meets that fleet's rules,
+// idempotency keys and reservations. The task may be empty if all of the agent's tasks are in one fleet.
+func ScopeWork(ctx context.Context, t *Table, agent, task string, fleet *string) error {
+	c := api.CallerOf(ctx)
+	if c.Fleet == "" || *fleet == c.Fleet || !c.SpeaksFor(agent) {
+		return ScopeObject(ctx, fleet)
+	}
+	s, err := Service[*Tenants](t)
+	if err != nil {
+		return err
+	}
+	held, err := s.HeldByPool(ctx, c.Fleet, agent)
+	if err != nil {
+		return err
+	}
+	fleets := slices.Compact(slices.Sorted(maps.Values(held)))
+	if of, ok := held[task]; ok {
+		fleets = []string{of}
+	}
+	switch {
+	case *fleet != "" && slices.Contains(fleets, *fleet):
+	case *fleet != "" || len(fleets) == 0:
+		return ScopeObject(ctx, fleet)
+	case len(fleets) > 1:
+		return problem.InvalidFleet.Errorf("agent %s holds tasks of the fleets %s; set fleet_id to that of the task that it is working on", agent, strings.Join(fleets, ", "))
+	default:
+		*fleet = fleets[0]
+	}
+	return nil
 }

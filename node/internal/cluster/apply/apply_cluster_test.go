@@ -285,16 +285,16 @@ func TestFleetAdmin(t *testing.T) {
 		admin.expect(prune, admin.export(""), "")
 		ann.expectRejected(plain, `{kind: budget, name: web-llm, money_per_day: 1000}`, "stdin:1: budget web-llm: ")
 		ann.expectRejected(api.ApplyRequest{DryRun: true}, strings.Replace(own, "kind: credential\n", "kind: credential\nsecret_env: APPLY_TEST_SECRET\n", 1), "credential llm: ") // a correct guess of the platform's secret
-		ann.expect(plain, `{kind: autonomy, tier: trusted}`, "update autonomy web tier")
+		ann.expectRejected(plain, `{kind: autonomy, tier: trusted}`, "managed by the cluster's administrators")
 		for _, object := range []string{
 			`{kind: fleet, fleet_id: web, weight: 9}`, `{kind: fleet_settings}`, `{kind: webhook_host, host: b.org}`, `{kind: retention, fleet_id: "*", tasks_ms: 86400000}`,
 			`{kind: record_retention, fleet_id: pay, records_ms: 86400000}`, `{kind: gate, name: pay-total, fleet_id: pay, expression: "result.total > 0"}`,
 		} {
 			ann.expectRejected(plain, "- {kind: retention, tasks_ms: 60000}\n- "+object, "stdin:2: ")
 		}
-		ann.expect(prune, `{kind: autonomy, tier: trusted}`, "*")
+		ann.expect(prune, `{kind: gate, name: kept, expression: "true"}`, "*")
 		if left := admin.export(""); admin.export("pay") != others || strings.Contains(left, "name: own\n") || !strings.Contains(left, "name: web-llm\n") ||
-			!strings.Contains(left, "kind: webhook_host") || !strings.Contains(left, "kind: retention") {
+			!strings.Contains(left, "kind: autonomy") || !strings.Contains(left, "kind: webhook_host") || !strings.Contains(left, "kind: retention") {
 			admin.t.Errorf("after the fleet's admin pruned:\n%s", left)
 		}
 		viewer := as(api.RoleViewer)

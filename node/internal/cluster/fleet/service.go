@@ -18,6 +18,7 @@ type Service struct {
 	r        *route.Router
 	records  resource.Kind[api.Fleet]
 	settings resource.Kind[api.FleetSettings]
+	imposed  resource.Kind[struct{}] // marks the settings that cluster administrators wrote
 
 	current      atomic.Pointer[snapshot]
 	declaredOnly atomic.Bool
@@ -45,7 +46,7 @@ type snapshot struct {
 // New returns the fleet service of r's node.
 func New(r *route.Router, store *resource.Store) *Service {
 	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, "fleet"), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
-		UsageOf: func(context.Context, string) *api.FleetUsage { return nil }}
+		imposed: resource.NewKind[struct{}](store, "imposed_setting"), UsageOf: func(context.Context, string) *api.FleetUsage { return nil }}
 	s.current.Store(&snapshot{})
 	s.records.Watch(s.reload)
 	s.settings.Watch(func(all []resource.Item[api.FleetSettings], err error) {

@@ -28,3 +28,21 @@ func (n *Router) Propagate(ctx context.Context) {
 func (n *Router) catchUpHere(ctx context.Context, _ struct{}) (struct{}, error) {
 	return struct{}{}, n.AwaitControl(ctx)
 }
+
+// controlLease is how long a node trusts its control replica after catching up. It is shorter than
+// propagateTimeout, so a node that Propagate gave up on no longer trusts its replica.
+const controlLease = propagateTimeout / 2
+
+// FreshControl is like [Router.AwaitControl], but returns at once if the node caught up within controlLease. Call it
+// before granting a permission that no shard leader checks again.
+func (n *Router) FreshControl(ctx context.Context) error {
+	if at := n.caughtUp.Load(); at != nil && time.Since(*at) < controlLease {
+		return nil
+	}
+	began := time.Now()
+	err := n.AwaitControl(ctx)
+	if err == nil {
+		n.caughtUp.Store(&began)
+	}
+	return err
+}

@@ -55,7 +55,8 @@ type Router struct {
 	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving           chan struct{} // closed when draining starts
 
-	sandbox     *sandbox // nil unless the router was created by Sandbox
+	caughtUp    atomic.Pointer[time.Time] // see FreshControl
+	sandbox     *sandbox                  // nil unless the router was created by Sandbox
 	handlers    [256]handler
 	notices     [256]func(from uint64, body []byte)
 	noticeTypes [256]reflect.Type // types of JSON notifications

@@ -119,7 +119,7 @@ func decodeRequests(b []byte, into *requestBody) error {
 func scopeRequests(ctx context.Context, t *ops.Table, in *holdInput) error {
 	for i := range in.Body.list {
 		r := &in.Body.list[i]
-		if err := cmp.Or(ops.ScopeObject(ctx, &r.FleetID), ops.CheckActAs(ctx, t, r.AgentID)); err != nil {
+		if err := cmp.Or(ops.ScopeWork(ctx, t, r.AgentID, r.TaskID, &r.FleetID), ops.CheckActAs(ctx, t, r.AgentID)); err != nil {
 			return err
 		}
 		if r.TaskID != "" {
@@ -143,8 +143,21 @@ func actAsIfNamed(ctx context.Context, t *ops.Table, agent string) error {
 func reservationVisible(ctx context.Context, t *ops.Table, id string) error {
 	return ops.Visible(ctx, t, id, problem.NoReservation, func(n *Reserve) (string, error) {
 		r, err := n.Reservation(ctx, id, 0)
+		if mine := api.CallerOf(ctx).Fleet; err == nil && mine != "" && mine != r.FleetID && heldForPool(ctx, t, mine, &r) {
+			return mine, nil
+		}
 		return r.FleetID, err
 	})
+}
+
+// heldForPool reports whether an agent of the pool made the reservation in a fleet that the pool serves.
+func heldForPool(ctx context.Context, t *ops.Table, pool string, r *api.Reservation) bool {
+	s, err := ops.Service[*ops.Tenants](t)
+	if err != nil || !s.Serves(pool, r.FleetID) {
+		return false
+	}
+	home, err := s.Home(ctx, r.AgentID)
+	return err == nil && home.Pool() == pool
 }
 
 // checkOwner returns an error unless the reservation is in the caller's fleet, and the caller may

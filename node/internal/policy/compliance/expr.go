@@ -9,7 +9,8 @@ import (
 )
 
 // expressions is the CEL environment for rules. Its only variable is task.
-var expressions = expr.New(cel.Variable("task", cel.MapType(cel.StringType, cel.DynType)))
+var expressions = expr.New(cel.Variable("task", cel.MapType(cel.StringType, cel.DynType)),
+	cel.EnableErrorOnBadPresenceTest(true)) // has() on a string or a list is a violation, not false
 
 // uses returns the task fields that the validation's expression names. Their paths omit the variable.
 func (v *Validation) uses(yield func(expr.Use) bool) {

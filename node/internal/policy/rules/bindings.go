@@ -21,12 +21,13 @@ type bindings struct {
 	every   []ledger.Pack            // bound to fleet *
 	byFleet map[string][]ledger.Pack // pinned, then bound
 	all     map[string][]ledger.Pack // every, then byFleet
+	own     map[string][]string      // names of the packs that only the fleet's administrator bound
 	since   int64                    // ledger time at which this node loaded the index
 }
 
 // reloadBindings rebuilds the index from the local control replica.
 func (n *Rules) reloadBindings() {
-	b := &bindings{byFleet: map[string][]ledger.Pack{}, all: map[string][]ledger.Pack{}, since: n.LedgerMillis()}
+	b := &bindings{byFleet: map[string][]ledger.Pack{}, all: map[string][]ledger.Pack{}, own: map[string][]string{}, since: n.LedgerMillis()}
 	n.Control.View(func(c *ledger.Control) {
 		packs := c.Packs()
 		for _, f := range n.Fleets.All() {
@@ -42,6 +43,11 @@ func (n *Rules) reloadBindings() {
 			if x.Fleet == ledger.EveryFleet {
 				b.every = c.Binding(x.Fleet)
 			} else {
+				imposed, every := c.ImposedPacks(x.Fleet), c.Binding(ledger.EveryFleet)
+				b.own[x.Fleet] = slices.DeleteFunc(slices.Clone(x.Packs), func(name string) bool {
+					named := func(p ledger.Pack) bool { return p.Name == name }
+					return slices.Contains(imposed, name) || slices.ContainsFunc(b.byFleet[x.Fleet], named) || slices.ContainsFunc(every, named)
+				})
 				b.byFleet[x.Fleet] = union(b.byFleet[x.Fleet], c.Binding(x.Fleet))
 			}
 		}

@@ -49,10 +49,24 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 			return api.RulePack{}, err
 		}
 	}
+	text = n.storedText(p.Name(), text)
 	if err := n.CommitControl(ctx, &ledger.PackPut{Name: p.Name(), Text: text, By: in.By}, problem.RefusedPack); err != nil {
 		return api.RulePack{}, err
 	}
 	return n.Pack(ctx, p.Name())
+}
+
+// storedText returns the stored text of a pack if it differs from text only in its line endings, and text otherwise.
+func (n *Rules) storedText(name string, text []byte) []byte {
+	unix := func(b []byte) string { return strings.ReplaceAll(string(b), "\r\n", "\n") }
+	n.Control.View(func(c *ledger.Control) {
+		for _, p := range c.Packs() {
+			if p.Name == name && unix(p.Text) == unix(text) {
+				text = p.Text
+			}
+		}
+	})
+	return text
 }
 
 // packsRequest requests packs from the control shard's leader.

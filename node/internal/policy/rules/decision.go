@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
@@ -38,7 +39,7 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, 
 	}
 	if len(packs) > 0 {
 		var err error
-		if d.packs, err = compliance.Evaluate(packs, complianceIntent(in)); err != nil {
+		if d.packs, err = n.evaluate(packs, in); err != nil {
 			return d, problem.Invalid(err.Error())
 		}
 		r = withPacks(r, &d.packs)
@@ -46,6 +47,23 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, 
 	r.Rule, r.Pack = truncate(r.Rule, spec.MaxNameBytes), truncate(r.Pack, spec.MaxNameBytes)
 	d.Ruling = r
 	return d, nil
+}
+
+// evaluate evaluates a fleet's packs. Those that its own administrator bound can only restrict: they neither
+// auto-approve a task nor make a data class known to the other packs.
+func (n *Rules) evaluate(packs []*compliance.Pack, in policy.Intent) (compliance.Decision, error) {
+	all, err := compliance.Evaluate(packs, complianceIntent(in))
+	b := n.bindings.Load()
+	if err != nil || b == nil || len(b.own[in.Fleet]) == 0 {
+		return all, err
+	}
+	imposed := slices.DeleteFunc(slices.Clone(packs), func(p *compliance.Pack) bool { return slices.Contains(b.own[in.Fleet], p.Name()) })
+	x, err := compliance.Evaluate(imposed, complianceIntent(in))
+	if x.Refused && !all.Refused {
+		return x, err
+	}
+	all.Free = x.Free
+	return all, err
 }
 
 func withPacks(r policy.Ruling, x *compliance.Decision) policy.Ruling {

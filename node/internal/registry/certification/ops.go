@@ -30,11 +30,11 @@ var (
 		ops.View, ops.InFleet(""), (*Certificates).Demands)
 	_ = ops.Declare(Ops, "set_fleet_certification", "PUT /v1/fleets/{fleet}/certification", "Require certificates from the agents that receive a fleet's tasks. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), func(n *Certificates, ctx context.Context, in api.FleetCertification) (api.FleetCertification, error) {
-			return n.SetDemands(ctx, in, false)
+			return n.changeDemands(ctx, in, false)
 		})
 	_ = ops.Declare(Ops, "remove_fleet_certification", "DELETE /v1/fleets/{fleet}/certification", "Reset a fleet's certification requirements to the default.",
 		ops.Operate, ops.InFleet(""), func(n *Certificates, ctx context.Context, fleet string) (ops.None, error) {
-			_, err := n.SetDemands(ctx, api.FleetCertification{FleetID: fleet, By: ops.Actor(ctx, "")}, true)
+			_, err := n.changeDemands(ctx, api.FleetCertification{FleetID: fleet, By: ops.Actor(ctx, "")}, true)
 			return ops.None{}, err
 		})
 )

@@ -96,7 +96,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a
 	if err != nil {
 		return t, nil, err
 	}
-	class, e := metadataString("data_classification", m.Metadata, in.Metadata)
+	class, e := dataClass(m.Metadata, in.Metadata)
 	if e != nil {
 		return t, nil, e
 	}

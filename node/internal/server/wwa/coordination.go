@@ -42,6 +42,7 @@ func (f *adapter) fleetHeartbeat(ctx context.Context, _ *ops.Request, body []byt
 type classifiedTask struct {
 	api.TaskSpec
 	Class string `json:"data_classification"`
+	Alias string `json:"dataClassification"` // unknown fields are ignored, so this spelling would lose the class
 }
 
 // distributeWork submits one task or a list of tasks for scheduling.
@@ -63,7 +64,7 @@ func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byt
 	for i, t := range in.Tasks {
 		specs[i] = t.TaskSpec
 		specs[i].FleetID = cmp.Or(t.FleetID, in.FleetID)
-		if err := spec.Classify(&specs[i], cmp.Or(t.Class, in.Class)); err != nil {
+		if err := spec.Classify(&specs[i], cmp.Or(t.Class, t.Alias, in.Class, in.Alias)); err != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -224,6 +225,22 @@ func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auton
 		}
 	})
 	return out, nil
+}
+
+// changeAutonomy is like SetAutonomy, but keeps a fleet's admin from weakening the cluster's setting.
+func (n *Agents) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
+	least := n.autonomy.of.Load().trustOf(ledger.EveryFleet)
+	c := fleet.Change{Fleet: a.FleetID, Setting: "autonomy", Remove: remove, MeetsDefault: true}
+	for i, g := range guards {
+		if g.level == a.Tier {
+			c.MeetsDefault = i+1 >= int(least)
+		}
+	}
+	err := n.fleets.Change(ctx, c, func() (err error) {
+		a, err = n.SetAutonomy(ctx, a, remove)
+		return err
+	})
+	return a, err
 }
 
 // SetAutonomy sets a fleet's required trust tier, or restores the default if remove is true.

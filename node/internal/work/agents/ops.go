@@ -121,11 +121,11 @@ var (
 		ops.View, ops.InFleet(""), (*Agents).Autonomy, ops.StaleReads)
 	_ = ops.Declare(Ops, "set_autonomy", "PUT /v1/fleets/{fleet}/autonomy", "Set the minimum trust tier that agents need to receive a fleet's tasks without human approval. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), func(n *Agents, ctx context.Context, in api.Autonomy) (api.Autonomy, error) {
-			return n.SetAutonomy(ctx, in, false)
+			return n.changeAutonomy(ctx, in, false)
 		})
 	_ = ops.Declare(Ops, "remove_autonomy", "DELETE /v1/fleets/{fleet}/autonomy", "Reset a fleet's minimum trust tier to the default.",
 		ops.Operate, ops.InFleet(""), func(n *Agents, ctx context.Context, fleet string) (ops.None, error) {
-			_, err := n.SetAutonomy(ctx, api.Autonomy{FleetID: fleet, By: ops.Actor(ctx, "")}, true)
+			_, err := n.changeAutonomy(ctx, api.Autonomy{FleetID: fleet, By: ops.Actor(ctx, "")}, true)
 			return ops.None{}, err
 		})
 )

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -74,6 +75,9 @@ func (n *Agents) Serves(pool, fleet string) bool {
 	only := n.autonomy.of.Load().onlyOf(fleet)
 	return only != "" && !n.fleets.IsClosed(fleet) && n.PoolOf(only) == pool
 }
+
+// Fleets returns the fleet service.
+func (n *Agents) Fleets() *fleet.Service { return n.fleets }
 
 // IsClosed reports whether a fleet is closed to shared agents.
 func (n *Agents) IsClosed(fleet string) bool { return n.fleets.IsClosed(fleet) }

@@ -88,6 +88,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 	r.Control.Watch(ledger.TableDemands, n.AutonomyChanged)
 	r.Control.Watch(ledger.TableFormat, n.scanDedicated) // also runs when the replica is loaded
 	n.scopes.mu.dedicated, tenants.Serves = map[string]bool{}, n.Serves
+	tenants.HeldByPool = n.heldByPool
 	n.fleets.Watch(n.updateScopes)
 	n.fleets.Watch(n.autoApprovalChanged)
 	return n

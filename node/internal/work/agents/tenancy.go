@@ -197,3 +197,31 @@ func (n *Agents) stopRenewing(agent string, h api.Held, e *api.Error) bool {
 	}
 	return true
 }
+
+// heldByPool returns the fleet of each task that an agent holds, by task ID. It returns nothing unless
+// the agent is dedicated to the given fleet, and that fleet is a pool.
+func (n *Agents) heldByPool(ctx context.Context, pool, agent string) (map[string]string, error) {
+	if len(n.fleets.ServedBy(pool)) == 0 {
+		return nil, nil
+	}
+	if home, err := n.fleets.Home(ctx, agent); err != nil || home.Pool() != pool {
+		return nil, err
+	}
+	held := map[string]string{}
+	for shard := uint32(1); shard < n.Shards; shard++ {
+		leases, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, agent}, n.leasesOfHere)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range leases {
+			fleet, err := n.tasks.FleetOf(ctx, l.ID.String())
+			if err != nil {
+				return nil, err
+			}
+			if n.Serves(pool, fleet) && !n.selfDeclared(l.ID) {
+				held[l.ID.String()] = fleet
+			}
+		}
+	}
+	return held, nil
+}

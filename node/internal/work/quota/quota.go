@@ -163,9 +163,8 @@ func (a *Admission) rejection(i int) *api.Error {
 	case a.Exceeded[i] == meter.WaitingTasks:
 		limit = fmt.Sprintf("%d waiting tasks", a.Quota.MaxWaitingTasks)
 	case size > most:
-		e := problem.QuotaExceeded.Errorf("the task has %d bytes, and fleet %s has a quota of %d waiting bytes", size, a.Fleet, most)
-		e.After = after
-		return e.WithHint("send a smaller task, or ask a platform admin to raise the quota with `quorate fleet put`")
+		return problem.PayloadTooLarge("the task", int(size), int(most)). // waiting would not help
+											WithHint("send a smaller task, or ask a cluster administrator to raise the byte quota of fleet %s with `quorate fleet put`", a.Fleet)
 	default:
 		limit = fmt.Sprintf("%d waiting bytes", most)
 	}

@@ -176,6 +176,11 @@ func TestWaitingBytesAndDefaultQuota(t *testing.T) {
 		if u := usage(c, "web"); u.WaitingTasks != 3 || u.WaitingBytes < 2000 || u.WaitingBytes > 2500 {
 			t.Errorf("%+v", u)
 		}
+		huge := task("web", "")
+		huge.Input = []byte(`"` + strings.Repeat("x", 3000) + `"`)
+		if _, err := c.Admin.Submit(t.Context(), huge); nodetest.Code(err) != "payload_too_large" {
+			t.Errorf("a task that can never fit: %v", err)
+		}
 	})
 }
 

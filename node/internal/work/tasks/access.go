@@ -18,7 +18,7 @@ func scopeBatch(ctx context.Context, _ *ops.Table, in *Batch[api.TaskSpec]) erro
 func scopeActions(ctx context.Context, t *ops.Table, in *Batch[api.ActionRequest]) error {
 	for i := range in.Items {
 		a := &in.Items[i]
-		if err := ops.ScopeObject(ctx, &a.FleetID); err != nil {
+		if err := ops.ScopeWork(ctx, t, a.AgentID, a.ParentTaskID, &a.FleetID); err != nil {
 			return err
 		}
 		if i > 0 && a.AgentID == in.Items[i-1].AgentID {
@@ -59,7 +59,7 @@ func (n *Tasks) checkLinks(ctx context.Context, s *ledger.Spec) *api.Error {
 		return nil
 	case e != nil:
 		return e
-	case !caller.Sees(fleet):
+	case !caller.Sees(fleet) && fleet != s.Fleet: // a pool's agent acts in the fleet that it serves
 		return problem.DependencyMissing.Errorf("parent_task_id: fleet %s has no task %s", s.Fleet, s.Parent).WithHint("name a task of the same fleet, or omit parent_task_id")
 	}
 	return n.checkCrossing("parent_task_id", s.Parent, fleet, s.Fleet)

@@ -26,6 +26,9 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	if e := spec.CheckBy(by); e != nil {
 		return nil, e
 	}
+	if err := n.FreshControl(ctx); err != nil { // this node alone evaluates the rules for an action that starts at once
+		return nil, err
+	}
 	verdicts := make([]api.ActionVerdict, len(list))
 	cmds := make([]*ledger.Declare, len(list))
 	byShard := map[uint32][]int{}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -258,16 +259,23 @@ func (n *Tasks) RemoveRetention(ctx context.Context, fleet string) error {
 // SetRecordRetention sets a fleet's audit record retention.
 func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
 	in.SetAt = nil
-	err := n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
-		&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
+	err := n.rules.Fleets.Change(ctx, fleet.Change{Fleet: in.FleetID, Setting: recordRetention, MeetsDefault: in.RecordsMillis == 0}, func() error {
+		return n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
+			&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
+	})
 	return in, err
 }
 
 // RemoveRecordRetention resets a fleet's audit record retention to the setting for "*".
-func (n *Tasks) RemoveRecordRetention(ctx context.Context, fleet string) error {
+func (n *Tasks) RemoveRecordRetention(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
-	return n.changeRetention(ctx, fleet, by, "", &ledger.FleetRecords{Fleet: fleet, Remove: true, By: by})
+	return n.rules.Fleets.Change(ctx, fleet.Change{Fleet: name, Setting: recordRetention, Remove: true}, func() error {
+		return n.changeRetention(ctx, name, by, "", &ledger.FleetRecords{Fleet: name, Remove: true, By: by})
+	})
 }
+
+// recordRetention names the setting in a [fleet.Change].
+const recordRetention = "record retention"
 
 func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c ledger.Command) error {
 	if fleet == "" || len(fleet) > spec.MaxNameBytes || len(by) > spec.MaxNameBytes {

@@ -393,3 +393,38 @@ func TestFleetAdminManagesItsTokens(t *testing.T) {
 		expectCode(t, err, "fleet_not_yours")
 	})
 }
+
+// A pool agent's actions and reservations are in the fleet of the task that it holds.
+func TestPoolAgentActsInTheServedFleet(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := t.Context()
+		putFleet(c, api.Fleet{FleetID: "pay", Closed: true, Pools: []string{"gpu"}})
+		pay, gpu := agentOf(c, c.Nodes[0], "pay", "pay-1"), agentOf(c, c.Nodes[1], "gpu", "gpu-1")
+		declare := func(a *tenantAgent, fleet string) (api.ActionVerdict, error) {
+			return a.Declare(ctx, api.ActionRequest{AgentID: a.id, TaskSpec: api.TaskSpec{FleetID: fleet, Action: "charge", Target: "card", IdempotencyKey: "k"}})
+		}
+		_, err := declare(gpu, "pay")
+		expectCode(t, err, "fleet_not_yours")
+		submitTo(c, "pay", "do")
+		gpu.expect("pay/do")
+		v, err := declare(gpu, "")
+		if err != nil || gpu.settle(api.Lease{TaskID: v.TaskID, Epoch: v.Epoch}, completed) != "completed" {
+			t.Fatalf("%+v, %v", v, err)
+		}
+		if again, err := declare(pay, ""); err != nil || again.Decision != api.DecisionDone {
+			t.Errorf("the fleet's own agent repeats the action: %+v, %v", again, err)
+		}
+		r, err := gpu.Reserve(ctx, api.NewReservation{AgentID: "gpu-1", Name: "db"}, 0)
+		if err != nil || r.FleetID != "pay" {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		expectCode(t, gpu.Release(ctx, r.ReservationID, ""), "<nil>")
+		if page, err := pay.Reservations(ctx, api.ReservationFilter{}); err != nil || len(page.Reservations) != 0 {
+			t.Errorf("after the release: %+v, %v", page, err)
+		}
+		submitTo(c, "gpu", "own")
+		gpu.expect("gpu/own")
+		_, err = declare(gpu, "")
+		expectCode(t, err, "invalid_fleet")
+	})
+}

@@ -1,0 +1,28 @@
+package certification
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+)
+
+// changeDemands is like SetDemands, but keeps a fleet's admin from weakening the cluster's requirements.
+func (n *Certificates) changeDemands(ctx context.Context, in api.FleetCertification, remove bool) (api.FleetCertification, error) {
+	if in.OnlyAgent != "" { // a temporary fleet for an agent test
+		return n.SetDemands(ctx, in, remove)
+	}
+	every, err := n.Demands(ctx, ledger.EveryFleet)
+	if err != nil {
+		return in, err
+	}
+	c := fleet.Change{Fleet: in.FleetID, Setting: "certification", Remove: remove,
+		MeetsDefault: !slices.ContainsFunc(every.Demands, func(d api.TierDemand) bool { return !slices.Contains(in.Demands, d) })}
+	err = n.agents.Fleets().Change(ctx, c, func() (err error) {
+		in, err = n.SetDemands(ctx, in, remove)
+		return err
+	})
+	return in, err
+}
