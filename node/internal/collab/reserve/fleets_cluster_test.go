@@ -51,7 +51,7 @@ func TestPoolAgentReservesForItsTask(t *testing.T) {
 		c.ExpectCode("", nodetest.Err(pool.Register(ctx, c.Manifest("gpu-1", "build:go"))))
 		want := api.NewReservation{AgentID: "gpu-1", Name: "card", TaskID: c.Submit(api.TaskSpec{Action: "build", Target: "go", FleetID: "pay"})}
 		c.Lease("gpu-1")
-		if r, err := pool.Reserve(ctx, want, 0); err != nil || r.FleetID != "gpu" {
+		if r, err := pool.Reserve(ctx, want, 0); err != nil || r.FleetID != "pay" {
 			t.Errorf("%+v, %v", r, err)
 		}
 		want.AgentID = "web-1"
