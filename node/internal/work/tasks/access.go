@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -18,7 +19,11 @@ func scopeBatch(ctx context.Context, _ *ops.Table, in *Batch[api.TaskSpec]) erro
 func scopeActions(ctx context.Context, t *ops.Table, in *Batch[api.ActionRequest]) error {
 	for i := range in.Items {
 		a := &in.Items[i]
-		if err := ops.ScopeWork(ctx, t, a.AgentID, a.ParentTaskID, &a.FleetID); err != nil {
+		holder, err := holderOf(ctx, t, a)
+		if err != nil {
+			return err
+		}
+		if err := ops.ScopeWork(ctx, t, holder, a.ParentTaskID, &a.FleetID); err != nil {
 			return err
 		}
 		if i > 0 && a.AgentID == in.Items[i-1].AgentID {
@@ -29,6 +34,29 @@ func scopeActions(ctx context.Context, t *ops.Table, in *Batch[api.ActionRequest
 		}
 	}
 	return nil
+}
+
+// holderOf returns the agent on whose behalf an action is declared. In a pool, the name AGENT@HOST, which
+// quorate action run uses, stands for that agent. Another unregistered name must come with a fleet,
+// because the action might belong to any fleet that the pool serves.
+func holderOf(ctx context.Context, t *ops.Table, a *api.ActionRequest) (string, error) {
+	pool := api.CallerOf(ctx).Fleet
+	if pool == "" || a.FleetID == pool {
+		return a.AgentID, nil
+	}
+	n, err := ops.Service[*Tasks](t)
+	if err != nil || len(n.rules.Fleets.ServedBy(pool)) == 0 {
+		return a.AgentID, err
+	}
+	for _, name := range []string{a.AgentID, a.AgentID[:max(strings.LastIndexByte(a.AgentID, '@'), 0)]} {
+		if home, err := n.rules.Fleets.Home(ctx, name); err != nil || home.Pool() == pool {
+			return name, err
+		}
+	}
+	if a.FleetID != "" {
+		return a.AgentID, nil
+	}
+	return "", problem.InvalidFleet.Errorf("fleet %s is a pool, and %.80q is not one of its agents; set agent_id to the agent that holds the task, or fleet_id to %[1]s for the pool's own action", pool, a.AgentID)
 }
 
 // checkLinks checks the tasks that a new task names as dependencies or as its parent. A shard sees only

@@ -31,7 +31,6 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	}
 	verdicts := make([]api.ActionVerdict, len(list))
 	cmds := make([]*ledger.Declare, len(list))
-	byShard := map[uint32][]int{}
 	now, keyless := n.LedgerMillis(), n.anyShard()
 	var rulings rules.Rulings
 	for i := range list {
@@ -57,6 +56,22 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 		verdicts[i], cmds[i] = n.actionVerdict(ctx, waitsFor, a), nil
 	})
 	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i], cmds[i] = refusedAction(err), nil })
+	n.commitActions(ctx, cmds, verdicts)
+	n.recheckActions(ctx, &rulings, cmds, verdicts)
+	n.finishBatch(ctx, admissions, view)
+	n.Counters.Submitted.Add(float64(len(list)))
+	if len(list) == 1 && cmds[0] != nil {
+		waitsFor = cmds[0]
+	}
+	if len(list) == 1 && waitsFor != nil && list[0].WaitSeconds > 0 {
+		verdicts[0] = n.awaitAction(ctx, waitsFor, verdicts[0], list[0].WaitSeconds)
+	}
+	return verdicts, nil
+}
+
+// commitActions commits the non-nil commands, one batch per shard, and sets their verdicts.
+func (n *Tasks) commitActions(ctx context.Context, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
+	byShard := map[uint32][]int{}
 	for i, c := range cmds {
 		if c != nil {
 			byShard[c.ID.Shard()] = append(byShard[c.ID.Shard()], i)
@@ -80,16 +95,6 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 		}
 	}
 	wait.Wait()
-	n.recheckActions(ctx, &rulings, cmds, verdicts)
-	n.finishBatch(ctx, admissions, view)
-	n.Counters.Submitted.Add(float64(len(list)))
-	if len(list) == 1 && cmds[0] != nil {
-		waitsFor = cmds[0]
-	}
-	if len(list) == 1 && waitsFor != nil && list[0].WaitSeconds > 0 {
-		verdicts[0] = n.awaitAction(ctx, waitsFor, verdicts[0], list[0].WaitSeconds)
-	}
-	return verdicts, nil
 }
 
 // traceAction attaches the intent's traceparent to the command c. If the intent has none, it uses the

@@ -259,7 +259,7 @@ func (n *Tasks) RemoveRetention(ctx context.Context, fleet string) error {
 // SetRecordRetention sets a fleet's audit record retention.
 func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
 	in.SetAt = nil
-	err := n.rules.Fleets.Change(ctx, fleet.Change{Fleet: in.FleetID, Setting: recordRetention, MeetsDefault: in.RecordsMillis == 0}, func() error {
+	err := n.rules.Fleets.Change(ctx, fleet.Change{Fleet: in.FleetID, Setting: recordRetention, MeetsDefault: n.keepsAsLong(&in)}, func() error {
 		return n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
 			&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
 	})
@@ -272,6 +272,16 @@ func (n *Tasks) RemoveRecordRetention(ctx context.Context, name string) error {
 	return n.rules.Fleets.Change(ctx, fleet.Change{Fleet: name, Setting: recordRetention, Remove: true}, func() error {
 		return n.changeRetention(ctx, name, by, "", &ledger.FleetRecords{Fleet: name, Remove: true, By: by})
 	})
+}
+
+// keepsAsLong reports whether a setting keeps audit records at least as long as the default for all fleets.
+func (n *Tasks) keepsAsLong(in *api.RecordRetention) (ok bool) {
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.RecordRetentions() {
+			ok = ok || x.Fleet == ledger.EveryFleet && x.Millis != 0 && in.RecordsMillis >= x.Millis && (x.Drop || !in.NoArchive)
+		}
+	})
+	return ok || in.RecordsMillis == 0
 }
 
 // recordRetention names the setting in a [fleet.Change].

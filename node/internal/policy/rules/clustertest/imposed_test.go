@@ -32,7 +32,7 @@ func TestFleetAdminCannotWeakenSettings(t *testing.T) {
 		for setting, v := range map[string]struct{ weak, strict string }{
 			"autonomy":         {`{"tier":"learning"}`, `{"tier":"trusted"}`},
 			"certification":    {`{"demands":[{"capability":"x:y","tier":"ready"}]}`, `{"demands":[{"capability":"deploy:*","tier":"certified"}]}`},
-			"record-retention": {`{"records_ms":60000}`, `{"records_ms":0}`},
+			"record-retention": {`{"records_ms":60000}`, `{"records_ms":600000}`},
 		} {
 			path := " /v1/fleets/pay/" + setting
 			expect(200, own, "PUT"+path, v.weak)

@@ -414,6 +414,11 @@ func TestPoolAgentActsInTheServedFleet(t *testing.T) {
 		if again, err := declare(pay, ""); err != nil || again.Decision != api.DecisionDone {
 			t.Errorf("the fleet's own agent repeats the action: %+v, %v", again, err)
 		}
+		if again, err := declare(&tenantAgent{gpu.Client, t, "gpu-1@host"}, ""); err != nil || again.TaskID != v.TaskID {
+			t.Errorf("under the name that action run uses: %+v, %v", again, err)
+		}
+		_, err = declare(&tenantAgent{gpu.Client, t, "script"}, "")
+		expectCode(t, err, "invalid_fleet")
 		r, err := gpu.Reserve(ctx, api.NewReservation{AgentID: "gpu-1", Name: "db"}, 0)
 		if err != nil || r.FleetID != "pay" {
 			t.Fatalf("%+v, %v", r, err)
