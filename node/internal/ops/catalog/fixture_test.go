@@ -232,6 +232,9 @@ type guard struct {
 	before    map[string]string
 	// wrote is set once outsiders have sent writes. Their own objects may then contain the fixture's names.
 	wrote bool
+	// ownWrites is set once the fleet itself has sent writes. They have delayed effects, such as ending a push
+	// subscription, so the fleet's state can no longer be compared.
+	ownWrites bool
 }
 
 // againstOutsiders runs test with a token of another fleet for each role. It then closes the fleet and
@@ -261,8 +264,9 @@ func againstOutsiders(t *testing.T, test func(*testing.T, *guard)) {
 					}
 				}
 				g.before = g.state()
-				test(t, g)
-				g.unchanged("the test")
+				if test(t, g); !g.ownWrites {
+					g.unchanged("the test")
+				}
 			})
 		})
 	}

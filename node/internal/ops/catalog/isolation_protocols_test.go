@@ -196,7 +196,7 @@ func TestConsoleIsolatesFleets(t *testing.T) {
 				t.Errorf("the fleet's admin: %v: status %d", r, status)
 			}
 		}
-		g.before = g.state()
+		g.ownWrites = true
 	})
 }
 
@@ -237,7 +237,7 @@ func TestStreamsIsolateFleets(t *testing.T) {
 				t.Errorf("the fleet's token, framed %v: submitted %d tasks and received %v", framed, accepted, received)
 			}
 		}
-		g.before = g.state()
+		g.ownWrites = true
 	})
 }
 
@@ -260,6 +260,6 @@ func TestProxyAndMetricsIsolateFleets(t *testing.T) {
 		if status, response := g.do(g.admin, call(g.agent, g.names[1])); status != http.StatusOK || g.upstream.Load() != 1 {
 			t.Errorf("the fleet's token: %d %s; the credential was used %d times, want once", status, response, g.upstream.Load())
 		}
-		g.before = g.state()
+		g.ownWrites = true
 	})
 }
