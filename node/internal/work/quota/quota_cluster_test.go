@@ -226,7 +226,7 @@ func flood(ctx context.Context, nodes []*nodetest.Node, spec api.TaskSpec, durin
 							accepted.Add(1)
 						}
 					}
-					time.Sleep(time.Millisecond) // lets virtual time pass if the response was local
+					time.Sleep(time.Millisecond) // paces the flood in virtual time, so that it overlaps the fault that during injects
 				}
 			})
 		}
