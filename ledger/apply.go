@@ -69,7 +69,7 @@ func replay(e *entry, request *[32]byte) Outcome {
 	return e.outcome(OK, true)
 }
 
-// validateSpec runs the checks on a spec that do not depend on ledger state.
+// validateSpec runs the checks on a spec that do not depend on other tasks.
 func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
 	bad := ""
 	switch {
@@ -98,6 +98,9 @@ func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
 	}
 	if bad != "" {
 		return Outcome{Code: Invalid, ID: id, Detail: bad}
+	}
+	if v.flags&specHasAffinity != 0 {
+		return t.validateAffinity(id, v)
 	}
 	return Outcome{}
 }

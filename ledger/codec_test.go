@@ -290,6 +290,7 @@ func TestOutcomesRoundTrip(t *testing.T) {
 // key.
 func TestRequestHash(t *testing.T) {
 	base := fullCommands()[0].(*Submit).Spec
+	base.Affinity, base.AffinityWaitMillis = "chat-7", 1500
 	h := RequestHash(&base)
 	same := base
 	same.Key, same.SubmittedBy = "other", "mallory"
@@ -314,6 +315,7 @@ func FuzzDecodeCommand(f *testing.F) {
 	for _, c := range fullCommands() {
 		f.Add(c.Append(nil))
 	}
+	f.Add((&Submit{Spec: Spec{Affinity: "chat-7", AffinityWaitMillis: 1500}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := DecodeCommand(b)
 		if err != nil {

@@ -126,5 +126,6 @@ func (t *Tasks) Offer(id *TaskID, into *Task) bool {
 	s.Fleet, s.Action, s.Target = e.class.fleet, e.class.action, e.class.target
 	s.Key, s.Session, s.Description, s.Input, s.Context = string(v.key), string(v.session), string(v.description), nilIfEmpty(v.input), nilIfEmpty(v.context)
 	s.Priority, s.Guarantee, s.LeaseMillis, s.DeadlineMillis, s.Parent = v.priority, v.guarantee, v.lease, e.deadline, v.parent
+	s.Affinity = string(v.affinity)
 	return true
 }

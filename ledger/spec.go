@@ -4,16 +4,21 @@ import "crypto/sha256"
 
 // Encoding of a Spec in commands and rows:
 //
-//	priority u8, guarantee u8, backoff u8, flags u8 (1 reversible, 2 has a parent)
+//	priority u8, guarantee u8, backoff u8, flags u8 (1 reversible, 2 has a parent, 4 has affinity)
 //	max_retries, initial_delay_ms, max_delay_ms, deadline_ms, not_before_ms, lease_ms  (numbers; all but the first signed)
-//	parent 16 bytes, if flagged; count of after, and 16 bytes each
+//	parent 16 bytes, if flagged; affinity (text) and affinity_wait_ms (signed), if flagged
+//	count of after, and 16 bytes each
 //	fleet, action, target, key, submitted_by, session, description  (text)
 //	input, context, rollback, verify, approval, compliance  (byte strings)
 const (
 	specReversible = 1 << iota
 	specHasParent
+	specHasAffinity // since format 3
 	specFlagsEnd
 )
+
+// specFlagsOffset is the position of the flags in an encoded spec.
+const specFlagsOffset = 3
 
 // Append writes the canonical encoding of the spec.
 func (s *Spec) Append(dst []byte) []byte { return s.append(dst, s.Key, s.SubmittedBy) }
@@ -32,6 +37,9 @@ func (s *Spec) appendFront(dst []byte) []byte {
 	if !s.Parent.IsZero() {
 		flags |= specHasParent
 	}
+	if s.hasAffinity() {
+		flags |= specHasAffinity
+	}
 	dst = append(dst, uint8(s.Priority), uint8(s.Guarantee), uint8(s.Retry.Backoff), flags)
 	dst = appendUint(dst, uint64(s.Retry.MaxRetries))
 	dst = appendInt(dst, s.Retry.InitialDelayMillis)
@@ -41,6 +49,9 @@ func (s *Spec) appendFront(dst []byte) []byte {
 	dst = appendInt(dst, s.LeaseMillis)
 	if !s.Parent.IsZero() {
 		dst = append(dst, s.Parent[:]...)
+	}
+	if s.hasAffinity() {
+		dst = appendInt(appendString(dst, s.Affinity), s.AffinityWaitMillis)
 	}
 	dst = appendUint(dst, uint64(len(s.After)))
 	for i := range s.After {
@@ -80,6 +91,8 @@ type specView struct {
 	retry                            RetryPolicy
 	deadline, notBefore, lease       int64
 	parent                           TaskID
+	affinity                         []byte
+	affinityWait                     int64
 	after                            []byte // 16 bytes each
 	fleet, action, target            []byte
 	key, by, session, description    []byte
@@ -87,7 +100,8 @@ type specView struct {
 	approval, compliance             []byte
 }
 
-func (v *specView) read(r *reader) {
+// readScheduling decodes the fields before the dependencies.
+func (v *specView) readScheduling(r *reader) {
 	v.priority, v.guarantee, v.retry.Backoff, v.flags = Priority(r.u8()), Guarantee(r.u8()), Backoff(r.u8()), r.u8()
 	if v.flags >= specFlagsEnd {
 		r.fail("unknown flags in a spec")
@@ -100,6 +114,15 @@ func (v *specView) read(r *reader) {
 			r.fail("empty parent")
 		}
 	}
+	if v.affinity, v.affinityWait = nil, 0; v.flags&specHasAffinity != 0 {
+		if v.affinity, v.affinityWait = r.view(), r.int(); len(v.affinity) == 0 && v.affinityWait == 0 {
+			r.fail("empty affinity")
+		}
+	}
+}
+
+func (v *specView) read(r *reader) {
+	v.readScheduling(r)
 	n := r.count(len(TaskID{})) * len(TaskID{})
 	v.after = r.b[r.at : r.at+n : r.at+n]
 	r.at += n
@@ -124,7 +147,8 @@ func (v *specView) spec(alias bool) Spec {
 		Input: raw(v.input), Context: raw(v.context), Priority: v.priority, Guarantee: v.guarantee, Key: string(v.key),
 		DeadlineMillis: v.deadline, NotBeforeMillis: v.notBefore, LeaseMillis: v.lease, Retry: v.retry,
 		Reversible: v.flags&specReversible != 0, Rollback: raw(v.rollback), Verify: raw(v.verify), Approval: raw(v.approval),
-		Compliance: raw(v.compliance), Session: string(v.session), Parent: v.parent, SubmittedBy: string(v.by)}
+		Compliance: raw(v.compliance), Session: string(v.session), Parent: v.parent, SubmittedBy: string(v.by),
+		Affinity: string(v.affinity), AffinityWaitMillis: v.affinityWait}
 	if len(v.after) > 0 {
 		s.After = make([]TaskID, len(v.after)/len(TaskID{}))
 		for i := range s.After {

@@ -28,6 +28,8 @@ type Spec struct {
 	Session               string
 	Parent                TaskID
 	SubmittedBy           string
+	Affinity              string // prefer the agent that last served this key in the fleet; requires Format3
+	AffinityWaitMillis    int64  // how long to wait for the preferred agent; requires Format3
 }
 
 // Task is a snapshot of a task's ledger state.
@@ -71,6 +73,10 @@ type Brief struct {
 	Holder          string // holder of Epoch, if the task is running or unknown
 	LeasedMillis    int64  // when Holder was granted the lease
 	AttemptMillis   int64  // time limit of Holder's attempt; 0: none
+
+	Affinity           string // affinity key within Fleet; empty: none
+	AffinityWaitMillis int64  // how long to wait for the preferred agent
+	Parent             TaskID // zero: none
 }
 
 // Event reports that a task was created or changed. Brief is the task's new state.

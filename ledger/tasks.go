@@ -424,6 +424,7 @@ func (e *entry) describe(b *Brief) {
 	b.CreatedMillis, b.ReadyMillis = e.created, e.ready
 	b.Self, b.Logged, b.Approved, b.Holder = false, false, false, ""
 	b.AttemptMillis, b.LeasedMillis = 0, 0
+	e.describeAffinity(b)
 	if e.x != nil {
 		b.Approved = len(e.x.Consents()) > 0
 		b.Self, b.Logged = e.x.Terms.Self, e.logged()

@@ -35,6 +35,9 @@ type TaskSpec struct {
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, regardless of lease renewals; default none"`
 	OnDependencyFailure   string  `json:"on_dependency_failure,omitempty" enum:"fail,skip" doc:"Outcome of this task if a task listed in after fails; default fail"`
+
+	Affinity            string  `json:"affinity,omitempty" doc:"A key of up to 256 bytes, such as a conversation or repository. The task prefers the agent that last served this key in its fleet"`
+	AffinityWaitSeconds float64 `json:"affinity_wait_seconds,omitempty" doc:"How long the task waits for its preferred agent before any idle agent may take it; default 0, at most 3600. Requires affinity or parent_task_id"`
 }
 
 // RetryPolicy controls the number and timing of retries after a failed attempt.
@@ -140,6 +143,7 @@ type Lease struct {
 	Pitfalls       []Pitfall       `json:"pitfalls,omitempty" doc:"Up to three problems that other agents reported for similar tasks"`
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
+	Affinity              string  `json:"affinity,omitempty" doc:"The task's affinity key, which identifies the state that the agent should load or reuse"`
 }
 
 // Leases is the response to a [LeaseRequest]. It is empty if the wait timed out.

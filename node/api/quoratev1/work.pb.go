@@ -563,6 +563,7 @@ type Task struct {
 	Pitfalls              []*Pitfall             `protobuf:"bytes,19,rep,name=pitfalls,proto3" json:"pitfalls,omitempty"`                                                            // problems that other agents reported for similar tasks
 	Traceparent           string                 `protobuf:"bytes,20,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                      // W3C Trace Context
 	AttemptTimeoutSeconds float64                `protobuf:"fixed64,21,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // the lease is revoked when the attempt has run this long
+	Affinity              string                 `protobuf:"bytes,22,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                            // the task's affinity key
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -742,6 +743,13 @@ func (x *Task) GetAttemptTimeoutSeconds() float64 {
 		return x.AttemptTimeoutSeconds
 	}
 	return 0
+}
+
+func (x *Task) GetAffinity() string {
+	if x != nil {
+		return x.Affinity
+	}
+	return ""
 }
 
 type Pitfall struct {
@@ -1265,6 +1273,8 @@ type TaskSpec struct {
 	Traceparent           string                 `protobuf:"bytes,24,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                      // W3C Trace Context
 	Gate                  []byte                 `protobuf:"bytes,25,opt,name=gate,proto3" json:"gate,omitempty"`                                                                    // JSON: the checks that the result must pass
 	AttemptTimeoutSeconds float64                `protobuf:"fixed64,26,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // time limit of one attempt
+	Affinity              string                 `protobuf:"bytes,27,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                            // prefer the agent that last served this key
+	AffinityWaitSeconds   float64                `protobuf:"fixed64,28,opt,name=affinity_wait_seconds,json=affinityWaitSeconds,proto3" json:"affinity_wait_seconds,omitempty"`       // how long to wait for the preferred agent
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1477,6 +1487,20 @@ func (x *TaskSpec) GetGate() []byte {
 func (x *TaskSpec) GetAttemptTimeoutSeconds() float64 {
 	if x != nil {
 		return x.AttemptTimeoutSeconds
+	}
+	return 0
+}
+
+func (x *TaskSpec) GetAffinity() string {
+	if x != nil {
+		return x.Affinity
+	}
+	return ""
+}
+
+func (x *TaskSpec) GetAffinityWaitSeconds() float64 {
+	if x != nil {
+		return x.AffinityWaitSeconds
 	}
 	return 0
 }
@@ -1832,7 +1856,7 @@ const file_work_proto_rawDesc = "" +
 	"\n" +
 	"max_credit\x18\x03 \x01(\x03R\tmaxCredit\x12'\n" +
 	"\x0fmanifest_digest\x18\x04 \x01(\tR\x0emanifestDigest\x12\x14\n" +
-	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xe0\x05\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xfc\x05\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
@@ -1858,7 +1882,8 @@ const file_work_proto_rawDesc = "" +
 	"\ahandoff\x18\x12 \x01(\v2\x10.quorate.v1.ToldR\ahandoff\x12/\n" +
 	"\bpitfalls\x18\x13 \x03(\v2\x13.quorate.v1.PitfallR\bpitfalls\x12 \n" +
 	"\vtraceparent\x18\x14 \x01(\tR\vtraceparent\x126\n" +
-	"\x17attempt_timeout_seconds\x18\x15 \x01(\x01R\x15attemptTimeoutSeconds\"\xb4\x01\n" +
+	"\x17attempt_timeout_seconds\x18\x15 \x01(\x01R\x15attemptTimeoutSeconds\x12\x1a\n" +
+	"\baffinity\x18\x16 \x01(\tR\baffinity\"\xb4\x01\n" +
 	"\aPitfall\x12\x1d\n" +
 	"\n" +
 	"pitfall_id\x18\x01 \x01(\tR\tpitfallId\x12\x12\n" +
@@ -1901,7 +1926,7 @@ const file_work_proto_rawDesc = "" +
 	"\rSubmitRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x14.quorate.v1.TaskSpecR\x05tasks\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\x87\a\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xd7\a\n" +
 	"\bTaskSpec\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
@@ -1935,7 +1960,9 @@ const file_work_proto_rawDesc = "" +
 	"\x15on_dependency_failure\x18\x17 \x01(\tR\x13onDependencyFailure\x12 \n" +
 	"\vtraceparent\x18\x18 \x01(\tR\vtraceparent\x12\x12\n" +
 	"\x04gate\x18\x19 \x01(\fR\x04gate\x126\n" +
-	"\x17attempt_timeout_seconds\x18\x1a \x01(\x01R\x15attemptTimeoutSeconds\"\xbd\x01\n" +
+	"\x17attempt_timeout_seconds\x18\x1a \x01(\x01R\x15attemptTimeoutSeconds\x12\x1a\n" +
+	"\baffinity\x18\x1b \x01(\tR\baffinity\x122\n" +
+	"\x15affinity_wait_seconds\x18\x1c \x01(\x01R\x13affinityWaitSeconds\"\xbd\x01\n" +
 	"\vRetryPolicy\x12$\n" +
 	"\vmax_retries\x18\x01 \x01(\x05H\x00R\n" +
 	"maxRetries\x88\x01\x01\x12\x18\n" +

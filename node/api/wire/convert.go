@@ -50,7 +50,8 @@ func specOf(t *pb.TaskSpec) api.TaskSpec {
 		Guarantee: t.Guarantee, LeaseSeconds: t.LeaseSeconds, FleetID: t.FleetId, Description: t.Description, Context: t.Context,
 		Deadline: timeOf(t.Deadline), NotBefore: timeOf(t.NotBefore), After: t.After, Reversible: t.Reversible, Rollback: t.Rollback,
 		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
-		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds}
+		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
+		Affinity: t.Affinity, AffinityWaitSeconds: t.AffinityWaitSeconds}
 	if r := t.RetryPolicy; r != nil {
 		s.RetryPolicy = &api.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {
@@ -66,7 +67,8 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 		Guarantee: s.Guarantee, LeaseSeconds: s.LeaseSeconds, FleetId: s.FleetID, Description: s.Description, Context: s.Context,
 		Deadline: stamp(s.Deadline), NotBefore: stamp(s.NotBefore), After: s.After, Reversible: s.Reversible, Rollback: s.Rollback,
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
-		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds}
+		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds,
+		Affinity: s.Affinity, AffinityWaitSeconds: s.AffinityWaitSeconds}
 	if r := s.RetryPolicy; r != nil {
 		t.RetryPolicy = &pb.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {
@@ -113,7 +115,7 @@ func taskOf(l *api.Lease) *pb.Task {
 	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: validUTF8(l.FleetID), Action: validUTF8(l.Action), Target: validUTF8(l.Target), Description: validUTF8(l.Description),
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,
 		SessionId: validUTF8(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: validUTF8(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent,
-		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds}
+		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds, Affinity: validUTF8(l.Affinity)}
 	if c := l.Checkpoint; c != nil {
 		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: validUTF8(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
 	}
@@ -131,7 +133,7 @@ func leaseOf(t *pb.Task) api.Lease {
 	l := api.Lease{TaskID: t.TaskId, Epoch: t.Epoch, FleetID: t.FleetId, Action: t.Action, Target: t.Target, Description: t.Description,
 		Input: t.Input, Context: t.Context, Priority: t.Priority, Guarantee: t.Guarantee, Attempt: int(t.Attempt), LeaseSeconds: t.LeaseSeconds,
 		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent,
-		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds}
+		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity}
 	if c := t.Checkpoint; c != nil {
 		l.Checkpoint = &api.Checkpoint{Version: c.Version, State: c.State, AgentID: c.AgentId, Epoch: c.Epoch, SavedAt: timeOf(c.SavedAt)}
 	}

@@ -166,6 +166,7 @@ func (w *writer) lease(l *api.Lease) {
 	w.text(16, l.ParentTaskID)
 	w.text(20, l.Traceparent)
 	w.double(21, l.AttemptTimeoutSeconds)
+	w.text(22, l.Affinity)
 }
 
 func (m *SessionResponse) read(b []byte) error {
@@ -224,6 +225,8 @@ func readLease(l *api.Lease, b []byte) error {
 			l.Traceparent = f.text()
 		case 21<<3 | fixed64:
 			l.AttemptTimeoutSeconds = f.double()
+		case 22<<3 | lengthDelimited:
+			l.Affinity = f.text()
 		case 14<<3 | lengthDelimited, 17<<3 | lengthDelimited, 18<<3 | lengthDelimited, 19<<3 | lengthDelimited: // nested messages
 			var t pb.Task
 			err := proto.Unmarshal(b, &t)

@@ -83,6 +83,8 @@ func (w *writer) spec(s *api.TaskSpec) {
 	w.text(24, s.Traceparent)
 	w.bytes(25, s.Gate)
 	w.double(26, s.AttemptTimeoutSeconds)
+	w.text(27, s.Affinity)
+	w.double(28, s.AffinityWaitSeconds)
 }
 
 func (m *SubmitRequest) read(b []byte) error {
@@ -174,6 +176,10 @@ func readRest(s *api.TaskSpec, f *fields) {
 		s.Gate = f.bytes()
 	case 26<<3 | fixed64:
 		s.AttemptTimeoutSeconds = f.double()
+	case 27<<3 | lengthDelimited:
+		s.Affinity = f.text()
+	case 28<<3 | fixed64:
+		s.AffinityWaitSeconds = f.double()
 	}
 }
 
