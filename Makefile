@@ -15,7 +15,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package test e2e race lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build release package test e2e race race-virtual race-real lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -59,8 +59,19 @@ e2e:
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,
 # which take minutes with the detector; `make race RACE_SKIP=` runs them too.
 RACE_SKIP ?= ^Test(Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|Model|TypeScript.*|Python.*|.*InABrowser)$$
-race:
-	CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)' ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
+RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
+RACE          = CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
+VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'
+race: race-virtual race-real
+
+# The race detector crashes if two threads fire timers of one synctest bubble at once
+# (golang/go#78156), so packages with virtual-time tests run on one thread. It still
+# finds their data races, because it compares happens-before relations.
+race-virtual:
+	@$(RACE) -cpu 1 $$($(VIRTUAL_TIME))
+
+race-real:
+	@$(RACE) $$($(GO) list $(RACE_PACKAGES) | grep -vxF "$$($(VIRTUAL_TIME))")
 
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \
