@@ -1,10 +1,14 @@
 // Package bench benchmarks Quorate as users run it: node processes, with a load generator and
-// workers that use the network API in batches. Every result includes its CPU cost.
+// workers that use the network API. Every result includes its CPU cost.
 //
 // [Lifecycle] measures complete task lifecycles: submit (durable on a quorum), lease, and complete
 // (durable on a quorum). With a rate it runs an open loop. Latency then counts from each task's
 // scheduled submission time, which avoids coordinated omission. With a kill it measures how long
 // the shards of a SIGKILLed leader go without a completion.
+//
+// [Fleet] measures the same lifecycles in the shape of a real fleet: hundreds of agents with one slot
+// and one connection each, inputs of kilobytes, and one task per request. [Connect] measures
+// thousands of agents that connect at once.
 //
 // [Raftstore] measures replication alone, on a [Group] of three processes whose leaders generate
 // the load. Each process takes commands on its standard input ([ServeProposer]). Module bench/peers
@@ -28,6 +32,7 @@
 //     drain.
 //   - Embedded submitters each own part of the window, and Submits callers a connection. They stop
 //     on cancellation, after the pending response.
+//   - Fleet agents and submitters each own a connection. They stop on cancellation, after the drain.
 //   - Idle agents and Calls callers each own a connection. They stop when the measurement ends.
 //   - The clients in generate each own tokens and a histogram. They stop after the last response.
 package bench

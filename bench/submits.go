@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -135,10 +136,12 @@ func submitUnserved(ctx context.Context, s batchSubmitter, specs []api.TaskSpec,
 // plainConn is an HTTP/1.1 connection with one request in flight. It avoids the CPU cost of the
 // net/http client, because the generator shares cores with the nodes.
 type plainConn struct {
-	addr string
-	conn net.Conn
-	in   *bufio.Reader
-	out  []byte
+	addr   string
+	tls    *tls.Config // nil for plain TCP
+	header string      // additional header lines, each ending in CRLF
+	conn   net.Conn
+	in     *bufio.Reader
+	out    []byte
 }
 
 // newPlainConn returns a connection to the i-th node. It dials on first use.
@@ -178,14 +181,19 @@ func (c *plainConn) post(ctx context.Context, path string, in, out any) error {
 		return err
 	}
 	if c.conn == nil {
-		if c.conn, err = (&net.Dialer{Timeout: callTimeout}).DialContext(ctx, "tcp", c.addr); err != nil {
+		dialer := &net.Dialer{Timeout: callTimeout}
+		dial := dialer.DialContext
+		if c.tls != nil {
+			dial = (&tls.Dialer{NetDialer: dialer, Config: c.tls}).DialContext
+		}
+		if c.conn, err = dial(ctx, "tcp", c.addr); err != nil {
 			return err
 		}
 		c.in = bufio.NewReader(c.conn)
 	}
 	conn := c.conn // c.conn may be nil by the time ctx is done
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	c.out = fmt.Appendf(c.out[:0], "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, c.addr, len(body))
+	c.out = fmt.Appendf(c.out[:0], "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, c.addr, c.header, len(body))
 	c.out = append(c.out, body...)
 	_ = c.conn.SetDeadline(time.Now().Add(callTimeout)) // fails only on a closed connection
 	if _, err = c.conn.Write(c.out); err == nil {

@@ -149,6 +149,15 @@ func (p *Process) OwnRSS() (int64, error) {
 	return own, err
 }
 
+// PeakRSS returns the highest resident memory of the running process so far, in bytes.
+func (p *Process) PeakRSS() (int64, error) {
+	kib, err := counterOf(p.PID(), "status", "VmHWM")
+	return kib << 10, err
+}
+
+// DiskWrites returns the number of bytes that the running process has caused to be written to storage.
+func (p *Process) DiskWrites() (int64, error) { return counterOf(p.PID(), "io", "write_bytes") }
+
 // exited returns the error for an unexpected exit.
 func (p *Process) exited() error {
 	return fmt.Errorf("proc: %s (%v): %w%s", p.Name, p.cmd.ProcessState, ErrExited, p.tail())

@@ -46,6 +46,19 @@ func rssOf(pid int) (all, own int64, err error) {
 	return resident * page, (resident - fileBacked) * page, nil
 }
 
+// counterOf reads the number on the line "name: NUMBER" of a file in /proc/PID.
+func counterOf(pid int, file, name string) (n int64, err error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	if err == nil {
+		_, rest, _ := bytes.Cut(b, []byte("\n"+name+":"))
+		_, err = fmt.Sscan(string(rest), &n)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("proc: %s: %w", name, err)
+	}
+	return n, nil
+}
+
 // parseStat adds fields 14 and 15, utime and stime. The second field is the
 // command in parentheses and may itself hold spaces and parentheses.
 func parseStat(b []byte) (time.Duration, error) {

@@ -23,3 +23,7 @@ func cpuOf(int) (time.Duration, error) {
 func rssOf(int) (all, own int64, err error) {
 	return 0, 0, errors.New("proc: resident memory of a process is available only on Linux")
 }
+
+func counterOf(_ int, _, name string) (int64, error) {
+	return 0, errors.New("proc: " + name + " of a process is available only on Linux")
+}

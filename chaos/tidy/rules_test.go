@@ -30,7 +30,7 @@ var mayImport = []struct {
 	{"node/api", []string{"node/internal/pattern"}},
 	{"node/client", []string{"node/api"}},
 	{"node", []string{"node", "ledger", "raftstore", "sched", "gossip"}},
-	{"bench", []string{"bench", "chaos", "node", "ledger", "raftstore", "sched", "gossip"}},
+	{"bench", []string{"bench", "chaos", "docs", "node", "ledger", "raftstore", "sched", "gossip"}},
 	{"chaos", []string{"chaos", "node", "ledger", "raftstore", "sched", "gossip"}},
 	{"docs", nil},
 	{"cmd", []string{"cmd", "docs", "ledger/proof", "node", "bench", "chaos"}},

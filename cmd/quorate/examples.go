@@ -189,6 +189,7 @@ var examples = map[string][]string{
 	},
 
 	"bench lifecycle":    {"quorate bench lifecycle --duration 30s --secure"},
+	"bench fleet":        {"quorate bench fleet --workload working --secure", "quorate bench fleet --workload connect --agents 1000 --kill"},
 	"bench curve":        {"quorate bench curve --rates 1000,4000,16000 --plot latency.svg"},
 	"bench raftstore":    {"quorate bench raftstore --shards 1,8"},
 	"bench idle":         {"quorate bench idle --preset edge --agents 100"},
