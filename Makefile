@@ -101,7 +101,8 @@ bench: build
 # Compares Quorate with other systems over three interleaved rounds and prints a
 # table or JSON. The first build of the bench/peers module takes a few minutes.
 # bin/bench-peers -compare OLD.json NEW.json separates real changes from noise.
-# WORKLOAD: lifecycle, embedded (load and leader in one process), raftstore, sched.
+# WORKLOAD: lifecycle, fleet (one-slot agents), embedded (load and leader in one process),
+# raftstore, sched, or baseline (another build; add ARGS="-baseline PATH").
 # DURATION: measured period per metric and round; use 30s for sustained load.
 # Peers that are not installed, such as redis-server, are skipped with a notice.
 #   make bench-peers WORKLOAD=raftstore PEERS=dragonboat,etcd JSON=1 DURATION=30s

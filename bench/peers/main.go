@@ -58,13 +58,14 @@ const (
 
 func run(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
-	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, embedded, raftstore, sched")
+	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, fleet, baseline, embedded, raftstore, sched")
 	peers := f.String("peers", "", "comma-separated peers (default: all of the workload's peers that can run on this machine)")
 	asJSON := f.Bool("json", false, "print one JSON object per line")
 	before := f.String("compare", "", "compare this file of -json output with the one given as the only argument")
 	rounds := f.Int("rounds", 3, "runs per contender")
 	o := Options{}
 	f.StringVar(&o.Quorate, "quorate", "bin/quorate", "path of the quorate executable")
+	f.StringVar(&o.Baseline, "baseline", "", "path of the quorate executable that the baseline workload compares with")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "measured period per metric and round; use 30s for published results")
 	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long the load runs before measurement starts")
 	rates := f.String("rates", "2000,8000", "comma-separated rates, in tasks per second, at which lifecycle measures latency; empty to skip")
@@ -86,6 +87,9 @@ func run(ctx context.Context, args []string) error {
 		w, err := findWorkload(strings.TrimSpace(name))
 		if err != nil {
 			return err
+		}
+		if w.Name == baselineWorkload.Name && o.Baseline == "" {
+			return errors.New("the baseline workload requires -baseline PATH")
 		}
 		chosen, err := w.choose(*peers, o.Logf)
 		if err != nil {

@@ -46,6 +46,7 @@ type Value struct {
 // Options are the same for every contender.
 type Options struct {
 	Quorate  string        // the quorate executable
+	Baseline string        // another quorate executable, for the baseline workload
 	Duration time.Duration // measured period per metric
 	WarmUp   time.Duration // load before measurement starts
 	Rates    []int         // tasks per second at which the lifecycle workload measures latency
@@ -53,7 +54,7 @@ type Options struct {
 }
 
 // workloads lists all workloads. Each is declared in its own file.
-var workloads = []Workload{lifecycleWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload}
+var workloads = []Workload{lifecycleWorkload, fleetWorkload, baselineWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload}
 
 func findWorkload(name string) (Workload, error) {
 	names := make([]string, len(workloads))
