@@ -142,8 +142,12 @@ func printDisks(con console, nodes []api.NodeStatus) {
 	}
 }
 
-// printSteals prints how many tasks were stolen between nodes, and the agents that were most affected.
+// printSteals prints the lane counters, how many tasks were stolen between nodes, and the agents that
+// were most affected.
 func printSteals(con console, s api.Steals) {
+	if s.LaneHits+s.LaneSteals > 0 {
+		say(con.out, "\naffinity: %d lane hits, %d lane steals\n", s.LaneHits, s.LaneSteals)
+	}
 	if len(s.Nodes) == 0 {
 		return
 	}

@@ -38,6 +38,7 @@ var examples = map[string][]string{
 	"submit": {
 		`quorate submit echo:hello --input '{"n":1}' --wait`,
 		"quorate submit --file tasks.jsonl --priority high",
+		"quorate submit chat:reply --affinity conversation-42 --affinity-wait 10s",
 	},
 	"task list": {"quorate task list --state awaiting_approval", "quorate task list --last 10"},
 	"task get":  {`quorate task get "$TASK" --json`},

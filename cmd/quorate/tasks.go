@@ -21,25 +21,34 @@ import (
 )
 
 type submitCmd struct {
-	callerFlags `embed:""`
-	What        string        `arg:"" optional:"" name:"action:target" help:"Capability that the task requires."`
-	Input       string        `help:"Task input: JSON, @FILE, or - for standard input."`
-	Description string        `help:"Human-readable description."`
-	Guarantee   string        `help:"Delivery guarantee: best_effort, at_least_once (default) or exactly_once."`
-	Key         keyFlag       `placeholder:"KEY" help:"Idempotency key. Resubmitting with the same key returns the same task."`
-	Priority    string        `help:"Priority: low, normal (default), high or critical."`
-	After       []string      `help:"IDs of tasks that must complete first."`
-	Deadline    time.Duration `help:"Time out the task if it has not finished within this duration."`
-	Delay       time.Duration `help:"Delay before the task may start."`
-	Lease       time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
-	MaxRetries  *int          `help:"Maximum number of retries after the first attempt."`
-	Fleet       string        `help:"Fleet (tenant) that owns the task."`
-	Session     string        `help:"Session ID."`
-	termFlags   `embed:""`
-	Skip        bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
-	File        string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. Other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
-	Wait        bool   `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
-	JSON        bool   `name:"json" help:"Print JSON."`
+	callerFlags   `embed:""`
+	What          string        `arg:"" optional:"" name:"action:target" help:"Capability that the task requires."`
+	Input         string        `help:"Task input: JSON, @FILE, or - for standard input."`
+	Description   string        `help:"Human-readable description."`
+	Guarantee     string        `help:"Delivery guarantee: best_effort, at_least_once (default) or exactly_once."`
+	Key           keyFlag       `placeholder:"KEY" help:"Idempotency key. Resubmitting with the same key returns the same task."`
+	Priority      string        `help:"Priority: low, normal (default), high or critical."`
+	After         []string      `help:"IDs of tasks that must complete first."`
+	Deadline      time.Duration `help:"Time out the task if it has not finished within this duration."`
+	Delay         time.Duration `help:"Delay before the task may start."`
+	Lease         time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
+	MaxRetries    *int          `help:"Maximum number of retries after the first attempt."`
+	Fleet         string        `help:"Fleet (tenant) that owns the task."`
+	Session       string        `help:"Session ID."`
+	affinityFlags `embed:""`
+	termFlags     `embed:""`
+	Skip          bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
+	File          string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. Other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
+	Wait          bool   `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
+	JSON          bool   `name:"json" help:"Print JSON."`
+}
+
+// affinityFlags choose a task's preferred agent. The key is not read from the environment: agent run
+// sets QUORATE_AFFINITY, and the tasks that a command submits must not inherit the key unasked.
+type affinityFlags struct {
+	Affinity     string        `env:"-" placeholder:"KEY" help:"Prefer the agent that last served this key, such as a conversation or repository."`
+	AffinityWait time.Duration `env:"-" placeholder:"DURATION" help:"How long to wait for the preferred agent before any idle agent may take the task. Default: 0s. Requires --affinity or --parent."`
+	Parent       string        `env:"-" placeholder:"ID" help:"Parent task. Without --affinity, the task prefers the parent's agent."`
 }
 
 // Run submits one task or a file of tasks.
@@ -91,7 +100,8 @@ func (c *submitCmd) spec(in io.Reader) (api.TaskSpec, error) {
 // options builds a task from the flags, without its capability.
 func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 	spec := api.TaskSpec{Description: c.Description, Guarantee: c.Guarantee, IdempotencyKey: string(c.Key),
-		Priority: c.Priority, After: c.After, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}
+		Priority: c.Priority, After: c.After, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds(),
+		Affinity: c.Affinity, AffinityWaitSeconds: c.AffinityWait.Seconds(), ParentTaskID: c.Parent}
 	var err error
 	if spec.Input, err = readInput("--input", c.Input, in); err != nil {
 		return spec, err
@@ -261,6 +271,12 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 		rows = append(rows, []string{"ended", t.CompletedAt.Format(time.RFC3339)})
 	}
 	rows = append(rows, requestRows(&t)...)
+	if t.ParentTaskID != "" {
+		rows = append(rows, []string{"parent", t.ParentTaskID})
+	}
+	if t.Affinity != "" || t.AffinityWaitSeconds > 0 {
+		rows = append(rows, []string{"affinity", formatAffinity(&t.TaskSpec)})
+	}
 	if n := len(t.Handoffs); n > 0 {
 		h := &t.Handoffs[n-1]
 		rows = append(rows, []string{"handoff", fmt.Sprintf("%s, %s to %s", h.State, h.From, h.To)})
@@ -274,6 +290,15 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 		say(con.out, "%-11s %s\n", r[0], r[1])
 	}
 	return nil
+}
+
+// formatAffinity formats a task's affinity key and wait.
+func formatAffinity(s *api.TaskSpec) string {
+	key := text.Shown(s.Affinity)
+	if key == "" {
+		key = "the parent's agent"
+	}
+	return fmt.Sprintf("%s (wait %s)", key, time.Duration(s.AffinityWaitSeconds*float64(time.Second)).Round(time.Millisecond))
 }
 
 // formatCheckpoint formats the checkpoint from which the next attempt resumes.

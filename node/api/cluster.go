@@ -28,6 +28,9 @@ type Cluster struct {
 type Steals struct {
 	Nodes  []NodeSteals  `json:"nodes,omitempty" doc:"Counts by source and destination node"`
 	Agents []AgentSteals `json:"agents,omitempty" doc:"Agents with the most steals"`
+
+	LaneHits   uint64 `json:"lane_hits,omitempty" doc:"Tasks with affinity that went to their preferred agent"`
+	LaneSteals uint64 `json:"lane_steals,omitempty" doc:"Tasks that an idle agent stole from their preferred agent's lane"`
 }
 
 // NodeSteals counts tasks stolen from agents on node From by agents on node To. The two may be the

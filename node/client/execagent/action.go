@@ -64,7 +64,7 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	defer a.uploads.Wait()
 	lease := api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, FleetID: cfg.Action.FleetID, Action: cfg.Action.Action, Target: cfg.Action.Target,
 		Input: cfg.Action.Input, Context: cfg.Action.Context, Guarantee: v.Guarantee, Attempt: 1, LeaseSeconds: v.LeaseSeconds,
-		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds}
+		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID, Affinity: cfg.Action.Affinity, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds}
 	if lease.Guarantee == "" { // older nodes do not return it
 		lease.Guarantee = cfg.Action.Guarantee
 	}

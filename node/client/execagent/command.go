@@ -47,7 +47,8 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(stderr, log)
 	cmd.Env = append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
-		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID)
+		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
+		"QUORATE_AFFINITY="+t.Affinity)
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
 	defer os.Remove(outcomeFile)
 	cmd.Env = append(cmd.Env, OutcomeFileEnv+"="+outcomeFile)

@@ -13,7 +13,8 @@
 // Standard input is the lease as one line of JSON, including task_id, epoch and input.
 // The environment has QUORATE_TASK_ID, QUORATE_EPOCH (the fencing token; pass it to
 // systems that the command modifies), QUORATE_ACTION, QUORATE_TARGET, QUORATE_ATTEMPT,
-// QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID and QUORATE_FLEET_ID. Standard output, up
+// QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID, QUORATE_FLEET_ID and QUORATE_AFFINITY
+// (empty if the task has no affinity key). Standard output, up
 // to MaxResultBytes, is the result; output that is not JSON becomes a JSON string. The
 // last MaxStderrBytes of standard error become the error of a failed attempt.
 //

@@ -43,6 +43,7 @@ func RenderSpec(s *ledger.Spec) api.TaskSpec {
 		IdempotencyKey: s.Key, Deadline: TimePtr(s.DeadlineMillis), NotBefore: TimePtr(s.NotBeforeMillis),
 		LeaseSeconds: float64(s.LeaseMillis) / 1000, Reversible: s.Reversible, Rollback: s.Rollback, Verify: s.Verify,
 		Approval: s.Approval, Compliance: s.Compliance, SessionID: s.Session,
+		Affinity: s.Affinity, AffinityWaitSeconds: float64(s.AffinityWaitMillis) / 1000,
 		RetryPolicy: &api.RetryPolicy{MaxRetries: &retries, Backoff: s.Retry.Backoff.String(),
 			InitialDelaySeconds: float64(s.Retry.InitialDelayMillis) / 1000, MaxDelaySeconds: float64(s.Retry.MaxDelayMillis) / 1000}}
 	t.Traceparent, t.Context = Untraced(s.Context)

@@ -81,6 +81,9 @@ func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *a
 			return err
 		}
 	}
+	if e := parseAffinity(s, spec); e != nil {
+		return e
+	}
 	return parseRest(s, spec, now)
 }
 
@@ -228,6 +231,10 @@ func (l *Limits) KeyShard(fleet, key string) uint32 {
 	if shard, ok := ledger.KeyShard(key); ok && shard != ControlShard && shard < l.Shards {
 		return shard
 	}
+	return l.hashShard(fleet, key)
+}
+
+func (l *Limits) hashShard(fleet, key string) uint32 {
 	h := fnv64a(fnv64a(fnvOffset, fleet)*fnvPrime, key) // hashes fleet, a zero byte, then key
 	return 1 + uint32(h%uint64(l.Shards-1))
 }

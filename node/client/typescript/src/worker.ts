@@ -38,6 +38,8 @@ export interface Task {
   readonly fleetId?: string;
   readonly sessionId?: string;
   readonly parentTaskId?: string;
+  /** The task's affinity key, which identifies the state to load or reuse. Empty if the task has none. */
+  readonly affinity?: string;
   readonly traceparent?: string;
   /** What the holder before saved: go on from there. Undefined when nothing was saved. */
   readonly checkpoint?: { readonly version: bigint; readonly state: any }; // eslint-disable-line @typescript-eslint/no-explicit-any -- whatever JSON was saved
@@ -395,7 +397,7 @@ export class Worker {
       const value = await this.o.handler({
         id: t.taskId, epoch: t.epoch, action: t.action, target: t.target, attempt: t.attempt, guarantee: t.guarantee,
         idempotencyKey: t.idempotencyKey, input: parse(t.input), context: parse(t.context), description: t.description,
-        fleetId: t.fleetId, sessionId: t.sessionId, parentTaskId: t.parentTaskId, traceparent: t.traceparent,
+        fleetId: t.fleetId, sessionId: t.sessionId, parentTaskId: t.parentTaskId, affinity: t.affinity, traceparent: t.traceparent,
         checkpoint: t.checkpoint && { version: t.checkpoint.version, state: parse(t.checkpoint.state) },
         get signal() { return h.lease.signal; },
         pitfalls: t.pitfalls,

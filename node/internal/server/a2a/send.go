@@ -33,28 +33,42 @@ type sendParams struct {
 // pingAfter is the keepalive interval of an idle stream.
 const pingAfter = 15 * time.Second
 
-// metadataString returns the first non-empty value of a key in the given metadata objects.
-func metadataString(key string, metadata ...json.RawMessage) (string, *api.Error) {
+// metadataValue returns the first non-zero value of a key in the given metadata objects. The kind
+// names T in errors.
+func metadataValue[T comparable](key, kind string, metadata ...json.RawMessage) (T, *api.Error) {
+	var zero T
 	for _, b := range metadata {
 		if len(b) == 0 || string(b) == "null" {
 			continue
 		}
 		if b[0] != '{' {
-			return "", problem.BadMessage.Errorf("metadata must be an object")
+			return zero, problem.BadMessage.Errorf("metadata must be an object")
 		}
 		var m map[string]json.RawMessage
 		if e := text.Take(b, &m); e != nil {
-			return "", e
+			return zero, e
 		}
-		s := ""
-		if v, ok := m[key]; ok && json.Unmarshal(v, &s) != nil {
-			return "", problem.BadMessage.Errorf("metadata.%s must be a string", key)
+		var value T
+		if v, ok := m[key]; ok && json.Unmarshal(v, &value) != nil {
+			return zero, problem.BadMessage.Errorf("metadata.%s must be a %s", key, kind)
 		}
-		if s != "" {
-			return s, nil
+		if value != zero {
+			return value, nil
 		}
 	}
-	return "", nil
+	return zero, nil
+}
+
+func metadataString(key string, metadata ...json.RawMessage) (string, *api.Error) {
+	return metadataValue[string](key, "string", metadata...)
+}
+
+// setAffinity copies the affinity key and wait from the metadata to the task.
+func setAffinity(t *api.TaskSpec, metadata ...json.RawMessage) (e *api.Error) {
+	if t.Affinity, e = metadataString("affinity", metadata...); e == nil {
+		t.AffinityWaitSeconds, e = metadataValue[float64]("affinity_wait_seconds", "number", metadata...)
+	}
+	return e
 }
 
 // take submits a task for the message, or forwards the message to an existing task. If the message
@@ -102,6 +116,9 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a
 	}
 	if err := taskspec.Classify(&spec, class); err != nil {
 		return t, nil, err
+	}
+	if e := setAffinity(&spec, m.Metadata, in.Metadata); e != nil {
+		return t, nil, e
 	}
 	spec.FleetID = in.Tenant
 	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})

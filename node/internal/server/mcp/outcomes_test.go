@@ -120,3 +120,15 @@ func TestAttemptTimeoutMakesAnEffectUnknown(t *testing.T) {
 		}
 	})
 }
+
+func TestSubmitWithAffinity(t *testing.T) {
+	nodetest.Run(t, oneNode, func(t *testing.T, c *nodetest.Cluster) {
+		h := call(t, c, "submit_task", `"do":"chat:reply","key":"a","affinity":"chat-7","affinity_wait_seconds":2.5`, "task_id")
+		if task := c.Task(h.TaskID); task.Affinity != "chat-7" || task.AffinityWaitSeconds != 2.5 {
+			t.Errorf("stored %+v", task.TaskSpec)
+		}
+		call(t, c, "claim_task", `"me":"worker","can":["chat:*"],"wait":5`, `"affinity":"chat-7"`)
+		call(t, c, "claim_task", `"me":"worker"`, `"affinity":"chat-7"`, `"again":true`)
+		call(t, c, "submit_task", `"do":"chat:reply","key":"b","affinity_wait_seconds":1`, "requires affinity")
+	})
+}

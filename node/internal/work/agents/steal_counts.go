@@ -65,7 +65,7 @@ func (c *stealCounts) List() api.Steals {
 
 // AddSteals returns the sum of two nodes' steal counts.
 func AddSteals(a, b api.Steals) api.Steals {
-	var s api.Steals
+	s := api.Steals{LaneHits: a.LaneHits + b.LaneHits, LaneSteals: a.LaneSteals + b.LaneSteals}
 	nodes, agents := map[[2]string]uint64{}, map[string]api.AgentSteals{}
 	for _, x := range []api.Steals{a, b} {
 		for _, p := range x.Nodes {

@@ -33,7 +33,12 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	cmds := make([]*ledger.Declare, len(list))
 	now, keyless := n.LedgerMillis(), n.anyShard()
 	var rulings rules.Rulings
+	var format affinityFormat
 	for i := range list {
+		if err := n.requireAffinityFormat(ctx, &format, &list[i].TaskSpec); err != nil {
+			verdicts[i] = refusedAction(err)
+			continue
+		}
 		c, ruled, err := n.declareCommand(&list[i], by, now, keyless)
 		traceAction(ctx, c, list[i].Traceparent)
 		if err == nil {
@@ -141,10 +146,7 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 		return nil, nil, err
 	}
 	terms.Self = true
-	shard := keyless
-	if task.Key != "" {
-		shard = n.KeyShard(task.Fleet, task.Key)
-	}
+	shard := n.ShardOf(task, keyless)
 	hash := ledger.DeclareHash(task, &terms)
 	if err = n.addClusterGates(&terms, task); err != nil {
 		return nil, nil, err

@@ -86,6 +86,8 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"description", had.Description == asked.Description},
 		{"session_id", had.Session == asked.Session},
 		{"parent_task_id", had.Parent == asked.Parent},
+		{"affinity", had.Affinity == asked.Affinity},
+		{"affinity_wait_seconds", had.AffinityWaitMillis == asked.AffinityWaitMillis},
 		{"priority", had.Priority == asked.Priority},
 		{"guarantee", sameLevel(had, &was, asked, &terms)},
 		{"retry_policy", had.Retry == asked.Retry},

@@ -67,7 +67,7 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 	l := api.Lease{TaskID: t.ID.String(), Epoch: g.Epoch, FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target,
 		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
 		Guarantee: t.Spec.Guarantee.String(), Attempt: int(g.Attempt), LeaseSeconds: float64(g.LeaseMillis) / 1000,
-		IdempotencyKey: t.Spec.Key, Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session}
+		IdempotencyKey: t.Spec.Key, Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session, Affinity: t.Spec.Affinity}
 	l.Traceparent, l.Context = spec.Untraced(l.Context)
 	if t.Txn != nil {
 		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)

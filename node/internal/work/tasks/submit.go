@@ -40,9 +40,13 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	room := ledger.Submit{}
 	batch := batchEncoder{seals: make([]ledger.Sealed, len(specs))}
 	var like taskTemplate
+	var format affinityFormat
 	for i := range specs {
 		if c := n.fromTemplate(&like, &specs[i], &batch, now, keyless, serial+uint64(i)); c != nil {
 			cmds[i] = c
+			continue
+		}
+		if verdicts[i].Error = n.requireAffinityFormat(ctx, &format, &specs[i]); verdicts[i].Error != nil {
 			continue
 		}
 		c, ruled, err := n.submitCommand(&room, &specs[i], by, now, keyless, serial+uint64(i))
@@ -132,10 +136,7 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	if err := n.ParseSpecInto(task, s, now); err != nil {
 		return nil, nil, err
 	}
-	shard := keyless
-	if task.Key != "" {
-		shard = n.KeyShard(task.Fleet, task.Key)
-	}
+	shard := n.ShardOf(task, keyless)
 	task.SubmittedBy = by
 	terms, has, err := n.ParseTerms(s, task)
 	if err != nil {

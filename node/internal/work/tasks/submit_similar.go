@@ -25,7 +25,7 @@ func alike(a, b *api.TaskSpec) bool {
 
 func plainTask(s *api.TaskSpec) bool {
 	return s.Deadline == nil && s.NotBefore == nil && s.RetryPolicy == nil && s.ParentTaskID == "" && s.OnDependencyFailure == "" && s.AttemptTimeoutSeconds == 0 &&
-		len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
+		!spec.HasAffinity(s) && len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
 }
 
 // newTemplate returns a template for specs[0], which was accepted as the command c. It returns an empty
