@@ -32,11 +32,21 @@ const (
 
 const (
 	headBytes   = 5
-	bufferBytes = 4 << 10  // read buffer size
-	keepBytes   = 64 << 10 // largest message buffer that is reused
+	bufferBytes = 4 << 10 // read buffer size
+	keepBytes   = 1 << 20 // largest message buffer that is reused
 	stepBytes   = 256 << 10
 	maxEndBytes = 64 << 10 // maximum payload of an end frame
 )
+
+// buffers pools the message buffers of all connections, so that an idle connection holds none.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// recycle returns a buffer to the pool, unless it is too large to keep.
+func recycle(b *[]byte) {
+	if cap(*b) <= keepBytes {
+		buffers.Put(b)
+	}
+}
 
 // Times holds a connection's heartbeat interval and its read timeout.
 type Times struct{ Beat, Silence time.Duration }
@@ -71,14 +81,13 @@ type Conn struct {
 	times Times
 	limit int
 	taken func(n int) error
-	body  []byte // payload of the last message
+	body  *[]byte // pooled buffer that holds the last message; nil if there is none
 	armed time.Time
 
 	wrote  atomic.Int64 // time of the last write, in Unix nanoseconds
 	beats  *time.Timer
 	writes sync.Mutex
-	out    []byte // reused write buffer
-	ended  bool   // an end frame was sent
+	ended  bool // an end frame was sent
 
 	mu struct {
 		sync.Mutex
@@ -111,7 +120,7 @@ func (l *Conn) beat() {
 		if !l.writes.TryLock() {
 			idle = l.times.Beat / 2 // a message is being written
 		} else {
-			err := l.write(append(l.out[:0], beat, 0, 0, 0, 0))
+			err := l.write([]byte{beat, 0, 0, 0, 0})
 			l.writes.Unlock()
 			if err != nil {
 				return
@@ -168,6 +177,10 @@ func (l *Conn) SetWriteDeadline(t time.Time) error { return l.c.SetWriteDeadline
 // Receive returns the next message, which is valid until the next call. It returns io.EOF if the
 // peer ended the stream normally, and an [Ended] if the peer sent an error.
 func (l *Conn) Receive() ([]byte, error) {
+	if l.body != nil {
+		recycle(l.body)
+		l.body = nil
+	}
 	for {
 		head, err := l.in.Peek(headBytes)
 		if err != nil {
@@ -189,7 +202,7 @@ func (l *Conn) Receive() ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			return nil, &Ended{Problem: why}
+			return nil, &Ended{Problem: slices.Clone(why)}
 		}
 		return nil, fmt.Errorf("%w: kind %d, %d bytes", ErrFrame, kind, n)
 	}
@@ -198,23 +211,36 @@ func (l *Conn) Receive() ([]byte, error) {
 // read reads a payload of n bytes. The buffer grows as data arrives, so a false length cannot force
 // a large allocation.
 func (l *Conn) read(n int) ([]byte, error) {
-	if cap(l.body) > keepBytes {
-		l.body = nil
+	if n <= l.in.Buffered() { // a small message needs no copy
+		b, _ := l.in.Peek(n)
+		_, _ = l.in.Discard(n)
+		if err := l.count(n); err != nil {
+			return nil, err
+		}
+		return b[:n:n], nil
 	}
-	l.body = l.body[:0]
-	for len(l.body) < n {
-		at, step := len(l.body), min(n-len(l.body), stepBytes)
-		l.body = slices.Grow(l.body, step)[:at+step]
-		if _, err := io.ReadFull(l.in, l.body[at:]); err != nil {
+	l.body = buffers.Get().(*[]byte)
+	b := (*l.body)[:0]
+	for len(b) < n {
+		at, step := len(b), min(n-len(b), stepBytes)
+		b = slices.Grow(b, step)[:at+step]
+		*l.body = b
+		if _, err := io.ReadFull(l.in, b[at:]); err != nil {
 			return nil, unexpectedEOF(err)
 		}
-		if l.taken != nil {
-			if err := l.taken(step); err != nil {
-				return nil, err
-			}
+		if err := l.count(step); err != nil {
+			return nil, err
 		}
 	}
-	return l.body, nil
+	return b, nil
+}
+
+// count reports n received message bytes to the callback taken.
+func (l *Conn) count(n int) error {
+	if l.taken == nil || n == 0 {
+		return nil
+	}
+	return l.taken(n)
 }
 
 // unexpectedEOF maps a close or reset without an end frame to io.ErrUnexpectedEOF.
@@ -232,10 +258,13 @@ func (l *Conn) Send(add func(dst []byte) ([]byte, error)) error {
 	if l.ended {
 		return io.EOF
 	}
-	b, err := add(append(l.out[:0], message, 0, 0, 0, 0))
+	buf := buffers.Get().(*[]byte)
+	defer recycle(buf)
+	b, err := add(append((*buf)[:0], message, 0, 0, 0, 0))
 	if err != nil {
 		return err
 	}
+	*buf = b
 	return l.write(b)
 }
 
@@ -249,14 +278,11 @@ func (l *Conn) End(problem []byte) error {
 	}
 	l.ended = true
 	l.beats.Stop()
-	return l.write(append(append(l.out[:0], end, 0, 0, 0, 0), problem...))
+	return l.write(append([]byte{end, 0, 0, 0, 0}, problem...))
 }
 
 // write sends a frame in a single write. The caller must hold l.writes.
 func (l *Conn) write(frame []byte) error {
-	if l.out = frame[:0]; cap(frame) > keepBytes {
-		l.out = nil
-	}
 	if uint64(len(frame)-headBytes) > math.MaxUint32 {
 		return ErrTooLarge
 	}

@@ -122,8 +122,8 @@ func TestLimitsOfFrames(t *testing.T) {
 	if _, err := x.c.Write(make([]byte, stepBytes)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := y.Receive(); !errors.Is(err, full) || cap(y.body) > 2*stepBytes {
-		t.Fatalf("%v, with %d bytes kept", err, cap(y.body))
+	if _, err := y.Receive(); !errors.Is(err, full) || cap(*y.body) > keepBytes {
+		t.Fatalf("%v, with %d bytes kept", err, cap(*y.body))
 	}
 }
 
