@@ -61,7 +61,7 @@ func (w *worker) next() *invocation {
 	} else {
 		v.one[0], v.tasks, w.mu.queue = w.mu.queue[0], v.one[:], w.mu.queue[1:]
 		if w.mu.young = append(w.mu.young, v.one[0].held); len(w.mu.young) == 1 {
-			w.poke()
+			w.starts.Reset(startedAfter)
 		}
 	}
 	lease, received, once := v.tasks[0].LeaseSeconds, v.tasks[0].held.received, false // the queue is in order of arrival

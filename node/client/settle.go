@@ -39,6 +39,10 @@ func (w *worker) settle(list []api.Settlement) {
 			w.mu.settle = append(w.mu.settle, list[i])
 		}
 	}
+	if len(w.mu.young) == 1 && w.mu.young[0].ended { // the only start to report is obsolete
+		w.mu.young[0], w.mu.young = nil, w.mu.young[:0]
+		w.starts.Stop()
+	}
 	w.mu.Unlock()
 	w.poke()
 }
@@ -85,8 +89,10 @@ func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 		delete(w.mu.held, h.id)
 		h.call = nil // a long task in the same chunk must not keep this one's input alive
 	}
+	if len(w.mu.settle) > 0 || w.mu.draining { // otherwise the writer is not waiting for this response
+		w.poke()
+	}
 	w.mu.Unlock()
-	w.poke()
 	if w.cfg.Settled != nil && len(done) > 0 {
 		w.cfg.Settled(done)
 	}

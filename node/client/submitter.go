@@ -405,8 +405,10 @@ func (s *Submitter) read(at *endpoint, st submitStream) error {
 		s.mu.Lock()
 		list := s.mu.flight[m.Seq]
 		delete(s.mu.flight, m.Seq)
+		if len(s.mu.queue) > 0 { // the writer may be waiting for this response
+			s.poke()
+		}
 		s.mu.Unlock()
-		s.poke()
 		verdicts := m.Verdicts
 		for _, x := range list {
 			if len(verdicts) < len(x.specs) {

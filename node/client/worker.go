@@ -23,6 +23,7 @@ type worker struct {
 	cfg      WorkConfig
 	manifest []byte
 	wake     chan struct{} // capacity 1: there is something to send
+	starts   *time.Timer   // fires when the starts in mu.young are due; set with the lock held
 	calls    sync.WaitGroup
 	running  context.Context // parent of the handlers' contexts
 	stop     context.CancelCauseFunc
@@ -88,7 +89,8 @@ func newWorker(cfg WorkConfig) (*worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: manifest: %w", err)
 	}
-	w := &worker{cfg: cfg, manifest: manifest, wake: make(chan struct{}, 1)}
+	w := &worker{cfg: cfg, manifest: manifest, wake: make(chan struct{}, 1), starts: time.NewTimer(startedAfter)}
+	w.starts.Stop()
 	w.running, w.stop = context.WithCancelCause(context.Background())
 	w.origin, w.renewSlots = time.Now(), make(chan struct{}, maxRenewals)
 	w.renewing, w.stopRenewing = context.WithCancel(context.Background())

@@ -216,16 +216,9 @@ func (w *worker) read(st Link, m *wire.SessionResponse) error {
 
 // write sends pending messages until the session ends or a drain completes.
 func (w *worker) write(ctx context.Context, st Link) error {
-	young := time.NewTimer(startedAfter)
-	defer young.Stop()
-	armed, starts := true, false
-	for {
+	for starts := false; ; {
 		m, last := w.message(starts)
 		starts = false
-		if !armed && w.anyYoung() {
-			armed = true
-			young.Reset(startedAfter)
-		}
 		if m != nil {
 			if err := st.Send(m); err != nil {
 				return err
@@ -239,16 +232,10 @@ func (w *worker) write(ctx context.Context, st Link) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-w.wake:
-		case <-young.C:
-			armed, starts = false, true
+		case <-w.starts.C:
+			starts = true
 		}
 	}
-}
-
-func (w *worker) anyYoung() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.mu.young) > 0
 }
 
 // message returns the next message to send, or nil if nothing is pending. last reports that the
@@ -256,6 +243,9 @@ func (w *worker) anyYoung() bool {
 func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !starts && !w.mu.draining && w.mu.grant <= 0 && len(w.mu.kept)+len(w.mu.reports)+len(w.mu.returned)+len(w.mu.settle) == 0 {
+		return nil, false // the common case after a send, which needs no allocation
+	}
 	m = &wire.SessionRequest{}
 	some := false
 	if !w.mu.draining && w.mu.grant > 0 {
@@ -270,6 +260,9 @@ func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 	} else if starts && len(w.mu.young) > 0 {
 		m.Started = w.startedNow()
 		some = some || len(m.Started) > 0
+	}
+	if starts && len(w.mu.young) > 0 {
+		w.starts.Reset(startedAfter)
 	}
 	for id, p := range w.mu.reports {
 		if len(m.Progress) == api.MaxBatch-len(m.Started) {
