@@ -4,7 +4,7 @@
 // # Sessions
 //
 // The handler goroutine reads messages. A second goroutine takes tasks from [Worker] and sends them
-// while the agent has credit. Each batch of settlements runs in its own goroutine, up to
+// while the agent has credit. Each batch of settlements runs on a worker goroutine, up to
 // maxSettling at a time. Sends are serialized. An agent that stops reading causes backpressure, not
 // queueing: the sender blocks, the reader stops once maxSettling responses are pending, and the
 // session is aborted after sendTimeout.
@@ -28,8 +28,8 @@
 //
 //	name       owner    exits when
 //	push       session  the handler returns
-//	settling   session  the response is sent; at most maxSettling
-//	submitting submit   the response is sent; at most maxSubmitting
+//	worker     server   it is idle, and so are maxIdleWorkers others or no stream is open
 //
-// The handler waits for all of them.
+// Workers run the settlement and submission batches of all streams. A handler waits for its
+// goroutines and its batches, and the last handler waits for the workers.
 package streaming

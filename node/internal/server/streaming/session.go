@@ -27,7 +27,10 @@ type session struct {
 	settle   chan struct{} // one slot per batch in flight
 	log      *slog.Logger
 	jobs     contain.Group
-	draining bool // the agent asked to drain; only the reader goroutine uses this field
+	workers  *workers
+	settling sync.WaitGroup  // batches in flight
+	lasting  context.Context // of settlements; cancelled settleGrace after ctx
+	draining bool            // the agent asked to drain; only the reader goroutine uses this field
 
 	mu struct {
 		sync.Mutex
@@ -99,11 +102,21 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 		return fail(ops.Denied(ctx, "work", err))
 	}
 	defer w.Close()
-	x := &session{log: s.cfg.Logger, w: w, out: newSender(st.Send, s.cfg.SendTimeout, c.cut), settle: make(chan struct{}, maxSettling)}
+	s.workers.open()
+	defer s.workers.close()
+	x := &session{log: s.cfg.Logger, w: w, workers: &s.workers, out: newSender(st.Send, s.cfg.SendTimeout, c.cut), settle: make(chan struct{}, maxSettling)}
 	x.mu.more = make(chan struct{}, 1)
 	x.ctx, x.cancel = context.WithCancelCause(ctx)
+	var abort context.CancelFunc
+	x.lasting, abort = context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
 	defer x.jobs.Wait()
-	defer x.cancel(nil)
+	defer func() {
+		x.cancel(nil)
+		grace := time.AfterFunc(settleGrace, abort)
+		defer grace.Stop()
+		x.settling.Wait()
+	}()
 	if err := x.greet(); err != nil {
 		return fail(ops.Denied(ctx, "work", err))
 	}
@@ -197,10 +210,14 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 			return context.Cause(x.ctx)
 		}
 		settling = true
-		x.spawn(func() {
+		x.settling.Add(1)
+		x.workers.run(func() {
+			defer x.settling.Done()
 			defer func() { <-x.settle }()
 			defer answered()
-			x.settled(m)
+			if err := contain.Run(x.log, "stream", func() { x.settled(m) }); err != nil {
+				x.cancel(err)
+			}
 		})
 	}
 	if len(m.Returned) > 0 {
@@ -268,13 +285,9 @@ func (x *session) claim(m *wire.SessionRequest) error {
 // settled applies one batch of settlements and sends the response. If the session closes first, the batch may
 // keep running for up to settleGrace.
 func (x *session) settled(m *wire.SessionRequest) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(x.ctx))
-	defer cancel()
-	stop := context.AfterFunc(x.ctx, func() { time.AfterFunc(settleGrace, cancel) })
-	defer stop()
 	list := m.Settle
 	var verdicts []api.SettleVerdict
-	err := contain.Call(x.log, "settlement", func() (err error) { verdicts, err = x.w.Settle(ctx, list); return err })
+	err := contain.Call(x.log, "settlement", func() (err error) { verdicts, err = x.w.Settle(x.lasting, list); return err })
 	a := &pb.Settled{Seq: m.SettleSeq, Count: uint32(len(list))}
 	for i := range list {
 		switch {
@@ -293,6 +306,8 @@ func (x *session) settled(m *wire.SessionRequest) {
 
 // push leases tasks and sends them while the agent has credit. It gives back tasks that it cannot send.
 func (x *session) push() {
+	var poll poll
+	defer poll.stop()
 	for {
 		credit := x.credit()
 		if credit == 0 {
@@ -305,7 +320,7 @@ func (x *session) push() {
 				return
 			}
 		}
-		got, err := x.w.Take(x.ctx, int(min(credit, api.MaxBatch)))
+		got, err := x.w.Take(poll.context(x.ctx), int(min(credit, api.MaxBatch)))
 		if err != nil {
 			x.cancel(err)
 			return
@@ -331,6 +346,30 @@ func (x *session) push() {
 			}
 			got = got[k:]
 		}
+	}
+}
+
+// poll holds a context with a timeout that many calls of Worker.Take share. Without it, each lease call would
+// create its own.
+type poll struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	began  time.Time
+}
+
+// context returns a child of parent that has at least half of pollTimeout left.
+func (p *poll) context(parent context.Context) context.Context {
+	if p.ctx == nil || time.Since(p.began) > pollTimeout/2 {
+		p.stop()
+		p.ctx, p.cancel = context.WithTimeout(parent, pollTimeout)
+		p.began = time.Now()
+	}
+	return p.ctx
+}
+
+func (p *poll) stop() {
+	if p.cancel != nil {
+		p.cancel()
 	}
 }
 

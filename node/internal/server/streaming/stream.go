@@ -41,6 +41,7 @@ const (
 const (
 	helloTimeout        = 10 * time.Second
 	sendTimeout         = 30 * time.Second // disconnects an agent that stops reading
+	pollTimeout         = 50 * time.Second // of the context that consecutive calls of Worker.Take share
 	settleGrace         = 5 * time.Second  // time allowed for in-flight settlements after a session closes
 	largeMessageTimeout = 30 * time.Second // time allowed to read a message beyond its first limiter.UncountedBytes
 )
@@ -73,8 +74,9 @@ type Config struct {
 }
 
 type server struct {
-	b   Backend
-	cfg Config
+	b       Backend
+	cfg     Config
+	workers workers
 }
 
 // New returns a handler that serves b on the paths under [Prefix].
@@ -339,7 +341,9 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 	by := cmp.Or(text.Header(h.Get("X-Quorate-Actor"), maxActorBytes), c.remote)
 	out := newSender(st.Send, s.cfg.SendTimeout, c.cut)
 	slots := make(chan struct{}, maxSubmitting)
-	var wait contain.Group
+	s.workers.open()
+	defer s.workers.close()
+	var wait sync.WaitGroup
 	defer wait.Wait()
 	for {
 		m, err := st.Receive()
@@ -360,7 +364,9 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 			answered()
 			return nil
 		}
-		wait.Go(func() {
+		wait.Add(1)
+		s.workers.run(func() {
+			defer wait.Done()
 			defer func() { <-slots }()
 			defer answered()
 			who := by

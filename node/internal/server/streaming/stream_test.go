@@ -388,12 +388,14 @@ func FuzzSessionMessages(f *testing.F) {
 		fk := newFake()
 		ctx, cancel := context.WithCancelCause(t.Context())
 		defer cancel(nil)
-		x := &session{w: &fakeWorker{f: fk}, ctx: ctx, cancel: cancel, settle: make(chan struct{}, maxSettling),
+		x := &session{w: &fakeWorker{f: fk}, ctx: ctx, cancel: cancel, lasting: ctx, workers: new(workers), settle: make(chan struct{}, maxSettling),
 			out: newSender(func(*wire.SessionResponse) error { return nil }, time.Minute, func() {})}
 		x.mu.more = make(chan struct{}, 1)
+		x.workers.open()
+		defer x.workers.close()
 		before := x.credit()
 		err := x.message(m, func() {})
-		x.jobs.Wait()
+		x.settling.Wait()
 		if c := x.credit(); c < 0 || c > api.MaxCredit || err != nil && m.Hello != nil && c != before {
 			t.Errorf("credit %d after %v", c, err)
 		}
