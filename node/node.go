@@ -367,7 +367,7 @@ func (n *Node) Request(ctx context.Context, from uint64, method uint8, body []by
 // Serve implements peer.Server.
 func (n *Node) Serve(_ uint64, m uint8, body []byte, answer func([]byte, error)) bool {
 	c := n.core.Load()
-	return c != nil && m == route.MethodDo && c.ForwardedNow(body, answer)
+	return c != nil && c.ServeInline(m, body, answer)
 }
 
 // Notify implements peer.Handler.

@@ -76,6 +76,11 @@ func (ct *callTable) fail(taken uint64) {
 // the request was not delivered. ErrCallLost means that the outcome is unknown; it wraps the
 // context's error if that was the cause.
 func (t *Transport) Call(ctx context.Context, to uint64, method uint8, body []byte) ([]byte, error) {
+	return t.CallWithin(ctx, 0, to, method, body)
+}
+
+// CallWithin is Call with a timeout in addition to the deadline of ctx. A timeout of 0 means none.
+func (t *Transport) CallWithin(ctx context.Context, timeout time.Duration, to uint64, method uint8, body []byte) ([]byte, error) {
 	_, c := t.conn(to)
 	if c == nil {
 		return nil, ErrPeerDown
@@ -83,17 +88,25 @@ func (t *Transport) Call(ctx context.Context, to uint64, method uint8, body []by
 	if len(body) > t.cfg.MaxFrameBytes {
 		return nil, ErrTooLarge
 	}
+	var expired <-chan struct{}
+	left, limited := timeout, timeout > 0
+	if d, ok := ctx.Deadline(); ok && (!limited || time.Until(d) <= timeout) {
+		left, limited = time.Until(d), true
+	} else if limited {
+		expired = t.timeouts.After(timeout)
+	}
 	var millis uint32
-	if d, ok := ctx.Deadline(); ok {
-		millis = uint32(min(max(time.Until(d).Milliseconds(), 1), 1<<32-1))
+	if limited {
+		millis = uint32(min(max(left.Milliseconds(), 1), 1<<32-1))
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("peer: call: %w", err)
 	}
-	return c.call(ctx, &frame{typ: typeRequest, kind: method, millis: millis, body: body})
+	return c.call(ctx, expired, &frame{typ: typeRequest, kind: method, millis: millis, body: body})
 }
 
-func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
+// call sends a request, and waits for the response until ctx is done or the channel expired is closed.
+func (c *conn) call(ctx context.Context, expired <-chan struct{}, f *frame) ([]byte, error) {
 	w := callPool.Get().(*call)
 	id, ok := c.calls.add(w)
 	if !ok {
@@ -113,10 +126,15 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 	select {
 	case a = <-w.done:
 	case <-ctx.Done():
+		err = ctx.Err()
+	case <-expired:
+		err = context.DeadlineExceeded
+	}
+	if err != nil {
 		if c.calls.remove(id) != nil {
 			callPool.Put(w)
 			_, _ = c.out.put(laneRaft, &frame{typ: typeCancel, id: id}, 0)
-			return nil, fmt.Errorf("%w: %w", ErrCallLost, ctx.Err())
+			return nil, fmt.Errorf("%w: %w", ErrCallLost, err)
 		}
 		a = <-w.done
 	}

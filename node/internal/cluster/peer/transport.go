@@ -14,6 +14,8 @@ import (
 
 // Transport manages a node's peer connections. Its methods are safe for concurrent use.
 type Transport struct {
+	timeouts Timeouts // of calls
+
 	cfg            Config
 	ln             net.Listener
 	ctx            context.Context // cancelled by Close

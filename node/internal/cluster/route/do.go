@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -53,8 +54,12 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	if n.sandbox != nil {
 		return n.applyInSandbox(shard, cmds)
 	}
-	ctx, cancel := WithCallTimeout(ctx)
-	defer cancel()
+	deadline := time.Now().Add(CallTimeout)
+	if len(cmds) > 1 { // a batch may take several RPCs; the attempt for a single command limits itself
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
 	answers, changed := n.attempt(ctx, shard, cmds)
 	var open []int
 	for i := range answers {
@@ -62,6 +67,11 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 			open = append(open, i)
 		}
 	}
+	if len(open) == 0 {
+		return answers
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
 	for len(open) > 0 && n.Pause(ctx, changed) {
 		batch := make([]ledger.Command, len(open))
 		for k, i := range open {
@@ -133,14 +143,15 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 	wait.Wait()
 }
 
-// attempt sends commands to the shard's leader once. The returned channel is closed on a leader change.
+// attempt sends commands to the shard's leader once, and waits at most CallTimeout for a local leader and
+// AttemptTimeout for each RPC. The returned channel is closed on a leader change.
 func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Command) (answers []CommandResult, changed <-chan struct{}) {
 	id, changed := n.Leaders.Of(shard)
 	switch id {
 	case 0:
 		return failAll(len(cmds), problem.ErrNotLeader), changed
 	case n.ID.RaftID:
-		return n.DoLocal(ctx, shard, cmds), changed
+		return n.doLocal(ctx, n.callTimeouts.After(CallTimeout), shard, cmds), changed
 	}
 	return n.doRemote(ctx, id, shard, cmds), changed
 }
@@ -193,6 +204,11 @@ func (w *outcomes) take(r raftstore.Result) {
 
 // DoLocal proposes commands on this node and waits for their outcomes.
 func (n *Router) DoLocal(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	return n.doLocal(ctx, nil, shard, cmds)
+}
+
+// doLocal is DoLocal, but also stops waiting when the channel expired is closed.
+func (n *Router) doLocal(ctx context.Context, expired <-chan struct{}, shard uint32, cmds []ledger.Command) []CommandResult {
 	answers := make([]CommandResult, len(cmds))
 	if len(cmds) == 0 {
 		return answers
@@ -204,6 +220,7 @@ func (n *Router) DoLocal(ctx context.Context, shard uint32, cmds []ledger.Comman
 	case <-w.done:
 		return answers
 	case <-ctx.Done():
+	case <-expired:
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -108,9 +108,9 @@ func (w *forwarded) take(r raftstore.Result) {
 	}
 }
 
-// ForwardedNow is the non-blocking fast path of serveDo. It handles the common task and reservation commands,
+// forwardedNow is the non-blocking fast path of serveDo. It handles the common task and reservation commands,
 // which can be validated without blocking. It returns false if the batch needs serveDo.
-func (n *Router) ForwardedNow(b []byte, answer func(body []byte, err error)) bool {
+func (n *Router) forwardedNow(b []byte, answer func(body []byte, err error)) bool {
 	shard, cmds, err := decodeDo(b)
 	if err != nil {
 		answer(errForwarded(err), nil)

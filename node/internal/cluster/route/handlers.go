@@ -13,18 +13,32 @@ import (
 type handler struct {
 	run               func(ctx context.Context, from uint64, body []byte) ([]byte, error)
 	request, response reflect.Type
+	inline            InlineHandler // nil if the method has none
 }
 
 // Handle registers the function local as the handler of method m. The handler must check that this node is
 // the right recipient. Services call Handle before the node starts serving.
 func Handle[Q, R any](n *Router, m Method, local func(context.Context, Q) (R, error)) {
-	n.handle(m, handler{func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return serve(ctx, body, local), nil },
-		reflect.TypeFor[Q](), reflect.TypeFor[R]()})
+	n.handle(m, handler{run: func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return serve(ctx, body, local), nil },
+		request: reflect.TypeFor[Q](), response: reflect.TypeFor[R]()})
 }
 
 // HandleBytes is Handle for a method whose bodies are not JSON.
 func (n *Router) HandleBytes(m Method, local func(ctx context.Context, from uint64, body []byte) ([]byte, error)) {
 	n.handle(m, handler{run: local})
+}
+
+// InlineHandler serves a request on the goroutine that reads the peer's connection, so it must not block. If it
+// returns true, it calls answer once, from any goroutine. Otherwise the method's regular handler runs.
+type InlineHandler func(body []byte, answer func(body []byte, err error)) bool
+
+// HandleInline adds a fast path to a method that already has a handler.
+func (n *Router) HandleInline(m Method, h InlineHandler) { n.handlers[m].inline = h }
+
+// ServeInline offers an RPC from another node to its method's [InlineHandler], and reports whether that took it.
+func (n *Router) ServeInline(m Method, body []byte, answer func(body []byte, err error)) bool {
+	h := n.handlers[m].inline
+	return h != nil && h(body, answer)
 }
 
 func (n *Router) handle(m Method, h handler) {
@@ -89,6 +103,7 @@ func (n *Router) Told() map[uint8]reflect.Type {
 // registerHandlers registers the router's own handlers.
 func (n *Router) registerHandlers() {
 	n.HandleBytes(MethodDo, func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveDo(ctx, body), nil })
+	n.HandleInline(MethodDo, n.forwardedNow)
 	n.HandleBytes(MethodJournal, func(_ context.Context, from uint64, body []byte) ([]byte, error) {
 		shard, err := strconv.ParseUint(string(body), 10, 32)
 		if err != nil {

@@ -21,6 +21,8 @@ const (
 	MethodSteal     Method = 14 // request leases for the idle agents on the calling node
 	MethodRenewMany Method = 40
 
+	MethodLease Method = 238 // MethodSteal with a binary request; needs ledger format 3
+
 	MethodBodies  Method = 60 // payloads of leased tasks, for a node without a replica
 	MethodRecords Method = 61
 	MethodShard   Method = 62 // a shard's membership status, from its leader

@@ -22,6 +22,7 @@ var (
 		MethodWhy:            11,
 		MethodCosign:         12,
 		MethodPacks:          13,
+		MethodLease:          238,
 		MethodSteal:          14,
 		MethodRenewMany:      40,
 		MethodBodies:         60,

@@ -134,9 +134,7 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 	if n.sandbox != nil {
 		return nil, problem.Internal(errors.New("a dry run cannot call a peer"))
 	}
-	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
-	defer cancel()
-	b, err := n.Peers.Call(ctx, id, m, body)
+	b, err := n.Peers.CallWithin(ctx, AttemptTimeout, id, m, body)
 	if err != nil {
 		return nil, err
 	}

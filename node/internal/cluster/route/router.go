@@ -55,11 +55,12 @@ type Router struct {
 	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving           chan struct{} // closed when draining starts
 
-	caughtUp    atomic.Pointer[time.Time] // see FreshControl
-	sandbox     *sandbox                  // nil unless the router was created by Sandbox
-	handlers    [256]handler
-	notices     [256]func(from uint64, body []byte)
-	noticeTypes [256]reflect.Type // types of JSON notifications
+	caughtUp     atomic.Pointer[time.Time] // see FreshControl
+	sandbox      *sandbox                  // nil unless the router was created by Sandbox
+	callTimeouts peer.Timeouts             // of CallTimeout
+	handlers     [256]handler
+	notices      [256]func(from uint64, body []byte)
+	noticeTypes  [256]reflect.Type // types of JSON notifications
 }
 
 // New returns a Router without replicas. The caller must set Store and Sched.

@@ -3,7 +3,6 @@ package agents
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -131,17 +129,25 @@ func (s *agentSlot) close() {
 	}
 }
 
+// checkLeaseRequest validates the fields of a lease request.
+func checkLeaseRequest(req *api.LeaseRequest) error {
+	switch {
+	case req.AgentID == "":
+		return problem.AgentIDMissing("a lease request requires agent_id")
+	case req.Max < 0 || req.Max > lease.MaxLeases:
+		return problem.BadMax.Errorf("max %d is not between 1 and %d", req.Max, lease.MaxLeases)
+	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
+		return problem.BadWait(req.WaitSeconds, lease.MaxWait.Seconds())
+	}
+	return nil
+}
+
 // Lease leases up to Max matching tasks to an agent, waiting up to WaitSeconds for the first. It
 // prefers the shards led by this node, and otherwise requests tasks from a peer with a backlog.
 func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	none := api.Leases{Tasks: []api.Lease{}}
-	switch {
-	case req.AgentID == "":
-		return none, problem.AgentIDMissing("a lease request requires agent_id")
-	case req.Max < 0 || req.Max > lease.MaxLeases:
-		return none, problem.BadMax.Errorf("max %d is not between 1 and %d", req.Max, lease.MaxLeases)
-	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
-		return none, problem.BadWait(req.WaitSeconds, lease.MaxWait.Seconds())
+	if err := checkLeaseRequest(&req); err != nil {
+		return none, err
 	}
 	slot, err := n.slotOf(ctx, req.AgentID)
 	if err != nil {
@@ -153,8 +159,12 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 		}
 	}
 	closing := n.Closing()
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.WaitSeconds*float64(time.Second))+time.Millisecond)
-	defer cancel()
+	wait := time.Duration(req.WaitSeconds*float64(time.Second)) + time.Millisecond
+	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > wait { // a session reuses one context for many calls
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, wait)
+		defer cancel()
+	}
 	if leases := n.leaseWithBackoff(ctx, slot, max(req.Max, 1)); len(leases) > 0 {
 		return api.Leases{Tasks: leases}, nil
 	}
@@ -311,57 +321,6 @@ func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of c
 		n.Propose(record.ID.Shard(), []ledger.Command{record})
 	}
 	return out
-}
-
-// stealRequest asks a peer for leases on its queued tasks.
-type stealRequest struct {
-	Agent string   `json:"agent"`
-	Node  uint64   `json:"node"`
-	Caps  []string `json:"caps"`
-	Max   int      `json:"max"`
-}
-
-// steal requests a batch of leases from a peer with a backlog. Payloads are not transferred.
-func (n *Agents) steal(ctx context.Context, s *agentSlot, caps []string, room int) []lease.Grant {
-	id := n.Depths.best(caps)
-	if id == 0 {
-		return nil
-	}
-	body, err := json.Marshal(stealRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: caps, Max: room})
-	if err == nil {
-		body, err = n.CallRaw(context.WithoutCancel(ctx), id, route.MethodSteal, body)
-	}
-	var got []lease.WireGrant
-	if err == nil {
-		got, err = lease.ReadGrants(body)
-	}
-	if err != nil || len(got) == 0 {
-		n.Depths.spent(id, caps) // skip the peer until it announces work again
-		return nil
-	}
-	return grantsOf(got)
-}
-
-// serveSteal leases locally queued tasks to a peer's agent.
-func (n *Agents) serveSteal(body []byte) []byte {
-	var q stealRequest
-	if err := json.Unmarshal(body, &q); err != nil || q.Max < 1 || q.Max > lease.MaxLeases {
-		return route.EncodeResponse(nil, problem.Malformed.Errorf("invalid lease request: max %d, %v", q.Max, err))
-	}
-	buf := make([]sched.Handle, q.Max)
-	var out []lease.WireGrant
-	if n.RemoteIdle.retries.Some.Load() {
-		out = n.leaseRemote(n.RemoteIdle.retries.Take(q.Agent, q.Caps, q.Max), q.Agent, q.Node, candidateScope{})
-	}
-	for len(out) == 0 {
-		k := n.Sched.TakeFor(q.Caps, buf)
-		if k == 0 {
-			break
-		}
-		out = n.leaseRemote(buf[:k], q.Agent, q.Node, candidateScope{})
-	}
-	n.announceShards(out)
-	return lease.AppendGrants([]byte{route.StatusOK}, out)
 }
 
 // bodies loads the task of each grant and records that the agent holds its lease. If the caller has cancelled

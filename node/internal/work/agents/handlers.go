@@ -1,8 +1,6 @@
 package agents
 
 import (
-	"context"
-
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
@@ -26,7 +24,9 @@ func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodLiveness, n.seenHere)
 	route.Handle(n.Router, route.MethodAgentGone, n.goneHere)
 	route.Handle(n.Router, route.MethodBodies, n.bodiesHere)
-	n.HandleBytes(route.MethodSteal, func(_ context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveSteal(body), nil })
+	n.HandleBytes(route.MethodSteal, n.serveSteal)
+	n.HandleBytes(route.MethodLease, n.serveLease)
+	n.HandleInline(route.MethodLease, n.serveLeaseInline)
 	route.OnJSONNotice(n.Router, route.NotifyLoad, func(_ uint64, s livenessReport) {
 		if s.Load != nil {
 			n.Tracker.recordLoad(s.Agent, *s.Load)

@@ -2,6 +2,7 @@ package agents
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -89,7 +90,14 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 	for i := range list {
 		list[i].Node = n.ID.RaftID
 	}
-	answers, err := route.OnLeader(ctx, n.Router, shard, route.MethodRenewMany, list, n.renewManyHere)
+	var answers []claimResult
+	var err error = problem.ErrNotLeader
+	if n.leads(shard) { // this needs no timeout
+		answers, err = n.renewManyHere(ctx, list)
+	}
+	if err != nil {
+		answers, err = route.OnLeader(ctx, n.Router, shard, route.MethodRenewMany, list, n.renewManyHere)
+	}
 	if err != nil || len(answers) != len(list) {
 		if !n.Closing() {
 			n.Cfg.Logger.Debug("lease renewal failed; will retry", "layer", "L5", "shard", shard, "count", len(list), "error", err)
@@ -109,6 +117,12 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 	}
 	n.Sessions.tell(gone)
 	return answers
+}
+
+// leads reports whether this node leads a shard.
+func (n *Agents) leads(shard uint32) bool {
+	id, _ := n.Leaders.Of(shard)
+	return id == n.ID.RaftID
 }
 
 // renewManyHere runs on the shard leader and handles a batch sent by [Agents.claims].
@@ -182,32 +196,41 @@ func (n *Agents) claimMany(ctx context.Context, agent string, list []api.HeldCla
 	var mu sync.Mutex
 	var wait contain.Group
 	for shard, all := range byShard {
+		if len(byShard) == 1 {
+			return append(bad, n.claimInShard(ctx, shard, all)...)
+		}
 		wait.Go(func() {
-			for len(all) > 0 {
-				k := min(len(all), lease.MaxRenewals)
-				part := all[:k]
-				all = all[k:]
-				answers := n.claims(ctx, shard, part)
-				known := make([]string, len(part))
-				for i := range part {
-					known[i] = n.capabilityFor(agent, part[i].ID)
-				}
-				mu.Lock()
-				for i, a := range answers {
-					if a.Code != "" {
-						revoke(api.Held{TaskID: part[i].ID.String(), Epoch: part[i].Epoch}, a.Code)
-						continue
-					}
-					n.Holds.Add(part[i].ID, agent, known[i], part[i].Epoch, a.LeaseMillis, n.NowMillis())
-					if part[i].Verb != "renew" {
-						n.Holds.Begin(part[i].ID, part[i].Epoch)
-						n.recalls.answered(part[i].ID, part[i].Epoch, false)
-					}
-				}
-				mu.Unlock()
-			}
+			lost := n.claimInShard(ctx, shard, all)
+			mu.Lock()
+			defer mu.Unlock()
+			bad = append(bad, lost...)
 		})
 	}
 	wait.Wait()
 	return bad
+}
+
+// claimInShard sends one agent's claims to a shard's leader, and returns revocations for the leases that have ended.
+func (n *Agents) claimInShard(ctx context.Context, shard uint32, all []lease.RenewRequest) (lost []api.SessionEvent) {
+	for part := range slices.Chunk(all, lease.MaxRenewals) {
+		var answers []claimResult
+		if n.leads(shard) || slices.ContainsFunc(part, func(q lease.RenewRequest) bool { return q.Progress != nil }) {
+			answers = n.claims(ctx, shard, part) // progress reports are too large to delay other agents' claims
+		} else {
+			answers = n.claimBatches.Do(ctx, shard, part)
+		}
+		for i, a := range answers {
+			q := &part[i]
+			if a.Code != "" {
+				lost = append(lost, api.SessionEvent{Type: "revoked", TaskID: q.ID.String(), Epoch: q.Epoch, Reason: a.Code})
+				continue
+			}
+			n.Holds.Add(q.ID, q.Agent, n.capabilityFor(q.Agent, q.ID), q.Epoch, a.LeaseMillis, n.NowMillis())
+			if q.Verb != "renew" {
+				n.Holds.Begin(q.ID, q.Epoch)
+				n.recalls.answered(q.ID, q.Epoch, false)
+			}
+		}
+	}
+	return lost
 }

@@ -43,6 +43,8 @@ type Agents struct {
 	Counts     stealCounts
 	samples    sampler
 
+	claimBatches *route.Batcher[lease.RenewRequest, claimResult] // by shard
+
 	witnesses witnesses
 	autonomy  autonomy
 	scopes    scopes
@@ -83,6 +85,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 		}
 		return nil
 	}
+	n.claimBatches = route.NewBatcher(r, lease.MaxRenewals, n.claims)
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableAutonomies, n.AutonomyChanged)
 	r.Control.Watch(ledger.TableDemands, n.AutonomyChanged)
