@@ -189,6 +189,20 @@ type SettleVerdict struct {
 	Replayed bool   `json:"idempotent_replayed,omitempty"`
 	Reason   string `json:"reason,omitempty" doc:"Reason that the result failed the task's gate; state gives the task's new state"`
 	Error    *Error `json:"error,omitempty"`
+
+	Next *NextLeases `json:"next,omitempty" doc:"Present if a request to complete, fail or release a task had the field next"`
+}
+
+// NextRequest asks for an agent's next tasks in the request that settles its current one.
+type NextRequest struct {
+	Max         int     `json:"max,omitempty" doc:"1 to 1024; default 1"`
+	WaitSeconds float64 `json:"wait_seconds,omitempty" doc:"How long to wait for work; default 0, at most 60"`
+}
+
+// NextLeases is the response to a [NextRequest].
+type NextLeases struct {
+	Tasks []Lease `json:"tasks"`
+	Error *Error  `json:"error,omitempty" doc:"Why the lease request failed; the settlement succeeded nevertheless"`
 }
 
 // Held identifies a lease that a reconnecting agent reports as still held.

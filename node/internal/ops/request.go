@@ -96,8 +96,14 @@ func at(v reflect.Value, index []int) reflect.Value {
 	return v.FieldByIndex(index)
 }
 
+// Waiter is a request body that makes some calls of its operation long-running.
+type Waiter interface{ Waits() bool }
+
 // waits reports whether a call with input v may be long-running.
 func (p *plan) waits(v reflect.Value) bool {
+	if w, ok := at(v, p.body).Addr().Interface().(Waiter); ok && w.Waits() {
+		return true
+	}
 	return p.longPoll || slices.ContainsFunc(p.fields, func(f planned) bool { return f.name == "wait" && !at(v, f.Index).IsZero() })
 }
 

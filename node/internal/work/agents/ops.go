@@ -29,7 +29,12 @@ type settleOne struct {
 	NotDone bool            `json:"not_done,omitempty" doc:"With fail or release: the effect certainly did not happen, so an exactly_once task needs no verification"`
 
 	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"With fail or release: minimum delay before the next attempt; at most one year"`
+
+	Next *api.NextRequest `json:"next,omitempty" doc:"Lease the agent's next tasks once this one is settled, as POST /v1/leases does"`
 }
+
+// Waits implements ops.Waiter.
+func (b *settleOne) Waits() bool { return b.Next != nil && b.Next.WaitSeconds > 0 }
 
 // SettleBody is a batch of settlements.
 type SettleBody struct {
@@ -180,9 +185,30 @@ func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[se
 		if b.InDoubt && (verdict != api.VerdictRelease || b.NotDone) { // Settle rejects in_doubt combined with not_done
 			as = api.VerdictUnknown
 		}
-		return SettleTask(ctx, t, api.Settlement{TaskID: in.ID, AgentID: b.AgentID, Epoch: b.Epoch,
-			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds})
+		s := api.Settlement{TaskID: in.ID, AgentID: b.AgentID, Epoch: b.Epoch,
+			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds}
+		if b.Next == nil {
+			return SettleTask(ctx, t, s)
+		}
+		return settleAndLease(ctx, t, s, api.LeaseRequest{AgentID: b.AgentID, Max: b.Next.Max, WaitSeconds: min(b.Next.WaitSeconds, ops.MaxWait.Seconds())})
 	}
+}
+
+// settleAndLease settles a task and then calls [LeaseOp]. It validates the lease request first, so that an invalid one
+// changes nothing. Any later error of that request is part of the verdict, because the settlement has been committed.
+func settleAndLease(ctx context.Context, t *ops.Table, s api.Settlement, next api.LeaseRequest) (api.SettleVerdict, error) {
+	if err := checkLeaseRequest(&next); err != nil {
+		return api.SettleVerdict{}, err
+	}
+	v, err := SettleTask(ctx, t, s)
+	if err != nil {
+		return v, err
+	}
+	got, err := LeaseOp.Call(ctx, t, next)
+	if v.Next = (&api.NextLeases{Tasks: got.Tasks}); err != nil {
+		v.Next.Tasks, v.Next.Error = []api.Lease{}, problem.From(ops.Denied(ctx, LeaseOp.Name, err))
+	}
+	return v, nil
 }
 
 // SettleTask calls [SettleOp] with one settlement, and returns an error if the settlement is rejected.
