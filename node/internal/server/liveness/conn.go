@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -27,6 +28,8 @@ type Conn struct {
 	ended    atomic.Int64 // when reading failed; 0 if it has not failed
 
 	unreachable atomic.Bool
+
+	corked atomic.Pointer[[]byte] // holds the writes since Cork; nil if the connection is not corked
 }
 
 // Listener wraps each accepted connection in a [Conn].
@@ -83,11 +86,32 @@ func (c *Conn) Read(p []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *Conn) Write(p []byte) (int, error) {
+	if b := c.corked.Load(); b != nil {
+		*b = append(*b, p...)
+		return len(p), nil
+	}
 	n, err := c.Conn.Write(p)
 	if err != nil {
 		c.noteError(err)
 	}
 	return n, err
+}
+
+// corkBuffers pools the buffers of corked connections.
+var corkBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// Cork collects the writes until Uncork, so that they cost one system call. Only the calling goroutine may write in
+// that time.
+func (c *Conn) Cork() { c.corked.Store(corkBuffers.Get().(*[]byte)) }
+
+// Uncork sends the collected writes. If that fails, it closes the connection, because their callers saw no error.
+func (c *Conn) Uncork() {
+	b := c.corked.Swap(nil)
+	if _, err := c.Write(*b); err != nil {
+		_ = c.Close()
+	}
+	*b = (*b)[:0]
+	corkBuffers.Put(b)
 }
 
 // noteError marks the client as unreachable if err shows that the kernel gave up on the connection.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/server/limiter"
+	"github.com/quorate/quorate/node/internal/server/liveness"
 )
 
 // writeTimeout is the default time limit for each write to a client.
@@ -49,6 +50,7 @@ func (b *timedBody) Read(p []byte) (int, error) {
 type reply struct {
 	http.ResponseWriter
 	rc      *http.ResponseController // controls ResponseWriter
+	conn    *liveness.Conn           // nil in tests
 	timeout time.Duration
 	status  int
 	wrote   bool // some of the body was written

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/liveness"
 )
 
 // Limits on request headers.
@@ -159,7 +161,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 			}
 			return
 		}
-		w := &reply{ResponseWriter: rw, rc: http.NewResponseController(rw), timeout: s.cfg.WriteTimeout, http2: r.ProtoMajor == 2}
+		w := &reply{ResponseWriter: rw, rc: http.NewResponseController(rw), timeout: s.cfg.WriteTimeout, http2: r.ProtoMajor == 2, conn: liveness.From(r.Context())}
 		defer w.end()
 		id := requestID(r)
 		w.Header().Set("X-Request-Id", id)
@@ -270,9 +272,23 @@ func (s *server) noRoute(w http.ResponseWriter, r *http.Request, mux http.Handle
 	s.fail(w, problem.NoSuchResource(excerpt([]byte(r.URL.Path))))
 }
 
+// responses pools the buffers of JSON responses of up to pooledBytes.
+var responses = sync.Pool{New: func() any { return new([]byte) }}
+
+const pooledBytes = 256 << 10
+
+// net/http sends an HTTP/1 response in two writes if its body exceeds about serverBufferBytes. Up to corkedBytes, the
+// size of a TLS record, it is cheaper to copy them into one.
+const (
+	serverBufferBytes = 3800
+	corkedBytes       = 16 << 10
+)
+
 // write sends v as a JSON response.
 func (s *server) write(w http.ResponseWriter, status int, v any) {
-	b, err := json.Marshal(v)
+	buf := responses.Get().(*[]byte)
+	defer responses.Put(buf)
+	b, err := encodeJSON(*buf, v)
 	if err != nil {
 		s.fail(w, fmt.Errorf("encode response: %w", err))
 		return
@@ -280,10 +296,19 @@ func (s *server) write(w http.ResponseWriter, status int, v any) {
 	if !utf8.Valid(b) { // earlier releases stored payloads without validating UTF-8
 		b = bytes.ToValidUTF8(b, []byte("\uFFFD"))
 	}
+	if b = append(b, '\n'); cap(b) <= pooledBytes {
+		*buf = b
+	}
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
 	markFinalWrite(w)
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // a write error means that the client disconnected
+	if r, ok := w.(*reply); ok && r.conn != nil && !r.http2 && len(b) > serverBufferBytes && len(b) <= corkedBytes {
+		r.conn.Cork()
+		defer r.conn.Uncork()
+		defer func() { _ = r.rc.Flush() }()
+	}
+	_, _ = w.Write(b) // a write error means that the client disconnected
 }
 
 // answer writes v with status 200, or returns err if it is not nil.

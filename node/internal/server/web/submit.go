@@ -48,7 +48,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) error {
 		return problem.BodyTooLarge("the body", limit)
 	}
 	spec := make([]api.TaskSpec, 1)
-	if err := decode(b, &spec[0]); err != nil {
+	if err := decodeTask(b, &spec[0]); err != nil {
 		return severalTasks(b, err)
 	}
 	if err := applyHeaderKey(r, &spec[0]); err != nil {
