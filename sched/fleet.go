@@ -81,7 +81,9 @@ func (s *Scheduler) SetFleetWeights(weights map[string]int) {
 	}
 	s.mu.weights = maps.Clone(weights)
 	for name, c := range s.mu.names {
-		s.class(c).front.stride.Store(s.strideOf(name.fleet))
+		for cl := s.class(c); cl != nil; cl = cl.tickets.Load() {
+			cl.front.stride.Store(s.strideOf(name.fleet))
+		}
 	}
 }
 

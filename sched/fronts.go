@@ -18,7 +18,9 @@ type front struct {
 	oldest [bands]atomic.Int64 // per band: oldest ready time<<1 | 1, or unsure, or 0 if empty
 	stride atomic.Uint64       // virtual-time cost of a handle; see shares
 	fleet  uint32
-	_      [20]byte
+	// tickets marks a class whose queues hold tickets for affinity lanes instead of handles.
+	tickets bool
+	_       [19]byte
 }
 
 const unsure = 2 // hint meaning that the queue must be inspected
@@ -148,6 +150,12 @@ func (x *source) take(s *Scheduler, buf []Handle) int {
 	if x.lane != nil {
 		return x.lane.take(buf)
 	}
+	if x.front.tickets {
+		if n, _ := x.classQueue.take(s, buf[:1]); n == 0 {
+			return 0
+		}
+		return s.stealFor(buf)
+	}
 	n, _ := x.classQueue.take(s, buf)
 	return n
 }
@@ -161,24 +169,25 @@ type choice struct {
 }
 
 // consider replaces best if the candidate ranks higher, first by fleet virtual time and then by
-// priority.
-func (c *choice) consider(f *front, id Class, l *lane, b Band, millis int64) {
+// priority, and reports whether it did.
+func (c *choice) consider(f *front, id Class, l *lane, b Band, millis int64) bool {
 	best := &c.best
 	if best.front == nil {
 		best.classQueue, best.lane, best.millis = classQueue{f, id, b}, l, millis
-		return
+		return true
 	}
 	best.others = true
 	if f.fleet != best.front.fleet {
 		best.shared = true
 		mine, its := c.sh.of(f), c.sh.of(best.front)
 		if mine > its || mine == its && !c.before(b, millis) {
-			return
+			return false
 		}
 	} else if !c.before(b, millis) {
-		return
+		return false
 	}
 	best.classQueue, best.lane, best.millis = classQueue{f, id, b}, l, millis
+	return true
 }
 
 // before reports whether a candidate has priority over best. One band is equivalent to AgingMillis

@@ -237,7 +237,7 @@ func (s *Scheduler) collect(w *Worker, own []*laneSet, mask *mask, buf []Handle,
 		if n += k; src.shared {
 			sh.charge(src.front, k)
 		}
-		if w != nil && k > 0 && src.lane == nil && !src.others {
+		if w != nil && k > 0 && src.lane == nil && !src.others && !src.front.tickets {
 			w.sole, w.changes = src.classQueue, changes
 			if n == len(buf) {
 				return n
@@ -328,8 +328,15 @@ func (s *Scheduler) hasWork(mask *mask) (found bool) {
 // order as Take. It skips classes for which a local worker is waiting. It is lock-free but
 // allocates a mask.
 func (s *Scheduler) TakeFor(caps []string, buf []Handle) int {
-	classes := *s.classes.Load()
 	var mask mask
+	var sh shares // random initial state is fair over many calls
+	s.maskFor(caps, &mask)
+	return s.collect(nil, nil, &mask, buf, &sh)
+}
+
+// maskFor fills an empty mask with the non-empty classes that a remote worker may take from.
+func (s *Scheduler) maskFor(caps []string, mask *mask) {
+	classes := *s.classes.Load()
 	mask.grow(len(classes))
 	for _, c := range classes {
 		id := uint32(c.id)
@@ -340,8 +347,6 @@ func (s *Scheduler) TakeFor(caps []string, buf []Handle) int {
 			mask.set(id)
 		}
 	}
-	var sh shares // random initial state is fair over many calls
-	return s.collect(nil, nil, &mask, buf, &sh)
 }
 
 // scoreOf returns a worker's rank in millionths. Integers compare identically on all platforms.

@@ -110,6 +110,9 @@ type Scheduler struct {
 	maxSpinners int32
 	announced   atomic.Bool // OnBacklog was called since the last Depths
 
+	affinityLanes sync.Map // ID to *affinityLane
+	lastLaneID    atomic.Uint32
+
 	// mu guards rare operations: adding classes, and adding or removing workers.
 	mu struct {
 		sync.Mutex
@@ -131,8 +134,10 @@ type class struct {
 	able  bitmap        // indexes of the workers that can run the class; modified under Scheduler.mu
 	turn  atomic.Uint32 // where the next search for a waiting worker starts
 	lanes atomic.Pointer[[]*laneSet]
-	_     [cacheLine]byte
-	bands [bands]injector
+	// tickets is the companion class for steals from affinity lanes; nil until the first release.
+	tickets atomic.Pointer[class]
+	_       [cacheLine]byte
+	bands   [bands]injector
 }
 
 // laneSet holds one worker's lanes for one class. Lanes are created on first use.
@@ -211,7 +216,9 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 		if len(s.mu.names) >= MaxClasses {
 			return 0, fmt.Errorf("%w: the limit is %d; fleet %q requested %q", ErrTooManyClasses, MaxClasses, n.fleet, n.capability)
 		}
-		c = s.intern(className{strings.Clone(n.fleet), strings.Clone(n.capability)})
+		n = className{strings.Clone(n.fleet), strings.Clone(n.capability)}
+		c = s.addClass(n.capability, s.fleetIndex(n.fleet), s.strideOf(n.fleet), false).id
+		s.mu.names[n] = c
 	}
 	// Republish the map only after enough misses to pay for the copy. Interning n names stays O(n),
 	// and frequently used names soon become lock-free.
@@ -223,14 +230,14 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 	return c, nil
 }
 
-// intern creates a class. It updates the workers' masks before publishing the class, so that no
-// push can precede them.
-func (s *Scheduler) intern(n className) Class {
+// addClass creates a class. It updates the workers' masks before publishing the class, so that no
+// push can precede them. Call with the lock held.
+func (s *Scheduler) addClass(capability string, fleet uint32, stride uint64, tickets bool) *class {
 	old := *s.classes.Load()
 	id := Class(len(old))
-	c := &class{id: id, name: n.capability, front: s.fronts.add(id)}
-	c.front.fleet = s.fleetIndex(n.fleet)
-	c.front.stride.Store(s.strideOf(n.fleet))
+	c := &class{id: id, name: capability, front: s.fronts.add(id)}
+	c.front.fleet, c.front.tickets = fleet, tickets
+	c.front.stride.Store(stride)
 	if kin := s.mu.kin[c.name]; kin != nil {
 		c.name, c.first = kin.name, kin.first // share the string
 	} else {
@@ -251,8 +258,7 @@ func (s *Scheduler) intern(n className) Class {
 	// Appending in place is safe: readers see only the length they loaded.
 	classes := append(old, c)
 	s.classes.Store(&classes)
-	s.mu.names[n] = c.id
-	return c.id
+	return c
 }
 
 func (s *Scheduler) class(c Class) *class { return (*s.classes.Load())[c] }
