@@ -26,10 +26,11 @@ const (
 	SchedTasks    = "tasks to two workers"
 )
 
-// SchedMetrics returns all benchmark names in table order.
+// SchedMetrics returns all benchmark names in table order. The operations that a node calls come first.
 func SchedMetrics() []string { return schedMetrics }
 
-var schedMetrics = []string{SchedOwn, SchedOwn32, SchedHandOff, SchedHandOff1, SchedSubmit, SchedSubmit32, SchedTasks}
+var schedMetrics = []string{SchedNodeQueue, SchedNodeRemote, SchedNodeHit, SchedNodeSteal,
+	SchedSubmit, SchedSubmit32, SchedTasks, SchedOwn, SchedOwn32, SchedHandOff, SchedHandOff1}
 
 // SchedContender is a queue or pool under test. Work maps each supported benchmark to a function
 // that processes n handles or tasks and returns when all are done.
@@ -111,7 +112,7 @@ var schedProcs = []int{1, 2, 4, 8}
 // schedCurve measures the scheduler at increasing GOMAXPROCS, with one worker per processor.
 func schedCurve(ctx context.Context, cfg SchedConfig) (rows []SchedRow, err error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	for _, metric := range []string{SchedOwn, SchedHandOff, SchedSubmit32, SchedTasks} {
+	for _, metric := range []string{SchedSubmit32, SchedTasks, SchedOwn, SchedHandOff} {
 		c := schedQuorate()
 		for _, procs := range schedProcs {
 			runtime.GOMAXPROCS(procs)
@@ -177,7 +178,8 @@ func schedQuorate() SchedContender {
 		SchedOwn: func(n int) { schedOwn(n, 1) }, SchedOwn32: func(n int) { schedOwn(n, schedRun) },
 		SchedHandOff: func(n int) { schedHandOff(n, schedRun) }, SchedHandOff1: func(n int) { schedHandOff(n, 1) },
 		SchedSubmit: func(n int) { schedSubmit(n, 1) }, SchedSubmit32: func(n int) { schedSubmit(n, schedRun) },
-		SchedTasks: func(n int) { schedTasksTo(n, 2) },
+		SchedTasks:     func(n int) { schedTasksTo(n, 2) },
+		SchedNodeQueue: schedNodeQueue, SchedNodeRemote: schedNodeRemote, SchedNodeHit: schedNodeHit, SchedNodeSteal: schedNodeSteal,
 	}}
 }
 
@@ -302,6 +304,13 @@ func schedTasksTo(n, workers int) {
 }
 
 func schedChannel() SchedContender {
+	own := func(n int) {
+		ch := make(chan uint64, 1024)
+		for i := range n {
+			ch <- uint64(i)
+			<-ch
+		}
+	}
 	handOff := func(n int) {
 		ch := make(chan uint64, 1024)
 		var wg sync.WaitGroup
@@ -316,13 +325,7 @@ func schedChannel() SchedContender {
 		wg.Wait()
 	}
 	return SchedContender{Name: "channel", Work: map[string]func(int){
-		SchedOwn: func(n int) {
-			ch := make(chan uint64, 1024)
-			for i := range n {
-				ch <- uint64(i)
-				<-ch
-			}
-		},
+		SchedOwn: own, SchedNodeQueue: own,
 		SchedHandOff: handOff, SchedHandOff1: handOff, SchedSubmit: handOff,
 		SchedTasks: func(n int) {
 			ch := make(chan func(), 1024)
@@ -401,7 +404,7 @@ func schedMutex() SchedContender {
 		}
 	}
 	return SchedContender{Name: "mutex", Work: map[string]func(int){
-		SchedOwn: func(n int) { own(n, 1) }, SchedOwn32: func(n int) { own(n, schedRun) },
+		SchedNodeQueue: func(n int) { own(n, 1) }, SchedOwn: func(n int) { own(n, 1) }, SchedOwn32: func(n int) { own(n, schedRun) },
 		SchedHandOff: func(n int) { pass(n, 1, schedRun) }, SchedHandOff1: func(n int) { pass(n, 1, 1) },
 		SchedSubmit: func(n int) { pass(n, 1, 256) }, SchedSubmit32: func(n int) { pass(n, schedRun, 256) },
 	}}

@@ -76,7 +76,7 @@ type Brief struct {
 
 	Affinity           string // affinity key within Fleet; empty: none
 	AffinityWaitMillis int64  // how long to wait for the preferred agent
-	Parent             TaskID // zero: none
+	Parent             TaskID // zero: none, or the ledger created the task
 }
 
 // Event reports that a task was created or changed. Brief is the task's new state.

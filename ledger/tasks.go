@@ -426,6 +426,9 @@ func (e *entry) describe(b *Brief) {
 	b.AttemptMillis, b.LeasedMillis = 0, 0
 	e.describeAffinity(b)
 	if e.x != nil {
+		if e.x.Role != RoleNone { // a verify, rollback or check task must not prefer the agent that it examines
+			b.Parent = TaskID{}
+		}
 		b.Approved = len(e.x.Consents()) > 0
 		b.Self, b.Logged = e.x.Terms.Self, e.logged()
 		if e.open() {

@@ -30,14 +30,14 @@ var methodNames = map[route.Method]string{
 	route.MethodFormats: "formats", route.MethodMatchesKey: "means", route.MethodRelatedTasks: "kin", route.MethodAgentPage: "agent_page",
 	route.MethodReservations: "reservations", route.MethodReservation: "reservation", route.MethodHolders: "holders", route.MethodReservationRule: "reservation_rule",
 	route.MethodTokens: "tokens", route.MethodTokenUses: "token_uses", route.MethodClusterKey: "cluster_key", route.MethodKeyring: "keyring", route.MethodIdentity: "identity",
-	route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
+	route.MethodLanes: "lanes", route.MethodLastHolder: "last_holder", route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
 	route.MethodQuota: "quota", route.MethodFleetUsage: "fleet_usage", route.MethodKnownKeys: "known_keys",
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
 	route.MethodCredentials: "credentials", route.MethodLogPosition: "place", route.MethodHeldTasks: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 
-var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyInbox: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled", route.NotifyQuotaUsed: "quota_used"}
+var noticeNames = map[uint8]string{route.NotifyKeyOwners: "key_owners", route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyInbox: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled", route.NotifyQuotaUsed: "quota_used"}
 
 // Nodes of different releases exchange JSON, so no field in testdata/released/messages.txt may be
 // renamed, retyped or removed. `go test ./node -run BodiesKeep -golden` adds new fields.

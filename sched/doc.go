@@ -14,6 +14,13 @@
 // TakeFor takes handles for a remote worker. Each pushed handle is returned exactly once. Lanes
 // are per class, so a thief steals only work it can run. Close moves lanes to the injectors.
 //
+// # Affinity lanes
+//
+// Lanes.Push queues a handle for one owner, who may be busy or remote. This is how a node fills lanes;
+// Worker.Push is for in-process workers that produce their own tasks. The owner takes its handles with
+// TryTakeOwn or TakeOwnFor. After Place.Release, any worker can steal them, in the same order as queued
+// handles. Lanes.Close moves them to the injectors.
+//
 // # Ordering
 //
 // A worker first picks the fleet that it has served least relative to its weight (see shares).
@@ -28,7 +35,9 @@
 //	Push               lock-free; fetch-and-add claims slots, CAS publishes them (injector)
 //	Worker.Push        wait-free if the lane has space and no worker is waiting (lane)
 //	PushLater          the same, with no atomic write until it publishes
-//	TryTake            lock-free
+//	TryTake            lock-free, including steals from affinity lanes
+//	TryTakeOwn         lock-free
+//	Lanes.Push         wait-free once it holds the owner's producer mutex (affinityLane)
 //	steal              obstruction-free; competing thieves try other lanes
 //	finding a waiter   lock-free; one load per 64 workers, plus up to 32 scores
 //	waking a waiter    a channel send, which briefly takes a runtime lock
@@ -53,7 +62,7 @@
 //   - Worker indexes are reused, so capabilities are rechecked after a worker is claimed.
 //
 // When no call is running, no parked worker can run a queued handle. The exhaustive tests (Lane,
-// Wake, Hint, Reuse and Injector) check every interleaving and detect 23 injected bugs.
+// AffinityLane, Tickets, Wake, Hint, Reuse and Injector) check every interleaving and detect 32 injected bugs.
 //
 // # Single-queue fast path
 //

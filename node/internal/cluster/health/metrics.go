@@ -51,6 +51,9 @@ var (
 	descMemory   = prometheus.NewDesc("quorate_l5_live_tasks_bytes", "Approximate memory used by live tasks.", nil, nil)
 	descFull     = prometheus.NewDesc("quorate_l5_memory_full", "1 while the shards that this node leads reject new tasks for lack of memory.", nil, nil)
 	descSessions = prometheus.NewDesc("quorate_l3_agent_sessions", "Agents connected to this node.", nil, nil)
+
+	descLaneHits   = prometheus.NewDesc("quorate_sched_lane_hits_total", "L5: tasks that their preferred agent took from its lane, in the shards that this node leads.", nil, nil)
+	descLaneSteals = prometheus.NewDesc("quorate_sched_lane_steals_total", "L5: tasks that another agent stole from their preferred agent's lane, in the shards that this node leads.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -105,7 +108,10 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 			up++
 		}
 	}
-	for _, s := range n.agents.Counts.List().Nodes {
+	steals := n.agents.Counts.List()
+	ch <- prometheus.MustNewConstMetric(descLaneHits, prometheus.CounterValue, float64(steals.LaneHits))
+	ch <- prometheus.MustNewConstMetric(descLaneSteals, prometheus.CounterValue, float64(steals.LaneSteals))
+	for _, s := range steals.Nodes {
 		ch <- prometheus.MustNewConstMetric(descSteals, prometheus.CounterValue, float64(s.Tasks), s.From, s.To)
 	}
 	gauge(descStuck, float64(stuck))

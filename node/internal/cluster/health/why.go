@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -71,6 +72,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		w.Summary, w.Details = n.whyWaiting(ctx, t.FleetID, t.Action+":"+t.Target, id, t.ApprovedBy)
 		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
 		n.whyDistrusted(ctx, &w, &t)
+		n.whyInLane(&w, id)
 	case "assigned", "running":
 		n.whyAssigned(&w, &t, id)
 	default:
@@ -142,9 +144,27 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	if stolen != "" {
 		w.Details = append(w.Details, w.Summary)
 		w.Summary = stolen
+	} else if d := n.LeaseTable(id.Shard()); d != nil {
+		p, _ := d.TaskPreference(id)
+		w.Summary = cmp.Or(p.ExplainLease(t.AgentID), w.Summary)
 	}
 	if t.LeaseExpires != nil {
 		w.Details = append(w.Details, fmt.Sprintf("epoch %d, lease until %s", t.Epoch, t.LeaseExpires.Format(time.RFC3339)))
+	}
+}
+
+// whyInLane explains a ready task that waits for its preferred agent.
+func (n *Health) whyInLane(w *api.Why, id ledger.TaskID) {
+	d := n.LeaseTable(id.Shard())
+	if d == nil {
+		return
+	}
+	p, _ := d.TaskPreference(id)
+	if text, reserved := p.ExplainWait(n.LedgerMillis()); text != "" {
+		if !reserved {
+			w.Details = append(w.Details, w.Summary)
+		}
+		w.Summary = text
 	}
 }
 

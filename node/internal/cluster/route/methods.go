@@ -96,6 +96,9 @@ const (
 	MethodKnownKeys  Method = 222 // which idempotency keys may be in use in a shard
 	MethodFleetStats Method = 205 // like MethodStats, for some fleets only
 
+	MethodLanes      Method = 230 // tells a node that its agents have tasks in their lanes
+	MethodLastHolder Method = 231 // the agent that holds or last held a task
+
 	MethodHandoff  Method = 160 // one handoff, by task and number
 	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard
 
@@ -119,6 +122,8 @@ const (
 	NotifyBusy             uint8 = 184 // a credential's upstream service asked callers to back off
 	NotifyDisconnect       uint8 = 146 // disconnect an agent
 	NotifyInbox            uint8 = 160 // changed inboxes and handoffs
+
+	NotifyKeyOwners uint8 = 230 // the agents that last served affinity keys
 
 	NotifyQuotaUsed uint8 = 220 // the tasks that a quota admitted were proposed
 

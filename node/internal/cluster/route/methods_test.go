@@ -52,6 +52,7 @@ var (
 		MethodGates:          188, MethodBlueprints: 189,
 		MethodTokens: 140, MethodTokenUses: 141, MethodClusterKey: 142, MethodKeyring: 143,
 		MethodReservations: 150, MethodReservation: 151, MethodHolders: 152, MethodReservationRule: 153,
+		MethodLanes: 230, MethodLastHolder: 231,
 		MethodIdentity:     144,
 		MethodFormats:      130,
 		MethodMatchesKey:   131,
@@ -76,7 +77,7 @@ var (
 		MethodCatchUp:     200,
 	}
 	notifyNumbers = map[uint8]uint8{
-		NotifyQuotaUsed:        220,
+		NotifyQuotaUsed: 220, NotifyKeyOwners: 230,
 		NotifyThrottled:        187,
 		NotifyDepths:           1,
 		NotifyConfirm:          3,

@@ -345,6 +345,9 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 		}
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
 			n.removeSlot(e.ID) // the next lease sees the new capabilities
+			n.drainLanes(e.ID)
+		} else if e.State != ledger.AgentHealthy {
+			n.drainLanes(e.ID)
 		}
 		switch e.State {
 		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:

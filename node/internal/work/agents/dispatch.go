@@ -33,12 +33,14 @@ type agentSlot struct {
 	declared float64
 	handoffs bool         // lease calls accept handoff offers automatically
 	offers   atomic.Int32 // number of pending offers
+	seeking  atomic.Int32 // number of lease calls that have capacity and are looking for tasks
 	mu       struct {
 		sync.Mutex
 		offers  []Offered
 		idle    []*sched.Worker
 		waiting map[*sched.Worker]parkedCall
 		parcels []delivery
+		lanes   []uint64 // nodes that announced tasks in the agent's lanes
 		closed  bool
 		turn    int
 	}
@@ -82,7 +84,7 @@ func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.waiting[w] = p
-	if len(s.mu.parcels) > 0 { // deliver may have run before this call was registered
+	if len(s.mu.parcels) > 0 || len(s.mu.lanes) > 0 { // deliver or markLanes may have run before this call was registered
 		w.Wake()
 	}
 }
@@ -222,10 +224,12 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 	if len(s.limits.Caps) > 0 || s.home.Dedicated || n.autonomy.of.Load() != nil {
 		w.UpdateCapabilities(caps)
 	}
+	s.seeking.Add(1)
 	got := n.take(ctx, s, w, caps, room)
 	if len(got) == 0 && wait && ctx.Err() == nil && !n.Closing() && !s.gone() {
 		got = n.park(ctx, s, w, caps, room)
 	}
+	s.seeking.Add(-1)
 	if len(got) == 0 {
 		return s.takeDelivery(room) // collect a delivery while its capacity is still reserved
 	}
@@ -240,8 +244,19 @@ const fewHandles = 128 // waiting calls up to this size do not use a pooled buff
 // take leases tasks from the local queue or a peer, without waiting for new ones.
 func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
 	s.mu.Lock()
-	remoteFirst := s.mu.turn%remoteEvery == 0
+	remoteFirst, marked := s.mu.turn%remoteEvery == 0, len(s.mu.lanes) > 0
+	localFirst := s.mu.turn%remoteEvery == remoteEvery/2 // lanes on a peer must not starve the local queue either
 	s.mu.Unlock()
+	if marked && localFirst {
+		if got := n.takeHere(s, w, room); len(got) > 0 {
+			return got
+		}
+	}
+	if marked {
+		if got := n.takeFromPeerLanes(ctx, s, caps, room); len(got) > 0 {
+			return got
+		}
+	}
 	if remoteFirst {
 		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
 			return got
@@ -252,21 +267,25 @@ func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 			return got
 		}
 	}
+	if got := n.takeHere(s, w, room); len(got) > 0 || remoteFirst {
+		return got
+	}
+	return n.steal(ctx, s, caps, room)
+}
+
+// takeHere leases tasks from the local queue and the agent's local lanes.
+func (n *Agents) takeHere(s *agentSlot, w *sched.Worker, room int) []lease.Grant {
 	list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
 	defer handleLists.Put(list)
 	for {
-		k := w.TryTake(list[:room])
+		k := n.takeLocal(w, s.agent, list[:room])
 		if k == 0 {
-			break
+			return nil
 		}
 		if got := n.leaseHandles(list[:k], s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
 	}
-	if remoteFirst {
-		return nil
-	}
-	return n.steal(ctx, s, caps, room)
 }
 
 // park waits until the scheduler has work for w, a peer announces work, or ctx ends.
@@ -312,7 +331,7 @@ func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of c
 			k++
 		}
 		if d := n.LeaseTable(shard); d != nil {
-			out = d.LeaseTo(n.screen(d, n.filterRetries(d, hs[:k], agent, now), agent, now), agent, node, now, out)
+			out = d.LeaseTo(n.admitPreferred(d, n.screen(d, n.filterRetries(d, hs[:k], agent, now), agent, now), agent), agent, node, now, out)
 		}
 		hs = hs[k:]
 	}

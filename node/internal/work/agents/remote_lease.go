@@ -160,7 +160,7 @@ func (n *Agents) nextHandles(p *peerLease) []sched.Handle {
 			}
 		}
 	}
-	return p.buf[:n.Sched.TakeFor(p.Caps, p.buf)]
+	return p.buf[:n.takeRemote(p.Agent, p.Caps, p.buf)]
 }
 
 // leaseToPeer leases the tasks of hs to a peer's agent, or other queued tasks if all those handles are stale. It

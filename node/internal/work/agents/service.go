@@ -45,6 +45,9 @@ type Agents struct {
 
 	claimBatches *route.Batcher[lease.RenewRequest, claimResult] // by shard
 
+	lanes lanes
+	keys  keyOwners
+
 	witnesses witnesses
 	autonomy  autonomy
 	scopes    scopes
@@ -69,7 +72,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 	n.Ranker = &ranker{weights: weights, view: n.viewAgents, serves: n.fleets.Serves, now: n.NowMillis}
 	n.AgentSlots.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now
-	n.witnesses.wake = make(chan struct{}, 1)
+	n.witnesses.wake, n.lanes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	t.MarkAgentAlive, t.RenewActionLease, t.AutonomyOf = n.Tracker.seen, n.Renew, n.AutonomyOf
 	decide.RequiresApproval = func(fleet, capability, agent string) bool { return n.Distrusts(n.Ctx, fleet, capability, agent) != "" }
 	decide.IsTestFleet = func(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
@@ -105,5 +108,6 @@ func (n *Agents) Run() {
 	n.Loop(n.depthLoop)
 	n.Loop(n.renewLoop)
 	n.Loop(n.stealLoop)
+	n.Loop(n.laneLoop)
 	n.Loop(n.witnessLoop)
 }

@@ -120,6 +120,7 @@ func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Wir
 	}
 	now := n.NowMillis()
 	n.screenSteal(&q)
+	n.admitRecalled(d, &q)
 	moved, cmds, ok := d.Move(&q, n.NodeName(q.Node), now)
 	if !ok {
 		return nil, problem.ErrNotLeader

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -11,6 +12,8 @@ import (
 
 // stealCounts counts the steals that this node has committed as a shard leader since it started.
 type stealCounts struct {
+	laneHits, laneSteals atomic.Uint64
+
 	mu struct {
 		sync.Mutex
 		nodes  map[[2]string]uint64 // steals by source and destination node
@@ -40,6 +43,15 @@ func (c *stealCounts) stole(q *lease.MoveRequest, name func(uint64) string) {
 	}
 }
 
+// tookFromLane counts one task that left a lane.
+func (c *stealCounts) tookFromLane(byOwner bool) {
+	if byOwner {
+		c.laneHits.Add(1)
+	} else {
+		c.laneSteals.Add(1)
+	}
+}
+
 func (c *stealCounts) agent(id string) *api.AgentSteals {
 	a := c.mu.agents[id]
 	if a == nil && len(c.mu.agents) < maxStealAgents {
@@ -53,7 +65,7 @@ func (c *stealCounts) agent(id string) *api.AgentSteals {
 func (c *stealCounts) List() api.Steals {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var s api.Steals
+	s := api.Steals{LaneHits: c.laneHits.Load(), LaneSteals: c.laneSteals.Load()}
 	for k, v := range c.mu.nodes {
 		s.Nodes = append(s.Nodes, api.NodeSteals{From: k[0], To: k[1], Tasks: v})
 	}

@@ -26,6 +26,7 @@ func (n *Agents) CloseSlots() {
 // Changed updates statistics and local leases from task events, and notifies agents of revocations.
 func (n *Agents) Changed(events []ledger.Event) {
 	n.scores.Applied(events)
+	n.followHandoffs(events)
 	if gone := n.Holds.Applied(events); len(gone) > 0 {
 		n.Sessions.tell(gone)
 	}
@@ -62,8 +63,13 @@ func (n *Agents) StartTable(shard uint32, term uint64) {
 
 // pushReady queues ready tasks in the scheduler.
 func (n *Agents) pushReady(list []lease.Ready) {
+	var preferring []lease.Ready
 	for i := range list {
 		r := &list[i]
+		if r.Prefer != nil {
+			preferring = append(preferring, *r)
+			continue
+		}
 		class, err := n.classOf(r)
 		if err != nil {
 			n.overflow(*r, err)
@@ -71,6 +77,7 @@ func (n *Agents) pushReady(list []lease.Ready) {
 		}
 		n.Sched.Push(r.Handle, class, r.Band, r.Millis)
 	}
+	n.queuePreferring(preferring)
 }
 
 // classOf returns a task's scheduler class. As a fallback, it returns the class that all fleets share for the

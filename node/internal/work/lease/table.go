@@ -33,7 +33,9 @@ type Table struct {
 	classes atomic.Uint32                          // number of calls of Reclassify
 	CanPin  atomic.Bool                            // true once the shard has ledger format 3, which pins require
 	Retried atomic.Int32                           // number of slots with failed attempts; if 0, retries.go takes a fast path
-	counted countCache
+	// Preferring is the number of slots with a Preference; if 0, leases skip the affinity checks.
+	Preferring atomic.Int32
+	counted    countCache
 
 	mu struct {
 		sync.Mutex
@@ -70,6 +72,7 @@ type Ready struct {
 	Capability string
 	Band       sched.Band
 	Millis     int64
+	Prefer     *Preference // nil unless the task has an affinity key or a parent
 }
 
 // slot is one open task.
@@ -89,6 +92,7 @@ type slot struct {
 	deferred   bool            // the task is kept out of the queue until nextTry
 	queued     uint64          // sequence number in the scheduler's queue
 	tried      *failedAttempts // nil: no attempt failed in this term
+	affinity   *affinity       // nil: the task has no Preference, or was not queued yet
 	holderLink                 // current or pending holder
 }
 
@@ -166,6 +170,7 @@ func (d *Table) clear() {
 	m.wheel.reset()
 	m.free = m.free[:0]
 	for i := range m.slots {
+		d.forgetAffinity(m.slots[i])
 		*m.slots[i] = slot{gen: m.slots[i].gen + 1} // makes the task's existing scheduler entries stale
 		m.free = append(m.free, uint32(i))
 	}
@@ -293,7 +298,11 @@ func (d *Table) ready(i uint32) Ready {
 	}
 	d.mu.queued++
 	s.queued = d.mu.queued
-	return Ready{Handle: d.handle(i, s.gen), Fleet: b.Fleet, Capability: d.Class(b), Band: s.band(), Millis: b.ReadyMillis}
+	r := Ready{Handle: d.handle(i, s.gen), Fleet: b.Fleet, Capability: d.Class(b), Band: s.band(), Millis: b.ReadyMillis}
+	if b.Affinity != "" || !b.Parent.IsZero() {
+		r.Prefer = d.prefer(s)
+	}
+	return r
 }
 
 // put creates or updates the slot of an open task. The caller must rearm the slot's timer after its
@@ -343,6 +352,7 @@ func (d *Table) drop(i uint32) {
 	if s.tried != nil {
 		d.Retried.Add(-1)
 	}
+	d.forgetAffinity(s)
 	m.byID.remove(&s.brief.ID)
 	m.wheel.disarm(i)
 	*s = slot{gen: s.gen + 1}
@@ -376,6 +386,9 @@ func (d *Table) Applied(events []ledger.Event) {
 		var was lease
 		if e.Handoff != nil {
 			was = s.lease
+		}
+		if s.affinity != nil && s.lease.began != 0 { // the agent has served the task's key
+			s.affinity.undo = nil
 		}
 		if s.lease.Agent != "" { // the lease's attempt has ended
 			d.mu.leased--
@@ -427,6 +440,7 @@ func (d *Table) Unlease(id ledger.TaskID, nowMillis int64) {
 	if i, ok := d.find(id); ok && d.mu.slots[i].leasing {
 		s := d.mu.slots[i]
 		s.leasing, s.deferred, s.nextTry = false, true, nowMillis+ProposeAgainMs/4
+		s.refuse()
 		d.unlinkHolder(i)
 		s.gen++
 		d.rearm(i)
@@ -443,6 +457,7 @@ func (d *Table) Refused(id ledger.TaskID) (r Ready, ok bool) {
 		return Ready{}, false
 	}
 	d.mu.slots[i].leasing = false
+	d.mu.slots[i].refuse()
 	d.unlinkHolder(i)
 	d.mu.slots[i].gen++
 	return d.ready(i), true

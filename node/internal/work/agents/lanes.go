@@ -1,0 +1,306 @@
+package agents
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// A shard leader keeps lanes for each agent that its tasks prefer, wherever the agent is connected. Tasks in a lane
+// are not leased, so stealing one needs no recall.
+//
+// When a lane receives a task, the leader tells the nodes (MethodLanes). The agent's node wakes its waiting lease
+// call, or sends its next call to the leader first, and responds whether the agent was waiting. Tasks without a wait
+// are released to thieves as soon as no node has found the agent waiting.
+const (
+	// laneGrace is how long a task without a wait is kept for an owner that was found waiting, or for a node
+	// that has not responded.
+	laneGrace = 100 * time.Millisecond
+	// laneReminder is the interval at which non-empty lanes are announced again, in case their owner has moved.
+	laneReminder = time.Second
+	laneNotices  = 512 // maximum entries per message
+)
+
+// lanes holds the lanes on this node.
+type lanes struct {
+	of   sync.Map      // agent ID to *sched.Lanes
+	wake chan struct{} // capacity 1
+	mu   sync.Mutex
+	due  map[string]*sched.Lanes // lanes to announce
+}
+
+// laneNotice tells a node that an agent has tasks in its lanes on the sender.
+type laneNotice struct {
+	Agent   string   `json:"agent"`
+	Classes []string `json:"classes"`
+}
+
+type laneRequest struct {
+	From  uint64       `json:"from"`
+	Lanes []laneNotice `json:"lanes"`
+}
+
+// ownerState is a node's response to a laneNotice.
+type ownerState uint8
+
+const (
+	ownerUnknown ownerState = iota // the agent may be waiting on another node
+	ownerBusy                      // the agent has its session on this node, and is not waiting
+	ownerWaiting
+)
+
+// lanesOf returns an agent's lanes if they hold tasks, and otherwise nil.
+func (n *Agents) lanesOf(agent string) *sched.Lanes {
+	if ls, ok := n.lanes.of.Load(agent); ok && !ls.(*sched.Lanes).Empty() {
+		return ls.(*sched.Lanes)
+	}
+	return nil
+}
+
+// queueFor puts a task into the lane of its preferred agent, which may be "" for none.
+func (n *Agents) queueFor(r lease.Ready, preferred string) {
+	class, err := n.classOf(&r)
+	if err != nil {
+		n.overflow(r, err)
+		return
+	}
+	p, owner, wait := r.Prefer, preferred, int64(0)
+	if preferred != "" {
+		wait = min(p.Until-n.LedgerMillis(), p.WaitMillis)
+	} else if p.Key != "" && !p.Free {
+		owner = n.longestIdle(r.Capability)
+	}
+	if d := n.LeaseTable(lease.HandleShard(r.Handle)); d != nil && owner != "" {
+		found, ok := n.lanes.of.Load(owner)
+		if !ok {
+			found, _ = n.lanes.of.LoadOrStore(owner, n.Sched.NewLanes())
+		}
+		ls := found.(*sched.Lanes)
+		if d.EnterLane(sched.Item{Handle: r.Handle, Class: class, Band: r.Band, ReadyMillis: r.Millis}, ls, preferred, wait) {
+			if wait > 0 && p.Key != "" {
+				n.keys.Waits(p.AffinityKey, r.Handle)
+			}
+			n.announceLanes(owner, ls)
+			return
+		}
+	}
+	n.Sched.Push(r.Handle, class, r.Band, r.Millis)
+}
+
+// drainLanes moves the tasks that wait for an agent to the shared queue.
+func (n *Agents) drainLanes(agent string) {
+	if ls, ok := n.lanes.of.LoadAndDelete(agent); ok {
+		ls.(*sched.Lanes).Close()
+	}
+}
+
+// announceLanes schedules an announcement of an agent's lanes.
+func (n *Agents) announceLanes(agent string, ls *sched.Lanes) {
+	l := &n.lanes
+	l.mu.Lock()
+	if l.due == nil {
+		l.due = map[string]*sched.Lanes{}
+	}
+	l.due[agent] = ls
+	l.mu.Unlock()
+	route.Wake(l.wake)
+}
+
+// laneLoop announces lanes and changed keys. It sleeps while all lanes are empty.
+func (n *Agents) laneLoop() {
+	var remind <-chan time.Time
+	for l := &n.lanes; ; {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-l.wake:
+		case <-remind:
+			remind = nil
+			n.reviewLanes()
+		}
+		n.sendKeys()
+		l.mu.Lock()
+		due := l.due
+		l.due = nil
+		l.mu.Unlock()
+		if len(due) > 0 && remind == nil {
+			remind = time.After(laneReminder)
+		}
+		n.tellOwners(due)
+	}
+}
+
+// reviewLanes announces the non-empty lanes again. It drains those whose owner became unavailable while a task
+// was entering them.
+func (n *Agents) reviewLanes() {
+	n.lanes.of.Range(func(key, _ any) bool {
+		agent := key.(string)
+		if ls := n.lanesOf(agent); ls != nil && n.healthy(agent) {
+			n.announceLanes(agent, ls)
+		} else if ls != nil {
+			n.drainLanes(agent)
+		}
+		return true
+	})
+}
+
+// ownerQuery is an announcement of one agent's lanes that awaits responses.
+type ownerQuery struct {
+	laneNotice
+	places []sched.Place // tasks without a wait
+}
+
+func (q *ownerQuery) release() {
+	for _, p := range q.places {
+		p.Release()
+	}
+}
+
+// tellOwners announces lanes to this node, and then to the peers unless the agent is known to be here.
+func (n *Agents) tellOwners(due map[string]*sched.Lanes) {
+	var remote []ownerQuery
+	for _, agent := range slices.Sorted(maps.Keys(due)) {
+		places := due[agent].Reserved(lease.NoWait) // read first, so that Classes covers them
+		q := ownerQuery{laneNotice{agent, due[agent].Capabilities()}, places}
+		if len(q.Classes) == 0 {
+			continue
+		}
+		if len(places) > 0 {
+			time.AfterFunc(laneGrace, q.release)
+		}
+		switch n.wakeOwner(n.ID.RaftID, q.laneNotice) {
+		case ownerBusy:
+			q.release()
+		case ownerUnknown:
+			remote = append(remote, q)
+		}
+	}
+	for part := range slices.Chunk(remote, laneNotices) {
+		n.Background(func() { n.tellPeers(part) })
+	}
+}
+
+// tellPeers announces lanes to all peers, and releases the tasks whose owner is not waiting.
+func (n *Agents) tellPeers(list []ownerQuery) {
+	q := laneRequest{From: n.ID.RaftID}
+	for i := range list {
+		q.Lanes = append(q.Lanes, list[i].laneNotice)
+	}
+	peers := slices.DeleteFunc(slices.Clone(n.Others()), func(p lease.NodeRef) bool { return !n.Peers.Up(p.RaftID) })
+	responses := make(chan []ownerState, len(peers))
+	for _, p := range peers {
+		n.Background(func() {
+			states, _ := route.CallPeer[laneRequest, []ownerState](n.Ctx, n.Router, p.RaftID, route.MethodLanes, q) // on error, no owner is waiting there
+			responses <- states
+		})
+	}
+	waiting := make([]bool, len(list))
+	for range peers {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case states := <-responses:
+			for i, state := range states[:min(len(states), len(list))] {
+				if waiting[i] = waiting[i] || state == ownerWaiting; state == ownerBusy && !waiting[i] {
+					list[i].release()
+				}
+			}
+		}
+	}
+	for i := range list {
+		if !waiting[i] {
+			list[i].release()
+		}
+	}
+}
+
+// lanesHere handles a peer's announcement of lanes.
+func (n *Agents) lanesHere(_ context.Context, q laneRequest) ([]ownerState, error) {
+	states := make([]ownerState, len(q.Lanes))
+	for i, notice := range q.Lanes {
+		states[i] = n.wakeOwner(q.From, notice)
+	}
+	return states, nil
+}
+
+// wakeOwner tells a local agent that it has lanes on a node, and wakes a lease call that can take from them.
+func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
+	n.AgentSlots.Lock()
+	s := n.AgentSlots.Of[notice.Agent]
+	n.AgentSlots.Unlock()
+	if s == nil {
+		return ownerUnknown
+	}
+	s.markLanes(node)
+	if slices.ContainsFunc(notice.Classes, func(class string) bool { return s.wakeAble(class, 1) > 0 }) || s.seeking.Load() > 0 {
+		return ownerWaiting // a call that is not parked finds the mark before it parks
+	}
+	if n.Sessions.workOf(notice.Agent) != nil {
+		return ownerBusy
+	}
+	return ownerUnknown
+}
+
+// markLanes records that the agent has lanes on a node. A lease call does not start to wait while there is a mark.
+func (s *agentSlot) markLanes(node uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.mu.lanes, node) {
+		s.mu.lanes = append(s.mu.lanes, node)
+	}
+}
+
+// nextLanes removes a mark and returns its node, or 0.
+func (s *agentSlot) nextLanes() (node uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.mu.lanes) > 0 {
+		node, s.mu.lanes = s.mu.lanes[0], s.mu.lanes[1:]
+	}
+	return node
+}
+
+// takeFromPeerLanes requests leases from the peers that announced lanes for an agent.
+func (n *Agents) takeFromPeerLanes(ctx context.Context, s *agentSlot, caps []string, room int) []lease.Grant {
+	for node := s.nextLanes(); node != 0; node = s.nextLanes() {
+		if node == n.ID.RaftID {
+			continue // the caller looks at the local lanes next
+		}
+		if got, err := n.requestLeases(ctx, node, stealRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: caps, Max: room}); err == nil && len(got) > 0 {
+			return grantsOf(got)
+		}
+	}
+	return nil
+}
+
+// takeLocal dequeues handles for a local agent, including those in its lanes.
+func (n *Agents) takeLocal(w *sched.Worker, agent string, buf []sched.Handle) int {
+	ls := n.lanesOf(agent)
+	if ls == nil {
+		return w.TryTake(buf)
+	}
+	return n.tookFrom(ls, agent, w.TryTakeOwn(ls, buf))
+}
+
+// takeRemote dequeues handles for a peer's agent, including those in its lanes.
+func (n *Agents) takeRemote(agent string, caps []string, buf []sched.Handle) int {
+	ls := n.lanesOf(agent)
+	if ls == nil {
+		return n.Sched.TakeFor(caps, buf)
+	}
+	return n.tookFrom(ls, agent, n.Sched.TakeOwnFor(ls, caps, buf))
+}
+
+// tookFrom announces lanes again if their owner took count tasks and left some. It returns count.
+func (n *Agents) tookFrom(ls *sched.Lanes, agent string, count int) int {
+	if count > 0 && !ls.Empty() {
+		n.announceLanes(agent, ls)
+	}
+	return count
+}
