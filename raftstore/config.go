@@ -43,6 +43,7 @@ type Config struct {
 	CheckpointBytes    int64         // default 32 MiB of applied entries trigger an early checkpoint
 	LogRetainEntries   uint64        // default 512 entries retained before the checkpoint for lagging peers
 	LogRetainMax       uint64        // default 4,096; a peer that lags further gets a snapshot
+	LogRetainBytes     int64         // default 128 MiB of retained entries per shard, or four times that for a peer that responds
 
 	JournalSegmentBytes int64 // default 64 MiB per journal file; TrimJournal deletes whole files
 
@@ -87,6 +88,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.CheckpointBytes, 32<<20)
 	setDefault(&c.LogRetainEntries, 512)
 	setDefault(&c.LogRetainMax, 4096)
+	setDefault(&c.LogRetainBytes, 128<<20)
 	setDefault(&c.JournalSegmentBytes, 64<<20)
 	// Enough for the log (4 × 16 MiB plus live entries), one table being written and one being
 	// compacted (64 MiB each).
@@ -130,6 +132,7 @@ func (c Config) validate() error {
 	check(c.CheckpointInterval > 0, "CheckpointInterval %v is not positive", c.CheckpointInterval)
 	check(c.CheckpointBytes > 0, "CheckpointBytes %d is not positive", c.CheckpointBytes)
 	check(c.LogRetainMax >= c.LogRetainEntries, "LogRetainMax %d is below LogRetainEntries %d", c.LogRetainMax, c.LogRetainEntries)
+	check(c.LogRetainBytes > 0, "LogRetainBytes %d is not positive", c.LogRetainBytes)
 	check(c.JournalSegmentBytes > 0, "JournalSegmentBytes %d is not positive", c.JournalSegmentBytes)
 	check(c.StallAfter > 0, "StallAfter %v is not positive", c.StallAfter)
 	check(c.CacheBytes > 0 && c.LogSegmentBytes > 0, "CacheBytes and LogSegmentBytes must be positive")

@@ -62,6 +62,7 @@
 //	installer           engine  when the snapshot is installed; the engine waits for it
 //	tick, marks, space  Store   on Close
 //	checkpoint          shard   when the checkpoint is written; Close waits for it
+//	reclaim             shard   when the emptied key ranges are compacted or Close cancels it; Close waits for it
 //	sender              shard   when the snapshot is sent or Close cancels it; Close waits for it
 //	guard               Store   with the guarded call (Open, Bootstrap, Close), or on a fatal Pebble error
 //

@@ -45,6 +45,10 @@ type Changes struct {
 	Deletes [][]byte
 	Meta    []byte // passed to Restore
 
+	// Reclaim lists ranges of deleted rows whose disk space is freed soon after the changes are
+	// written. A restart before then leaves them to ordinary compactions.
+	Reclaim []KeyRange
+
 	// More, if set, returns further changes until more is false. It runs concurrently with Apply,
 	// but must return the state as of Freeze.
 	More func() (puts []KV, deletes [][]byte, more bool)

@@ -155,6 +155,9 @@ func (s *rowSet) row(r rowAt) (key, value []byte) {
 // fetchRows is the prefetch batch size. That many rows fit in a few KiB of L1 cache.
 const fetchRows = 16
 
+// fetchBytes is how much of a value is prefetched. The CPU prefetches the rest of a longer one by itself.
+const fetchBytes = 1 << 10
+
 // fetch prefetches rows by touching their cache lines in parallel. The rows are cold and scattered,
 // so reading them one at a time would stall on each.
 func (s *rowSet) fetch(refs []rowRef) {
@@ -169,7 +172,7 @@ func (s *rowSet) fetch(refs []rowRef) {
 		if len(key) > 0 {
 			seen += int(key[0])
 		}
-		for at := 0; at < len(value); at += line {
+		for at := 0; at < min(len(value), fetchBytes); at += line {
 			seen += int(value[at])
 		}
 	}

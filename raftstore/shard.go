@@ -56,12 +56,13 @@ type shard struct {
 	active   bool // may have work in this turn
 	detached bool // a separate goroutine owns the shard while it installs a snapshot
 
-	demands  []checkpointRequest // pending checkpoint requests
-	jobs     sync.WaitGroup      // its checkpoint writer and snapshot senders
-	streams  map[uint64]uint64   // peer → index of the snapshot being sent; later entries are retained
-	catching map[uint64]catchUp  // peers catching up after a snapshot
-	staged   *stagedSnapshot     // offered to raft
-	arrived  *stagedSnapshot     // received; waits for the current checkpoint to finish
+	reclaimer reclaimer
+	demands   []checkpointRequest // pending checkpoint requests
+	jobs      sync.WaitGroup      // its checkpoint writer and snapshot senders
+	streams   map[uint64]uint64   // peer → index of the snapshot being sent; later entries are retained
+	catching  map[uint64]catchUp  // peers catching up after a snapshot
+	staged    *stagedSnapshot     // offered to raft
+	arrived   *stagedSnapshot     // received; waits for the current checkpoint to finish
 
 	digests     *digests
 	idleDigests *digests // journal digests at reported positions; see compareIdleDigest
@@ -327,13 +328,17 @@ func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
 		s.env.fatal(fmt.Errorf("shard %d: state checkpoint: %w", s.id, err))
 		return
 	}
+	emptied := changes.Reclaim
 	if durable := changes.Durable; durable != nil {
 		changes = Changes{} // release the written rows first
 		for durable() {
 			runtime.Gosched() // let Apply run between steps
 		}
 	}
-	s.mail.call(s.checkpointWritten)
+	s.mail.call(func() {
+		s.checkpointWritten()
+		s.reclaim(emptied)
+	})
 }
 
 func (s *shard) checkpointWritten() {
@@ -348,18 +353,23 @@ func (s *shard) checkpointWritten() {
 	}
 }
 
+// activeRetainFactor multiplies Config.LogRetainBytes for a follower that lags but responds.
+const activeRetainFactor = 4
+
 // truncateLog drops entries covered by the checkpoint. It retains some for slightly lagging peers,
 // because entries are cheaper to send than a snapshot.
 func (s *shard) truncateLog() error {
 	cfg := s.env.cfg
 	target := s.log.checkpoint.index - min(s.log.checkpoint.index, cfg.LogRetainEntries)
-	target = min(target, s.replica.slowestActive(s.log.last-min(s.log.last, cfg.LogRetainMax)))
+	tooLarge := s.log.db.Exceeding(s.id, s.log.checkpoint.index, cfg.LogRetainBytes)
+	tooFar := max(s.log.last-min(s.log.last, cfg.LogRetainMax), s.log.db.Exceeding(s.id, s.log.checkpoint.index, activeRetainFactor*cfg.LogRetainBytes))
+	target = min(max(target, tooLarge), s.replica.slowestActive(tooFar))
 	for _, index := range s.streams {
 		target = min(target, index)
 	}
 	target = s.retained(target)
 	// Each truncation writes a log record, so skip small ones.
-	if step := 1 + min(cfg.LogRetainEntries/8, 64); target < s.log.truncated+step {
+	if step := 1 + min(cfg.LogRetainEntries/8, 64); target <= s.log.truncated || target < s.log.truncated+step && tooLarge == 0 {
 		return nil
 	}
 	return s.log.truncate(target)

@@ -300,12 +300,15 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 		if !own && t.bytes >= ownTableBytes {
 			starts = []int{0}
 		}
+		if at := trailingDeletions(sorted); len(starts) == 1 && own && at > 0 && at < len(sorted) {
+			starts = append(starts, at)
+		}
 		from := 0
 		for i, start := range starts {
 			if err := errors.Join(t.rows(shard, rows, sorted, from, start), t.cut()); err != nil {
 				return err
 			}
-			from, t.timed = start, i > 0
+			from, t.timed = start, i > 0 && !sorted[min(start, len(sorted)-1)].deleted
 		}
 		err := t.rows(shard, rows, sorted, from, len(sorted))
 		if t.timed = false; own {
@@ -316,6 +319,16 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 		}
 	}
 	return nil
+}
+
+// trailingDeletions returns the index from which all rows are deletions. If keys descend with time,
+// those are deletions of old rows. A table with both them and the new rows would overlap all others.
+func trailingDeletions(sorted []rowRef) int {
+	at := len(sorted)
+	for at > 0 && sorted[at-1].deleted {
+		at--
+	}
+	return at
 }
 
 // rows writes sorted[from:to].

@@ -227,6 +227,23 @@ func (l *Log) Bounds(shard uint32) (first, last uint64) {
 	return 1, 0
 }
 
+// Exceeding returns the highest index from which a shard's entries through upTo have more than limit
+// bytes, or 0 if there is none.
+func (l *Log) Exceeding(shard uint32, upTo uint64, limit int64) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.mu.runs[shard]
+	if r == nil || len(r.places) == 0 {
+		return 0
+	}
+	for i := min(upTo, r.last()); i >= r.first && i > 0; i-- {
+		if limit -= int64(r.places[i-r.first].n); limit < 0 {
+			return i
+		}
+	}
+	return 0
+}
+
 // Scan calls fn for each existing entry in [lo, hi) until fn returns false. The entry is valid only
 // during the call.
 func (l *Log) Scan(shard uint32, lo, hi uint64, fn func(index uint64, entry []byte) bool) error {
