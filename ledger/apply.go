@@ -50,6 +50,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 		e.ready = t.now
 	}
 	t.indexEntry(i, e)
+	t.storeSpecFields(e)
 	if !t.plain(e) {
 		t.rec = Record{Verb: VerbSubmit, Actor: t.names.intern(v.by), RequestDigest: request}
 		t.move(i, e, to, false)
@@ -127,7 +128,7 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 	case e.open() && e.epoch == c.epoch && e.agent == c.agent && !e.x.Inquiry.Restored:
 		return i, e, Outcome{}
 	case c.as != endNone && e.epoch == c.epoch && e.agent == c.agent && (e.ended == c.as || e.ended == endFailed && c.as == endCompleted && e.gated()):
-		if e.x != nil && c.as == endCompleted && !bytes.Equal(e.result, c.result) {
+		if e.x != nil && c.as == endCompleted && !bytes.Equal(t.resultOf(e), c.result) {
 			return 0, nil, t.refuse(e, ResultDiffers, c)
 		}
 		return 0, nil, e.outcome(OK, true)
@@ -167,7 +168,8 @@ func (t *Tasks) completed(i uint32, e *entry, c *Complete) Outcome {
 		t.settle(e)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
-	e.result, e.err, e.notBefore = t.pack.keep(c.Result), "", 0
+	t.setResult(e, t.pack.keep(c.Result))
+	e.err, e.notBefore = "", 0
 	e.flags |= flagPacked
 	if t.plain(e) {
 		from := t.setState(i, e, StateCompleted)
@@ -196,7 +198,8 @@ func (t *Tasks) fail(c *Fail) Outcome {
 		return o
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endFailed)
-	e.result, e.err = clone(c.Result), c.Error
+	t.setResult(e, clone(c.Result))
+	e.err = c.Error
 	t.rec = Record{Verb: VerbFail, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
 		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result),
 		Detail: t.errorDetail(c.Error)}
@@ -361,7 +364,9 @@ func (t *Tasks) retry(c *Retry) Outcome {
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
 	}
-	e.attempts, e.result, e.notBefore = 0, nil, 0
+	t.storeSpecFields(e) // it may have finished before format 3
+	t.setResult(e, nil)
+	e.attempts, e.notBefore = 0, 0
 	if e.deadline <= t.now {
 		e.deadline = 0
 	}

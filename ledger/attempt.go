@@ -95,7 +95,8 @@ func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
 	if e.x != nil {
 		t.settle(e) // a verification in progress may have run before the holder acted
 	}
-	e.agent, e.epoch, e.result, e.err = c.Agent, c.Epoch, clone(c.Result), c.Error
+	t.setResult(e, clone(c.Result))
+	e.agent, e.epoch, e.err = c.Agent, c.Epoch, c.Error
 	t.rec = Record{Verb: verb, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
 		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result), Detail: t.errorDetail(c.Error)}
 	if c.NotDone {

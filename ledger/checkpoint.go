@@ -21,6 +21,7 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 		panic("ledger: invariant: Freeze started before the previous one finished")
 	}
 	t.freezeExtras()
+	t.payloads.freeze()
 	if len(t.frozen) == 0 {
 		t.frozen, t.dirty = t.dirty, t.frozen
 	} else { // the previous Freeze was never thawed
@@ -63,6 +64,7 @@ func (t *Tasks) FreezeInto(room *Room, n int) (puts []KV, deletes [][]byte, more
 	t.encoded = to
 	puts, deletes = t.rows.puts, t.rows.deletes
 	room.puts, t.rows = puts, rows{}
+	puts, deletes = t.payloads.appendRows(puts, deletes)
 	return puts, deletes, to < len(t.frozen)
 }
 
@@ -161,6 +163,7 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 	}
 	t.frozen, t.encoded, t.thawed = t.frozen[:0], 0, 0
 	t.thawTombstones()
+	t.payloads.thaw()
 	return false
 }
 

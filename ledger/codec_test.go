@@ -75,7 +75,7 @@ func fullCommands() []Command {
 		&Ruled{ID: id, Fleet: "fleet", Capability: "vet:go", Guarantee: ExactlyOnce, By: "alice", Code: ComplianceRefused, Packs: "p@1,q@2", Detail: "rule r: m",
 			Evidence: "input.a sha256:00", Regulations: []string{"GDPR Art. 17"}, Classification: "personal", RequestHash: RequestHash(&spec)},
 	}
-	full = append(full, fullTxnCommands(id, parent, spec)...)
+	full = append(append(full, fullCompressedCommand(id)), fullTxnCommands(id, parent, spec)...)
 	full = append(full, fullReservationCommands(id, parent)...)
 	full = append(full, fullCollaborationCommands()...)
 	full = append(full, fullCredentialCommands()...)
@@ -87,11 +87,17 @@ func fullCommands() []Command {
 	return full
 }
 
+func fullCompressedCommand(id TaskID) Command {
+	return &Compressed{Command: &Complete{ID: id, Agent: "w1"}, fields: [taskSlots]compressedField{slotResult: {[]byte{1, 0, '1'}, 1 << 31}}}
+}
+
 func emptyCommand(k kind) Command {
 	if k == kindDeclareGated { // without a gate it encodes as another kind
 		return &Declare{Terms: Terms{Gate: []byte{'0'}}}
 	}
 	switch k { // without a fleet they encode as other kinds
+	case kindCompressed: // or cannot be encoded
+		return &Compressed{Command: new(Submit)}
 	case kindMessageSendInFleet:
 		return &MessageSend{Fleet: "f"}
 	case kindMessageReadInFleet:

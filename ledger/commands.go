@@ -21,6 +21,8 @@ var commands = [256]commandInfo{
 	kindRetry:    onTasks[Retry](Format1),
 	kindRefused:  onTasks[Refused](Format1),
 
+	kindCompressed: onTasks[Compressed](Format3),
+
 	// Transactions
 	kindDeclare:    onTxn[Declare](Format1),
 	kindLease:      onTxn[Lease](Format1),

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 )
@@ -27,7 +26,7 @@ func DeclareHash(s *Spec, m *Terms) [32]byte {
 	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 && m.AttemptMillis == 0 {
 		return RequestHash(s)
 	}
-	b := appendBool(appendBool(s.append(nil, "", ""), m.Self), m.SkipDependents)
+	b := appendBool(appendBool(nil, m.Self), m.SkipDependents)
 	d := digest(m.Snapshot)
 	b = appendHash(b, &d)
 	if len(m.Gate) > 0 {
@@ -36,7 +35,7 @@ func DeclareHash(s *Spec, m *Terms) [32]byte {
 	if m.AttemptMillis != 0 {
 		b = appendInt(append(b, 0), m.AttemptMillis) // the zero cannot be a gate's length
 	}
-	return sha256.Sum256(b)
+	return s.hash(b)
 }
 
 func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
@@ -198,6 +197,7 @@ func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
 		to, t.rec.Agent, t.rec.Epoch = StateRunning, fresh.agent, fresh.epoch
 	}
 	i, e := t.keep(&fresh)
+	t.storeSpecFields(e)
 	t.move(i, e, to, false)
 	for _, id := range slices.Clone(x.Waits) {
 		t.await(e, id)

@@ -130,7 +130,8 @@ func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 	if q.Restored {
 		e.x.Waits = nil
 	}
-	e.result, e.err, e.notBefore = clone(result), "", 0
+	t.setResult(e, clone(result))
+	e.err, e.notBefore = "", 0
 	t.rec.ResultDigest = digest(result)
 	t.move(i, e, StateCompleted, false)
 	if e.x.Undo {
@@ -179,7 +180,7 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 	switch c.As {
 	case ResolveCompleted:
 		if len(c.Result) == 0 && e.gated() { // accept the agent's result
-			c.Result = e.result
+			c.Result = t.resultOf(e)
 		}
 		t.happened(i, e, c.Result)
 	case ResolveNotDone:
@@ -259,7 +260,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	x.Rounds++
 	id := t.hookID(e.id, x.Rounds)
 	s := Spec{Fleet: v.Fleet, Action: h.Action, Target: h.Target, Description: role.String() + " of " + e.id.String(), Input: h.Input,
-		Context: e.hookContext(role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
+		Context: t.hookContext(e, role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
 		Key: fmt.Sprintf("%s-%s-%d", role, e.id, e.epoch), Parent: e.id, SubmittedBy: "ledger",
 		Retry: RetryPolicy{MaxRetries: h.MaxRetries, InitialDelayMillis: 1000, MaxDelayMillis: 60_000}}
 	if s.LeaseMillis == 0 {
@@ -281,6 +282,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 		fresh.x.Rollback = x.Rollback
 	}
 	i, p := t.keep(&fresh)
+	t.storeSpecFields(p)
 	t.rec = Record{Verb: VerbSubmit, Actor: s.SubmittedBy, RequestDigest: p.request, Detail: s.Description}
 	t.move(i, p, t.waitingState(p), false)
 	return id
@@ -302,7 +304,7 @@ func (t *Tasks) hookID(of TaskID, round uint32) TaskID {
 const maxEchoBytes = 64 << 10
 
 // hookContext returns the JSON context for a hook task of e.
-func (e *entry) hookContext(role Role, s *Spec) []byte {
+func (t *Tasks) hookContext(e *entry, role Role, s *Spec) []byte {
 	b := appendJSON([]byte(`{"`), role.String()+`":`, "")
 	b = appendQuoted(b, e.id.String())
 	for _, f := range []struct{ name, value string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", s.Key}, {"agent_id", e.agent}} {
@@ -316,7 +318,7 @@ func (e *entry) hookContext(role Role, s *Spec) []byte {
 	for _, f := range []struct {
 		name  string
 		value []byte
-	}{{"input", s.Input}, {"result", e.result}, {"snapshot", snapshot}} {
+	}{{"input", t.echoed(e, slotInput, s.Input)}, {"result", t.echoed(e, slotResult, e.result)}, {"snapshot", snapshot}} {
 		if len(f.value) > 0 && len(f.value) <= maxEchoBytes {
 			b = append(appendJSON(b, `,"`, f.name+`":`), f.value...)
 		}
@@ -374,11 +376,11 @@ func (t *Tasks) verifyFinished(v *entry) {
 	if t.journal.rules >= Format3 && e.x.Inquiry.Happened {
 		return // the holder's result arrived first, and its gate decides
 	}
-	says, result := verdictUnknown, []byte(nil)
+	says, result, report := verdictUnknown, []byte(nil), t.resultOf(v)
 	if v.state == StateCompleted {
-		says, result = parseVerifyResult(v.result)
+		says, result = parseVerifyResult(report)
 	}
-	t.rec = Record{Verb: VerbVerified, Agent: v.agent, Epoch: e.epoch, Detail: v.id.String() + " says " + says.String(), ResultDigest: digest(v.result)}
+	t.rec = Record{Verb: VerbVerified, Agent: v.agent, Epoch: e.epoch, Detail: v.id.String() + " says " + says.String(), ResultDigest: digest(report)}
 	switch says {
 	case verdictYes:
 		t.happened(i, e, result)
@@ -416,7 +418,7 @@ func (t *Tasks) rollbackFinished(u *entry) {
 	if i == 0 {
 		i, e = t.keep(e)
 	}
-	t.rec = Record{Verb: VerbRolledBack, Agent: u.agent, Epoch: e.epoch, Detail: "by " + u.id.String(), ResultDigest: digest(u.result)}
+	t.rec = Record{Verb: VerbRolledBack, Agent: u.agent, Epoch: e.epoch, Detail: "by " + u.id.String(), ResultDigest: digest(t.resultOf(u))}
 	if u.state == StateCompleted {
 		t.setStuck(e, false)
 		t.move(i, e, StateRolledBack, false)

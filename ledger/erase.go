@@ -6,7 +6,7 @@ package ledger
 // cannot be retried.
 //
 // The payloads remain in the raft log until it is truncated after later state checkpoints. They
-// also remain in existing backups.
+// also remain in existing backups. See [Tasks.Reclaimable] for the state's own files.
 type Erase struct {
 	ID     TaskID
 	By     string
@@ -92,6 +92,7 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 		panic("ledger: invariant: task " + e.id.String() + " in memory: " + err.Error())
 	}
 	s.Input, s.Context, s.Description, s.Rollback, s.Verify = nil, nil, "", nil, nil
+	t.dropFields(e, t.payloads.noteErased)
 	t.slab.bytes -= len(e.spec)
 	e.spec, e.result, e.err, e.ended = s.Append(nil), nil, "", endErased
 	t.slab.bytes += len(e.spec)

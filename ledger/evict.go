@@ -81,6 +81,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) O
 			e.key = [16]byte{}
 		}
 		e.flags |= flagEvicted // hidden, but in memory until a checkpoint deletes its rows
+		t.dropFields(e, t.payloads.noteEvicted)
 		t.slab.bytes -= len(e.spec)
 		e.result, e.spec, e.err, e.x = nil, nil, "", nil
 		t.touch(i, e)

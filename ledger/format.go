@@ -13,7 +13,7 @@ import "fmt"
 const (
 	Format1   = 1       // tasks, transactions and membership
 	Format2   = 2       // adds tokens, reservations, handoffs, gates and more
-	Format3   = 3       // effects are repeated only on evidence
+	Format3   = 3       // effects are repeated only on evidence; adds the payload store
 	FormatNow = Format3 // the newest format that this package supports
 )
 
@@ -59,7 +59,7 @@ func (t *Tasks) Format() uint8 { return t.journal.rules }
 // Format returns the shard's ledger format.
 func (c *Control) Format() uint8 { return c.journal.rules }
 
-// rowVersion is the first byte of a checkpoint row. Tasks with a Txn use rowVersionTxn.
+// rowVersion is the first byte of a checkpoint row. Tasks with a Txn or stored fields use a later one.
 const rowVersion = 1
 
 // Checkpoint metadata starts with its version. Version 2, used after the first [AuditFormat], adds

@@ -121,13 +121,14 @@ func (t *Tasks) judged(c *Judged) Outcome {
 	case c.Passed && t.reportsGated(e, c.Result):
 		return e.outcome(NotJudged, false)
 	case e.state == StateUnknown && !t.checking(e).IsZero():
-		if bytes.Equal(e.result, c.Result) {
+		if bytes.Equal(t.resultOf(e), c.Result) {
 			return e.outcome(OK, true)
 		}
 		return t.refuse(e, ResultDiffers, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	}
 	t.settle(e)
-	e.result, e.notBefore = t.pack.keep(c.Result), 0
+	t.setResult(e, t.pack.keep(c.Result))
+	e.notBefore = 0
 	e.flags |= flagPacked
 	t.rec = Record{Verb: VerbComplete, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
 		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result), Detail: cut("passed "+c.By, maxDetailBytes)}
@@ -215,7 +216,7 @@ func (t *Tasks) checkFinished(v *entry) {
 	if e == nil || e.x == nil || e.x.Check != v.id || e.state != StateUnknown && (e.state != StateSubmitted || !slices.Contains(e.x.Waits, v.id)) {
 		return
 	}
-	t.rec = Record{Verb: VerbChecked, Agent: e.agent, Actor: v.agent, Epoch: e.epoch, ResultDigest: digest(e.result)}
+	t.rec = Record{Verb: VerbChecked, Agent: e.agent, Actor: v.agent, Epoch: e.epoch, ResultDigest: digest(t.resultOf(e))}
 	if v.state != StateCompleted {
 		e.err = "its check " + v.id.String() + " is " + v.state.String()
 		t.rec.Detail = e.err
@@ -223,7 +224,7 @@ func (t *Tasks) checkFinished(v *entry) {
 		t.record(e, e.state, e.state)
 		return
 	}
-	passed, reason := parseCheckResult(v.result)
+	passed, reason := parseCheckResult(t.resultOf(v))
 	e.x.Waits = nil
 	if passed {
 		t.annotateEvent(v.id, SaidYes)

@@ -37,7 +37,7 @@ func (t *Tasks) ScanBack(q Query) (Page, error) {
 	s := scan{t: t, q: &q, mem: t.order.before(q.Before), page: Page{Next: q.Before}}
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
 		s.memoryBack(nil)
-		return s.page, nil
+		return s.result()
 	}
 	from, to := q.endedRange()
 	var w row
@@ -57,7 +57,7 @@ func (t *Tasks) ScanBack(q Query) (Page, error) {
 	if !s.page.More {
 		s.memoryBack(nil)
 	}
-	return s.page, nil
+	return s.result()
 }
 
 // memoryBack visits in-memory tasks in descending order as far as downTo, or all of them if it is

@@ -7,8 +7,21 @@ import (
 	"slices"
 )
 
-// Task reads one task, from memory or from the checkpoint.
+// Task reads one task with its payloads, from memory or from the checkpoint.
 func (t *Tasks) Task(id TaskID) (Task, bool, error) {
+	task, ok, err := t.Peek(id)
+	if err == nil {
+		err = task.Load(AllPayloads)
+	}
+	if err != nil {
+		return Task{}, false, err
+	}
+	return task, ok, nil
+}
+
+// Peek is like Task, but neither reads nor decompresses stored payloads. The input, context and result
+// may be missing until [Task.Load] is called, which a caller that holds a lock does after releasing it.
+func (t *Tasks) Peek(id TaskID) (Task, bool, error) {
 	if i := t.byID.find((*[16]byte)(&id)); i != 0 {
 		if t.slab.at(i).evicted() {
 			return Task{}, false, nil
@@ -26,7 +39,13 @@ func (t *Tasks) Task(id TaskID) (Task, bool, error) {
 	if err := w.decode(id, b); err != nil {
 		return Task{}, false, wrapCold(t.shard, err)
 	}
-	return w.task(), true, nil
+	return t.fromRow(&w), true, nil
+}
+
+func (t *Tasks) fromRow(w *row) Task {
+	task := w.task()
+	t.attachFields(&task, w.e.stored, AllPayloads)
+	return task
 }
 
 func wrapCold(shard uint32, err error) error {
@@ -41,7 +60,9 @@ func (t *Tasks) inMemory(e *entry) Task {
 	if err != nil {
 		panic(fmt.Sprintf("ledger: invariant: task %s in memory: %v", e.id, err))
 	}
-	return e.task(s)
+	task := e.task(s)
+	t.attachFields(&task, e.stored, AllPayloads)
+	return task
 }
 
 // LiveKey returns the ID of the in-memory task that has the given idempotency key, or whose ID is
@@ -104,7 +125,7 @@ func (t *Tasks) Count(q Query, count func(fleet string, s State)) (Page, error) 
 	s := scan{t: t, q: &q, mem: t.order.from(q.After), page: Page{Next: q.After}, count: count}
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
 		s.memory(nil) // all unfinished tasks are in memory
-		return s.page, nil
+		return s.result()
 	}
 	from, to := q.endedRange()
 	var w row
@@ -123,6 +144,16 @@ func (t *Tasks) Count(q Query, count func(fleet string, s State)) (Page, error) 
 	}
 	if !s.page.More {
 		s.memory(nil)
+	}
+	return s.result()
+}
+
+// result returns the page, after loading its payloads if the query asks for them.
+func (s *scan) result() (Page, error) {
+	for i := 0; i < len(s.page.Tasks) && !s.q.Peek; i++ {
+		if err := s.page.Tasks[i].Load(AllPayloads); err != nil {
+			return Page{}, err
+		}
 	}
 	return s.page, nil
 }
@@ -206,7 +237,7 @@ func (s *scan) row(w *row, id TaskID, value []byte) bool {
 	case s.count != nil:
 		s.count(string(w.v.fleet), w.e.state)
 	default:
-		s.page.Tasks = append(s.page.Tasks, w.task())
+		s.page.Tasks = append(s.page.Tasks, s.t.fromRow(w))
 	}
 	return true
 }
@@ -248,8 +279,8 @@ func (q *Query) selectsState(s State) bool {
 // that have not been evicted.
 func (t *Tasks) Counts() [NumStates]uint64 { return t.counts }
 
-// InMemory returns the number of tasks in memory and the total size of their specs. It includes
-// tasks that finished since the last checkpoint.
+// InMemory returns the number of tasks in memory and the total size of their specs, without stored
+// payloads. It includes tasks that finished since the last checkpoint.
 func (t *Tasks) InMemory() (tasks, specBytes int) { return t.slab.used, t.slab.bytes }
 
 // Head returns the head of the shard's audit chain.
@@ -302,6 +333,9 @@ func (e *entry) hash(h uint64) uint64 {
 	h = mix(h^uint64(e.completed), uint64(e.notBefore))
 	h = mix(h^uint64(e.ready), uint64(e.deadline))
 	h = mix(h^uint64(e.leaseMs), uint64(len(e.agent))^uint64(len(e.err))<<32)
+	if e.stored != nil {
+		h = e.stored.hash(h)
+	}
 	return mix(h^uint64(len(e.result)), uint64(len(e.spec)))
 }
 

@@ -253,6 +253,12 @@ func TestReplay(t *testing.T) {
 
 func testReplay(t *testing.T, r *rand.Rand, ops int) {
 	log, at := randomLog(r, ops)
+	replayLog(t, r, log, at)
+}
+
+// replayLog compares the two runs of a log, and returns the replica of the uninterrupted one.
+func replayLog(t *testing.T, r *rand.Rand, log [][]byte, at []At) *replica {
+	ops := len(log)
 	uninterrupted, disturbed := newReplica(t), newReplica(t)
 	outcomes, wantEvents, digests, changed := make([]Outcome, ops), make([][]Event, ops), make([]uint64, ops), make([]uint64, ops)
 	lives := map[TaskID]*life{}
@@ -288,6 +294,7 @@ func testReplay(t *testing.T, r *rand.Rand, ops int) {
 	checkEndedSum(t, disturbed.s)
 	same(t, uninterrupted, disturbed)
 	checkChain(t, 1, disturbed.journal.records, disturbed.s.Head())
+	return uninterrupted
 }
 
 // checkEndedSum recomputes the sum of the finished tasks' digests.

@@ -44,7 +44,9 @@ func (t *Tasks) restate(c *Restate) Outcome {
 	spec := s.Append(nil)
 	t.slab.bytes += len(spec) - len(e.spec)
 	e.spec, e.request, e.x.Approvals = spec, c.RequestHash, nil
-	t.rec = Record{Verb: VerbDeclare, Actor: s.SubmittedBy, RequestDigest: c.RequestHash, ParamsDigest: digest(s.Input), Detail: "says what it runs, and is approved anew"}
+	t.dropField(e, slotContext)
+	t.storeSpecFields(e)
+	t.rec = Record{Verb: VerbDeclare, Actor: s.SubmittedBy, RequestDigest: c.RequestHash, ParamsDigest: digest(t.field(e, slotInput, s.Input)), Detail: "says what it runs, and is approved anew"}
 	t.move(i, e, t.waitingState(e), false)
 	return e.outcome(OK, false)
 }

@@ -16,6 +16,8 @@ import (
 // has-key is not 0), era (if has-key is 2), request hash (32 bytes), epoch, attempts, the
 // times created, updated, completed, not-before, ready and deadline (signed numbers), agent
 // and error (text), result and spec (byte strings). Version 2 appends the task's [Txn].
+// Version 3, since format 3, is for a task with fields in the payload store. It appends the Txn, which
+// may be empty, and one payloadRef each for the input, the context and the result.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -26,9 +28,10 @@ const (
 	keyOld  = 1
 	keyEra  = 2
 
-	rowVersionTxn = 2 // followed by the transaction, a byte string
-	rowKeySize    = 1 + 16
-	keyKeySize    = 1 + 4 + 16
+	rowVersionTxn    = 2 // followed by the transaction, a byte string
+	rowVersionStored = 3 // then also by the references to stored fields
+	rowKeySize       = 1 + 16
+	keyKeySize       = 1 + 4 + 16
 	// rowFixedBytes is an upper bound on a row's size, excluding its text and byte strings: 4 + 16
 	// + 5 + 32 + 10 + 5 + 6×10 + 4×5.
 	rowFixedBytes = 152
@@ -50,6 +53,9 @@ func prefixRange(p byte) ([]byte, []byte) { return []byte{p}, []byte{p + 1} }
 
 func (e *entry) rowSize() int {
 	n := rowFixedBytes + len(e.agent) + len(e.err) + len(e.result) + len(e.spec)
+	if e.stored != nil {
+		n += 1 + len(e.stored)*payloadRefBytes
+	}
 	if x := e.x; x != nil {
 		n += len(x.Saved.State) + len(x.Terms.Snapshot) + len(x.Terms.Verify.Input) + len(x.Terms.Rollback.Input) + 512
 		for i := range x.Handoffs {
@@ -61,7 +67,9 @@ func (e *entry) rowSize() int {
 
 func (e *entry) appendRow(dst []byte) []byte {
 	version := uint8(rowVersion)
-	if e.x != nil {
+	if e.stored != nil {
+		version = rowVersionStored
+	} else if e.x != nil {
 		version = rowVersionTxn
 	}
 	dst = append(dst, version, uint8(e.state), uint8(e.ended))
@@ -87,6 +95,11 @@ func (e *entry) appendRow(dst []byte) []byte {
 	dst = appendBytes(appendBytes(dst, e.result), e.spec)
 	if e.x != nil {
 		dst = appendBytes(dst, e.x.append(nil))
+	} else if e.stored != nil {
+		dst = appendBytes(dst, nil)
+	}
+	if e.stored != nil {
+		dst = e.stored.append(dst)
 	}
 	return dst
 }
@@ -101,7 +114,7 @@ type row struct {
 func (w *row) decode(id TaskID, b []byte) error {
 	r := newReader(b)
 	version := r.u8()
-	if r.err == nil && version != rowVersion && version != rowVersionTxn {
+	if r.err == nil && (version < rowVersion || version > rowVersionStored) {
 		r.fail(fmt.Sprintf("row version %d is not known", version))
 	}
 	e := &w.e
@@ -126,8 +139,11 @@ func (w *row) decode(id TaskID, b []byte) error {
 	w.agent, w.err, e.result = r.view(), r.view(), r.view()
 	e.spec = r.view()
 	var txn []byte
-	if version == rowVersionTxn {
+	if version >= rowVersionTxn {
 		txn = r.view()
+	}
+	if version == rowVersionStored {
+		e.stored = readStoredFields(&r)
 	}
 	if e.state == 0 || e.state >= stateEnd || e.ended >= endingEnd {
 		r.fail("unknown task state")
@@ -138,7 +154,7 @@ func (w *row) decode(id TaskID, b []byte) error {
 		w.v.read(&s)
 		err = s.end()
 	}
-	if err == nil && version == rowVersionTxn {
+	if err == nil && (version == rowVersionTxn || len(txn) > 0) {
 		e.x, err = decodeTxn(txn)
 	}
 	if err != nil {
@@ -163,7 +179,7 @@ func (w *row) entry(n *names) entry {
 	return e
 }
 
-// task converts the row to a Task that does not alias the encoded bytes.
+// task converts the row to a Task that does not alias the encoded bytes. It omits the stored fields.
 func (w *row) task() Task {
 	e := w.e
 	e.agent, e.err, e.result = string(w.agent), string(w.err), clone(e.result)

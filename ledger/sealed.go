@@ -62,6 +62,11 @@ func (d *Decoder) Command(b []byte) (Command, error) {
 		}
 		d.ends = d.ends[1:]
 		return c, nil
+	case kindCompressed:
+		c, own := new(Compressed), r // copy, so that r does not escape to the heap
+		if c.read(&own); own.end() == nil {
+			return c, nil
+		}
 	}
 	return DecodeCommand(b)
 }
@@ -105,8 +110,14 @@ func nilIfEmpty(b []byte) []byte {
 }
 
 // Offer fills into with the task fields that are sent to an agent with a lease. These exclude the
-// submitter and the request hash. It returns false if the task is not in memory or was evicted.
+// submitter and the request hash. It returns false if the task is not in memory or was evicted, or if a
+// payload cannot be read.
 func (t *Tasks) Offer(id *TaskID, into *Task) bool {
+	return t.PeekOffer(id, into) && into.Load(AllPayloads) == nil
+}
+
+// PeekOffer is to Offer as [Tasks.Peek] is to [Tasks.Task].
+func (t *Tasks) PeekOffer(id *TaskID, into *Task) bool {
 	i := t.byID.find((*[16]byte)(id))
 	if i == 0 {
 		return false
@@ -127,5 +138,6 @@ func (t *Tasks) Offer(id *TaskID, into *Task) bool {
 	s.Key, s.Session, s.Description, s.Input, s.Context = string(v.key), string(v.session), string(v.description), nilIfEmpty(v.input), nilIfEmpty(v.context)
 	s.Priority, s.Guarantee, s.LeaseMillis, s.DeadlineMillis, s.Parent = v.priority, v.guarantee, v.lease, e.deadline, v.parent
 	s.Affinity = string(v.affinity)
+	t.attachFields(into, e.stored, PayloadInput|PayloadContext)
 	return true
 }

@@ -6,8 +6,9 @@ type entry struct {
 	key     [16]byte // hash of fleet and idempotency key; zero: none
 	request [32]byte
 	class   *class
-	spec    []byte // canonical encoding; never modified in place, so readers may retain it
-	result  []byte // never modified in place
+	spec    []byte        // canonical encoding; never modified in place, so readers may retain it
+	result  []byte        // never modified in place
+	stored  *storedFields // nil if no field is in the payload store
 	err     string
 	agent   string // agent of the last attempt, or holder of the replicated lease
 	x       *Txn   // nil for a plain task

@@ -69,7 +69,11 @@ func (s *Spec) appendMiddle(dst []byte) []byte {
 }
 
 func (s *Spec) appendBack(dst []byte) []byte {
-	dst = appendBytes(dst, s.Context)
+	return s.appendControls(appendBytes(dst, s.Context))
+}
+
+// appendControls appends the fields after the context.
+func (s *Spec) appendControls(dst []byte) []byte {
 	dst = appendBytes(dst, s.Rollback)
 	dst = appendBytes(dst, s.Verify)
 	dst = appendBytes(dst, s.Approval)
@@ -78,9 +82,22 @@ func (s *Spec) appendBack(dst []byte) []byte {
 
 // RequestHash returns a hash that identifies equivalent submissions. It is the SHA-256 of the
 // spec's canonical encoding without the key and the submitter.
-func RequestHash(s *Spec) [32]byte {
+func RequestHash(s *Spec) [32]byte { return s.hash(nil) }
+
+// hash is like RequestHash, with suffix appended to the encoding. It does not copy a large input or context.
+func (s *Spec) hash(suffix []byte) (sum [32]byte) {
 	var buf [512]byte
-	return sha256.Sum256(s.append(buf[:0], "", ""))
+	if len(s.Input)+len(s.Context) < len(buf)/2 {
+		return sha256.Sum256(append(s.append(buf[:0], "", ""), suffix...))
+	}
+	h := sha256.New()
+	h.Write(appendUint(s.appendMiddle(append(s.appendFront(buf[:0]), 0, 0)), uint64(len(s.Input))))
+	h.Write(s.Input)
+	h.Write(appendUint(buf[:0], uint64(len(s.Context))))
+	h.Write(s.Context)
+	h.Write(append(s.appendControls(buf[:0]), suffix...))
+	h.Sum(sum[:0])
+	return sum
 }
 
 // specView is a decoded spec whose fields alias the encoding.

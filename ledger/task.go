@@ -49,6 +49,8 @@ type Task struct {
 	NotBeforeMillis int64  // when a submitted task becomes ready
 	ReadyMillis     int64  // when it last became ready; 0: never
 	Txn             *Txn   // nil for a plain task
+
+	unloaded *unloadedFields // see Load
 }
 
 // Brief is the summary of a task that the scheduler needs. It shares no mutable memory with the
@@ -99,6 +101,7 @@ type Query struct {
 	Before                                TaskID             // exclusive; zero: unbounded
 	Limit                                 int                // 0: no limit
 	Ready                                 func(*TaskID) bool // filters ready tasks; nil: all match
+	Peek                                  bool               // return tasks as [Tasks.Peek] does
 }
 
 // Page is one page of a task listing.

@@ -8,7 +8,8 @@ import (
 
 // Tasks is the deterministic state machine of one task shard. Unfinished tasks are always in
 // memory. Finished tasks stay in memory until they are checkpointed, and are read from the
-// checkpoint after that.
+// checkpoint after that. Large inputs, contexts and results are in memory only until they are
+// checkpointed, even if their task is unfinished.
 //
 // Restore, Apply, Freeze and Thaw modify the state and require exclusive access. Methods that only
 // read may run concurrently.
@@ -61,6 +62,10 @@ type Tasks struct {
 	pending map[extra]pendingRow // tombstone rows that are not checkpointed yet
 	pins    pinTable
 
+	payloads payloadStore
+	carried  [taskSlots]carriedField // the compressed fields of the current command
+	carries  bool                    // the current command is a Submit with compressed fields
+
 	changed []uint32 // slab indexes changed by the current command
 	changes uint64   // see Changed
 	row     []byte   // scratch
@@ -95,7 +100,7 @@ func (t *Tasks) reset() {
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
 	t.pins, t.changed, t.changes = pinTable{}, nil, 0
-	t.pending, t.waiting = nil, waitingIndex{}
+	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the
@@ -180,7 +185,15 @@ func (t *Tasks) decideRare(k kind, r *reader) Outcome {
 		var c Format
 		c.read(r)
 		t.mustReadAll(r)
-		return t.journal.raise(&c, t.index, t.now)
+		was := t.journal.rules
+		o := t.journal.raise(&c, t.index, t.now)
+		if was < Format3 && t.journal.rules >= Format3 {
+			t.storeOpenTasks()
+		}
+		return o
+	}
+	if k == kindCompressed {
+		return t.decompress(r)
 	}
 	if r.err == nil && commands[k].txn {
 		return t.decideTxn(k, r)

@@ -98,7 +98,7 @@ func (t *Tasks) authors(e *entry) []Approval {
 	}
 	if !e.x.Verify.IsZero() {
 		if _, v := t.find(e.x.Verify); v != nil && v.state == StateCompleted {
-			if _, happened := VerifiedResult(v.result); happened {
+			if _, happened := VerifiedResult(t.resultOf(v)); happened {
 				list = append(list, Approval{By: v.agent, Millis: t.now})
 			}
 		}
@@ -166,7 +166,8 @@ func (t *Tasks) judgedVerification(c *JudgedVerification) Outcome {
 		t.happened(i, e, result)
 		return o
 	}
-	e.result, e.err, e.notBefore = clone(result), "", 0
+	t.setResult(e, clone(result))
+	e.err, e.notBefore = "", 0
 	t.rec.Agent, t.rec.Actor = e.agent, c.Agent
 	if !c.Passed {
 		t.rec.Detail = cut(t.rec.Detail+", refused by "+c.By+", "+t.errorDetail(c.Reason), maxDetailBytes)

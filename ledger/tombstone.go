@@ -110,7 +110,7 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	terms := e.x.Terms
 	StripPayloads(&s, &terms)
 	kept := *e
-	kept.spec, kept.result, kept.err, kept.x = s.Append(nil), nil, "", &Txn{Terms: terms}
+	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))
 	t.putTombstoneRow(prefixTombstoneKey, e.key, clone(e.id[:]))
 }

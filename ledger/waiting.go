@@ -41,7 +41,7 @@ func (x *waitingIndex) update(e *entry) {
 		w.Tasks, w.Bytes, e.waiting = w.Tasks-1, w.Bytes-int64(e.waiting), 0
 	}
 	if waits {
-		if e.waiting = uint32(len(e.spec)); e.x != nil {
+		if e.waiting = uint32(e.specBytes()); e.x != nil {
 			e.waiting += uint32(len(e.x.Terms.Snapshot))
 		}
 		w.Tasks, w.Bytes = w.Tasks+1, w.Bytes+int64(e.waiting)

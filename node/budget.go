@@ -20,10 +20,14 @@ const (
 	connBytes      = 16 << 10
 )
 
+// logRetainPart divides the disk budget into the log entries that the task shards keep for lagging peers.
+const logRetainPart = 32
+
 // storeBudget applies the disk and memory budgets to the raft store's configuration.
 func (c *Config) storeBudget(s *raftstore.Config, shards uint32) {
 	s.DiskReserveBytes, s.DiskBudgetBytes = c.DiskReserveBytes, c.DiskBudgetBytes
 	s.MaxCommandBytes = c.commandBytes()
+	s.LogRetainBytes = c.DiskBudgetBytes / logRetainPart / int64(max(shards, 2)-1)
 	b := c.MemoryBudgetBytes
 	if b == 0 {
 		return

@@ -121,7 +121,8 @@ type Config struct {
 	DiskBudgetBytes int64
 	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
 	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in
-	// which each counts as 1 KiB plus its payload. When that is used up, the shards this node leads reject
+	// which each counts as 1 KiB plus its fields. An input, context or result of 2 KiB or more waits on
+	// disk and does not count. When that budget is used up, the shards this node leads reject
 	// new tasks (memory_full), so use the same value on all nodes. Set GOMEMLIMIT to three times the budget.
 	// The default, 0, chooses sizes for throughput and limits unfinished tasks only by available memory.
 	MemoryBudgetBytes int64

@@ -14,7 +14,7 @@ import (
 func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id ledger.TaskID) {
 	x := new(ledger.Txn)
 	if m := n.TaskShard(id.Shard()); m != nil {
-		if stored, ok, err := m.Task(id); err == nil && ok && stored.Txn != nil {
+		if stored, ok, err := m.Peek(id); err == nil && ok && stored.Txn != nil {
 			x = stored.Txn
 		}
 	}

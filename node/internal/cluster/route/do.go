@@ -60,7 +60,8 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
-	answers, changed := n.attempt(ctx, shard, cmds)
+	sent := n.compress(cmds)
+	answers, changed := n.attempt(ctx, shard, sent)
 	var open []int
 	for i := range answers {
 		if answers[i].Err != nil && shouldRetry(answers[i].Err) {
@@ -75,7 +76,7 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	for len(open) > 0 && n.Pause(ctx, changed) {
 		batch := make([]ledger.Command, len(open))
 		for k, i := range open {
-			batch[k] = cmds[i]
+			batch[k] = sent[i]
 		}
 		var got []CommandResult
 		got, changed = n.attempt(ctx, shard, batch)
@@ -213,6 +214,9 @@ func (n *Router) doLocal(ctx context.Context, expired <-chan struct{}, shard uin
 	if len(cmds) == 0 {
 		return answers
 	}
+	if err := n.awaitPayloadsWritten(ctx, expired, shard, cmds); err != nil {
+		return failAll(len(cmds), err)
+	}
 	w := &outcomes{answers: answers, done: make(chan struct{})}
 	w.left.Store(int32(len(cmds)))
 	n.proposeAll(shard, cmds, w.take)
@@ -245,7 +249,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 	now, full := n.NowMillis(), n.MemoryFull()
 	var buf []byte
 	for i, c := range cmds {
-		if x, ok := c.(*ledger.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
+		if x, ok := ledger.Unwrap(c).(*ledger.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
 			done(raftstore.Result{Outcome: ledger.Outcome{Code: ledger.NotJudged, ID: x.ID}.Append(nil), Ref: uint32(i)})
 			continue
 		}
@@ -254,7 +258,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 		if full && fresh {
 			err = problem.MemoryFull.Errorf("unfinished tasks have used up the shard leader's memory budget")
 		} else {
-			err = n.admit(shard, c, now)
+			err = n.admit(shard, ledger.Unwrap(c), now)
 		}
 		if _, ok := c.(*ledger.Cancel); ok {
 			c = n.Interrupting(shard, c)
@@ -287,7 +291,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 // rejection records and to best_effort submissions without a key. A submission with a key must wait
 // for deduplication.
 func isAsync(c ledger.Command) bool {
-	switch c := c.(type) {
+	switch c := ledger.Unwrap(c).(type) {
 	case *ledger.Sealed:
 		return c.Async()
 	case *ledger.Submit:
@@ -301,7 +305,7 @@ func isAsync(c ledger.Command) bool {
 // isNew reports whether a command adds work, and so is rejected while disk or memory is almost
 // full. Commands that finish or track existing work are still accepted.
 func isNew(c ledger.Command) bool {
-	switch c.(type) {
+	switch ledger.Unwrap(c).(type) {
 	case *ledger.Sealed, *ledger.Submit, *ledger.Declare, *ledger.Reserve, *ledger.MessageSend:
 		return true
 	}

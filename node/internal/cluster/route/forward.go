@@ -121,13 +121,13 @@ func (n *Router) forwardedNow(b []byte, answer func(body []byte, err error)) boo
 		return true
 	}
 	for _, c := range cmds {
-		switch c.(type) {
-		case *ledger.Sealed, *ledger.Complete, *ledger.Fail, *ledger.Reserve, *ledger.Prolong, *ledger.Unreserve, *ledger.UnreserveAsOf:
+		switch ledger.Unwrap(c).(type) {
+		case *ledger.Sealed, *ledger.Submit, *ledger.Complete, *ledger.Fail, *ledger.Reserve, *ledger.Prolong, *ledger.Unreserve, *ledger.UnreserveAsOf:
 		default:
 			return false
 		}
 	}
-	if len(cmds) == 0 {
+	if len(cmds) == 0 || n.payloadBacklog(shard, cmds) != nil {
 		return false
 	}
 	w := &forwarded{results: make([]raftstore.Result, len(cmds)), answer: answer}

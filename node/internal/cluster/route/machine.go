@@ -34,10 +34,13 @@ type TaskMachine struct {
 	events []ledger.Event // buffer reused by Apply
 	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
 	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
+
+	unwritten atomic.Int64 // bytes of payloads that await a checkpoint; written under Mu
+	written   Notifier     // signalled when unwritten falls
 }
 
 // taskBytes is the memory overhead of a live task in the ledger and scheduler, excluding its
-// payload.
+// spec.
 const taskBytes = 1 << 10
 
 // updateMemoryUsage updates the memory estimate. The caller must hold Mu.
@@ -46,6 +49,9 @@ func (m *TaskMachine) updateMemoryUsage() {
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
 	_, mail := m.Mu.Tasks.MessagesEnd()
 	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail))
+	if now := int64(m.Mu.Tasks.UnwrittenPayloadBytes()); now < m.unwritten.Swap(now) {
+		m.written.Ring()
+	}
 }
 
 var (
@@ -180,7 +186,7 @@ func (m *TaskMachine) Freeze() raftstore.Changes {
 	m.lockToApply()
 	defer m.Mu.Unlock()
 	m.lent = nil // do not reuse the buffers of an unfinished checkpoint, which may still be in use
-	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), More: m.freezeSome, Durable: m.thawSome}
+	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), More: m.freezeSome, Durable: m.thawSome}
 }
 
 func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {
@@ -241,13 +247,6 @@ func (m *TaskMachine) Changed() uint64 {
 	m.lockToApply()
 	defer m.Mu.Unlock()
 	return m.Mu.Tasks.Changed()
-}
-
-// Task reads one task.
-func (m *TaskMachine) Task(id ledger.TaskID) (ledger.Task, bool, error) {
-	m.rlock()
-	defer m.Mu.RUnlock()
-	return m.Mu.Tasks.Task(id)
 }
 
 // Progress returns a channel that is closed after the next entry is applied.

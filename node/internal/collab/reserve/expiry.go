@@ -185,7 +185,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersRequest) (a holdersR
 	a.Holders = make([]holder, len(q.IDs))
 	var pins []ledger.Command
 	for i, id := range q.IDs {
-		t, found, err := m.Task(id)
+		t, found, err := m.Peek(id)
 		if err != nil {
 			return a, problem.Internal(err)
 		}

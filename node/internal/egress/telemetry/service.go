@@ -107,7 +107,7 @@ func (n *Telemetry) take(ev api.Event) error {
 		return nil
 	}
 	trace, created := "", time.Time{}
-	if t, ok, err := m.Task(id); err == nil && ok {
+	if t, ok, err := m.TaskWith(id, ledger.PayloadContext); err == nil && ok {
 		trace, _ = spec.Untraced(t.Spec.Context)
 		created = spec.TimeOf(t.CreatedMillis)
 	}

@@ -22,7 +22,10 @@ func (n *Rules) Governs(fleet string) bool { return n.policy != nil || len(n.app
 
 // decideStored evaluates the current rules for an existing task.
 func (n *Rules) decideStored(t *ledger.Task) (policy.Intent, decision, *api.Error) {
-	in := n.storedIntent(t)
+	in, e := n.storedIntent(t)
+	if e != nil {
+		return in, decision{}, e
+	}
 	packs, e := n.PacksOf(in.Fleet)
 	if e != nil {
 		return in, decision{}, e
@@ -62,7 +65,10 @@ func approvalsOf(t *ledger.Task, r policy.Ruling) (have, need int) {
 // agent's request does. A decision to allow the task is recorded only if the task is ready; otherwise every
 // poll would add a record.
 func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Command, stop bool, e *api.Error) {
-	t, ok := n.localTask(id)
+	t, ok, e := n.localTask(id, intentPayloads)
+	if e != nil {
+		return nil, true, e
+	}
 	ready := t.State == ledger.StateReady
 	if !ok || !ready && t.State != ledger.StateAwaitingApproval && t.State != ledger.StateSubmitted {
 		return nil, false, nil
@@ -132,9 +138,9 @@ func (n *Rules) BeforeTransfer(id ledger.TaskID) *api.Error {
 	if !n.Active() {
 		return nil
 	}
-	t, ok := n.localTask(id)
+	t, ok, e := n.localTask(id, intentPayloads)
 	if !ok || t.State.Terminal() || !n.Governs(t.Spec.Fleet) {
-		return nil
+		return e
 	}
 	_, d, e := n.decideStored(&t)
 	if e != nil {

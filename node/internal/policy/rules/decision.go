@@ -162,16 +162,19 @@ func (n *Rules) decideHooks(in policy.Intent, m *ledger.Terms, packs []*complian
 }
 
 // storedIntent returns the intent of an existing task, from the local replica.
-func (n *Rules) storedIntent(t *ledger.Task) policy.Intent {
+func (n *Rules) storedIntent(t *ledger.Task) (policy.Intent, *api.Error) {
 	s, m, agent := t.Spec, ledger.Terms{}, ""
 	if t.Txn != nil {
 		m = t.Txn.Terms
 	}
 	if t.Txn != nil && !t.Txn.Of.IsZero() {
-		if of, ok := n.localTask(t.Txn.Of); ok {
-			in := hookIntent(n.storedIntent(&of), &ledger.Hook{Action: s.Action, Target: s.Target, Input: s.Input})
+		if of, ok, e := n.localTask(t.Txn.Of, intentPayloads); e != nil {
+			return policy.Intent{}, e
+		} else if ok {
+			in, e := n.storedIntent(&of)
+			in = hookIntent(in, &ledger.Hook{Action: s.Action, Target: s.Target, Input: s.Input})
 			in.Approvers = int(m.Approvers)
-			return in
+			return in, e
 		}
 	}
 	if m.Self {
@@ -179,14 +182,21 @@ func (n *Rules) storedIntent(t *ledger.Task) policy.Intent {
 	}
 	_, s.Context = spec.Untraced(s.Context)
 	n.classify(&s, &m)
-	return intentOf(&s, &m, agent)
+	return intentOf(&s, &m, agent), nil
 }
 
-func (n *Rules) localTask(id ledger.TaskID) (t ledger.Task, ok bool) {
+// intentPayloads are the fields that rules can read.
+const intentPayloads = ledger.PayloadInput | ledger.PayloadContext
+
+// localTask reads a task from the local replica. A task that cannot be read must not pass as one that does not exist.
+func (n *Rules) localTask(id ledger.TaskID, want ledger.Payloads) (t ledger.Task, ok bool, e *api.Error) {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
-		return t, false
+		return t, false, nil
 	}
-	t, ok, err := m.Task(id)
-	return t, ok && err == nil
+	t, ok, err := m.TaskWith(id, want)
+	if err != nil {
+		return t, false, problem.Internal(err)
+	}
+	return t, ok, nil
 }

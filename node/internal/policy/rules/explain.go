@@ -80,7 +80,10 @@ func (n *Rules) packsToValidate(ctx context.Context, in *api.ComplianceRequest, 
 
 // Explain returns each control's verdict on a task of a local replica, under the current rules.
 func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
-	t, ok := n.localTask(id)
+	t, ok, e := n.localTask(id, ledger.AllPayloads)
+	if e != nil {
+		return []api.Control{{Control: "rule", Verdict: api.ControlRefuse, Detail: e.Detail}}
+	}
 	if !ok || t.Txn != nil && t.Txn.Role == ledger.RoleSaga { // no agent performs a saga
 		return nil
 	}

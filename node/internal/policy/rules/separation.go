@@ -97,6 +97,6 @@ func Among(actors []string, name string) bool {
 // ApproversOf returns the people and agents that may not perform a task because they approved it or wrote the
 // result that it checks, as read from the local replica.
 func (n *Rules) ApproversOf(id ledger.TaskID) []string {
-	t, _ := n.localTask(id)
+	t, _, _ := n.localTask(id, 0)
 	return n.excludedFrom(&t)
 }

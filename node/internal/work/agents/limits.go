@@ -118,7 +118,7 @@ func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
 	if m == nil || !n.Holds.PerCapability(agent) {
 		return ""
 	}
-	if t, ok, err := m.Task(id); err == nil && ok {
+	if t, ok, err := m.Peek(id); err == nil && ok {
 		return t.Spec.Action + ":" + t.Spec.Target
 	}
 	return ""

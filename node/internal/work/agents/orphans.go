@@ -37,7 +37,7 @@ func (n *Agents) selfDeclared(id ledger.TaskID) bool {
 	if m == nil {
 		return false
 	}
-	t, ok, err := m.Task(id)
+	t, ok, err := m.Peek(id)
 	return err == nil && ok && t.Txn != nil && t.Txn.Terms.Self
 }
 

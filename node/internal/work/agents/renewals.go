@@ -158,7 +158,7 @@ func (n *Agents) lapsed(q *lease.RenewRequest) string {
 	if m == nil {
 		return "task_not_found"
 	}
-	t, ok, err := m.Task(q.ID)
+	t, ok, err := m.Peek(q.ID)
 	switch {
 	case err != nil || !ok:
 		return "task_not_found"

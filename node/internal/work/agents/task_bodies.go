@@ -34,6 +34,7 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 		t, ok, err := n.replicaTask(g)
 		switch {
 		case err != nil:
+			n.Cfg.Logger.Warn("cannot read a leased task", "layer", "L5", "task", g.ID.String(), "error", err)
 		case !ok:
 			places[g.ID.Shard()] = append(places[g.ID.Shard()], i)
 			far[g.ID.Shard()] = append(far[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
@@ -60,6 +61,7 @@ const offersAtOnce = 64
 // offered converts to API form the leases whose tasks are in local memory. This is the fast path.
 func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 	var t ledger.Task
+	var large []largeOffer
 	for len(got) > 0 {
 		shard, k := got[0].ID.Shard(), 1
 		for k < min(len(got), offersAtOnce) && got[k].ID.Shard() == shard {
@@ -68,14 +70,29 @@ func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 		if m := n.TaskShard(shard); m != nil {
 			m.View(func(all *ledger.Tasks) {
 				for i, g := range got[:k] {
-					if all.Offer(&g.ID, &t) && (!g.Logged || t.Epoch >= g.Epoch) && leasable(&t, g) {
+					switch {
+					case !all.PeekOffer(&g.ID, &t) || g.Logged && t.Epoch < g.Epoch || !leasable(&t, g):
+					case t.Loaded() && len(t.Spec.Input)+len(t.Spec.Context) < ledger.CompressedPayloadBytes:
 						out[i] = tasks.RenderLease(&t, g)
+					default:
+						large = append(large, largeOffer{i, t})
 					}
 				}
 			})
 		}
-		got, out = got[k:], out[k:]
+		for j := range large {
+			if x := &large[j]; x.task.Load(ledger.AllPayloads) == nil { // fetchBodies retries the others
+				out[x.at] = tasks.RenderLease(&x.task, got[x.at])
+			}
+		}
+		got, out, large = got[k:], out[k:], large[:0]
 	}
+}
+
+// largeOffer is a task whose payloads are read and rendered after the shard's lock is released.
+type largeOffer struct {
+	at   int // index of its grant
+	task ledger.Task
 }
 
 // bodiesHere converts leases to API form on behalf of a node that has no replica of their shard.

@@ -90,7 +90,7 @@ func (n *Handoffs) handoffHere(ctx context.Context, x handoffID) (api.Handoff, e
 	if err != nil {
 		return api.Handoff{}, err
 	}
-	t, ok, err := m.Task(x.Task)
+	t, ok, err := m.Peek(x.Task)
 	if err != nil {
 		return api.Handoff{}, problem.Internal(err)
 	}

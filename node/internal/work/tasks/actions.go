@@ -252,7 +252,7 @@ func (n *Tasks) awaitStateChange(ctx context.Context, id ledger.TaskID, from str
 	}
 	for {
 		ch := m.Progress()
-		if t, ok, err := m.Task(id); err == nil && ok && t.State.String() != from {
+		if t, ok, err := m.Peek(id); err == nil && ok && t.State.String() != from {
 			return true
 		}
 		select {

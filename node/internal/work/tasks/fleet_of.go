@@ -14,7 +14,7 @@ func (n *Tasks) FleetOf(ctx context.Context, id string) (string, error) {
 		return "", err
 	}
 	if m := n.TaskShard(tid.Shard()); m != nil {
-		if t, ok, err := m.Task(tid); err == nil && ok {
+		if t, ok, err := m.Peek(tid); err == nil && ok {
 			return t.Spec.Fleet, nil
 		}
 	}

@@ -48,7 +48,7 @@ func (n *Tasks) lacksGates(id ledger.TaskID) bool {
 	if !open || !n.quality.AnyFor(b.Fleet) || n.FormatOf(id.Shard()) < ledger.Format3 {
 		return false
 	}
-	t, ok, err := m.Task(id)
+	t, ok, err := m.Peek(id)
 	if err != nil || !ok {
 		return false
 	}
@@ -63,7 +63,7 @@ func (n *Tasks) lacksGates(id ledger.TaskID) bool {
 // verifies, if any. The local replica is used if it knows of a gate; otherwise it may be behind.
 func (n *Tasks) gatedSubject(ctx context.Context, id ledger.TaskID) (s quality.Subject, verifies ledger.TaskID, err error) {
 	if m := n.TaskShard(id.Shard()); m != nil {
-		if t, ok, err := m.Task(id); err == nil && ok && t.Txn != nil && t.Txn.Role != ledger.RoleVerify {
+		if t, ok, err := m.TaskWith(id, ledger.PayloadInput); err == nil && ok && t.Txn != nil && t.Txn.Role != ledger.RoleVerify {
 			s = storedSubject(&t)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -13,10 +12,10 @@ import (
 // they are so common that a scan of all unfinished tasks fills a page quickly.
 const maxHeldListed = 4096
 
-// held returns the shard's leased tasks that match q, sorted by ID. It reads the lease table to
-// avoid scanning a large queue. ok is false if q also selects other states or the lease table
+// held returns the shard's leased tasks that may match q, sorted by ID and without stored payloads. It reads
+// the lease table to avoid scanning a large queue. ok is false if q also selects other states or the lease table
 // cannot list every leased task.
-func (n *Tasks) held(m *route.TaskMachine, q *listRequest) (list []api.Task, ok bool, err error) {
+func (n *Tasks) held(m *route.TaskMachine, q *listRequest) (list []ledger.Task, ok bool, err error) {
 	d, f := n.LeaseTable(q.Shard), &q.Filter
 	if d == nil || len(f.States) == 0 || slices.ContainsFunc(f.States, func(s string) bool {
 		return s != ledger.StateAssigned.String() && s != ledger.StateRunning.String()
@@ -32,7 +31,7 @@ func (n *Tasks) held(m *route.TaskMachine, q *listRequest) (list []api.Task, ok 
 	logged := int(counts[ledger.StateAssigned] + counts[ledger.StateRunning]) // declared actions are not in any agent's lease list
 	slices.SortFunc(ids, ledger.TaskID.Compare)
 	for _, id := range ids {
-		t, found, err := m.Task(id)
+		t, found, err := m.Peek(id)
 		if err != nil {
 			return nil, false, problem.Internal(err)
 		}
@@ -44,25 +43,23 @@ func (n *Tasks) held(m *route.TaskMachine, q *listRequest) (list []api.Task, ok 
 		}
 		is := func(want, have string) bool { return want == "" || want == have }
 		if is(f.FleetID, t.Spec.Fleet) && (f.Action == "" || ledger.ActionCovers(f.Action, t.Spec.Action)) && is(f.Target, t.Spec.Target) && is(f.SessionID, t.Spec.Session) {
-			if x := n.renderTask(&t); q.matches(&x) {
-				list = append(list, x)
-			}
+			list = append(list, t)
 		}
 	}
 	return list, logged <= 0, nil
 }
 
 // heldPage returns the page of list that starts after q.After.
-func (n *Tasks) heldPage(list []api.Task, q *listRequest) (out listResponse, err error) {
+func (n *Tasks) heldPage(m *route.TaskMachine, list []ledger.Task, q *listRequest) (out listResponse, err error) {
 	var after ledger.TaskID
 	copy(after[:], q.After)
 	for i := range list {
-		id, err := n.TaskID(list[i].TaskID)
-		if err != nil {
-			return out, err
+		if list[i].ID.Compare(after) <= 0 {
+			continue
 		}
-		if id.Compare(after) > 0 && out.add(list[i], id, q.Filter.Limit) {
-			break
+		t, ok, err := n.renderMatch(m, list[i], q, ledger.AllPayloads)
+		if err != nil || ok && out.add(t, list[i].ID, q.Filter.Limit) {
+			return out, err
 		}
 	}
 	return out, nil

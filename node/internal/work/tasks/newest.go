@@ -64,9 +64,11 @@ func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, er
 		return listResponse{}, err
 	}
 	out := listResponse{Tasks: []api.Task{}}
-	if list, ok, err := n.held(m, &q); ok || err != nil {
+	if list, ok, err := n.held(m, &q); err != nil {
+		return out, err
+	} else if ok {
 		slices.Reverse(list)
-		out.Tasks = append(out.Tasks, list[:fitting(list, q.Filter.Last)]...)
+		_, err := n.addNewest(&out, m, list, &q)
 		return out, err
 	}
 	lq := n.queryOf(q.Shard, &q.Filter)
@@ -84,23 +86,40 @@ func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, er
 		if err != nil {
 			return out, problem.Internal(err)
 		}
-		for i := range page.Tasks {
-			if t := n.renderTask(&page.Tasks[i]); q.matches(&t) {
-				if q.Filter.Brief {
-					shorten(&t)
-				}
-				out.Tasks = append(out.Tasks, t)
-			}
-		}
-		k := fitting(out.Tasks, q.Filter.Last)
-		if full := k < len(out.Tasks) || k == q.Filter.Last; full || !page.More {
-			out.Tasks = out.Tasks[:k]
-			return out, nil
+		if full, err := n.addNewest(&out, m, page.Tasks, &q); err != nil || full || !page.More {
+			return out, err
 		}
 		if lq.Before = page.Next; ctx.Err() != nil {
 			return out, ctx.Err()
 		}
 	}
+}
+
+// addNewest appends the tasks that match q to a page, and reports whether the page is full.
+func (n *Tasks) addNewest(out *listResponse, m *route.TaskMachine, list []ledger.Task, q *listRequest) (full bool, err error) {
+	want := ledger.AllPayloads
+	if q.Filter.Brief {
+		want = ledger.PayloadContext // it holds the traceparent
+	}
+	for i := range list {
+		t, ok, err := n.renderMatch(m, list[i], q, want)
+		if err != nil {
+			return false, err
+		}
+		if !ok {
+			continue
+		}
+		if q.Filter.Brief {
+			shorten(&t)
+		}
+		if out.size += payload(&t); len(out.Tasks) > 0 && out.size > PageBytes {
+			return true, nil
+		}
+		if out.Tasks = append(out.Tasks, t); len(out.Tasks) >= q.Filter.Last {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // shorten removes the user-supplied payloads from a task, except for its progress.

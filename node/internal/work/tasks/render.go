@@ -7,6 +7,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
@@ -52,6 +54,22 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 		out.L5 = l5Stolen
 	}
 	return out
+}
+
+// renderMatch converts a task from [ledger.Tasks.Peek] to its API form if it matches q. It loads the payloads only
+// then, and into a copy of the task, so that a listing holds no more payloads than fit in its page.
+func (n *Tasks) renderMatch(m *route.TaskMachine, t ledger.Task, q *listRequest, want ledger.Payloads) (api.Task, bool, error) {
+	out := n.renderTask(&t)
+	if ok := q.matches(&out); !ok || t.Loaded() {
+		return out, ok, nil
+	}
+	if found, err := m.Load(&t, want); err != nil {
+		return api.Task{}, false, problem.Internal(err)
+	} else if !found {
+		return api.Task{}, false, nil
+	}
+	out = n.renderTask(&t)
+	return out, q.matches(&out), nil
 }
 
 // leaseTime converts a lease table time to ledger time. It returns nil for 0.

@@ -107,7 +107,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		return ledger.TaskID{}
 	}
 	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
-	q := ledger.Query{After: from, Limit: retentionPage, States: []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}}
+	q := ledger.Query{Peek: true, After: from, Limit: retentionPage, States: []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}}
 	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions; {
 		var page ledger.Page
 		var err error
@@ -161,7 +161,11 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // older formats have no tombstone in which to keep the idempotency key
 			continue
 		default:
-			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, &t.Txn.Terms)})
+			whole := *t // a copy, so that the page does not retain every payload
+			if whole.Load(ledger.PayloadInput|ledger.PayloadContext) != nil {
+				continue // the next round reads the task again
+			}
+			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&whole.Spec, &t.Txn.Terms)})
 		}
 		before = max(before, t.CompletedMillis+1)
 	}

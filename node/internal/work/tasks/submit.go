@@ -54,10 +54,11 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 			err = n.admissible(ctx, c)
 		}
 		if c == ledger.Command(&room) {
-			if like = (taskTemplate{}); ruled == nil && err == nil {
+			open := ruled != nil || err != nil || ledger.Compressible(c) // the router compresses only decoded commands
+			if like = (taskTemplate{}); !open {
 				like = n.newTemplate(specs[i:], &room)
 			}
-			c = batch.take(&room, ruled != nil || err != nil, specs[i+1:])
+			c = batch.take(&room, open, specs[i+1:])
 		}
 		rulings.Add(i, c, ruled, err)
 		if verdicts[i].Error = err; err == nil {
@@ -93,7 +94,9 @@ func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) 
 	if start == 0 { // assume that the other tasks are about this size, apart from their inputs
 		room := (min(len(s.buf)-len(c.Spec.Input), route.CommandGuess) + route.CommandSpare) * len(left)
 		for i := range left {
-			room += len(left[i].Input)
+			if n := len(left[i].Input); n < ledger.CompressedPayloadBytes {
+				room += n
+			}
 		}
 		s.buf = slices.Grow(s.buf, room)
 	}

@@ -38,9 +38,9 @@ func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTempl
 }
 
 // fromTemplate builds the command for a task that matches the template m. It returns nil if the task
-// differs or is invalid; the caller then runs the full validation.
+// differs, is large or is invalid; the caller then runs the full validation.
 func (n *Tasks) fromTemplate(m *taskTemplate, s *api.TaskSpec, batch *batchEncoder, now int64, shard uint32, serial uint64) ledger.Command {
-	if m.spec == nil || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
+	if m.spec == nil || len(s.Input) >= ledger.CompressedPayloadBytes || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
 		return nil
 	}
 	if s.IdempotencyKey != "" {

@@ -245,7 +245,7 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 // queryOf converts a filter to a ledger query. Only the lease table knows whether a ready task is
 // assigned or running, so results must also pass [Matches].
 func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
-	lq := ledger.Query{Fleet: f.FleetID, Action: f.Action, Target: f.Target, Session: f.SessionID}
+	lq := ledger.Query{Peek: true, Fleet: f.FleetID, Action: f.Action, Target: f.Target, Session: f.SessionID}
 	for _, s := range f.States {
 		st, _ := ledger.ParseState(s)
 		if st == ledger.StateAssigned || st == ledger.StateRunning {
@@ -279,7 +279,7 @@ func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, err
 	if list, ok, err := n.held(m, &q); err != nil {
 		return listResponse{}, err
 	} else if ok {
-		return n.heldPage(list, &q)
+		return n.heldPage(m, list, &q)
 	}
 	lq := n.queryOf(q.Shard, &q.Filter)
 	copy(lq.After[:], q.After)
@@ -296,12 +296,9 @@ func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, err
 			return out, problem.Internal(err)
 		}
 		for i := range page.Tasks {
-			t := n.renderTask(&page.Tasks[i])
-			if !q.matches(&t) {
-				continue
-			}
-			if out.add(t, page.Tasks[i].ID, q.Filter.Limit) {
-				return out, nil
+			t, ok, err := n.renderMatch(m, page.Tasks[i], &q, ledger.AllPayloads)
+			if err != nil || ok && out.add(t, page.Tasks[i].ID, q.Filter.Limit) {
+				return out, err
 			}
 		}
 		if !page.More {

@@ -1,0 +1,247 @@
+package ledger
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+)
+
+// The payload store keeps large byte strings out of memory and out of their owners' rows. A payload
+// is written to one checkpoint and never rewritten. Its owner stores a payloadRef, and must delete
+// the payload when it drops that reference. The store exists since format 3.
+//
+//	'z' ^seq u64, owner ID, slot u32   the payload, possibly as an s2 block
+//
+// seq is the number of audit records at the time of the write. Each checkpoint's payloads therefore
+// sort after every other kind of row and before all older payloads. Its tables overlap no older
+// payload, so compaction has no reason to rewrite them.
+const (
+	prefixPayload  = 'z'
+	payloadKeySize = 1 + 8 + 16 + 4
+)
+
+// slot distinguishes the payloads of one owner. The values are stored and must not change.
+type slot uint32
+
+type payloadKey [payloadKeySize]byte
+
+// payloadRef locates and describes a stored payload. The zero value refers to nothing.
+type payloadRef struct {
+	seq        uint64
+	size       uint32 // uncompressed length
+	sum        uint32 // CRC-32C of the stored bytes
+	compressed bool
+}
+
+// ErrPayloadGone means that a payload is not in the state checkpoint. Its task was erased, evicted or
+// retried after it was read, so the caller should read the task again.
+var ErrPayloadGone = errors.New("the payload was deleted or replaced")
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+func (p *payloadRef) key(owner TaskID, s slot) (k payloadKey) {
+	k[0] = prefixPayload
+	binary.BigEndian.PutUint64(k[1:], ^p.seq)
+	copy(k[9:], owner[:])
+	binary.BigEndian.PutUint32(k[25:], uint32(s))
+	return k
+}
+
+// append writes the size and, unless that is 0, seq, the checksum and the compression flag.
+func (p *payloadRef) append(dst []byte) []byte {
+	if dst = appendUint(dst, uint64(p.size)); p.size == 0 {
+		return dst
+	}
+	return appendBool(appendUint(appendUint(dst, p.seq), uint64(p.sum)), p.compressed)
+}
+
+// payloadRefBytes is an upper bound on the size of an encoded payloadRef.
+const payloadRefBytes = 5 + 10 + 5 + 1
+
+func (p *payloadRef) read(r *reader) {
+	if *p = (payloadRef{size: r.uint32()}); p.size > MaxCommandBytes {
+		r.fail("payload too large")
+	} else if p.size > 0 {
+		p.seq, p.sum, p.compressed = r.uint(), r.uint32(), r.bool()
+	}
+}
+
+// fetch reads the stored bytes from the checkpoint. It needs no lock.
+func (p *payloadRef) fetch(cold Cold, owner TaskID, s slot) ([]byte, error) {
+	key := p.key(owner, s)
+	stored, found, err := cold.Get(key[:])
+	switch {
+	case err != nil:
+		return nil, err
+	case !found || checksum(stored) != p.sum:
+		return nil, ErrPayloadGone
+	}
+	return stored, nil
+}
+
+// expand returns the payload, given its stored bytes. It allocates at most p.size bytes.
+func (p *payloadRef) expand(stored []byte) ([]byte, error) {
+	if !p.compressed {
+		return stored, nil
+	}
+	if n, err := s2.DecodedLen(stored); err != nil || n != int(p.size) {
+		return nil, fmt.Errorf("compressed payload does not have %d bytes: %w", p.size, ErrMalformed)
+	}
+	b, err := s2.Decode(nil, stored)
+	if err != nil {
+		return nil, fmt.Errorf("compressed payload: %v: %w", err, ErrMalformed)
+	}
+	return b, nil
+}
+
+// payloadStore holds the payloads and deletions that the checkpoint may not have yet.
+type payloadStore struct {
+	open   payloadBatch   // changes since the last Freeze
+	frozen []payloadBatch // changes of the Freezes since the last Thaw, oldest first
+	listed int            // number of frozen batches whose rows were returned
+	bytes  int            // total size of the payloads in all batches
+
+	// These fields are local hints for the storage engine, not replicated state.
+	emptied      []KeyRange // see Tasks.Reclaimable
+	evicted      KeyRange   // covers the payloads evicted since the last addition to emptied
+	evictedBytes int
+}
+
+// KeyRange is the checkpoint keys from First through Last. It is a type alias, like [KV].
+type KeyRange = struct{ First, Last []byte }
+
+// Limits of the ranges that [Tasks.Reclaimable] returns.
+const (
+	reclaimBytes     = 16 << 20 // evicted payloads that justify a compaction
+	maxEmptiedRanges = 1 << 16
+)
+
+// payloadBatch holds the changes for one checkpoint.
+type payloadBatch struct {
+	index map[payloadKey]int32 // position in rows
+	rows  []payloadRow
+}
+
+type payloadRow struct {
+	key    payloadKey
+	stored []byte // nil: deleted
+}
+
+// put adds a payload. stored must never be modified.
+func (p *payloadStore) put(owner TaskID, s slot, ref *payloadRef, stored []byte) {
+	p.set(ref.key(owner, s), stored)
+}
+
+// delete removes a payload. The next checkpoint deletes its row.
+func (p *payloadStore) delete(owner TaskID, s slot, ref *payloadRef) { p.set(ref.key(owner, s), nil) }
+
+// noteErased asks for a deleted payload to be removed from the disk at once.
+func (p *payloadStore) noteErased(owner TaskID, s slot, ref *payloadRef) {
+	key := ref.key(owner, s)
+	p.noteEmptied(KeyRange{key[:], key[:]})
+}
+
+// noteEvicted asks for a deleted payload to be removed from the disk together with its neighbors.
+func (p *payloadStore) noteEvicted(owner TaskID, s slot, ref *payloadRef) {
+	key, r := ref.key(owner, s), &p.evicted
+	if r.First == nil || bytes.Compare(key[:], r.First) < 0 {
+		r.First = key[:]
+	}
+	if bytes.Compare(key[:], r.Last) > 0 {
+		r.Last = key[:]
+	}
+	p.evictedBytes += int(ref.size)
+}
+
+func (p *payloadStore) noteEmptied(r KeyRange) {
+	if len(p.emptied) < maxEmptiedRanges {
+		p.emptied = append(p.emptied, r)
+	}
+}
+
+// Reclaimable returns the key ranges that are worth compacting once the checkpoint that was just begun
+// is written: each erased payload, and the evicted ones if they are large together. It returns each range
+// once, and requires exclusive access.
+func (t *Tasks) Reclaimable() []KeyRange {
+	p := &t.payloads
+	if p.evictedBytes >= reclaimBytes {
+		p.noteEmptied(p.evicted)
+		p.evicted, p.evictedBytes = KeyRange{}, 0
+	}
+	ranges := p.emptied
+	p.emptied = nil
+	return ranges
+}
+
+func (p *payloadStore) set(key payloadKey, stored []byte) {
+	b := &p.open
+	p.bytes += len(stored)
+	if i, ok := b.index[key]; ok {
+		p.bytes -= len(b.rows[i].stored)
+		b.rows[i].stored = stored
+		return
+	}
+	if b.index == nil {
+		b.index = map[payloadKey]int32{}
+	}
+	b.index[key], b.rows = int32(len(b.rows)), append(b.rows, payloadRow{key, stored})
+}
+
+// inMemory returns a payload's stored bytes, or nil if they must be fetched from the checkpoint.
+func (p *payloadStore) inMemory(owner TaskID, s slot, ref *payloadRef) []byte {
+	key := ref.key(owner, s)
+	if i, ok := p.open.index[key]; ok {
+		return p.open.rows[i].stored
+	}
+	for _, b := range slices.Backward(p.frozen) {
+		if i, ok := b.index[key]; ok {
+			return b.rows[i].stored
+		}
+	}
+	return nil
+}
+
+// freeze assigns the open batch to the checkpoint that is starting.
+func (p *payloadStore) freeze() {
+	if len(p.open.rows) > 0 {
+		p.frozen, p.open = append(p.frozen, p.open), payloadBatch{}
+	}
+}
+
+// appendRows adds the frozen changes that it has not returned before. It copies puts instead of
+// extending it, because a reused buffer would keep the payloads alive.
+func (p *payloadStore) appendRows(puts []KV, deletes [][]byte) ([]KV, [][]byte) {
+	for ; p.listed < len(p.frozen); p.listed++ {
+		rows := p.frozen[p.listed].rows
+		puts = append(make([]KV, 0, len(puts)+len(rows)), puts...)
+		for i := range rows {
+			if r := &rows[i]; r.stored == nil {
+				deletes = append(deletes, r.key[:])
+			} else {
+				puts = append(puts, KV{r.key[:], r.stored})
+			}
+		}
+	}
+	return puts, deletes
+}
+
+// thaw releases the frozen payloads, which are now readable from the checkpoint.
+func (p *payloadStore) thaw() {
+	for _, b := range p.frozen {
+		for i := range b.rows {
+			p.bytes -= len(b.rows[i].stored)
+		}
+	}
+	p.frozen, p.listed = nil, 0
+}
+
+// UnwrittenPayloadBytes returns the size of the payloads that stay in memory until a checkpoint has
+// written them. [Tasks.InMemory] does not include them.
+func (t *Tasks) UnwrittenPayloadBytes() int { return t.payloads.bytes }
