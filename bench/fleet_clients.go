@@ -115,6 +115,13 @@ func (f httpFleet) Submitter(_ context.Context, i int) (FleetSubmitter, error) {
 // pollWait is the duration of an HTTP agent's long poll. It must be less than callTimeout.
 const pollWait = 5 * time.Second
 
+// completion is the body of a request that completes a task.
+type completion struct {
+	api.Claim
+	Result json.RawMessage  `json:"result"`
+	Next   *api.NextRequest `json:"next,omitempty"`
+}
+
 func (f httpFleet) Agent(ctx context.Context, i int, perform func(context.Context, []byte) []byte, completed func([]byte)) error {
 	c, m := f.dial(i), f.manifest(i)
 	defer c.close()
@@ -122,22 +129,28 @@ func (f httpFleet) Agent(ctx context.Context, i int, perform func(context.Contex
 		return harness.Retry(ctx, drainWait, func() error { return c.post(ctx, path, in, out) })
 	}
 	err := post("/v1/agents/register", m, nil)
+	var got api.Leases
+	next := &api.NextRequest{} // it must not wait, because that would delay the acknowledgement being measured
 	for err == nil && ctx.Err() == nil {
-		var got api.Leases
-		if err = post("/v1/leases", api.LeaseRequest{AgentID: m.AgentID, Max: 1, WaitSeconds: pollWait.Seconds()}, &got); err != nil || len(got.Tasks) == 0 {
+		if len(got.Tasks) == 0 {
+			err = post("/v1/leases", api.LeaseRequest{AgentID: m.AgentID, Max: 1, WaitSeconds: pollWait.Seconds()}, &got)
 			continue
 		}
 		t := got.Tasks[0]
-		done := struct {
-			api.Claim
-			Result json.RawMessage `json:"result"`
-		}{api.Claim{AgentID: m.AgentID, Epoch: t.Epoch}, perform(ctx, t.Input)}
+		done := completion{Claim: api.Claim{AgentID: m.AgentID, Epoch: t.Epoch}, Result: perform(ctx, t.Input), Next: next}
+		got.Tasks = nil
 		err = harness.Retry(ctx, drainWait, func() error {
-			err := c.post(ctx, "/v1/tasks/"+t.TaskID+"/complete", done, nil)
-			if e, ok := errors.AsType[*api.Error](err); ok && e.Status == 409 {
+			var v api.SettleVerdict
+			err := c.post(ctx, "/v1/tasks/"+t.TaskID+"/complete", done, &v)
+			switch e, refused := errors.AsType[*api.Error](err); {
+			case refused && e.Code == "unknown_field": // the node runs an older release
+				next, done.Next = nil, nil
+			case refused && e.Status == 409:
 				return nil // the lease has expired, so the task runs again
-			} else if err == nil {
-				completed(done.Result)
+			case err == nil:
+				if completed(done.Result); v.Next != nil {
+					got.Tasks = v.Next.Tasks
+				}
 			}
 			return err
 		})
