@@ -134,6 +134,8 @@ func (n *Agents) admitPreferred(d *lease.Table, hs []sched.Handle, agent string)
 		id, p, ok := d.PreferenceOf(h)
 		switch {
 		case !ok:
+		case n.passOn(d, h, &p, agent):
+			return true
 		case !n.takeOver(d, id, &p, agent):
 			d.Requeue(h)
 			return true
@@ -154,9 +156,14 @@ func (n *Agents) admitRecalled(d *lease.Table, q *lease.MoveRequest) {
 	})
 }
 
+// stillWaits reports whether a task is kept for its preferred agent, if it has one.
+func (n *Agents) stillWaits(p *lease.Preference) bool {
+	return !p.Free && p.WaitMillis > 0 && n.LedgerMillis() < p.Until
+}
+
 // takeOver reports whether an agent may have a task now. If so, the agent becomes the owner of the task's key.
 func (n *Agents) takeOver(d *lease.Table, id ledger.TaskID, p *lease.Preference, agent string) bool {
-	waits := !p.Free && p.WaitMillis > 0 && n.LedgerMillis() < p.Until
+	waits := n.stillWaits(p)
 	if p.Key == "" {
 		return !waits || p.Owner == "" || p.Owner == agent
 	}
@@ -166,7 +173,7 @@ func (n *Agents) takeOver(d *lease.Table, id ledger.TaskID, p *lease.Preference,
 		if waits && owner != agent && (owner != "" || p.Owner != "" && p.Owner != agent) {
 			return false
 		}
-		if n.keys.served.note(agent, n.NowMillis()); owner == agent {
+		if n.keys.served.note(agent, p.AffinityKey, n.NowMillis()); owner == agent {
 			return true
 		}
 		key, next := p.AffinityKey, lease.Inherit(old, agent, owner)
@@ -185,14 +192,23 @@ func (n *Agents) takeOver(d *lease.Table, id ledger.TaskID, p *lease.Preference,
 // replaceOwners changes the owners of a key if they still equal old, and moves its waiting tasks to the new lanes.
 func (n *Agents) replaceOwners(key lease.AffinityKey, old, next []string) bool {
 	waiting, ok := n.keys.Replace(key, old, next)
+	if len(waiting) > 0 {
+		n.Background(func() { n.followKey(waiting) })
+	}
+	return ok
+}
+
+// followKey queues again the tasks that still wait for the former owner of their key. It first lets the new owner
+// receive the task that it stole, or one of these tasks could overtake that one.
+func (n *Agents) followKey(waiting []sched.Handle) {
+	route.Sleep(n.Ctx, laneGrace)
 	for _, h := range waiting {
 		if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
-			if _, p, ok := d.PreferenceOf(h); ok && !p.Free && n.LedgerMillis() < p.Until {
+			if _, p, ok := d.PreferenceOf(h); ok && n.stillWaits(&p) {
 				d.Requeue(h)
 			}
 		}
 	}
-	return ok
 }
 
 // followHandoffs makes the recipient of a handoff the owner of the task's key. It runs on every replica.
@@ -241,7 +257,7 @@ func (n *Agents) heardKeys(_ uint64, list []keyChange) {
 			n.replaceOwners(c.AffinityKey, old, c.Owners)
 		}
 		if len(c.Owners) > 0 {
-			n.keys.served.note(c.Owners[0], n.NowMillis())
+			n.keys.served.note(c.Owners[0], c.AffinityKey, n.NowMillis())
 		}
 	}
 }

@@ -8,55 +8,110 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// The usual ranking favors agents on the shard leader and agents with a record, so they would collect most keys and
-// their tasks would wait for each other. A task with a new key is therefore offered first to the agent that has gone
-// longest without serving a key, out of a random sample. It does not wait for that agent.
+// An idle agent may only be between two tasks of a key that it owns. If it takes over another key, the cold start
+// delays its own key until that is stolen too, and so on. The usual ranking makes this worse, because it favors agents
+// on the shard leader and agents with a record.
+//
+// An agent that is about to take over a key therefore passes the task on, once, if a sample has a better idle agent.
+// Best is one whose keys are no longer in use, judging by the usual interval between two tasks of a key. Failing that,
+// the agent that served a key most recently has the most time before its next task. The task does not wait for
+// the chosen agent.
 const (
-	spreadChoices = 16  // capable agents to compare
+	spreadChoices = 128 // capable agents to compare
 	spreadScan    = 512 // maximum agents to examine
+	unusedAfter   = 1.5 // intervals after which an agent's keys count as unused
+	offerMillis   = 10  // time for which an agent that was offered a task counts as busy
+	intervalGain  = 16  // samples over which the interval is averaged
 )
 
 // lastServed records when each agent last served an affinity key, as far as this node knows.
 type lastServed struct {
-	mu sync.Mutex
-	at map[string]int64 // ms
+	mu       sync.Mutex
+	by       map[string]servedKey
+	interval float64 // moving average of the time between two tasks of a key on one agent, in ms
 }
 
-func (l *lastServed) note(agent string, nowMillis int64) {
+type servedKey struct {
+	key lease.AffinityKey // zero if the agent was only offered a task
+	at  int64             // ms
+}
+
+func (l *lastServed) note(agent string, key lease.AffinityKey, nowMillis int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.at == nil || len(l.at) >= lease.MaxAgents { // most entries are for departed agents
-		l.at = map[string]int64{}
+	if l.by == nil || len(l.by) >= lease.MaxAgents { // most entries are for departed agents
+		l.by = map[string]servedKey{}
 	}
-	l.at[agent] = nowMillis
+	if last := l.by[agent]; key.Key != "" && last.key == key {
+		if sample := float64(nowMillis - last.at); l.interval == 0 {
+			l.interval = sample
+		} else {
+			l.interval += (min(sample, intervalGain*l.interval) - l.interval) / intervalGain
+		}
+	}
+	l.by[agent] = servedKey{key, nowMillis}
 }
 
-func (l *lastServed) of(agent string) int64 {
+// of returns when an agent last served a key, or 0, and whether its keys count as unused.
+func (l *lastServed) of(agent string, nowMillis int64) (at int64, unused bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.at[agent]
+	at = l.by[agent].at
+	return at, at == 0 || l.interval > 0 && float64(nowMillis-at) > unusedAfter*l.interval
 }
 
-// longestIdle returns the agent to offer a task with a new key to, or "".
-func (n *Agents) longestIdle(class string) (best string) {
+// passOn offers a dequeued task to a better thief than the given agent, and reports whether there was one.
+func (n *Agents) passOn(d *lease.Table, h sched.Handle, p *lease.Preference, agent string) bool {
+	if p.Key == "" || p.Free || p.Owner == agent {
+		return false
+	}
+	now := n.NowMillis()
+	served, unused := n.keys.served.of(agent, now)
+	if unused {
+		return false
+	}
+	if owner := n.firstAble(n.keys.Of(p.AffinityKey), p); owner == agent || owner != "" && n.stillWaits(p) {
+		return false // the agent does not take over the key
+	}
+	r, ok := d.PassOn(h)
+	if !ok {
+		return false
+	}
+	thief := n.betterThief(d, r.Capability, served, now)
+	class, err := n.classOf(&r)
+	if thief == "" || err != nil {
+		return false
+	}
+	ls := n.openLanes(thief)
+	if _, ok = ls.Push(sched.Item{Handle: h, Class: class, Band: r.Band, ReadyMillis: r.Millis}, lease.NoWait); ok {
+		n.keys.served.note(thief, lease.AffinityKey{}, now) // the next task goes to another agent
+		n.announceLanes(thief, ls)
+	}
+	return ok
+}
+
+// betterThief returns an agent for a class that holds no lease and whose keys are unused. Failing that, it returns
+// the one that served a key most recently, if that was after the given time, and otherwise "".
+func (n *Agents) betterThief(d *lease.Table, class string, afterMillis, nowMillis int64) (best string) {
 	c := n.Ranker.Current.Load()
 	if c == nil || len(c.cards) == 0 || sched.Unguarded(class) != class { // restricted tasks are only pulled by eligible agents
 		return ""
 	}
-	of, oldest, compared := c.ranking(class, n.Ranker.weights), int64(0), 0
-	from := rand.N(len(c.cards))
+	of, from, compared := c.ranking(class, n.Ranker.weights), rand.N(len(c.cards)), 0
 	for i := 0; i < min(len(c.cards), spreadScan) && compared < spreadChoices; i++ {
 		card := &c.cards[(from+i)%len(c.cards)]
 		if _, able := c.able(of, card.agent); !able || card.attempts > 2*card.completed+1 { // an agent that mostly fails is always idle
 			continue
 		}
 		compared++
-		if at := n.keys.served.of(card.agent); best == "" || at < oldest {
-			best, oldest = card.agent, at
+		at, unused := n.keys.served.of(card.agent, nowMillis)
+		switch {
+		case !unused && (at <= afterMillis || nowMillis-at < offerMillis) || d.HoldsAny(card.agent):
+		case unused:
+			return card.agent
+		default:
+			best, afterMillis = card.agent, at
 		}
-	}
-	if best != "" {
-		n.keys.served.note(best, n.NowMillis())
 	}
 	return best
 }

@@ -63,26 +63,26 @@ func (n *Agents) lanesOf(agent string) *sched.Lanes {
 	return nil
 }
 
-// queueFor puts a task into the lane of its preferred agent, which may be "" for none.
-func (n *Agents) queueFor(r lease.Ready, preferred string) {
+// openLanes returns an agent's lanes, creating them if necessary.
+func (n *Agents) openLanes(agent string) *sched.Lanes {
+	ls, ok := n.lanes.of.Load(agent)
+	if !ok {
+		ls, _ = n.lanes.of.LoadOrStore(agent, n.Sched.NewLanes())
+	}
+	return ls.(*sched.Lanes)
+}
+
+// queueFor puts a task into its preferred agent's lane, or into the shared queue if owner is "".
+func (n *Agents) queueFor(r lease.Ready, owner string) {
 	class, err := n.classOf(&r)
 	if err != nil {
 		n.overflow(r, err)
 		return
 	}
-	p, owner, wait := r.Prefer, preferred, int64(0)
-	if preferred != "" {
-		wait = min(p.Until-n.LedgerMillis(), p.WaitMillis)
-	} else if p.Key != "" && !p.Free {
-		owner = n.longestIdle(r.Capability)
-	}
 	if d := n.LeaseTable(lease.HandleShard(r.Handle)); d != nil && owner != "" {
-		found, ok := n.lanes.of.Load(owner)
-		if !ok {
-			found, _ = n.lanes.of.LoadOrStore(owner, n.Sched.NewLanes())
-		}
-		ls := found.(*sched.Lanes)
-		if d.EnterLane(sched.Item{Handle: r.Handle, Class: class, Band: r.Band, ReadyMillis: r.Millis}, ls, preferred, wait) {
+		ls, p := n.openLanes(owner), r.Prefer
+		wait := min(p.Until-n.LedgerMillis(), p.WaitMillis)
+		if d.EnterLane(sched.Item{Handle: r.Handle, Class: class, Band: r.Band, ReadyMillis: r.Millis}, ls, owner, wait) {
 			if wait > 0 && p.Key != "" {
 				n.keys.Waits(p.AffinityKey, r.Handle)
 			}

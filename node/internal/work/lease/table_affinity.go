@@ -34,6 +34,7 @@ type affinity struct {
 	timer   *time.Timer  // lets thieves take the task when its wait ends
 	refused bool         // an agent could not be given the task
 	taker   string       // agent that took the task from the queue or lane
+	passed  bool         // an agent passed the task on to one that was idle for longer
 	undo    func()
 }
 
@@ -41,7 +42,7 @@ func (a *affinity) leaveLane() {
 	if a.timer != nil {
 		a.timer.Stop()
 	}
-	a.owner, a.lanes, a.timer, a.taker = "", nil, nil, ""
+	a.owner, a.lanes, a.timer, a.taker, a.passed = "", nil, nil, "", false
 }
 
 func (s *slot) preference() Preference {
@@ -81,8 +82,8 @@ func (s *slot) refuse() {
 // once it knows that their owner is not waiting for work.
 const NoWait = 0
 
-// EnterLane puts a task into an agent's lanes, from which it may be stolen after waitMillis. The argument owner names
-// that agent, or is "" if the task has no reason to prefer it. EnterLane returns false if the lanes are closed.
+// EnterLane puts a task into an agent's lanes, from which it may be stolen after waitMillis. It returns false if the
+// lanes are closed.
 func (d *Table) EnterLane(x sched.Item, lanes *sched.Lanes, owner string, waitMillis int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -138,6 +139,28 @@ func (d *Table) OnRequeue(id ledger.TaskID, undo func()) {
 	if i, ok := d.find(id); ok && d.mu.slots[i].affinity != nil {
 		d.mu.slots[i].affinity.undo = undo
 	}
+}
+
+// PassOn returns the scheduler entry of a dequeued task, so that it can be offered to another agent. ok is false if
+// the task was passed on before.
+func (d *Table) PassOn(h sched.Handle) (r Ready, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.slotOf(h)
+	if !ok || d.mu.slots[i].affinity == nil || d.mu.slots[i].affinity.passed {
+		return r, false
+	}
+	s := d.mu.slots[i]
+	s.affinity.passed = true
+	return Ready{Handle: h, Fleet: s.brief.Fleet, Capability: d.Class(&s.brief), Band: s.band(), Millis: s.brief.ReadyMillis}, true
+}
+
+// HoldsAny reports whether an agent has a lease in this shard.
+func (d *Table) HoldsAny(agent string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := d.mu.holders[agent]
+	return h != nil && h.count > 0
 }
 
 // TakenFromLane records that an agent took a task from its lane.

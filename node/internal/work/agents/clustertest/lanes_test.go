@@ -147,9 +147,9 @@ func TestLaneHitAndSteal(t *testing.T) {
 				x.why(short, `waits in the lane of owner, the preferred agent for affinity key "k"; any idle agent may steal it from 20`)
 				stolen := x.started(short, "thief", time.Second+soon)
 				x.why(short, "stolen by thief from the lane of owner")
-				x.why(long, "waits in the lane of thief")
 				x.finish(busy)
 				x.noStart(time.Minute)
+				x.why(long, "waits in the lane of thief")
 				stolen.end <- nil
 				x.started(long, "thief", soon)
 				x.counted(2, 1)
