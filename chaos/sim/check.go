@@ -27,6 +27,7 @@ type shardHistory struct {
 	floor     uint64                    // an operation that starts now must observe this index
 	holders   map[ledger.TaskID]holder
 	offers    []*offeredTask // offered tasks, in order of first offer
+	stored    []storedTask   // in order of creation
 	reserved  reserved
 	now       int64            // ledger time: the maximum over all entries
 	messages  []pendingMessage // unread messages
@@ -210,6 +211,9 @@ func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byt
 func (c *checker) processed(r *replica) {
 	t, at := c.shards[r.shard], r.Standing()
 	r.checkCaughtUp()
+	if r.machine.reloaded {
+		c.checkContent(r.machine)
+	}
 	if at.Role == raftstore.RoleLeader {
 		c.leading(r, at.Term)
 	}
@@ -217,7 +221,7 @@ func (c *checker) processed(r *replica) {
 		r.confs = [2]*pb.ConfState{r.confs[1], at.Conf}
 	}
 	b := r.n.disk.journals[r.shard]
-	d := digestAt{r.machine.Digest(), r.n.id, uint64(len(b.records))}
+	d := digestAt{r.machine.cachedDigest(), r.n.id, uint64(len(b.records))}
 	if len(b.records) > 0 {
 		d.record += hashOf(b.records[len(b.records)-1])
 	}
@@ -323,6 +327,7 @@ func (c *checker) final() {
 			if at := c.s.nodes[id-1].replicas[shard].Standing(); at.Applied < t.floor {
 				c.s.failf("node %d shard %d has applied %d at the end, but %d was acknowledged", id, shard, at.Applied, t.floor)
 			}
+			c.checkContent(c.s.nodes[id-1].replicas[shard].machine)
 		}
 	}
 }

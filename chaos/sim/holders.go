@@ -34,6 +34,10 @@ func (c *checker) checkHolders(t *shardHistory, e raftstore.Entry, outcomes [][]
 		if err != nil {
 			return err
 		}
+		cmd = ledger.Unwrap(cmd)
+		if op := c.s.ops[string(b)]; op != nil { // the caller reports a command that was never proposed
+			t.recordContent(cmd, op.n, e.Index)
+		}
 		var by, next holder
 		switch x := cmd.(type) {
 		case *ledger.HandoffOffer:
@@ -96,7 +100,7 @@ func (s *sim) handoffCommand(id ledger.TaskID, n int) []byte {
 	case 1, 2:
 		return (&ledger.HandoffAccept{ID: h.id, Number: uint32(h.offers), Agent: to, Node: node}).Append(nil)
 	case 3:
-		return (&ledger.Complete{ID: h.id, Agent: who.agent, Epoch: who.epoch, Result: []byte(`1`), Node: node}).Append(nil)
+		return encode(&ledger.Complete{ID: h.id, Agent: who.agent, Epoch: who.epoch, Result: payloadOf(n), Node: node}, n)
 	}
 	return (&ledger.HandoffOffer{ID: h.id, Agent: who.agent, Epoch: who.epoch, Key: node, To: string(rune('a' + s.rng.IntN(3))), Pack: []byte(`{}`)}).Append(nil)
 }

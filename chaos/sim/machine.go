@@ -14,13 +14,29 @@ type checkedMachine struct {
 	shard uint32
 	raftstore.Machine
 	applied     uint64
-	knownLeader uint64 // leader last reported to the state machine; 0 if none
+	knownLeader uint64  // leader last reported to the state machine; 0 if none
+	reloaded    bool    // restored or checkpointed since the last content check
+	digest      *uint64 // cached until the next apply, restore or checkpoint; nil: not computed
 }
 
 // Restore implements raftstore.Machine.
 func (w *checkedMachine) Restore(r raftstore.Reader, meta []byte) error {
-	w.applied = w.n.disk.states[w.shard].index
+	w.applied, w.reloaded, w.digest = w.n.disk.states[w.shard].index, true, nil
 	return w.Machine.Restore(r, meta)
+}
+
+// Thaw implements raftstore.Machine.
+func (w *checkedMachine) Thaw() {
+	w.reloaded, w.digest = true, nil
+	w.Machine.Thaw()
+}
+
+// cachedDigest is like Digest, but avoids hashing large payloads again after every message.
+func (w *checkedMachine) cachedDigest() uint64 {
+	if w.digest == nil {
+		w.digest = new(w.Digest())
+	}
+	return *w.digest
 }
 
 // Apply implements raftstore.Machine.
@@ -29,7 +45,7 @@ func (w *checkedMachine) Apply(e raftstore.Entry) [][]byte {
 	if e.Index <= w.applied {
 		w.n.sim.failf("node %d shard %d applies index %d after %d", w.n.id, w.shard, e.Index, w.applied)
 	}
-	w.applied = e.Index
+	w.applied, w.digest = e.Index, nil
 	outcomes := w.Machine.Apply(e)
 	w.n.sim.check.applied(w, e, outcomes)
 	w.n.step("after apply")
@@ -193,10 +209,11 @@ func (s *sim) command(n int) []byte {
 	}
 	if len(s.ids) == 0 || s.rng.IntN(2) == 0 {
 		spec := ledger.Spec{Fleet: "f", Action: "sim", Target: "t", Description: fmt.Sprint(n), SubmittedBy: "sim", LeaseMillis: 1000,
-			Guarantee: ledger.AtLeastOnce, Key: fmt.Sprint("key", s.rng.IntN(40)), Retry: ledger.RetryPolicy{MaxRetries: 1}}
+			Guarantee: ledger.AtLeastOnce, Key: fmt.Sprint("key", s.rng.IntN(40)), Retry: ledger.RetryPolicy{MaxRetries: 1}, Input: payloadOf(n)}
+		s.addAffinity(&spec, n)
 		id := ledger.NewTaskID(shard, s.millis(), uint64(n))
 		s.ids = append(s.ids, id)
-		return (&ledger.Submit{ID: id, RequestHash: ledger.RequestHash(&spec), Spec: spec}).Append(nil)
+		return encode(&ledger.Submit{ID: id, RequestHash: ledger.RequestHash(&spec), Spec: spec}, n)
 	}
 	id, node := s.ids[s.rng.IntN(len(s.ids))], fmt.Sprint("op", n)
 	switch s.rng.IntN(8) {
@@ -209,5 +226,5 @@ func (s *sim) command(n int) []byte {
 	case 3, 4, 5, 6:
 		return s.handoffCommand(id, n)
 	}
-	return (&ledger.Complete{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Result: []byte(`1`), Node: node}).Append(nil)
+	return encode(&ledger.Complete{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Result: payloadOf(n), Node: node}, n)
 }

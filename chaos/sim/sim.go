@@ -37,6 +37,7 @@ type Stats struct {
 	Damages, Copies                                        int // damaged logs; disks replaced by older copies
 	Handoffs                                               int // accepted task handoffs
 	Leaderships, Letters                                   int // fleet leaderships; accepted messages
+	LargeInputs, LargeResults                              int // payloads that were read back and compared
 }
 
 func (s *Stats) add(o Stats) {
@@ -56,6 +57,8 @@ func (s *Stats) add(o Stats) {
 	s.Handoffs += o.Handoffs
 	s.Leaderships += o.Leaderships
 	s.Letters += o.Letters
+	s.LargeInputs += o.LargeInputs
+	s.LargeResults += o.LargeResults
 }
 
 // Failure describes an invariant violation and how to reproduce it.

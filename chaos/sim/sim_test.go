@@ -35,7 +35,8 @@ func TestSim(t *testing.T) {
 		return
 	}
 	for what, n := range map[string]int{"acknowledged": total.Acknowledged, "reads": total.Reads, "elections": total.Elections,
-		"crashes": total.Crashes, "checkpoints": total.Checkpoints, "snapshots installed": total.Installs, "comparisons": total.Comparisons, "membership changes": total.Changes} {
+		"crashes": total.Crashes, "checkpoints": total.Checkpoints, "snapshots installed": total.Installs, "comparisons": total.Comparisons, "membership changes": total.Changes,
+		"checks of large inputs": total.LargeInputs, "checks of large results": total.LargeResults} {
 		if n < *seeds {
 			t.Errorf("%d seeds produced only %d %s", *seeds, n, what)
 		}
