@@ -36,7 +36,8 @@ func TestNothingIsLostUnderFaults(t *testing.T) {
 	for _, n := range rep.Faults {
 		faults += n
 	}
-	if faults <= len(diskFaults) || rep.Tasks == 0 || rep.Grants == 0 || rep.Completed == 0 || rep.Records == 0 || rep.Effects == 0 || rep.Doubts == 0 || rep.Handoffs == 0 {
+	if faults <= len(diskFaults) || rep.Tasks == 0 || rep.Grants == 0 || rep.Completed == 0 || rep.Records == 0 || rep.Effects == 0 || rep.Doubts == 0 || rep.Handoffs == 0 ||
+		rep.LaneHits == 0 || rep.LaneSteals == 0 || rep.Exercised["large tasks read back"] == 0 {
 		t.Errorf("the run did too little work: %+v", rep)
 	}
 }

@@ -29,7 +29,8 @@ type RunConfig struct {
 	// Binary is the quorate executable for the nodes. The default is the current executable.
 	Binary string
 	// From is the executable of another release. If From is set, nodes start on that release and are
-	// upgraded to Binary one at a time. A leader is killed after each upgrade, and Duration is ignored.
+	// upgraded to Binary one at a time. A leader is killed after each upgrade. Tasks with affinity then
+	// run while two more leaders are killed. Duration is ignored.
 	From string
 	// Seed determines the fault schedule. Zero picks a random seed.
 	Seed uint64
@@ -89,6 +90,8 @@ type RunReport struct {
 	Doubts     int            `json:"actions_in_doubt"`         // actions that were ever in doubt
 	Stays      int            `json:"reservations_held"`        // exclusive holds that were checked
 	Raised     int            `json:"formats_raised,omitempty"` // shards that moved to a newer ledger format
+	LaneHits   int            `json:"lane_hits"`                // tasks that went to their preferred agent; a lower bound
+	LaneSteals int            `json:"lane_steals"`              // tasks that were stolen from a lane; a lower bound
 	Violations []Violation    `json:"violations,omitempty"`
 	Dir        string         `json:"dir,omitempty"` // set only with Keep
 	Replay     string         `json:"replay"`
@@ -159,6 +162,7 @@ type run struct {
 	h         *History           // history of the polling load
 	converged bool               // all ledgers had equal heads at the end
 	workload  *workload.Workload // nil if cfg.pollingOnly is set
+	affinity  *workload.Affinity
 	log       *oracle.Log
 
 	// The fields below are unset in RunOn.
@@ -206,14 +210,14 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 		}
 		defer r.workload.Close()
 	}
+	if r.affinity, err = workload.NewAffinity(ctx, workload.Config{Seed: r.cfg.Seed, Log: r.log, Client: r.config, Drain: r.cfg.Drain}); err != nil {
+		return fmt.Errorf("chaos: %w", err)
+	}
+	defer r.affinity.Close()
 	if err := r.underFaults(ctx, nem, rep); err != nil {
 		return err
 	}
-	if r.cfg.From != "" {
-		if err := r.awaitFormat(ctx, ledger.FormatNow); err != nil {
-			return err
-		}
-	}
+	r.affinity.Stop()
 	if r.workload != nil {
 		r.workload.Stop()
 	}
@@ -227,7 +231,12 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 	if r.workload == nil {
 		return nil
 	}
-	return nem.restore(ctx)
+	if err := nem.restore(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, finalReadWait)
+	defer cancel()
+	return r.affinity.CheckRestored(ctx)
 }
 
 func (r *run) workloadConfig() workload.Config {
@@ -262,10 +271,19 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 	faults, atLeast := schedule(n.cfg.Seed, shards, n.cfg.Duration), 1
 	if n.cfg.From != "" {
 		faults = upgrade(n.cfg.Seed, shards, n.upgradeOrder, n.cfg.later.format)
+		if err := n.inject(ctx, faults, len(faults), deadline); err != nil {
+			return err
+		}
+		if err := n.awaitFormat(ctx, ledger.FormatNow); err != nil {
+			return err
+		}
+		n.progress.Printf("the upgrade is finished; starting tasks with affinity")
+		faults = afterUpgrade(n.cfg.Seed, shards)
 		atLeast = len(faults)
 	} else if n.cfg.fullLength() {
 		atLeast = len(faultRound)
 	}
+	n.affinity.Start()
 	if err := n.inject(ctx, faults, atLeast, deadline); err != nil || n.cfg.extraFaults == nil {
 		return err
 	}
@@ -307,9 +325,12 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	if err == nil {
 		submitterGroup.Wait() // every key is acknowledged
 		r.progress.Printf("faults are over; waiting for all tasks to finish")
+		var draining sync.WaitGroup
+		draining.Go(r.affinity.Drain)
 		if r.workload != nil {
 			r.workload.Drain()
 		}
+		draining.Wait()
 		r.awaitFinished(ctx)
 	}
 	stopWork()
@@ -367,6 +388,9 @@ func (r *run) readFinalState(ctx context.Context) error {
 			return err
 		}
 		for _, t := range tasks {
+			if r.affinity.CheckTask(r.ids[i], &t) {
+				t.Result = nil // too large for the history
+			}
 			record(r.h, &r.h.Sights, Sight{NodeID: r.ids[i], TaskID: t.TaskID, State: t.State, AgentID: t.AgentID, Epoch: t.Epoch, Result: string(t.Result)})
 		}
 		record(r.h, &r.h.Books, Book{NodeID: r.ids[i], Bad: ledgers[i].Bad, Records: records})

@@ -37,6 +37,14 @@ func (r *run) addFindings(rep *RunReport, finished bool) {
 			required = append(required, kind)
 		}
 	}
+	if r.affinity != nil {
+		rep.LaneHits, rep.LaneSteals = r.affinity.Lanes()
+		if !r.affinity.Supported() {
+			r.progress.Printf("no lane steal is required: the nodes' release does not support affinity")
+		} else if finished && rep.LaneSteals == 0 {
+			r.log.Report(oracle.RuleCoverage, "the workload caused no lane steal: %d lane hits", rep.LaneHits)
+		}
+	}
 	rep.Exercised = r.log.Counts
 	for _, v := range r.log.Check(required) {
 		if finished || v.Rule != oracle.RuleStalled {
@@ -132,6 +140,7 @@ func (r *run) print(rep RunReport, passed bool) {
 		rep.Tasks, rep.Submitted, rep.Unknown, rep.Grants, rep.Handoffs, rep.Completed, rep.Stale)
 	fmt.Fprintf(out, "external effects: %d, %d undone; %d agent crashes during actions, %d actions in doubt\n", rep.Effects, rep.Undone, rep.Deaths, rep.Doubts)
 	fmt.Fprintf(out, "reservations: %d exclusive holds checked\n", rep.Stays)
+	fmt.Fprintf(out, "affinity: %d lane hits, %d lane steals\n", rep.LaneHits, rep.LaneSteals)
 	fmt.Fprintf(out, "ledger: %d records on each of %d nodes\n", rep.Records, len(r.h.Books))
 	printExercised(out, rep.Exercised)
 	printViolations(out, rep.Violations)

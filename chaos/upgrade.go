@@ -49,6 +49,15 @@ func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 	return out
 }
 
+// afterUpgrade returns the faults for an upgraded cluster: it kills the leaders of two task shards.
+func afterUpgrade(seed uint64, shards uint32) (out []fault) {
+	rng := rand.New(rand.NewPCG(seed, seedNemesis))
+	for range 2 {
+		out = append(out, fault{wait: time.Second, kind: killLeader, shard: 1 + rng.Uint32N(shards-1), down: minFaultDown})
+	}
+	return out
+}
+
 // awaitFormat waits until every shard uses the given ledger format. Leaders raise the format
 // automatically once all nodes support it.
 func (r *run) awaitFormat(ctx context.Context, format uint8) error {

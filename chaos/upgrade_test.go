@@ -10,7 +10,7 @@ import (
 
 // TestRollingUpgrade upgrades nodes from the first and the latest release one at a time under load, killing leaders
 // in between. Three builds briefly run side by side. Nothing may be lost or repeated, and every
-// shard must end on the newest format.
+// shard must end on the newest format. Tasks with affinity and large payloads follow.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -21,7 +21,8 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 	t.Logf("\n%s", out.String())
-	if rep.Faults["upgrade"] != proc.DefaultNodes || rep.Completed == 0 || rep.Effects == 0 || rep.Raised == 0 {
+	if rep.Faults["upgrade"] != proc.DefaultNodes || rep.Completed == 0 || rep.Effects == 0 || rep.Raised == 0 ||
+		rep.LaneSteals == 0 || rep.Exercised["large tasks read back"] == 0 {
 		t.Errorf("%+v", rep)
 	}
 }

@@ -12,6 +12,7 @@ import (
 const (
 	RuleEffect        = "effect"
 	RuleResult        = "result"
+	RulePayload       = "payload"
 	RuleApproval      = "approval"
 	RuleGate          = "gate"
 	RuleRestarted     = "restarted"
@@ -32,7 +33,7 @@ func Guarantee(rule string) string {
 	switch rule {
 	case RuleEffect:
 		return "no repeat without evidence"
-	case RuleResult:
+	case RuleResult, RulePayload:
 		return "nothing acknowledged is lost"
 	case RuleApproval, RuleGate:
 		return "approvals and gates are enforced"

@@ -8,6 +8,8 @@
 // Every submitter waits for its task before it sends the next. A slow machine
 // therefore does less work instead of building a backlog.
 //
+// [Affinity] is a second workload, with affinity keys, child tasks and large payloads.
+//
 // All connections go through [Config], so the workload runs against processes
 // and in virtual time alike. [Workload.Close] waits for every goroutine.
 package workload

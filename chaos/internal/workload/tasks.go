@@ -104,15 +104,19 @@ func (w *Workload) runTask(ctx context.Context, pool string, m mode) {
 
 // submit submits a task and, if it needs approval, approves or rejects it.
 func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool) {
-	key := fmt.Sprintf("%s.%s.%d", pool, m, w.serial.Add(1))
+	serial := w.serial.Add(1)
+	key := fmt.Sprintf("%s.%s.%d", pool, m, serial)
 	spec, sent := taskSpec(pool, key), time.Now()
+	if w.modes[pool] != nil && serial%2 == 0 { // lanes must keep every guarantee, for every kind of worker
+		spec.Affinity, spec.AffinityWaitSeconds = pool, affinityWait.Seconds()
+	}
 	v, err := w.submitter.Submit(ctx, spec)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status < http.StatusInternalServerError {
-		// Older releases support neither a person as the verifier nor attempt timeouts.
+		// Older releases do not support a person as the verifier, attempt timeouts or affinity.
 		if m == modePerson {
 			return task{}, false
 		}
-		spec.AttemptTimeoutSeconds = 0
+		spec.AttemptTimeoutSeconds, spec.Affinity, spec.AffinityWaitSeconds = 0, "", 0
 		v, err = w.submitter.Submit(ctx, spec)
 	}
 	if w.failed(ctx, "submit "+key, err) {

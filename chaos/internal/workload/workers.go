@@ -57,14 +57,17 @@ func (w *Workload) startStream(g *group, id, pool string, cfg client.Config) {
 		work.Manifest.MaxTasks = 1
 	}
 	cfg.Token = w.agentToken
-	g.run(func(ctx context.Context) {
-		c, err := client.New(cfg)
-		if err == nil {
-			defer c.Close()
-			err = c.WorkWith(ctx, work)
-		}
-		w.failed(ctx, "worker "+id, err)
-	})
+	g.run(func(ctx context.Context) { w.work(ctx, cfg, work) })
+}
+
+// work runs a worker on a client of its own until ctx is done.
+func (w *Workload) work(ctx context.Context, cfg client.Config, work client.WorkConfig) {
+	c, err := client.New(cfg)
+	if err == nil {
+		defer c.Close()
+		err = c.WorkWith(ctx, work)
+	}
+	w.failed(ctx, "worker "+work.Manifest.AgentID, err)
 }
 
 func (w *Workload) verify(_ context.Context, t *client.Task) (any, error) {
