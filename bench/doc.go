@@ -17,6 +17,7 @@
 // The other benchmarks are:
 //   - [Embedded]: lifecycles with the load in the leader's process, as in a program that embeds a
 //     node.
+//   - [Affinity]: warm starts and latency of conversations, with and without task affinity.
 //   - [Skew]: load sent to one node compared with balanced load, on the same cluster.
 //   - [Submits], [Reservations] and [Actions]: the throughput of one kind of request.
 //   - [Calls]: the overhead of the credential proxy.

@@ -194,6 +194,7 @@ var examples = map[string][]string{
 	"bench curve":        {"quorate bench curve --rates 1000,4000,16000 --plot latency.svg"},
 	"bench raftstore":    {"quorate bench raftstore --shards 1,8"},
 	"bench idle":         {"quorate bench idle --preset edge --agents 100"},
+	"bench affinity":     {"quorate bench affinity", "quorate bench affinity --load 80 --cold-start 40ms --json"},
 	"bench skew":         {"quorate bench skew --turns 5"},
 	"bench actions":      {"quorate bench actions --rate 1000"},
 	"bench submits":      {"quorate bench submits --batch 64 --payload 1024"},
