@@ -117,7 +117,7 @@ func (c *cluster) Session(ctx context.Context, st *connect.BidiStream[pb.Session
 		case l := <-leases:
 			credit--
 			answer = &pb.SessionResponse{Tasks: []*pb.Task{{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: l.FleetID, Action: l.Action, Target: l.Target, Input: l.Input,
-				Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds, IdempotencyKey: l.IdempotencyKey, Guarantee: l.Guarantee, AttemptTimeoutSeconds: l.AttemptTimeoutSeconds}}}
+				Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds, IdempotencyKey: l.IdempotencyKey, Guarantee: l.Guarantee, Affinity: l.Affinity, AttemptTimeoutSeconds: l.AttemptTimeoutSeconds}}}
 		case answer = <-c.events:
 		case err := <-c.end:
 			return err
@@ -205,7 +205,7 @@ var tasks int
 func (c *cluster) give(change ...func(*api.Lease)) api.Lease {
 	tasks++
 	l := api.Lease{TaskID: fmt.Sprintf("t%d", tasks), Epoch: 1<<20 + uint64(tasks), FleetID: "f", Action: "vet", Target: "go", Attempt: 2,
-		LeaseSeconds: 60, IdempotencyKey: "k", Input: json.RawMessage(`{"dir":"net/http"}`)}
+		LeaseSeconds: 60, IdempotencyKey: "k", Affinity: "repo", Input: json.RawMessage(`{"dir":"net/http"}`)}
 	for _, f := range change {
 		f(&l)
 	}
