@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
@@ -64,6 +66,14 @@ func Connect(ctx context.Context, cfg FleetConfig) (ConnectReport, error) {
 	return rep, cmp.Or(err, lostTasks(rep.Lost))
 }
 
+const (
+	// connectLease is long enough that no agent renews a lease during a run. The Go client opens a second
+	// connection to renew, and all agents share this process's limit on open files.
+	connectLease = 10 * time.Minute
+	// connectGCPercent spares the cores that the nodes use from scanning the stacks of all agents repeatedly.
+	connectGCPercent = 800
+)
+
 // connectRun is the state of one run of [Connect]. A round has one task per agent. Each of these tasks runs
 // until its round is released, so all of them can run only if every agent is served.
 type connectRun struct {
@@ -80,6 +90,7 @@ type connectRun struct {
 }
 
 func (c *connectRun) run(ctx context.Context) (ConnectReport, error) {
+	defer debug.SetGCPercent(debug.SetGCPercent(connectGCPercent))
 	var agents sync.WaitGroup
 	defer agents.Wait()
 	ctx, abort := context.WithCancelCause(ctx)
@@ -160,6 +171,7 @@ func (c *connectRun) occupyAgents(ctx context.Context, round int, start mark) (C
 		for i := range specs {
 			seq := base + int64(i)
 			specs[i] = fleetTask(strconv.FormatInt(seq, 36), fleetInput(corpus, seq, 0, c.cfg.PayloadBytes))
+			specs[i].LeaseSeconds = connectLease.Seconds()
 		}
 		verdicts, err := client.SubmitBatch(ctx, specs)
 		for i, v := range verdicts {

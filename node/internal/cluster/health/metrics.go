@@ -120,7 +120,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	gauge(descClock, n.Cfg.Clock.Skew().Seconds())
 	gauge(descMemory, float64(n.LiveBytes()))
 	gauge(descFull, map[bool]float64{true: 1}[n.MemoryFull()])
-	gauge(descSessions, float64(len(n.agents.Sessions.All())))
+	gauge(descSessions, float64(n.agents.Sessions.Count()))
 }
 
 func (g gauges) disk(ch chan<- prometheus.Metric) {

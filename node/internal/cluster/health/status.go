@@ -92,7 +92,7 @@ func (s *stats) setTasks(states *stateCounts, leases map[string]*lease.TableCoun
 
 func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	s := n.nodeStats()
-	s.Sessions, s.Steals = len(n.agents.Sessions.All()), n.agents.Counts.List()
+	s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Counts.List()
 	var states stateCounts
 	counts := map[string]*lease.TableCounts{}
 	for _, st := range s.Led {

@@ -15,14 +15,14 @@ func (g gauges) agents(gauge gaugeFunc) (able map[string]bool) {
 	able = map[string]bool{}
 	var states [ledger.AgentOffline + 1]int
 	g.n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
+		c.EachAgent(func(_ int, a *ledger.Agent) {
 			states[a.State]++
 			for _, of := range a.Capabilities {
-				if a.State == ledger.AgentHealthy {
+				if a.State == ledger.AgentHealthy && !able[of.Action+":"+of.Target] { // a lookup does not allocate the key
 					able[of.Action+":"+of.Target] = true
 				}
 			}
-		}
+		})
 	})
 	if id, _ := g.n.Leaders.Of(spec.ControlShard); id == g.n.ID.RaftID {
 		for s := ledger.AgentHealthy; s <= ledger.AgentOffline; s++ {

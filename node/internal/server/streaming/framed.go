@@ -81,7 +81,7 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	head := http.Response{StatusCode: http.StatusSwitchingProtocols, ProtoMajor: 1, ProtoMinor: 1, Header: w.Header()}
 	head.Header.Set("Connection", "Upgrade")
 	head.Header.Set("Upgrade", line.Protocol)
-	if head.Write(conn) != nil {
+	if head.Write(buffered) != nil || buffered.Flush() != nil { // unbuffered, each header field takes four writes
 		conn.Close()
 		return
 	}

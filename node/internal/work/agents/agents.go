@@ -30,34 +30,42 @@ const (
 
 // Register creates or replaces an agent's manifest.
 func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
-	caps, err := parseManifest(&m)
-	if err != nil {
+	if _, err := n.register(ctx, m); err != nil {
 		return api.Agent{}, err
 	}
+	return n.Agent(ctx, m.AgentID)
+}
+
+// register is like Register, but does not read the agent back from the control leader.
+func (n *Agents) register(ctx context.Context, m api.Manifest) (changed bool, err error) {
+	caps, err := parseManifest(&m)
+	if err != nil {
+		return false, err
+	}
 	if err := n.stamp(ctx, &m); err != nil {
-		return api.Agent{}, err
+		return false, err
 	}
 	b, jerr := json.Marshal(m)
 	if jerr != nil {
-		return api.Agent{}, problem.InvalidManifest(jerr.Error())
+		return false, problem.InvalidManifest(jerr.Error())
 	}
 	if f := text.JSON(b); f != nil { // limits and metadata are raw client JSON
-		return api.Agent{}, problem.InvalidManifest(f.Error())
+		return false, problem.InvalidManifest(f.Error())
 	}
 	if len(b) > MaxManifestBytes {
-		return api.Agent{}, problem.InvalidManifest(fmt.Sprintf("it has %d bytes; the limit is %d", len(b), MaxManifestBytes))
+		return false, problem.InvalidManifest(fmt.Sprintf("it has %d bytes; the limit is %d", len(b), MaxManifestBytes))
 	}
 	a := n.commitRegistration(ctx, &ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m)
 	if a.Err != nil {
-		return api.Agent{}, problem.From(a.Err)
+		return false, problem.From(a.Err)
 	}
 	if a.Outcome.Code != ledger.OK {
-		return api.Agent{}, problem.RefusedAgent(m.AgentID, a.Outcome)
+		return false, problem.RefusedAgent(m.AgentID, a.Outcome)
 	}
 	n.removeSlot(m.AgentID) // the next lease sees the new capabilities
 	n.Tracker.resetBackoff(m.AgentID)
 	n.Tracker.seen(m.AgentID)
-	return n.Agent(ctx, m.AgentID)
+	return !a.Outcome.Replayed, nil
 }
 
 // Check validates a manifest's fields as [Agents.Register] does.
@@ -261,23 +269,26 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 	return api.HeartbeatAck{AgentID: id, State: state, IntervalSeconds: n.Cfg.AgentInterval.Seconds()}, nil
 }
 
+// registered reads an agent from the local replica.
+func (n *Agents) registered(id string) (a ledger.Agent, ok bool) {
+	n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
+	return a, ok
+}
+
 // agentLocal reads an agent from the local replica. If only the leader has the agent, it waits for
 // replication.
 func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error) {
-	ctx, cancel := route.WithCallTimeout(ctx)
-	defer cancel()
-	var a ledger.Agent
-	var ok bool
-	n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
+	a, ok := n.registered(id)
 	if ok {
 		return a, nil
 	}
+	ctx, cancel := route.WithCallTimeout(ctx)
+	defer cancel()
 	if _, err := n.Agent(ctx, id); err != nil {
 		return a, err
 	}
 	for ctx.Err() == nil { // the agent is registered, but the local replica lacks it
-		n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
-		if ok {
+		if a, ok = n.registered(id); ok {
 			return a, nil
 		}
 		if !n.Pause(ctx, nil) {
@@ -300,6 +311,7 @@ func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 		return nil, err
 	}
 	s = &agentSlot{agent: id, home: n.fleets.HomeOf(&a), max: int(a.MaxTasks), limits: LimitsOf(&a), declared: priorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
+	s.parked.list = &n.parked
 	s.mu.waiting = map[*sched.Worker]parkedCall{}
 	for _, c := range a.Capabilities {
 		s.caps = append(s.caps, c.Action+":"+c.Target)
@@ -346,6 +358,9 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
 			n.removeSlot(e.ID) // the next lease sees the new capabilities
 			n.drainLanes(e.ID)
+			if n.Sessions.Connected(e.ID) {
+				n.Background(func() { n.checkHeartbeatInterval(e.ID) })
+			}
 		} else if e.State != ledger.AgentHealthy {
 			n.drainLanes(e.ID)
 		}
@@ -402,8 +417,8 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
 		return nil
 	}
-	n.Tracker.seen(id)
-	n.flushSeen()
+	n.checkHeartbeatInterval(id)
+	n.reportConnected(id)
 	for _, h := range holding {
 		if _, err := n.Renew(ctx, h.TaskID, api.Claim{AgentID: id, Epoch: h.Epoch}); err != nil {
 			if e := problem.From(err); e.Retry == api.RetryNo {

@@ -34,6 +34,8 @@ type agentSlot struct {
 	handoffs bool         // lease calls accept handoff offers automatically
 	offers   atomic.Int32 // number of pending offers
 	seeking  atomic.Int32 // number of lease calls that have capacity and are looking for tasks
+	incoming atomic.Int32 // number of remote assignments being delivered; the agent is not woken for other tasks
+	parked   parkedLink
 	mu       struct {
 		sync.Mutex
 		offers  []Offered
@@ -81,6 +83,7 @@ func (s *agentSlot) done(w *sched.Worker) {
 }
 
 func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
+	s.parked.list.enter(s)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.waiting[w] = p
@@ -90,6 +93,7 @@ func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
 }
 
 func (s *agentSlot) unwait(w *sched.Worker) {
+	s.parked.list.leave(s)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.waiting, w)
@@ -225,7 +229,7 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 		w.UpdateCapabilities(caps)
 	}
 	s.seeking.Add(1)
-	got := n.take(ctx, s, w, caps, room)
+	got := n.take(ctx, s, w, caps, queueLimit(ctx, room))
 	if len(got) == 0 && wait && ctx.Err() == nil && !n.Closing() && !s.gone() {
 		got = n.park(ctx, s, w, caps, room)
 	}
@@ -293,6 +297,7 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 	s.wait(w, parkedCall{maxTasks: room, since: n.NowMillis(), caps: caps})
 	defer s.unwait(w)
 	n.Stealer.parked()
+	room = queueLimit(ctx, room)
 	if n.Depths.best(caps) != 0 { // a peer announced work before this call was registered
 		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
 			return got

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/sched"
 )
@@ -71,6 +72,9 @@ func (n *Agents) Offer(agent string, x Offered) {
 	}
 	s.mu.Unlock()
 	s.wake(1)
+	if x := n.Sessions.workOf(agent); x != nil {
+		route.Wake(x.capacity.release)
+	}
 }
 
 // acceptOffer accepts a pending offer for which the agent has capacity. An offer that was already

@@ -238,10 +238,16 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 		return ownerUnknown
 	}
 	s.markLanes(node)
+	if s.incoming.Load() > 0 {
+		return ownerBusy
+	}
 	if slices.ContainsFunc(notice.Classes, func(class string) bool { return s.wakeAble(class, 1) > 0 }) || s.seeking.Load() > 0 {
 		return ownerWaiting // a call that is not parked finds the mark before it parks
 	}
-	if n.Sessions.workOf(notice.Agent) != nil {
+	if x := n.Sessions.workOf(notice.Agent); x != nil {
+		if x.wanted.Load() > 0 && x.capacity.probe() {
+			return ownerWaiting
+		}
 		return ownerBusy
 	}
 	return ownerUnknown

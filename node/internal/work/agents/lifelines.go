@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -28,6 +29,12 @@ const (
 	maxConcurrentSteals = 8               // concurrent steals per node
 	maxIdleCaps         = 256             // a lifeline with more capabilities uses a wildcard
 	lifelineResend      = 5 * time.Minute // resend interval, in case a lifeline was lost
+
+	// A round of stealLoop visits every waiting agent. The pause after it grows with their number, which keeps
+	// the loop near 1 % of a core whatever the rate of leases.
+	roundPauseMin      = 2 * time.Millisecond
+	roundPausePerAgent = 100 * time.Microsecond
+	roundPauseMax      = idleLookMax * time.Millisecond
 )
 
 // stealer is the state of stealLoop.
@@ -35,6 +42,7 @@ type stealer struct {
 	wake  chan struct{} // capacity 1
 	armed atomic.Bool   // an idle check is scheduled
 	lines atomic.Bool   // a local or remote agent is waiting to steal
+	due   atomic.Bool   // agents have received tasks since the last scan for stealable ones
 	// forgotten is set when a peer may have lost this node's lifeline.
 	forgotten atomic.Bool
 
@@ -70,7 +78,7 @@ func (t *stealer) parked() {
 
 // handed wakes stealLoop if an agent is waiting to steal. It is called when local agents receive tasks.
 func (t *stealer) handed() {
-	if t.lines.Load() {
+	if t.lines.Load() && !t.due.Load() && !t.due.Swap(true) {
 		t.poke()
 	}
 }
@@ -125,18 +133,24 @@ func (n *Agents) stealLoop() {
 		case <-timer:
 		}
 		timer = nil
-		if wait := n.stealRound(); wait > 0 {
+		n.Stealer.armed.Store(false) // before the list is read, so that no agent is missed
+		waiting := n.parked.oldest(lease.MaxAgents)
+		if wait := n.stealRound(waiting); wait > 0 {
 			timer = time.After(wait)
+		}
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-time.After(min(roundPauseMin+time.Duration(len(waiting))*roundPausePerAgent, roundPauseMax)):
 		}
 	}
 }
 
 // stealRound runs one iteration of stealLoop. It returns the delay before the next iteration, or 0 to sleep
 // until woken.
-func (n *Agents) stealRound() time.Duration {
+func (n *Agents) stealRound(waiting []*agentSlot) time.Duration {
 	t := n.Stealer
-	t.armed.Store(false)
-	idle, young := n.idleAgents()
+	idle, young := n.idleAgents(waiting)
 	var wait time.Duration
 	sooner := func(d time.Duration) {
 		if d > 0 && (wait == 0 || d < wait) {
@@ -168,16 +182,15 @@ type idleAgent struct {
 	call parkedCall
 }
 
-// idleAgents returns the local agents that have been idle for idleMillis and are not stealing. The result
+// idleAgents returns the waiting agents that have been idle for idleMillis and are not stealing. The result
 // young is true if some other agent is waiting but has not been idle that long.
-func (n *Agents) idleAgents() (idle []idleAgent, young bool) {
+func (n *Agents) idleAgents(waiting []*agentSlot) (idle []idleAgent, young bool) {
 	now := n.NowMillis()
 	t := n.Stealer
-	n.AgentSlots.Lock()
-	defer n.AgentSlots.Unlock()
+	idle = make([]idleAgent, 0, len(waiting))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, s := range n.AgentSlots.Of {
+	for _, s := range waiting {
 		call, ok := s.Parked()
 		switch {
 		case !ok:
@@ -194,9 +207,11 @@ func (n *Agents) idleAgents() (idle []idleAgent, young bool) {
 }
 
 func capsOf(idle []idleAgent) []string {
-	var caps []string
+	var caps, last []string
 	for _, s := range idle {
-		caps = append(caps, s.call.caps...)
+		if !slices.Equal(s.call.caps, last) { // most agents have the same capabilities
+			caps, last = append(caps, s.call.caps...), s.call.caps
+		}
 	}
 	slices.Sort(caps)
 	if caps = slices.Compact(caps); len(caps) > maxIdleCaps {
@@ -214,12 +229,14 @@ func (n *Agents) offer(idle []idleAgent, caps []string) time.Duration {
 	t.mu.Unlock()
 	t.lines.Store(lines || len(idle) > 0)
 	if !lines && len(idle) == 0 {
+		t.due.Store(false)
 		return 0
 	}
 	began := n.Cfg.Now()
 	if early := t.nextScan.Sub(began); early > 0 {
 		return early
 	}
+	t.due.Store(false)
 	working := n.Sessions.working()
 	if len(working) == 0 {
 		return 0

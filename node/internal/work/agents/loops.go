@@ -49,7 +49,7 @@ func (n *Agents) timerLoop() {
 // agentLoop reports recently seen agents and expires fleet requirements. On the control leader it
 // also detects unresponsive agents.
 func (n *Agents) agentLoop() {
-	n.Every(min(n.Cfg.AgentInterval/3, time.Second), func() {
+	n.Every(n.livenessTick(), func() {
 		n.flushSeen()
 		n.expireRequirements()
 		if id, _ := n.Leaders.Of(spec.ControlShard); id == n.ID.RaftID {
@@ -59,10 +59,11 @@ func (n *Agents) agentLoop() {
 }
 
 // depthLoop announces the local queue depths to the peers. A new backlog is announced after backlogGrace if
-// local agents can serve it, and immediately otherwise. The announcement is repeated every depthInterval
-// until the backlog is gone.
+// local agents can serve it, and immediately otherwise. The announcement is repeated when its tasks become
+// unclaimed (prefetch.go), and then every depthInterval until the backlog is gone.
 func (n *Agents) depthLoop() {
 	var told []lease.Depth
+	var since map[string]time.Time
 	var again, grace <-chan time.Time
 	for {
 		var list []lease.Depth
@@ -86,12 +87,14 @@ func (n *Agents) depthLoop() {
 		if len(list) > 0 && n.assignQueuedRemote(list) {
 			list = n.queued()
 		}
+		var wait time.Duration
+		since, wait = n.markUnclaimed(list, since)
 		if len(list) > 0 || len(told) > 0 {
 			n.NotifyPeers(route.NotifyDepths, list) // repeated while the backlog lasts
 		}
 		told, again = list, nil
 		if len(list) > 0 {
-			again = time.After(depthInterval)
+			again = time.After(wait)
 		}
 	}
 }
@@ -130,24 +133,19 @@ func (n *Agents) servedHere(list []lease.Depth) bool {
 
 // heard stores a peer's queue depths and wakes the local agents that match them.
 func (n *Agents) heard(from uint64, list []lease.Depth) {
-	n.Depths.Set(from, list)
-	if len(list) == 0 {
-		return
-	}
-	n.AgentSlots.Lock()
-	defer n.AgentSlots.Unlock()
+	n.setDepths(from, list)
 	for _, d := range list {
-		left := d.Queued
 		_, scope, _ := sched.CutScope(d.Capability)
-		for _, s := range n.AgentSlots.Of {
-			if left <= 0 {
-				break
+		restricted := scope != "" || sched.Unguarded(d.Capability) != d.Capability
+		n.parked.wake(d.Queued, func(s *agentSlot, want int) int {
+			switch {
+			case s.incoming.Load() > 0:
+			case restricted || s.home.Dedicated: // only agents that meet the fleet's requirements may take these
+				return s.wakeAble(d.Capability, want)
+			case sched.Matches(s.caps, d.Capability):
+				return s.wake(want)
 			}
-			if scope != "" || s.home.Dedicated || sched.Unguarded(d.Capability) != d.Capability { // only agents that meet the fleet's requirements may take these
-				left -= s.wakeAble(d.Capability, left)
-			} else if sched.Matches(s.caps, d.Capability) {
-				left -= s.wake(left)
-			}
-		}
+			return 0
+		})
 	}
 }

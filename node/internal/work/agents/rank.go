@@ -258,10 +258,13 @@ func declared(caps []api.Capability) float64 {
 // viewAgents collects, from local state, the data needed to rate every agent.
 func (n *Agents) viewAgents() []ratedAgent {
 	var out []ratedAgent
+	if last := n.Ranker.Current.Load(); last != nil {
+		out = make([]ratedAgent, 0, len(last.cards))
+	}
 	n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
-			out = append(out, ratedAgent{id: a.ID, pool: n.fleets.HomeOf(&a).Pool(), caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
-		}
+		c.EachAgent(func(_ int, a *ledger.Agent) {
+			out = append(out, ratedAgent{id: a.ID, pool: n.fleets.HomeOf(a).Pool(), caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
+		})
 	})
 	for i := range out {
 		a := &out[i]

@@ -184,7 +184,11 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 				break
 			}
 			some = true
-			n.Background(func() { n.assignRemote(h[0], agent, node, "") })
+			if n.needsCommit(h[0]) {
+				n.Background(func() { n.assignRemote(h[0], agent, node, "") })
+			} else { // it must reach the node before the announcement of the remaining tasks
+				n.assignRemote(h[0], agent, node, "")
+			}
 		}
 	}
 	return some
@@ -256,19 +260,21 @@ func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
 		return
 	}
 	n.RemoteIdle.Again.Store(true)
-	n.Background(func() {
-		n.AgentSlots.Lock()
-		s := n.AgentSlots.Of[g.Agent]
-		n.AgentSlots.Unlock()
-		got := grantsOf(g.Tasks)
-		if s != nil {
-			if call, ok := s.Parked(); ok && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) {
+	n.AgentSlots.Lock()
+	s := n.AgentSlots.Of[g.Agent]
+	n.AgentSlots.Unlock()
+	got := grantsOf(g.Tasks)
+	if s != nil {
+		if call, ok := s.Parked(); ok && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) {
+			s.incoming.Add(1)
+			n.Background(func() {
+				defer s.incoming.Add(-1)
 				n.pass(s, got)
-				return
-			}
+			})
+			return
 		}
-		n.returnGrants(got)
-	})
+	}
+	n.Background(func() { n.returnGrants(got) })
 }
 
 // leaseRemote leases the tasks of hs to a remote agent.

@@ -27,10 +27,12 @@ type Agents struct {
 	// ClaimID records the fleet, if any, that owns the ID of an agent that is about to register.
 	ClaimID func(ctx context.Context, agent, fleet string) error
 
-	Holds      *lease.Holdings
-	Tracker    *tracker // liveness and statistics
-	Ranker     *ranker  // ranking
-	AgentSlots agentSlots
+	Holds       *lease.Holdings
+	Tracker     *tracker // liveness and statistics
+	Ranker      *ranker  // ranking
+	AgentSlots  agentSlots
+	parked      parkedAgents
+	prefetchers prefetchers
 
 	Sessions *sessions    // open agent connections
 	Turns    sessionOrder // orders an agent's sessions for fencing
@@ -105,6 +107,7 @@ func (n *Agents) Run() {
 	n.Loop(n.saveLoop) // starts first, because it loads state that the other loops need
 	n.Loop(n.timerLoop)
 	n.Loop(n.agentLoop)
+	n.Loop(n.connectLoop)
 	n.Loop(n.depthLoop)
 	n.Loop(n.renewLoop)
 	n.Loop(n.stealLoop)

@@ -15,20 +15,27 @@ type sessions struct {
 	clock func() time.Time
 	mu    struct {
 		sync.Mutex
-		of    map[string]*session
-		works int              // number of work sessions
-		away  map[string]int64 // when each recently disconnected agent reconnected to a peer; 0 if it has not
+		of            map[string]*session
+		works         map[string]struct{} // cached result of working; nil if stale; never modified
+		opened, ticks uint64              // numbers of calls of enter and due
+		away          map[string]int64    // when each recently disconnected agent reconnected to a peer; 0 if it has not
 	}
 }
 
 type session struct {
-	notify chan struct{} // capacity 1; signals pending events
-	fenced chan struct{} // closed when the session is replaced or terminated
-	why    error         // reason for termination; set before fenced is closed
-	opened time.Time
-	work   bool // true for a work session, whose leases the node renews
-	turn   uint32
-	wanted atomic.Int64 // number of additional tasks that the agent last requested
+	notify   chan struct{} // capacity 1; signals pending events
+	fenced   chan struct{} // closed when the session is replaced or terminated
+	why      error         // reason for termination; set before fenced is closed
+	opened   time.Time
+	work     bool // true for a work session, whose leases the node renews
+	turn     uint32
+	wanted   atomic.Int64 // number of additional tasks that the agent last requested
+	capacity *capacity
+
+	// Liveness reporting, guarded by the lock of sessions.
+	serial    uint64 // spreads the sessions over the ticks
+	reported  uint64 // tick of the last report
+	everyTick bool
 
 	mu struct {
 		sync.Mutex
@@ -55,15 +62,14 @@ func (s *sessions) open(id string, turn uint32) *session { return s.enter(id, fa
 func (s *sessions) openWork(id string, turn uint32) *session { return s.enter(id, true, turn) }
 
 func (s *sessions) enter(id string, work bool, turn uint32) *session {
-	x := &session{notify: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), work: work, turn: turn}
+	x := &session{notify: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), work: work, turn: turn, capacity: newCapacity()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.mu.of[id]; old != nil {
 		s.fence(old)
 	}
-	if work {
-		s.mu.works++
-	}
+	s.mu.opened++
+	x.serial, x.reported, s.mu.works = s.mu.opened, s.mu.ticks, nil
 	s.mu.of[id] = x
 	return x
 }
@@ -71,25 +77,22 @@ func (s *sessions) enter(id string, work bool, turn uint32) *session {
 // fence ends a replaced or terminated session. Call with the lock held.
 func (s *sessions) fence(x *session) {
 	close(x.fenced)
-	if x.work {
-		s.mu.works--
-	}
+	s.mu.works = nil
 }
 
-// working returns the agents that have a work session.
+// working returns the agents that have a work session. The caller must not modify the result.
 func (s *sessions) working() map[string]struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.works == 0 {
-		return nil
-	}
-	ids := make(map[string]struct{}, s.mu.works)
-	for id, x := range s.mu.of {
-		if x.work {
-			ids[id] = struct{}{}
+	if s.mu.works == nil {
+		s.mu.works = make(map[string]struct{}, len(s.mu.of))
+		for id, x := range s.mu.of {
+			if x.work {
+				s.mu.works[id] = struct{}{}
+			}
 		}
 	}
-	return ids
+	return s.mu.works
 }
 
 // moved records that an agent connected to another node, so a recent disconnect does not count as a loss. If
@@ -125,9 +128,7 @@ func (s *sessions) close(id string, x *session) bool {
 	if s.mu.of[id] != x {
 		return false
 	}
-	if x.work {
-		s.mu.works--
-	}
+	s.mu.works = nil
 	delete(s.mu.of, id)
 	s.mu.away[id] = 0
 	return true
@@ -138,6 +139,13 @@ func (s *sessions) Connected(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.of[id] != nil
+}
+
+// Count returns the number of sessions on this node.
+func (s *sessions) Count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.mu.of)
 }
 
 // All returns the agents that have a session on this node.

@@ -27,15 +27,15 @@ type heartbeatPolicy struct {
 // compare against this exact text, and older releases use it for every unresponsive agent.
 const missed = "silent for three heartbeats"
 
-// silentHolders returns liveness reports for the local agents that hold a lease but have no report in the
-// given list.
+// silentHolders returns liveness reports for the local agents that hold a lease but have neither a session nor
+// a report in the given list.
 func (n *Agents) silentHolders(heard []livenessReport) (list []livenessReport) {
 	known := make(map[string]struct{}, len(heard))
 	for i := range heard {
 		known[heard[i].Agent] = struct{}{}
 	}
 	for _, agent := range n.Holds.Leased(n.NowMillis()) {
-		if _, ok := known[agent]; !ok {
+		if _, ok := known[agent]; !ok && !n.Sessions.Connected(agent) {
 			list = append(list, livenessReport{Agent: agent, Node: n.ID.NodeID, Holds: true})
 		}
 	}
@@ -48,14 +48,14 @@ func (n *Agents) watchAgents() {
 	interval := n.Cfg.AgentInterval.Milliseconds()
 	var cmds []ledger.Command
 	n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
+		c.EachAgent(func(_ int, a *ledger.Agent) {
 			if a.State != ledger.AgentHealthy && a.State != ledger.AgentDraining {
-				continue
+				return
 			}
-			if reason := n.Tracker.silent(&a, interval); reason != "" {
+			if reason := n.Tracker.silent(a, interval); reason != "" {
 				cmds = append(cmds, &ledger.AgentState{ID: a.ID, State: ledger.AgentUnresponsive, Reason: reason})
 			}
-		}
+		})
 	})
 	if len(cmds) > 0 {
 		n.DoLocal(n.Ctx, spec.ControlShard, cmds)

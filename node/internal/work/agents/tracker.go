@@ -3,10 +3,10 @@ package agents
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -19,7 +19,12 @@ type tracker struct {
 	now     func() int64
 	ahead   func() int64 // returns how far ledger time is ahead; used for displayed times
 	tallies *trust.Tallies
-	mu      struct {
+
+	urgent     chan struct{} // capacity 1; an agent has connected
+	missed     atomic.Bool   // a report did not reach the leader
+	reportedTo uint64        // the control leader at the last tick; owned by agentLoop
+
+	mu struct {
 		sync.Mutex
 		fresh    map[string]int64         // last contact, for agents seen since the last flush
 		view     map[string]*agentView    // the control leader's view of each agent
@@ -65,7 +70,7 @@ type goneRequest struct {
 }
 
 func newTracker(now func() int64) *tracker {
-	r := &tracker{now: now, tallies: trust.NewTallies(now), ahead: func() int64 { return 0 }}
+	r := &tracker{now: now, tallies: trust.NewTallies(now), ahead: func() int64 { return 0 }, urgent: make(chan struct{}, 1)}
 	r.mu.fresh = map[string]int64{}
 	r.mu.view = map[string]*agentView{}
 	r.mu.loads = map[string]float64{}
@@ -79,6 +84,16 @@ func (r *tracker) seen(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.fresh[id] = r.now()
+}
+
+// seenAll is like seen for several agents.
+func (r *tracker) seenAll(ids []string) {
+	now := r.now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range ids {
+		r.mu.fresh[id] = now
+	}
 }
 
 // recordLoad records an agent's reported load.
@@ -110,7 +125,7 @@ func (r *tracker) forget(id string) {
 func (r *tracker) takeFresh(nodeID string) []livenessReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []livenessReport
+	out := make([]livenessReport, 0, len(r.mu.fresh))
 	now := r.now()
 	for id, at := range r.mu.fresh {
 		s := livenessReport{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
@@ -120,7 +135,7 @@ func (r *tracker) takeFresh(nodeID string) []livenessReport {
 		r.attachHeartbeat(&s)
 		out = append(out, s)
 	}
-	clear(r.mu.fresh)
+	r.mu.fresh = map[string]int64{} // clear would keep the capacity, which every later call would scan
 	return out
 }
 
@@ -205,26 +220,6 @@ func (r *tracker) overlay(a *api.Agent, declared float64) {
 	a.Completed, a.Failed = t.Completed, t.Failed
 	a.Success = t.Success(declared)
 	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.ReportRate(), spec.TimeOf(r.tallies.Since())
-}
-
-// flushSeen sends liveness reports to the control leader. If a report is lost, the agent's next
-// call produces another.
-func (n *Agents) flushSeen() {
-	for _, id := range n.Sessions.All() {
-		n.Tracker.seen(id)
-	}
-	list := n.Tracker.takeFresh(n.ID.NodeID)
-	n.tellLoads(list)
-	list = append(list, n.silentHolders(list)...)
-	if len(list) == 0 {
-		return
-	}
-	n.Background(func() {
-		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodLiveness, list, n.seenHere)
-		if err != nil && !n.Closing() {
-			n.Cfg.Logger.Debug("failed to send agent liveness reports", "layer", "L3", "error", err)
-		}
-	})
 }
 
 // seenHere merges liveness reports on the control leader. It updates the replicated state of agents that came

@@ -27,6 +27,10 @@ type work struct {
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
 	lost    []api.SessionEvent // revocations for the leases in the hello message that have ended
+
+	// Owned by the caller of Take.
+	mayPrefetch bool // the agent has had more than one credit
+	foundNone   bool // the last lease call returned no task
 }
 
 var _ stream.Worker = (*work)(nil)
@@ -40,7 +44,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	if len(h.Held) > api.MaxHeld {
 		return nil, problem.BatchTooLarge.Errorf("hello lists %d held tasks; the limit is %d", len(h.Held), api.MaxHeld)
 	}
-	digest, err := n.manifestOf(ctx, h)
+	digest, created, err := n.manifestOf(ctx, h)
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +72,12 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	}
 	n.loadLeasesOnce()
 	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
-	n.Background(func() { w.endRemoteOrphans(h.Held) })
+	if !created { // a new agent has no leases
+		n.Background(func() { w.endRemoteOrphans(h.Held) })
+	}
 	n.announceSession(h.AgentID, turn)
-	n.Tracker.seen(h.AgentID)
-	n.flushSeen()
+	n.checkHeartbeatInterval(h.AgentID)
+	n.reportConnected(h.AgentID)
 	held := make([]api.HeldClaim, len(h.Held))
 	for i, x := range h.Held {
 		held[i].Held = x
@@ -84,13 +90,10 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 }
 
 // manifestOf registers the manifest in the hello message if it has changed, and returns the digest of the
-// registered manifest.
-func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error) {
-	var digest string
+// registered manifest. The result created reports whether the agent is new.
+func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (digest string, created bool, err error) {
 	known := func() bool {
-		var a ledger.Agent
-		var ok bool
-		n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(h.AgentID) })
+		a, ok := n.registered(h.AgentID)
 		if ok {
 			digest = digestOf(a.Manifest)
 		}
@@ -99,41 +102,44 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 	if len(h.Manifest) > 0 {
 		var m api.Manifest
 		if e := text.Take(h.Manifest, &m); e != nil {
-			return "", problem.InvalidManifest(e.Detail)
+			return "", false, problem.InvalidManifest(e.Detail)
 		}
 		if m.AgentID != h.AgentID {
-			return "", problem.InvalidManifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
+			return "", false, problem.InvalidManifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
 		}
 		if err := n.stamp(ctx, &m); err != nil {
-			return "", err
+			return "", false, err
 		}
 		b, err := json.Marshal(m)
 		if err != nil {
-			return "", problem.InvalidManifest(err.Error())
+			return "", false, problem.InvalidManifest(err.Error())
 		}
 		if known() && digest == digestOf(b) {
-			return digest, nil
+			return digest, false, nil
 		}
-		_, err = n.Register(ctx, m)
-		return digestOf(b), err
+		changed, err := n.register(ctx, m)
+		if err == nil {
+			_, err = n.agentLocal(ctx, h.AgentID)
+		}
+		return digestOf(b), changed && digest == "", err
 	}
 	if err := n.CheckRuns(ctx, h.AgentID); err != nil {
-		return "", err
+		return "", false, err
 	}
 	if !known() {
 		a, err := n.agentLocal(ctx, h.AgentID)
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
 		digest = digestOf(a.Manifest)
 	}
-	err := n.CheckControl(ctx, func() error {
+	err = n.CheckControl(ctx, func() error {
 		if h.Digest != "" && (!known() || h.Digest != digest) {
 			return problem.ManifestChanged.Errorf("agent %s is registered with a different manifest", h.AgentID)
 		}
 		return nil
 	})
-	return digest, err
+	return digest, false, err
 }
 
 func digestOf(manifest []byte) string {
@@ -173,7 +179,7 @@ func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 			continue
 		}
 		w.session.wanted.Store(int64(limit))
-		got, err := w.n.Lease(ctx, api.LeaseRequest{AgentID: w.agent, Max: min(limit, lease.MaxLeases), WaitSeconds: lease.MaxWait.Seconds()})
+		got, err := w.lease(ctx, limit)
 		if len(got.Tasks) == 0 && w.n.Closing() { // the session is about to move to another node
 			break
 		}
@@ -204,6 +210,8 @@ func (w *work) returnUnsent(leases []api.Lease) {
 
 // Settle reports the outcomes of held tasks.
 func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleVerdict, error) {
+	w.session.capacity.finished(len(list), w.n.Cfg.Now())
+	defer w.session.capacity.settled()
 	for i := range list {
 		list[i].AgentID = w.agent // a session cannot act as another agent
 		w.n.ended(w.agent, &list[i])
@@ -227,7 +235,9 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 			}
 		}
 	}
-	return w.n.claimOwn(ctx, w.agent, list), nil
+	lost := w.n.claimOwn(ctx, w.agent, list)
+	w.session.capacity.started(w.n.Holds.Begun(w.agent))
+	return lost, nil
 }
 
 // Return releases unstarted tasks without counting an attempt.
@@ -235,7 +245,9 @@ func (w *work) Return(list []api.Held) {
 	var back []lease.Grant
 	for _, h := range list {
 		if id, err := w.n.tasks.ValidateClaim(h.TaskID, w.agent, h.Epoch); err == nil && w.n.Holds.Yield(id, w.agent, h.Epoch) {
-			if !w.n.recalls.answered(id, h.Epoch, true) {
+			if w.n.recalls.answered(id, h.Epoch, true) {
+				w.session.capacity.recalled()
+			} else {
 				back = append(back, lease.Grant{ID: id, Epoch: h.Epoch})
 			}
 		}

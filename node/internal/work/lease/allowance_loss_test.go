@@ -20,7 +20,7 @@ func (d *Table) checkHands() error {
 			of[s.brief.ID] = s.lease.Agent
 		}
 	}
-	agents := slices.Collect(maps.Keys(d.mu.holders))
+	agents := slices.Collect(maps.Keys(d.mu.holders.of))
 	opened := d.mu.opened
 	d.mu.Unlock()
 	for agent := range want {
@@ -78,7 +78,7 @@ func TestPerAgentLeaseLists(t *testing.T) {
 		}
 		d.GiveBack(g[0].ID, g[0].Epoch)
 	}
-	if n := len(d.mu.holders); n > holdersKept {
+	if n := len(d.mu.holders.of); n > holdersKept {
 		t.Errorf("%d agents remembered, most with nothing", n)
 	}
 }

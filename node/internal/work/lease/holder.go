@@ -18,7 +18,7 @@ func (d *Table) Holder(id ledger.TaskID) (agent string, knows bool) {
 func (d *Table) LeasesOf(agent string) (list []WireGrant, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if h := d.mu.holders[agent]; h != nil {
+	if h := d.mu.holders.of[agent]; h != nil {
 		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
 			if s := d.mu.slots[at-1]; s.lease.Agent == agent {
 				list = append(list, WireGrant{ID: s.brief.ID, Epoch: s.lease.Epoch})
@@ -36,7 +36,7 @@ func (d *Table) Held(most int) (ids []ledger.TaskID, ok bool) {
 	if d.mu.term == 0 || !d.mu.opened {
 		return nil, false
 	}
-	for _, h := range d.mu.holders {
+	for _, h := range d.mu.holders.of {
 		if len(ids)+h.count > most {
 			return nil, false
 		}

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"iter"
 	"sync"
 	"time"
 
@@ -35,12 +36,15 @@ type Holdings struct {
 // holder is an agent that holds tasks.
 type holder struct {
 	agent string
+	first *hold // list of its leases
 	held  int
 	begun int   // number of tasks that the agent reported as started
 	until int64 // latest known lease expiry, in ms
 }
 
 type hold struct {
+	id          ledger.TaskID
+	prev, next  *hold // other leases of the same holder
 	agent       string
 	by          *holder
 	epoch       uint64
@@ -91,7 +95,7 @@ func (h *Holdings) addLocked(id ledger.TaskID, agent, capability string, epoch u
 		h.uncount(x)
 	}
 	if x.epoch != epoch || x.agent != agent {
-		*x = hold{agent: agent, epoch: epoch, leaseMillis: x.leaseMillis, capability: x.capability, since: nowMillis}
+		*x = hold{id: id, agent: agent, epoch: epoch, leaseMillis: x.leaseMillis, capability: x.capability, since: nowMillis}
 	}
 	if capability != "" {
 		x.capability = capability
@@ -101,6 +105,10 @@ func (h *Holdings) addLocked(id ledger.TaskID, agent, capability string, epoch u
 	}
 	x.renewAt = nowMillis + x.leaseMillis/renewParts
 	x.by = h.holder(agent)
+	if x.prev, x.next = nil, x.by.first; x.next != nil {
+		x.next.prev = x
+	}
+	x.by.first = x
 	x.by.held++
 	x.by.until = max(x.by.until, nowMillis+x.leaseMillis)
 	if of := h.mu.byCap[agent]; of != nil {
@@ -134,6 +142,21 @@ func (h *Holdings) held(agent string) int {
 	return 0
 }
 
+// leasesOf iterates over an agent's leases. The loop may forget the current lease. Call with the lock held.
+func (h *Holdings) leasesOf(agent string) iter.Seq2[ledger.TaskID, *hold] {
+	return func(yield func(ledger.TaskID, *hold) bool) {
+		if by := h.mu.agents[agent]; by != nil {
+			for x := by.first; x != nil; {
+				next := x.next
+				if !yield(x.id, x) {
+					return
+				}
+				x = next
+			}
+		}
+	}
+}
+
 // of returns a task's local lease, or nil. Call with the lock held.
 func (h *Holdings) of(id ledger.TaskID) *hold {
 	if x := h.mu.byTask.find(&id); x != nil {
@@ -165,8 +188,13 @@ func (h *Holdings) forget(id ledger.TaskID, x *hold) {
 	h.mu.free = append(h.mu.free, x)
 }
 
-// renewParts is the number of renewals per lease period.
-const renewParts = 3
+const (
+	renewParts = 3 // number of renewals per lease period
+	// A node with more than manyLeases renews a lease up to 1/renewEarlyParts of its duration early, together with
+	// others. Otherwise each lease would cause its own scan of all leases.
+	manyLeases      = 256
+	renewEarlyParts = 12
+)
 
 // ToRenew returns, by shard, the leases of connected agents that are due for renewal, and schedules their
 // next renewal. The result next is the earliest upcoming renewal time, or 0 if there is none.
@@ -177,7 +205,7 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 		if _, ok := connected[x.agent]; !ok {
 			continue
 		}
-		if x.renewAt <= nowMillis {
+		if x.renewAt <= nowMillis || h.mu.byTask.count > manyLeases && x.renewAt-x.leaseMillis/renewEarlyParts <= nowMillis {
 			if due == nil {
 				due = map[uint32][]RenewRequest{}
 			}
@@ -229,6 +257,10 @@ func (h *Holdings) signal(agent string) {
 func (h *Holdings) freedChan(agent string) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.freedLocked(agent)
+}
+
+func (h *Holdings) freedLocked(agent string) <-chan struct{} {
 	ch := h.mu.freed[agent]
 	if ch == nil {
 		ch = make(chan struct{})
@@ -237,7 +269,7 @@ func (h *Holdings) freedChan(agent string) <-chan struct{} {
 	return ch
 }
 
-// uncount subtracts the lease x from its agent's counts. Call with the lock held.
+// uncount removes the lease x from its agent's list and counts. Call with the lock held.
 func (h *Holdings) uncount(x *hold) {
 	h.signal(x.agent)
 	if of := h.mu.byCap[x.agent]; of != nil {
@@ -247,6 +279,14 @@ func (h *Holdings) uncount(x *hold) {
 		h.mu.uses[x.agent].wake()
 	}
 	by := x.by
+	if x.prev != nil {
+		x.prev.next = x.next
+	} else {
+		by.first = x.next
+	}
+	if x.next != nil {
+		x.next.prev = x.prev
+	}
 	if by.held--; x.begun {
 		by.begun--
 	}
@@ -270,15 +310,30 @@ func (h *Holdings) Drop(id ledger.TaskID, epoch uint64) {
 func (h *Holdings) DropAgent(agent string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var all []ledger.TaskID
-	for id, x := range h.mu.byTask.all() {
-		if x.agent == agent {
-			all = append(all, id)
-		}
+	for id, x := range h.leasesOf(agent) {
+		h.forget(id, x)
 	}
-	for _, id := range all {
-		h.forget(id, h.of(id))
+}
+
+// Freed returns a channel that is closed when one of the agent's leases next changes or ends. It returns nil if the
+// agent has none.
+func (h *Holdings) Freed(agent string) <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.held(agent) == 0 {
+		return nil
 	}
+	return h.freedLocked(agent)
+}
+
+// Begun returns the number of an agent's leases that it has reported as started.
+func (h *Holdings) Begun(agent string) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if by := h.mu.agents[agent]; by != nil {
+		return by.begun
+	}
+	return 0
 }
 
 // Count returns the number of tasks that an agent holds through this node.

@@ -13,22 +13,15 @@ type ActiveTask struct {
 func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []ActiveTask) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	left := 0
-	agents := map[string]bool{}
-	for id, by := range h.mu.agents {
-		if by.held > 0 && mine(id) {
-			agents[id] = true
-			left += by.held
+	for agent := range h.mu.agents {
+		if !mine(agent) {
+			continue
 		}
-	}
-	if left = min(left, limit); left == 0 {
-		return nil
-	}
-	for id, x := range h.mu.byTask.all() {
-		if agents[x.agent] {
-			if list = append(list, ActiveTask{id, x.agent, x.since}); len(list) == left {
-				break
+		for id, x := range h.leasesOf(agent) {
+			if len(list) >= limit {
+				return list
 			}
+			list = append(list, ActiveTask{id, agent, x.since})
 		}
 	}
 	return list

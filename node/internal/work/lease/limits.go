@@ -86,10 +86,8 @@ func (h *Holdings) Limit(agent string, a Limits, wake func()) {
 		return
 	}
 	of := map[string]int{}
-	for _, x := range h.mu.byTask.all() {
-		if x.agent == agent {
-			of[x.capability]++
-		}
+	for _, x := range h.leasesOf(agent) {
+		of[x.capability]++
 	}
 	h.mu.byCap[agent] = of
 }
@@ -299,8 +297,8 @@ func (h *Holdings) countOthers(u *Usage, agent string, x *UsageReport, seen map[
 
 // heldIn counts an agent's local leases in the given shards. Call with the lock held.
 func (h *Holdings) heldIn(agent string, shards []uint32) (n int) {
-	for id, t := range h.mu.byTask.all() {
-		if t.agent == agent && slices.Contains(shards, id.Shard()) {
+	for id := range h.leasesOf(agent) {
+		if slices.Contains(shards, id.Shard()) {
 			n++
 		}
 	}

@@ -34,14 +34,9 @@ func (h *Holdings) ReportUsage(q *UsageRequest) UsageReport {
 		u.wake() // makes waiting calls release their reserved capacity
 	}
 	x := UsageReport{Aside: h.mu.aside[q.Agent]}
-	if h.held(q.Agent) > 0 {
-		for id, t := range h.mu.byTask.all() {
-			if t.agent == q.Agent {
-				x.Held = append(x.Held, remoteLease{ID: id, Capability: t.capability})
-			}
-			if len(x.Held) == MaxLeases {
-				break // the lease tables count the rest
-			}
+	for id, t := range h.leasesOf(q.Agent) {
+		if x.Held = append(x.Held, remoteLease{ID: id, Capability: t.capability}); len(x.Held) == MaxLeases {
+			break // the lease tables count the rest
 		}
 	}
 	if x.Aside == 0 && !q.Look {

@@ -1,5 +1,7 @@
 package lease
 
+import "maps"
+
 // Lease tables index leases by agent, so an agent's usage is known even when its node is down.
 
 // holderList is an intrusive list of the slots that one agent holds.
@@ -18,27 +20,40 @@ type holderLink struct {
 // index.
 const holdersKept = 1024
 
+// holderIndex maps agents to their slots.
+type holderIndex struct {
+	of    map[string]*holderList
+	prune int // size that triggers pruning
+}
+
+// list returns an agent's list, creating it if necessary.
+func (x *holderIndex) list(agent string) *holderList {
+	h := x.of[agent]
+	if h != nil {
+		return h
+	}
+	if x.of == nil {
+		x.of = map[string]*holderList{}
+	}
+	if len(x.of) >= max(x.prune, holdersKept) {
+		maps.DeleteFunc(x.of, func(_ string, h *holderList) bool { return h.count == 0 })
+		x.prune = 2 * len(x.of)
+	}
+	h = &holderList{}
+	x.of[agent] = h
+	return h
+}
+
 // linkHolder records that the agent holds the task in slot i, or will hold it once its lease commits.
-// Self-declared actions are not indexed, because limits do not apply to them. Call with the lock held.
+// Self-declared actions have their own index, because limits do not apply to them. Call with the lock held.
 func (d *Table) linkHolder(i uint32, agent string) {
 	s := d.mu.slots[i]
 	d.unlinkHolder(i)
+	index := &d.mu.holders
 	if s.brief.Self {
-		return
+		index = &d.mu.actors
 	}
-	h := d.mu.holders[agent]
-	if h == nil {
-		if len(d.mu.holders) >= max(d.mu.prune, holdersKept) {
-			for a, x := range d.mu.holders {
-				if x.count == 0 {
-					delete(d.mu.holders, a)
-				}
-			}
-			d.mu.prune = 2 * len(d.mu.holders)
-		}
-		h = &holderList{}
-		d.mu.holders[agent] = h
-	}
+	h := index.list(agent)
 	if s.holderLink = (holderLink{by: h, next: h.first}); h.first != 0 {
 		d.mu.slots[h.first-1].prev = i + 1
 	}
@@ -72,7 +87,7 @@ func (d *Table) HeldBy(agent string) (list []remoteLease, more int, knows bool) 
 	if d.mu.term == 0 || !d.mu.opened {
 		return nil, 0, false
 	}
-	h := d.mu.holders[agent]
+	h := d.mu.holders.of[agent]
 	if h == nil {
 		return nil, 0, true
 	}

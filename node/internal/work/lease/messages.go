@@ -62,4 +62,5 @@ type Depth struct {
 	Capability string `json:"c"`
 	Queued     int    `json:"n"`
 	Oldest     int64  `json:"t"`
+	Unclaimed  bool   `json:"u,omitempty"` // no idle agent has taken the oldest task, so busy agents may prefetch
 }

@@ -18,19 +18,12 @@ func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.held(agent) == 0 {
-		return nil
-	}
 	var cmds []ledger.Command
-	for id, x := range h.mu.byTask.all() {
-		if epoch, ok := said[id.String()]; x.agent != agent || ok && epoch == x.epoch {
-			continue
+	for id, x := range h.leasesOf(agent) {
+		if epoch, ok := said[id.String()]; !ok || epoch != x.epoch {
+			cmds = append(cmds, &ledger.Expire{ID: id, Agent: agent, Epoch: x.epoch, Reason: ledger.ReasonAgentLost})
+			h.forget(id, x)
 		}
-		cmds = append(cmds, &ledger.Expire{ID: id, Agent: agent, Epoch: x.epoch, Reason: ledger.ReasonAgentLost})
-	}
-	for _, c := range cmds {
-		id := c.(*ledger.Expire).ID
-		h.forget(id, h.of(id))
 	}
 	return cmds
 }

@@ -75,8 +75,8 @@ func (h *Holdings) Recall(agent string, caps []string, limit int, nowMillis int6
 		since int64
 	}
 	var list []old
-	for id, x := range h.mu.byTask.all() {
-		if x.agent == agent && !x.begun && x.recallable() <= nowMillis && x.action != "" && sched.Matches(caps, x.action+":"+x.target) {
+	for id, x := range h.leasesOf(agent) {
+		if !x.begun && x.recallable() <= nowMillis && x.action != "" && sched.Matches(caps, x.action+":"+x.target) {
 			list = append(list, old{Grant{ID: id, Epoch: x.epoch}, x.since})
 		}
 	}

@@ -49,8 +49,8 @@ type Table struct {
 		wheel    wheel
 		leased   int
 		queued   uint64 // sequence number of the last task queued
-		holders  map[string]*holderList
-		prune    int                      // size of the holders index that triggers pruning
+		holders  holderIndex
+		actors   holderIndex              // holders of self-declared actions
 		lastSeen map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
 	}
 }
@@ -127,7 +127,6 @@ func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *ledger.Brief) string { return b.Capability }}
 	d.Scoped = d.Class
-	d.mu.holders = map[string]*holderList{}
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	return d
 }
@@ -177,7 +176,8 @@ func (d *Table) clear() {
 	m.byID.clear()
 	d.Retried.Store(0)
 	clear(m.lastSeen)
-	clear(m.holders)
+	clear(m.holders.of)
+	clear(m.actors.of)
 }
 
 // Report describes a lease that a node's agent holds. New leaders use it for recovery.

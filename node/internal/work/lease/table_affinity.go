@@ -159,7 +159,7 @@ func (d *Table) PassOn(h sched.Handle) (r Ready, ok bool) {
 func (d *Table) HoldsAny(agent string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	h := d.mu.holders[agent]
+	h := d.mu.holders.of[agent]
 	return h != nil && h.count > 0
 }
 

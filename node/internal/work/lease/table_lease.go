@@ -246,15 +246,18 @@ func (d *Table) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 func (d *Table) Lost(agent string) []ledger.Command {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.leased == 0 {
-		return nil
-	}
 	var cmds []ledger.Command
-	for i := range d.mu.slots {
-		if s := d.mu.slots[i]; s.lease.Agent == agent && agent != "" && !s.ending {
-			cmds = append(cmds, &ledger.Expire{ID: s.brief.ID, Agent: agent, Epoch: s.lease.Epoch, Reason: ledger.ReasonAgentLost})
+	for _, h := range []*holderList{d.mu.holders.of[agent], d.mu.actors.of[agent]} {
+		if h == nil {
+			continue
+		}
+		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
+			if s := d.mu.slots[at-1]; s.lease.Agent == agent && !s.ending {
+				cmds = append(cmds, &ledger.Expire{ID: s.brief.ID, Agent: agent, Epoch: s.lease.Epoch, Reason: ledger.ReasonAgentLost})
+			}
 		}
 	}
+	slices.Reverse(cmds) // oldest lease first
 	return cmds
 }
 
