@@ -16,13 +16,16 @@ func TestDescendingRowsAreWrittenOnce(t *testing.T) {
 	const rounds, perRound, size = 8, 8, 64 << 10
 	s := newCluster(t, 1, 1, nil).leader(0).store.Load()
 	d, sh := s.state, &shard{env: &s.env, id: 7}
-	key := func(at uint64) []byte { return binary.BigEndian.AppendUint64([]byte{'z'}, ^at) }
+	key := func(at uint64) []byte { return binary.BigEndian.AppendUint64([]byte{DescendingKind}, ^at) }
 	value := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
 	for round := range uint64(rounds) {
 		ch := Changes{Puts: []KV{{fmt.Append([]byte{'o'}, round), []byte{1}}}}
 		for i := range uint64(perRound) {
-			if ch.Puts = append(ch.Puts, KV{key(round*perRound + i), value}); round >= rounds/2 {
+			if round < rounds-1 { // the last checkpoint is too small for a table per kind
+				ch.Puts = append(ch.Puts, KV{key(round*perRound + i), value})
+			}
+			if round >= rounds/2 {
 				ch.Deletes = append(ch.Deletes, key((round-rounds/2)*perRound+i))
 			}
 		}
@@ -31,13 +34,13 @@ func TestDescendingRowsAreWrittenOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := d.db.Metrics().Levels[6].TableBytesIngested; got < rounds*perRound*size {
-		t.Errorf("%d B went to the lowest level, want %d", got, rounds*perRound*size)
+	if got := d.db.Metrics().Levels[6].TableBytesIngested; got < (rounds-1)*perRound*size {
+		t.Errorf("%d B went to the lowest level, want %d", got, (rounds-1)*perRound*size)
 	}
 	if err := sh.compact([]KeyRange{{key(rounds/2*perRound - 1), key(0)}}); err != nil {
 		t.Fatal(err)
 	}
-	if total := d.db.Metrics().Total(); total.TablesSize > (rounds/2*perRound+1)*size || total.TableBytesCompacted > size {
+	if total := d.db.Metrics().Total(); total.TablesSize > ((rounds/2-1)*perRound+1)*size || total.TableBytesCompacted > size {
 		t.Errorf("%d B are left, and %d B were rewritten", total.TablesSize, total.TableBytesCompacted)
 	}
 }

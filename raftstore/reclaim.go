@@ -5,6 +5,10 @@ import "errors"
 // KeyRange is the keys of a shard from First through Last. It is an alias, like [KV].
 type KeyRange = struct{ First, Last []byte }
 
+// DescendingKind is the first key byte for large rows whose keys descend with time. If no key starts with a
+// greater byte, the store lays such rows out so that neither new rows nor deletions cause them to be rewritten.
+const DescendingKind = 'z'
+
 // reclaimer compacts the key ranges that a shard's state machine has emptied. Pebble does not know
 // that a few small deletions cover large values, and would keep those on disk until unrelated writes
 // cause a compaction. The shard's goroutine owns this state.

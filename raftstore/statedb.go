@@ -300,15 +300,15 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 		if !own && t.bytes >= ownTableBytes {
 			starts = []int{0}
 		}
-		if at := trailingDeletions(sorted); len(starts) == 1 && own && at > 0 && at < len(sorted) {
-			starts = append(starts, at)
+		if at := trailingDeletions(sorted); kind == DescendingKind && at < len(sorted) {
+			starts, own = append(starts[:min(len(starts), 1)], at), true
 		}
 		from := 0
 		for i, start := range starts {
 			if err := errors.Join(t.rows(shard, rows, sorted, from, start), t.cut()); err != nil {
 				return err
 			}
-			from, t.timed = start, i > 0 && !sorted[min(start, len(sorted)-1)].deleted
+			from, t.timed = start, i > 0 && kind != DescendingKind
 		}
 		err := t.rows(shard, rows, sorted, from, len(sorted))
 		if t.timed = false; own {
@@ -322,7 +322,8 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 }
 
 // trailingDeletions returns the index from which all rows are deletions. If keys descend with time,
-// those are deletions of old rows. A table with both them and the new rows would overlap all others.
+// those are deletions of old rows. A table with both them and other rows would overlap all newer
+// rows, and compacting it would rewrite those.
 func trailingDeletions(sorted []rowRef) int {
 	at := len(sorted)
 	for at > 0 && sorted[at-1].deleted {

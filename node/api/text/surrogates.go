@@ -14,6 +14,9 @@ const escaped = 6
 // U+FFFD. They occur in text that was truncated by UTF-16 code units. JSON allows them and
 // encoding/json decodes them as U+FFFD, but jq rejects the whole document.
 func replaceLoneSurrogates(b []byte) []byte {
+	if !mayHaveUnicodeEscape(b) {
+		return b
+	}
 	own := false
 	for i := 0; ; {
 		next := bytes.IndexByte(b[i:], '\\')
@@ -34,6 +37,22 @@ func replaceLoneSurrogates(b []byte) []byte {
 			i += copy(b[i:], `\ufffd`)
 		}
 	}
+}
+
+// mayHaveUnicodeEscape reports whether b has a backslash followed by u. It tests eight positions at a time,
+// because stopping at each of the many \n and \" in a long text costs several times as much.
+func mayHaveUnicodeEscape(b []byte) bool {
+	first := bytes.IndexByte(b, '\\')
+	if first < 0 {
+		return false
+	}
+	for b = b[first:]; len(b) > 8; b = b[8:] {
+		w := (binary.LittleEndian.Uint64(b) ^ '\\'*lows) | (binary.LittleEndian.Uint64(b[1:]) ^ 'u'*lows)
+		if (w-lows)&^w&highs != 0 { // w has a zero byte
+			return true
+		}
+	}
+	return bytes.Contains(b, []byte(`\u`))
 }
 
 // unit returns the code unit of the \uXXXX escape at the start of b, or 0 if there is none.

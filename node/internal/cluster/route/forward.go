@@ -40,15 +40,15 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 	defer frames.Put(buf)
 	var head [2 * binary.MaxVarintLen32]byte // shard and count, filled in later
 	b := append((*buf)[:0], head[:]...)
-	var one []byte
+	one := frames.Get().(*[]byte)
 	sent := 0
 	for i, c := range cmds {
-		raw := one
+		var raw []byte
 		if sealed, ok := c.(*ledger.Sealed); ok {
 			raw = sealed.Bytes()
 		} else {
-			one = c.Append(one[:0])
-			raw = one
+			*one = c.Append((*one)[:0])
+			raw = *one
 		}
 		if i == 0 { // assume that the other commands are about as long as the first
 			b = slices.Grow(b, min(len(cmds)*(len(raw)+forwardedHead), forwardedPrealloc))
@@ -59,6 +59,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 		b = append(b, raw...)
 		sent++
 	}
+	frames.Put(one)
 	*buf = b
 	h := binary.AppendUvarint(binary.AppendUvarint(head[:0], uint64(shard)), uint64(sent))
 	start := copy(b[len(head)-len(h):], h)

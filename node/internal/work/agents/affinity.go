@@ -121,7 +121,7 @@ func (n *Agents) lastHolderHere(_ context.Context, id ledger.TaskID) (string, er
 	if m == nil {
 		return "", problem.ErrNotLeader
 	}
-	t, _, err := m.Task(id)
+	t, _, err := m.Peek(id)
 	return t.Agent, err
 }
 
