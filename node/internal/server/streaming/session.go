@@ -228,6 +228,9 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 		x.mu.Lock()
 		x.mu.credit = 0
 		x.mu.Unlock()
+		if w, ok := x.w.(interface{ Drain() }); ok {
+			w.Drain()
+		}
 	}
 	return nil
 }

@@ -17,7 +17,8 @@ import (
 //
 // When a lane receives a task, the leader tells the nodes (MethodLanes). The agent's node wakes its waiting lease
 // call, or sends its next call to the leader first, and responds whether the agent was waiting. Tasks without a wait
-// are released to thieves as soon as no node has found the agent waiting.
+// are released to thieves as soon as no node has found the agent waiting. The lanes are drained if the agent is shutting
+// down, or if no reachable node knows it, which happens long before an agent that died with its node counts as lost.
 const (
 	// laneGrace is how long a task without a wait is kept for an owner that was found waiting, or for a node
 	// that has not responded.
@@ -29,10 +30,11 @@ const (
 
 // lanes holds the lanes on this node.
 type lanes struct {
-	of   sync.Map      // agent ID to *sched.Lanes
-	wake chan struct{} // capacity 1
-	mu   sync.Mutex
-	due  map[string]*sched.Lanes // lanes to announce
+	of     sync.Map      // agent ID to *sched.Lanes
+	wake   chan struct{} // capacity 1
+	mu     sync.Mutex
+	due    map[string]*sched.Lanes // lanes to announce
+	absent map[string]int64        // since when no node has known an owner, in ms
 }
 
 // laneNotice tells a node that an agent has tasks in its lanes on the sender.
@@ -46,12 +48,14 @@ type laneRequest struct {
 	Lanes []laneNotice `json:"lanes"`
 }
 
-// ownerState is a node's response to a laneNotice.
+// ownerState is a node's response to a laneNotice. If the nodes disagree, the highest value counts.
 type ownerState uint8
 
 const (
-	ownerUnknown ownerState = iota // the agent may be waiting on another node
-	ownerBusy                      // the agent has its session on this node, and is not waiting
+	ownerAbsent   ownerState = iota // the agent has no session on this node, and has not polled it
+	ownerPolls                      // the agent has polled this node, but may be waiting on another
+	ownerDraining                   // the agent has its session on this node, and takes no more tasks
+	ownerBusy                       // the agent has its session on this node, and is not waiting
 	ownerWaiting
 )
 
@@ -154,6 +158,7 @@ func (n *Agents) reviewLanes() {
 type ownerQuery struct {
 	laneNotice
 	places []sched.Place // tasks without a wait
+	state  ownerState    // highest response so far
 }
 
 func (q *ownerQuery) release() {
@@ -167,18 +172,17 @@ func (n *Agents) tellOwners(due map[string]*sched.Lanes) {
 	var remote []ownerQuery
 	for _, agent := range slices.Sorted(maps.Keys(due)) {
 		places := due[agent].Reserved(lease.NoWait) // read first, so that Classes covers them
-		q := ownerQuery{laneNotice{agent, due[agent].Capabilities()}, places}
+		q := ownerQuery{laneNotice: laneNotice{agent, due[agent].Capabilities()}, places: places}
 		if len(q.Classes) == 0 {
 			continue
 		}
 		if len(places) > 0 {
 			time.AfterFunc(laneGrace, q.release)
 		}
-		switch n.wakeOwner(n.ID.RaftID, q.laneNotice) {
-		case ownerBusy:
-			q.release()
-		case ownerUnknown:
+		if q.state = n.wakeOwner(n.ID.RaftID, q.laneNotice); q.state <= ownerPolls {
 			remote = append(remote, q)
+		} else {
+			n.concludeQuery(&q)
 		}
 	}
 	for part := range slices.Chunk(remote, laneNotices) {
@@ -200,24 +204,48 @@ func (n *Agents) tellPeers(list []ownerQuery) {
 			responses <- states
 		})
 	}
-	waiting := make([]bool, len(list))
 	for range peers {
 		select {
 		case <-n.Ctx.Done():
 			return
 		case states := <-responses:
 			for i, state := range states[:min(len(states), len(list))] {
-				if waiting[i] = waiting[i] || state == ownerWaiting; state == ownerBusy && !waiting[i] {
-					list[i].release()
+				if list[i].state = max(list[i].state, state); list[i].state == ownerBusy {
+					list[i].release() // without waiting for the other peers
 				}
 			}
 		}
 	}
 	for i := range list {
-		if !waiting[i] {
-			list[i].release()
-		}
+		n.concludeQuery(&list[i])
 	}
+}
+
+// concludeQuery releases or drains an agent's lanes according to the nodes' responses.
+func (n *Agents) concludeQuery(q *ownerQuery) {
+	gone := n.lanes.absentFor(q.Agent, q.state == ownerAbsent, n.NowMillis()) >= sessionGrace
+	if gone || q.state == ownerDraining {
+		n.drainLanes(q.Agent)
+	} else if q.state != ownerWaiting {
+		q.release()
+	}
+}
+
+// absentFor records whether an agent is absent from all nodes, and returns for how long it has been.
+func (l *lanes) absentFor(agent string, absent bool, nowMillis int64) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !absent {
+		delete(l.absent, agent)
+		return 0
+	}
+	if l.absent == nil || len(l.absent) >= lease.MaxAgents { // most entries are for departed agents
+		l.absent = map[string]int64{}
+	}
+	if _, ok := l.absent[agent]; !ok {
+		l.absent[agent] = nowMillis
+	}
+	return time.Duration(nowMillis-l.absent[agent]) * time.Millisecond
 }
 
 // lanesHere handles a peer's announcement of lanes.
@@ -234,8 +262,16 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 	n.AgentSlots.Lock()
 	s := n.AgentSlots.Of[notice.Agent]
 	n.AgentSlots.Unlock()
-	if s == nil {
-		return ownerUnknown
+	x := n.Sessions.workOf(notice.Agent)
+	switch {
+	case x != nil && x.draining.Load():
+		return ownerDraining
+	case s == nil && x != nil: // the agent has just reconnected, without capacity for another task
+		return ownerBusy
+	case s == nil && n.Sessions.Connected(notice.Agent):
+		return ownerPolls
+	case s == nil:
+		return ownerAbsent
 	}
 	s.markLanes(node)
 	if s.incoming.Load() > 0 {
@@ -244,13 +280,13 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 	if slices.ContainsFunc(notice.Classes, func(class string) bool { return s.wakeAble(class, 1) > 0 }) || s.seeking.Load() > 0 {
 		return ownerWaiting // a call that is not parked finds the mark before it parks
 	}
-	if x := n.Sessions.workOf(notice.Agent); x != nil {
+	if x != nil {
 		if x.wanted.Load() > 0 && x.capacity.probe() {
 			return ownerWaiting
 		}
 		return ownerBusy
 	}
-	return ownerUnknown
+	return ownerPolls
 }
 
 // markLanes records that the agent has lanes on a node. A lease call does not start to wait while there is a mark.

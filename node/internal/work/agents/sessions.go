@@ -30,6 +30,7 @@ type session struct {
 	work     bool // true for a work session, whose leases the node renews
 	turn     uint32
 	wanted   atomic.Int64 // number of additional tasks that the agent last requested
+	draining atomic.Bool  // the agent takes no more tasks
 	capacity *capacity
 
 	// Liveness reporting, guarded by the lock of sessions.

@@ -255,6 +255,9 @@ func (w *work) Return(list []api.Held) {
 	w.n.returnGrants(back)
 }
 
+// Drain records that the agent takes no more tasks in this session, so that none waits for it.
+func (w *work) Drain() { w.session.draining.Store(true) }
+
 // Told returns a channel that is signalled when the Events method may have new events to return.
 func (w *work) Told() <-chan struct{} { return w.session.notify }
 

@@ -42,18 +42,22 @@ func (x *laneRig) join(agent string, at *nodetest.Node, credit int, capabilities
 	abort := make(chan struct{})
 	close(abort)
 	stop = x.StartWorker(x.ClientOf(at), client.WorkConfig{Manifest: nodetest.Manifest(agent, 0, capabilities...), Concurrency: 1, Credit: credit, Abort: abort,
-		Handler: func(ctx context.Context, task *client.Task) (any, error) {
-			s := laneStart{agent, task.TaskID, make(chan error, 1)}
-			x.starts <- s
-			select {
-			case err := <-s.end:
-				return nil, err
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
-		}})
+		Handler: x.handler(agent)})
 	x.Advance(settleTime)
 	return stop
+}
+
+func (x *laneRig) handler(agent string) client.Handler {
+	return func(ctx context.Context, task *client.Task) (any, error) {
+		s := laneStart{agent, task.TaskID, make(chan error, 1)}
+		x.starts <- s
+		select {
+		case err := <-s.end:
+			return nil, err
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }
 
 func chat(key string, waitSeconds float64) api.TaskSpec {
@@ -209,6 +213,32 @@ func TestLostAgentsLaneDrains(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A task does not wait for an agent that is shutting down or died with its node, although both still count as healthy.
+func TestUnavailableAgentsLaneDrains(t *testing.T) {
+	for _, name := range []string{"draining", "dead node"} {
+		t.Run(name, func(t *testing.T) {
+			runLanes(t, nodetest.Options{}, func(t *testing.T, x *laneRig) {
+				host, abort := x.NewHost(), make(chan struct{})
+				defer close(abort)
+				stop := x.StartWorker(host.Client(client.Config{URLs: []string{x.far.URL}}), client.WorkConfig{Manifest: nodetest.Manifest("owner", 0, "chat:reply"),
+					Abort: abort, Handler: x.handler("owner")})
+				x.Advance(settleTime)
+				x.run(chat("k", 0), "owner")
+				x.join("other", x.lead, 1)
+				id := x.Submit(chat("k", 3600))
+				x.noStart(10 * time.Second)
+				if name == "draining" {
+					x.Go(func(context.Context) { _ = stop() }) // the test aborts the drain
+				} else {
+					host.Crash()
+					x.far.Kill()
+				}
+				x.started(id, "other", 3*time.Second)
+			})
+		})
+	}
 }
 
 func TestChildPrefersItsParentsAgent(t *testing.T) {
