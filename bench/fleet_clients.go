@@ -44,13 +44,16 @@ func fleetTask(key string, input []byte) api.TaskSpec {
 	return api.TaskSpec{Action: action, Target: target, IdempotencyKey: key, Input: input}
 }
 
+// clientsPerActor keeps the fleet below a node's limit on streams per caller name.
+const clientsPerActor = 1000
+
 // streamFleet uses the Go client.
 type streamFleet struct{ fleetClients }
 
 // dial returns a client for node i, modulo the number of nodes. It discovers the other nodes.
 func (f streamFleet) dial(i int) (*qclient.Client, error) {
 	cfg := f.login
-	cfg.URLs = cfg.URLs[i%len(cfg.URLs):][:1]
+	cfg.URLs, cfg.Actor = cfg.URLs[i%len(cfg.URLs):][:1], fmt.Sprint(cfg.Actor, "-", i/clientsPerActor)
 	return qclient.New(cfg)
 }
 
