@@ -58,7 +58,7 @@ func (c *Client) settleThenLease(ctx context.Context, agentID string, s api.Sett
 	got, err := c.Lease(ctx, api.LeaseRequest{AgentID: agentID, Max: next.Max, WaitSeconds: next.WaitSeconds})
 	v.Next = &api.NextLeases{Tasks: got.Tasks}
 	if err != nil && !errors.As(err, &v.Next.Error) {
-		v.Next.Error = api.Errorf(502, 2, "unexpected_answer", api.RetryLater, "the lease request failed: %v", err)
+		v.Next.Error = api.Errorf(503, 2, "no_answer", api.RetrySameKey, "the lease request failed: %v", err)
 	}
 	return v, nil
 }
