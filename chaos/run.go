@@ -388,7 +388,7 @@ func (r *run) readFinalState(ctx context.Context) error {
 			return err
 		}
 		for _, t := range tasks {
-			if r.affinity.CheckTask(r.ids[i], &t) {
+			if r.affinity != nil && r.affinity.CheckTask(r.ids[i], &t) {
 				t.Result = nil // too large for the history
 			}
 			record(r.h, &r.h.Sights, Sight{NodeID: r.ids[i], TaskID: t.TaskID, State: t.State, AgentID: t.AgentID, Epoch: t.Epoch, Result: string(t.Result)})
