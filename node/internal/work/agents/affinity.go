@@ -65,12 +65,9 @@ func (n *Agents) queuePreferring(list []lease.Ready) {
 // firstAble returns the first of the agents that is healthy and may run a task, or "".
 func (n *Agents) firstAble(agents []string, p *lease.Preference) string {
 	for _, agent := range agents {
-		able := false
-		n.Control.View(func(c *ledger.Control) {
-			a, ok := c.Agent(agent)
-			able = ok && a.State == ledger.AgentHealthy && slices.ContainsFunc(a.Capabilities, func(x ledger.CapabilitySpec) bool {
-				return sched.Matches([]string{x.Action + ":" + x.Target}, p.Capability)
-			})
+		a, ok := n.registered(agent)
+		able := ok && a.State == ledger.AgentHealthy && slices.ContainsFunc(a.Capabilities, func(x ledger.CapabilitySpec) bool {
+			return sched.Matches([]string{x.Action + ":" + x.Target}, p.Capability)
 		})
 		if able && n.Excludes(p.Fleet, p.Capability, agent) == "" {
 			return agent
@@ -80,12 +77,9 @@ func (n *Agents) firstAble(agents []string, p *lease.Preference) string {
 }
 
 // healthy reports whether an agent is registered and available for work.
-func (n *Agents) healthy(agent string) (ok bool) {
-	n.Control.View(func(c *ledger.Control) {
-		a, found := c.Agent(agent)
-		ok = found && a.State == ledger.AgentHealthy
-	})
-	return ok
+func (n *Agents) healthy(agent string) bool {
+	a, ok := n.registered(agent)
+	return ok && a.State == ledger.AgentHealthy
 }
 
 // lastHolder returns the holder of an open task in a shard that this node leads, or "".

@@ -34,7 +34,7 @@ func TestConversationsStayWarm(t *testing.T) {
 					}
 					servedBy[task.Affinity] = name
 					mu.Unlock()
-					time.Sleep(work) // virtual time
+					time.Sleep(work) // the simulated task, in virtual time
 					finished <- struct{}{}
 					return nil, nil
 				}})
@@ -58,10 +58,10 @@ func TestConversationsStayWarm(t *testing.T) {
 					mu.Lock()
 					latency += time.Since(began)
 					mu.Unlock()
-					time.Sleep(step/2 + time.Duration(think.Int64N(int64(step)))) // virtual time
+					time.Sleep(step/2 + time.Duration(think.Int64N(int64(step)))) // the user's think time, in virtual time
 				}
 			})
-			time.Sleep(time.Duration(random.ExpFloat64() * float64(2*step*steps) / (.95 * agents))) // virtual time
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(2*step*steps) / (.95 * agents))) // Poisson arrivals, in virtual time
 		}
 		wg.Wait()
 		share, mean := float64(warm)/(conversations*steps), latency/(conversations*steps)
