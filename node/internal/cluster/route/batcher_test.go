@@ -110,7 +110,7 @@ func TestSlowBatchTimesOutAndDelaysNoOtherKey(t *testing.T) {
 	withBatcher(t, func(t *testing.T, b *batchTest) {
 		began := time.Now()
 		slow := b.call(t.Context(), 1, 1)
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second) // virtual time: the next calls start while the first batch is in flight
 		queued, other := b.call(t.Context(), 1, 2), b.call(t.Context(), 2, 3)
 		expect(t, b.sent, 1)
 		expect(t, b.sent, 3)
