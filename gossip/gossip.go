@@ -60,6 +60,7 @@ const (
 	Auto  Profile = iota // Local when bound to a loopback address, else LAN
 	Local                // all nodes on one host
 	LAN
+	WAN // slow or metered links: rare probes with long timeouts
 )
 
 // Member is a node that is considered alive, including the local node.
@@ -210,6 +211,9 @@ func (g *Gossip) config() (*memberlist.Config, error) {
 	mc.RetransmitMult = max(mc.RetransmitMult, retransmits)
 	mc.PushPullInterval = min(mc.PushPullInterval, exchangeMax)
 	mc.DeadNodeReclaimTime = reclaimAfter
+	if g.cfg.Profile == WAN {
+		slowDown(mc)
+	}
 	mc.Logger = log.New(g.logs, "", 0)
 	return mc, g.listen(mc, at)
 }

@@ -101,6 +101,14 @@ type Config struct {
 	// Default: one per four CPUs of the bootstrapping node, and at least one. Fewer shards are
 	// faster as long as one node's CPUs can handle the load; see docs/benchmarks.md.
 	Shards int
+	// NetworkProfile is NetworkLAN, the default, or NetworkWAN. The WAN profile suits slow, distant or
+	// metered links: it lengthens the timeouts between nodes and reduces idle traffic, but replaces a silent
+	// leader later. Use the same value on all nodes; see docs/networks.md.
+	NetworkProfile string
+	// HeartbeatInterval and ElectionTimeout override the profile's raft timing: 300 ms and 1 s for a LAN, 3 s
+	// and 10 s for a WAN. Both are multiples of 100 ms. The timeout is 1 s to 1 min, and at least three
+	// intervals. The other timeouts between nodes derive from them.
+	HeartbeatInterval, ElectionTimeout time.Duration
 	// AgentInterval is the expected heartbeat interval of agents. An agent that misses three
 	// intervals is unresponsive. Default 30 s.
 	AgentInterval time.Duration
@@ -313,7 +321,7 @@ func (c Config) validate() error {
 	if c.MaxPayloadBytes < 1024 || c.MaxPayloadBytes > maxPayloadLimit {
 		bad("payload limit %d: want 1024 to %d bytes", c.MaxPayloadBytes, maxPayloadLimit)
 	}
-	errs = append(errs, c.validateAddresses()...)
+	errs = append(append(errs, c.timing().Validate()), c.validateAddresses()...)
 	if c.OTLPEndpoint != "" {
 		if err := c.spans().Check(); err != nil {
 			bad("OTLP collector: %w", err)

@@ -88,7 +88,8 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return nil, err
 	}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
-		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal, TickInterval: cfg.tick, ElectionTicks: cfg.electionTicks}
+		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal}
+	cfg.storeTiming(&sc)
 	cfg.storeBudget(&sc, id.Shards)
 	if cfg.logRetain > 0 {
 		sc.LogRetainEntries, sc.LogRetainMax = cfg.logRetain, cfg.logRetain

@@ -164,7 +164,7 @@ func (n *Node) openGossip(id bootstrap.Identity) error {
 		r := n.cfg.ring.Now()
 		keys = r.Gossip()
 	}
-	g, err := gossip.Open(gossip.Config{Keys: keys, Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.advertised.Load().gossip,
+	g, err := gossip.Open(gossip.Config{Keys: keys, Profile: n.cfg.gossipProfile(), Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.advertised.Load().gossip,
 		Listener: n.cfg.GossipListener, PacketConn: n.cfg.GossipPacketConn, Dial: n.cfg.hooks.Dial, Meta: n.meta(id),
 		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.onDuplicateID, OnForeign: n.onForeignNode, OnRefused: n.refusedBySeed, OnPanic: n.gossipPanicked, Known: n.knownGossip, Logger: n.cfg.Logger})
 	if err != nil {

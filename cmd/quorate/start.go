@@ -50,6 +50,9 @@ type startCmd struct {
 	BootstrapExpect    int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
 	Cluster            string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
 	Shards             *int           `placeholder:"N" help:"Number of task shards in a new cluster; it cannot be changed later. 0 uses one per four CPUs of the bootstrapping node."`
+	NetworkProfile     string         `enum:"lan,wan" default:"lan" help:"Network between the nodes: lan or wan. wan suits slow, distant or metered links: longer timeouts, less idle traffic and slower failover. Use the same value on every node."`
+	HeartbeatInterval  time.Duration  `placeholder:"DURATION" help:"Interval between raft heartbeats, a multiple of 100ms. Default: 300ms for lan, 3s for wan."`
+	ElectionTimeout    time.Duration  `placeholder:"DURATION" help:"Silence after which a leader is replaced: 1s to 1m, and at least three heartbeat intervals. Other timeouts between nodes derive from it. Default: 1s for lan, 10s for wan."`
 	RepairAfter        time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while more than three nodes remain."`
 	AgentInterval      time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
 	MaxPayload         *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
@@ -122,6 +125,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 	return node.Config{DataDir: c.DataDir, NodeID: c.NodeID, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
 		Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: valueOr(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
+		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
 		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes),
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,

@@ -1,0 +1,34 @@
+package node
+
+import (
+	"cmp"
+
+	"github.com/quorate/quorate/gossip"
+	"github.com/quorate/quorate/node/internal/cluster/timing"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// Values of Config.NetworkProfile.
+const (
+	NetworkLAN = timing.LAN
+	NetworkWAN = timing.WAN
+)
+
+// timing returns the network settings, from which all timeouts between nodes derive.
+func (c *Config) timing() timing.Timing {
+	return timing.Timing{Profile: c.NetworkProfile, Heartbeat: c.HeartbeatInterval, Election: c.ElectionTimeout}.WithDefaults()
+}
+
+// storeTiming applies the network settings to the raft store's configuration.
+func (c *Config) storeTiming(s *raftstore.Config) {
+	t := c.timing()
+	s.TickInterval = cmp.Or(c.tick, timing.Tick)
+	s.HeartbeatTicks, s.ElectionTicks = int(t.Heartbeat/timing.Tick), max(c.electionTicks, int(t.Election/timing.Tick))
+}
+
+func (c *Config) gossipProfile() gossip.Profile {
+	if c.timing().Distant() {
+		return gossip.WAN
+	}
+	return gossip.Auto
+}
