@@ -69,6 +69,10 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations: {summary: "{{ $value }} agents are {{ $labels.state }}."}
+      - alert: QuorateCertificateExpires
+        expr: (quorate_l2_api_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
+        labels: {severity: ticket}
+        annotations: {summary: "The API certificate of {{ $labels.instance }} has expired or expires within seven days."}
       - alert: QuorateVersionsDiffer
         expr: count(count by (version) (quorate_build_info)) > 1
         for: 1d

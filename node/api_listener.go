@@ -40,7 +40,11 @@ func (n *Node) listenAPI() (err error) {
 		if err != nil {
 			return fmt.Errorf("API certificate: %w", err)
 		}
-		n.api = tls.NewListener(n.api, s.Config())
+		conf := s.Config()
+		if n.cfg.certificate = s; n.cfg.ring != nil {
+			conf = n.cfg.ring.APIBeside(s, n.names)
+		}
+		n.api = tls.NewListener(n.api, conf)
 	case n.cfg.ring != nil:
 		n.api = pki.OptionalTLS(n.api, n.cfg.ring.API(n.names), func() bool { return !n.requireToken.Load() })
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
@@ -174,6 +175,7 @@ type Config struct {
 
 	hooks         testhook.Hooks     // set by package nodetest only
 	ring          *keyring.Ring      // the cluster's keys; nil without a cluster key
+	certificate   *pki.Server        // the API's certificate files; nil without TLSCert
 	healthyFor    time.Duration      // tests only; 0: HealthyFor
 	archives      func(string) error // tests only: injects a failure between archiving steps
 	reads         func() uint8       // tests only: the newest ledger format that this node advertises

@@ -161,6 +161,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.remote = remote.New(n.Router, n.fleets, n.webhooks, self)
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.fleets, n.audit, n.tasks, n.agents, n.handoffs, n.members)
+	n.health.Certificate = cfg.certificate
 
 	// This lists every service, in start order. The node starts those that implement runner, adds those that
 	// implement health.Checker to its health report, and searches the list for operation handlers.

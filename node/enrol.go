@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -74,6 +75,12 @@ const seedsFile = "seeds"
 // Enrol initializes a new node's data directory from an invitation created by InviteNode. Open then
 // needs no NodeID, ClusterKey or Join.
 func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
+	return EnrolWithCertificate(ctx, dir, text, nil)
+}
+
+// EnrolWithCertificate is like [Enrol], for a cluster whose API requires a client certificate
+// (Config.TLSCA).
+func EnrolWithCertificate(ctx context.Context, dir, text string, certs []tls.Certificate) (api.Enrolment, error) {
 	var e api.Enrolment
 	disk := files.FS{}
 	if _, err := bootstrap.Load(disk, dir); !errors.Is(err, bootstrap.ErrNoIdentity) {
@@ -88,6 +95,7 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	if err != nil {
 		return e, err
 	}
+	conf.Certificates = certs
 	cl, err := client.New(client.Config{URLs: in.API, TLS: conf, Token: in.Token, Patience: enrolTimeout})
 	if err != nil {
 		return e, err

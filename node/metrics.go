@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
@@ -18,6 +19,6 @@ func (n *Node) nonMemberMetrics() http.Handler {
 			members.Inc()
 		}
 	}
-	r.MustRegister(members)
+	r.MustRegister(members, health.CertificateGauge(n.cfg.certificate))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

@@ -55,8 +55,8 @@ func (n *Node) setupSecurity(d security.Decision) error {
 	if err != nil {
 		return err
 	}
-	n.cfg.ring = keyring.Open(n.cfg.securityDir().SaveRing, *d.Ring, s)
-	return nil
+	n.cfg.ring, err = keyring.Open(n.cfg.securityDir(), *d.Ring, s)
+	return err
 }
 
 // adoptSecurity adopts the authentication mode and the sealing key of the cluster that admits this
@@ -86,3 +86,13 @@ func (n *Node) adoptSecurity(id bootstrap.Identity, a joinResponse) error {
 
 // NewClusterKey generates a key for Config.ClusterKey.
 func NewClusterKey() []byte { return []byte(pki.NewKey().Text() + "\n") }
+
+// ClusterCA returns the PEM certificate of the CA that is derived from a cluster key. The file
+// cluster.key of a node has two keys during a rotation; the result then has two certificates.
+func ClusterCA(key []byte) ([]byte, error) {
+	r, err := pki.ReadRing(key)
+	if err != nil {
+		return nil, err
+	}
+	return r.PEM()
+}

@@ -31,7 +31,7 @@ func (n *Node) serve() {
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.apiBudget(&wc, &sc)
 	if n.cfg.ring != nil {
-		wc.Trust = n.cfg.ring.Trust()
+		wc.Trust, wc.CA = n.cfg.ring.Trust(), n.cfg.ring.PEM
 	}
 	table := catalog.New(n.service)
 	wc.MCP = mcp.New(table, mcp.Config{Version: Version(), Logger: n.cfg.Logger})

@@ -181,6 +181,7 @@ var examples = map[string][]string{
 	"node drain":         {"quorate node drain n2 --wait 10m"},
 	"node remove":        {"quorate node remove n2 --wait 10m"},
 	"keygen":             {"quorate keygen > quorate.key"},
+	"cluster ca":         {"quorate cluster ca > ca.pem", "quorate cluster ca --key quorate.key > ca.pem"},
 	"cluster rotate-key": {"quorate cluster rotate-key --out new.key"},
 	"backup":             {"quorate backup /backups/"},
 	"restore": {

@@ -20,6 +20,7 @@ import (
 )
 
 type clusterCmd struct {
+	CA        clusterCACmd `cmd:"" name:"ca" help:"Print the cluster's CA certificate as PEM."`
 	RotateKey rotateKeyCmd `cmd:"" help:"Replace the cluster key without downtime."`
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -116,8 +117,9 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) 
 		return err
 	}
 	defer nc.Close()
-	ca, err := authority.Find(nc.(*tls.Conn).ConnectionState().PeerCertificates)
-	if err != nil {
+	chain := nc.(*tls.Conn).ConnectionState().PeerCertificates
+	ca, err := authority.Find(chain)
+	if err != nil || systemTrusts(chain) {
 		return nil //nolint:nilerr // not a cluster CA; the next connection verifies it against the system roots
 	}
 	x.Authority = authority.Of(ca)
@@ -128,6 +130,17 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) 
 		return errors.New("not logged in")
 	}
 	return nil
+}
+
+// systemTrusts reports whether chain leads to one of the system's root certificates. Such a CA signs for
+// others too, so it must not be pinned: a pin does not check host names.
+func systemTrusts(chain []*x509.Certificate) bool {
+	between := x509.NewCertPool()
+	for _, c := range chain[1:] {
+		between.AddCert(c)
+	}
+	_, err := chain[0].Verify(x509.VerifyOptions{Intermediates: between})
+	return err == nil
 }
 
 // try checks the login with a request that is allowed for every role. It returns the name for the login.

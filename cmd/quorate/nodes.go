@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -96,6 +97,8 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 
 type nodeJoinCmd struct {
 	DataDir string `required:"" placeholder:"DIR" help:"Data directory of the new node."`
+	TLSCert string `name:"tls-cert" placeholder:"FILE" help:"Client certificate (PEM), if the members require one." env:"QUORATE_TLS_CERT"`
+	TLSKey  string `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) for --tls-cert." env:"QUORATE_TLS_KEY"`
 }
 
 // Run reads an invitation from standard input and uses it to initialize the data directory.
@@ -104,7 +107,11 @@ func (c *nodeJoinCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
-	e, err := node.Enrol(ctx, c.DataDir, string(b))
+	certs, err := logins.TLS{Cert: c.TLSCert, Key: c.TLSKey}.Certificates()
+	if err != nil {
+		return usageError{err}
+	}
+	e, err := node.EnrolWithCertificate(ctx, c.DataDir, string(b), certs)
 	if err != nil {
 		return err
 	}

@@ -61,6 +61,8 @@ type NodeStatus struct {
 	Agents     int         `json:"connected_agents"`
 	Version    string      `json:"version,omitempty"`
 	Disk       *DiskStatus `json:"disk,omitempty"`
+
+	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty" doc:"Expiry of the certificate from --tls-cert"`
 }
 
 // DiskStatus is the status of the disk that holds a node's data directory.

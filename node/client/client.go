@@ -81,7 +81,7 @@ func New(cfg Config) (*Client, error) {
 	scheme := "http"
 	if cfg.TLS != nil {
 		c.tls, scheme = cfg.TLS.Clone(), "https"
-		c.tls.NextProtos = nil // each transport sets its own protocols
+		c.tls.NextProtos = withPinHints(c.tls.NextProtos) // a transport for HTTP/2 adds its own protocol
 	}
 	c.dialer = new(boundedDial(cfg.Dial))
 	if path, ok := strings.CutPrefix(cfg.URLs[0], "unix:"); ok {
@@ -197,6 +197,10 @@ func read(resp *http.Response, out any) error {
 		return e
 	}
 	if out == nil || len(b) == 0 {
+		return nil
+	}
+	if raw, ok := out.(*rawBody); ok {
+		*raw = b
 		return nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {

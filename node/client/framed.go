@@ -139,7 +139,10 @@ func (l *streamConn) dial(ctx context.Context, base string) (net.Conn, error) {
 	if cfg == nil {
 		cfg = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if cfg.NextProtos = []string{"http/1.1"}; cfg.ServerName == "" {
+	if cfg.NextProtos = withPinHints(cfg.NextProtos); cfg.NextProtos == nil {
+		cfg.NextProtos = []string{"http/1.1"}
+	}
+	if cfg.ServerName == "" {
 		cfg.ServerName = strings.TrimSuffix(u.Hostname(), ".")
 	}
 	shake, cancel := context.WithTimeout(ctx, tlsHandshakeTimeout)

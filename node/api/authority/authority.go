@@ -8,12 +8,31 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
 
 // Scheme is the prefix of a CA fingerprint.
 const Scheme = "sha256:"
+
+// HintPrefix starts an ALPN protocol name with which a client says that it pins a cluster's CA. The
+// first digits of the fingerprint follow; without digits, any cluster is meant. The protocol is never
+// negotiated. A node that has a certificate from another CA presents its cluster's certificate to
+// such a client.
+const HintPrefix = "quorate-ca/"
+
+// hintDigits is the number of fingerprint digits in a hint.
+const hintDigits = 16
+
+// Hinted reports whether a client that offers the given ALPN protocols pins the CA with the
+// fingerprint hash.
+func Hinted(offered []string, hash string) bool {
+	return slices.ContainsFunc(offered, func(p string) bool {
+		digits, ok := strings.CutPrefix(p, HintPrefix)
+		return ok && strings.HasPrefix(hash, Scheme+digits)
+	})
+}
 
 // Of returns the fingerprint of a CA certificate, which is the hash of its public key.
 func Of(ca *x509.Certificate) string {
@@ -33,7 +52,8 @@ func Follow(hash string, newer func(hash string)) (*tls.Config, error) {
 	if b, err := hex.DecodeString(strings.TrimPrefix(hash, Scheme)); err != nil || len(b) != sha256.Size || !strings.HasPrefix(hash, Scheme) {
 		return nil, fmt.Errorf("%.100q is not a CA fingerprint: want %s followed by 64 hexadecimal digits", hash, Scheme)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
+	protos := []string{HintPrefix + hash[len(Scheme):][:hintDigits], "http/1.1"}
+	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protos, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		if err := Check(hash, s.PeerCertificates, time.Now()); err != nil {
 			return err
 		}

@@ -50,12 +50,12 @@ func (t TLS) config() (*tls.Config, error) {
 	if t.CA == "" && t.Cert == "" && t.Key == "" {
 		return nil, nil
 	}
-	if (t.Cert == "") != (t.Key == "") {
-		return nil, errors.New("--tls-cert and --tls-key must be used together")
+	certs, err := t.Certificates()
+	if err != nil {
+		return nil, err
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if strings.HasPrefix(t.CA, authority.Scheme) {
-		var err error
 		if conf, err = authority.Follow(t.CA, t.OnNewCA); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
@@ -68,19 +68,28 @@ func (t TLS) config() (*tls.Config, error) {
 			return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", t.CA)
 		}
 	}
-	if t.Cert != "" {
-		cert, err := ReadPEM(t.Cert)
-		key, keyErr := ReadPEM(t.Key)
-		if err = errors.Join(err, keyErr); err != nil {
-			return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
-		}
-		c, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
-		}
-		conf.Certificates = []tls.Certificate{c}
-	}
+	conf.Certificates = certs
 	return conf, nil
+}
+
+// Certificates loads the client certificate, if there is one.
+func (t TLS) Certificates() ([]tls.Certificate, error) {
+	if (t.Cert == "") != (t.Key == "") {
+		return nil, errors.New("--tls-cert and --tls-key must be used together")
+	}
+	if t.Cert == "" {
+		return nil, nil
+	}
+	cert, err := ReadPEM(t.Cert)
+	key, keyErr := ReadPEM(t.Key)
+	if err = errors.Join(err, keyErr); err != nil {
+		return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
+	}
+	c, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
+	}
+	return []tls.Certificate{c}, nil
 }
 
 // ReadPEM reads a certificate or key file. It accepts a byte-order mark and UTF-16, and does not

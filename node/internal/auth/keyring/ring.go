@@ -10,21 +10,29 @@ import (
 // Ring holds this node's copy of the cluster secrets. Its methods are safe for concurrent use.
 type Ring struct {
 	*pki.Node
-	save   func(pki.Ring) error
+	dir    Dir
 	gossip func(keys [][]byte) error
 
 	mu struct {
 		sync.Mutex
 		ring  pki.Ring
 		links [][]byte
+		saved bool // links are in dir
 	}
 }
 
-// Open returns a Ring that initially holds r and calls the function save to persist every change.
-func Open(save func(pki.Ring) error, r pki.Ring, n *pki.Node) *Ring {
-	k := &Ring{Node: n, save: save, gossip: func([][]byte) error { return nil }}
-	k.mu.ring = r
-	return k
+// Dir persists a node's keys and the cross-signed certificates of past rotations.
+type Dir interface {
+	SaveRing(pki.Ring) error
+	Links() [][]byte
+	SaveLinks([][]byte) error
+}
+
+// Open returns a Ring that initially holds r and saves every change in dir.
+func Open(dir Dir, r pki.Ring, n *pki.Node) (*Ring, error) {
+	k := &Ring{Node: n, dir: dir, gossip: func([][]byte) error { return nil }}
+	k.mu.ring, k.mu.links, k.mu.saved = r, dir.Links(), true
+	return k, n.Use(&r, k.mu.links)
 }
 
 // OnGossip registers a callback that receives the gossip keys whenever they change.
@@ -61,7 +69,7 @@ func (k *Ring) change(next func(pki.Ring) pki.Ring) error {
 	if slices.Equal(r.Keys, k.mu.ring.Keys) && slices.Equal(r.Seal, k.mu.ring.Seal) {
 		return nil
 	}
-	if err := k.save(r); err != nil {
+	if err := k.dir.SaveRing(r); err != nil {
 		return err
 	}
 	k.mu.ring = r
@@ -71,14 +79,19 @@ func (k *Ring) change(next func(pki.Ring) pki.Ring) error {
 	return k.gossip(r.Gossip())
 }
 
-// link installs the cross-signed certificates that let clients pinned to an older CA verify the
+// link installs and saves the cross-signed certificates that let clients pinned to an older CA verify the
 // current one.
 func (k *Ring) link(links [][]byte) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if slices.EqualFunc(links, k.mu.links, slices.Equal) {
+	if k.mu.saved && slices.EqualFunc(links, k.mu.links, slices.Equal) {
 		return nil
 	}
 	k.mu.links = links
-	return k.Use(&k.mu.ring, links)
+	if err := k.Use(&k.mu.ring, links); err != nil {
+		return err
+	}
+	err := k.dir.SaveLinks(links)
+	k.mu.saved = err == nil
+	return err
 }

@@ -35,7 +35,10 @@ func New(r *route.Router, ring *Ring) *Keyring {
 // Run starts the loop that follows key rotations.
 func (n *Keyring) Run() {
 	if n.Ring != nil {
-		n.Loop(func() { n.Every(followEvery, n.follow) })
+		n.Loop(func() {
+			n.follow()
+			n.Every(followEvery, n.follow)
+		})
 	}
 }
 
@@ -135,9 +138,7 @@ func (n *Keyring) follow() {
 func (n *Keyring) keepUp(list []ledger.Rekey) error {
 	var links [][]byte
 	for i := len(list) - 1; i >= 0; i-- {
-		if list[i].Stage > ledger.RekeySpread {
-			links = append(links, list[i].Cross, list[i].Old)
-		}
+		links = append(links, list[i].Cross, list[i].Old) // a link is served only once its key signs
 	}
 	if err := n.Ring.link(links); err != nil {
 		return err

@@ -31,6 +31,23 @@ func (n *Node) API(names func() []string) *tls.Config {
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current() }}
 }
 
+// APIBeside returns the TLS configuration for an API listener that has the certificate files s. A client
+// that pins this cluster's CA gets the node's own certificate instead, because it would reject any other.
+// Invitations, saved logins and gateways therefore work with any certificate file. The rules for client
+// certificates apply to both.
+func (n *Node) APIBeside(s *Server, names func() []string) *tls.Config {
+	own := n.API(names)
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, ring := s.current(), n.ring.Load()
+		pinned := func(ca *x509.Certificate) bool { return authority.Hinted(hello.SupportedProtos, authority.Of(ca)) }
+		if slices.ContainsFunc(ring.chain, pinned) || slices.ContainsFunc(ring.certs, pinned) {
+			c = c.Clone()
+			c.Certificates, c.GetCertificate = nil, own.GetCertificate
+		}
+		return c, nil
+	}}
+}
+
 func (s *apiCert) current() (*tls.Certificate, error) {
 	names := s.names()
 	slices.Sort(names)
@@ -53,14 +70,16 @@ func (s *apiCert) current() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert.Certificate = append(append(cert.Certificate, ring.certs[0].Raw), ring.links...) // clients pin one of these CAs
+	for _, ca := range ring.chain { // clients trust one of these CAs
+		cert.Certificate = append(cert.Certificate, ca.Raw)
+	}
 	s.cert, s.had, s.of, s.renew = cert, names, ring, now.Add(2*certificateLife/3)
 	return cert, nil
 }
 
 // Trust returns a client TLS configuration that accepts only certificates issued by the cluster CA.
 func (n *Node) Trust() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
+	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{authority.HintPrefix, "http/1.1"}, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		var err error
 		for _, a := range n.ring.Load().certs {
 			if err = authority.Check(authority.Of(a), s.PeerCertificates, n.now()); err == nil {

@@ -23,8 +23,8 @@ const (
 	// reloadInterval is the minimum interval between reloads of the certificate files. The files are reloaded
 	// only when a client connects.
 	reloadInterval = 10 * time.Second
-	// expiryWarning is how long before a certificate expires the node starts to log warnings.
-	expiryWarning = 7 * 24 * time.Hour
+	// ExpiryWarning is how long before a certificate expires the node starts to warn.
+	ExpiryWarning = 7 * 24 * time.Hour
 	// maxPEM limits the bytes read from a PEM file.
 	maxPEM = 1 << 20
 )
@@ -42,6 +42,7 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		config *tls.Config
+		ends   time.Time // the first expiry in the certificate's chain
 		read   [3][]byte // contents of the certificate, key and CA files
 		looked time.Time
 		warned time.Time
@@ -58,6 +59,29 @@ func NewServer(f Files, log *slog.Logger, now func() time.Time) (*Server, error)
 // Config returns the TLS configuration for a listener.
 func (s *Server) Config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current(), nil }}
+}
+
+// Expiry returns when the certificate expires, or an intermediate certificate if that is earlier. It
+// returns nil if s is nil.
+func (s *Server) Expiry() *time.Time {
+	if s == nil {
+		return nil
+	}
+	s.current()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return new(s.mu.ends.UTC())
+}
+
+// firstExpiry returns the earliest expiry among c's leaf and its intermediate certificates.
+func firstExpiry(c *tls.Certificate) time.Time {
+	ends := c.Leaf.NotAfter
+	for _, der := range c.Certificate[1:] {
+		if x, err := x509.ParseCertificate(der); err == nil && !bytes.Equal(x.RawSubject, x.RawIssuer) && x.NotAfter.Before(ends) {
+			ends = x.NotAfter
+		}
+	}
+	return ends
 }
 
 // current returns the configuration from the latest files, or the previous one if they cannot be
@@ -98,10 +122,10 @@ func (s *Server) read() error {
 				return fmt.Errorf("%s contains no PEM certificate", s.files.CA)
 			}
 		}
-		s.mu.config, s.mu.read = c, b
+		s.mu.config, s.mu.read, s.mu.ends = c, b, firstExpiry(&cert)
 	}
-	ends := s.mu.config.Certificates[0].Leaf.NotAfter
-	if now := s.now(); ends.Sub(now) < expiryWarning && now.Sub(s.mu.warned) >= 24*time.Hour {
+	ends := s.mu.ends
+	if now := s.now(); ends.Sub(now) < ExpiryWarning && now.Sub(s.mu.warned) >= 24*time.Hour {
 		s.mu.warned = now
 		s.log.Warn("the API certificate expires soon; replace the file, no restart is needed", "layer", "L2", "ends", ends.UTC().Format(time.RFC3339), "file", s.files.Cert)
 	}

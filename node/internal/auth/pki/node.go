@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -45,7 +44,7 @@ type Node struct {
 type authorities struct {
 	keys  []*ecdsa.PrivateKey
 	certs []*x509.Certificate
-	links [][]byte // cross-signed certificates that link older CAs to the signing CA
+	chain []*x509.Certificate // links the signing CA to the older ones; see chainOf
 }
 
 // NewNode returns the Node for node id in the named cluster, using the keys in r.
@@ -60,7 +59,7 @@ func NewNode(r *Ring, cluster, id string, now func() time.Time) (*Node, error) {
 
 // Use switches the node to the keys in r and to the given cross-signed certificates, which come from Link.
 func (n *Node) Use(r *Ring, links [][]byte) error {
-	next := &authorities{links: links}
+	next := &authorities{}
 	for _, k := range r.Keys {
 		key := k.authority()
 		cert, err := certify(key.Public(), nil, key)
@@ -69,39 +68,9 @@ func (n *Node) Use(r *Ring, links [][]byte) error {
 		}
 		next.keys, next.certs = append(next.keys, key), append(next.certs, cert)
 	}
+	next.chain = chainOf(next.certs[0], links)
 	n.ring.Store(next)
 	return nil
-}
-
-// certify creates a CA certificate. If the parameter by is nil, the certificate is self-signed. Otherwise it
-// is cross-signed by the CA given in that parameter.
-func certify(public crypto.PublicKey, by *x509.Certificate, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
-	ca := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Quorate cluster authority"},
-		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC), // valid until the key is rotated
-		KeyUsage: x509.KeyUsageCertSign, IsCA: true, BasicConstraintsValid: true}
-	if by == nil {
-		by = ca
-	}
-	der, err := x509.CreateCertificate(rand.Reader, ca, by, public, key)
-	if err != nil {
-		return nil, fmt.Errorf("secure: creating CA certificate: %w", err)
-	}
-	return x509.ParseCertificate(der)
-}
-
-// Link returns the old CA's certificate and the new CA's certificate cross-signed by the old one.
-// With them, a client that pins the old CA can verify a server that uses the new one.
-func Link(old, next Key) (own, cross []byte, err error) {
-	key := old.authority()
-	a, err := certify(key.Public(), nil, key)
-	if err != nil {
-		return nil, nil, err
-	}
-	b, err := certify(next.authority().Public(), a, key)
-	if err != nil {
-		return nil, nil, err
-	}
-	return a.Raw, b.Raw, nil
 }
 
 // name returns the SPIFFE URI that identifies a node in its certificate.

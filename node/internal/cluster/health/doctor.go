@@ -32,6 +32,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	}
 	n.checkExecution(&c, add)
 	n.checkPeers(&c, add)
+	checkCertificates(&c, time.UnixMilli(n.LedgerMillis()), add)
 	checkDiscovery(&c, add)
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)

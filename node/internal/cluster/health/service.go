@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -26,7 +27,9 @@ type Health struct {
 	fleets   *fleet.Service
 	censuses sync.Map // shard → *census
 
-	Checkers []Checker // set before the node starts
+	// These fields are set before the node starts.
+	Checkers    []Checker
+	Certificate *pki.Server // nil unless the API has certificate files
 }
 
 // Checker is a service that adds its own checks to the health report.
@@ -42,4 +45,6 @@ func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tas
 }
 
 // RegisterMetrics registers the metrics collector. Call it after the store is open.
-func (n *Health) RegisterMetrics() { n.Counters.Registry.MustRegister(gauges{n}) }
+func (n *Health) RegisterMetrics() {
+	n.Counters.Registry.MustRegister(gauges{n}, CertificateGauge(n.Certificate))
+}

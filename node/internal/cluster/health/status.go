@@ -8,6 +8,7 @@ import (
 	"sort"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -34,6 +35,8 @@ type stats struct {
 	Queue    map[string]queueStats `json:"queue"`
 	Disk     api.DiskStatus        `json:"disk"`
 	Steals   api.Steals            `json:"steals"`
+
+	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
 }
 
 // queueStats is sent between nodes as JSON without tags, so its field names must not change.
@@ -69,6 +72,7 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 // nodeStats returns the part of this node's stats that is not about tasks or agents.
 func (n *Health) nodeStats() stats {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
+	s.CertificateExpiresAt = n.Certificate.Expiry()
 	for _, st := range n.Store.Status() {
 		if st.Leader == n.ID.RaftID {
 			s.Led = append(s.Led, n.ShardStatus(st.Shard))
@@ -251,7 +255,7 @@ func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
 			ns.Role = role
 		}
 		if alive {
-			ns.Disk = &s.Disk
+			ns.Disk, ns.CertificateExpiresAt = &s.Disk, s.CertificateExpiresAt
 			ns.State, ns.Leads, ns.Agents, ns.Version = "alive", len(s.Led), s.Sessions, s.Version
 		}
 		c.Nodes = append(c.Nodes, ns)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -56,7 +57,7 @@ func (s *server) knownHosts(next http.Handler) http.Handler {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Context().Value(loopback{}) == nil || known(hostName(r.Host), names) {
+		if r.Context().Value(loopback{}) == nil || pki.Encrypted(r) || known(hostName(r.Host), names) || upstreamName(r) {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -64,6 +65,13 @@ func (s *server) knownHosts(next http.Handler) http.Handler {
 		w.Header().Set("X-Request-Id", requestID(r))
 		s.fail(w, problem.ForeignHost.Errorf("host %s is not a name of this machine; the request was rejected to prevent DNS rebinding", excerpt([]byte(r.Host))))
 	})
+}
+
+// upstreamName reports whether r's Host is the name of a reverse proxy's upstream group, which nginx sends
+// by default. No browser uses HTTP/1.0, and a name without a dot is not in the public DNS, so it is not
+// an attacker's name that a proxy passed on either.
+func upstreamName(r *http.Request) bool {
+	return !r.ProtoAtLeast(1, 1) && !strings.Contains(r.Host, ".")
 }
 
 // known reports whether host is an IP address (which cannot be rebound), a localhost name or a listed name.

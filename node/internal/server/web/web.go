@@ -52,6 +52,8 @@ type Config struct {
 	// Trust is the TLS configuration that a gateway uses to connect to members. If it is nil, the
 	// gateway uses plain HTTP.
 	Trust *tls.Config
+	// CA returns the PEM certificates of the cluster's CA. It is nil if the cluster has no key.
+	CA func() []byte
 	// Dial replaces the network between a gateway and the members in tests.
 	Dial testhook.Dial
 	// MCP, if not nil, serves /mcp.
@@ -126,6 +128,7 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(list))
 	mux.HandleFunc("GET /llms.txt", s.llmsPage(""))
 	mux.HandleFunc("GET /llms-full.txt", s.llmsPage(everyOperation(list)))
+	mux.HandleFunc("GET /ca.pem", s.ca)
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { s.write(w, 200, map[string]string{"status": "alive"}) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := s.ready(); err != nil {
@@ -136,6 +139,16 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	})
 	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.View}, http.HandlerFunc(s.metrics)))
 	return s.knownHosts(s.outer(mux))
+}
+
+// ca serves the cluster's CA certificate. It is public, like the certificates in a TLS handshake.
+func (s *server) ca(w http.ResponseWriter, _ *http.Request) {
+	if s.cfg.CA == nil {
+		s.fail(w, problem.NoClusterKey())
+		return
+	}
+	w.Header().Set("Content-Type", "application/x-pem-file")
+	_, _ = w.Write(s.cfg.CA()) // a write error means that the client disconnected
 }
 
 // metrics serves the node's metrics. They cover all fleets, so a caller must have access to all.
