@@ -41,6 +41,7 @@ type Config struct {
 
 	CheckpointInterval time.Duration // default 2 s between state checkpoints of an active shard
 	CheckpointBytes    int64         // default 32 MiB of applied entries trigger an early checkpoint
+	CheckpointMinBytes int64         // default 0; with fewer applied bytes, the interval starts no checkpoint unless an Advisor asks
 	LogRetainEntries   uint64        // default 512 entries retained before the checkpoint for lagging peers
 	LogRetainMax       uint64        // default 4,096; a peer that lags further gets a snapshot
 	LogRetainBytes     int64         // default 128 MiB of retained entries per shard, or four times that for a peer that responds
@@ -131,6 +132,7 @@ func (c Config) validate() error {
 	check(c.MailboxBytes >= c.MaxCommandBytes, "MailboxBytes %d is below MaxCommandBytes %d", c.MailboxBytes, c.MaxCommandBytes)
 	check(c.CheckpointInterval > 0, "CheckpointInterval %v is not positive", c.CheckpointInterval)
 	check(c.CheckpointBytes > 0, "CheckpointBytes %d is not positive", c.CheckpointBytes)
+	check(c.CheckpointMinBytes >= 0, "CheckpointMinBytes %d is negative", c.CheckpointMinBytes)
 	check(c.LogRetainMax >= c.LogRetainEntries, "LogRetainMax %d is below LogRetainEntries %d", c.LogRetainMax, c.LogRetainEntries)
 	check(c.LogRetainBytes > 0, "LogRetainBytes %d is not positive", c.LogRetainBytes)
 	check(c.JournalSegmentBytes > 0, "JournalSegmentBytes %d is not positive", c.JournalSegmentBytes)

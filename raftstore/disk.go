@@ -74,7 +74,7 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	if err != nil {
 		return d, err
 	}
-	d.state = &stateDB{db: db, opts: opts, fs: d.fs, staging: staging, tops: tops{}}
+	d.state = &stateDB{db: db, opts: opts, fs: d.fs, staging: staging, tops: tops{}, narrow: cfg.DiskBudgetBytes > 0}
 	if err := d.identify(); err != nil {
 		return d, err
 	}

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 )
 
@@ -43,7 +42,15 @@ type diskWatch struct {
 	stalls  atomic.Uint64
 	refused atomic.Uint64
 	trouble atomic.Bool // some node is low on space, so proposals must be checked individually
-	mu      struct {
+
+	space     atomic.Pointer[Space] // nil before the first measurement
+	measuring sync.Mutex            // held by checkSpace
+	written   chan struct{}         // capacity 1: a state checkpoint was written
+	due       chan struct{}         // capacity 1: there may be space to reclaim
+	turn      chan struct{}         // capacity 1: held while space is reclaimed
+	compacted bool                  // garbage from before the start is gone; guarded by turn
+
+	mu struct {
 		sync.Mutex
 		peers        map[uint64]diskNote
 		lastStall    time.Time
@@ -51,6 +58,10 @@ type diskWatch struct {
 		notifiedAt   time.Time // last notification to peers
 		toldFlags    byte
 	}
+}
+
+func newDiskWatch() diskWatch {
+	return diskWatch{written: make(chan struct{}, 1), due: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
 type diskNote struct {
@@ -93,72 +104,6 @@ func (e *engine) pendingSync(now time.Time) time.Duration {
 		return max(now.Sub(*since), 0)
 	}
 	return 0
-}
-
-// spaceLoop polls the free space. It has its own goroutine because the file system may block.
-func (s *Store) spaceLoop() {
-	t := s.ticker(spaceInterval)
-	defer t.Stop()
-	for {
-		s.checkSpace()
-		select {
-		case <-t.C:
-		case <-s.quit:
-			return
-		}
-	}
-}
-
-func (s *Store) checkSpace() {
-	w, reserve := &s.watch, s.cfg.DiskReserveBytes
-	budget, over := s.cfg.DiskBudgetBytes, false
-	if budget > 0 {
-		used := diskBytes(s.fs, s.cfg.Dir)
-		w.used.Store(used)
-		limit := budget - budget/8 // the rest is reserved for finishing or deleting work
-		if w.low.Load() {
-			limit -= budget / 64
-		}
-		over = used > limit
-	}
-	free := int64(-1) // unknown
-	if usage, err := s.fs.GetDiskUsage(s.cfg.Dir); err == nil {
-		free = int64(min(usage.AvailBytes, 1<<62))
-	}
-	w.free.Store(free)
-	enough := reserve
-	if w.low.Load() {
-		enough += reserve / 8 // hysteresis
-	}
-	if low := over || reserve > 0 && free >= 0 && free < enough; low != w.low.Swap(low) {
-		if low {
-			s.cfg.Logger.Error("raftstore: the disk is almost full; rejecting new work", "layer", "L5", "free_bytes", free, "reserve_bytes", reserve,
-				"used_bytes", w.used.Load(), "budget_bytes", budget)
-		} else {
-			s.cfg.Logger.Info("raftstore: disk space recovered; accepting new work", "layer", "L5", "free_bytes", free)
-		}
-	}
-	s.updateTrouble(time.Now())
-}
-
-// diskBytes returns the total size of the files under dir. It skips unreadable files, which may
-// have been deleted concurrently.
-func diskBytes(fs vfs.FS, dir string) (n int64) {
-	names, err := fs.List(dir)
-	if err != nil {
-		return 0
-	}
-	for _, name := range names {
-		path := fs.PathJoin(dir, name)
-		switch info, err := fs.Stat(path); {
-		case err != nil:
-		case info.IsDir():
-			n += diskBytes(fs, path)
-		default:
-			n += info.Size()
-		}
-	}
-	return n
 }
 
 // updateTrouble expires old peer reports and recomputes the trouble flag.
@@ -217,6 +162,15 @@ func (s *Store) full(sh *shard) bool {
 		}
 	}
 	return room <= len(st.Voters)/2
+}
+
+// RejectsNew reports whether this node leads a shard and would now reject its proposals that are marked New.
+func (s *Store) RejectsNew(shard uint32) bool {
+	if !s.watch.trouble.Load() {
+		return false
+	}
+	sh := s.shard(shard)
+	return sh != nil && s.full(sh)
 }
 
 // rejectNewWork fails the proposals marked New if the shard is full, and returns the others.

@@ -13,7 +13,7 @@
 // sends it to the followers. It applies earlier committed entries while the local fsync runs. Once a quorum has synced the
 // entry, Machine.Apply updates memory and appends to the Journal, and Done receives the outcome.
 //
-// Every two seconds, Machine.Freeze captures the changes. A background writer syncs the journal and ingests the changes and
+// Every two seconds, once Config.CheckpointMinBytes are applied, Machine.Freeze captures the changes. A background writer syncs the journal and ingests the changes and
 // the applied index into Pebble. Only then is the log truncated. After a crash, the Machine is restored from this checkpoint
 // and the log is replayed. Backup streams a checkpoint. A Seed creates a new cluster from backups or from a Survivor.
 //
@@ -60,7 +60,7 @@
 //	engine.run          Store   on Close, after the final checkpoints; immediately on a fatal error
 //	sync waiter         engine  with the engine
 //	installer           engine  when the snapshot is installed; the engine waits for it
-//	tick, marks, space  Store   on Close
+//	tick, marks, space  Store   on Close; so does reclaimLoop
 //	checkpoint          shard   when the checkpoint is written; Close waits for it
 //	reclaim             shard   when the emptied key ranges are compacted or Close cancels it; Close waits for it
 //	sender              shard   when the snapshot is sent or Close cancels it; Close waits for it

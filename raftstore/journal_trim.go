@@ -145,3 +145,10 @@ func (j *journal) roll() error {
 	}
 	return j.rollLocked()
 }
+
+// leftover returns the size of the files before the floor, and whether a snapshot transfer pins the journal.
+func (j *journal) leftover() (bytes int64, pinned bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return max(j.mu.floor.bytes-j.mu.segs[0].start, 0), j.mu.pins > 0
+}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -19,13 +20,18 @@ import (
 //
 //	magic "QMRK", version u8, raft ID u64, n u32, n × { shard u32, term, vote, last index u64 }, CRC32C u32
 //
-// The file is little-endian and replaced by rename. It lags the log by up to marksInterval. A mark is lowered before a log
-// is deliberately shortened.
+// The file is little-endian. It lags the log by up to marksInterval. A mark is lowered before a log is deliberately
+// shortened. A file that keeps its size and fits in one sector is overwritten in place, which costs the device one block
+// instead of about ten. Any other is replaced by rename.
 const (
 	marksMagic   = "QMRK"
 	marksVersion = 1
 	markBytes    = 4 + 8 + 8 + 8
+	sectorBytes  = 512 // a device writes this much atomically
 )
+
+// marksInterval is how far the high-water marks may trail the log.
+const marksInterval = time.Second
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -42,6 +48,7 @@ type marks struct {
 		dirty   bool
 	}
 	file sync.Mutex // held while the file is written; taken before mu
+	size int        // of the file, once this process has written it; guarded by file
 }
 
 func newMarks(fs vfs.FS, dir string, raftID uint64) *marks {
@@ -196,9 +203,15 @@ func (m *marks) write() error {
 	m.mu.dirty = false
 	m.mu.Unlock()
 	b = binary.LittleEndian.AppendUint32(b, crcOf(b))
-	if err := replaceFile(m.fs, m.dir, "marks", b); err != nil {
+	store := replaceFile
+	if len(b) == m.size && len(b) <= sectorBytes {
+		store = overwriteFile
+	}
+	m.size = 0
+	if err := store(m.fs, m.dir, "marks", b); err != nil {
 		return err
 	}
+	m.size = len(b)
 	m.mu.Lock()
 	m.mu.written = written
 	m.mu.Unlock()
@@ -234,6 +247,18 @@ func replaceFile(fs vfs.FS, dir, name string, content []byte) error {
 		return err
 	}
 	return syncDir(fs, dir)
+}
+
+// overwriteFile durably overwrites dir/name, which must have the size of content.
+func overwriteFile(fs vfs.FS, dir, name string, content []byte) error {
+	f, err := fs.OpenReadWrite(fs.PathJoin(dir, name), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt(content, 0); err == nil {
+		err = f.SyncData()
+	}
+	return errors.Join(err, f.Close())
 }
 
 func syncDir(fs vfs.FS, dir string) error {

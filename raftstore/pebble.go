@@ -79,6 +79,9 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 // stateMemTableBytes is small because the state is written only by ingestion.
 const stateMemTableBytes = 1 << 20
 
+// stateManifestBytes is the size at which Pebble starts a new manifest. It keeps two, by default of 128 MiB each.
+const stateManifestBytes = 512 << 10
+
 // Each checkpoint adds an L0 table for rows with unordered keys. Time-ordered rows bypass L0; see
 // tops. L0 is compacted once stateTables tables overlap at one key. Its tables are uncompressed,
 // because most rows are read at most once, and lookups use Bloom filters. The ledger prefixes
@@ -96,6 +99,7 @@ func stateOptions(o *pebble.Options) {
 	o.MemTableSize = stateMemTableBytes
 	o.L0CompactionThreshold, o.L0StopWritesThreshold = 2*stateTables, stateTablesStop // Pebble counts each sublevel twice
 	o.LBaseMaxBytes = stateBaseBytes
+	o.MaxManifestFileSize = stateManifestBytes
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = stateBlockBytes
 		o.Levels[i].FilterPolicy = pebble.NoFilterPolicy

@@ -38,6 +38,24 @@ type Machine interface {
 	Digest() uint64
 }
 
+// Advisor is a Machine that can ask for a state checkpoint, because the size of the log does not tell how much
+// memory or disk space one would release.
+type Advisor interface {
+	// CheckpointNeed is called often from the shard's goroutine, so it must be cheap.
+	CheckpointNeed() Need
+}
+
+// Need is the urgency of a state checkpoint.
+type Need uint8
+
+// Needs, in ascending order of urgency.
+const (
+	NeedNone     Need = iota
+	NeedForSpace      // a checkpoint frees some disk space; like NeedSoon while space is low
+	NeedSoon          // within Config.CheckpointInterval, even below Config.CheckpointMinBytes
+	NeedNow
+)
+
 // Changes are the writes of one state checkpoint, in any order. Keys are local to the shard and
 // must be unique across Puts and Deletes. The store owns the slices until it calls Durable or Thaw.
 type Changes struct {
@@ -48,6 +66,9 @@ type Changes struct {
 	// Reclaim lists ranges of deleted rows whose disk space is freed soon after the changes are
 	// written. A restart before then leaves them to ordinary compactions.
 	Reclaim []KeyRange
+	// FreedBytes estimates the size of the old rows that these changes delete. The store compacts the state
+	// once they add up; see [Store.Reclaim].
+	FreedBytes int64
 
 	// More, if set, returns further changes until more is false. It runs concurrently with Apply,
 	// but must return the state as of Freeze.

@@ -49,6 +49,7 @@ type shard struct {
 
 	frozen   checkpoint // checkpoint being written; index is 0 if none
 	cpTicks  int        // ticks since the last checkpoint started
+	cpOffset int64      // the part of replica.appliedBytes that only shifts the checkpoint's phase
 	cpSeq    uint64
 	stopping bool
 	leaving  bool // about to be dropped
@@ -272,12 +273,15 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	idle := s.replica.applied == s.log.checkpoint.index && !s.journal.trimmed()
 	if s.frozen.index == 0 && idle {
 		s.awaitChanges()
+	} else if s.frozen.index == 0 && s.checkpointCanWait() {
+		s.cpTicks = s.phaseTicks()
 	}
 	if s.frozen.index != 0 || later && !s.stopping || idle || s.stopping && s.replica.applied == s.log.checkpoint.index {
 		return false
 	}
 	due := time.Duration(s.cpTicks)*cfg.TickInterval >= cfg.CheckpointInterval || s.replica.appliedBytes >= cfg.CheckpointBytes ||
-		s.replica.confChanged // a new member rejects snapshots that do not list it
+		s.replica.confChanged || // a new member rejects snapshots that do not list it
+		s.checkpointNeed() == NeedNow || s.env.watch.level() >= SpaceTight && s.journal.trimmed()
 	if !due && !s.stopping && len(s.demands) == 0 {
 		return false
 	}
@@ -286,7 +290,7 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	if took := time.Since(start); took > freezeWarning {
 		s.env.log.Warn("raftstore: slow freeze", "layer", "L5", "shard", s.id, "ms", took.Milliseconds())
 	}
-	s.cpTicks, s.replica.appliedBytes, s.replica.confChanged = 0, 0, false
+	s.cpTicks, s.cpOffset, s.replica.appliedBytes, s.replica.confChanged = 0, 0, 0, false
 	s.cpSeq++
 	size, sum := s.journal.end()
 	s.frozen = checkpoint{
@@ -302,8 +306,31 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 // replica's slot of the interval.
 func (s *shard) awaitChanges() {
 	part, of := checkpointPhase(s.env.cfg.RaftID, s.replica.confState.GetVoters())
-	ticks := int(s.env.cfg.CheckpointInterval / s.env.cfg.TickInterval)
-	s.cpTicks, s.replica.appliedBytes = ticks*part/of, s.env.cfg.CheckpointBytes*int64(part)/int64(of)
+	s.cpOffset = s.env.cfg.CheckpointBytes * int64(part) / int64(of)
+	s.cpTicks, s.replica.appliedBytes = s.phaseTicks(), s.cpOffset
+}
+
+// phaseTicks returns the start of this replica's slot in the checkpoint interval.
+func (s *shard) phaseTicks() int {
+	part, of := checkpointPhase(s.env.cfg.RaftID, s.replica.confState.GetVoters())
+	return int(s.env.cfg.CheckpointInterval/s.env.cfg.TickInterval) * part / of
+}
+
+// checkpointCanWait reports whether too little has changed to justify a checkpoint, which costs the device over
+// 100 KB however small it is. The log keeps the changes durable meanwhile.
+func (s *shard) checkpointCanWait() bool {
+	if max(s.replica.appliedBytes-s.cpOffset, 0) >= s.env.cfg.CheckpointMinBytes || s.journal.trimmed() {
+		return false
+	}
+	need := s.checkpointNeed()
+	return need == NeedNone || need == NeedForSpace && s.env.watch.level() < SpaceLow
+}
+
+func (s *shard) checkpointNeed() Need {
+	if a, ok := s.machine.(Advisor); ok {
+		return a.CheckpointNeed()
+	}
+	return NeedNone
 }
 
 // background runs a job in a goroutine. Close and Drop wait for it.
@@ -320,7 +347,7 @@ const freezeWarning = 20 * time.Millisecond
 // writeCheckpoint runs in the background. It syncs the journal, then ingests the state and applied
 // index atomically, possibly together with other shards' checkpoints.
 func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
-	err := s.env.group.put(&stateWrite{name: name, shard: s.id, changes: changes, c: c, prepare: func(w *stateWrite) error {
+	err := s.env.group.put(&stateWrite{name: name, shard: s.id, changes: changes, frees: changes.FreedBytes > 0, c: c, prepare: func(w *stateWrite) error {
 		w.gathered(s.env.group.pace)
 		return s.journal.sync()
 	}})
@@ -328,6 +355,7 @@ func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
 		s.env.fatal(fmt.Errorf("shard %d: state checkpoint: %w", s.id, err))
 		return
 	}
+	s.env.state.garbage.Add(changes.FreedBytes)
 	emptied := changes.Reclaim
 	if durable := changes.Durable; durable != nil {
 		changes = Changes{} // release the written rows first
@@ -348,6 +376,12 @@ func (s *shard) checkpointWritten() {
 		s.env.log.Warn("raftstore: cannot delete journal files", "layer", "L5", "shard", s.id, "error", err)
 	}
 	s.completeCheckpointRequests()
+	s.shortenLog()
+	wake(s.env.watch.written)
+}
+
+// shortenLog truncates the log, and stops the store if that fails.
+func (s *shard) shortenLog() {
 	if err := s.truncateLog(); err != nil {
 		s.env.fatal(fmt.Errorf("shard %d: truncate log: %w", s.id, err))
 	}
@@ -356,12 +390,19 @@ func (s *shard) checkpointWritten() {
 // activeRetainFactor multiplies Config.LogRetainBytes for a follower that lags but responds.
 const activeRetainFactor = 4
 
+// tightRetainPart divides Config.LogRetainBytes while space is tight, except for followers that respond.
+const tightRetainPart = 8
+
 // truncateLog drops entries covered by the checkpoint. It retains some for slightly lagging peers,
 // because entries are cheaper to send than a snapshot.
 func (s *shard) truncateLog() error {
 	cfg := s.env.cfg
 	target := s.log.checkpoint.index - min(s.log.checkpoint.index, cfg.LogRetainEntries)
-	tooLarge := s.log.db.Exceeding(s.id, s.log.checkpoint.index, cfg.LogRetainBytes)
+	retain := cfg.LogRetainBytes
+	if s.env.watch.level() >= SpaceTight {
+		retain /= tightRetainPart
+	}
+	tooLarge := s.log.db.Exceeding(s.id, s.log.checkpoint.index, retain)
 	tooFar := max(s.log.last-min(s.log.last, cfg.LogRetainMax), s.log.db.Exceeding(s.id, s.log.checkpoint.index, activeRetainFactor*cfg.LogRetainBytes))
 	target = min(max(target, tooLarge), s.replica.slowestActive(tooFar))
 	for _, index := range s.streams {

@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -149,7 +150,9 @@ type stateDB struct {
 	opts    *pebble.Options
 	fs      vfs.FS
 	staging string
-	tops    tops // only write uses it
+	tops    tops         // only write uses it
+	narrow  bool         // never let a table span a shard's checkpoint key and its rows; see tableSet.checkpoints
+	garbage atomic.Int64 // sum of Changes.FreedBytes since the last compactGarbage
 	life    struct {
 		sync.RWMutex // read-locked by readers, write-locked by close
 		closed       bool
@@ -207,10 +210,11 @@ func (t *tableSet) checkpoints(writes []*stateWrite) error {
 		if err == nil {
 			err = t.set(checkpointKey(w.shard), meta)
 		}
-		if err == nil && len(writes) == 1 {
+		if err == nil && (len(writes) == 1 || t.d.narrow || w.frees) {
 			err = t.cut() // in its own table, the key overlaps no data
 		}
 		if err == nil {
+			t.frees = w.frees
 			err = t.changes(w.shard, w.gathered(nil))
 		}
 		if err == nil && t.bytes >= soloBytes {
@@ -238,6 +242,7 @@ type tableSet struct {
 	w     *sstable.Writer
 	bytes int
 	timed bool   // the next table holds only keys above all existing ones, so it needs no Bloom filter
+	frees bool   // the changes delete old rows; see oldDeletions
 	pace  *pacer // may be nil
 }
 
@@ -288,7 +293,10 @@ func (t *tableSet) row(key, value []byte, deleted bool) error {
 // changes writes the rows of a shard.
 func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 	for kind := range rows.kinds {
-		sorted := rows.sorted(kind)
+		sorted, err := t.oldDeletions(shard, rows, kind)
+		if err != nil {
+			return err
+		}
 		if len(sorted) == 0 {
 			continue
 		}
@@ -310,7 +318,7 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 			}
 			from, t.timed = start, i > 0 && kind != DescendingKind
 		}
-		err := t.rows(shard, rows, sorted, from, len(sorted))
+		err = t.rows(shard, rows, sorted, from, len(sorted))
 		if t.timed = false; own {
 			err = errors.Join(err, t.cut())
 		}

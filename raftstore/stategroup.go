@@ -28,6 +28,7 @@ type stateWrite struct {
 	name    string // unique among writers
 	shard   uint32
 	changes Changes
+	frees   bool    // the changes delete old rows
 	rows    *rowSet // set by gathered
 	c       checkpoint
 	prepare func(*stateWrite) error // syncs data that must be durable before the checkpoint

@@ -11,9 +11,6 @@ import (
 	"time"
 )
 
-// marksInterval is how far the high-water marks may trail the log.
-const marksInterval = time.Second
-
 // Store hosts a process's replicas, which share a few engines and one write-ahead log.
 type Store struct {
 	*disk
@@ -47,7 +44,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("raftstore: config: %w", err)
 	}
-	s := &Store{onFatal: cfg.OnFatal, quit: make(chan struct{}), failed: make(chan struct{})}
+	s := &Store{onFatal: cfg.OnFatal, quit: make(chan struct{}), failed: make(chan struct{}), watch: newDiskWatch()}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	err := s.guard(func() error {
@@ -193,6 +190,7 @@ func (s *Store) Start() {
 	s.loops.Go(s.tickLoop)
 	s.loops.Go(s.marksLoop)
 	s.loops.Go(s.spaceLoop)
+	s.work.Go(s.reclaimLoop)
 }
 
 // ticker returns a ticker aligned with Beat.

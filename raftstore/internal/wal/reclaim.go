@@ -70,15 +70,42 @@ func (l *Log) deleteSurplus() error {
 	return l.cfg.FS.Remove(name)
 }
 
-// rewriteLocked re-appends live entries of the oldest file if the log is too large. Only the writer
-// may call it.
-func (l *Log) rewriteLocked() {
-	oldest := l.mu.segments[0]
-	needed := int64(0)
+// oversizedLocked reports whether the log exceeds twice its live data by more than spare files.
+func (l *Log) oversizedLocked(spare int64) bool {
+	oldest, needed := l.mu.segments[0], int64(0)
 	for _, s := range l.mu.segments {
 		needed += s.live
 	}
-	if l.mu.err != nil || len(l.mu.segments) < 2 || oldest.file == nil || l.mu.end-oldest.start <= spareSegments*l.cfg.SegmentBytes+2*needed {
+	return len(l.mu.segments) > 1 && oldest.file != nil && l.mu.end-oldest.start > spare*l.cfg.SegmentBytes+2*needed
+}
+
+// shrinkTurns limits the writes of one Shrink, which a busy log would otherwise keep from returning.
+const shrinkTurns = 64
+
+// Shrink deletes the spare files and those without live entries, and empties files that hold few. Unlike the
+// same work after a write, it needs no further appends. It does nothing if the log is already small.
+func (l *Log) Shrink() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for range shrinkTurns {
+		for l.mu.writing {
+			l.mu.turn.Wait()
+		}
+		dead := len(l.mu.segments) > 1 && l.mu.segments[0].live == 0
+		if l.mu.err != nil || len(l.spares)+len(l.surplus) == 0 && !dead && !l.oversizedLocked(1) {
+			break
+		}
+		l.surplus, l.spares = append(l.surplus, l.spares...), nil
+		l.writeLocked(1)
+	}
+	return l.mu.err
+}
+
+// rewriteLocked re-appends live entries of the oldest file if the log is too large. Only the writer
+// may call it.
+func (l *Log) rewriteLocked(spare int64) {
+	oldest := l.mu.segments[0]
+	if l.mu.err != nil || !l.oversizedLocked(spare) {
 		return
 	}
 	type left struct {

@@ -44,13 +44,14 @@ func (l *Log) Wait(upTo int64) error {
 			l.mu.turn.Wait()
 			continue
 		}
-		l.writeLocked()
+		l.writeLocked(spareSegments)
 	}
 	return nil
 }
 
-// writeLocked writes and syncs all queued records. It releases the lock during I/O.
-func (l *Log) writeLocked() {
+// writeLocked writes and syncs all queued records. It releases the lock during I/O. For spare, see
+// oversizedLocked.
+func (l *Log) writeLocked(spare int64) {
 	queue, end := l.mu.queue, l.mu.end
 	l.mu.queue, l.mu.writing = nil, true
 	dead := l.deadLocked()
@@ -77,7 +78,7 @@ func (l *Log) writeLocked() {
 			l.mu.err = fmt.Errorf("wal: %w", err)
 		}
 	}
-	l.rewriteLocked()
+	l.rewriteLocked(spare)
 	l.mu.writing = false
 	l.mu.turn.Broadcast()
 }
@@ -205,7 +206,7 @@ func (l *Log) Close() error {
 		return nil
 	}
 	if len(l.mu.queue) > 0 && l.mu.err == nil {
-		l.writeLocked()
+		l.writeLocked(spareSegments)
 	}
 	err := l.mu.err
 	l.mu.err = ErrClosed

@@ -1,0 +1,175 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Deleted rows, truncated log entries and spare log files stay on disk until later writes displace them. A store that
+// rejects new work gets no such writes, so it reclaims this garbage itself.
+//
+// Compaction rewrites live rows, so it waits until the garbage is a share of the directory, which falls as space runs out.
+const (
+	minGarbageBytes  = 16 << 20 // with ample space, less is never compacted; with low space, this much always is
+	ampleGarbagePart = 2
+	tightGarbagePart = 16
+	lowGarbagePart   = 128
+)
+
+// minOldDeletions is the number of deletions that justify a table of their own.
+const minOldDeletions = 16
+
+// Reclaim frees the disk space of deleted data now, and returns a new measurement. It writes the state checkpoints that
+// an [Advisor] asks for, truncates the logs, deletes spare log files and compacts the state. The store does the same by
+// itself while space is tight, except that it leaves the checkpoints to their interval.
+func (s *Store) Reclaim(ctx context.Context) (Space, error) {
+	if !s.started.Load() {
+		return s.Space(), fmt.Errorf("raftstore: reclaim: %w", ErrStopped)
+	}
+	for _, sh := range s.all() {
+		_, err := callOnShard(ctx, sh, func(answer func(struct{}, error)) {
+			if sh.checkpointNeed() == NeedNone && sh.frozen.index == 0 {
+				answer(struct{}{}, nil)
+				return
+			}
+			sh.demands = append(sh.demands, checkpointRequest{sh.replica.applied, answer})
+			sh.completeCheckpointRequests()
+		})
+		if err != nil {
+			return s.Space(), fmt.Errorf("raftstore: shard %d: reclaim: %w", sh.id, err)
+		}
+	}
+	if err := s.reclaim(ctx, true); err != nil {
+		return s.Space(), fmt.Errorf("raftstore: reclaim: %w", err)
+	}
+	return s.Space(), nil
+}
+
+func (s *Store) reclaimLoop() {
+	for logged := ""; ; {
+		select {
+		case <-s.env.ctx.Done():
+			return
+		case <-s.watch.due:
+		}
+		err := s.reclaim(s.env.ctx, false)
+		if err != nil && err.Error() != logged && s.env.ctx.Err() == nil && !errors.Is(err, ErrStopped) {
+			logged = err.Error()
+			s.cfg.Logger.Warn("raftstore: cannot reclaim disk space", "layer", "L5", "error", err)
+		}
+	}
+}
+
+// reclaim shrinks the log and the state. If eager is set, it compacts any amount of deleted rows.
+func (s *Store) reclaim(ctx context.Context, eager bool) error {
+	select {
+	case s.watch.turn <- struct{}{}:
+		defer func() { <-s.watch.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if s.watch.level() >= SpaceTight {
+		for _, sh := range s.all() {
+			if _, err := callOnShard(ctx, sh, func(answer func(struct{}, error)) { sh.shortenLog(); answer(struct{}{}, nil) }); err != nil {
+				return err
+			}
+		}
+		if err := s.logDB.Shrink(); err != nil {
+			return err
+		}
+	}
+	s.checkSpace()
+	compacted, err := s.compactGarbage(ctx, eager)
+	if compacted {
+		s.checkSpace()
+	}
+	return err
+}
+
+// compactGarbage compacts the tables that shadow older rows, if that is worth its writes. The caller must hold watch.turn.
+func (s *Store) compactGarbage(ctx context.Context, eager bool) (compacted bool, err error) {
+	d, space := s.state, s.Space()
+	d.life.RLock()
+	defer d.life.RUnlock()
+	if d.life.closed {
+		return false, ErrStopped
+	}
+	m, freed := d.db.Metrics(), d.garbage.Load()
+	var due bool
+	switch garbage := freed + m.Levels[0].TablesSize; space.Level { // most of level 0 replaces older rows
+	case SpaceAmple:
+		due = freed >= max(minGarbageBytes, m.Total().TablesSize/ampleGarbagePart)
+	case SpaceTight:
+		due = garbage >= space.UsedBytes/tightGarbagePart || !s.watch.compacted
+	default:
+		due = garbage >= min(space.UsedBytes/lowGarbagePart, minGarbageBytes) || !s.watch.compacted
+	}
+	if space.Pinned || !due && !(eager && freed > 0) {
+		return false, nil
+	}
+	tables, err := d.shadowingTables()
+	if err != nil {
+		return false, err
+	}
+	whole, dead := true, max(freed, int64(m.Table.Garbage.PointDeletionsBytesEstimate))
+	for _, t := range tables {
+		first, end := t.Smallest.UserKey, append(slices.Clone(t.Largest.UserKey), 0)
+		size, err := d.db.EstimateDiskUsage(first, end)
+		if err != nil {
+			return compacted, err
+		}
+		if free := s.freeBytes(); free >= 0 && int64(size)-dead > free-free/4 { // the output exists before the input is deleted
+			whole = false
+			continue
+		}
+		if err := d.db.Compact(ctx, first, end, false); err != nil {
+			return compacted, err
+		}
+		compacted = true
+	}
+	if whole {
+		d.garbage.Add(-freed)
+		s.watch.compacted = true
+	}
+	if compacted {
+		d.db.TestOnlyWaitForCleaning() // despite its name, it only waits until the replaced tables are deleted
+	}
+	return compacted, nil
+}
+
+// shadowingTables lists level 0 and the other tables with deletions above the last level. Those with only deletions
+// come first, because compacting them makes room for the others.
+func (d *stateDB) shadowingTables() (list []pebble.SSTableInfo, err error) {
+	levels, err := d.db.SSTables(pebble.WithProperties())
+	if err != nil {
+		return nil, err
+	}
+	for level, tables := range levels[:len(levels)-1] {
+		for _, t := range tables {
+			if level == 0 || t.Properties.NumDeletions > 0 {
+				list = append(list, t)
+			}
+		}
+	}
+	puts := func(t pebble.SSTableInfo) uint64 { return t.Properties.NumEntries - t.Properties.NumDeletions }
+	slices.SortStableFunc(list, func(a, b pebble.SSTableInfo) int { return cmp.Compare(puts(a), puts(b)) })
+	return list, nil
+}
+
+// oldDeletions sorts the rows of a kind, writes the deletions at their start to a separate table, and returns the rest.
+// If keys ascend with time, a table with those deletions and new rows would overlap every row in between.
+func (t *tableSet) oldDeletions(shard uint32, rows *rowSet, kind int) (rest []rowRef, err error) {
+	sorted, n := rows.sorted(kind), 0
+	for t.frees && kind != DescendingKind && n < len(sorted) && sorted[n].deleted {
+		n++
+	}
+	if n < minOldDeletions {
+		return sorted, nil
+	}
+	return sorted[n:], errors.Join(t.cut(), t.rows(shard, rows, sorted, 0, n), t.cut())
+}
