@@ -11,6 +11,7 @@ import "encoding/binary"
 // once can stall Apply for up to 0.5 s.
 type bloom struct {
 	layers []bloomLayer
+	names  int  // number of calls to add
 	ids    bool // names are task IDs; IDs created within 8 ms share a chunk, to avoid cache misses
 }
 
@@ -54,6 +55,7 @@ func (f *bloom) add(name *[16]byte) {
 	}
 	l := &f.layers[len(f.layers)-1]
 	l.capacityLeft--
+	f.names++
 	h, bits := f.hashes(name)
 	h &= l.mask
 	c := &l.chunks[h/uint64(len(bloomChunk{}))]

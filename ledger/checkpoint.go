@@ -28,6 +28,7 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 		t.frozen, t.dirty = append(t.frozen, t.dirty...), t.dirty[:0]
 	}
 	t.freeze++
+	t.renewal.steps = renewalMinSteps + 4*len(t.frozen)/renewalStepRows
 	return t.appendMeta(nil)
 }
 
@@ -164,7 +165,7 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 	t.frozen, t.encoded, t.thawed = t.frozen[:0], 0, 0
 	t.thawTombstones()
 	t.payloads.thaw()
-	return false
+	return t.renewFilters()
 }
 
 // Restore rebuilds the state from the checkpoint in Cold. meta is the metadata that Freeze returned

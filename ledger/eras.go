@@ -44,6 +44,7 @@ func (t *Tasks) keepKey(i uint32, e *entry) {
 	t.byKey.add(i)
 	if e.flags&flagKeyRow == 0 {
 		t.keys.add(&e.key)
+		t.renewal.noteKey(&e.key)
 		e.era = 1 + uint32(t.journal.head.Seq>>eraRecordsBits)
 	}
 }

@@ -112,6 +112,7 @@ type payloadStore struct {
 	emptied      []KeyRange // see Tasks.Reclaimable
 	evicted      KeyRange   // covers the payloads evicted since the last addition to emptied
 	evictedBytes int
+	freedBytes   int64 // see Unsaved
 }
 
 // KeyRange is the checkpoint keys from First through Last. It is a type alias, like [KV].
@@ -158,6 +159,7 @@ func (p *payloadStore) noteEvicted(owner TaskID, s slot, ref *payloadRef) {
 		r.Last = key[:]
 	}
 	p.evictedBytes += int(ref.size)
+	p.freedBytes += int64(ref.size)
 }
 
 func (p *payloadStore) noteEmptied(r KeyRange) {
@@ -210,6 +212,7 @@ func (p *payloadStore) inMemory(owner TaskID, s slot, ref *payloadRef) []byte {
 
 // freeze assigns the open batch to the checkpoint that is starting.
 func (p *payloadStore) freeze() {
+	p.freedBytes = 0
 	if len(p.open.rows) > 0 {
 		p.frozen, p.open = append(p.frozen, p.open), payloadBatch{}
 	}

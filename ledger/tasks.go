@@ -46,7 +46,8 @@ type Tasks struct {
 	keys           bloom
 	eras           eras
 	oldIDs         bloom
-	restoredMillis int64 // latest ID time of a finished task in the checkpoint at Restore
+	renewal        filterRenewal
+	restoredMillis int64 // latest ID time of a finished task in the checkpoint when oldIDs was last empty
 	leftMillis     int64 // latest ID time of a task that is no longer in memory
 	coldMillis     int64 // latest ID time of any finished task
 
@@ -96,7 +97,7 @@ func (t *Tasks) reset() {
 	t.slab = slab{}
 	t.byID, t.byKey, t.order = newTable(&t.slab, false), newTable(&t.slab, true), order{places: &t.slab}
 	t.dirty, t.frozen, t.freeze, t.encoded, t.thawed, t.rows = nil, nil, 1, 0, 0, rows{}
-	t.keys, t.eras, t.oldIDs = bloom{}, nil, bloom{ids: true}
+	t.keys, t.eras, t.oldIDs, t.renewal = bloom{}, nil, bloom{ids: true}, filterRenewal{}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
 	t.pins, t.changed, t.changes = pinTable{}, nil, 0

@@ -113,6 +113,7 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))
 	t.putTombstoneRow(prefixTombstoneKey, e.key, clone(e.id[:]))
+	t.renewal.noteKey(&e.key)
 }
 
 // StripPayloads clears the parts of a request that a [Tombstone] does not keep.

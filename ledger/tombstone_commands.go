@@ -79,6 +79,7 @@ func (t *Tasks) expireTombstones(c *ExpireTombstones) Outcome {
 		if e := t.findTombstone(id); e != nil && e.completed < c.BeforeMillis {
 			t.putTombstoneRow(prefixTombstone, id, nil)
 			t.putTombstoneRow(prefixTombstoneKey, e.key, nil)
+			t.payloads.freedBytes += deletedRowBytes
 			n++
 		}
 	}
