@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/server/limiter"
 	"github.com/quorate/quorate/node/internal/server/streaming"
@@ -23,18 +24,59 @@ const (
 // logRetainPart divides the disk budget into the log entries that the task shards keep for lagging peers.
 const logRetainPart = 32
 
+// Values of [Config.DiskPolicy].
+const (
+	DiskRefuse = "refuse"
+	DiskPrune  = "prune"
+)
+
+// Disk space is freed in whole files and after a state checkpoint, so a disk budget limits the sizes of both.
+const (
+	filePart           = 256
+	maxLogFileBytes    = 16 << 20
+	maxJournalBytes    = 64 << 20
+	checkpointDiskPart = 32
+	maxCheckpointBytes = 32 << 20
+	// minCheckpointBytes of log are worth a state checkpoint, which writes over 100 KB to the device.
+	minCheckpointBytes = 512 << 10
+)
+
+func (c *Config) validateDisk(bad func(format string, args ...any)) {
+	if c.DiskBudgetBytes != 0 && c.DiskBudgetBytes < MinDiskBudget && !c.hooks.AnyDiskBudget {
+		bad("disk budget %d: want at least %d bytes, or 0 for no limit", c.DiskBudgetBytes, int64(MinDiskBudget))
+	}
+	switch {
+	case c.DiskPolicy == "" || c.DiskPolicy == DiskRefuse:
+	case c.DiskPolicy != DiskPrune:
+		bad("disk policy %q: want %s or %s", c.DiskPolicy, DiskRefuse, DiskPrune)
+	case c.DiskBudgetBytes == 0 && c.DiskReserveBytes < 0:
+		bad("disk policy prune has no limit to keep: set a disk budget or a disk reserve")
+	case c.AuditLevel == audit.AuditLog && !audit.Inside(c.DataDir, c.ArchiveDir):
+		bad("disk policy prune cannot write archives to %s at audit level log: use audit level hash, or the default archive directory", c.ArchiveDir)
+	}
+}
+
 // storeBudget applies the disk and memory budgets to the raft store's configuration.
 func (c *Config) storeBudget(s *raftstore.Config, shards uint32) {
 	s.DiskReserveBytes, s.DiskBudgetBytes = c.DiskReserveBytes, c.DiskBudgetBytes
 	s.MaxCommandBytes = c.commandBytes()
 	s.LogRetainBytes = c.DiskBudgetBytes / logRetainPart / int64(max(shards, 2)-1)
+	s.CheckpointMinBytes, s.CheckpointBytes = minCheckpointBytes, maxCheckpointBytes
+	if b := c.MemoryBudgetBytes; b != 0 {
+		s.CheckpointBytes = b / checkpointPart
+	}
+	if d := c.DiskBudgetBytes; d != 0 {
+		s.LogSegmentBytes, s.JournalSegmentBytes = min(d/filePart, maxLogFileBytes), min(d/filePart, maxJournalBytes)
+		s.CheckpointBytes = min(s.CheckpointBytes, d/checkpointDiskPart)
+	} else if c.DiskPolicy == DiskPrune { // the disk may be small
+		s.LogSegmentBytes, s.JournalSegmentBytes = maxLogFileBytes/4, maxLogFileBytes/4
+	}
 	b := c.MemoryBudgetBytes
 	if b == 0 {
 		return
 	}
 	s.CacheBytes = b / cachePart
 	s.MailboxBytes = max(int(b/mailboxPart)/int(shards), s.MaxCommandBytes)
-	s.CheckpointBytes = b / checkpointPart
 	s.Engines = 1
 }
 

@@ -128,6 +128,10 @@ type Config struct {
 	// tasks free space after TaskRetention, and audit records after their fleet's retention
 	// (SetRecordRetention). At least MinDiskBudget; default 0, unlimited.
 	DiskBudgetBytes int64
+	// DiskPolicy is what the node does as it nears DiskBudgetBytes or DiskReserveBytes. The default, DiskRefuse,
+	// rejects new tasks. DiskPrune deletes the oldest finished tasks and audit records, whatever their retention.
+	// A pruned task is deleted on every node, so use the same value on all of them. See docs/disk.md.
+	DiskPolicy string
 	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
 	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in
 	// which each counts as 1 KiB plus its fields. An input, context or result of 2 KiB or more waits on
@@ -305,9 +309,7 @@ func (c Config) validate() error {
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}
-	if c.DiskBudgetBytes != 0 && c.DiskBudgetBytes < MinDiskBudget {
-		bad("disk budget %d: want at least %d bytes, or 0 for no limit", c.DiskBudgetBytes, int64(MinDiskBudget))
-	}
+	c.validateDisk(bad)
 	if c.MemoryBudgetBytes != 0 && c.MemoryBudgetBytes < MinMemoryBudget {
 		bad("memory budget %d: want at least %d bytes, or 0 for the default sizes", c.MemoryBudgetBytes, int64(MinMemoryBudget))
 	}

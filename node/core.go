@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/cluster/meter"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/cluster/prune"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/collab/election"
@@ -92,7 +93,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	cfg.storeTiming(&sc)
 	cfg.storeBudget(&sc, id.Shards)
 	if cfg.logRetain > 0 {
-		sc.LogRetainEntries, sc.LogRetainMax = cfg.logRetain, cfg.logRetain
+		sc.LogRetainEntries, sc.LogRetainMax, sc.CheckpointMinBytes = cfg.logRetain, cfg.logRetain, 0
 	}
 	store, err := raftstore.Open(sc)
 	if err != nil {
@@ -168,6 +169,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health}
+	n.services = append(n.services, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	if cfg.OTLPEndpoint != "" {
 		n.services = append(n.services, telemetry.New(n.Router, n.audit, *cfg.spans()))
@@ -220,6 +222,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
 	m.Inboxes.Changed = n.handoffs.Tell
+	m.MemoryBudget, m.MemoryFull = n.Cfg.MemoryBudgetBytes, n.MemoryFull
 	n.Replicas.Put(shard, route.TaskReplica{Machine: m, LeaseTable: d})
 	if wrapMachine != nil {
 		return wrapMachine(m), nil

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -24,12 +26,20 @@ func startError(layer int, cause error) error {
 	var data *unreadableDataError
 	switch {
 	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
+	case OutOfSpace(cause):
+		e = e.WithHint("free space on the data directory's disk and start the node again; its data is intact")
 	case errors.As(cause, &data):
 		e = e.WithHint("if its data is damaged: %s", problem.ReplaceNode(data.nodeID))
 	case errors.Is(cause, bootstrap.ErrCorrupt):
 		e = e.WithHint("%s", problem.ReplaceNode("ID"))
 	}
 	return &openError{e, cause}
+}
+
+// OutOfSpace reports whether an error from [Open] or [Node.Fatal] was caused by a full disk. The node can be opened
+// again once there is space.
+func OutOfSpace(err error) bool {
+	return err != nil && (errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), syscall.ENOSPC.Error())) // Pebble reports fatal errors as text
 }
 
 // unreadableDataError wraps an error from opening a node's replicas.

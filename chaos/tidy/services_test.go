@@ -16,7 +16,7 @@ var services = []string{
 	"policy/rules", "policy/quality", "registry/blueprint",
 	"work/tasks", "egress/webhook", "egress/remote", "work/agents", "work/handoff",
 	"registry", "registry/certification", "egress/proxy", "collab/reserve",
-	"cluster/members", "cluster/health", "auth/authn", "cluster/apply", "ops/catalog",
+	"cluster/members", "cluster/health", "cluster/prune", "auth/authn", "cluster/apply", "ops/catalog",
 }
 
 // apiPackages lists the API packages, which expose the services.

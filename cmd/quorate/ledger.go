@@ -313,6 +313,9 @@ func (c *ledgerArchiveCmd) Run(ctx context.Context, con console, cl *client.Clie
 func printArchived(con console, list []api.Archived) {
 	for _, a := range list {
 		where := "dropped without an archive"
+		if a.Pruned == a.Records {
+			where = "pruned by the disk policy"
+		}
 		if a.File != "" {
 			where = fmt.Sprintf("archived on %s, up to %s", a.NodeID, a.File)
 		}

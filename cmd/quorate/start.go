@@ -58,6 +58,7 @@ type startCmd struct {
 	MaxPayload         *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
 	DiskReserve        *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
 	DiskBudget         *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
+	DiskPolicy         string         `enum:"refuse,prune" default:"refuse" help:"What to do as disk space runs out: refuse rejects new tasks; prune deletes the oldest finished tasks and audit records, whatever their retention."`
 	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput."`
 	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
 	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
@@ -126,7 +127,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: valueOr(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
-		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes),
+		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes), DiskPolicy: c.DiskPolicy,
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
@@ -161,7 +162,7 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 		return usageError{err}
 	}
 	if err != nil {
-		return err
+		return restartWithSpace(ctx, &cfg, err)
 	}
 	select {
 	case <-ctx.Done():
@@ -169,7 +170,7 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 		return n.Close()
 	case err := <-n.Fatal():
 		_ = n.Close() // report the fatal error instead
-		return api.Errorf(500, 5, "node_stopped", api.RetryNo, "%v", err).WithHint("see the node's log for details")
+		return restartWithSpace(ctx, &cfg, api.Errorf(500, 5, "node_stopped", api.RetryNo, "%v", err).WithHint("see the node's log for details"))
 	}
 }
 

@@ -222,6 +222,9 @@ type Archived struct {
 	Records uint64 `json:"records" doc:"Number of records removed, starting from the first"`
 	File    string `json:"file,omitempty" doc:"Archive that contains the last removed record; empty if the records were deleted without archiving"`
 	NodeID  string `json:"node_id,omitempty" doc:"Node that stores the archive"`
+
+	Pruned     uint64 `json:"pruned,omitempty" doc:"Number of records whose hashes were deleted too, by the disk policy prune"`
+	Checkpoint string `json:"checkpoint,omitempty" doc:"Signed audit checkpoint that covers the pruned records"`
 }
 
 // LedgerHead is the head of one shard's audit log on the responding node.

@@ -20,11 +20,10 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/lease"
-	"github.com/quorate/quorate/raftstore"
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Every node archives its own journals, and deletes records only after its own archive has them. A
+// Every node archives its own journals, and deletes records only after its own archive has them (but see prune.go). A
 // journal is trimmed from the front, one file at a time. A record therefore stays until all earlier
 // records in its shard have expired, whatever their fleets.
 
@@ -35,9 +34,9 @@ const (
 
 // archiver holds a node's archiving state.
 type archiver struct {
-	one [raftstore.MaxShards]sync.Mutex // held while the shard is being archived
-	mu  struct {
+	mu struct {
 		sync.Mutex
+		turn   map[uint32]chan struct{} // capacity 1: held while the shard is being archived
 		until  map[uint32]recordsWait
 		failed map[uint32]error // error of the latest run, by shard
 	}
@@ -61,6 +60,9 @@ func (n *Audit) archiveHook(step string) error {
 type recordPolicy struct {
 	fleets map[string]ledger.RecordRetention
 	name   string // identifies the whole policy, to detect changes
+
+	pruneTo  int64 // if not 0, exactly the records before this journal offset count as expired
+	archives bool  // pruned records are archived, unless their fleet's retention says otherwise
 }
 
 func (n *Audit) recordPolicy() recordPolicy {
@@ -80,12 +82,15 @@ func (n *Audit) recordPolicy() recordPolicy {
 	return p
 }
 
-// expiry returns the time at which a record expires. The result ok is false if the record never expires, and
-// drop is true if it may be deleted without being archived.
-func (p *recordPolicy) expiry(r *ledger.Record) (millis int64, ok, drop bool) {
+// expiry returns the time at which the record that ends at a journal offset expires. The result ok is false if the
+// record never expires, and drop is true if it may be deleted without being archived.
+func (p *recordPolicy) expiry(r *ledger.Record, end int64) (millis int64, ok, drop bool) {
 	x, known := p.fleets[r.Fleet]
 	if !known || r.Fleet == "" {
 		x = p.fleets[ledger.EveryFleet]
+	}
+	if p.pruneTo != 0 {
+		return 0, end <= p.pruneTo, x.Drop || !p.archives
 	}
 	return r.TimeMillis + x.Millis, x.Millis > 0, x.Drop
 }
@@ -159,11 +164,23 @@ type cut struct {
 // result more is true if further records may have expired. If the archive file was already written before a
 // crash, archiveShard reuses it.
 func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run *api.ArchiveRun, more bool, err error) {
-	a := &n.archives
-	a.one[shard].Lock()
-	defer a.one[shard].Unlock()
-	policy, now := n.recordPolicy(), n.LedgerMillis()
-	if n.MerkleLogs.Off || n.Store.Journal(shard) == nil || policy.name == "" || !asked && a.waits(shard, policy.name, now) {
+	policy := n.recordPolicy()
+	if n.MerkleLogs.Off || policy.name == "" || !asked && n.archives.waits(shard, policy.name, n.LedgerMillis()) {
+		return nil, false, nil
+	}
+	return n.removeRecords(ctx, shard, &policy)
+}
+
+// removeRecords is archiveShard with a given policy.
+func (n *Audit) removeRecords(ctx context.Context, shard uint32, policy *recordPolicy) (run *api.ArchiveRun, more bool, err error) {
+	turn := n.archives.turnOf(shard)
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return nil, false, ctx.Err()
+	}
+	if n.Store.Journal(shard) == nil {
 		return nil, false, nil
 	}
 	from, err := n.FloorHere(shard)
@@ -174,21 +191,11 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 	if err != nil {
 		return nil, false, err
 	}
-	c, err := n.findCut(ctx, shard, from, written, &policy, now)
+	c, err := n.findCut(ctx, shard, from, written, policy, n.LedgerMillis())
 	if err != nil || c == nil {
 		return nil, false, err
 	}
-	l, err := n.MerkleLog(shard)
-	if err != nil {
-		return nil, false, err
-	}
-	own, err := l.HeadAt(c.to.Records)
-	if err == nil && own.Root != c.to.tree.Root() {
-		err = n.errCorrupt(&api.BadRecord{Shard: shard, Seq: c.to.Records, Reason: "the records up to this one do not match the stored Merkle root"})
-	}
-	if err == nil {
-		err = l.Save() // the hashes of deleted records cannot be recomputed
-	}
+	l, err := n.saveHashes(shard, &c.to)
 	if err != nil {
 		return nil, false, err
 	}
@@ -201,7 +208,12 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 	if err := n.archiveHook("archived"); err != nil {
 		return nil, false, err
 	}
-	c.to.Archive, c.to.Node = run.File, n.ID.NodeID
+	c.to.Archive, c.to.Node, c.to.Pruned, c.to.Checkpoint = run.File, n.ID.NodeID, from.Pruned, from.Checkpoint
+	if n.Cfg.PruneDisk {
+		if err := n.markPruned(ctx, shard, &c.to); err != nil {
+			return nil, false, err
+		}
+	}
 	if err := n.Store.TrimJournal(shard, c.to.offset, c.to.Note()); err != nil {
 		return nil, false, problem.Internal(err)
 	}
@@ -209,8 +221,38 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 		return nil, false, err
 	}
 	n.DiskUse.Changed()
-	n.Cfg.Logger.Info("removed expired audit records from the journal", "layer", "L7", "shard", shard, "first", run.First, "last", run.Last, "archive", run.File)
+	n.Cfg.Logger.Info("removed expired audit records from the journal", "layer", "L7", "shard", shard, "first", run.First, "last", run.Last, "archive", run.File,
+		"pruned", policy.pruneTo != 0)
 	return run, true, nil
+}
+
+// saveHashes checks a new floor against the shard's Merkle log and makes the log durable, because the hashes of deleted
+// records cannot be recomputed. It returns nil at audit level "log".
+func (n *Audit) saveHashes(shard uint32, to *floor) (*merkle.Log, error) {
+	if n.MerkleLogs.Off {
+		return nil, nil
+	}
+	l, err := n.MerkleLog(shard)
+	if err != nil {
+		return nil, err
+	}
+	own, err := l.HeadAt(to.Records)
+	if err != nil {
+		return nil, err
+	}
+	if own.Root != to.tree.Root() {
+		return nil, n.errCorrupt(&api.BadRecord{Shard: shard, Seq: to.Records, Reason: "the records up to this one do not match the stored Merkle root"})
+	}
+	return l, l.Save()
+}
+
+func (a *archiver) turnOf(shard uint32) chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mu.turn[shard] == nil {
+		a.mu.turn[shard] = make(chan struct{}, 1)
+	}
+	return a.mu.turn[shard]
 }
 
 // awaitTrim waits until a state checkpoint has moved the journal's start to offset.
@@ -248,6 +290,10 @@ func (n *Audit) CheckArchive(add route.AddCheck) {
 		return
 	}
 	policy := n.recordPolicy()
+	if policy.name == "" && n.Cfg.PruneDisk {
+		add(7, "archive", "ok", "", "audit records are kept until their disk space is needed (--disk-policy prune)")
+		return
+	}
 	if policy.name == "" {
 		add(7, "archive", "ok", "", "audit records are kept forever (set a limit with quorate ledger retention --records)")
 		return
@@ -273,7 +319,7 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 	var best *cut
 	i, _ := slices.BinarySearch(starts, from.offset+1)
 	bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, next position) bool {
-		millis, ok, drop := policy.expiry(r)
+		millis, ok, drop := policy.expiry(r, next.offset)
 		if !ok || millis > now {
 			if ok {
 				wait = millis
@@ -304,7 +350,7 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 			best = n.cutAt(&at)
 		}
 	}
-	if best == nil {
+	if best == nil && policy.pruneTo == 0 {
 		n.archives.mu.Lock()
 		n.archives.mu.until[shard] = recordsWait{policy.name, wait}
 		n.archives.mu.Unlock()

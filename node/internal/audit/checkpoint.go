@@ -180,6 +180,13 @@ func (n *Audit) Consistency(ctx context.Context, shard uint32, from uint64, text
 func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, cosignWait)
 	defer cancel()
+	if c, err := proof.ParseCheckpoint(q.Text); err == nil && !n.MerkleLogs.Off {
+		for _, h := range c.Shards {
+			if n.Store.Journal(h.Shard) != nil {
+				_ = n.checkLocalTree(ctx, h, h) // catch up before taking the signer's lock; Sign repeats the check
+			}
+		}
+	}
 	want, gaps := map[uint32]uint64{}, map[uint32]bool{}
 	line, err := n.MerkleLogs.signer.Sign(q.Text, func(last, head proof.Head) error {
 		switch {
@@ -207,6 +214,9 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse
 		n.wantProofs(&q, want, gaps)
 		return errors.New("a consistency proof is required")
 	})
+	if n.adoptPruned(ctx, want) {
+		return n.cosignHere(ctx, q)
+	}
 	if len(want) > 0 {
 		return cosignResponse{Want: want}, nil
 	}
@@ -345,6 +355,9 @@ func (n *Audit) ProveConsistency(ctx context.Context, shard uint32, from uint64)
 	}
 	p, err := n.Consistency(ctx, shard, from, c.Text())
 	if err != nil {
+		if f, ferr := n.floorOf(ctx, shard); ferr == nil && from < f.Pruned {
+			return p, problem.Archived(shard, &f.Floor)
+		}
 		return p, problem.NoProof.Errorf("%v", err)
 	}
 	return p, nil

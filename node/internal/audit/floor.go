@@ -73,7 +73,7 @@ func (f *floor) archived(shard uint32) *api.Archived {
 	if f.Records == 0 {
 		return nil
 	}
-	return &api.Archived{Shard: shard, Records: f.Records, File: f.Archive, NodeID: f.Node}
+	return &api.Archived{Shard: shard, Records: f.Records, File: f.Archive, NodeID: f.Node, Pruned: f.Pruned, Checkpoint: f.Checkpoint}
 }
 
 // errTrimmed returns the error for a read that reached archived records.

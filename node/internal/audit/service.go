@@ -18,6 +18,7 @@ func New(r *route.Router) (*Audit, error) {
 	}
 	n := &Audit{Router: r, MerkleLogs: t}
 	n.archives.mu.until, n.archives.mu.failed = map[uint32]recordsWait{}, map[uint32]error{}
+	n.archives.mu.turn = map[uint32]chan struct{}{}
 	n.registerHandlers()
 	return n, nil
 }

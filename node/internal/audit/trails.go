@@ -26,7 +26,7 @@ const (
 // Intervals of trailLoop.
 const (
 	trailInterval      = 300 * time.Millisecond // time between journal polls
-	trailSaveInterval  = 10 * time.Second       // time between saves of the hashes; bounds the rehashing after a crash
+	trailSaveInterval  = 10 * time.Second       // least time between saves of the hashes
 	checkpointInterval = time.Minute            // time between the control leader's checkpoints, if there are new records
 )
 
@@ -176,8 +176,7 @@ var errJournalGone = errors.New("journal files were truncated or missing")
 func (n *Audit) trailLoop() {
 	t := n.Ticker(trailInterval)
 	defer t.Stop()
-	saved := n.Cfg.Now()
-	signed := saved
+	signed, trails := n.Cfg.Now(), make([]trail, n.Shards)
 	for _, shard := range n.Store.Shards() {
 		if n.Store.JournalPatched(shard) {
 			n.startRepair(shard, errJournalGone)
@@ -196,30 +195,54 @@ func (n *Audit) trailLoop() {
 			continue
 		}
 		now := n.Cfg.Now()
-		save := now.Sub(saved) > trailSaveInterval
 		for shard := range n.Shards {
-			if n.Store.Journal(shard) == nil {
-				continue
-			}
-			l, err := n.MerkleLog(shard)
-			if err == nil && save {
-				err = l.Save()
-			}
-			if err == nil {
-				err = n.indexNew(shard, l.Head().Size)
-			}
-			if err != nil && !isDamage(err) && n.Ctx.Err() == nil {
+			if err := n.follow(shard, &trails[shard], now); err != nil && !isDamage(err) && n.Ctx.Err() == nil {
 				n.Cfg.Logger.Warn("cannot hash audit records", "layer", "L7", "shard", shard, "error", err)
 			}
-		}
-		if save {
-			saved = now
 		}
 		if leader, _ := n.Leaders.Of(spec.ControlShard); leader == n.ID.RaftID && now.Sub(signed) > checkpointInterval {
 			signed = now
 			n.Background(n.checkpointNow)
 		}
 	}
+}
+
+// A trickle of records is hashed in batches, because each pass writes to two files. Readers hash on demand.
+const (
+	trickleBytes = 16 << 10
+	trickleDelay = 30 * time.Second
+)
+
+// trail is the progress of trailLoop in one shard.
+type trail struct {
+	bytes         int64 // journal size at the last pass
+	passed, saved time.Time
+	checkpoint    uint64 // index of the state checkpoint at the last save
+}
+
+// follow hashes and indexes a shard's new records. It saves the hashes only after a state checkpoint, because a crash
+// rebuilds later records from the raft log.
+func (n *Audit) follow(shard uint32, t *trail, now time.Time) error {
+	st, ok := n.Store.ShardStatus(shard)
+	if !ok {
+		return nil
+	}
+	unsaved, grown := st.CheckpointIndex != t.checkpoint, st.JournalBytes-t.bytes
+	if !unsaved && grown > 0 && grown < trickleBytes && now.Sub(t.passed) < trickleDelay {
+		return nil
+	}
+	t.bytes, t.passed = st.JournalBytes, now
+	l, err := n.MerkleLog(shard)
+	if err != nil {
+		return err
+	}
+	if unsaved && now.Sub(t.saved) > trailSaveInterval {
+		if t.saved, err = now, l.Save(); err != nil {
+			return err
+		}
+		t.checkpoint = st.CheckpointIndex
+	}
+	return n.indexNew(shard, l.Head().Size)
 }
 
 // indexNew indexes the hashed records that the index is missing.

@@ -21,7 +21,7 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 		if n.Store.Journal(shard) == nil {
 			continue
 		}
-		head, bad, err := n.verifyShard(ctx, shard)
+		head, bad, err := n.verifyStable(ctx, shard)
 		if err != nil {
 			return v, err // v holds the results so far
 		}
@@ -33,6 +33,19 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 		v.Heads = append(v.Heads, head)
 	}
 	return v, nil
+}
+
+// verifyAttempts limits how often a verification starts again because the journal was trimmed under it.
+const verifyAttempts = 8
+
+func (n *Audit) verifyStable(ctx context.Context, shard uint32) (api.LedgerHead, *api.BadRecord, error) {
+	for attempt := 1; ; attempt++ {
+		before, _ := n.Store.JournalFloor(shard)
+		head, bad, err := n.verifyShard(ctx, shard)
+		if after, _ := n.Store.JournalFloor(shard); err == nil && bad == nil || after == before || attempt == verifyAttempts {
+			return head, bad, err
+		}
+	}
 }
 
 // rehash recomputes the Merkle tree of a journal and compares it with the stored tree.
@@ -81,8 +94,12 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 		x.kept = x.log.Head() // take the head before reading the journal
 	}
 	atWant := from.head.Hash // correct if the journal is empty
+	signed, pruned := from.prunedHead(shard)
+	atSigned := from.tree.Root()
 	bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, at position) bool {
-		x.add(body)
+		if x.add(body); r.Seq == signed.Size {
+			atSigned = x.tree.Root()
+		}
 		if r.Seq == want.Seq {
 			atWant = at.head.Hash
 		}
@@ -96,7 +113,12 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 		bad, err = n.firstAltered(ctx, shard, x.log, from, x.kept.Size)
 	case want.Seq > 0 && atWant != want.Hash:
 		bad = &api.BadRecord{Shard: shard, Seq: head.Size + 1, Reason: fmt.Sprintf("the state machine is at record %d, but the journal ends at %d or has a different hash", want.Seq, head.Size)}
+	case pruned && head.Size >= signed.Size && atSigned != signed.Root:
+		bad = &api.BadRecord{Shard: shard, Seq: signed.Size, Reason: "the records up to this one do not match the checkpoint behind which earlier ones were pruned"}
 	case x.mismatch:
+		if start, _ := n.Store.JournalFloor(shard); start != from.offset { // the hashes were pruned meanwhile
+			break
+		}
 		n.Cfg.Logger.Warn("audit hashes are damaged; rebuilding them from the records", "layer", "L7", "shard", shard)
 		x.log.Renew()
 	}

@@ -82,7 +82,7 @@ func (n *Node) config() node.Config {
 	c.check(err)
 	cfg.GossipPacketConn, err = n.Host.ListenPacket("udp", n.addr(api.GossipPort))
 	c.check(err)
-	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain}
+	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain, AnyDiskBudget: true}
 	if o.MaxFormat != nil {
 		hooks.MaxFormat = func() uint8 { return o.MaxFormat(n.ID) }
 	}

@@ -10,7 +10,7 @@ import (
 var (
 	recordsArchived = declare(entry{
 		code: "records_archived", status: 410, layer: 7, retry: api.RetryNo,
-		meaning: "The records have passed their retention period and were removed from the journal.",
+		meaning: "The records were removed from the journal, because their retention expired or the disk policy pruned them.",
 		varies:  "The hint names the archive, if there is one.",
 	})
 	ProofArchived = declare(entry{
@@ -63,6 +63,9 @@ var (
 // Archived reports that retention removed the requested records from the journal.
 func Archived(shard uint32, f *merkle.Floor) *api.Error {
 	hint := "they were deleted without archiving, according to their fleets' retention settings (quorate ledger retention)"
+	if f.Pruned == f.Records {
+		hint = "they and their hashes were pruned (--disk-policy prune); later records still verify, and `quorate ledger archive --list --json` shows the signed checkpoint that covers the pruned ones"
+	}
 	if f.Archive != "" {
 		hint = fmt.Sprintf("see archive %s and earlier archives on node %s; verify one with quorate ledger verify FILE, or read it with zstd -dc FILE", f.Archive, f.Node)
 	}

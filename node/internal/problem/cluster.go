@@ -103,7 +103,7 @@ var (
 	diskFull = declare(entry{
 		code: "disk_full", status: 507, layer: 5, retry: api.RetryLater,
 		meaning: "A node has too little free disk space to accept new tasks.",
-		hint:    "free space on the node that `quorate doctor` reports; tasks can still be completed, failed and cancelled",
+		hint:    "free space on the node that `quorate doctor` reports, or start the nodes with --disk-policy prune; existing tasks can still finish",
 	})
 	MemoryFull = declare(entry{
 		code: "memory_full", status: 507, layer: 5, retry: api.RetryLater,

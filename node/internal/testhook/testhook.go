@@ -14,6 +14,8 @@ type Hooks struct {
 	MaxFormat func() uint8
 	// LogRetain is the number of raft log entries to keep; a small one forces snapshots.
 	LogRetain uint64
+	// AnyDiskBudget lifts the minimum of the disk budget.
+	AnyDiskBudget bool
 }
 
 // Package node sets these functions. Their types cannot name it, because it

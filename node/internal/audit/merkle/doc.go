@@ -11,13 +11,13 @@
 //
 // A journal may start after its shard's first record. Its [Floor] then holds the right edge of the
 // tree for the earlier records. Existing hashes are kept (64 bytes per record), so that any old
-// checkpoint can be proved consistent with a new one. A node that received the journal after it was
-// trimmed lacks those hashes ([ErrGap]). Records are written to an [Archive] before they are
-// removed from a journal.
+// checkpoint can be proved consistent with a new one, unless the Floor says that they are pruned. A
+// node that received the journal after it was trimmed lacks those hashes too ([ErrGap]). Records
+// can be written to an [Archive] before they are removed from a journal.
 //
 // A [Signer] holds the node's Ed25519 key. It persists the signed heads before it returns a
 // signature. It signs a checkpoint only if every shard's head is consistent with the last one
-// signed, that is, one is a prefix of the other.
+// signed, that is, one is a prefix of the other. See [Signer.Adopt] for the exception.
 //
 // The package starts no goroutines; the owner calls [Log.Advance].
 package merkle

@@ -21,10 +21,15 @@ type Floor struct {
 	Peaks   []string `json:"peaks"`             // Merkle subtree roots in hex, largest first
 	Archive string   `json:"archive,omitempty"` // file that holds the last trimmed record; "" if the records were dropped
 	Node    string   `json:"node,omitempty"`    // node that holds the archive
+
+	// Pruned is the number of records whose hashes are deleted too. Checkpoint is a signed checkpoint that covers
+	// them, or "" at audit level "log".
+	Pruned     uint64 `json:"pruned,omitempty"`
+	Checkpoint string `json:"checkpoint,omitempty"`
 }
 
-// ErrGap means that a hash is unavailable because its records were trimmed before this node
-// received the journal.
+// ErrGap means that a hash is unavailable because its records were pruned, or were trimmed
+// before this node received the journal.
 var ErrGap = errors.New("this node lacks that part of the Merkle tree because its journal starts later")
 
 var errFloor = errors.New("cannot parse the summary of the records trimmed from the journal")
@@ -58,7 +63,7 @@ func ReadFloor(shard uint32, note []byte) (f Floor, head ledger.Head, tree proof
 	}
 	head.Seq, tree.Size = f.Records, f.Records
 	h, err := hex.DecodeString(f.Chain)
-	if err != nil || len(h) != len(head.Hash) || len(f.Peaks) != bits.OnesCount64(f.Records) {
+	if err != nil || len(h) != len(head.Hash) || len(f.Peaks) != bits.OnesCount64(f.Records) || f.Pruned > f.Records {
 		return f, head, tree, fmt.Errorf("shard %d: %w", shard, errFloor)
 	}
 	head.Hash = [32]byte(h)
@@ -87,6 +92,9 @@ func peakIndexes(size uint64) (list []int64) {
 // checks that their roots agree. Otherwise it restarts the tree from the floor.
 func (l *Log) syncFloor() error {
 	start, note := l.journal.Floor()
+	if start == 0 && l.mu.stored == 0 && l.mu.file.base > 0 { // a snapshot brought back the whole journal
+		return l.rewriteFrom(proof.Tree{}, 0)
+	}
 	if start <= l.floor {
 		return nil
 	}
@@ -106,6 +114,7 @@ func (l *Log) syncFloor() error {
 			return err
 		}
 		l.floor = start
+		_ = l.dropPruned(&f) // only frees space, and needs some; the next floor tries again
 		return nil
 	}
 	if f.Records == l.saved.Size {
@@ -113,18 +122,35 @@ func (l *Log) syncFloor() error {
 			return fmt.Errorf("record %d: %w", f.Records, ErrAltered)
 		}
 	}
+	if err := l.storePeaks(&f, tree); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for i, at := range peakIndexes(f.Records) {
-		if _, err := l.mu.file.WriteAt(tree.Peaks[i][:], at*hashSize); err != nil {
-			return err
-		}
-	}
 	l.mu.tree, l.mu.offset = tree, start
 	l.mu.stored = tlog.StoredHashCount(int64(f.Records))
 	l.floor = start
 	if l.saved.Size < f.Records { // the saved mark predates the floor and can no longer be checked
 		l.saved = mark{}
+	}
+	return nil
+}
+
+// storePeaks makes the hash file continue from the floor. It keeps earlier hashes if there are any that were not pruned.
+func (l *Log) storePeaks(f *Floor, tree proof.Tree) error {
+	size, err := l.mu.file.Size()
+	if err != nil {
+		return err
+	}
+	if size == 0 || f.Pruned > 0 || l.mu.file.base > 0 {
+		return l.rewriteFrom(tree, 0)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, at := range peakIndexes(f.Records) {
+		if err := l.mu.file.write(tree.Peaks[i][:], at); err != nil {
+			return err
+		}
 	}
 	return nil
 }

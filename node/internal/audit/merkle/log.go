@@ -64,9 +64,9 @@ type Log struct {
 	mu      struct {
 		sync.RWMutex
 		tree   proof.Tree
-		offset int64 // journal offset after the tree's last record
-		file   files.File
-		stored int64 // number of hashes in the file
+		offset int64     // journal offset after the tree's last record
+		file   *hashFile // replaced only while advance is held too
+		stored int64     // number of hashes in the file
 	}
 	saved         mark
 	floor         int64  // last journal floor seen
@@ -77,7 +77,7 @@ type Log struct {
 // it from the journal.
 func OpenLog(fs files.FS, dir string, shard uint32, j Journal) (*Log, error) {
 	l := &Log{fs: fs, shard: shard, journal: j, path: filepath.Join(dir, fmt.Sprintf("%04d", shard)), hasher: proof.NewHasher()}
-	f, err := fs.OpenReadWrite(l.path + ".hashes")
+	f, err := openHashFile(fs, l.path+".hashes")
 	if err != nil {
 		return nil, fmt.Errorf("audit log: shard %d: %w", shard, err)
 	}
@@ -120,7 +120,7 @@ func (l *Log) recover() error {
 func (l *Log) RebuildReason() string { return l.rebuildReason }
 
 // Renew makes Advance recompute all hashes from the journal and check them against the saved mark.
-// Hashes of trimmed records are kept.
+// Hashes of trimmed records are kept, unless the file already omits some.
 func (l *Log) Renew() {
 	l.advance.Lock()
 	defer l.advance.Unlock()
@@ -178,7 +178,7 @@ func (l *Log) Advance() (more bool, err error) {
 	if n == 0 {
 		return false, nil
 	}
-	if _, err := l.mu.file.WriteAt(l.hashes, stored*hashSize); err != nil { // readers do not access this range yet
+	if err := l.mu.file.write(l.hashes, stored); err != nil { // readers do not access this range yet
 		return false, fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 	}
 	l.mu.Lock()
@@ -226,7 +226,7 @@ func (l *Log) readLocked(indexes []int64) ([]tlog.Hash, error) {
 		if at >= l.mu.stored {
 			return nil, fmt.Errorf("audit log: shard %d: hash %d has not been computed yet", l.shard, at)
 		}
-		if _, err := l.mu.file.ReadAt(out[i][:], at*hashSize); err != nil {
+		if err := l.mu.file.read(out[i][:], at); err != nil {
 			return nil, fmt.Errorf("audit log: shard %d: %w", l.shard, err)
 		}
 		if out[i] == (tlog.Hash{}) { // a hole in the file; real hashes are never zero
@@ -241,8 +241,7 @@ func (l *Log) Kept(at int64, hashes []byte) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	kept := make([]byte, len(hashes))
-	_, err := l.mu.file.ReadAt(kept, at*hashSize)
-	return err == nil && bytes.Equal(kept, hashes)
+	return l.mu.file.read(kept, at) == nil && bytes.Equal(kept, hashes)
 }
 
 // Head returns the current tree head.
@@ -272,7 +271,7 @@ func (l *Log) HeadAt(size uint64) (proof.Head, error) {
 func (l *Log) Bytes() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.mu.stored * hashSize
+	return max(l.mu.stored-l.mu.file.base, 0) * hashSize
 }
 
 // Save syncs the hashes and writes a new mark, so that a restart does not recompute them.

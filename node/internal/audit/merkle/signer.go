@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -197,6 +198,23 @@ func (s *Signer) Sign(text string, agrees ConsistencyCheck) (string, error) {
 		return "", fmt.Errorf("audit log: %w", err)
 	}
 	return string(bytes.TrimPrefix(signed, []byte(text+"\n"))), nil
+}
+
+// Adopt continues from a head that the signer cannot connect to its last one, because the hashes between them were
+// pruned. The caller must have verified that a majority of the nodes signed it.
+func (s *Signer) Adopt(h proof.Head) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h.Size <= s.mu.last[h.Shard].Size {
+		return nil
+	}
+	next := maps.Clone(s.mu.last)
+	next[h.Shard] = h
+	if err := s.writeLast(next); err != nil {
+		return err
+	}
+	s.mu.last = next
+	return nil
 }
 
 func (s *Signer) writeLast(heads map[uint32]proof.Head) error {

@@ -21,12 +21,17 @@ func (n *Health) diskParts() api.DiskParts {
 	if age := now.Sub(u.At); !u.At.IsZero() && age >= 0 && age < diskUseEvery {
 		return u.Last
 	}
-	p, err := measureDisk(n.audit.MerkleLogs.Fs, n.Cfg.DataDir, n.Cfg.ArchiveDir)
+	p, err := n.MeasureDisk()
 	if err != nil {
 		n.Cfg.Logger.Warn("cannot measure disk usage", "layer", "L5", "error", err)
 	}
 	u.Last, u.At = p, now
 	return p
+}
+
+// MeasureDisk returns the current disk usage by component.
+func (n *Health) MeasureDisk() (api.DiskParts, error) {
+	return measureDisk(n.audit.MerkleLogs.Fs, n.Cfg.DataDir, n.Cfg.ArchiveDir)
 }
 
 // measureDisk sums the file sizes in a data directory by component.

@@ -42,7 +42,7 @@ func checkDisks(c *api.Cluster, add route.AddCheck) {
 	}
 	switch {
 	case len(low) > 0:
-		add(5, "disks", "fail", "free up disk space: until then, new tasks are rejected (disk_full) while existing tasks can finish; a node stops if its disk fills up completely",
+		add(5, "disks", "fail", "free up disk space, or let --disk-policy prune delete the oldest finished data: until then, new tasks are rejected (disk_full) while existing tasks can finish; a node stops if its disk fills up completely",
 			"almost full: %s", strings.Join(low, ", "))
 	case len(stalled) > 0:
 		add(5, "disks", "warn", "check the storage device: the node leads no shards while its log writes are stalled", "log writes are stalled on %s", strings.Join(stalled, ", "))

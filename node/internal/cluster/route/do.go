@@ -54,6 +54,14 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	if n.sandbox != nil {
 		return n.applyInSandbox(shard, cmds)
 	}
+	answers := n.doWithRetries(ctx, shard, cmds)
+	if n.Cfg.PruneDisk {
+		n.retryWhilePruning(ctx, shard, cmds, answers)
+	}
+	return answers
+}
+
+func (n *Router) doWithRetries(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
 	deadline := time.Now().Add(CallTimeout)
 	if len(cmds) > 1 { // a batch may take several RPCs; the attempt for a single command limits itself
 		var cancel context.CancelFunc
@@ -246,18 +254,15 @@ var proposals = sync.Pool{New: func() any { return new([]raftstore.Proposal) }}
 func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(raftstore.Result)) {
 	list := proposals.Get().(*[]raftstore.Proposal)
 	ps := (*list)[:0]
-	now, full := n.NowMillis(), n.MemoryFull()
+	now, room := n.NowMillis(), n.newAdmission(shard)
 	var buf []byte
 	for i, c := range cmds {
 		if x, ok := ledger.Unwrap(c).(*ledger.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
 			done(raftstore.Result{Outcome: ledger.Outcome{Code: ledger.NotJudged, ID: x.ID}.Append(nil), Ref: uint32(i)})
 			continue
 		}
-		fresh := isNew(c)
-		err := error(nil)
-		if full && fresh {
-			err = problem.MemoryFull.Errorf("unfinished tasks have used up the shard leader's memory budget")
-		} else {
+		needsDisk, err := room.check(c)
+		if err == nil {
 			err = n.admit(shard, ledger.Unwrap(c), now)
 		}
 		if _, ok := c.(*ledger.Cancel); ok {
@@ -277,7 +282,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 			}
 			raw = buf[start:len(buf):len(buf)]
 		}
-		ps = append(ps, raftstore.Proposal{Command: raw, New: fresh, Async: isAsync(c), Ref: uint32(i), Done: done})
+		ps = append(ps, raftstore.Proposal{Command: raw, New: needsDisk, Async: isAsync(c), Ref: uint32(i), Done: done})
 	}
 	if len(ps) > 0 {
 		n.Store.Propose(shard, ps) // Propose copies the slice
@@ -297,16 +302,6 @@ func isAsync(c ledger.Command) bool {
 	case *ledger.Submit:
 		return c.Spec.Guarantee == ledger.BestEffort && c.Spec.Key == ""
 	case *ledger.Refused:
-		return true
-	}
-	return false
-}
-
-// isNew reports whether a command adds work, and so is rejected while disk or memory is almost
-// full. Commands that finish or track existing work are still accepted.
-func isNew(c ledger.Command) bool {
-	switch ledger.Unwrap(c).(type) {
-	case *ledger.Sealed, *ledger.Submit, *ledger.Declare, *ledger.Reserve, *ledger.MessageSend:
 		return true
 	}
 	return false

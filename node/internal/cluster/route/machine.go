@@ -26,6 +26,9 @@ type TaskMachine struct {
 	Reserved    Reserved
 	Inboxes     Inboxes
 
+	MemoryBudget int64       // 0 if there is none
+	MemoryFull   func() bool // see Router.MemoryFull; may be nil
+
 	Mu struct {
 		sync.RWMutex
 		Tasks    *ledger.Tasks
@@ -34,6 +37,8 @@ type TaskMachine struct {
 	events []ledger.Event // buffer reused by Apply
 	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
 	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
+
+	need atomic.Uint32 // a raftstore.Need; written under Mu
 
 	unwritten atomic.Int64 // bytes of payloads that await a checkpoint; written under Mu
 	written   Notifier     // signalled when unwritten falls
@@ -49,6 +54,7 @@ func (m *TaskMachine) updateMemoryUsage() {
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
 	_, mail := m.Mu.Tasks.MessagesEnd()
 	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail))
+	m.updateCheckpointNeed()
 	if now := int64(m.Mu.Tasks.UnwrittenPayloadBytes()); now < m.unwritten.Swap(now) {
 		m.written.Ring()
 	}
@@ -186,7 +192,9 @@ func (m *TaskMachine) Freeze() raftstore.Changes {
 	m.lockToApply()
 	defer m.Mu.Unlock()
 	m.lent = nil // do not reuse the buffers of an unfinished checkpoint, which may still be in use
-	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), More: m.freezeSome, Durable: m.thawSome}
+	defer m.updateCheckpointNeed()
+	freed := m.Mu.Tasks.Unsaved().FreedBytes
+	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), FreedBytes: freed, More: m.freezeSome, Durable: m.thawSome}
 }
 
 func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {

@@ -52,6 +52,7 @@ type Router struct {
 	OutboxReady       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
 	Applied           Notifier      // signalled after entries are applied
 	Draining          atomic.Bool
+	CannotPrune       atomic.Bool   // disk space is short, and the disk policy prune has nothing more to delete
 	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving           chan struct{} // closed when draining starts
 

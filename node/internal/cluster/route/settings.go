@@ -27,6 +27,7 @@ type Settings struct {
 	TaskRetention      time.Duration
 	SampleLeases       int // negative disables sampling
 	MemoryBudgetBytes  int64
+	PruneDisk          bool // the disk policy is prune
 	HasPolicy          bool // a Policy is configured
 	Unhashed           bool // audit records are stored but not hashed
 

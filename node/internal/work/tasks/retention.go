@@ -25,6 +25,8 @@ const (
 	retentionSessions  = 64  // once a round has looked up this many sessions, it ends after the current page
 )
 
+var finishedStates = []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}
+
 // retentionPolicy holds each fleet's task retention, as read from the local control replica.
 type retentionPolicy struct {
 	fleets     map[string]ledger.Retention
@@ -32,6 +34,7 @@ type retentionPolicy struct {
 	clockJumps func(millis int64) int64
 
 	ancestors *ancestry
+	pruning   *pruning // if set, it replaces every retention
 }
 
 func (n *Tasks) retentionPolicy() retentionPolicy {
@@ -50,6 +53,9 @@ func (n *Tasks) retentionPolicy() retentionPolicy {
 
 // keep returns a task's retention in milliseconds; 0 means forever.
 func (p *retentionPolicy) keep(t *ledger.Task) int64 {
+	if p.pruning != nil {
+		return p.pruning.ageMillis
+	}
 	x, ok := p.fleets[t.Spec.Fleet]
 	if !ok {
 		x = p.rest
@@ -68,6 +74,9 @@ func (p *retentionPolicy) withClockJumps(millis int64) int64 {
 
 // shortest returns the shortest retention of any fleet, or 0 if all keep tasks forever.
 func (p *retentionPolicy) shortest() int64 {
+	if p.pruning != nil {
+		return p.pruning.ageMillis
+	}
 	least := p.rest.KeepMillis(false)
 	for _, x := range p.fleets {
 		if ms := x.KeepMillis(false); ms > 0 && (least == 0 || ms < least) {
@@ -101,14 +110,16 @@ func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.
 // evictEnded scans the tasks after the given ID and evicts the expired ones. IDs sort by creation time, so it
 // stops at tasks younger than the shortest retention. It returns the position for the next round.
 func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from ledger.TaskID) (next ledger.TaskID) {
-	n.expireTombstones(shard, p, now)
+	if p.pruning == nil {
+		n.expireTombstones(shard, p, now)
+	}
 	m, keep := n.TaskShard(shard), p.shortest()
 	if m == nil || keep == 0 {
 		return ledger.TaskID{}
 	}
 	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
-	q := ledger.Query{Peek: true, After: from, Limit: retentionPage, States: []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}}
-	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions; {
+	q := ledger.Query{Peek: true, After: from, Limit: retentionPage, States: finishedStates}
+	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions && !p.pruning.done(); {
 		var page ledger.Page
 		var err error
 		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
@@ -122,9 +133,11 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		}
 		for _, c := range cmds {
 			if a := n.Do(n.Ctx, shard, []ledger.Command{c})[0]; a.Err != nil {
+				p.pruning.fail(a.Err)
 				return q.After // the shard's next leader will retry
 			}
 		}
+		n.awaitCheckpointStart(m)
 		if q.After = page.Next; !page.More || page.Next.Millis() >= now-keep {
 			return ledger.TaskID{}
 		}
@@ -150,6 +163,8 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 		t := &tasks[i]
 		keep := s.policy.keep(t)
 		switch {
+		case s.policy.pruning.done():
+			continue
 		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent) >= s.now-keep:
 			continue
 		case t.Txn == nil:
@@ -168,6 +183,7 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&whole.Spec, &t.Txn.Terms)})
 		}
 		before = max(before, t.CompletedMillis+1)
+		s.policy.pruning.count(t)
 	}
 	if len(plain) > 0 {
 		cmds = append(cmds, &ledger.Evict{BeforeMillis: before, IDs: plain})

@@ -1,0 +1,73 @@
+package prune
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// Limits of the forecast.
+const (
+	warnDays         = 30
+	minForecastBytes = 1 << 20 // of audit data; less says nothing about the rate
+)
+
+const pruneHint = "start the nodes with --disk-policy prune to delete the oldest finished tasks and audit records as needed, or raise --disk-budget"
+
+// Check reports whether this node will run out of disk space.
+func (s *Service) Check(_ context.Context, add route.AddCheck) {
+	space := s.r.Store.Space()
+	switch {
+	case s.r.Cfg.PruneDisk:
+		s.checkPruning(space, add)
+	case s.r.Store.DiskHealth().BudgetBytes == 0:
+	case space.Level >= raftstore.SpaceTight:
+		add(5, "disk_policy", "warn", pruneHint, "the disk budget is running out: this node rejects new tasks after %d more MiB", max(space.RoomBytes, 0)>>20)
+	default:
+		if days, known := s.daysLeft(space); known && days < warnDays {
+			add(5, "disk_policy", "warn", pruneHint, "at their rate so far, audit records use up this node's disk budget in %.1f days", days)
+			return
+		}
+		add(5, "disk_policy", "ok", "", "refuse: audit data keeps growing, and new tasks are rejected once it fills the budget; --disk-policy prune deletes the oldest instead")
+	}
+}
+
+func (s *Service) checkPruning(space raftstore.Space, add route.AddCheck) {
+	retained := false
+	s.r.Control.View(func(c *ledger.Control) {
+		for _, x := range c.RecordRetentions() {
+			retained = retained || !x.Drop
+		}
+	})
+	switch {
+	case s.r.CannotPrune.Load() && space.Level >= raftstore.SpaceLow:
+		add(5, "disk_policy", "warn", "let waiting tasks finish or cancel them, shorten --effect-key-retention, free disk space, or raise --disk-budget",
+			"prune: nothing more can be deleted; unfinished tasks, keys of exactly_once effects or other programs use the space")
+	case retained && audit.Inside(s.r.Cfg.DataDir, s.r.Cfg.ArchiveDir):
+		add(5, "disk_policy", "warn", "set --archive-dir to a directory on another disk, so that records are archived there before they are pruned",
+			"prune: a retention for audit records is set, but this node deletes them and their archives earlier if it needs the space")
+	default:
+		add(5, "disk_policy", "ok", "", "prune: the oldest finished tasks and audit records are deleted when their space is needed")
+	}
+}
+
+// daysLeft extrapolates the growth of the audit records in the local journals.
+func (s *Service) daysLeft(space raftstore.Space) (days float64, known bool) {
+	var bytes int64
+	var perDay float64
+	for _, st := range s.r.Store.Status() {
+		hashes, index := s.audit.MerkleLogs.Bytes(st.Shard)
+		if oldest := s.audit.OldestMillis(st.Shard); oldest > 0 && st.JournalStart == 0 { // a trimmed journal does not keep growing
+			size, age := st.JournalBytes+hashes+index, time.Duration(s.r.LedgerMillis()-oldest)*time.Millisecond
+			bytes, perDay = bytes+size, perDay+float64(size)*24/max(age, time.Minute).Hours()
+		}
+	}
+	if bytes < minForecastBytes {
+		return 0, false
+	}
+	return float64(space.RoomBytes) / perDay, true
+}

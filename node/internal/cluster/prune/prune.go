@@ -1,0 +1,211 @@
+package prune
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+	"github.com/quorate/quorate/raftstore"
+)
+
+const (
+	interval = time.Second
+	// minAge is the age of the newest data that can be pruned. A node retries a request for no longer than this.
+	minAge = 10 * time.Second
+	maxAge = 10 * 365 * 24 * time.Hour
+	// keepBytes of finished data are never pruned. If another program fills the disk, deleting them would not help.
+	keepBytes = 32 << 20
+	keepPart  = 8 // of a budget that is smaller than any real one; for tests
+	// A round frees this part of the margin in addition to the shortfall, so that rounds are rare.
+	extraPart = 4
+)
+
+// Service prunes a node's data, and forecasts its growth under the policy refuse.
+type Service struct {
+	r       *route.Router
+	tasks   *tasks.Tasks
+	audit   *audit.Audit
+	measure func() (api.DiskParts, error)
+
+	// The loop owns these fields.
+	progress time.Time // when space was last ample or something was pruned
+	logged   string    // the last error
+}
+
+// New returns the service. measure returns the node's current disk usage.
+func New(r *route.Router, t *tasks.Tasks, a *audit.Audit, measure func() (api.DiskParts, error)) *Service {
+	return &Service{r: r, tasks: t, audit: a, measure: measure}
+}
+
+// Run starts pruning, if that is the node's policy.
+func (s *Service) Run() {
+	if !s.r.Cfg.PruneDisk {
+		return
+	}
+	s.progress = time.Now()
+	s.r.Loop(func() { s.r.Every(interval, s.makeRoom) })
+	s.r.Loop(func() { s.r.Every(agentInterval, s.pruneAgents) })
+}
+
+// makeRoom prunes until the node has its margin again, or nothing is old enough.
+func (s *Service) makeRoom() {
+	for s.r.Ctx.Err() == nil {
+		if s.r.Store.Space().Level < raftstore.SpaceTight {
+			s.progress = time.Now()
+			s.r.CannotPrune.Store(false)
+			return
+		}
+		result, err := s.round()
+		if err != nil && err.Error() != s.logged && s.r.Ctx.Err() == nil {
+			s.logged = err.Error()
+			s.r.Cfg.Logger.Warn("cannot prune; retrying", "layer", "L5", "error", err)
+		}
+		if result >= pruned {
+			s.progress = time.Now()
+		}
+		s.r.CannotPrune.Store(result == nothingLeft || time.Since(s.progress) > minAge+2*interval)
+		if result != prunedEnough || err != nil {
+			return
+		}
+	}
+}
+
+// outcome is the result of a round.
+type outcome uint8
+
+const (
+	nothingLeft  outcome = iota
+	notNow               // the data is too new, a snapshot pins it, or the round failed
+	pruned               // it deleted less than it wanted, or had no need to
+	prunedEnough         // by estimate; the next round measures the effect
+)
+
+func (s *Service) round() (outcome, error) {
+	if spare, err := s.spareBytes(); err != nil || spare <= 0 {
+		return nothingLeft, err
+	}
+	space, err := s.r.Store.Reclaim(s.r.Ctx)
+	if err != nil || space.Pinned {
+		return notNow, err
+	}
+	short := space.MarginBytes - space.RoomBytes - space.TrimmedBytes
+	if space.Level < raftstore.SpaceTight || short <= 0 {
+		return pruned, nil
+	}
+	spare, err := s.spareBytes()
+	if err != nil || spare <= 0 {
+		return nothingLeft, err
+	}
+	need := min(short+space.MarginBytes/extraPart, spare)
+	freed, err := s.deleteFiles(need)
+	if err == nil && freed < need {
+		var more int64
+		more, err = s.deleteOldest(need - freed)
+		freed += more
+	}
+	if freed == 0 {
+		return notNow, err
+	}
+	if _, rerr := s.r.Store.Reclaim(s.r.Ctx); rerr != nil || freed < need {
+		return pruned, errors.Join(err, rerr)
+	}
+	return prunedEnough, err
+}
+
+// spareBytes estimates how much finished data can be pruned.
+func (s *Service) spareBytes() (int64, error) {
+	p, err := s.measure()
+	keep := int64(keepBytes)
+	if budget := s.r.Store.DiskHealth().BudgetBytes; budget > 0 {
+		keep = min(keep, budget/keepPart)
+	}
+	space := s.r.Store.Space()
+	if space.Level < raftstore.SpaceLow { // the backlog's size is before compression, so do not reject work on this estimate
+		_, backlog := s.r.Backlogs()
+		p.State = max(p.State-backlog.Bytes, 0)
+	}
+	if !audit.Inside(s.r.Cfg.DataDir, s.r.Cfg.ArchiveDir) {
+		p.Archive = 0
+	}
+	err = errors.Join(err, s.audit.MerkleLogs.Fs.Walk(s.removedDir(), func(_ string, size int64) { p.Archive += size }))
+	spare := p.State + p.Journal - space.TrimmedBytes + p.Hashes + p.Index + p.Archive - keep
+	if spare < keep/extraPart && space.Level < raftstore.SpaceLow { // not worth a compaction
+		spare = 0
+	}
+	return spare, err
+}
+
+// removedDir holds the journals of the replicas that have moved to other nodes.
+func (s *Service) removedDir() string { return filepath.Join(s.r.Cfg.DataDir, "removed") }
+
+// deleteFiles deletes the journals of removed replicas, then each shard's oldest archives inside the data directory.
+func (s *Service) deleteFiles(need int64) (freed int64, err error) {
+	fs, sizes := s.audit.MerkleLogs.Fs, map[string]int64{}
+	var removed, archives []string
+	err = fs.Walk(s.removedDir(), func(path string, size int64) { removed, sizes[path] = append(removed, path), size })
+	if err == nil && audit.Inside(s.r.Cfg.DataDir, s.r.Cfg.ArchiveDir) {
+		err = fs.Walk(s.r.Cfg.ArchiveDir, func(path string, size int64) {
+			if ok, _ := filepath.Match("[0-9]*-[0-9]*-[0-9]*.jsonl.zst", filepath.Base(path)); ok {
+				archives = append(archives, path)
+			}
+			sizes[path] = size
+		})
+	}
+	slices.Sort(archives)
+	for _, path := range append(removed, archives...) {
+		if freed >= need || err != nil {
+			break
+		}
+		for _, name := range []string{path + ".keys", path + ".checkpoint", path} {
+			if size, exists := sizes[name]; exists && err == nil {
+				freed, err = freed+size, fs.Remove(name)
+			}
+		}
+		s.r.Cfg.Logger.Info("pruned a file", "layer", "L7", "file", path)
+	}
+	return freed, err
+}
+
+// deleteOldest deletes about need bytes of finished tasks and audit records. It lowers the age limit in steps of a
+// quarter, and at each age takes the tasks first.
+func (s *Service) deleteOldest(need int64) (freed int64, err error) {
+	shards, now := s.r.Store.Shards(), s.r.LedgerMillis()
+	files, ends, evicted := map[uint32][]audit.JournalFile{}, map[uint32]int64{}, 0
+	var errs []error
+	for _, shard := range shards {
+		files[shard], err = s.audit.PrunableFiles(shard)
+		errs = append(errs, err)
+	}
+	planned, failed := map[uint32]int64{}, map[uint32]bool{}
+	for age, last := maxAge, false; !last && freed < need; age = max(age-age/4, minAge) {
+		last = age == minAge
+		for _, shard := range shards {
+			if freed < need && !failed[shard] {
+				count, bytes, err := s.tasks.Prune(shard, age, need-freed)
+				if errs, failed[shard] = append(errs, err), err != nil; err == nil {
+					evicted, freed = evicted+count, freed+bytes
+				}
+			}
+		}
+		for _, shard := range shards {
+			for ; freed < need && len(files[shard]) > 0 && files[shard][0].EndMillis < now-age.Milliseconds(); files[shard] = files[shard][1:] {
+				f := files[shard][0]
+				ends[shard], planned[shard], freed = f.End, planned[shard]+f.Bytes, freed+f.Bytes
+			}
+		}
+	}
+	if evicted > 0 {
+		s.r.Cfg.Logger.Info("pruned the oldest finished tasks", "layer", "L7", "tasks", evicted)
+	}
+	for shard, end := range ends {
+		if err := s.audit.Prune(s.r.Ctx, shard, end); err != nil {
+			errs, freed = append(errs, err), freed-planned[shard]
+		}
+	}
+	return freed, errors.Join(errs...)
+}

@@ -1,0 +1,189 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// This file decides which commands a shard's leader rejects as memory or disk space runs out:
+//
+//	class         memory budget   disk budget   free disk space
+//	classTask     1               7/8           reserve
+//	  small fleet 5/4             15/16         half of the reserve
+//	classHelper   2               1             a quarter of the reserve, at most 16 MiB
+//	classOther    never           never         never
+//
+// A fleet counts as small only while the backlogs of other fleets fill the budget.
+
+// class is a command's admission class.
+type class uint8
+
+const (
+	classOther  class = iota // finishes or tracks existing work, or administers the cluster
+	classHelper              // adds state that a worker may need in order to finish a task
+	classTask                // adds to the backlog
+)
+
+func classOf(c ledger.Command) class {
+	switch c := ledger.Unwrap(c).(type) {
+	case *ledger.Sealed, *ledger.Submit:
+		return classTask
+	case *ledger.Declare:
+		if c.Terms.Self { // an action, which its agent performs
+			return classHelper
+		}
+		return classTask
+	case *ledger.Reserve, *ledger.MessageSend:
+		return classHelper
+	}
+	return classOther
+}
+
+// isNew reports whether a command adds state.
+func isNew(c ledger.Command) bool { return classOf(c) != classOther }
+
+// Shares of a budget.
+const (
+	spareMemoryPart  = 4  // small fleets may exceed the memory budget by this part of it
+	helperMemory     = 2  // classHelper may use this multiple of the memory budget
+	backlogPart      = 4  // other fleets fill a budget if their backlogs take this part of what is used
+	smallMemoryPart  = 16 // a small fleet has less than this part of the waiting tasks
+	smallOnDiskPart  = 64 // a small fleet's backlog takes less than this part of the data directory
+	waitingDiskBytes = 512
+)
+
+// admission decides about one batch of commands.
+type admission struct {
+	n       *Router
+	shard   uint32
+	live    int64 // see LiveBytes
+	diskLow bool
+
+	backlog map[string]ledger.Waiting // by fleet, including the tasks admitted from this batch; nil until needed
+	total   ledger.Waiting
+}
+
+func (n *Router) newAdmission(shard uint32) admission {
+	return admission{n: n, shard: shard, live: n.LiveBytes(), diskLow: n.Store.RejectsNew(shard)}
+}
+
+// check returns an error if memory is too short for a command. needsDisk is true if the store must reject the
+// command while its space is low.
+func (a *admission) check(c ledger.Command) (needsDisk bool, err error) {
+	class, budget := classOf(c), a.n.Cfg.MemoryBudgetBytes
+	memoryFull := budget != 0 && a.live >= budget
+	if class == classOther || !memoryFull && !a.diskLow {
+		return class == classTask, nil
+	}
+	space := a.n.Store.Space()
+	if class == classHelper {
+		if a.repeatsReservation(c) {
+			return false, nil
+		}
+		needsDisk, memoryFull = space.Level >= raftstore.SpaceExhausted, memoryFull && a.live >= helperMemory*budget
+	} else {
+		fleet, size := fleetAndSize(c)
+		own, others := a.backlogOf(fleet)
+		if a.live < budget+budget/spareMemoryPart && own.Tasks < a.total.Tasks/smallMemoryPart &&
+			others.Tasks*taskBytes+others.Bytes >= a.live/backlogPart {
+			memoryFull = false
+		}
+		needsDisk = space.Level >= raftstore.SpaceScarce || onDisk(own) >= space.UsedBytes/smallOnDiskPart ||
+			onDisk(others) < space.UsedBytes/backlogPart
+		if !memoryFull && !(needsDisk && a.diskLow) {
+			a.backlog[fleet] = ledger.Waiting{Tasks: own.Tasks + 1, Bytes: own.Bytes + size}
+			a.total = ledger.Waiting{Tasks: a.total.Tasks + 1, Bytes: a.total.Bytes + size}
+		}
+	}
+	if memoryFull {
+		return false, problem.MemoryFull.Errorf("unfinished tasks have used up the shard leader's memory budget")
+	}
+	return needsDisk, nil
+}
+
+// onDisk estimates the disk space of a backlog, with its keys and audit records.
+func onDisk(w ledger.Waiting) int64 { return w.Bytes + w.Tasks*waitingDiskBytes }
+
+func (a *admission) repeatsReservation(c ledger.Command) (repeats bool) {
+	if r, ok := c.(*ledger.Reserve); ok {
+		if m := a.n.TaskShard(a.shard); m != nil {
+			m.View(func(t *ledger.Tasks) { repeats = t.HasReservation(r) })
+		}
+	}
+	return repeats
+}
+
+// backlogOf returns the waiting tasks of a fleet and of all other fleets, in this node's replicas.
+func (a *admission) backlogOf(fleet string) (own, others ledger.Waiting) {
+	if a.backlog == nil {
+		a.backlog, a.total = a.n.Backlogs()
+	}
+	own = a.backlog[fleet]
+	return own, ledger.Waiting{Tasks: a.total.Tasks - own.Tasks, Bytes: a.total.Bytes - own.Bytes}
+}
+
+// Backlogs returns the waiting and leased tasks in this node's replicas, by fleet and in total.
+func (n *Router) Backlogs() (byFleet map[string]ledger.Waiting, total ledger.Waiting) {
+	byFleet = map[string]ledger.Waiting{}
+	for _, r := range *n.Replicas.Of.Load() {
+		if r.Machine == nil {
+			continue
+		}
+		r.Machine.View(func(t *ledger.Tasks) {
+			for fleet, w := range t.Waiting("", nil) {
+				byFleet[fleet] = ledger.Waiting{Tasks: byFleet[fleet].Tasks + w.Tasks, Bytes: byFleet[fleet].Bytes + w.Bytes}
+				total = ledger.Waiting{Tasks: total.Tasks + w.Tasks, Bytes: total.Bytes + w.Bytes}
+			}
+		})
+	}
+	return byFleet, total
+}
+
+// fleetAndSize returns the fleet and the encoded size of a command of classTask.
+func fleetAndSize(c ledger.Command) (fleet string, size int64) {
+	switch x := ledger.Unwrap(c).(type) {
+	case *ledger.Sealed:
+		fleet = x.Open().Spec.Fleet
+	case *ledger.Submit:
+		fleet = x.Spec.Fleet
+	case *ledger.Declare:
+		fleet = x.Spec.Fleet
+	}
+	return fleet, int64(len(c.Append(nil)))
+}
+
+// With the disk policy prune, a writer that outpaces pruning is delayed instead of rejected.
+const (
+	pruneWait = 8 * time.Second
+	prunePoll = 100 * time.Millisecond
+)
+
+// retryWhilePruning repeats the commands that were rejected for lack of disk space, while this node is freeing some.
+func (n *Router) retryWhilePruning(ctx context.Context, shard uint32, cmds []ledger.Command, answers []CommandResult) {
+	for waited := time.Duration(0); waited < pruneWait && !n.CannotPrune.Load(); waited += prunePoll {
+		var at []int
+		var batch []ledger.Command
+		for i, a := range answers {
+			if e := (*api.Error)(nil); a.Err != nil && errors.As(a.Err, &e) && e.Code == problem.DiskFull().Code {
+				at, batch = append(at, i), append(batch, cmds[i])
+			}
+		}
+		if len(at) == 0 || waited == 0 && n.Store.Space().Level < raftstore.SpaceTight {
+			return
+		}
+		if Sleep(ctx, prunePoll); ctx.Err() != nil || n.Closing() {
+			return
+		}
+		if n.Store.Space().Level < raftstore.SpaceLow {
+			for k, a := range n.doWithRetries(ctx, shard, batch) {
+				answers[at[k]] = a
+			}
+		}
+	}
+}
