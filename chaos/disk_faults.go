@@ -25,8 +25,7 @@ const copyAge = 3 * time.Second
 // copy.
 func (n *nemesis) restoreStaleCopy(ctx context.Context, v *proc.Node) error {
 	old := v.Data + ".copy"
-	_ = os.Remove(filepath.Join(v.Data, "admin.sock")) // sockets cannot be copied
-	if err := os.CopyFS(old, os.DirFS(v.Data)); err != nil {
+	if err := copyData(v.Data, old); err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
 	if err := n.target.Start(v.ID); err != nil {
@@ -38,6 +37,12 @@ func (n *nemesis) restoreStaleCopy(ctx context.Context, v *proc.Node) error {
 		return err
 	}
 	return errors.Join(os.RemoveAll(v.Data), os.Rename(old, v.Data))
+}
+
+// copyData copies the data directory of a stopped node.
+func copyData(from, to string) error {
+	_ = os.Remove(filepath.Join(from, "admin.sock")) // sockets cannot be copied
+	return os.CopyFS(to, os.DirFS(from))
 }
 
 // flipLastBit flips a bit in the last write to the newest WAL file, before the end marker.

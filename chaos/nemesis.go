@@ -26,9 +26,10 @@ const (
 // nemesis injects faults. It repairs each node fault before the next one.
 type nemesis struct {
 	*run
-	admin *client.Client
-	done  map[string]int // number of injected faults, by kind
-	added int            // number of nodes added
+	admin  *client.Client
+	done   map[string]int // number of injected faults, by kind
+	added  int            // number of nodes added
+	probes int            // number of clock probes
 }
 
 // inject injects at least atLeast faults, and continues with the list until the deadline. It returns an
@@ -67,8 +68,17 @@ func (n *nemesis) supports(k faultKind) bool {
 	switch k {
 	case staleCopy, damageLog:
 		return n.processes != nil
-	case partition, oneWay, unplugNode, rotateKey, replaceNode:
+	case partition, oneWay, unplugNode:
 		return !n.cfg.pollingOnly
+	case rotateKey, replaceNode: // these need an operator
+		return !n.cfg.pollingOnly && !n.cfg.Edge
+	case fullDisk:
+		return !n.cfg.pollingOnly && n.processes != nil && canFillDisks
+	case thinLink:
+		return !n.cfg.pollingOnly && n.processes != nil
+	case wrongClock, wrongClocks:
+		_, ok := n.target.(ClockSetter)
+		return !n.cfg.pollingOnly && ok && (n.processes == nil || n.processes.setsClocks)
 	}
 	return true
 }
@@ -101,12 +111,22 @@ func (n *nemesis) injectOne(ctx context.Context, f fault) error {
 	case f.kind.silent() && n.workload != nil:
 		n.workload.Pin(ctx, n.nodes[i].Base, f.shard)
 	}
-	count := max(1, map[faultKind]int{killTwo: 2, killAll: len(n.ids)}[f.kind])
+	count := max(1, map[faultKind]int{killTwo: 2, killAll: len(n.ids), wrongClocks: len(n.ids)}[f.kind])
 	victims := slices.Concat(n.ids[i:], n.ids[:i])[:count]
 	n.progress.Printf("%-5s %s for %v", f.kind, strings.Join(victims, ", "), f.down.Round(time.Millisecond))
-	if f.kind.silent() {
+	switch {
+	case f.kind.silent():
 		n.isolate(ctx, f, victims[0])
 		return nil
+	case f.kind == thinLink:
+		defer n.processes.Throttle(victims[0], thinLinkBytes)()
+		pause(ctx, f.down)
+		return nil
+	case f.kind == fullDisk:
+		return n.fillDisk(ctx, f, victims[0])
+	case f.offset != 0:
+		n.progress.Printf("      the clock is off by %v at boot", f.offset)
+		return n.bootWithWrongClock(ctx, f, victims)
 	}
 	err := n.restart(ctx, f, victims)
 	if err == nil && (f.kind == staleCopy || f.kind == damageLog) {

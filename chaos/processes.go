@@ -26,6 +26,7 @@ type processes struct {
 	cluster     *proc.Cluster
 	log         *oracle.Log
 	secure      bool
+	setsClocks  bool // the binary has clockFlag
 	advertised  map[string]advertised
 	token       string
 	fingerprint string // fingerprint of the current CA
@@ -46,8 +47,13 @@ const (
 
 func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	p := &processes{log: log, secure: !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
+	p.setsClocks = p.secure && acceptsFlag(cfg.Binary, clockFlag, "none")
+	args := []string{"--auto-approve", actionVerb + ":" + actionTarget}
+	if cfg.Edge {
+		args = append(args, "--preset", "edge")
+	}
 	var err error
-	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}})
+	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: args})
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +88,9 @@ func (p *processes) proxy(n *proc.Node) error {
 	a := advertised{addrs[0], addrs[1], addrs[2]}
 	p.advertised[n.ID] = a
 	n.Args = []string{"--advertise", fmt.Sprintf("api=%s,peer=%s,gossip=%s", a.api, a.peer, a.gossip)}
+	if p.setsClocks {
+		n.Args = append(n.Args, clockFlag, p.clockFile(n.ID))
+	}
 	return errors.Join(p.Proxy(n.ID, a.api, n.API), p.Proxy(n.ID, a.peer, n.Peer), p.Proxy(n.ID, a.gossip, n.Gossip))
 }
 
@@ -142,6 +151,18 @@ func (p *processes) Start(id string) (err error) {
 	defer p.mu.Unlock()
 	return p.supervise(id, func() (*proc.Process, error) {
 		err := n.Start()
+		return n.Process(), err
+	})
+}
+
+// watch treats an exit of a running node as a crash again, after expectExit.
+func (p *processes) watch(n *proc.Node) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.supervise(n.ID, func() (process *proc.Process, err error) {
+		if !n.Running() {
+			err = n.Start()
+		}
 		return n.Process(), err
 	})
 }

@@ -41,6 +41,9 @@ type RunConfig struct {
 	// Drain is how long the run waits for any task to finish, once the faults are over. The default is 60
 	// s.
 	Drain time.Duration
+	// Edge runs the nodes with the edge preset, and omits the faults that need an operator: key rotation and
+	// node replacement.
+	Edge bool
 	// Keep leaves the data directories, the logs and the history for inspection.
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
@@ -107,6 +110,9 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	if c.Duration < 0 || c.Duration > MaxRunDuration {
 		return c, fmt.Errorf("chaos: duration %v: must be between 0 and %v", c.Duration, MaxRunDuration)
 	}
+	if c.Edge && c.From != "" {
+		return c, errors.New("chaos: an upgrade run cannot use the edge preset")
+	}
 	c.pollingOnly = c.pollingOnly || c.From != ""
 	return c, nil
 }
@@ -119,10 +125,10 @@ func Run(ctx context.Context, cfg RunConfig) (RunReport, error) {
 }
 
 // RunOn is [Run] on a cluster that the caller provides, for example in virtual
-// time. It has no disk faults and no `agent run` workers.
+// time. It has no disk faults, no thin links and no `agent run` workers.
 func RunOn(ctx context.Context, c Cluster, cfg RunConfig) (RunReport, error) {
-	if cfg.Binary != "" || cfg.From != "" || cfg.Keep {
-		return RunReport{}, errors.New("chaos: Binary, From and Keep apply to processes only; use Run")
+	if cfg.Binary != "" || cfg.From != "" || cfg.Keep || cfg.Edge {
+		return RunReport{}, errors.New("chaos: Binary, From, Edge and Keep apply to processes only; use Run")
 	}
 	return execute(cfg, func(r *run, rep *RunReport) error { return r.on(ctx, c, rep) })
 }

@@ -20,6 +20,9 @@ func (c RunConfig) replay() string {
 	if c.Binary != "" {
 		s += " --binary " + c.Binary
 	}
+	if c.Edge {
+		s += " --preset edge"
+	}
 	if c.From != "" {
 		s += " --from " + c.From
 	}

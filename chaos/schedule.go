@@ -11,9 +11,10 @@ type fault struct {
 	kind    faultKind
 	shard   uint32 // the fault hits the leader of this shard
 	down    time.Duration
-	node    int   // index of the node to upgrade
-	format  uint8 // ledger format that formatBarrier waits for
-	inbound bool  // a one-way partition blocks traffic to the node instead of from it
+	node    int           // index of the node to upgrade
+	format  uint8         // ledger format that formatBarrier waits for
+	offset  time.Duration // error of a wrong clock
+	inbound bool          // a one-way partition blocks traffic to the node instead of from it
 }
 
 type faultKind string
@@ -34,13 +35,20 @@ const (
 	unplugNode  faultKind = "unplug"    // cut the node off from peers and clients
 	rotateKey   faultKind = "rotate"    // the cluster key is replaced
 	replaceNode faultKind = "replace"   // a new node joins, and this one is removed
+
+	wrongClock  faultKind = "clock"  // SIGKILL, boot with a wrong clock, then correct it
+	wrongClocks faultKind = "clock3" // the same on all nodes
+	fullDisk    faultKind = "full"   // the disk has no free space
+	thinLink    faultKind = "thin"   // the links to its peers carry thinLinkBytes per second
 )
 
 // faultRound lists the faults of one round. Each round injects them in an order determined by the seed.
 var faultRound = []faultKind{
 	killLeader, killLeader, freezeLeader, stopLeader, killTwo, killAll, staleCopy, damageLog,
-	partition, oneWay, unplugNode, rotateKey, replaceNode,
+	partition, oneWay, unplugNode, rotateKey, replaceNode, wrongClock, wrongClocks, fullDisk, thinLink,
 }
+
+const thinLinkBytes = 1_000_000 / 8
 
 // silent reports whether other hosts can detect this kind of fault only through a timeout.
 func (k faultKind) silent() bool {
@@ -66,7 +74,10 @@ func schedule(seed uint64, shards uint32, duration time.Duration) (out []fault) 
 		for _, i := range rng.Perm(len(faultRound)) {
 			f := fault{kind: faultRound[i], wait: between(minFaultWait, maxFaultWait), down: between(minFaultDown, maxFaultDown),
 				shard: rng.Uint32N(shards), inbound: rng.IntN(2) == 0}
-			if f.kind.silent() {
+			if f.kind == wrongClock || f.kind == wrongClocks {
+				f.offset = clockOffsets[rng.IntN(len(clockOffsets))]
+			}
+			if f.kind.silent() || f.kind == fullDisk || f.kind == thinLink {
 				f.down = between(minSilentDown, maxSilentDown)
 			}
 			duration -= f.wait

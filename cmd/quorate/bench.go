@@ -229,19 +229,21 @@ type chaosRunCmd struct {
 	Duration time.Duration `default:"1m" help:"How long to inject faults. From 1m on, the run continues until every kind has occurred."`
 	Binary   string        `placeholder:"BINARY" help:"The quorate executable to test; default this one."`
 	From     string        `placeholder:"BINARY" help:"Start with this older binary and perform a rolling upgrade under load."`
+	Preset   string        `enum:"none,edge" default:"none" help:"none, or edge: run unattended edge nodes, without key rotation and node replacement."`
 	Keep     bool          `help:"Keep data and logs."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
 func (chaosRunCmd) Help() string {
 	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
-workers. It kills, freezes, partitions and replaces nodes, rotates the key and
-restores a backup. It exits with 1 if a guarantee is violated. It does not need root.`
+workers. It kills, freezes, partitions and replaces nodes, boots them with wrong
+clocks, fills their disks, throttles their links, rotates the key and restores a
+backup. It exits with 1 if a guarantee is violated. It does not need root.`
 }
 
 // Run injects faults into a cluster and checks its guarantees.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
-	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge", Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
 }
 

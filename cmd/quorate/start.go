@@ -88,6 +88,7 @@ type startCmd struct {
 	AllowHost          []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted."`
 	Pprof              string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
 	Profile            string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
+	ClockOffsetFile    string         `hidden:"" placeholder:"FILE" help:"For fault injection: add the duration in this file to the system clock."`
 	logFlags           `embed:""`
 }
 
@@ -150,6 +151,7 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 		defer bench.StartProfile(c.Profile)()
 	}
 	cfg := c.config(c.logger(con.err))
+	cfg.Now = offsetClock(c.ClockOffsetFile)
 	var err error
 	if cfg.ClusterKey, err = clusterKey(c.ClusterKey, c.DataDir, cfg.Logger); err != nil {
 		return err

@@ -24,6 +24,8 @@ type Network struct {
 	cuts    map[*cut]struct{}
 	dialed  map[string]string // host name by local address, until the proxy accepts the connection
 	senders map[string]string // host name by UDP source address
+	proxied map[string]bool
+	links   map[direction]*link
 }
 
 type cut struct {
@@ -34,7 +36,8 @@ type cut struct {
 // New returns an empty network. The function pids maps child process IDs to host names. The network uses it
 // to find the source of connections that were not made by [Network.Dial].
 func New(pids func() map[int]string) *Network {
-	n := &Network{pids: pids, cuts: map[*cut]struct{}{}, dialed: map[string]string{}, senders: map[string]string{}}
+	n := &Network{pids: pids, cuts: map[*cut]struct{}{}, dialed: map[string]string{}, senders: map[string]string{},
+		proxied: map[string]bool{}, links: map[direction]*link{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -123,7 +126,7 @@ func (n *Network) Proxy(host, front, back string) error {
 		return fmt.Errorf("proxy for %s: %w", host, err)
 	}
 	n.mu.Lock()
-	n.senders[back] = host
+	n.senders[back], n.proxied[host] = host, true
 	n.mu.Unlock()
 	n.wg.Go(func() {
 		<-n.ctx.Done()
@@ -186,7 +189,7 @@ func (n *Network) pump(dst, src net.Conn, from, to string) {
 	for {
 		size, err := src.Read(buf)
 		n.awaitOpen(from, to)
-		_, _ = dst.Write(buf[:size]) // if dst is closed, the pump in the other direction notices
+		n.send(dst, buf[:size], from, to)
 		if err != nil {
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,32 @@ func TestCutHoldsDataAndCloseInOneDirection(t *testing.T) {
 		expect(held, "", os.ErrDeadlineExceeded)
 		healHost()
 		expect(held, "data", nil)
+	})
+}
+
+func TestThrottleIsSharedAndSparesClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New(nil)
+		defer n.Close()
+		n.proxied = map[string]bool{"a": true, "b": true, "c": true}
+		transfer := func(receivers ...string) time.Duration {
+			began := time.Now()
+			var wg sync.WaitGroup
+			for _, to := range receivers {
+				out, receiver := net.Pipe()
+				wg.Go(func() { n.send(out, make([]byte, 100_000), "a", to) })
+				wg.Go(func() { _, _ = io.CopyN(io.Discard, receiver, 100_000) })
+			}
+			wg.Wait()
+			return time.Since(began)
+		}
+		heal := n.Throttle("a", 10_000)
+		if peers, client := transfer("b", "c"), transfer("client"); peers != 20*time.Second || client != 0 {
+			t.Errorf("two peers took %v, a client %v", peers, client)
+		}
+		if heal(); transfer("b") != 0 {
+			t.Error("the link is still throttled")
+		}
 	})
 }
 

@@ -20,6 +20,7 @@ const (
 	RuleLeader        = "leader"
 	RuleCrash         = "crash"
 	RuleStalled       = "stalled"
+	RuleClock         = "clock"
 	RuleRestoreEffect = "restore_effect"
 	RuleRestoreOpen   = "restore_open"
 	RuleRestoreKey    = "restore_key"

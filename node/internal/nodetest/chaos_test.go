@@ -22,11 +22,18 @@ var (
 
 // TestChaos runs the workload, faults and checker of `quorate chaos run` in virtual time.
 func TestChaos(t *testing.T) {
+	clocks := new(sync.Map)
 	options := nodetest.Options{Secure: true, Shards: 2, Latency: 20 * time.Millisecond,
-		Config: func(cfg *node.Config) { cfg.AutoApprove = []string{"pay:counter"} }}
+		Config: func(cfg *node.Config) {
+			cfg.AutoApprove = []string{"pay:counter"}
+			cfg.Now = func() time.Time {
+				offset, _ := clocks.LoadOrStore(cfg.NodeID, time.Duration(0))
+				return time.Now().Add(offset.(time.Duration))
+			}
+		}}
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		var out bytes.Buffer
-		v := &virtualCluster{c: c, hosts: map[string]*nodetest.Host{}, cuts: map[*[2]string]bool{}}
+		v := &virtualCluster{c: c, clocks: clocks, hosts: map[string]*nodetest.Host{}, cuts: map[*[2]string]bool{}}
 		for _, n := range c.Nodes {
 			v.hosts[n.ID] = n.Host
 		}
@@ -39,11 +46,17 @@ func TestChaos(t *testing.T) {
 
 // virtualCluster implements chaos.Cluster.
 type virtualCluster struct {
-	c *nodetest.Cluster
+	c      *nodetest.Cluster
+	clocks *sync.Map // offset by node ID
 
 	mu    sync.Mutex
 	hosts map[string]*nodetest.Host
 	cuts  map[*[2]string]bool // from and to
+}
+
+func (v *virtualCluster) SetClock(id string, offset time.Duration) error {
+	v.clocks.Store(id, offset)
+	return nil
 }
 
 func (v *virtualCluster) node(id string) *nodetest.Node {
