@@ -94,6 +94,7 @@ var commands = [256]commandInfo{
 	// Shard maintenance. Task shards also apply the onControl commands of this group.
 	kindAuditFormat:     onControl(Format1, (*Control).auditFormat),
 	kindFormat:          onControl(Format1, (*Control).raiseFormat),
+	kindClockStep:       onControl(Format3, (*Control).clockStep),
 	kindErase:           onTasks[Erase](Format1),
 	kindEvict:           onTasks[Evict](Format1),
 	kindEvictSettled:    onTasks[EvictSettled](Format1),

@@ -62,6 +62,7 @@ type Control struct {
 	opinions     controlTable[ratings, *ratings]
 	certificates controlTable[Certificate, *Certificate]
 	leaderships  controlTable[Leadership, *Leadership]
+	skipped      controlTable[SkippedTime, *SkippedTime]
 	cutoffs      controlTable[storedCutoff, *storedCutoff]
 	pitfalls     controlTable[Pitfall, *Pitfall]
 

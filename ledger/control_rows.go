@@ -45,6 +45,7 @@ import (
 //	'g' fleet           leadership: fleet, leader, term, since, expiry, ms, election at, [agent, trust, asked at, ms];
 //	                    the row with an empty fleet holds the term floor for new fleets
 //	'a' agent ID        agent: ID, manifest, capabilities, max tasks, state u8, reason, incarnation, registered at, updated at
+//	'J' end u64 BE      skipped time: from, to
 //	'K' key hash        request cutoff: key hash (16 bytes), cutoff, log index
 //	'R' kind 0 fleet 0 name
 //	                    resource: kind, fleet, name, revision, JSON, key, ciphertext, by, updated at, request
@@ -89,6 +90,7 @@ const (
 	rowOutlet     = 'e'
 	rowDocument   = 'D'
 	rowCutoff     = 'K'
+	rowSkipped    = 'J'
 	rowResource   = 'R'
 	rowTally      = 'T'
 	rowTallyLog   = 'U'
@@ -139,6 +141,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		c.tallyLog.init(c, rowTallyLog, unlimited),
 		c.managers.init(c, rowManager, unlimited),
 		c.owners.init(c, rowOwner, MaxAgentOwners),
+		c.skipped.init(c, rowSkipped, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

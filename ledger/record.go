@@ -115,6 +115,7 @@ const (
 	VerbClusterRestored = "cluster_restored" // written for the shard and for each interrupted task
 	VerbAuditFormat     = "audit_format"
 	VerbFormat          = "format"
+	VerbClockStep       = "clock_step"
 	VerbNodeKey         = "node_key"
 	VerbErase           = "erase"
 	VerbEvict           = "evict"

@@ -24,6 +24,7 @@ func fullCollaborationCommands() []Command {
 		&EvictEffects{BeforeMillis: 1_790_000_000_000, Effects: []EvictedEffect{{NewTaskID(3, 1000, 9), [32]byte{1, 31: 2}}}},
 		&ExpireTombstones{BeforeMillis: 1_790_000_000_000, IDs: []TaskID{NewTaskID(3, 1000, 9)}},
 		&CutoffPut{Key: [16]byte{1, 15: 2}, Cutoff: "0:300"},
+		&ClockStep{ToMillis: 1_790_000_000_000},
 		&LeadersDue{},
 	}
 }

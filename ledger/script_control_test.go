@@ -23,6 +23,8 @@ func (s *script) controlCommand(t *testing.T, name string) Command {
 		return (*NodeUp)(&node)
 	case "format":
 		return &Format{Version: uint8(s.num("version", Format2))}
+	case "clock-step":
+		return &ClockStep{ToMillis: s.num("to", 0)}
 	case "node-key":
 		return &NodeKey{RaftID: node.RaftID, Key: s.text("key", "")}
 	case "node-remove":

@@ -201,6 +201,8 @@ func (s *script) command(name string) Command {
 		return &Evict{BeforeMillis: s.num("before", s.now+1), IDs: []TaskID{id}}
 	case "erase":
 		return &Erase{ID: id, By: s.text("by", ""), Reason: s.text("reason", "")}
+	case "clock-step":
+		return &ClockStep{ToMillis: s.num("to", 0)}
 	case "audit-format":
 		return &AuditFormat{Version: uint8(s.num("version", AuditFormatNow))}
 	case "format":

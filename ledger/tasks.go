@@ -193,6 +193,12 @@ func (t *Tasks) decideRare(k kind, r *reader) Outcome {
 		}
 		return o
 	}
+	if k == kindClockStep {
+		var c ClockStep
+		c.read(r)
+		t.mustReadAll(r)
+		return t.clockStep(&c)
+	}
 	if k == kindCompressed {
 		return t.decompress(r)
 	}

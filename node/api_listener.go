@@ -36,7 +36,7 @@ func (n *Node) listenAPI() (err error) {
 	}
 	switch {
 	case n.cfg.TLSCert != "":
-		s, err := pki.NewServer(pki.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA}, n.cfg.Logger, n.cfg.Now)
+		s, err := pki.NewServer(pki.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA}, n.cfg.Logger, n.cfg.clock.System)
 		if err != nil {
 			return fmt.Errorf("API certificate: %w", err)
 		}

@@ -170,7 +170,7 @@ type Config struct {
 	Logger *slog.Logger
 	// Now is the wall clock for record timestamps, delays and deadlines, unless a majority of peers' clocks
 	// disagree with it. It may be off by any amount and may jump; a node without peers follows a jump after
-	// 30 seconds. Leases and other durations use the system's monotonic clock. However, if Now is not
+	// 30 seconds, but never goes back; see docs/clocks.md. Leases and other durations use the system's monotonic clock. However, if Now is not
 	// advancing when the node opens, as with a manual test clock, it measures durations too. Default
 	// time.Now.
 	Now func() time.Time

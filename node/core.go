@@ -89,7 +89,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return nil, err
 	}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
-		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal}
+		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnFatal: fatal}
 	cfg.storeTiming(&sc)
 	cfg.storeBudget(&sc, id.Shards)
 	if cfg.logRetain > 0 {
@@ -221,8 +221,8 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	m := &route.TaskMachine{Shard: shard, LeaseTable: d, Notify: n.taskEvents, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
-	m.Inboxes.Changed = n.handoffs.Tell
 	m.MemoryBudget, m.MemoryFull = n.Cfg.MemoryBudgetBytes, n.MemoryFull
+	m.Inboxes.Changed, m.Time.Clock = n.handoffs.Tell, n.Cfg.Clock
 	n.Replicas.Put(shard, route.TaskReplica{Machine: m, LeaseTable: d})
 	if wrapMachine != nil {
 		return wrapMachine(m), nil

@@ -392,7 +392,9 @@ func (n *Node) Snapshot(from uint64, r io.Reader) error {
 
 // PeerUp implements peer.Handler.
 func (n *Node) PeerUp(id uint64) {
-	_ = n.peers.Notify(id, route.NotifyClock, n.cfg.clock.Notice()) // must precede any raft vote; resent if lost
+	for _, notice := range n.cfg.clock.Notices() {
+		_ = n.peers.Notify(id, route.NotifyClock, notice) // must precede any raft vote; resent if lost
+	}
 	if c := n.core.Load(); c != nil {
 		n.cfg.Logger.Info("peer connected", "layer", "L2", "peer", c.NodeName(id))
 		c.AnnounceLeaderships()

@@ -51,7 +51,7 @@ func (n *Node) setupSecurity(d security.Decision) error {
 	if !d.Member {
 		n.id.Asks = true // saved when the cluster forms; earlier releases read only this field
 	}
-	s, err := pki.NewNode(d.Ring, n.cfg.Cluster, n.id.NodeID, n.cfg.Now)
+	s, err := pki.NewNode(d.Ring, n.cfg.Cluster, n.id.NodeID)
 	if err != nil {
 		return err
 	}

@@ -26,6 +26,8 @@ type Config struct {
 	Transport Transport
 	Logger    *slog.Logger     // nil: discard
 	Now       func() time.Time // default time.Now; used only for entry timestamps
+	// Timestamp, if set, replaces Now as the source of a shard's entry timestamps, in Unix milliseconds.
+	Timestamp func(shard uint32) int64
 
 	TickInterval   time.Duration // default 100 ms: one step of raft's clock
 	ElectionTicks  int           // default 10: an unresponsive leader is replaced after 1 to 2 times this many ticks
@@ -71,6 +73,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if now := c.Now; c.Timestamp == nil {
+		c.Timestamp = func(uint32) int64 { return now().UnixMilli() }
 	}
 	if c.OnFatal == nil {
 		c.OnFatal = func(err error) { panic(err) }

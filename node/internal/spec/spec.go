@@ -27,6 +27,15 @@ const (
 type Limits struct {
 	Shards          uint32 // including the control shard
 	MaxPayloadBytes int
+	// ToLedger converts a time in a request to ledger time, in Unix milliseconds. If it is nil, they are equal.
+	ToLedger func(time.Time) int64
+}
+
+func (l *Limits) millis(t time.Time) int64 {
+	if l.ToLedger == nil {
+		return t.UnixMilli()
+	}
+	return l.ToLedger(t)
 }
 
 // ParseSpec validates a submitted task and converts it to a ledger.Spec.
@@ -84,7 +93,7 @@ func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *a
 	if e := parseAffinity(s, spec); e != nil {
 		return e
 	}
-	return parseRest(s, spec, now)
+	return l.parseRest(s, spec, now)
 }
 
 // CheckNew runs the checks that apply only to new tasks. Call it last: a request that repeats a
@@ -147,7 +156,7 @@ func CheckNames(field string, names ...string) *api.Error {
 }
 
 // parseRest parses the enum, time and reference fields for ParseSpec.
-func parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
+func (l *Limits) parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
 	var err error
 	spec.Priority, spec.Guarantee = ledger.PriorityNormal, ledger.AtLeastOnce
 	if s.Priority != "" {
@@ -173,10 +182,10 @@ func parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
 		spec.LeaseMillis = int64(s.LeaseSeconds * 1000)
 	}
 	if s.Deadline != nil {
-		spec.DeadlineMillis = max(s.Deadline.UnixMilli(), 1)
+		spec.DeadlineMillis = max(l.millis(*s.Deadline), 1)
 	}
 	if s.NotBefore != nil {
-		spec.NotBeforeMillis = max(s.NotBefore.UnixMilli(), 0)
+		spec.NotBeforeMillis = max(l.millis(*s.NotBefore), 0)
 		if spec.NotBeforeMillis > now+MaxDelay.Milliseconds() {
 			return problem.Invalid("not_before must be at most a year in the future")
 		}

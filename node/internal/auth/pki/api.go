@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/node/api/authority"
 )
@@ -16,11 +15,10 @@ type apiCert struct {
 	n     *Node
 	names func() []string
 
-	mu    sync.Mutex
-	cert  *tls.Certificate
-	had   []string // host names in cert
-	of    *authorities
-	renew time.Time
+	mu   sync.Mutex
+	cert *tls.Certificate
+	had  []string // host names in cert
+	of   *authorities
 }
 
 // API returns the TLS configuration for the node's API listener. The callback names returns the host names
@@ -54,11 +52,11 @@ func (s *apiCert) current() (*tls.Certificate, error) {
 	names = slices.Compact(names)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, ring := s.n.now(), s.n.ring.Load()
-	if s.cert != nil && now.Before(s.renew) && !now.Before(s.cert.Leaf.NotBefore) && slices.Equal(names, s.had) && s.of == ring {
+	ring := s.n.ring.Load()
+	if s.cert != nil && slices.Equal(names, s.had) && s.of == ring {
 		return s.cert, nil
 	}
-	leaf := s.n.leaf(now, x509.ExtKeyUsageServerAuth)
+	leaf := s.n.leaf(x509.ExtKeyUsageServerAuth)
 	for _, name := range names {
 		if ip := net.ParseIP(name); ip != nil {
 			leaf.IPAddresses = append(leaf.IPAddresses, ip)
@@ -73,7 +71,7 @@ func (s *apiCert) current() (*tls.Certificate, error) {
 	for _, ca := range ring.chain { // clients trust one of these CAs
 		cert.Certificate = append(cert.Certificate, ca.Raw)
 	}
-	s.cert, s.had, s.of, s.renew = cert, names, ring, now.Add(2*certificateLife/3)
+	s.cert, s.had, s.of = cert, names, ring
 	return cert, nil
 }
 
@@ -82,7 +80,7 @@ func (n *Node) Trust() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{authority.HintPrefix, "http/1.1"}, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		var err error
 		for _, a := range n.ring.Load().certs {
-			if err = authority.Check(authority.Of(a), s.PeerCertificates, n.now()); err == nil {
+			if err = authority.Check(authority.Of(a), s.PeerCertificates, s.PeerCertificates[0].NotBefore); err == nil { // ignore clocks, like Peer
 				break
 			}
 		}

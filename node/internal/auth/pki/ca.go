@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/node/api/authority"
 )
@@ -28,7 +27,7 @@ func certify(public crypto.PublicKey, by *x509.Certificate, key *ecdsa.PrivateKe
 		return nil, fmt.Errorf("secure: creating CA certificate: %w", err)
 	}
 	ca := &x509.Certificate{Subject: pkix.Name{CommonName: caName},
-		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC), // valid until the key is rotated
+		NotBefore: validFrom, NotAfter: validUntil,
 		KeyUsage: x509.KeyUsageCertSign, IsCA: true, BasicConstraintsValid: true}
 	if by == nil {
 		by = ca

@@ -49,7 +49,7 @@ func rotated(t *testing.T, count int) (keys []Key, links [][]byte) {
 }
 
 func nodeWith(t *testing.T, k Key, links [][]byte) *Node {
-	n, err := NewNode(ringOf(k), "c", "n", time.Now)
+	n, err := NewNode(ringOf(k), "c", "n")
 	if err == nil {
 		err = n.Use(ringOf(k), links)
 	}

@@ -19,24 +19,19 @@ import (
 	"time"
 )
 
-const (
-	// certificateLife is the validity period of a node certificate.
-	certificateLife = 24 * time.Hour
-	// maxClockSkew is the clock skew tolerated when checking a peer certificate's validity period.
-	maxClockSkew = time.Hour
-)
+// Every certificate is valid at all times, so that no connection depends on a clock. An expiry would protect
+// nothing: a node's private key exists only in its memory, beside the CA key. A key rotation revokes them all.
+var validFrom, validUntil = time.Unix(0, 0), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 
 // Node secures a node's connections to its peers. Its methods are safe for concurrent use.
 type Node struct {
 	cluster, id string
-	now         func() time.Time
 	ring        atomic.Pointer[authorities]
 
 	mu struct {
 		sync.Mutex
-		cert  *tls.Certificate
-		of    *authorities
-		renew time.Time
+		cert *tls.Certificate
+		of   *authorities
 	}
 }
 
@@ -48,8 +43,8 @@ type authorities struct {
 }
 
 // NewNode returns the Node for node id in the named cluster, using the keys in r.
-func NewNode(r *Ring, cluster, id string, now func() time.Time) (*Node, error) {
-	n := &Node{cluster: cluster, id: id, now: now}
+func NewNode(r *Ring, cluster, id string) (*Node, error) {
+	n := &Node{cluster: cluster, id: id}
 	if err := n.Use(r, nil); err != nil {
 		return nil, err
 	}
@@ -78,26 +73,26 @@ func name(cluster, id string) *url.URL {
 	return &url.URL{Scheme: "spiffe", Host: "quorate", Path: "/cluster/" + cluster + "/node/" + id}
 }
 
-// certificate returns the node's certificate, renewing it after two thirds of its lifetime.
+// certificate returns the node's certificate, which it issues again after a key change.
 func (n *Node) certificate() (*tls.Certificate, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	now, ring := n.now(), n.ring.Load()
-	if n.mu.cert != nil && n.mu.of == ring && now.Before(n.mu.renew) && !now.Before(n.mu.cert.Leaf.NotBefore) {
+	ring := n.ring.Load()
+	if n.mu.cert != nil && n.mu.of == ring {
 		return n.mu.cert, nil
 	}
-	cert, err := ring.sign(n.leaf(now, x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth))
+	cert, err := ring.sign(n.leaf(x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth))
 	if err != nil {
 		return nil, err
 	}
-	n.mu.cert, n.mu.of, n.mu.renew = cert, ring, now.Add(2*certificateLife/3)
+	n.mu.cert, n.mu.of = cert, ring
 	return cert, nil
 }
 
-// leaf returns the template for a node certificate issued at now.
-func (n *Node) leaf(now time.Time, good ...x509.ExtKeyUsage) *x509.Certificate {
+// leaf returns the template for a node certificate.
+func (n *Node) leaf(good ...x509.ExtKeyUsage) *x509.Certificate {
 	return &x509.Certificate{Subject: pkix.Name{CommonName: n.id}, URIs: []*url.URL{name(n.cluster, n.id)},
-		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(certificateLife), KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: good}
+		NotBefore: validFrom, NotAfter: validUntil, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: good}
 }
 
 // sign generates a key pair and issues a certificate from the template leaf.
@@ -138,7 +133,8 @@ func (n *Node) Wrap(nc net.Conn, dialled bool) net.Conn {
 }
 
 // Peer verifies the certificate of a wrapped connection and returns the peer's node ID. Call it
-// after the first read, which completes the handshake.
+// after the first read, which completes the handshake. It ignores the validity period, which is short in
+// earlier releases.
 func (n *Node) Peer(nc net.Conn) (nodeID string, err error) {
 	t, ok := nc.(*tls.Conn)
 	if !ok {
@@ -151,11 +147,6 @@ func (n *Node) Peer(nc net.Conn) (nodeID string, err error) {
 	c := s.PeerCertificates[0]
 	if !slices.ContainsFunc(n.ring.Load().certs, func(a *x509.Certificate) bool { return c.CheckSignatureFrom(a) == nil }) {
 		return "", errors.New("the peer's certificate is not from this cluster: the peer was started with another cluster key")
-	}
-	now := n.now()
-	if early, late := c.NotBefore.Sub(now), now.Sub(c.NotAfter); max(early, late) > maxClockSkew {
-		return "", fmt.Errorf("the peer's certificate is valid from %s to %s, but the local time is %s; check both clocks",
-			c.NotBefore.UTC().Format(time.DateTime), c.NotAfter.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
 	}
 	base := name(n.cluster, "").String()
 	if len(c.URIs) == 1 {

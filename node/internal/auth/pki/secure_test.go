@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -80,7 +81,7 @@ func TestClientsFollowCARotation(t *testing.T) {
 		}
 		links = append([][]byte{cross, old}, links...)
 	}
-	n, err := NewNode(ringOf(keys[2]), "c", "n", time.Now)
+	n, err := NewNode(ringOf(keys[2]), "c", "n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,26 +132,31 @@ func shake(t *testing.T, server, client *Node) (met string, err error) {
 
 func TestMutualAuthentication(t *testing.T) {
 	k := NewKey()
-	now := time.Now()
-	node := func(k Key, cluster, id string, off time.Duration) *Node {
-		n, err := NewNode(ringOf(k), cluster, id, func() time.Time { return now.Add(off) })
+	node := func(k Key, cluster, id string) *Node {
+		n, err := NewNode(ringOf(k), cluster, id)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return n
 	}
-	server := node(k, "prod 1", "n/1", 0)
+	server := node(k, "prod 1", "n/1")
+	expired := node(k, "prod 1", "n2")
+	leaf := expired.leaf(x509.ExtKeyUsageClientAuth)
+	leaf.NotAfter = leaf.NotBefore.Add(24 * time.Hour)
+	var err error
+	if expired.mu.cert, err = expired.ring.Load().sign(leaf); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		name   string
 		client *Node
 		want   string
 	}{
-		{"a peer", node(k, "prod 1", "n2", 0), "n2"},
-		{"a name that needs escaping", node(k, "prod 1", "n 2/a", 0), "n 2/a"},
-		{"a clock an hour behind", node(k, "prod 1", "n2", -time.Hour), "n2"},
-		{"another key", node(NewKey(), "prod 1", "n2", 0), "another cluster key"},
-		{"another cluster", node(k, "test", "n2", 0), "does not identify a node of cluster"},
-		{"a clock two days behind", node(k, "prod 1", "n2", -48*time.Hour), "check both clocks"},
+		{"a peer", node(k, "prod 1", "n2"), "n2"},
+		{"a name that needs escaping", node(k, "prod 1", "n 2/a"), "n 2/a"},
+		{"an expired certificate of an earlier release", expired, "n2"},
+		{"another key", node(NewKey(), "prod 1", "n2"), "another cluster key"},
+		{"another cluster", node(k, "test", "n2"), "does not identify a node of cluster"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			met, err := shake(t, server, c.client)
@@ -161,36 +167,6 @@ func TestMutualAuthentication(t *testing.T) {
 				t.Errorf("%s, want %s", met, c.want)
 			}
 		})
-	}
-}
-
-// A certificate is renewed before it expires and after the clock steps back.
-func TestRenewal(t *testing.T) {
-	now := time.Now()
-	n, err := NewNode(ringOf(NewKey()), "c", "n", func() time.Time { return now })
-	if err != nil {
-		t.Fatal(err)
-	}
-	serial := func() string {
-		c, err := n.certificate()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) {
-			t.Errorf("good from %v to %v, at %v", c.Leaf.NotBefore, c.Leaf.NotAfter, now)
-		}
-		return c.Leaf.SerialNumber.String()
-	}
-	first := serial()
-	if now = now.Add(certificateLife / 2); serial() != first {
-		t.Error("renewed at half its life")
-	}
-	if now = now.Add(certificateLife / 4); serial() == first {
-		t.Error("not renewed at three quarters")
-	}
-	second := serial()
-	if now = now.Add(-3 * certificateLife); serial() == second {
-		t.Error("not renewed though the clock went back")
 	}
 }
 

@@ -2,6 +2,7 @@ package clock
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -61,20 +62,80 @@ func TestClockOfLoneNode(t *testing.T) {
 	if !m.looks(settleTime) || ahead() != 0 {
 		t.Errorf("awake: %v ahead", ahead())
 	}
+	m.clock.Observe(m.clock.Now().UnixMilli(), true)
 	m.set(-time.Hour)
-	m.looks(settleTime + time.Second)
-	for was := ahead(); was > 0; was = ahead() {
-		if was > time.Hour {
-			t.Fatalf("set back by an hour: %v ahead", was)
-		}
-		before := m.clock.Now()
-		m.looks(10 * time.Minute)
-		if went := m.clock.Now().Sub(before).Round(time.Second); went != 5*time.Minute && ahead() > 0 {
-			t.Fatalf("%v ahead: in ten minutes the ledger's time goes on by %v", was, went)
+	if m.looks(time.Second); m.clock.Gap().Round(time.Second) != time.Hour {
+		t.Errorf("a second after the clock was set back by an hour, the gap is %v", m.clock.Gap())
+	}
+	m.looks(settleTime)
+	before := m.clock.Now()
+	if m.looks(1000 * time.Second); m.clock.Now().Sub(before).Round(time.Second) != 990*time.Second {
+		t.Errorf("%v ahead: in 1000 s, ledger time advances by %v", ahead(), m.clock.Now().Sub(before))
+	}
+	if m.looks(100 * time.Hour); ahead() != 0 || m.clock.Gap() != 0 {
+		t.Errorf("the wall clock has not caught up: %v ahead, gap %v", ahead(), m.clock.Gap())
+	}
+}
+
+const year = 365 * 24 * time.Hour
+
+func TestStartBehindTheLedger(t *testing.T) {
+	stamp := time.Unix(1_790_000_000, 0)
+	m := newMachineClock(stamp, -year)
+	m.clock.Observe(stamp.UnixMilli(), false)
+	m.looks(10 * time.Second)
+	if passed := m.clock.Now().Sub(stamp); passed != 9900*time.Millisecond {
+		t.Errorf("after 10 s, ledger time is %v past the newest timestamp", passed)
+	}
+	for name, callers := range map[string]time.Time{"the system clock": m.wall, "ledger time": stamp.Add(10 * time.Second)} {
+		if in := time.UnixMilli(m.clock.LedgerMillis(callers.Add(time.Hour))).Sub(m.clock.Now()); in.Round(time.Second) != time.Hour {
+			t.Errorf("one hour after %s is in %v", name, in)
 		}
 	}
-	if passed := m.steady.Sub(start); passed > 3*time.Hour {
-		t.Errorf("caught up after %v", passed)
+	peer := newMachineClock(m.wall, 0) // it has no replica with that timestamp
+	for _, notice := range m.clock.Notices() {
+		peer.clock.RecordPeer(1, notice)
+	}
+	if !peer.clock.Now().Equal(m.clock.Now()) {
+		t.Errorf("the peer's ledger time is %v, want %v", peer.clock.Now(), m.clock.Now())
+	}
+	m.set(year + time.Hour) // the node was off for an hour
+	m.looks(settleTime + time.Second)
+	if jumped := time.Duration(m.clock.RecentJumps(60_000)) * time.Millisecond; !m.clock.Now().Equal(m.wall) || jumped.Round(time.Minute) != time.Hour {
+		t.Errorf("after the correction: %v from the wall clock, jumped by %v", m.clock.Now().Sub(m.wall), jumped)
+	}
+}
+
+func TestStartAheadOfTheLedger(t *testing.T) {
+	stamp := time.Unix(1_790_000_000, 0)
+	for _, x := range []struct{ off, otherShard, jump time.Duration }{
+		{time.Hour, 0, 0}, // downtime
+		{year, 0, year},
+		{year, year - time.Hour, 0}, // only the first shard was idle
+	} {
+		m := newMachineClock(stamp, x.off)
+		m.clock.Observe(stamp.UnixMilli(), false)
+		m.clock.Observe(stamp.Add(x.otherShard).UnixMilli(), false)
+		if got := m.clock.RecentJumps(60_000); got != x.jump.Milliseconds() {
+			t.Errorf("%+v: retention is extended by %d ms", x, got)
+		}
+		if got := m.clock.Timestamp(stamp.UnixMilli()); got != m.wall.Add(-x.jump).UnixMilli() {
+			t.Errorf("%+v: the next timestamp is %v", x, time.UnixMilli(got))
+		}
+		if got := m.clock.Timestamp(m.wall.UnixMilli()); got != m.wall.UnixMilli() {
+			t.Errorf("%+v: after the step, the next timestamp is %v", x, time.UnixMilli(got))
+		}
+	}
+}
+
+func TestLongestJumpsAreKept(t *testing.T) {
+	m := newMachineClock(time.Unix(1_790_000_000, 0), 0)
+	for _, by := range append([]time.Duration{year}, slices.Repeat([]time.Duration{time.Hour}, 2*maxJumps)...) {
+		m.set(by)
+		m.looks(2 * settleTime)
+	}
+	if got, want := m.clock.RecentJumps(year.Milliseconds()), (year + (maxJumps-1)*time.Hour).Milliseconds(); got != want {
+		t.Errorf("jumps of %d ms, want %d", got, want)
 	}
 }
 
@@ -97,7 +158,9 @@ func TestClockSteps(t *testing.T) {
 		tell := func(from int) {
 			for i, m := range nodes {
 				if i != from {
-					m.clock.RecordPeer(uint64(from+1), nodes[from].clock.Notice())
+					for _, notice := range nodes[from].clock.Notices() {
+						m.clock.RecordPeer(uint64(from+1), notice)
+					}
 				}
 			}
 		}

@@ -1,5 +1,13 @@
 // Package clock provides a node's ledger time.
 //
-// A [Clock] compares the local clock with those of its peers and keeps a steady pace when the
-// system clock changes. It does no I/O: package node passes it the peers' readings.
+// A [Clock] compares the local clock with those of its peers and with the ledger's timestamps, and keeps a
+// steady pace when the system clock changes. It does no I/O: package node passes it the peers' readings, and
+// package route the timestamps.
+//
+// # Invariants
+//
+//   - Ledger time keeps passing whatever the wall clocks show. If they are behind the ledger's newest
+//     timestamp, it continues from that timestamp.
+//   - A forward jump is recorded before it takes effect, so that [Clock.Timestamp] can hold it back until the
+//     shard has postponed its running durations.
 package clock

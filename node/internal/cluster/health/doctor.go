@@ -32,13 +32,14 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	}
 	n.checkExecution(&c, add)
 	n.checkPeers(&c, add)
-	checkCertificates(&c, time.UnixMilli(n.LedgerMillis()), add)
+	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
 	checkDiscovery(&c, add)
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
 	checkDisks(&c, add)
 	n.checkMemory(add)
+	n.checkClocks(add)
 	if !api.CallerOf(ctx).Confined() {
 		err = n.checkAllFleets(ctx, add)
 	}

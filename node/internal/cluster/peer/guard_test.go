@@ -13,7 +13,7 @@ import (
 // keyed gives a node the key k and a certificate for id, regardless of the ID that it claims.
 func keyed(t testing.TB, k pki.Key, id string) func(*Config) {
 	r := pki.NewRing(k)
-	g, err := pki.NewNode(&r, "test", id, time.Now)
+	g, err := pki.NewNode(&r, "test", id)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,6 +25,7 @@ type TaskMachine struct {
 	Waits       prometheus.Observer // time that Apply waits for the lock
 	Reserved    Reserved
 	Inboxes     Inboxes
+	Time        ShardTime
 
 	MemoryBudget int64       // 0 if there is none
 	MemoryFull   func() bool // see Router.MemoryFull; may be nil
@@ -71,7 +72,9 @@ func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	defer m.updateMemoryUsage()
 	defer m.noteReserved(true)
 	defer m.noteInboxes()
-	return m.Mu.Tasks.Restore(meta)
+	err := m.Mu.Tasks.Restore(meta)
+	m.Time.loaded(m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
+	return err
 }
 
 func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
@@ -93,6 +96,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 			outcomes[i] = arena[start:len(arena):len(arena)]
 		}
 	}
+	m.Time.applied(&e, m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
 	if m.Mu.progress != nil {
 		close(m.Mu.progress)
 		m.Mu.progress = nil
@@ -279,6 +283,7 @@ type ControlMachine struct {
 	Notify   func(events []ledger.AgentEvent)
 	OnLead   func(shard uint32, term uint64)
 	OnFollow func(shard uint32, leader uint64)
+	Time     ShardTime
 	raised   Notifier // signalled when the ledger format changes
 	Mu       struct {
 		sync.RWMutex
@@ -339,7 +344,14 @@ func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
 func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	m.Mu.Lock()
 	defer m.unlockAndNotify(true)
-	return m.Mu.Control.Restore(meta)
+	c := m.Mu.Control
+	err := c.Restore(meta)
+	if m.Time.loaded(c.NowMillis(), c.Format()); m.Time.Clock != nil {
+		for _, x := range c.SkippedTimes() {
+			m.Time.Clock.RecordStep(x.FromMillis, x.ToMillis)
+		}
+	}
+	return err
 }
 
 func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
@@ -354,6 +366,7 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 			outcomes[i] = o.Append(nil)
 		}
 	}
+	m.Time.applied(&e, m.Mu.Control.NowMillis(), m.Mu.Control.Format())
 	m.unlockAndNotify(false)
 	if len(events) > 0 {
 		m.Notify(events)

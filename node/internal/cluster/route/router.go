@@ -56,6 +56,7 @@ type Router struct {
 	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving           chan struct{} // closed when draining starts
 
+	clockAhead   int64                     // the clock's offset at the last CheckClock
 	caughtUp     atomic.Pointer[time.Time] // see FreshControl
 	sandbox      *sandbox                  // nil unless the router was created by Sandbox
 	callTimeouts peer.Timeouts             // of CallTimeout
@@ -69,6 +70,9 @@ func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.
 	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{Shards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
 		Control: newControlMachine(), Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
 		LeadershipChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), OutboxReady: make(chan struct{}, 1), Leaving: make(chan struct{})}
+	if cfg.Clock != nil {
+		n.ToLedger, n.Control.Time.Clock = cfg.Clock.LedgerMillis, cfg.Clock
+	}
 	key := sha256.Sum256(append([]byte("quorate cursor key v1\x00"), id.ClusterID[:]...))
 	if n.CursorKey = key[:]; cfg.Secret != nil { // the cluster ID is public, so prefer the secret
 		n.CursorKey = cfg.Secret
@@ -162,34 +166,6 @@ func (n *Router) NodeName(id uint64) string {
 		}
 	}
 	return fmt.Sprintf("%016x", id)
-}
-
-// LedgerMillis returns the current ledger time. It is not comparable with NowMillis, which is this
-// node's monotonic time.
-func (n *Router) LedgerMillis() int64 { return n.Cfg.Clock.Now().UnixMilli() }
-
-// CheckClock checks for wall clock changes. Call it about every half second.
-func (n *Router) CheckClock() {
-	news := n.Cfg.Clock.Check()
-	n.Cfg.Clock.LogChanges(n.Cfg.Logger, news)
-	if news.Moved {
-		n.ClockMoved()
-	}
-}
-
-// ClockMoved resets the lease tables' timers after ledger time jumps.
-func (n *Router) ClockMoved() {
-	for _, r := range *n.Replicas.Of.Load() {
-		r.LeaseTable.RearmAll()
-	}
-}
-
-// BroadcastClock sends this node's clock reading to the connected peers.
-func (n *Router) BroadcastClock() {
-	notice := n.Cfg.Clock.Notice()
-	for _, v := range n.Others() {
-		_ = n.Peers.Notify(v.RaftID, NotifyClock, notice) // resent periodically
-	}
 }
 
 // Policy applies the current rules to existing tasks. Its methods read local replicas and never block.

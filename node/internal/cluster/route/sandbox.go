@@ -38,7 +38,7 @@ func (n *Router) Sandbox(ctx context.Context, cfg *Settings, create func(*Router
 		return nil, err
 	}
 	s := New(cfg, n.ID, n.MaxPayloadBytes, nil, func(error) {})
-	s.sandbox = &sandbox{live: n}
+	s.sandbox, s.Control.Time.Clock = &sandbox{live: n}, nil
 	if err := create(s); err != nil {
 		s.Stop()
 		return nil, err

@@ -136,7 +136,7 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 	for name, v := range l.header {
 		r.Header[name] = v
 	}
-	at := n.LedgerMillis() / 1000
+	at := n.Cfg.Clock.Wall().Unix() // the receiver compares it with its own clock
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "quorate")
 	r.Header.Set("Webhook-Id", l.id)

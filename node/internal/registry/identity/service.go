@@ -133,7 +133,7 @@ func (n *Identities) Register(ctx context.Context, in api.NewIdentity) (api.Iden
 	}
 	c := &ledger.IdentityPut{Agent: in.AgentID, Key: key, About: in.Owner, By: api.CallerOf(ctx).Name}
 	if in.ExpiresAt != nil {
-		c.EndMillis = in.ExpiresAt.UnixMilli()
+		c.EndMillis = n.Cfg.Clock.LedgerMillis(*in.ExpiresAt)
 	}
 	return n.change(ctx, in.AgentID, c)
 }
@@ -207,7 +207,7 @@ func (n *Identities) fresh(raw json.RawMessage, agentID string) bool {
 		}
 		at = time.UnixMilli(int64(seconds * 1000))
 	}
-	off := time.UnixMilli(n.LedgerMillis()).Sub(at)
+	off := n.Cfg.Clock.Wall().Sub(at)
 	return max(off, -off) <= freshFor
 }
 
@@ -254,7 +254,7 @@ func (n *Identities) Revoke(ctx context.Context, agentID string, in api.Identity
 // signedRevocation reports whether the agent signed the revocation. Published clients do not send the signed
 // timestamp, so the function tries every timestamp, in whole seconds, within freshFor of now.
 func (n *Identities) signedRevocation(x *ledger.Identity, in api.IdentityChange) bool {
-	now := n.LedgerMillis() / 1000
+	now := n.Cfg.Clock.Wall().Unix()
 	reason, _ := json.Marshal(in.Reason) // marshaling a string cannot fail
 	agent, _ := json.Marshal(x.Agent)
 	for at := now + 1; at >= now-int64(freshFor/time.Second); at-- {

@@ -46,7 +46,7 @@ func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) 
 	if s, err := ledger.ParseState(t.State); err == nil && s.Terminal() {
 		return none, problem.HandoffDone(id, t.State)
 	}
-	if t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || deadlinePassed(o.Context.Constraints, n.Cfg.Clock.Now()) {
+	if t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || deadlinePassed(o.Context.Constraints, n.Cfg.Clock.Wall()) {
 		return none, problem.InvalidHandoff.Errorf("the deadline has passed")
 	}
 	c := &ledger.HandoffOffer{ID: id, Agent: o.AgentID, Epoch: o.Epoch, Node: n.ID.NodeID, Key: o.Key, Pack: pack}

@@ -110,6 +110,7 @@ type lease struct {
 	Progress  []byte
 
 	hold    int64 // longest duration that the holder requested, if longer than the task's
+	granted int64 // local time of the grant that the log records; see attemptDeadline
 	began   int64 // time of the first start report; 0 if there was none
 	pinAt   int64 // when to propose a pin; 0: the log is up to date
 	pinSent bool  // a pin was proposed, so the log may contain it

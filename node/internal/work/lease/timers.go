@@ -12,7 +12,10 @@ func (s *slot) attemptDeadline(offset int64) int64 {
 	if s.brief.AttemptMillis == 0 || s.lease.Agent == "" {
 		return 0
 	}
-	return max(s.brief.LeasedMillis-offset, s.lease.began) + s.brief.AttemptMillis + attemptSlackMillis
+	if s.lease.granted == 0 { // converted once, so that a later clock jump does not shorten the attempt
+		s.lease.granted = s.brief.LeasedMillis - offset
+	}
+	return max(s.lease.granted, s.lease.began) + s.brief.AttemptMillis + attemptSlackMillis
 }
 
 // rearm schedules the earliest timer of slot i. Call with the lock held.

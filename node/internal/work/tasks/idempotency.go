@@ -54,6 +54,9 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 		differs := differingFromTombstone(&t, c)
 		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
 	}
+	if asked := spec.DeclaredSpec(c); n.Cfg.Clock.Gap() > 0 { // both were converted to ledger time, with different gaps
+		t.Spec.DeadlineMillis, t.Spec.NotBeforeMillis = ifBothSet(t.Spec.DeadlineMillis, asked.DeadlineMillis), ifBothSet(t.Spec.NotBeforeMillis, asked.NotBeforeMillis)
+	}
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)
 	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said}, nil
@@ -126,6 +129,14 @@ func sameTime(a, from, b, now int64) bool {
 	}
 	apart := (a - from) - (b - now)
 	return max(apart, -apart) <= durationSlack.Milliseconds()
+}
+
+// ifBothSet returns asked if neither time is zero, and had otherwise.
+func ifBothSet(had, asked int64) int64 {
+	if had == 0 || asked == 0 {
+		return had
+	}
+	return asked
 }
 
 // sameTasks reports whether a and b contain the same IDs, in any order.
