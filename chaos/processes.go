@@ -50,7 +50,7 @@ func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	p.setsClocks = p.secure && acceptsFlag(cfg.Binary, clockFlag, "none")
 	args := []string{"--auto-approve", actionVerb + ":" + actionTarget}
 	if cfg.Edge {
-		args = append(args, "--preset", "edge")
+		args = append(args, "--preset", "edge", "--disk-policy", "prune")
 	}
 	var err error
 	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: args})
