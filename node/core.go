@@ -88,9 +88,9 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	if err := n.createServices(cfg, self); err != nil {
 		return nil, err
 	}
-	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
+	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers, Timing: cfg.timing()},
 		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnFatal: fatal}
-	cfg.storeTiming(&sc)
+	cfg.storeTiming(&sc, peers)
 	cfg.storeBudget(&sc, id.Shards)
 	if cfg.logRetain > 0 {
 		sc.LogRetainEntries, sc.LogRetainMax, sc.CheckpointMinBytes = cfg.logRetain, cfg.logRetain, 0

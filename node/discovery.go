@@ -124,19 +124,25 @@ func (n *Node) refusedBySeed(seed string, err error) {
 
 // movedTime is how long peers may still consider a node alive at its previous address after a
 // restart.
-const movedTime = 20 * time.Second
+const (
+	movedTime    = 20 * time.Second
+	movedTimeWAN = 2 * time.Minute // with gossip's WAN profile
+)
 
 // onDuplicateID handles a known node ID that appears at a different address. Either that node restarted
 // there, or a second process uses its ID.
 func (n *Node) onDuplicateID(m gossip.Member) {
-	c := n.core.Load()
+	c, moving := n.core.Load(), movedTime
+	if n.cfg.timing().Distant() {
+		moving = movedTimeWAN
+	}
 	switch {
 	case m.NodeID != n.id.NodeID && c != nil && n.follow(c, m):
 	case m.NodeID != n.id.NodeID:
 		if n.duplicateIDLog.allow(n.cfg.Now()) {
 			n.cfg.Logger.Warn("two processes use the same node ID", "layer", "L5", "peer", m.NodeID, "addr", m.Addr)
 		}
-	case n.cfg.Now().Sub(n.opened) < movedTime, n.cfg.Now().UnixNano()-n.moved.Load() < int64(movedTime):
+	case n.cfg.Now().Sub(n.opened) < moving, n.cfg.Now().UnixNano()-n.moved.Load() < int64(moving):
 		if n.duplicateIDLog.allow(n.cfg.Now()) {
 			n.cfg.Logger.Warn("peers know this node ID at a different address; unless that was this node's previous address, another process uses its ID", "layer", "L5", "addr", m.Addr)
 		}

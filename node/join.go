@@ -121,7 +121,7 @@ func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joinResponse, error) 
 	if err != nil {
 		return joinResponse{}, err
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout))
 	defer cancel()
 	b, err := n.peers.CallForm(ctx, addr, append([]byte(joinPrefix), body...))
 	if err != nil {
@@ -143,7 +143,7 @@ var errJoinUnsupported = errors.New("invalid response to the join request")
 // handleNonPeer handles requests from nodes that are not peers: bootstrap requests, join requests,
 // and node list requests from nodes that may have been removed.
 func (n *Node) handleNonPeer(req []byte) []byte {
-	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout))
 	defer cancel()
 	if string(req) == members.NodeListRequest {
 		list, err := n.Nodes(ctx)
@@ -185,7 +185,7 @@ func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) 
 	if err != nil {
 		return a, err
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"/v1/nodes/join", bytes.NewReader(body))
 	if err != nil {

@@ -2,8 +2,10 @@ package node
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/quorate/quorate/gossip"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/timing"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -20,10 +22,11 @@ func (c *Config) timing() timing.Timing {
 }
 
 // storeTiming applies the network settings to the raft store's configuration.
-func (c *Config) storeTiming(s *raftstore.Config) {
+func (c *Config) storeTiming(s *raftstore.Config, peers *peer.Transport) {
 	t := c.timing()
 	s.TickInterval = cmp.Or(c.tick, timing.Tick)
 	s.HeartbeatTicks, s.ElectionTicks = int(t.Heartbeat/timing.Tick), max(c.electionTicks, int(t.Election/timing.Tick))
+	s.PeerHeartbeat = peers.ShortestHeartbeat
 }
 
 func (c *Config) gossipProfile() gossip.Profile {
@@ -31,4 +34,12 @@ func (c *Config) gossipProfile() gossip.Profile {
 		return gossip.WAN
 	}
 	return gossip.Auto
+}
+
+// longestOperation returns how long a request can take at present, or 0 if that is no longer than on a LAN.
+func (n *Node) longestOperation() time.Duration {
+	if c := n.core.Load(); c != nil {
+		return c.LongestOperation()
+	}
+	return 0
 }

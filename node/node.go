@@ -110,7 +110,7 @@ func (n *Node) open() (err error) {
 	if err = n.listenAPI(); err != nil {
 		return startError(2, err)
 	}
-	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Dial: n.cfg.hooks.Dial, Logger: n.cfg.Logger, Admit: n.admit,
+	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Dial: n.cfg.hooks.Dial, Logger: n.cfg.Logger, Admit: n.admit, Timing: n.cfg.timing(),
 		UntilBeat: func(raftID uint64) time.Duration { return raftstore.UntilBeat(time.Now(), raftID) },
 		Self:      peer.Identity{Cluster: n.id.Cluster, ClusterID: n.id.ClusterID, RaftID: n.id.RaftID, NodeID: n.id.NodeID, Incarnation: n.id.Incarnation}}
 	if n.cfg.ring != nil {
@@ -124,7 +124,7 @@ func (n *Node) open() (err error) {
 	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
 	n.advertised.Store(&told)
 	n.bootstrapper, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
-		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Call: n.peers.CallForm, Logger: n.cfg.Logger})
+		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Call: n.peers.CallForm, Timing: n.cfg.timing(), Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
 	}

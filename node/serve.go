@@ -30,6 +30,7 @@ func (n *Node) serve() {
 	sc, wc := streaming.Config{Logger: n.cfg.Logger, Lines: &n.framedConns}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: streaming.Prefix,
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.apiBudget(&wc, &sc)
+	wc.LongestOperation = n.longestOperation
 	if n.cfg.ring != nil {
 		wc.Trust, wc.CA = n.cfg.ring.Trust(), n.cfg.ring.PEM
 	}

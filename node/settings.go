@@ -17,7 +17,7 @@ func (c *Config) settings() *route.Settings {
 		secret = c.ring.Now().Seal
 	}
 	return &route.Settings{Secret: secret, FS: c.FS, DataDir: c.DataDir, ArchiveDir: c.ArchiveDir, Logger: c.Logger, Now: c.Now, Clock: c.clock, Version: Version(),
-		AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
+		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
 		MemoryBudgetBytes: c.MemoryBudgetBytes, HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
 		PruneDisk:  c.DiskPolicy == DiskPrune,
 		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}

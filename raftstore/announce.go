@@ -63,8 +63,8 @@ func (e *engine) armAnnounce() {
 
 // Each shard's heartbeat phase depends on when its leader was elected, so a node that leads several
 // shards would send heartbeats on almost every tick. Heartbeats are therefore delayed to a tick
-// common to all shards, where they share one frame and wake-up. The delay is at most
-// HeartbeatTicks-1 ticks and the rate is unchanged. Heartbeats that confirm a read are not delayed.
+// common to all shards, where they share one frame and wake-up. The common tick
+// determines the rate; see Config.heartbeatTicks. Heartbeats that confirm a read are not delayed.
 //
 // Heartbeat responses, a third of an idle node's frames, are delayed in the same way, but only on
 // idle shards. A leader relies on them to detect lost appends.

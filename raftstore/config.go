@@ -32,6 +32,9 @@ type Config struct {
 	TickInterval   time.Duration // default 100 ms: one step of raft's clock
 	ElectionTicks  int           // default 10: an unresponsive leader is replaced after 1 to 2 times this many ticks
 	HeartbeatTicks int           // default 3
+	// PeerHeartbeat, if set, returns the shortest heartbeat interval that a peer expects. The store then sends
+	// heartbeats that often, but not more often than every 3 ticks. It is called on every tick.
+	PeerHeartbeat func() time.Duration
 
 	Engines            int // goroutines that share the work of driving the shards; default GOMAXPROCS/2
 	MaxCommandBytes    int // default 4 MiB; larger commands get ErrTooLarge
@@ -82,7 +85,7 @@ func (c Config) withDefaults() Config {
 	}
 	setDefault(&c.TickInterval, 100*time.Millisecond)
 	setDefault(&c.ElectionTicks, 10)
-	setDefault(&c.HeartbeatTicks, 3)
+	setDefault(&c.HeartbeatTicks, defaultHeartbeatTicks)
 	setDefault(&c.Engines, max(1, runtime.GOMAXPROCS(0)/2))
 	setDefault(&c.MaxCommandBytes, 4<<20)
 	setDefault(&c.MaxBatchCommands, 256)

@@ -13,7 +13,7 @@ import (
 // shard number, which spreads a failed node's leaderships over the survivors. Pre-vote makes this
 // harmless if the leader is still alive.
 const (
-	campaignStaggerTicks = 3 // delay between consecutive ranks
+	campaignStaggerTicks = 3 // minimum delay between consecutive ranks
 	campaignRetryTicks   = 2 // retry, because other voters may notice the failure later
 )
 
@@ -52,7 +52,7 @@ func (r *Replica) planCampaign(without uint64) {
 		return
 	}
 	rank := (me + len(voters) - int(r.cfg.Shard)%len(voters)) % len(voters)
-	r.campaign = campaignPlan{wait: rank * campaignStaggerTicks, attempts: r.cfg.ElectionTicks / campaignRetryTicks}
+	r.campaign = campaignPlan{wait: rank * max(campaignStaggerTicks, r.cfg.StaggerTicks), attempts: r.cfg.ElectionTicks / campaignRetryTicks}
 	if rank == 0 {
 		r.tryCampaign()
 	}

@@ -50,6 +50,7 @@ func (r *Replica) send(m *pb.Message) {
 	if r.doubt.term != 0 && (m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgVote) {
 		m.Context = doubtMark
 	}
+	r.shrinkProbe(m)
 	r.attachKnownPosition(m)
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() {
 		a := acknowledged{m.GetTerm(), m.GetIndex(), r.ticks}

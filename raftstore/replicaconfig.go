@@ -6,7 +6,7 @@ import (
 )
 
 // ReplicaConfig configures a Replica. All fields are required except SilentUntil, Doubtful,
-// DoubtTerm, Doubt, Crowded, Digested and Logger.
+// DoubtTerm, Doubt, Crowded, Digested, StaggerTicks and Logger.
 type ReplicaConfig struct {
 	Shard   uint32
 	ID      uint64
@@ -36,6 +36,9 @@ type ReplicaConfig struct {
 	NowMillis func() int64
 	// Digested is called after every digestEvery-th entry is applied. An error stops the replica.
 	Digested func(index uint64) error
+
+	// StaggerTicks is the delay between the early campaigns of two replicas; at least 3.
+	StaggerTicks int
 
 	ElectionTicks, HeartbeatTicks   int
 	MaxBatchCommands, MaxBatchBytes int

@@ -88,7 +88,7 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 	s.replica, err = NewReplica(ReplicaConfig{
 		Shard: id, ID: cfg.RaftID, Log: l, Machine: m, Applied: l.checkpoint.index, SilentUntil: l.silentUntil, DoubtTerm: l.doubtTerm, Doubt: s.doubt,
 		Send: s.send, Install: s.install, Crowded: env.engine(id).backlogged, NowMillis: func() int64 { return cfg.Timestamp(id) }, Digested: s.emitDigest,
-		ElectionTicks: cfg.ElectionTicks, HeartbeatTicks: cfg.HeartbeatTicks,
+		ElectionTicks: cfg.ElectionTicks, HeartbeatTicks: cfg.raftHeartbeatTicks(), StaggerTicks: cfg.HeartbeatTicks,
 		MaxBatchCommands: cfg.MaxBatchCommands, MaxBatchBytes: cfg.MaxBatchBytes,
 		MaxInflightEntries: cfg.MaxInflightEntries,
 		Logger:             &raftLogger{env.log.With("shard", id)},
@@ -185,7 +185,7 @@ func (s *shard) transmit(m *pb.Message) {
 		panic(fmt.Sprintf("marshal %v: %v", m.GetType(), err))
 	}
 	*buf = b
-	s.env.cfg.Transport.Send(m.GetTo(), s.id, b)
+	s.sendEncoded(m, b)
 }
 
 // doubt logs and persists entering (term != 0) or leaving recovery mode.

@@ -212,8 +212,9 @@ func (s *Store) tickLoop() {
 	for n := 1; ; n++ {
 		select {
 		case <-t.C:
+			beat := n%s.cfg.heartbeatTicks() == 0
 			for _, sh := range s.all() {
-				sh.mail.tick(n%s.cfg.HeartbeatTicks == 0)
+				sh.mail.tick(beat)
 			}
 			for _, e := range s.env.engines {
 				e.signal()

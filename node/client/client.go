@@ -141,17 +141,35 @@ func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint
 		wait := c.patience + waits
 		header = append(header, "Prefer", "wait="+strconv.Itoa(int((wait+time.Second-1)/time.Second))) // RFC 7240
 		within = wait + 2*time.Second
+		var cancel context.CancelFunc // the caller chose this limit, so a slow link does not extend it
+		ctx, cancel = context.WithTimeoutCause(ctx, within, fmt.Errorf("client: %s did not respond within %v", at.url, within))
+		defer cancel()
+		within += requestTimeout
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("client: %s did not respond within %v", at.url, within))
-	defer cancel()
-	resp, err := c.send(ctx, at, method, path, body, header...)
+	timer := c.startAttempt(ctx, at, within)
+	defer timer.stop()
+	req, err := c.request(timer.ctx, at, method, path, body, header...)
 	if err != nil {
 		return err
 	}
+	req.Body = timer.track(req.Body, req.ContentLength)
+	resp, err := c.do(at, req)
+	if err != nil {
+		return err
+	}
+	resp.Body = timer.track(resp.Body, resp.ContentLength)
 	return read(resp, out)
 }
 
 func (c *Client) send(ctx context.Context, at *endpoint, method, path string, body []byte, header ...string) (*http.Response, error) {
+	req, err := c.request(ctx, at, method, path, body, header...)
+	if err != nil {
+		return nil, err
+	}
+	return c.do(at, req)
+}
+
+func (c *Client) request(ctx context.Context, at *endpoint, method, path string, body []byte, header ...string) (*http.Request, error) {
 	var r io.Reader
 	if body != nil {
 		r = bytes.NewReader(body)
@@ -170,7 +188,7 @@ func (c *Client) send(ctx context.Context, at *endpoint, method, path string, bo
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	return c.do(at, req)
+	return req, nil
 }
 
 // do sends a request to a node and records any node list in the response.

@@ -104,7 +104,7 @@ func (n *Audit) saveCheckpoint(signed []byte) error {
 // checkpointNow creates a checkpoint if any shard has unsigned records. The control leader calls it
 // periodically.
 func (n *Audit) checkpointNow() {
-	ctx, cancel := context.WithTimeout(n.Ctx, route.CallTimeout)
+	ctx, cancel := n.WithCallTimeout(n.Ctx)
 	defer cancel()
 	fresh := false
 	signed := map[uint32]uint64{}
@@ -178,7 +178,7 @@ func (n *Audit) Consistency(ctx context.Context, shard uint32, from uint64, text
 // cosignHere signs a checkpoint if each head matches the local replica or, for a shard without one,
 // has a valid consistency proof. It requests all missing proofs in one response.
 func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, cosignWait)
+	ctx, cancel := n.WithPeerTimeout(ctx, cosignWait)
 	defer cancel()
 	if c, err := proof.ParseCheckpoint(q.Text); err == nil && !n.MerkleLogs.Off {
 		for _, h := range c.Shards {

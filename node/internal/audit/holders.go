@@ -92,7 +92,7 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	if api.IsStale(ctx) {
 		return nil
 	}
-	ctx, cancel := route.WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	errs := make([]error, n.Shards)
 	var wg contain.Group

@@ -95,10 +95,13 @@ func (n *Service) find(ctx context.Context, text, host string, w *failureLimiter
 		if !wellFormed(text) {
 			return nil, problem.TokenRefused("the token is truncated, altered or not a Quorate token")
 		}
-		ctx, cancel := context.WithTimeout(ctx, catchUp)
+		ctx, cancel := n.WithPeerTimeout(ctx, catchUp)
 		defer cancel()
-		_ = n.WaitCaughtUp(ctx, spec.ControlShard) // on failure, the lookup below rejects the token
-		if t = (*n.tokens.Load())[h]; t == nil {
+		err := n.WaitCaughtUp(ctx, spec.ControlShard)
+		switch t = (*n.tokens.Load())[h]; {
+		case t == nil && err != nil:
+			return nil, problem.NotThereYet.Errorf("this node does not know the token, and cannot reach the control shard's leader to check whether it is new")
+		case t == nil:
 			return nil, problem.TokenRefused("the token is unknown to this cluster; it may have been revoked")
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/timing"
+
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/files"
 )
@@ -53,9 +55,10 @@ type Config struct {
 	Logger      *slog.Logger
 	Round       time.Duration // retry interval; default 200 ms
 	SeedTimeout time.Duration // how long to wait for silent seeds; default 10 s
+	Timing      timing.Timing // scales the timeout of requests
 }
 
-// callTimeout bounds one request; it covers the fsync of a promise on a busy disk.
+// callTimeout bounds one request on a LAN; it covers the fsync of a promise on a busy disk.
 const callTimeout = 2 * time.Second
 
 // Bootstrapper runs the bootstrap protocol for one node and responds to other nodes' requests. Its
@@ -214,7 +217,7 @@ func (f *Bootstrapper) send(ctx context.Context, requests []request) {
 
 // exchange sends one request, processes the response, and returns any follow-up requests.
 func (f *Bootstrapper) exchange(ctx context.Context, r *request) []request {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.cfg.Timing.RoundTrip(callTimeout))
 	defer cancel()
 	b, err := f.cfg.Call(ctx, r.addr, r.msg.encode())
 	var m message

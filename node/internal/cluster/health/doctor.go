@@ -33,6 +33,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	n.checkExecution(&c, add)
 	n.checkPeers(&c, add)
 	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
+	n.checkNetwork(add)
 	checkDiscovery(&c, add)
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)

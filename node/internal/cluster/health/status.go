@@ -170,7 +170,7 @@ func (n *Health) placeStatus(out *api.ShardStatus) {
 
 // gather collects stats from every node, including this one.
 func (n *Health) gather(ctx context.Context, of scope) (map[uint64]stats, error) {
-	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
 	all := map[uint64]stats{}
 	var mu sync.Mutex

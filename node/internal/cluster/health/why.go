@@ -271,7 +271,7 @@ func countOf(tasks int) string {
 func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledger.TaskID]string, unlisted int) {
 	held = map[ledger.TaskID]string{}
 	q := lease.UsageRequest{Agent: agent, Node: n.ID.RaftID, Look: true}
-	ctx, cancel := context.WithTimeout(ctx, agents.UsageTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, agents.UsageTimeout)
 	defer cancel()
 	enter := func(x lease.UsageReport, err error) {
 		if err != nil {

@@ -24,7 +24,7 @@ import (
 const (
 	adminInterval = 200 * time.Millisecond
 	HealthyFor    = 5 * time.Second // a learner is promoted after it has kept up this long
-	sweepEvery    = 10              // sweep runs once in this many passes; an idle administrator skips the passes in between
+	sweepEvery    = 10              // sweep runs once in this many passes; an idle administrator skips the passes in between, and more on a WAN
 	stepTimeout   = 3 * time.Second
 )
 
@@ -93,7 +93,8 @@ func (n *Members) administer() {
 		n.admin.caughtUpSince = map[replicaKey]time.Time{}
 	}
 	n.admin.passes++
-	if n.admin.idle && n.admin.passes%sweepEvery != 0 && reflect.DeepEqual(members, n.admin.members) && reflect.DeepEqual(placements, n.admin.placements) {
+	idleEvery := int(n.Cfg.Timing.Periodic(sweepEvery*adminInterval) / adminInterval)
+	if n.admin.idle && n.admin.passes%idleEvery != 0 && reflect.DeepEqual(members, n.admin.members) && reflect.DeepEqual(placements, n.admin.placements) {
 		return
 	}
 	n.admin.members, n.admin.placements = members, placements
@@ -151,7 +152,7 @@ func (n *Members) beginPlacement() {
 
 // ViewShard asks a shard's leader for the state of its replicas.
 func (n *Members) ViewShard(shard uint32) (shardView, error) {
-	ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
 	defer cancel()
 	return route.QueryLeader(ctx, n.Router, shard, route.MethodShard, shard, n.shardHere)
 }
@@ -254,7 +255,7 @@ func (n *Members) learnerReady(shard uint32, id uint64) bool {
 }
 
 func (n *Members) addReplica(shard uint32, id uint64) {
-	ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
 	defer cancel()
 	if _, err := onNode(ctx, n, id, route.MethodCreate, shard, n.createHere); err != nil {
 		n.Cfg.Logger.Debug("cannot create a replica", "layer", "L5", "shard", shard, "node", n.NodeName(id), "error", err)
@@ -264,7 +265,7 @@ func (n *Members) addReplica(shard uint32, id uint64) {
 }
 
 func (n *Members) changeMember(shard uint32, kind raftstore.ChangeKind, id uint64) {
-	ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
 	defer cancel()
 	_, err := route.OnLeader(ctx, n.Router, shard, route.MethodChange, changeRequest{shard, kind, id}, n.changeHere)
 	if err != nil {
@@ -357,7 +358,7 @@ func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, 
 		if m.RaftID != n.ID.RaftID && !n.Peers.Up(m.RaftID) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
+		ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
 		hosts, err := onNode(ctx, n, m.RaftID, route.MethodHosts, struct{}{}, n.hostsHere)
 		for _, shard := range hosts {
 			if err != nil || int(shard) >= len(views) || slices.Contains(views[shard].Voters, m.RaftID) ||
@@ -384,7 +385,7 @@ func (n *Members) retire(m ledger.Member) {
 		return
 	}
 	n.Cfg.Logger.Info("node permanently removed", "layer", "L5", "node", m.NodeID)
-	ctx, cancel := context.WithTimeout(n.Ctx, time.Second)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, time.Second)
 	defer cancel()
 	if n.Peers.Up(m.RaftID) {
 		if _, err := route.CallPeer[struct{}, struct{}](ctx, n.Router, m.RaftID, route.MethodRetired, struct{}{}); err != nil {

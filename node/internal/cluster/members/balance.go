@@ -15,8 +15,9 @@ const (
 	balanceTurns    = 6 // a leader that keeps its replica is rebalanced only once in this many iterations
 )
 
-// balanceLoop transfers leadership to each shard's preferred node, so that leaders are spread evenly. A
-// leader that is about to lose its replica gives up leadership in the very next iteration.
+// balanceLoop transfers leadership to each shard's preferred node, so that leaders are spread evenly
+// over the nodes near the quorum. A leader that is about to lose its replica gives up leadership in
+// the very next iteration.
 func (n *Members) balanceLoop() {
 	turn := 0
 	n.Every(balanceInterval, func() {
@@ -34,23 +35,23 @@ func (n *Members) balanceLoop() {
 	})
 }
 
-// transferLead transfers a shard's leadership to the first of the given nodes that is a caught-up voter. It
-// does nothing if this node comes earlier in the list.
+// transferLead transfers a shard's leadership to the first of the given nodes that is a caught-up voter near the
+// quorum; see [nearness.successor]. A leader that may stay waits until the distances are known and the links
+// are not saturated.
 func (n *Members) transferLead(s *raftstore.ShardStatus, to []uint64) {
-	for _, id := range to {
-		if id == n.ID.RaftID {
-			return
-		}
-		if !slices.Contains(s.Voters, id) || !n.Peers.Up(id) || !CaughtUp(s, id) {
-			continue
-		}
-		n.Background(func() { // a repeated request is harmless
-			if err := n.Store.TransferLeader(n.Ctx, s.Shard, id); err != nil {
-				n.Cfg.Logger.Debug("leadership transfer failed", "layer", "L5", "shard", s.Shard, "error", err)
-			}
-		})
+	x, measured := n.nearness(s.Voters)
+	if slices.Contains(to, n.ID.RaftID) && (!measured || n.Peers.Saturated(balanceTurns*balanceInterval)) {
 		return
 	}
+	id := x.successor(n.ID.RaftID, to, func(id uint64) bool { return slices.Contains(s.Voters, id) && n.Peers.Up(id) && CaughtUp(s, id) })
+	if id == 0 {
+		return
+	}
+	n.Background(func() { // a repeated request is harmless
+		if err := n.Store.TransferLeader(n.Ctx, s.Shard, id); err != nil {
+			n.Cfg.Logger.Debug("leadership transfer failed", "layer", "L5", "shard", s.Shard, "error", err)
+		}
+	})
 }
 
 // CaughtUp reports whether a follower is active and has all but the most recent log entries.
@@ -66,7 +67,7 @@ func CaughtUp(s *raftstore.ShardStatus, id uint64) bool {
 // TransferLeaderships transfers all of this node's leaderships to reachable followers. If a transfer fails,
 // it tries the next follower until ctx is done.
 func (n *Members) TransferLeaderships(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, transferLeadershipsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.PeerTimeout(transferLeadershipsTimeout))
 	defer cancel()
 	for turn := 0; ctx.Err() == nil; turn++ {
 		var wg contain.Group

@@ -84,7 +84,7 @@ func (n *Members) CheckHistories(ctx context.Context, add route.AddCheck) {
 	if n.audit.MerkleLogs.Off {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, forkTime)
+	ctx, cancel := n.WithPeerTimeout(ctx, forkTime)
 	defer cancel()
 	compared := 0
 	for _, v := range n.Others() {

@@ -44,7 +44,7 @@ func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
 // A removed node must ask, because the others no longer connect to it. One response is enough, since removal
 // is permanent and raft IDs are never reused.
 func (n *Members) askRemoved() {
-	ctx, cancel := context.WithTimeout(n.Ctx, JoinTimeout)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, JoinTimeout)
 	defer cancel()
 	own := fmt.Sprintf("%016x", n.ID.RaftID)
 	var nodes []ledger.Node

@@ -16,7 +16,8 @@ func (n *Members) leadsLoop() {
 	defer t.Stop()
 	known := map[uint64]lease.NodeRef{}
 	var told map[uint32]uint64
-	var lost route.Leaderless
+	lost := route.Leaderless{Timing: n.Cfg.Timing}
+	leadsEvery := int(n.Cfg.Timing.Periodic(route.LeadsInterval) / route.PeersInterval)
 	clockTold := time.Now()
 	for turn := 0; ; turn++ {
 		if time.Since(clockTold) >= clock.Interval {
@@ -26,7 +27,7 @@ func (n *Members) leadsLoop() {
 		n.CheckClock()
 		n.followPeers(known)
 		n.watchLeaderless(&lost, n.Cfg.Now())
-		if led := n.LedHere(); turn%route.LeadsEvery == 0 || !maps.Equal(led, told) {
+		if led := n.LedHere(); turn%leadsEvery == 0 || !maps.Equal(led, told) {
 			n.NotifyPeers(route.NotifyLeads, led) // resent periodically, so a loss is harmless
 			told = led
 		}

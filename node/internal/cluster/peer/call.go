@@ -80,6 +80,7 @@ func (t *Transport) Call(ctx context.Context, to uint64, method uint8, body []by
 }
 
 // CallWithin is Call with a timeout in addition to the deadline of ctx. A timeout of 0 means none.
+// The timeout is extended while the connection is saturated.
 func (t *Transport) CallWithin(ctx context.Context, timeout time.Duration, to uint64, method uint8, body []byte) ([]byte, error) {
 	_, c := t.conn(to)
 	if c == nil {
@@ -88,12 +89,9 @@ func (t *Transport) CallWithin(ctx context.Context, timeout time.Duration, to ui
 	if len(body) > t.cfg.MaxFrameBytes {
 		return nil, ErrTooLarge
 	}
-	var expired <-chan struct{}
 	left, limited := timeout, timeout > 0
 	if d, ok := ctx.Deadline(); ok && (!limited || time.Until(d) <= timeout) {
 		left, limited = time.Until(d), true
-	} else if limited {
-		expired = t.timeouts.After(timeout)
 	}
 	var millis uint32
 	if limited {
@@ -102,11 +100,11 @@ func (t *Transport) CallWithin(ctx context.Context, timeout time.Duration, to ui
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("peer: call: %w", err)
 	}
-	return c.call(ctx, expired, &frame{typ: typeRequest, kind: method, millis: millis, body: body})
+	return c.call(ctx, timeout, &frame{typ: typeRequest, kind: method, millis: millis, body: body})
 }
 
-// call sends a request, and waits for the response until ctx is done or the channel expired is closed.
-func (c *conn) call(ctx context.Context, expired <-chan struct{}, f *frame) ([]byte, error) {
+// call sends a request, and waits for the response until ctx is done or the timeout, if any, expires.
+func (c *conn) call(ctx context.Context, timeout time.Duration, f *frame) ([]byte, error) {
 	w := callPool.Get().(*call)
 	id, ok := c.calls.add(w)
 	if !ok {
@@ -122,14 +120,7 @@ func (c *conn) call(ctx context.Context, expired <-chan struct{}, f *frame) ([]b
 		callPool.Put(w)
 		return nil, err
 	}
-	var a callResult
-	select {
-	case a = <-w.done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	case <-expired:
-		err = context.DeadlineExceeded
-	}
+	a, err := c.awaitResult(ctx, timeout, w)
 	if err != nil {
 		if c.calls.remove(id) != nil {
 			callPool.Put(w)
@@ -154,6 +145,27 @@ func (c *conn) call(ctx context.Context, expired <-chan struct{}, f *frame) ([]b
 	return nil, parseError(a.body)
 }
 
+func (c *conn) awaitResult(ctx context.Context, timeout time.Duration, w *call) (callResult, error) {
+	var expired <-chan struct{}
+	if timeout > 0 {
+		expired = c.t.timeouts.After(timeout)
+	}
+	for began := time.Now(); ; {
+		select {
+		case a := <-w.done:
+			return a, nil
+		case <-ctx.Done():
+			return callResult{}, ctx.Err()
+		case <-expired:
+		}
+		left := c.t.extension(&c.progress, began, timeout)
+		if left == 0 {
+			return callResult{}, context.DeadlineExceeded
+		}
+		expired = After(left)
+	}
+}
+
 // request runs the handler for a request, inline if possible and otherwise in a new goroutine.
 func (c *conn) request(f *frame) {
 	id, method, body := f.id, f.kind, f.body
@@ -169,7 +181,7 @@ func (c *conn) request(f *frame) {
 	var ctx context.Context
 	var cancel context.CancelFunc
 	if f.millis > 0 {
-		ctx, cancel = context.WithTimeout(c.ctx, time.Duration(f.millis)*time.Millisecond)
+		ctx, cancel = c.t.WithTimeout(c.ctx, time.Duration(f.millis)*time.Millisecond)
 	} else {
 		ctx, cancel = context.WithCancel(c.ctx)
 	}

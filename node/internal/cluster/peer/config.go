@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/timing"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
@@ -29,7 +30,7 @@ const (
 	// MaxFormBytes limits a bootstrap request or response. It fits 64 voters of 1 KiB each.
 	MaxFormBytes = 64 << 10
 
-	// HandshakeTimeout limits the duration of a handshake.
+	// HandshakeTimeout limits the duration of a handshake on a LAN.
 	HandshakeTimeout = 5 * time.Second
 	// StallTimeout aborts a snapshot stream that makes no progress.
 	StallTimeout = 30 * time.Second
@@ -64,7 +65,10 @@ type Config struct {
 	MaxQueueBytes int // send queue limit per peer. Default 64 MiB; calls and notifications may use half
 	CompressAbove int // compress payloads above this size. 0: 4 KiB, except on loopback; < 0: never
 
-	PingInterval time.Duration // default 1 s
+	// Timing is offered to peers, and scales the defaults below, which are given for a LAN.
+	Timing timing.Timing
+
+	PingInterval time.Duration // ping after this long without traffic. Default 1 s
 	DeadAfter    time.Duration // close a connection after this long without traffic. Default 3 s
 	// UntilBeat returns the time until the process's next periodic wake-up, so that pings can be
 	// aligned with it. It may be nil.
@@ -94,12 +98,23 @@ func (c Config) withDefaults() Config {
 	if c.Admit == nil {
 		c.Admit = func(uint64, string) error { return nil }
 	}
-	def(&c.PingInterval, time.Second)
-	def(&c.DeadAfter, 3*time.Second)
-	def(&c.DialTimeout, 2*time.Second)
+	c.Timing = c.Timing.WithDefaults()
+	def(&c.PingInterval, c.Timing.PeerTimeout()/3)
+	def(&c.DeadAfter, c.Timing.PeerTimeout())
+	def(&c.DialTimeout, c.Timing.RoundTrip(2*time.Second))
 	def(&c.RedialMin, 20*time.Millisecond)
-	def(&c.RedialMax, time.Second)
+	def(&c.RedialMax, c.Timing.RoundTrip(time.Second))
 	return c
+}
+
+// measureInterval is the interval between pings on a connection that has other traffic.
+func (c *Config) measureInterval() time.Duration {
+	return max(c.PingInterval, c.Timing.Periodic(time.Second))
+}
+
+// handshakeDeadline returns the deadline of a handshake or a similar exchange that starts now.
+func (c *Config) handshakeDeadline() time.Time {
+	return time.Now().Add(c.Timing.RoundTrip(HandshakeTimeout))
 }
 
 func (c Config) validate() error {
@@ -159,7 +174,8 @@ type PeerStatus struct {
 	Addr          string // configured address, or the connection's remote address
 	Up            bool
 	Since         time.Time     // when Up last changed
-	RTT           time.Duration // round-trip time of the last ping; 0 if none
+	RTT           time.Duration // minimum round-trip time of the recent pings; 0 if none
+	Timing        timing.Timing // the network settings of a connected peer
 	QueuedBytes   int
 	SentBytes     uint64
 	ReceivedBytes uint64

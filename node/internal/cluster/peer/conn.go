@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/timing"
 )
 
 // Local reasons for closing a connection.
@@ -28,7 +30,10 @@ type conn struct {
 	compressAbove int
 	ctx           context.Context // parent context of inbound requests
 	cancel        context.CancelFunc
-	rtt           atomic.Int64  // round-trip time in nanoseconds; stored by the read goroutine
+	timing        atomic.Pointer[timing.Timing] // from the peer's offer; stored by the read goroutine
+	paced         atomic.Bool                   // the peer has offered pacing; stored by the read goroutine
+	trips         roundTrips
+	progress      progress
 	sent          atomic.Uint64 // bytes sent; stored by the write goroutine
 	inflight      atomic.Int64  // running requests; the read goroutine increments it, and each request decrements it
 	done          chan struct{} // closed after teardown and PeerDown
@@ -64,6 +69,8 @@ func (t *Transport) install(r *remote, h Handler, nc *countingConn, fr *frameRea
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
 	c.calls.waiting = make(map[uint64]*call)
 	c.running.cancel = make(map[uint64]context.CancelFunc)
+	c.trips.reported = make(map[uint64]time.Duration)
+	c.sendOffer()
 	r.recordConnected(hi)
 	r.conn.Store(c)
 	if r.ctx.Err() != nil { // RemovePeer may have loaded r.conn before the store
@@ -136,41 +143,62 @@ func (c *conn) write() {
 
 // read dispatches incoming frames until the connection closes, and returns the cause.
 func (c *conn) read() error {
-	from := c.peer.id
 	var f frame
+	var parts assembly
 	for {
-		if err := c.fr.next(&f); err != nil {
+		complete, err := true, c.fr.next(&f)
+		if err == nil && f.typ == typePart {
+			complete, err = parts.add(&f, c.fr.max)
+		}
+		if err == nil && complete {
+			err = c.dispatch(&f)
+		}
+		if err != nil {
 			if isViolation(err) && c.t.refusals.allow(c.nc.RemoteAddr().String(), RefusedMalformed) {
 				c.t.cfg.Logger.Warn("peer sent a bad frame; connection closed", "layer", layer, "peer", c.nc.RemoteAddr().String(), "error", err)
 			}
 			return err
 		}
-		switch f.typ {
-		case typeRaft:
-			c.h.Raft(from, f.shard, f.body)
-		case typeNotify:
-			c.handleNotification(f.kind, f.body)
-		case typeRequest:
-			c.request(&f)
-		case typeResponse:
-			c.calls.deliver(&f)
-		case typeCancel:
-			c.running.Lock()
-			if cancel := c.running.cancel[f.id]; cancel != nil {
-				cancel()
-			}
-			c.running.Unlock()
-		case typePing:
-			// Dropping the pong is safe: a full queue means other traffic is flowing.
-			_, _ = c.out.put(laneRaft, &frame{typ: typePong, id: f.id}, 0)
-		case typePong:
-			if rtt := time.Since(c.t.epoch) - time.Duration(f.id); rtt > 0 && rtt < time.Minute {
-				c.rtt.Store(int64(rtt))
-			}
-		default:
-			return fmt.Errorf("%w: type %d", errFrameUnexpected, f.typ)
-		}
 	}
+}
+
+func (c *conn) dispatch(f *frame) error {
+	switch f.typ {
+	case typeRaft:
+		c.h.Raft(c.peer.id, f.shard, f.body)
+	case typeNotify:
+		if f.kind == notifyOffer {
+			c.handleOffer(f.body)
+		} else {
+			c.handleNotification(f.kind, f.body)
+		}
+	case typeRequest:
+		c.request(f)
+	case typeResponse:
+		c.calls.deliver(f)
+	case typeCancel:
+		c.running.Lock()
+		if cancel := c.running.cancel[f.id]; cancel != nil {
+			cancel()
+		}
+		c.running.Unlock()
+	case typePing:
+		c.handlePing(f)
+	case typePong:
+		c.handlePong(f)
+	case typeMark:
+		if f.kind == markSaturated {
+			c.recordProgress()
+		}
+		_, _ = c.out.put(laneUrgent, &frame{typ: typeMarkAck, id: f.id}, 0) // the peer repeats a mark that stays unanswered
+	case typeMarkAck:
+		if c.out.acknowledged(f.id) {
+			c.recordProgress()
+		}
+	default:
+		return fmt.Errorf("%w: type %d", errFrameUnexpected, f.typ)
+	}
+	return nil
 }
 
 // isViolation reports whether err is a protocol violation rather than a network error.
@@ -183,9 +211,14 @@ func isViolation(err error) bool {
 	return false
 }
 
-// keepAlive sends pings and closes the connection after DeadAfter without traffic.
+// maxKeepAliveStep is the longest interval between two checks of a connection.
+const maxKeepAliveStep = 500 * time.Millisecond
+
+// keepAlive sends pings and closes the connection after DeadAfter without traffic. The first pings follow each
+// other closely, so that the round-trip time is soon known and reported.
 func (c *conn) keepAlive(stop <-chan struct{}) {
-	step := min(c.t.cfg.PingInterval, c.t.cfg.DeadAfter/6)
+	step := min(c.t.cfg.PingInterval, c.t.cfg.DeadAfter/6, maxKeepAliveStep)
+	c.ping()
 	if until := c.t.cfg.UntilBeat; until != nil {
 		self, _, _ := c.t.self()
 		t := time.NewTimer(until(self.RaftID))
@@ -201,7 +234,7 @@ func (c *conn) keepAlive(stop <-chan struct{}) {
 	last := time.Now()
 	heard, pinged := last, last
 	var received uint64
-	for {
+	for pings := 1; ; {
 		select {
 		case <-stop:
 			return
@@ -218,9 +251,10 @@ func (c *conn) keepAlive(stop <-chan struct{}) {
 			c.closeWith(fmt.Errorf("%w (%v)", errIdleTimeout, c.t.cfg.DeadAfter))
 			return
 		}
-		if now.Sub(pinged) >= c.t.cfg.PingInterval {
-			pinged = now
-			_, _ = c.out.put(laneRaft, &frame{typ: typePing, id: uint64(now.Sub(c.t.epoch))}, 0)
+		quiet := min(now.Sub(pinged), now.Sub(heard)) >= c.t.cfg.PingInterval
+		if quiet || pings <= minSamples+1 || now.Sub(pinged) >= c.t.cfg.measureInterval() {
+			pinged, pings = now, pings+1
+			c.ping()
 		}
 	}
 }

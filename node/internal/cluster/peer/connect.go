@@ -135,7 +135,7 @@ func (t *Transport) accepted(nc *countingConn) {
 // serverHandshake reads a hello and accepts or rejects it. If it accepts a snapshot or bootstrap connection,
 // the caller must release a slot of the semaphore t.aux afterwards.
 func (t *Transport) serverHandshake(nc *countingConn) (h hello, fr *frameReader, ok bool) {
-	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
+	_ = nc.SetDeadline(t.cfg.handshakeDeadline())
 	fr = newFrameReader(nc, maxHelloBytes)
 	h, err := readHello(fr)
 	known := &h
@@ -203,6 +203,7 @@ func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wan
 		untie()
 		t.untrack(nc)
 	}
+	_ = nc.SetDeadline(t.cfg.handshakeDeadline())
 	fr, got, err := clientHandshake(nc, t.hello(purpose, wanted), maxBody)
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		err = &RefusedError{Code: RefusedIdentity, Text: noTLSReason, Local: true}

@@ -1,7 +1,11 @@
 // Package peer is the transport between nodes. Each pair of nodes shares one framed
 // TCP connection for the raft messages of all shards, RPCs and notifications.
-// Snapshots and bootstrap requests use separate connections so that they cannot
-// delay heartbeats.
+// Snapshots and bootstrap requests use separate connections.
+//
+// Heartbeats never wait behind entries. Main connections and snapshot streams pass
+// only a delay-based window of data to the socket, and urgent frames bypass the rest
+// (window.go, pacing.go). Peers negotiate this with an offer (offer.go); without
+// one, frames are sent whole and in order.
 //
 // # Types
 //
@@ -25,7 +29,9 @@
 //     connection. A new one, as after a restart, replaces the old one only after
 //     the old one has been torn down and reported.
 //   - For each connection the handler sees PeerUp, the messages, then PeerDown.
-//     PeerDown follows a FIN or RST immediately, or 3 s without traffic.
+//     PeerDown follows a FIN or RST immediately, or Config.DeadAfter without traffic.
+//   - Notifications arrive in order, and so do the raft messages of one shard that
+//     are not urgent. All other frames may overtake each other.
 //   - A frame's length, CRC-32C, type and encoding are validated before use. An
 //     invalid frame closes the connection and has no other effect.
 //   - A full queue never blocks a sender. Raft messages are dropped, and raft resends

@@ -113,9 +113,8 @@ func readHello(fr *frameReader) (hello, error) {
 }
 
 // clientHandshake performs the client side of the handshake: it sends h and reads the peer's hello. A
-// rejection is returned as *RefusedError. It sets a deadline on nc and clears it on success.
+// rejection is returned as *RefusedError. It clears the deadline of nc on success.
 func clientHandshake(nc net.Conn, h hello, maxBody int) (*frameReader, hello, error) {
-	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
 	if _, err := nc.Write(appendFrame([]byte(magic), &frame{typ: typeHello, body: h.append(nil)})); err != nil {
 		return nil, hello{}, err
 	}

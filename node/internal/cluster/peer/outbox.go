@@ -24,6 +24,8 @@ type outbox struct {
 		taken  uint64    // total bytes dequeued by the writer
 		held   bool      // data is queued but the writer has not been woken
 		closed bool
+
+		backlog backlog // frames that wait for the window; see pacing.go
 	}
 }
 
@@ -41,11 +43,16 @@ var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 type lane uint8
 
 const (
-	laneCall  lane = iota // may fill half of the queue; rejected when full
-	laneRaft              // may fill the whole queue; rejected when full
-	laneHeld              // like laneRaft, but not sent until flush is called or another lane sends a frame
-	laneReply             // may fill the whole queue; blocks when full
+	laneCall       lane = iota // may fill half of the queue; rejected when full
+	laneRaft                   // may fill the whole queue; rejected when full
+	laneHeld                   // like laneRaft, but not sent until flush is called or another lane sends a frame
+	laneReply                  // may fill the whole queue; blocks when full
+	laneUrgent                 // like laneRaft, but bypasses the backlog
+	laneUrgentHeld             // like laneHeld, but bypasses the backlog
 )
+
+func (l lane) urgent() bool { return l == laneUrgent || l == laneUrgentHeld }
+func (l lane) held() bool   { return l == laneHeld || l == laneUrgentHeld }
 
 func newOutbox(limit int) *outbox {
 	o := &outbox{limit: limit, wake: make(chan struct{}, 1)}
@@ -54,8 +61,8 @@ func newOutbox(limit int) *outbox {
 }
 
 // put queues a frame and returns the stream offset of its first byte. If the connection breaks, the caller
-// can compare that offset with the result of outbox.close to learn whether the frame may have been sent. put
-// returns ErrPeerDown if the outbox is closed and ErrOverloaded if it is full.
+// can compare that offset with the result of outbox.close to learn whether the frame may have been sent. The
+// offset of a frame in the backlog is 0. put returns ErrPeerDown if the outbox is closed and ErrOverloaded if it is full.
 func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err error) {
 	body, flags := f.body, uint8(0)
 	if compressAbove > 0 && len(body) > compressAbove {
@@ -79,16 +86,33 @@ func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err err
 		return 0, ErrPeerDown
 	}
 	start = o.mu.queued
+	if !o.mu.backlog.enabled || l.urgent() {
+		o.enqueue(l, h.b[:h.n], body)
+	} else if !o.putPaced(l, sequenceOf(f), h.b[:h.n], body) {
+		start = 0
+	}
+	return start, nil
+}
+
+// enqueueFrame is enqueue for a frame that is not encoded yet.
+func (o *outbox) enqueueFrame(l lane, f *frame) {
+	var h head
+	f.encodeHeader(&h, 0, f.body)
+	o.enqueue(l, h.b[:h.n], f.body)
+}
+
+// enqueue passes an encoded frame to the writer. The caller must hold mu.
+func (o *outbox) enqueue(l lane, header, body []byte) {
+	n := len(header) + len(body)
 	o.mu.queued += uint64(n)
 	o.mu.bytes += n
-	if first := o.mu.head == len(o.mu.chunks); l == laneHeld {
+	if first := o.mu.head == len(o.mu.chunks); l.held() {
 		o.mu.held = o.mu.held || first
 	} else if first || o.mu.held { // the first frame of a batch wakes the writer
 		o.wakeWriter()
 	}
-	o.append(h.b[:h.n])
+	o.append(header)
 	o.append(body)
-	return start, nil
 }
 
 // wakeWriter wakes the writer. The caller must hold mu.
@@ -127,8 +151,10 @@ func (o *outbox) append(b []byte) {
 // fits reports whether n more bytes may be queued. The caller must hold mu.
 func (o *outbox) fits(l lane, n int) bool {
 	total := o.mu.bytes + n
-	switch l {
-	case laneCall:
+	if !l.urgent() {
+		total += o.mu.backlog.bytes
+	}
+	if l == laneCall {
 		return total <= o.limit/2
 	}
 	return total <= o.limit
@@ -170,7 +196,7 @@ func (o *outbox) close() (taken uint64) {
 	defer o.mu.Unlock()
 	if !o.mu.closed {
 		o.mu.closed = true
-		o.mu.chunks, o.mu.head = nil, 0
+		o.mu.chunks, o.mu.head, o.mu.backlog = nil, 0, backlog{}
 		o.mu.space.Broadcast()
 		select {
 		case o.wake <- struct{}{}:
@@ -184,5 +210,5 @@ func (o *outbox) close() (taken uint64) {
 func (o *outbox) size() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.mu.bytes
+	return o.mu.bytes + o.mu.backlog.bytes
 }

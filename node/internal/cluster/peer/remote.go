@@ -125,7 +125,8 @@ func (r *remote) status() PeerStatus {
 	s := PeerStatus{RaftID: r.id, NodeID: r.mu.nodeID, Addr: r.mu.addr, Since: r.mu.since, Dropped: r.dropped.Load(),
 		SentBytes: r.mu.sent, ReceivedBytes: r.mu.received, LastRefusal: r.mu.lastRefusal, LastError: r.mu.lastFail}
 	if c != nil {
-		s.Up, s.RTT, s.QueuedBytes = true, time.Duration(c.rtt.Load()), c.out.size()
+		s.Up, s.Timing, s.QueuedBytes = true, c.peerTiming(), c.out.size()
+		s.RTT, _ = c.trips.least()
 		s.SentBytes += c.sent.Load()
 		s.ReceivedBytes += c.nc.received.Load()
 		if s.Addr == "" {

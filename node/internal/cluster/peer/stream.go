@@ -23,7 +23,7 @@ var errVerdict = errors.New("the receiver aborted the stream")
 // SendSnapshot streams the output of write to the peer's Handler.Snapshot and waits for the result.
 // It returns nil if the peer accepted the whole snapshot. Cancelling ctx aborts the transfer.
 func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.Writer) error) error {
-	r, _ := t.conn(to)
+	r, c := t.conn(to)
 	if r == nil || r.address() == "" {
 		return ErrPeerDown
 	}
@@ -34,11 +34,14 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 	defer l.release()
 	nc := l.nc
 
-	w := &chunkWriter{nc: nc, buf: make([]byte, 0, SnapshotChunkBytes)}
+	w := &chunkWriter{nc: nc, buf: make([]byte, 0, SnapshotChunkBytes), window: newStreamWindow(c)}
 	verdict := make(chan error, 1)
 	go func() { // exits when this function closes the connection
-		v := readVerdict(l.fr)
+		v := readVerdict(l.fr, w.window)
 		w.gotVerdict.Store(true)
+		if w.window != nil {
+			w.window.wake()
+		}
 		_ = nc.SetWriteDeadline(time.Unix(1, 0)) // wakes a blocked write
 		verdict <- v
 	}()
@@ -51,7 +54,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 		return fmt.Errorf("peer: snapshot: %w", err)
 	}
 	if err != nil {
-		_ = nc.SetReadDeadline(time.Now().Add(HandshakeTimeout)) // the verdict may explain the failure
+		_ = nc.SetReadDeadline(t.cfg.handshakeDeadline()) // the verdict may explain the failure
 	}
 	switch v := <-verdict; {
 	case ctx.Err() != nil:
@@ -64,12 +67,17 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 	return nil
 }
 
-func readVerdict(fr *frameReader) error {
+// readVerdict returns the receiver's verdict. It passes acknowledgements to w, which may be nil.
+func readVerdict(fr *frameReader, w *streamWindow) error {
 	var f frame
-	if err := fr.next(&f); err != nil {
-		return err
+	err := fr.next(&f)
+	for ; err == nil && f.typ == typeMarkAck && w != nil; err = fr.next(&f) {
+		w.newest.Store(f.id)
+		w.wake()
 	}
 	switch {
+	case err != nil:
+		return err
 	case f.typ != typeVerdict:
 		return errFrameUnexpected
 	case f.kind == statusOK:
@@ -81,7 +89,8 @@ func readVerdict(fr *frameReader) error {
 // chunkWriter splits a stream into frames.
 type chunkWriter struct {
 	nc         net.Conn
-	buf        []byte // partial chunk
+	window     *streamWindow // nil if the stream is not paced
+	buf        []byte        // partial chunk
 	out        []byte
 	total      uint64
 	crc        uint32
@@ -109,13 +118,16 @@ func (w *chunkWriter) flush() error {
 	}
 	w.crc = crc32.Update(w.crc, castagnoli, w.buf)
 	w.total += uint64(len(w.buf))
-	w.send(&frame{typ: typeChunk, body: w.buf})
+	w.sendChunk(w.buf)
 	w.buf = w.buf[:0]
 	return w.err
 }
 
-func (w *chunkWriter) send(f *frame) {
-	w.out = appendFrame(w.out[:0], f)
+func (w *chunkWriter) send(frames ...*frame) {
+	w.out = w.out[:0]
+	for _, f := range frames {
+		w.out = appendFrame(w.out, f)
+	}
 	w.err = w.nc.SetWriteDeadline(time.Now().Add(StallTimeout))
 	if w.err == nil && w.gotVerdict.Load() {
 		w.err = errVerdict
@@ -171,6 +183,10 @@ func (r *chunkReader) fill() error {
 		r.total += uint64(len(f.body))
 		r.crc = crc32.Update(r.crc, castagnoli, f.body)
 		return nil
+	case typeMark:
+		_ = r.nc.SetWriteDeadline(time.Now().Add(StallTimeout))
+		_, _ = r.nc.Write(appendFrame(nil, &frame{typ: typeMarkAck, id: f.id})) // a read reports a broken connection
+		return nil
 	case typeEnd:
 		if f.id != r.total || f.crc != r.crc {
 			return fmt.Errorf("%w: received %d bytes, sender reported %d", errFrameCRC, r.total, f.id)
@@ -198,13 +214,13 @@ func (t *Transport) serveSnapshot(nc *countingConn, fr *frameReader, h *hello) {
 		}
 		f.kind, f.body = statusError, appendError(nil, re)
 	}
-	_ = nc.SetWriteDeadline(time.Now().Add(HandshakeTimeout))
+	_ = nc.SetWriteDeadline(t.cfg.handshakeDeadline())
 	if _, werr := nc.Write(appendFrame(nil, &f)); werr != nil || err == nil {
 		return
 	}
 	// Closing with unread data would reset the connection and could discard the verdict. The sender
 	// stops writing once it receives the verdict.
-	_ = nc.SetReadDeadline(time.Now().Add(HandshakeTimeout))
+	_ = nc.SetReadDeadline(t.cfg.handshakeDeadline())
 	_, _ = io.Copy(io.Discard, nc)
 }
 
@@ -239,7 +255,7 @@ func (t *Transport) serveForm(nc *countingConn, fr *frameReader) {
 	answer := t.mu.form
 	t.mu.Unlock()
 	fr.max = MaxFormBytes
-	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
+	_ = nc.SetDeadline(t.cfg.handshakeDeadline())
 	var f frame
 	if err := fr.next(&f); err != nil || f.typ != typeForm || answer == nil {
 		return
@@ -249,6 +265,6 @@ func (t *Transport) serveForm(nc *countingConn, fr *frameReader) {
 	if out == nil || len(out) > MaxFormBytes {
 		return
 	}
-	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout)) // the handler may have waited for an fsync
+	_ = nc.SetDeadline(t.cfg.handshakeDeadline()) // the handler may have waited for an fsync
 	_, _ = nc.Write(appendFrame(nil, &frame{typ: typeAnswer, body: out}))
 }

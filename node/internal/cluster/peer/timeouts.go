@@ -15,7 +15,7 @@ type Timeouts struct{ current atomic.Pointer[timeout] }
 type timeout struct {
 	began   time.Time
 	limit   time.Duration
-	expired chan struct{}
+	expired <-chan struct{}
 }
 
 // After returns a channel that is closed when limit has elapsed, or up to 1% earlier. Only consecutive
@@ -24,8 +24,14 @@ func (s *Timeouts) After(limit time.Duration) <-chan struct{} {
 	if t := s.current.Load(); t != nil && t.limit == limit && time.Since(t.began) < limit/timeoutShare {
 		return t.expired
 	}
-	t := &timeout{began: time.Now(), limit: limit, expired: make(chan struct{})}
-	time.AfterFunc(limit, func() { close(t.expired) })
+	t := &timeout{began: time.Now(), limit: limit, expired: After(limit)}
 	s.current.Store(t)
 	return t.expired
+}
+
+// After returns a channel that is closed when limit has elapsed.
+func After(limit time.Duration) <-chan struct{} {
+	expired := make(chan struct{})
+	time.AfterFunc(limit, func() { close(expired) })
+	return expired
 }

@@ -25,6 +25,7 @@ type Transport struct {
 	aux            chan struct{}  // semaphore for inbound snapshot and bootstrap connections
 	refusals       refusalLog
 	epoch          time.Time // base time for ping tokens
+	progress       progress  // of all connections
 
 	// peers is copy-on-write. Readers take no lock; writers hold mu.
 	peers atomic.Pointer[map[uint64]*remote]
@@ -200,6 +201,11 @@ func (t *Transport) Send(to uint64, shard uint32, msg []byte) { t.queue(laneRaft
 
 // Queue is like Send, but holds the message until Flush or the next send to that peer.
 func (t *Transport) Queue(to uint64, shard uint32, msg []byte) { t.queue(laneHeld, to, shard, msg) }
+
+// QueueUrgent is like Queue, but the message overtakes those that wait for a slow link.
+func (t *Transport) QueueUrgent(to uint64, shard uint32, msg []byte) {
+	t.queue(laneUrgentHeld, to, shard, msg)
+}
 
 func (t *Transport) queue(l lane, to uint64, shard uint32, msg []byte) {
 	r, c := t.conn(to)

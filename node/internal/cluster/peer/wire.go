@@ -45,11 +45,20 @@ const (
 	typeVerdict  = 13 // prefix: status u8
 	typeForm     = 14
 	typeAnswer   = 15
-	typeLast     = typeAnswer
+	typePart     = 16 // prefix: flag u8; this and later types need an offer
+	typeMark     = 17 // prefix: offset u64, flag u8
+	typeMarkAck  = 18 // prefix: the mark's offset u64
+	typeLast     = typeMarkAck
+)
+
+// Flags in a prefix.
+const (
+	lastPart      = 1 // the part completes a frame
+	markSaturated = 1 // the sender has a lasting backlog
 )
 
 var prefixBytes = [typeLast + 1]int{typeRaft: 4, typeNotify: 1, typeRequest: 13, typeResponse: 9,
-	typeCancel: 8, typePing: 8, typePong: 8, typeEnd: 12, typeVerdict: 1}
+	typeCancel: 8, typePing: 8, typePong: 8, typeEnd: 12, typeVerdict: 1, typePart: 1, typeMark: 9, typeMarkAck: 8}
 
 // Status codes of a request or snapshot.
 const (
@@ -74,11 +83,11 @@ var (
 // frame is a decoded frame. Fields a type does not have are zero.
 type frame struct {
 	typ    uint8
-	kind   uint8  // notify kind, method or status
+	kind   uint8  // notify kind, method, status or flag
 	shard  uint32 // typeRaft
 	millis uint32 // typeRequest
 	crc    uint32 // typeEnd
-	id     uint64 // call ID, ping token or length of a stream
+	id     uint64 // call ID, ping token, offset or length of a stream
 	body   []byte
 }
 
@@ -87,16 +96,16 @@ func (f *frame) prefix(p *[maxPrefixBytes]byte) []byte {
 	switch f.typ {
 	case typeRaft:
 		binary.LittleEndian.PutUint32(p[:], f.shard)
-	case typeNotify, typeVerdict:
+	case typeNotify, typeVerdict, typePart:
 		p[0] = f.kind
 	case typeRequest:
 		binary.LittleEndian.PutUint64(p[:], f.id)
 		binary.LittleEndian.PutUint32(p[8:], f.millis)
 		p[12] = f.kind
-	case typeResponse:
+	case typeResponse, typeMark:
 		binary.LittleEndian.PutUint64(p[:], f.id)
 		p[8] = f.kind
-	case typeCancel, typePing, typePong:
+	case typeCancel, typePing, typePong, typeMarkAck:
 		binary.LittleEndian.PutUint64(p[:], f.id)
 	case typeEnd:
 		binary.LittleEndian.PutUint64(p[:], f.id)
@@ -110,13 +119,13 @@ func (f *frame) parse(p []byte) {
 	switch f.typ {
 	case typeRaft:
 		f.shard = binary.LittleEndian.Uint32(p)
-	case typeNotify, typeVerdict:
+	case typeNotify, typeVerdict, typePart:
 		f.kind = p[0]
 	case typeRequest:
 		f.id, f.millis, f.kind = binary.LittleEndian.Uint64(p), binary.LittleEndian.Uint32(p[8:]), p[12]
-	case typeResponse:
+	case typeResponse, typeMark:
 		f.id, f.kind = binary.LittleEndian.Uint64(p), p[8]
-	case typeCancel, typePing, typePong:
+	case typeCancel, typePing, typePong, typeMarkAck:
 		f.id = binary.LittleEndian.Uint64(p)
 	case typeEnd:
 		f.id, f.crc = binary.LittleEndian.Uint64(p), binary.LittleEndian.Uint32(p[8:])

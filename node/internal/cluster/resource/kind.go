@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -83,7 +82,7 @@ func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
 		return problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
 	}
 	if !api.IsStale(ctx) {
-		ctx, cancel := route.WithCallTimeout(ctx)
+		ctx, cancel := s.r.WithCallTimeout(ctx)
 		defer cancel()
 		if err := s.r.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 			return problem.From(err)

@@ -52,7 +52,7 @@ func (n *Router) WaitCaughtUp(ctx context.Context, shard uint32) error {
 
 // AwaitControl waits until the local control replica has applied all acknowledged writes.
 func (n *Router) AwaitControl(ctx context.Context) error {
-	ctx, cancel := WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return problem.From(err)

@@ -52,7 +52,7 @@ func (b *Batcher[Q, R]) Do(ctx context.Context, key uint32, list []Q) []R {
 		return c.results
 	case <-ctx.Done():
 	case <-b.router.Ctx.Done():
-	case <-b.router.callTimeouts.After(CallTimeout):
+	case <-b.router.callTimeouts.After(b.router.OperationTimeout()):
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +66,7 @@ func (b *Batcher[Q, R]) Do(ctx context.Context, key uint32, list []Q) []R {
 func (b *Batcher[Q, R]) run(key uint32) {
 	for calls, list := b.next(key); len(calls) > 0; calls, list = b.next(key) {
 		var results []R
-		ctx, cancel := WithCallTimeout(b.router.Ctx)
+		ctx, cancel := b.router.WithCallTimeout(b.router.Ctx)
 		_ = contain.Run(b.router.Cfg.Logger, "batch", func() { results = b.send(ctx, key, list) }) // a panic fails only this batch
 		cancel()
 		complete := len(results) == len(list)

@@ -62,10 +62,10 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 }
 
 func (n *Router) doWithRetries(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
-	deadline := time.Now().Add(CallTimeout)
+	began := time.Now()
 	if len(cmds) > 1 { // a batch may take several RPCs; the attempt for a single command limits itself
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
+		ctx, cancel = n.WithCallTimeout(ctx)
 		defer cancel()
 	}
 	sent := n.compress(cmds)
@@ -79,7 +79,7 @@ func (n *Router) doWithRetries(ctx context.Context, shard uint32, cmds []ledger.
 	if len(open) == 0 {
 		return answers
 	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := n.Peers.WithTimeout(ctx, max(n.OperationTimeout()-time.Since(began), n.Peers.Extension(began, n.OperationTimeout())))
 	defer cancel()
 	for len(open) > 0 && n.Pause(ctx, changed) {
 		batch := make([]ledger.Command, len(open))
@@ -160,7 +160,7 @@ func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Comman
 	case 0:
 		return failAll(len(cmds), problem.ErrNotLeader), changed
 	case n.ID.RaftID:
-		return n.doLocal(ctx, n.callTimeouts.After(CallTimeout), shard, cmds), changed
+		return n.doLocal(ctx, n.callTimeouts.After(n.OperationTimeout()), shard, cmds), changed
 	}
 	return n.doRemote(ctx, id, shard, cmds), changed
 }
@@ -228,11 +228,8 @@ func (n *Router) doLocal(ctx context.Context, expired <-chan struct{}, shard uin
 	w := &outcomes{answers: answers, done: make(chan struct{})}
 	w.left.Store(int32(len(cmds)))
 	n.proposeAll(shard, cmds, w.take)
-	select {
-	case <-w.done:
+	if n.await(ctx, expired, w.done) {
 		return answers
-	case <-ctx.Done():
-	case <-expired:
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

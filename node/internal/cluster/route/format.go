@@ -130,7 +130,7 @@ func (n *Router) MarkBootstrapped() { n.founded = time.Now() }
 
 // Bootstrapping reports whether a newly bootstrapped cluster is still waiting for the newest format.
 func (n *Router) Bootstrapping() bool {
-	return !n.founded.IsZero() && time.Since(n.founded) < formatWaitTimeout && n.FormatOf(spec.ControlShard) < ledger.FormatNow
+	return !n.founded.IsZero() && time.Since(n.founded) < n.PeerTimeout(formatWaitTimeout) && n.FormatOf(spec.ControlShard) < ledger.FormatNow
 }
 
 // Upgraded calls RequireFormat for ledger format 2. The last argument names the requested feature.
@@ -140,7 +140,7 @@ func (n *Router) Upgraded(ctx context.Context, what string) error {
 
 // RequireFormat returns the error upgrade_not_finished for the feature until every shard has the given format.
 func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string) error {
-	timeout := time.NewTimer(formatWaitTimeout)
+	timeout := time.NewTimer(n.PeerTimeout(formatWaitTimeout))
 	defer timeout.Stop()
 	for {
 		raised := n.Control.raised.Next()

@@ -84,7 +84,7 @@ func (n *Router) serveDo(ctx context.Context, b []byte) []byte {
 	if id, _ := n.Leaders.Of(shard); id != n.ID.RaftID {
 		return EncodeResponse(nil, problem.ErrNotLeader)
 	}
-	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, AttemptTimeout)
 	defer cancel()
 	return encodeAnswers(n.DoLocal(ctx, shard, cmds))
 }

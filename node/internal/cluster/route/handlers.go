@@ -19,7 +19,9 @@ type handler struct {
 // Handle registers the function local as the handler of method m. The handler must check that this node is
 // the right recipient. Services call Handle before the node starts serving.
 func Handle[Q, R any](n *Router, m Method, local func(context.Context, Q) (R, error)) {
-	n.handle(m, handler{run: func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return serve(ctx, body, local), nil },
+	n.handle(m, handler{run: func(ctx context.Context, _ uint64, body []byte) ([]byte, error) {
+		return serve(ctx, n, body, local), nil
+	},
 		request: reflect.TypeFor[Q](), response: reflect.TypeFor[R]()})
 }
 

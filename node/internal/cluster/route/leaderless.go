@@ -1,12 +1,17 @@
 package route
 
-import "time"
+import (
+	"time"
 
-// LeaderlessAfter is how long a shard may be leaderless before the node logs a one-time diagnosis.
+	"github.com/quorate/quorate/node/internal/cluster/timing"
+)
+
+// LeaderlessAfter is how long a shard may be leaderless on a LAN before the node logs a one-time diagnosis.
 const LeaderlessAfter = 5 * time.Second
 
 // Leaderless tracks how long each shard has had no known leader.
 type Leaderless struct {
+	Timing   timing.Timing // scales LeaderlessAfter
 	since    map[uint32]time.Time
 	Reported map[uint32]bool
 	Asked    time.Time // when this node last asked whether it was removed
@@ -29,7 +34,7 @@ func (h *Leaderless) Check(now time.Time, shards uint32, leader func(uint32) uin
 				h.since, h.Reported = map[uint32]time.Time{}, map[uint32]bool{}
 			}
 			h.since[shard] = now
-		case !known && !h.Reported[shard] && now.Sub(began) >= LeaderlessAfter:
+		case !known && !h.Reported[shard] && now.Sub(began) >= h.Timing.Failover(LeaderlessAfter):
 			h.Reported[shard] = true
 			due = append(due, shard)
 		}

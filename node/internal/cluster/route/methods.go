@@ -128,4 +128,6 @@ const (
 	NotifyQuotaUsed uint8 = 220 // the tasks that a quota admitted were proposed
 
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
+
+	// 255 is reserved by package peer.
 )

@@ -13,7 +13,7 @@ const propagateTimeout = 2 * time.Second
 // the control shard. Call it after storing a restriction that nodes read from their local replicas.
 // A node that does not respond in time applies the restriction when its replica catches up.
 func (n *Router) Propagate(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, propagateTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.PeerTimeout(propagateTimeout))
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, x := range n.Others() {
@@ -30,7 +30,8 @@ func (n *Router) catchUpHere(ctx context.Context, _ struct{}) (struct{}, error) 
 }
 
 // controlLease is how long a node trusts its control replica after catching up. It is shorter than
-// propagateTimeout, so a node that Propagate gave up on no longer trusts its replica.
+// propagateTimeout, so a node that Propagate gave up on no longer trusts its replica. It is the same for
+// all network settings, which may differ between the two nodes.
 const controlLease = propagateTimeout / 2
 
 // FreshControl is like [Router.AwaitControl], but returns at once if the node caught up within controlLease. Call it

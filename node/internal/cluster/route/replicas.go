@@ -134,7 +134,7 @@ func (n *Router) Placement(shard uint32) (p ledger.Placement, ok bool) {
 // Membership synchronization intervals.
 const (
 	PeersInterval = 500 * time.Millisecond // how often peer connections are reconciled with the members
-	LeadsEvery    = 4                      // leaders re-announce unchanged leadership after this many PeersIntervals
+	LeadsInterval = 2 * time.Second        // how often unchanged leadership is announced again on a LAN
 )
 
 // LedHere returns the shards led by this node and their terms.

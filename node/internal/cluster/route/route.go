@@ -14,19 +14,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// CallTimeout limits one operation, including retries. Tests raise it on busy machines.
-var CallTimeout = 10 * time.Second
-
-// Routing timeouts.
-const (
-	leaderPause    = 25 * time.Millisecond // delay before retrying after a leader rejects a request or does not respond
-	AttemptTimeout = 3 * time.Second       // timeout of a single RPC
-)
-
-// WithCallTimeout returns ctx limited to CallTimeout.
-func WithCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, CallTimeout)
-}
+// leaderPause is the delay before retrying after a leader rejects a request or does not respond.
+const leaderPause = 25 * time.Millisecond
 
 // OnLeader runs an idempotent operation on the shard's leader: it calls the function local if this node
 // leads, and sends an RPC otherwise. It follows leader changes and retries after lost responses until ctx is
@@ -59,7 +48,7 @@ func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 		r, err = onSandbox(ctx, shard, q, local)
 		return r, false, err
 	}
-	ctx, cancel := WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	var zero R
 	for {
@@ -134,7 +123,7 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 	if n.sandbox != nil {
 		return nil, problem.Internal(errors.New("a dry run cannot call a peer"))
 	}
-	b, err := n.Peers.CallWithin(ctx, AttemptTimeout, id, m, body)
+	b, err := n.Peers.CallWithin(ctx, n.PeerTimeout(AttemptTimeout), id, m, body)
 	if err != nil {
 		return nil, err
 	}
@@ -160,12 +149,12 @@ func decodeResponse(b []byte) ([]byte, error) {
 }
 
 // serve runs a local handler for a request that came from another node.
-func serve[Q, R any](ctx context.Context, body []byte, local func(context.Context, Q) (R, error)) []byte {
+func serve[Q, R any](ctx context.Context, n *Router, body []byte, local func(context.Context, Q) (R, error)) []byte {
 	var q Q
 	if err := json.Unmarshal(body, &q); err != nil {
 		return EncodeResponse(nil, problem.Malformed.Errorf("peer request: %v", err))
 	}
-	ctx, cancel := WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	r, err := local(ctx, q)
 	if err != nil {

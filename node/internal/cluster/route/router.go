@@ -152,9 +152,6 @@ func (n *Router) Propose(shard uint32, cmds []ledger.Command) {
 	n.Store.Propose(shard, ps)
 }
 
-// StatsTimeout limits how long a slow peer can delay a status request.
-const StatsTimeout = time.Second
-
 // NodeName returns the node ID for a raft ID, or the raft ID in hex if it is not a member.
 func (n *Router) NodeName(id uint64) string {
 	if id == 0 {

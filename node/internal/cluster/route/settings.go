@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/node/internal/cluster/clock"
+	"github.com/quorate/quorate/node/internal/cluster/timing"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
@@ -21,6 +22,7 @@ type Settings struct {
 	Version    string
 	Secret     []byte // cluster secret that protects cursors; nil if there is none
 
+	Timing             timing.Timing
 	AgentInterval      time.Duration
 	RepairAfter        time.Duration
 	EffectKeyRetention time.Duration

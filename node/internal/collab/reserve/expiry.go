@@ -145,7 +145,7 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 				if !known {
 					since = time.Now()
 				}
-				if still[id] = since; time.Since(since) > ownerLost {
+				if still[id] = since; time.Since(since) > n.Cfg.Timing.Failover(ownerLost) {
 					over = append(over, x.ID)
 				}
 			}

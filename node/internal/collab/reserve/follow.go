@@ -26,7 +26,7 @@ func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out [
 	if len(shards) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, followLimit)
+	ctx, cancel := n.WithPeerTimeout(ctx, followLimit)
 	defer cancel()
 	var wait contain.Group
 	for _, s := range shards {

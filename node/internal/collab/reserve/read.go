@@ -220,7 +220,7 @@ func (n *Reserve) list(ctx context.Context, q listRequest) (list []ledger.Reserv
 		return nil, false, err
 	}
 	q.Hidden = api.CallerOf(ctx).Hidden()
-	ctx, cancel := route.WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	for {
 		_, changed := n.Leaders.Of(q.Shards[0])

@@ -57,11 +57,14 @@ func (n *Credentials) Find(ctx context.Context, name string) (*Parsed, error) {
 	if x := (*n.all.Load())[name]; x != nil {
 		return x, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUp)
+	ctx, cancel := n.WithPeerTimeout(ctx, catchUp)
 	defer cancel()
-	_ = n.WaitCaughtUp(ctx, spec.ControlShard) // on failure, the lookup below reports not found
+	err := n.WaitCaughtUp(ctx, spec.ControlShard)
 	if x := (*n.all.Load())[name]; x != nil {
 		return x, nil
+	}
+	if err != nil {
+		return nil, problem.NotThereYet.Errorf("this node does not know credential %.64q, and cannot reach the control shard's leader to check whether it is new", name)
 	}
 	return nil, problem.NoCredential(name)
 }

@@ -262,7 +262,7 @@ func (n *Service) placeHere(ctx context.Context, q route.ShardRequest) (audit.Po
 
 // places returns the current end of every shard's audit log.
 func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
-	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, placeTimeout)
 	defer cancel()
 	for shard := range n.Shards {
 		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLogPosition, route.ShardRequest{Shard: shard}, n.placeHere)

@@ -4,6 +4,8 @@
 // and the bytes and the close of a connection arrive in order once the link is
 // healed. Dials wait, and datagrams are lost.
 //
+// Hosts can have a delay and a limited uplink, which apply to TCP data.
+//
 // Writes never block, so there is no backpressure. There is no DNS and no TCP
 // keepalive: only the application's own timeouts detect a silent peer.
 package memnet

@@ -20,6 +20,11 @@ type Host struct {
 	listeners map[uint16]*listener
 	packets   map[uint16]*packetConn
 	conns     map[*conn]bool
+
+	uplink    int       // bits per second; 0: unlimited
+	busyUntil time.Time // when the uplink has sent its queue
+	delay     time.Duration
+	sent      int
 }
 
 const (
@@ -140,6 +145,7 @@ func (h *Host) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 		return nil, opError("dial", at, syscall.ECONNREFUSED)
 	}
 	near, far := &conn{socket: h.socket(0)}, &conn{socket: to.socket(at.Port())}
+	h.sent += 3 * tcpHeaders // the handshake
 	near.peer, far.peer = far, near
 	h.conns[near], to.conns[far] = true, true
 	l := to.listeners[at.Port()]

@@ -80,7 +80,11 @@ func (c *conn) Write(b []byte) (int, error) {
 	if c.reset {
 		return 0, opError("write", c.peer.local, syscall.ECONNRESET)
 	}
-	c.send(segment{data: bytes.Clone(b)})
+	rest := bytes.Clone(b)
+	for ; len(rest) > maxSegment && c.host.shaped(c.peer.host); rest = rest[maxSegment:] {
+		c.send(segment{data: rest[:maxSegment]})
+	}
+	c.send(segment{data: rest})
 	return len(b), nil
 }
 
@@ -99,11 +103,11 @@ func (c *conn) close() {
 
 func (c *conn) send(s segment) {
 	n, to := c.host.net, c.peer
-	s.due = time.Now().Add(n.latency)
+	s.due = c.host.transmit(to.host, len(s.data))
 	to.inFlight = append(to.inFlight, s)
 	n.pending[to] = true
-	if n.latency > 0 {
-		time.AfterFunc(n.latency, func() { _ = to.update(to.deliver) })
+	if wait := time.Until(s.due); wait > 0 {
+		time.AfterFunc(wait, func() { _ = to.update(to.deliver) })
 	}
 	to.deliver()
 }

@@ -40,6 +40,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	if err := p.check("write", p.writeDeadline); err != nil {
 		return 0, err
 	}
+	p.host.sent += len(b) + udpHeaders
 	if h := n.hosts[at.Addr()]; h != nil && n.passes(p.host, h) {
 		if to := h.packets[at.Port()]; to != nil {
 			to.queue = append(to.queue, datagram{p.LocalAddr(), bytes.Clone(b)})

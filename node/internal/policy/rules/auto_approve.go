@@ -67,7 +67,7 @@ func (n *Rules) Check(ctx context.Context, add route.AddCheck) {
 			add(7, "rule packs of fleet "+f.FleetID, "fail", e.Hint, "%s", e.Detail)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
 	mine, _ := n.flaggedHere(ctx, struct{}{})
 	others := n.Others()

@@ -142,7 +142,7 @@ func (s *Service) rewind(shard uint32) {
 	if upto <= applied || s.verified[shard] {
 		return
 	}
-	ctx, cancel := route.WithCallTimeout(s.r.Ctx)
+	ctx, cancel := s.r.WithCallTimeout(s.r.Ctx)
 	defer cancel()
 	end, err := s.r.Store.ReadIndex(ctx, shard)
 	s.verified[shard] = err == nil && (end >= upto || s.do(ctx, &ledger.TalliesAdd{Shard: shard, From: upto, To: end}))

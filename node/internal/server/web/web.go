@@ -47,6 +47,8 @@ type Config struct {
 	// served under BesidePrefix, with their own OpenAPI document.
 	ExtraOps     func(*ops.Table) []ops.Operation
 	BesidePrefix string
+	// LongestOperation, if not nil, returns the value of api.TimeoutHeader, or 0 to omit it.
+	LongestOperation func() time.Duration
 	// Version is the node version reported to clients.
 	Version string
 	// Trust is the TLS configuration that a gateway uses to connect to members. If it is nil, the
@@ -129,7 +131,7 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	mux.HandleFunc("GET /llms.txt", s.llmsPage(""))
 	mux.HandleFunc("GET /llms-full.txt", s.llmsPage(everyOperation(list)))
 	mux.HandleFunc("GET /ca.pem", s.ca)
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { s.write(w, 200, map[string]string{"status": "alive"}) })
+	mux.HandleFunc("GET /healthz", s.healthz)
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := s.ready(); err != nil {
 			s.fail(w, err)

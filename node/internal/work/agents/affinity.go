@@ -92,7 +92,7 @@ func (n *Agents) lastHolder(id ledger.TaskID) string {
 
 // queueChildren queues tasks whose parents are finished or are led by another node.
 func (n *Agents) queueChildren(list []lease.Ready) {
-	ctx, cancel := context.WithTimeout(n.Ctx, parentLookup)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, parentLookup)
 	defer cancel()
 	holders := map[ledger.TaskID]string{}
 	for _, r := range list {

@@ -282,7 +282,7 @@ func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error
 	if ok {
 		return a, nil
 	}
-	ctx, cancel := route.WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	if _, err := n.Agent(ctx, id); err != nil {
 		return a, err

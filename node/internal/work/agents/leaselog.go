@@ -67,12 +67,11 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 		open.Wait()
 		close(all)
 	}()
-	t := time.NewTimer(commitWait)
-	defer t.Stop()
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, commitWait)
+	defer cancel()
 	select {
 	case <-all:
-	case <-t.C:
-	case <-n.Ctx.Done():
+	case <-ctx.Done():
 	}
 	mu.Lock()
 	defer mu.Unlock()

@@ -157,7 +157,7 @@ func (n *Agents) UsageHere(ctx context.Context, q lease.UsageRequest) (lease.Usa
 		if q.At = 0; !n.Peers.Up(at) {
 			return lease.UsageReport{}, errNotReached
 		}
-		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
+		ctx, cancel := n.WithPeerTimeout(ctx, UsageTimeout)
 		defer cancel()
 		return route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, at, route.MethodAgentUsage, q)
 	}
@@ -172,7 +172,7 @@ func (n *Agents) askPeers(ctx context.Context, q lease.UsageRequest, peers []lea
 	ctx = context.WithoutCancel(ctx)
 	got, errs := make([]lease.UsageReport, len(peers)), make([]error, len(peers))
 	ask := func(i int, through uint64, q lease.UsageRequest) {
-		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
+		ctx, cancel := n.WithPeerTimeout(ctx, UsageTimeout)
 		defer cancel()
 		if errs[i] = errNotReached; n.Peers.Up(through) {
 			got[i], errs[i] = route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, through, route.MethodAgentUsage, q)

@@ -23,7 +23,7 @@ func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 	for shard, list := range byShard {
 		n.Cfg.Logger.Info("agent reconnected without some of its leases; expiring them", "layer", "L5", "agent", agent, "shard", shard, "tasks", len(list))
 		n.Background(func() {
-			ctx, cancel := context.WithTimeout(n.Ctx, route.CallTimeout)
+			ctx, cancel := n.WithCallTimeout(n.Ctx)
 			defer cancel()
 			n.Do(ctx, shard, list) // on failure, the leases expire normally
 		})

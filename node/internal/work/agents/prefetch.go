@@ -271,7 +271,7 @@ func (n *Agents) hasUnclaimed(caps []string) bool {
 // since holds when each queue was first found non-empty; markUnclaimed returns its successor, and the delay before
 // the queues must be announced again.
 func (n *Agents) markUnclaimed(queues []lease.Depth, since map[string]time.Time) (map[string]time.Time, time.Duration) {
-	now, again := n.Cfg.Now(), depthInterval
+	now, again := n.Cfg.Now(), n.Cfg.Timing.Periodic(depthInterval)
 	next := make(map[string]time.Time, len(queues))
 	for i := range queues {
 		d := &queues[i]

@@ -19,11 +19,10 @@ const (
 	maxRenewMillis  = 1_000 // maximum sleep, so that new sessions are noticed
 	renewalsAtOnce  = 8     // concurrent requests
 	renewalsTimeout = 5 * time.Second
-	recheckAfter    = 2 * heldLimit // longer than a new leader waits for lease reports
 )
 
 // renewLoop renews the leases of all agents with a work session, in batches per shard. After a failover it
-// renews all leases immediately and again after recheckAfter, so that a holder learns promptly if it lost its
+// renews all leases immediately and again after lease recovery, so that a holder learns promptly if it lost its
 // lease.
 func (n *Agents) renewLoop() {
 	t := time.NewTimer(maxRenewMillis * time.Millisecond)
@@ -38,7 +37,7 @@ func (n *Agents) renewLoop() {
 		case <-t.C:
 		case <-failover:
 			_, failover = n.Leaders.Of(spec.ControlShard)
-			recheck = time.After(recheckAfter)
+			recheck = time.After(2 * n.PeerTimeout(heldLimit)) // longer than a new leader waits for lease reports
 			n.Holds.RenewNow()
 		case <-recheck:
 			n.Holds.RenewNow()
@@ -70,7 +69,7 @@ func (n *Agents) renewAll(slots chan struct{}, shard uint32, list []lease.RenewR
 		}
 		n.Background(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(n.Ctx, renewalsTimeout)
+			ctx, cancel := n.WithPeerTimeout(n.Ctx, renewalsTimeout)
 			defer cancel()
 			n.claims(ctx, shard, batch)
 		})

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// heldLimit is how long a new leader waits for lease reports from connected nodes. It does not
+	// heldLimit is how long a new leader on a LAN waits for lease reports from connected nodes. It does not
 	// wait for a node whose connection has broken. A longer limit would stall a shard for more than
 	// 1.5 s after its leader hangs or loses power.
 	//
@@ -48,7 +48,7 @@ const returnGrace = 250 * time.Millisecond
 func (n *Agents) awaitReturns() {
 	for _, v := range n.Others() {
 		if !n.Peers.Up(v.RaftID) {
-			t := time.NewTimer(returnGrace)
+			t := time.NewTimer(n.PeerTimeout(returnGrace))
 			defer t.Stop()
 			select {
 			case <-t.C:
@@ -63,7 +63,7 @@ func (n *Agents) awaitReturns() {
 func (n *Agents) recoverLeases(shard uint32, term uint64) {
 	n.loadLeasesOnce()
 	reports := append(n.Holds.WitnessedOf(shard), n.Holds.Told(shard, term, n.ID.RaftID)...)
-	ctx, cancel := context.WithTimeout(n.Ctx, heldLimit)
+	ctx, cancel := context.WithTimeout(n.Ctx, n.PeerTimeout(heldLimit))
 	defer cancel()
 	var mu sync.Mutex
 	var wg contain.Group
@@ -125,7 +125,7 @@ func reportContext(ctx, all context.Context, heard func() bool) (context.Context
 
 // lateReport keeps querying a node that missed the recovery timeout.
 func (n *Agents) lateReport(node uint64, shard uint32, term uint64) {
-	ctx, cancel := context.WithTimeout(n.Ctx, heldLate)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, heldLate)
 	defer cancel()
 	if list, err := n.reportOf(ctx, node, shard, term); err == nil && len(list) > 0 {
 		if d := n.LeaseTable(shard); d != nil {

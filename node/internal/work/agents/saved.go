@@ -1,7 +1,6 @@
 package agents
 
 import (
-	"context"
 	"math"
 	"path/filepath"
 	"slices"
@@ -63,7 +62,7 @@ func (n *Agents) readHeldNotes() {
 func (n *Agents) validateSavedLeases(shard uint32, list []lease.RenewRequest) {
 	for part := range slices.Chunk(list, lease.MaxRenewals) {
 		for n.Ctx.Err() == nil {
-			ctx, cancel := context.WithTimeout(n.Ctx, renewalsTimeout)
+			ctx, cancel := n.WithPeerTimeout(n.Ctx, renewalsTimeout)
 			answers := n.claims(ctx, shard, part)
 			cancel()
 			if answers != nil || !n.Pause(n.Ctx, nil) {

@@ -88,7 +88,7 @@ func (n *Agents) move(q *stealUnstartedRequest, v *lease.Victim, returned []leas
 	for _, g := range returned {
 		byShard[g.ID.Shard()] = append(byShard[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch})
 	}
-	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptTimeout)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
 	for shard, tasks := range byShard {
 		got, err := route.OnLeader(ctx, n.Router, shard, route.MethodMove, lease.MoveRequest{From: v.Agent, FromNode: n.ID.RaftID, FromLoad: v.Load,

@@ -139,7 +139,7 @@ func (n *Agents) replicaTask(g lease.Grant) (ledger.Task, bool, error) {
 	if err != nil || arrived(&t, ok) {
 		return t, true, err
 	}
-	ctx, cancel := context.WithTimeout(n.Ctx, replicaWait)
+	ctx, cancel := context.WithTimeout(n.Ctx, n.PeerTimeout(replicaWait))
 	defer cancel()
 	for {
 		ch := m.Progress()

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/address"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/server/liveness"
 	"github.com/quorate/quorate/node/internal/stream"
@@ -82,7 +81,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	for i, x := range h.Held {
 		held[i].Held = x
 	}
-	claim, cancel := context.WithTimeout(ctx, route.CallTimeout)
+	claim, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	w.lost = n.claimOwn(claim, h.AgentID, held)
 	w.welcome = api.WorkWelcome{NodeID: n.ID.NodeID, Resume: n.resumeToken(h.AgentID, turn+1), Digest: digest, Nodes: n.APIAddrs()}

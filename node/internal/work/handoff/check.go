@@ -19,7 +19,7 @@ func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 		add(4, "handoff", "warn", "upgrade every node to this release, and remove nodes that are permanently gone", "handoffs are unavailable until every node runs this release")
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := n.WithPeerTimeout(ctx, time.Second)
 	defer cancel()
 	list, err := n.gather(ctx, listRequest{Filter: api.HandoffFilter{Limit: api.MaxPage}})
 	if err != nil {

@@ -143,7 +143,7 @@ func (n *Handoffs) handoffsHere(ctx context.Context, q listRequest) ([]api.Hando
 // gather queries the leaders of all shards with one RPC per node. It retries the shards whose
 // leader has changed.
 func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handoff, err error) {
-	ctx, cancel := route.WithCallTimeout(ctx)
+	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	for shard := uint32(1); shard < n.Shards; shard++ {
 		q.Shards = append(q.Shards, shard)

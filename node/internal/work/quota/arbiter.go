@@ -50,21 +50,21 @@ type accounts struct {
 }
 
 // grantLifetime is how long a grant counts if its report is lost. It exceeds the calls that follow an admission.
-func grantLifetime() time.Duration { return 3 * route.CallTimeout }
+func grantLifetime(r *route.Router) time.Duration { return 3 * r.OperationTimeout() }
 
 // of returns a fleet's account, which it creates if necessary. It forgets the accounts of earlier terms, and idle ones.
-func (x *accounts) of(fleet string, term uint64, now time.Time) *account {
+func (x *accounts) of(fleet string, term uint64, now time.Time, lifetime time.Duration) *account {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.term != term {
 		x.term, x.byFleet = term, map[string]*account{}
 	}
 	if now.After(x.sweepAt) {
-		x.sweepAt = now.Add(grantLifetime())
+		x.sweepAt = now.Add(lifetime)
 		maps.DeleteFunc(x.byFleet, func(_ string, a *account) bool {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			return now.Sub(a.idleAt) > grantLifetime()
+			return now.Sub(a.idleAt) > lifetime
 		})
 	}
 	a := x.byFleet[fleet]
@@ -88,7 +88,7 @@ func (s *Service) admitHere(ctx context.Context, q request) (response, error) {
 	if id, _ := s.r.Leaders.Of(spec.ControlShard); id != s.r.ID.RaftID {
 		return response{}, problem.ErrNotLeader
 	}
-	a := s.accounts.of(q.Fleet, s.term.Load(), s.r.Cfg.Now())
+	a := s.accounts.of(q.Fleet, s.term.Load(), s.r.Cfg.Now(), grantLifetime(s.r))
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
@@ -111,7 +111,7 @@ func (s *Service) admitHere(ctx context.Context, q request) (response, error) {
 	if err := ctx.Err(); err != nil { // the node has given up and would never report
 		return response{}, err
 	}
-	r := a.decide(&q, s.r.Random(), measure, s.r.Cfg.Now(), grantLifetime())
+	r := a.decide(&q, s.r.Random(), measure, s.r.Cfg.Now(), grantLifetime(s.r))
 	r.Arbiter = s.r.ID.RaftID
 	return r, nil
 }

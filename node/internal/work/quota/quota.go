@@ -41,7 +41,7 @@ func New(r *route.Router, fleets *fleet.Service, m *meter.Meter) *Service {
 		if name == ledger.EveryFleet {
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+		ctx, cancel := s.r.WithPeerTimeout(ctx, usageTimeout)
 		defer cancel()
 		if u, err := s.Usage(ctx, name); err == nil {
 			return &u

@@ -161,7 +161,7 @@ func parseLogPosition(s string) (q outputFrom, err error) {
 
 // gatherOutput queries all live nodes and returns the most complete copy of each attempt's log.
 func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog {
-	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
 	best := map[uint64]api.AttemptLog{}
 	var mu sync.Mutex

@@ -52,7 +52,7 @@ func (n *Tasks) relayLoop() {
 // deliver proposes messages on their destination shards and acknowledges those that were applied,
 // whatever the outcome. It reports whether all were acknowledged.
 func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
-	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptTimeout)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
 	byShard := map[uint32][]int{}
 	cmds := make([]ledger.Command, len(letters))
