@@ -21,6 +21,8 @@ const (
 	// recoveryWait bounds each wait for the cluster to recover or to change.
 	recoveryWait = driver.Timeout
 	silencePause = 15 * time.Second // time between cuts of worker connections
+	// edgeFaultFactor is how much longer full disks and thin links last in an edge run.
+	edgeFaultFactor = 3
 )
 
 // nemesis injects faults. It repairs each node fault before the next one.
@@ -110,6 +112,9 @@ func (n *nemesis) injectOne(ctx context.Context, f fault) error {
 		return n.replaceMember(ctx, i)
 	case f.kind.silent() && n.workload != nil:
 		n.workload.Pin(ctx, n.nodes[i].Base, f.shard)
+	}
+	if n.cfg.Edge && (f.kind == thinLink || f.kind == fullDisk) {
+		f.down *= edgeFaultFactor
 	}
 	count := max(1, map[faultKind]int{killTwo: 2, killAll: len(n.ids), wrongClocks: len(n.ids)}[f.kind])
 	victims := slices.Concat(n.ids[i:], n.ids[:i])[:count]

@@ -48,12 +48,12 @@ const (
 func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	p := &processes{log: log, secure: !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
 	p.setsClocks = p.secure && acceptsFlag(cfg.Binary, clockFlag, "none")
-	args := []string{"--auto-approve", actionVerb + ":" + actionTarget}
+	nodes := proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}}
 	if cfg.Edge {
-		args = append(args, "--preset", "edge", "--disk-policy", "prune")
+		nodes.Shards, nodes.Args = 1, append(nodes.Args, "--preset", "edge", "--disk-policy", "prune")
 	}
 	var err error
-	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: args})
+	p.cluster, err = proc.New(nodes)
 	if err != nil {
 		return nil, err
 	}
