@@ -18,7 +18,11 @@ func (c *Client) Log(ctx context.Context, id, after string, wait time.Duration) 
 	return get[api.TaskLog](ctx, c, requestTimeout+wait, "/v1/tasks/"+url.PathEscape(id)+"/logs", q)
 }
 
-// AppendLog appends output to a leased task's log.
+// AppendLog writes output to a leased task's log at p.Offset, which makes a retry safe.
 func (c *Client) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
-	return post[api.LogKept](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/logs", p)
+	body := struct {
+		api.LogPiece
+		Offset int64 `json:"offset"` // also if it is 0: without an offset, the node appends
+	}{p, p.Offset}
+	return post[api.LogKept](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/logs", body)
 }

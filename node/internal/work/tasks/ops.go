@@ -79,8 +79,8 @@ var (
 		ops.View, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
 			return n.Log(ctx, in.ID, in.After, in.Wait)
 		})
-	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output.",
-		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Tasks).AppendLog))
+	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output. Give the offset to make the request safe to retry.",
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Tasks).postLog))
 )
 
 // Operations for intents, approvals, rollbacks and checkpoints.

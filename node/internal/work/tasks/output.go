@@ -72,12 +72,44 @@ func (x *output) of(epoch uint64) *api.AttemptLog {
 func (o *outputs) knows(id ledger.TaskID, agent string, epoch uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	e := o.mu.of[id]
-	if e == nil {
-		return false
+	a := o.attempt(id, epoch)
+	return a.AgentID != "" && a.AgentID == agent
+}
+
+// attempt returns an attempt's log, or the zero value. The caller must hold o.mu.
+func (o *outputs) attempt(id ledger.TaskID, epoch uint64) api.AttemptLog {
+	if e := o.mu.of[id]; e != nil {
+		if a := e.Value.(*output).of(epoch); a != nil {
+			return *a
+		}
 	}
-	a := e.Value.(*output).of(epoch)
-	return a != nil && a.AgentID == agent
+	return api.AttemptLog{}
+}
+
+// end returns the offset that follows an attempt's stored output.
+func (o *outputs) end(id ledger.TaskID, epoch uint64) int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	a := o.attempt(id, epoch)
+	return a.Offset + int64(len(a.Text))
+}
+
+// contradicts reports whether a chunk overlaps stored output and differs from it.
+func (o *outputs) contradicts(id ledger.TaskID, p *api.LogPiece) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	a := o.attempt(id, p.Epoch)
+	from, to := max(a.Offset, p.Offset), min(a.Offset+int64(len(a.Text)), p.Offset+int64(len(p.Text)))
+	return from < to && a.Text[from-a.Offset:to-a.Offset] != p.Text[from-p.Offset:to-p.Offset]
+}
+
+// addAtEnd is like add, but first sets the chunk's offset to the end of the stored output.
+func (o *outputs) addAtEnd(id ledger.TaskID, p *api.LogPiece) (next int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	a := o.attempt(id, p.Epoch)
+	p.Offset = a.Offset + int64(len(a.Text))
+	return o.store(id, p)
 }
 
 // add stores a log chunk and returns the next expected offset. If the chunk would leave a gap and the sender
@@ -85,6 +117,11 @@ func (o *outputs) knows(id ledger.TaskID, agent string, epoch uint64) bool {
 func (o *outputs) add(id ledger.TaskID, p *api.LogPiece) (next int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	return o.store(id, p)
+}
+
+// store implements add. The caller must hold o.mu.
+func (o *outputs) store(id ledger.TaskID, p *api.LogPiece) (next int64) {
 	e := o.mu.of[id]
 	if e == nil {
 		e = o.mu.order.PushFront(&output{id: id})

@@ -53,8 +53,30 @@ func (n *Tasks) outputsHere(_ context.Context, q outputFrom) ([]api.AttemptLog, 
 	return n.outputs.after(q.ID, q.Epoch, q.Offset), nil
 }
 
-// AppendLog stores a chunk of output from an agent's attempt at a task.
+// logPiece is an [api.LogPiece] that distinguishes a missing offset from 0.
+type logPiece struct {
+	AgentID string `json:"agent_id"`
+	Epoch   uint64 `json:"epoch"`
+	Offset  *int64 `json:"offset,omitempty" doc:"Byte offset of text in this attempt's output; default its end"`
+	Text    string `json:"text" doc:"Up to 64 KiB"`
+	More    bool   `json:"more_before,omitempty" doc:"True if the agent still has output from before the offset; a node that is missing it responds with the offset to resend from"`
+	Last    bool   `json:"last,omitempty" doc:"True if this is the attempt's final chunk"`
+}
+
+func (n *Tasks) postLog(ctx context.Context, id string, b logPiece) (api.LogKept, error) {
+	p := api.LogPiece{AgentID: b.AgentID, Epoch: b.Epoch, Text: b.Text, Last: b.Last}
+	if b.Offset != nil {
+		p.Offset, p.More = *b.Offset, b.More
+	}
+	return n.storeLog(ctx, id, p, b.Offset == nil)
+}
+
+// AppendLog stores a chunk of output from an agent's attempt at a task, at the chunk's offset.
 func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
+	return n.storeLog(ctx, id, p, false)
+}
+
+func (n *Tasks) storeLog(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
 		return api.LogKept{}, err
@@ -71,9 +93,28 @@ func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.L
 			return api.LogKept{}, problem.Stale(tid, t.Epoch)
 		}
 	}
-	next := n.outputs.add(tid, &p)
+	var next int64
+	switch {
+	case atEnd:
+		n.catchUpOutput(ctx, tid, p.Epoch)
+		next = n.outputs.addAtEnd(tid, &p)
+	case n.outputs.contradicts(tid, &p):
+		return api.LogKept{}, problem.BadParameter.Errorf("the log already has different text at offset %d", p.Offset).
+			WithHint("use the previous response's next as the offset, or omit the offset to append")
+	default:
+		next = n.outputs.add(tid, &p)
+	}
 	n.copyOutput(ctx, tid, p)
 	return api.LogKept{Next: next}, nil
+}
+
+// catchUpOutput fetches the part of an attempt's log that was sent to other nodes.
+func (n *Tasks) catchUpOutput(ctx context.Context, id ledger.TaskID, epoch uint64) {
+	for _, a := range n.gatherOutput(ctx, outputFrom{ID: id, Epoch: epoch, Offset: n.outputs.end(id, epoch)}) {
+		if a.Epoch == epoch {
+			n.outputs.add(id, &api.LogPiece{AgentID: a.AgentID, Epoch: epoch, Offset: a.Offset, Text: a.Text})
+		}
+	}
 }
 
 // copyOutput sends a chunk to the next live node. If that node lacks earlier chunks, copyOutput sends those

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -78,6 +79,32 @@ func TestTaskLog(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+// A chunk without an offset is appended, at whichever node it arrives. A chunk with an offset may
+// repeat stored text, but not contradict it.
+func TestLogChunksWithoutOffsets(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		c.Register("a", "x:y")
+		id := c.Submit(api.TaskSpec{Action: "x", Target: "y"})
+		epoch := c.Lease("a").Epoch
+		post := func(node int, fields string, want int) {
+			t.Helper()
+			body := fmt.Sprintf(`{"agent_id":"a","epoch":%d,%s}`, epoch, fields)
+			if status, response := c.Nodes[node].Fetch("POST", "/v1/tasks/"+id+"/logs", "", body, "Content-Type", "application/json"); status != want {
+				t.Fatalf("%s: status %d, want %d: %s", fields, status, want, response)
+			}
+		}
+		for i, text := range []string{"ha", "ha", " brave", " wonderful", " world"} {
+			post(2*i%3, `"text":"`+text+`"`, 200)
+		}
+		post(2, `"offset":0,"text":"haha"`, 200)
+		post(2, `"offset":0,"text":"hoho"`, 400)
+		log, err := c.Nodes[0].Log(t.Context(), id, "", 0)
+		if err != nil || len(log.Attempts) != 1 || log.Attempts[0].Text != "haha brave wonderful world" {
+			t.Fatalf("log %+v, error %v", log, err)
+		}
 	})
 }
 
