@@ -96,7 +96,10 @@ func (n *Agents) acceptOffer(ctx context.Context, s *agentSlot, caps []string) [
 	s.mu.offers = slices.Delete(s.mu.offers, at, at+1)
 	s.offers.Store(int32(len(s.mu.offers)))
 	s.mu.Unlock()
-	g, ok := n.Handoffs.Accept(ctx, s.agent, x.Handoff)
+	// The call's wait may end first. The acceptance would still commit, and the agent would never get its lease.
+	accepting, cancel := route.WithCallTimeout(context.WithoutCancel(ctx))
+	defer cancel()
+	g, ok := n.Handoffs.Accept(accepting, s.agent, x.Handoff)
 	if !ok {
 		return nil
 	}
