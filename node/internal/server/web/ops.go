@@ -79,6 +79,7 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
+			w.Header().Set("X-Accel-Buffering", "no") // nginx would hold back the events
 			w.WriteHeader(200)
 		}
 		if err := out.Encode(ev); err != nil {
