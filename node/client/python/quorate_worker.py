@@ -45,6 +45,7 @@ import uuid
 
 ANSWER_SECONDS = 10  # how long a node may take to answer
 LAST_SECONDS = 10  # after stop, for what no node has answered yet
+WARN_SECONDS = 30  # between repeated warnings about one node
 MAX_NODES = 64
 MAX_RESULT_BYTES = 8 << 20  # no node takes a larger one
 MAX_ERROR_CHARS = 4096  # of an error's text, whose end is kept
@@ -157,7 +158,8 @@ class Worker:
         self.given = [url.strip().rstrip("/") for url in urls]
         self.urls, self.url = list(self.given), self.given[0]  # those there are, and who answered last
         self.agent_id, self.capabilities, self.handler = agent_id, capabilities, handler
-        self.token, self.stopped = token, threading.Event()
+        self.token, self.stopped = (os.environ.get("QUORATE_TOKEN", "").strip() or None) if token is None else token, threading.Event()
+        self._warned = {}
         self.takes_handoffs, self.handed_over = takes_handoffs, None
         self.drain_seconds, self._task, self._idle_loops = drain_seconds, None, []
         self._terminated, self._interruptible, self._pid = False, False, None
@@ -181,6 +183,9 @@ class Worker:
                 resets = resets + 1 if isinstance(cause, (ConnectionResetError, BrokenPipeError)) else 0
                 if resets == MAX_RESETS and "result" in (body or ()):
                     raise Refused({"status": 413, "layer": 2, "code": "payload_too_large", "detail": "no node reads it to its end"}) from error
+            if time.monotonic() - self._warned.get(at, -math.inf) >= WARN_SECONDS:
+                self._warned[at] = time.monotonic()
+                log.warning("a request to %s failed; retrying: %s", at, failure)
             if url:
                 url = self.after(url)
             elif at == self.url:

@@ -85,6 +85,7 @@ const json = (v: unknown) => new TextEncoder().encode(JSON.stringify(v ?? null))
 const parse = (b: Uint8Array) => (b.length ? JSON.parse(new TextDecoder().decode(b)) : null);
 const pauses = { first: 20, last: 1000, asked: 10_000 }; // milliseconds between attempts, doubling; at most, of what a node asks for
 const lastAnswersMs = 10_000; // after the drain, for what is settled then
+const warnMs = 30_000; // between repeated warnings about one node
 const welcomeMs = 15_000; // a node that says nothing for so long is not there
 const limits = {
   batch: 1024, // settlements in a message, and claims
@@ -143,12 +144,16 @@ export class Worker {
   private wakeRun: () => void = () => {};
   private readonly renewer: Renewer;
   private unwelcomed = 0; // each may fence the current session when its node thaws
+  private readonly warns: boolean; // without a log option, connection failures go to the console
+  private readonly warned = new Map<string, number>();
 
   constructor(options: Options) {
     if (typeName(options.handler).endsWith("GeneratorFunction")) throw new TypeError("the handler is a generator, so calling it runs nothing; use a plain or async function");
-    this.renewer = new Renewer(options.agentId, options.token);
+    const token = options.token ?? process.env.QUORATE_TOKEN?.trim();
+    this.renewer = new Renewer(options.agentId, token);
+    this.warns = !options.log;
     const concurrency = options.concurrency ?? 1;
-    this.o = { concurrency, credit: concurrency, drainMs: 60_000, log: () => {}, ...options };
+    this.o = { concurrency, credit: concurrency, drainMs: 60_000, log: () => {}, ...options, token };
   }
 
   /** Takes no more, lets calls under way finish, and has run() return. */
@@ -198,6 +203,10 @@ export class Worker {
         else if (problem?.code === "bad_resume_token") token = ""; // the cluster was restored with a newer key
         else if (problem?.retry === "no") throw new QuorateError(problem.layer, problem.code, problem.retry, problem.detail, problem.hint);
         this.o.log(`session lost, opening another: ${e}`);
+        if (this.warns && Date.now() - (this.warned.get(url) ?? 0) >= warnMs) {
+          this.warned.set(url, Date.now());
+          console.warn(`quorate: the connection to ${url} failed; retrying: ${e}`);
+        }
       }
       pause = Date.now() - began > 5000 ? 0 : Math.min(Math.max(2 * pause, pauses.first), pauses.last);
       if (tried % urls.length === 0) {
