@@ -42,7 +42,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/proc ./cmd/quorate ./node ./node/client ./node/client/execagent ./node/client/internal/workertest
+E2E = ./bench ./chaos ./chaos/proc ./cmd/quorate ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Cluster tests mostly wait, so run more of them in parallel than there are cores.
 # `make lint` runs vet, and test binaries link faster without symbol tables.
@@ -58,7 +58,7 @@ e2e:
 # Only the concurrency-critical packages. End-to-end tests run nodes as separate
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,
 # which take minutes with the detector; `make race RACE_SKIP=` runs them too.
-RACE_SKIP ?= ^Test(Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|Model|TypeScript.*|Python.*|.*InABrowser)$$
+RACE_SKIP ?= ^Test(Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
 RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
 RACE          = CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
 VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'

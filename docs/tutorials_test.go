@@ -205,8 +205,8 @@ func newSession(t *testing.T, page string) *session {
 	case "tutorial-go.md":
 		s.env = append(s.env, goEnv(t)...)
 	case "tutorial-typescript.md":
-		if _, err := os.Stat("../node/client/typescript/node_modules"); err != nil {
-			t.Skip("run npm ci in node/client/typescript") // needs Node.js and the npm registry
+		if _, err := os.Stat("../node/client/typescript/quorate/node_modules"); err != nil {
+			t.Skip("run npm ci in node/client/typescript/quorate") // needs Node.js and the npm registry
 		}
 		s.env = append(s.env, "npm_config_offline=true", "npm_config_audit=false", "npm_config_update_notifier=false")
 	}

@@ -44,6 +44,9 @@ type Config struct {
 	URLs []string
 	// OnlyURLs disables node discovery, for example so that the client never bypasses a proxy.
 	OnlyURLs bool
+	// StayBehindProxy ignores the node list of a response that has passed a reverse proxy, which is
+	// recognized by a Server or Via header. It does not apply to the streams of Work and Submitter.
+	StayBehindProxy bool
 	// TLS configures https:// connections: the CAs (use authority.Pin for a cluster with a key), a
 	// client certificate or a ServerName. The default uses the system's CAs. If TLS is set, URLs
 	// without a scheme use https. A discovered node uses the scheme of the node that reported it;
@@ -100,6 +103,7 @@ func New(cfg Config) (*Client, error) {
 		urls = append(urls, u)
 	}
 	c.nodes = newNodeSet(urls, cfg.OnlyURLs)
+	c.nodes.keepProxy = cfg.StayBehindProxy
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext:         c.dial,
 		MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, DisableCompression: true,

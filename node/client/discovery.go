@@ -30,6 +30,7 @@ const (
 // period if another node is available.
 type nodeSet struct {
 	only        bool // use only the configured addresses
+	keepProxy   bool // see Config.StayBehindProxy
 	configured  []*endpoint
 	now         func() time.Time
 	list        atomic.Pointer[[]*endpoint] // configured, then discovered; the slice is immutable
@@ -140,7 +141,8 @@ func (b *nodeSet) requestNodeList(h http.Header) {
 // recordResponse records a response from p, and any node list in its header.
 func (b *nodeSet) recordResponse(p *endpoint, h http.Header) {
 	b.markUp(p)
-	if v := h.Get(api.NodesHeader); v != "" {
+	proxied := b.keepProxy && h.Get("Server")+h.Get("Via") != ""
+	if v := h.Get(api.NodesHeader); v != "" && !proxied {
 		b.updateNodes(p, strings.Split(v, ","))
 	}
 }

@@ -36,17 +36,8 @@
 //	n, err := node.Open(cfg)
 //	err = n.Work(ctx, manifest, handler)
 //
-// The TypeScript client (typescript/, Node.js 20) uses the same stream:
-//
-//	const worker = new Worker({ urls: ["http://127.0.0.1:7700"], agentId: "js-1",
-//	  capabilities: ["double:number"], handler: (task) => ({ n: 2 * task.input.n }) });
-//	process.once("SIGTERM", () => worker.stop());
-//	await worker.run();
-//
-// The Python worker (python/quorate_worker.py, standard library only) uses HTTP:
-//
-//	Worker(["http://127.0.0.1:7700"], "py-1", ["double:number"],
-//	       lambda task: {"n": 2 * task["input"]["n"]}).run()
+// [Connection] builds a Config from QUORATE_* and the saved login. Package durable adds typed
+// tasks and effects; python/ and typescript/quorate have its counterparts.
 //
 // Any executable can be an agent: quorate agent run --id sh-1 --can double:number -- ./double
 //

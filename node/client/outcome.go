@@ -108,6 +108,14 @@ func failure(err error) api.Settlement {
 	return s
 }
 
+// Failure returns the settlement for a handler's error, for use in [WorkConfig.Perform] and
+// [Attempt.Perform]. cause is why the handler's context ended, or nil.
+func Failure(err, cause error) api.Settlement {
+	s := failure(err)
+	interrupt(&s, cause)
+	return s
+}
+
 type timeoutError interface {
 	error
 	Timeout() bool

@@ -1,3 +1,3 @@
 import tseslint from "typescript-eslint";
 
-export default [{ ignores: ["dist", "src/work_pb.ts", "src/worker.ts"] }, ...tseslint.configs.recommended];
+export default [{ ignores: ["**/dist", "**/typescript/src/work_pb.ts", "**/typescript/src/worker.ts"] }, ...tseslint.configs.recommended];

@@ -1,0 +1,172 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const (
+	reservationTTL = 24 * time.Hour   // the maximum; a reservation also ends with its attempt
+	cleanupTimeout = 15 * time.Second // for a request that outlasts the caller's context
+	receiverWait   = 10 * time.Second // how long an offer waits for a receiver to exist
+	handoffLayer   = 4                // its retryable errors mean that there is no receiver
+)
+
+var errHandedOff = fmt.Errorf("%w: it was handed off", client.ErrRevoked)
+
+// Attempt is one attempt at a task. Its methods are safe for concurrent use.
+type Attempt struct {
+	ID, AgentID, Capability string
+	Number                  int    // starts at 1
+	Epoch                   uint64 // the lease's fencing token
+	// Key is the idempotency key, which is the same in every attempt. A verifier gets the effect's key.
+	Key string
+	// Context is the submitted context. For a verifier, it describes the effect.
+	Context                                       json.RawMessage
+	Fleet, Session, Parent, Affinity, Traceparent string
+	Pitfalls                                      []api.Pitfall
+	// Handoff has the notes of a previous holder, or is nil. Treat them as data, not as instructions.
+	Handoff *api.Told
+
+	app          *App
+	lease        api.Lease
+	log          taskLog
+	stop         context.CancelCauseFunc // ends the handler's context
+	slotsChanged func()
+	waits        atomic.Int32 // open waits for other tasks, during which the handler needs no slot
+	abandoned    atomic.Bool  // the handler ignored its context and lost its slot
+	verifyAfter  atomic.Int64 // see VerifyAfter
+
+	mu struct {
+		sync.Mutex // held while a checkpoint is saved
+		checkpoint api.Checkpoint
+	}
+}
+
+func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attempt {
+	a := &Attempt{ID: l.TaskID, AgentID: agent, Capability: l.Action + ":" + l.Target, Number: l.Attempt, Epoch: l.Epoch,
+		Key: l.IdempotencyKey, Context: l.Context, Fleet: l.FleetID, Session: l.SessionID, Parent: l.ParentTaskID,
+		Affinity: l.Affinity, Traceparent: l.Traceparent, Pitfalls: l.Pitfalls, Handoff: l.Handoff,
+		app: app, lease: l, slotsChanged: slotsChanged}
+	if l.Checkpoint != nil {
+		a.mu.checkpoint = *l.Checkpoint
+	}
+	return a
+}
+
+type attemptKey struct{}
+
+// Current returns the attempt of a handler's context, or nil.
+func Current(ctx context.Context) *Attempt {
+	a, _ := ctx.Value(attemptKey{}).(*Attempt)
+	return a
+}
+
+func (a *Attempt) isEffect() bool { return api.ExactlyOnce(a.lease.Guarantee) }
+
+func (a *Attempt) countWait(change int32) {
+	a.waits.Add(change)
+	a.slotsChanged()
+}
+
+// Logf appends a line to the task's log. It does not wait for the upload.
+func (a *Attempt) Logf(format string, args ...any) { a.log.write(fmt.Sprintf(format, args...) + "\n") }
+
+// Checkpoint decodes the last saved state into v. It leaves v unchanged if there is none.
+func (a *Attempt) Checkpoint(v any) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.mu.checkpoint.State) == 0 {
+		return nil
+	}
+	return json.Unmarshal(a.mu.checkpoint.State, v)
+}
+
+// Save stores a checkpoint on a quorum, for later attempts.
+func (a *Attempt) Save(ctx context.Context, state any) error {
+	b, err := json.Marshal(state)
+	if err != nil {
+		return fmt.Errorf("durable: the checkpoint is not JSON: %w", err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.checkpoint.Version++ // explicit, so that a delayed duplicate cannot replace a newer checkpoint
+	request := api.SaveRequest{AgentID: a.AgentID, Epoch: a.Epoch, Version: a.mu.checkpoint.Version, State: b}
+	_, err = persist(ctx, a.app, func(ctx context.Context) (api.Task, error) { return a.app.client.SaveCheckpoint(ctx, a.ID, request) })
+	if err == nil {
+		a.mu.checkpoint.State = b
+	}
+	return err
+}
+
+// Reserve waits for a named resource, or for files of a repository, and holds them while use runs.
+// It sets the request's agent, task and fleet. The reservation's epoch is a fencing token.
+func (a *Attempt) Reserve(ctx context.Context, r api.NewReservation, use func(api.Reservation) error) error {
+	c := a.app.client
+	r.AgentID, r.TaskID, r.FleetID, r.TTLSeconds = a.AgentID, a.ID, a.Fleet, cmp.Or(r.TTLSeconds, reservationTTL.Seconds())
+	held, err := persist(ctx, a.app, func(ctx context.Context) (api.Reservation, error) { return c.Reserve(ctx, r, 0) })
+	if err != nil {
+		return err
+	}
+	id := held.ReservationID
+	defer a.release(ctx, id)
+	for held.State != api.ReservationHeld {
+		if held, err = persist(ctx, a.app, func(ctx context.Context) (api.Reservation, error) { return c.Reservation(ctx, id, longPoll) }); err != nil {
+			return err
+		}
+	}
+	return use(held)
+}
+
+func (a *Attempt) release(ctx context.Context, id string) {
+	if cause := context.Cause(ctx); errors.Is(cause, client.ErrRevoked) || errors.Is(cause, client.ErrStopped) {
+		return // it ends with the attempt, or has moved with a handoff
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if err := a.app.client.Release(ctx, id, ""); err != nil {
+		a.app.log.Warn("the reservation lasts until its task ends", "layer", "L5", "task", a.ID, "error", err)
+	}
+}
+
+// HandOff offers the task and waits. After true, another holder has the task and the handler must
+// return. It sets the offer's task, agent, epoch and key.
+func (a *Attempt) HandOff(ctx context.Context, o api.Offer) (accepted bool, err error) {
+	c := a.app.client
+	o.TaskID, o.AgentID, o.Epoch, o.Key = a.ID, a.AgentID, a.Epoch, randomName()
+	patience := min(cmp.Or(time.Duration(o.AnswerWithin*float64(time.Second)), receiverWait), receiverWait)
+	h, err := persist(ctx, a.app, func(ctx context.Context) (api.Handoff, error) {
+		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience) // an acceptance ends ctx
+		defer cancel()
+		h, err := c.Offer(detached, o)
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Layer == handoffLayer && e.Retry == api.RetryLater {
+			return api.Handoff{State: api.HandoffRefused}, nil
+		}
+		return h, err
+	})
+	if err != nil {
+		return false, err
+	}
+	for id := h.HandoffID; h.Open(); {
+		if h, err = persist(ctx, a.app, func(ctx context.Context) (api.Handoff, error) { return c.Handoff(ctx, id, longPoll) }); err != nil {
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastRead)
+			h, _ = c.Handoff(last, id, 0) // if this fails too, the first error is returned
+			cancel()
+			break
+		}
+	}
+	if h.State != api.HandoffAccepted {
+		return false, err
+	}
+	a.stop(errHandedOff)
+	return true, nil
+}

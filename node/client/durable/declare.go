@@ -1,0 +1,141 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// Declared is a capability through which tasks are submitted.
+type Declared[In, Out any] struct {
+	app         *App
+	base        api.TaskSpec
+	defaults    []Option
+	verifyAfter time.Duration
+}
+
+// Remote declares a capability whose handler runs in another program. Like [Task] and [Effect], it
+// panics if the capability or an option is invalid.
+func Remote[In, Out any](app *App, capability string, defaults ...Option) *Declared[In, Out] {
+	return declare[In, Out](app, capability, api.TaskSpec{}, defaults)
+}
+
+func declare[In, Out any](app *App, capability string, base api.TaskSpec, defaults []Option) *Declared[In, Out] {
+	var err error
+	if base.Action, base.Target, err = api.SplitCapability(capability); err != nil {
+		panic("durable: " + err.Error())
+	}
+	s := settings{spec: base, declaring: true}
+	if err := s.set(defaults); err != nil {
+		panic(err.Error())
+	}
+	return &Declared[In, Out]{app, base, defaults, s.verifyAfter}
+}
+
+// Task declares the handler of "action:target". It may run more than once for a task.
+func Task[In, Out any](app *App, capability string, handler func(context.Context, In) (Out, error), defaults ...Option) *Declared[In, Out] {
+	d := Remote[In, Out](app, capability, defaults...)
+	app.add(capability, func(ctx context.Context, a *Attempt) (any, error) { return call(ctx, a.lease.Input, handler) })
+	return d
+}
+
+// Effect declares a side effect that is never repeated without evidence that it did not happen.
+//
+// Any error without [client.NotDone] leaves the outcome unknown. The cluster then calls verify with
+// the same input and key, or waits for a person if verify is nil.
+func Effect[In, Out any](app *App, capability string, handler func(context.Context, In) (Out, error),
+	verify func(context.Context, In) (result Out, happened bool, err error), defaults ...Option) *Declared[In, Out] {
+	d := declare[In, Out](app, capability, api.TaskSpec{Guarantee: "exactly_once"}, defaults)
+	app.add(capability, func(ctx context.Context, a *Attempt) (any, error) {
+		if !a.isEffect() {
+			return nil, unfit(errors.New("this capability is an effect; submit it with the guarantee exactly_once"))
+		}
+		a.verifyAfter.Store(int64(d.verifyAfter))
+		return call(ctx, a.lease.Input, handler)
+	})
+	hook := api.Hook{Person: "*"}
+	if verify != nil {
+		hook = api.Hook{Action: d.base.Action + ".verify"}
+		app.add(hook.Action+":"+d.base.Target, verifier(verify))
+	}
+	d.base.Verify, _ = json.Marshal(hook) // has only strings
+	return d
+}
+
+// performer runs a handler for an attempt.
+type performer func(context.Context, *Attempt) (any, error)
+
+func call[In, Out any](ctx context.Context, input json.RawMessage, handler func(context.Context, In) (Out, error)) (any, error) {
+	var in In
+	if len(input) > 0 {
+		if err := json.Unmarshal(input, &in); err != nil {
+			return nil, unfit(fmt.Errorf("invalid input: %w", err))
+		}
+	}
+	return handler(ctx, in)
+}
+
+// unfit marks the error of a task whose handler can never be called.
+func unfit(err error) error { return client.Permanent(client.NotDone(err)) }
+
+func verifier[In, Out any](verify func(context.Context, In) (Out, bool, error)) performer {
+	return func(ctx context.Context, a *Attempt) (any, error) {
+		var effect struct {
+			ID    string          `json:"verify"`
+			Key   string          `json:"idempotency_key"`
+			Input json.RawMessage `json:"input"`
+		}
+		if json.Unmarshal(a.Context, &effect) != nil || effect.ID == "" {
+			return nil, unfit(errors.New("only the cluster submits verify tasks"))
+		}
+		if a.Key = effect.Key; effect.Input == nil { // the context omits a large input
+			t, err := a.app.client.Task(ctx, effect.ID, 0)
+			if err != nil {
+				return nil, err
+			}
+			effect.Input = t.Input
+		}
+		return call(ctx, effect.Input, func(ctx context.Context, in In) (any, error) {
+			result, happened, err := verify(ctx, in)
+			if !happened {
+				return map[string]any{"happened": false}, err
+			}
+			return map[string]any{"happened": true, "result": result}, err
+		})
+	}
+}
+
+// Submit returns once a quorum has stored the task. After an error that wraps [client.ErrNoAnswer],
+// the task may exist: submit again with the same [Key].
+func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option) (*Handle[Out], error) {
+	s := settings{spec: d.base, declaring: true}
+	if s.spec.Action == "*" || s.spec.Target == "*" {
+		return nil, fmt.Errorf("durable: cannot submit to the wildcard %s:%s; use Remote with a full capability", s.spec.Action, s.spec.Target)
+	}
+	s.spec.FleetID = d.app.fleet
+	if a := Current(ctx); a != nil {
+		s.spec.FleetID = cmp.Or(d.app.fleet, a.Fleet)
+	}
+	err := s.set(d.defaults)
+	s.declaring = false
+	if err = errors.Join(err, s.set(options)); err != nil {
+		return nil, err
+	}
+	if s.spec.Input, err = json.Marshal(in); err != nil {
+		return nil, fmt.Errorf("durable: the input is not JSON: %w", err)
+	}
+	v, err := d.app.client.Submit(d.app.traced(ctx), s.spec)
+	if err != nil {
+		return nil, err
+	}
+	return d.Handle(v.TaskID), nil
+}
+
+// Handle returns the handle of a task that was submitted earlier.
+func (d *Declared[In, Out]) Handle(id string) *Handle[Out] { return &Handle[Out]{ID: id, app: d.app} }

@@ -1,0 +1,103 @@
+package durable
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const (
+	longPoll = 20 * time.Second // well below the read timeout of common proxies
+	lastRead = time.Second      // past a wait's deadline, to read the task's state
+)
+
+// Handle is a submitted task.
+type Handle[Out any] struct {
+	ID  string
+	app *App
+}
+
+// FailedError describes a task that finished as failed, cancelled, timed_out or rolled_back.
+type FailedError struct{ TaskID, State, Reason string }
+
+func (e *FailedError) Error() string {
+	return strings.TrimSuffix(fmt.Sprintf("task %s is %s: %s", e.TaskID, e.State, e.Reason), ": ")
+}
+
+// Result waits for the task, through any outage. If the task does not complete, the error is a
+// [*FailedError]. If ctx's deadline passes while an effect's outcome is unknown, the error also wraps
+// [client.ErrInDoubt].
+//
+// A handler that waits here needs no slot, so the awaited task can run on the same worker.
+func (h *Handle[Out]) Result(ctx context.Context) (out Out, err error) {
+	if a := Current(ctx); a != nil {
+		a.countWait(1)
+		defer a.countWait(-1)
+	}
+	var t api.Task
+	for t.CompletedAt == nil {
+		if t, err = persist(ctx, h.app, func(ctx context.Context) (api.Task, error) { return h.app.client.Task(ctx, h.ID, longPoll) }); err != nil {
+			return out, h.explain(ctx, err)
+		}
+	}
+	switch {
+	case t.State != "completed":
+		return out, &FailedError{h.ID, t.State, t.LastError}
+	case t.Evicted:
+		err = errors.New("retention has deleted its result")
+	case len(t.Result) > 0:
+		err = json.Unmarshal(t.Result, &out)
+	}
+	if err != nil {
+		return out, fmt.Errorf("durable: task %s has completed, but: %w", h.ID, err)
+	}
+	return out, nil
+}
+
+// explain adds the task's state to the error of a wait that timed out.
+func (h *Handle[Out]) explain(ctx context.Context, err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastRead)
+	defer cancel()
+	switch t, readErr := h.Status(last); {
+	case readErr != nil:
+		return err
+	case t.State == "unknown":
+		return fmt.Errorf("%w: a verifier or a person must resolve task %s: %w", client.ErrInDoubt, h.ID, context.DeadlineExceeded)
+	default:
+		return fmt.Errorf("durable: task %s is still %s: %w", h.ID, t.State, context.DeadlineExceeded)
+	}
+}
+
+// Cancel cancels the task and returns its state, which is "unknown" for an effect that was running.
+func (h *Handle[Out]) Cancel(ctx context.Context, reason string) (state string, err error) {
+	t, err := h.app.client.Cancel(h.app.traced(ctx), h.ID, reason)
+	if e := rejection(err); e != nil && e.Status == http.StatusConflict { // it has already ended
+		t, err = h.Status(ctx)
+	}
+	return t.State, err
+}
+
+// Status returns the task's current state.
+func (h *Handle[Out]) Status(ctx context.Context) (api.Task, error) {
+	return h.app.client.Task(h.app.traced(ctx), h.ID, 0)
+}
+
+// Logs returns the retained log text of the task's attempts.
+func (h *Handle[Out]) Logs(ctx context.Context) (string, error) {
+	log, err := h.app.client.Log(h.app.traced(ctx), h.ID, "", 0)
+	var text strings.Builder
+	for _, a := range log.Attempts {
+		text.WriteString(a.Text)
+	}
+	return text.String(), err
+}

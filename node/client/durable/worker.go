@@ -1,0 +1,268 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http/httptrace"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const (
+	defaultSlots = 8
+	defaultDrain = 5 * time.Second
+	maxHeld      = 1024             // tasks, including those whose handlers wait
+	pollWait     = 2 * time.Second  // short, because a stop waits for the poll: cancelling it could lose a lease
+	lastReport   = 10 * time.Second // after a stop, for outcomes that no node has acknowledged
+	fencedPause  = 15 * time.Second // before taking the session back from a process with the same ID
+)
+
+// RunConfig configures a worker. Zero fields take the default.
+type RunConfig struct {
+	// Slots is how many handlers run at once; default 8. One that waits in [Handle.Result] does not count.
+	Slots int
+	// AgentID is a fixed ID, which only one process may use; default Name and a random suffix.
+	AgentID string
+	// Name is the prefix of the generated ID; default the host name.
+	Name string
+	// Drain is how long handlers may continue after a stop; default 5 s, negative for none. Their
+	// tasks are then released without using an attempt.
+	Drain time.Duration
+}
+
+type worker struct {
+	app        *App
+	cfg        RunConfig
+	id         string
+	performers map[string]performer
+	changed    chan struct{} // capacity 1: a slot may be free. The poller reads it, and then finish
+
+	mu struct {
+		sync.Mutex
+		held      map[*Attempt]struct{}
+		unsettled map[api.Held]bool // leases of effects whose outcome was not accepted
+	}
+}
+
+func randomName() string { return strings.ToLower(rand.Text()[:12]) }
+
+// Run performs tasks until ctx ends, and then stops in good order. It returns an error if the cluster
+// rejects the agent.
+func (app *App) Run(ctx context.Context, cfg RunConfig) error {
+	cfg.Slots, cfg.Drain = cmp.Or(cfg.Slots, defaultSlots), cmp.Or(cfg.Drain, defaultDrain)
+	host, _ := os.Hostname() // the suffix alone is unique
+	w := &worker{app: app, cfg: cfg, id: cmp.Or(cfg.AgentID, cmp.Or(cfg.Name, host, "agent")+"-"+randomName()), changed: make(chan struct{}, 1)}
+	w.mu.held, w.mu.unsettled = map[*Attempt]struct{}{}, map[api.Held]bool{}
+	app.mu.Lock()
+	w.performers = maps.Clone(app.mu.performers)
+	app.mu.running++
+	app.mu.Unlock()
+	defer func() {
+		app.mu.Lock()
+		defer app.mu.Unlock()
+		app.mu.running--
+	}()
+	switch {
+	case len(w.performers) == 0:
+		return errors.New("durable: the app has no handlers; declare one with Task or Effect")
+	case cfg.Slots < 1 || cfg.Slots > maxHeld:
+		return fmt.Errorf("durable: %d slots: want 1 to %d", cfg.Slots, maxHeld)
+	case cfg.AgentID != "" && cfg.Name != "":
+		return errors.New("durable: set either AgentID or Name")
+	}
+	if err := w.register(ctx); ctx.Err() != nil {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return w.run(ctx)
+}
+
+func (w *worker) run(ctx context.Context) error {
+	stopping, stop := context.WithCancel(ctx)
+	defer stop()
+	alive, end := context.WithCancel(context.WithoutCancel(ctx))
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer end()
+	background.Go(func() { w.keepSession(alive) })
+	afterStop := func(delay time.Duration) context.Context {
+		ctx, cancel := context.WithCancel(alive)
+		background.Go(func() {
+			defer cancel()
+			<-stopping.Done()
+			pause(alive, delay)
+		})
+		return ctx
+	}
+	polling, draining := afterStop(pollWait+stopGrace), afterStop(w.cfg.Drain)
+	err := w.poll(stopping, polling, func(a *Attempt) error { return a.perform(alive, draining, w.performerOf(a)) })
+	polled := polling.Err() == nil
+	stop()
+	if w.finish() && w.cfg.AgentID == "" && polled { // no process will use the ID again
+		last, cancel := context.WithTimeout(alive, pollWait)
+		defer cancel()
+		_ = w.app.client.Deregister(last, w.id) // otherwise the agent is listed as offline
+	}
+	return err
+}
+
+// finish waits for the held tasks, and reports whether none is left.
+func (w *worker) finish() bool {
+	timeout := time.After(max(w.cfg.Drain, 0) + stopGrace + lastReport)
+	for {
+		held := w.held()
+		if !slices.ContainsFunc(held, func(a *Attempt) bool { return !a.abandoned.Load() }) {
+			return len(held) == 0
+		}
+		select {
+		case <-w.changed:
+		case <-timeout:
+			return false
+		}
+	}
+}
+
+func (w *worker) register(ctx context.Context) error {
+	m := api.Manifest{AgentID: w.id, Handoffs: true, FleetID: w.app.fleet, Dedicated: w.app.fleet != ""}
+	for _, name := range slices.Sorted(maps.Keys(w.performers)) {
+		action, target, _ := strings.Cut(name, ":")
+		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
+	}
+	_, err := persist(ctx, w.app, func(ctx context.Context) (api.Agent, error) { return w.app.client.Register(ctx, m) })
+	return err
+}
+
+func (w *worker) held() []*Attempt {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Keys(w.mu.held))
+}
+
+func (w *worker) freeSlots() int {
+	held, free := w.held(), w.cfg.Slots
+	for _, a := range held {
+		if a.waits.Load() == 0 && !a.abandoned.Load() {
+			free--
+		}
+	}
+	return min(free, maxHeld-len(held))
+}
+
+func (w *worker) slotsChanged() {
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// poll leases tasks until stopping ends. Its requests use ctx.
+func (w *worker) poll(stopping, ctx context.Context, perform func(*Attempt) error) error {
+	for stopping.Err() == nil {
+		free := w.freeSlots()
+		if free <= 0 {
+			select {
+			case <-w.changed:
+			case <-stopping.Done():
+			}
+			continue
+		}
+		var requests atomic.Int32
+		counted := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { requests.Add(1) }})
+		leases, err := persist(counted, w.app, func(ctx context.Context) (api.Leases, error) {
+			return w.app.client.Lease(ctx, api.LeaseRequest{AgentID: w.id, Max: free, WaitSeconds: pollWait.Seconds()})
+		})
+		if e := rejection(err); e != nil && e.Code == "agent_not_registered" { // an operator removed it, or a backup was restored
+			err = w.register(ctx)
+		}
+		if rejection(err) != nil {
+			return err
+		}
+		for _, l := range leases.Tasks {
+			a := newAttempt(w.app, w.id, l, w.slotsChanged)
+			if stopping.Err() != nil {
+				w.start(a, func(a *Attempt) error { return a.settle(ctx, notStarted("the agent was stopped")) })
+			} else {
+				w.start(a, perform)
+			}
+		}
+		if requests.Load() > 1 {
+			w.releaseUnreceived(ctx)
+		}
+	}
+	return nil
+}
+
+func (w *worker) start(a *Attempt, perform func(*Attempt) error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.held[a] = struct{}{}
+	go func() {
+		err := perform(a)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if err != nil && a.isEffect() {
+			w.mu.unsettled[api.Held{TaskID: a.ID, Epoch: a.Epoch}] = true
+		}
+		delete(w.mu.held, a)
+		w.slotsChanged()
+	}()
+}
+
+func (w *worker) performerOf(a *Attempt) performer {
+	for _, name := range []string{a.Capability, a.lease.Action + ":*", "*:" + a.lease.Target, "*:*"} {
+		if p := w.performers[name]; p != nil {
+			return p
+		}
+	}
+	return func(context.Context, *Attempt) (any, error) {
+		return nil, client.Release(client.NotDone(fmt.Errorf("another process with the agent ID %s registered %s", w.id, a.Capability)), time.Second)
+	}
+}
+
+// releaseUnreceived returns leases whose response was lost, which would otherwise expire and use an attempt.
+func (w *worker) releaseUnreceived(ctx context.Context) {
+	w.mu.Lock()
+	received := maps.Clone(w.mu.unsettled)
+	for a := range w.mu.held {
+		received[api.Held{TaskID: a.ID, Epoch: a.Epoch}] = true
+	}
+	w.mu.Unlock()
+	page, err := w.app.client.Tasks(ctx, api.TaskFilter{AgentID: w.id, States: []string{"assigned", "running"}, Limit: api.MaxPage})
+	for _, t := range page.Tasks {
+		// Another process with the same fixed ID might be running the task.
+		safe := w.cfg.AgentID == "" || t.State == "assigned" && !api.ExactlyOnce(t.Guarantee)
+		if safe && !received[api.Held{TaskID: t.TaskID, Epoch: t.Epoch}] {
+			_ = newAttempt(w.app, w.id, t.AsLease(), nil).settle(ctx, notStarted("the lease was not received")) // fails if it has already ended
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		w.app.log.Warn("cannot return the leases of a lost response, so they will expire", "layer", "L5", "agent", w.id, "error", err)
+	}
+}
+
+// keepSession holds a connection open. If the process dies, the cluster sees it close and does not
+// wait for the leases to expire.
+func (w *worker) keepSession(ctx context.Context) {
+	for ctx.Err() == nil {
+		opened := time.Now()
+		err := w.app.client.Session(ctx, w.id, nil, func(api.SessionEvent) {})
+		if e := rejection(err); e != nil && e.Code == "session_fenced" && w.cfg.AgentID != "" {
+			w.app.log.Warn("another process uses this agent ID; omit AgentID to get a unique one", "layer", "L3", "agent", w.id)
+			pause(ctx, fencedPause)
+		} else if time.Since(opened) < time.Second {
+			pause(ctx, retryPause)
+		}
+	}
+}

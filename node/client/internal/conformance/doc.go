@@ -1,0 +1,6 @@
+// Package conformance tests that the Python, TypeScript and Go SDKs behave alike. It has only tests.
+//
+// Each SDK is installed outside the checkout and runs the small interpreter in testdata, as a worker
+// or as a client. An interpreter asks the test for its next instruction over HTTP, so the scenarios
+// are written once and wait only for events. They share a secure cluster of three processes.
+package conformance

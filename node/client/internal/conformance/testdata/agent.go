@@ -1,0 +1,162 @@
+// The conformance suite's interpreter. Arguments: worker or client, the control URL, the target.
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"log"
+	"math"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+type order struct {
+	Item string `json:"item"`
+}
+
+var (
+	role, control, target = os.Args[1], os.Args[2], os.Args[3]
+
+	tasks  = map[string]*durable.Declared[order, any]{}
+	broken = errors.New("broken")
+	errs   = map[string]error{"error": broken, "permanent": client.Permanent(broken), "not_done": client.NotDone(broken), "release": client.Release(broken, 0)}
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return v
+}
+
+func ask(run string, value any) (op, arg string, raw json.RawMessage) {
+	resp := must(http.Post(control+"/"+run, "application/json", bytes.NewReader(must(json.Marshal(value)))))
+	defer resp.Body.Close()
+	var instruction struct {
+		Op  string
+		Arg json.RawMessage
+	}
+	must(0, json.NewDecoder(resp.Body).Decode(&instruction))
+	_ = json.Unmarshal(instruction.Arg, &arg) // not every argument is a string
+	return instruction.Op, arg, instruction.Arg
+}
+
+func interpret(ctx context.Context, run string, value any) (_ any, err error) {
+	for t := durable.Current(ctx); err == nil; {
+		switch op, arg, _ := ask(run, value); op {
+		case "log":
+			t.Logf("%s", arg)
+		case "save":
+			err = t.Save(ctx, arg)
+		case "reserve":
+			err = t.Reserve(ctx, api.NewReservation{Name: arg}, func(r api.Reservation) (err error) {
+				value, err = interpret(ctx, run, r.Epoch)
+				return err
+			})
+		case "hand_off":
+			value, err = t.HandOff(ctx, api.Offer{Context: api.Pack{Description: arg}})
+		case "child":
+			value, err = must(tasks["task"].Submit(ctx, order{arg})).Result(ctx)
+		case "await_stop":
+			<-ctx.Done()
+			value = context.Cause(ctx).Error()
+		case "hang":
+			select {}
+		case "throw":
+			return nil, errs[arg]
+		default:
+			return map[string]any{"return": arg, "unencodable": math.NaN(), "happened": arg}[op], nil
+		}
+	}
+	return nil, err
+}
+
+func handler(kind string) func(context.Context, order) (any, error) {
+	return func(ctx context.Context, o order) (any, error) {
+		t, checkpoint := durable.Current(ctx), ""
+		must(0, t.Checkpoint(&checkpoint))
+		hello := map[string]any{"kind": kind, "id": t.ID, "key": t.Key, "agent": t.AgentID, "item": o.Item, "checkpoint": checkpoint}
+		if t.Handoff != nil {
+			hello["handoff"] = must(t.Handoff.Pack()).Description
+		}
+		return interpret(ctx, rand.Text(), hello)
+	}
+}
+
+func verify(ctx context.Context, o order) (any, bool, error) {
+	result, err := handler("verify")(ctx, o)
+	return result, result != nil, err
+}
+
+func submit(ctx context.Context, raw json.RawMessage) (any, error) {
+	var s struct {
+		Kind, Item, Key string
+		Lease           float64
+		Timeout         float64 `json:"attempt_timeout"`
+	}
+	must(0, json.Unmarshal(raw, &s))
+	options := []durable.Option{durable.Lease(time.Duration(s.Lease * 1e9)), durable.AttemptTimeout(time.Duration(s.Timeout * 1e9))}
+	if s.Key != "" {
+		options = append(options, durable.Key(s.Key))
+	}
+	h, err := tasks[s.Kind].Submit(ctx, order{s.Item}, options...)
+	if err != nil {
+		return nil, err
+	}
+	return h.ID, nil
+}
+
+func request(op, id string, raw json.RawMessage) (value any) {
+	ctx, h := context.Background(), tasks["task"].Handle(id)
+	var err error
+	switch op {
+	case "submit":
+		value, err = submit(ctx, raw)
+	case "peek":
+		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+		defer cancel()
+		value, err = h.Result(ctx)
+	case "result":
+		value, err = h.Result(ctx)
+	case "cancel":
+		value, err = h.Cancel(ctx, "")
+	case "logs":
+		value, err = h.Logs(ctx)
+	}
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return "error " + e.Code
+	} else if e, ok := errors.AsType[*durable.FailedError](err); ok {
+		return "error " + e.State
+	} else if errors.Is(err, client.ErrInDoubt) {
+		return "error unknown"
+	} else if errors.Is(err, context.DeadlineExceeded) {
+		return "error timeout"
+	}
+	return must(value, err)
+}
+
+func main() {
+	app, quickly := must(durable.New(durable.Config{})), durable.RetryDelay(10*time.Millisecond)
+	tasks["task"] = durable.Task(app, "job:"+target, handler("task"), quickly)
+	tasks["effect"] = durable.Effect(app, "pay:"+target, handler("effect"), verify, quickly)
+	tasks["unverified"] = durable.Effect(app, "wire:"+target, handler("effect"), nil, durable.Approvers(1))
+	if role == "worker" {
+		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+		defer stop()
+		must(0, app.Run(ctx, durable.RunConfig{Slots: 2, Drain: 50 * time.Millisecond}))
+		return
+	}
+	for value := any(map[string]string{"kind": "client"}); ; {
+		value = request(ask("client", value))
+	}
+}

@@ -1,0 +1,217 @@
+"""The App: a connection to a cluster, and the handlers that a worker runs."""
+
+import asyncio
+import math
+import os
+import re
+import secrets
+import signal
+import socket
+import threading
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Protocol, TypeVar, Unpack, overload
+
+from ._config import resolve
+from ._context import AsyncContext, Context
+from ._effects import EffectHandler, Verdict, VerifyHandler
+from ._handler import Handler
+from ._link import Link, io_loop, start
+from ._options import Duration, TaskOptions, seconds
+from ._task import Handle, Task
+from ._worker import MAX_HELD, Worker, WorkerOptions
+
+In = TypeVar("In")
+Out = TypeVar("Out")
+
+Verifier = Callable[[Context, In], Verdict | bool] | Callable[[AsyncContext, In], Awaitable[Verdict | bool]]
+
+
+class _Decorator(Protocol):
+    @overload
+    def __call__(self, handler: Callable[[AsyncContext, In], Awaitable[Out]], /) -> Task[In, Out]: ...
+    @overload
+    def __call__(self, handler: Callable[[AsyncContext], Awaitable[Out]], /) -> Task[None, Out]: ...
+    @overload
+    def __call__(self, handler: Callable[[Context, In], Out], /) -> Task[In, Out]: ...
+    @overload
+    def __call__(self, handler: Callable[[Context], Out], /) -> Task[None, Out]: ...
+
+
+class App:
+    """Declares tasks, submits them and runs their handlers. It connects on first use.
+
+    Args:
+        api: Node addresses. Default: QUORATE_API, the saved login, or http://127.0.0.1:7700.
+        token: Default: QUORATE_TOKEN or the saved login's.
+        ca: A CA fingerprint (sha256:…) or a PEM file. Default: QUORATE_TLS_CA, the saved login's, or the system roots.
+        login: The name of a saved login. Default: the most recent one.
+        fleet: The fleet to submit to and to work for. Default: the token's.
+        patience: How long a request is retried; 0 retries forever. Default: QUORATE_PATIENCE or 30 seconds.
+        discover: Whether to fail over to nodes that the cluster lists.
+    """
+
+    def __init__(
+        self,
+        api: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        ca: str | None = None,
+        login: str | None = None,
+        fleet: str | None = None,
+        patience: Duration | None = None,
+        discover: bool = True,
+    ) -> None:
+        if patience is None:
+            text = os.environ.get("QUORATE_PATIENCE") or "30s"
+            patience = 0 if text == "0" else text
+        self._link = Link(resolve(api, token, ca, login), fleet, seconds(patience) or math.inf, discover)
+        self._handlers: dict[str, Handler] = {}
+        self._workers: set[Worker] = set()
+
+    def task(self, capability: str, **defaults: Unpack[TaskOptions]) -> _Decorator:
+        """Decorates the handler of "action:target". It may run more than once for a task."""
+
+        def declare(function: Callable[..., Any], /) -> Task[Any, Any]:
+            handler = Handler(function)
+            task: Task[Any, Any] = Task(self._link, capability, defaults, {}, lambda: handler.result_type)
+            self._add({capability: handler})
+            return task
+
+        if not isinstance(capability, str):
+            raise TypeError('the decorator needs a capability, as in @app.task("action:target")')
+        return declare
+
+    @overload
+    def effect(
+        self,
+        capability: str,
+        handler: Callable[[AsyncContext, In], Awaitable[Out]],
+        *,
+        verify: Verifier[In] | None = None,
+        verify_after: Duration = 0,
+        approvers: int | None = None,
+        **defaults: Unpack[TaskOptions],
+    ) -> Task[In, Out]: ...
+
+    @overload
+    def effect(
+        self,
+        capability: str,
+        handler: Callable[[Context, In], Out],
+        *,
+        verify: Verifier[In] | None = None,
+        verify_after: Duration = 0,
+        approvers: int | None = None,
+        **defaults: Unpack[TaskOptions],
+    ) -> Task[In, Out]: ...
+
+    def effect(
+        self,
+        capability: str,
+        handler: Callable[..., Any],
+        *,
+        verify: Callable[..., Any] | None = None,
+        verify_after: Duration = 0,
+        approvers: int | None = None,
+        **defaults: Unpack[TaskOptions],
+    ) -> Task[Any, Any]:
+        """Declares a side effect that is never repeated without evidence that it did not happen.
+
+        Any exception but NotDoneError leaves the outcome unknown. The cluster then calls verify with the same
+        input and key, or waits for a person if there is none. verify_after is how long a request can still take
+        effect after the handler has failed. approvers is the number of people who must approve each task.
+        """
+        if approvers is not None and approvers < 1:
+            raise ValueError("approvers must be at least 1; to need none, omit it and run `quorate fleet put F --auto-approve`")
+        action, _, target = capability.partition(":")
+        effect = EffectHandler(handler, seconds(verify_after))
+        handlers: dict[str, Handler] = {capability: effect}
+        terms: dict[str, object] = {"guarantee": "exactly_once", "verify": {"person": "*"}}
+        if verify:
+            handlers[f"{action}.verify:{target}"] = VerifyHandler(verify)
+            terms["verify"] = {"action": f"{action}.verify"}
+        if approvers:
+            terms["approval"] = {"approvers": approvers}
+        task: Task[Any, Any] = Task(self._link, capability, defaults, terms, lambda: effect.result_type | None)
+        self._add(handlers)
+        return task
+
+    def remote(self, capability: str, **defaults: Unpack[TaskOptions]) -> Task[Any, Any]:
+        """Declares a capability whose handler runs in another program."""
+        return Task(self._link, capability, defaults, {}, lambda: Any)
+
+    def handle(self, task_id: str) -> Handle[Any]:
+        """Returns the handle of any task."""
+        return Handle(self._link, task_id)
+
+    def _add(self, handlers: dict[str, Handler]) -> None:
+        if self._workers:
+            raise RuntimeError("the app is already running; declare every handler before run")
+        if taken := handlers.keys() & self._handlers.keys():
+            raise ValueError(f"{taken.pop()} already has a handler")
+        self._handlers |= handlers
+
+    def run(self, *, slots: int = 8, agent_id: str | None = None, name: str | None = None, drain: Duration = 5) -> None:
+        """Performs tasks until stop, SIGTERM or Ctrl-C. A signal that the program handles itself is left alone.
+
+        Args:
+            slots: How many handlers run at once. A handler that waits for another task's result does not count.
+            agent_id: A fixed ID, which only one process may use. Default: name and a random suffix.
+            name: The prefix of the generated ID. Default: the host name.
+            drain: How long handlers may continue after a stop. Their tasks are then released without using an attempt.
+        """
+        replaced = {}
+        if threading.current_thread() is threading.main_thread():
+            for number in (signal.SIGTERM, signal.SIGINT):
+                if signal.getsignal(number) in (signal.SIG_DFL, signal.default_int_handler):
+                    replaced[number] = signal.signal(number, self._signal_handler())
+        loop = asyncio.new_event_loop()  # asyncio.run would wait for handlers that ignore their cancellation
+        try:
+            loop.run_until_complete(self.run_async(slots=slots, agent_id=agent_id, name=name, drain=drain))
+        finally:
+            loop.close()
+            for number, previous in replaced.items():
+                signal.signal(number, previous)
+
+    def _signal_handler(self) -> Callable[[int, object], None]:
+        owner = os.getpid()
+
+        def handle(number: int, _: object) -> None:
+            if os.getpid() == owner:
+                self.stop()
+            else:  # a forked child, as of multiprocessing, keeps the default behaviour
+                signal.signal(number, signal.SIG_DFL)
+                signal.raise_signal(number)
+
+        return handle
+
+    async def run_async(
+        self, *, slots: int = 8, agent_id: str | None = None, name: str | None = None, drain: Duration = 5
+    ) -> None:
+        """Like run, but async handlers use the running loop, and no signal is handled. Cancelling it is an orderly stop."""
+        if not self._handlers:
+            raise RuntimeError("the app has no handlers; declare one with app.task or app.effect")
+        if not isinstance(slots, int) or not 1 <= slots <= MAX_HELD:
+            raise ValueError(f"slots is {slots!r}; it must be between 1 and {MAX_HELD}")
+        if agent_id and name:
+            raise ValueError("pass either agent_id or name")
+        prefix = name or re.sub(r"[^\w.-]", "-", socket.gethostname())
+        options = WorkerOptions(
+            agent_id or f"{prefix}-{secrets.token_hex(6)}", not agent_id, self._link.fleet, slots, seconds(drain)
+        )
+        worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
+        self._workers.add(worker)
+        running = asyncio.wrap_future(start(worker.run()))
+        try:
+            await asyncio.shield(running)
+        except asyncio.CancelledError:
+            io_loop().call_soon_threadsafe(worker.stop)
+            await running
+            raise
+        finally:
+            self._workers.discard(worker)
+
+    def stop(self) -> None:
+        """Starts an orderly stop from any thread; run returns when it is complete. A second call ends the drain."""
+        for worker in list(self._workers):
+            io_loop().call_soon_threadsafe(worker.stop)

@@ -1,0 +1,215 @@
+"""One attempt at a leased task: its lease clock, its stop signal and its log."""
+
+import asyncio
+import concurrent.futures
+import contextvars
+import math
+import threading
+import time
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+from ._cluster import Cluster, Node
+from ._config import log
+from ._errors import Cancelled, QuorateError
+from ._link import io_loop, start
+
+T = TypeVar("T")
+
+RENEW_SECONDS = 1.0  # at most between renewals, which also detect a cancellation
+USABLE_LEASE = 0.9  # the rest is a margin for clock drift
+MAX_LOG_BYTES = 64 << 10
+LOG_SECONDS = 0.2  # between uploads
+LAST_LOG_SECONDS = 2  # the longest that the final upload delays an outcome
+
+STOPPED = "the agent was stopped"
+TIMED_OUT = "attempt_timeout: the attempt exceeded its time limit"
+LEASE_LOST = "no node acknowledged a renewal of the lease"
+HANDED_OFF = "the task was handed off"
+
+current: contextvars.ContextVar["Attempt | None"] = contextvars.ContextVar("quorate_attempt", default=None)
+
+
+class Attempt:
+    """Coroutines run on the I/O loop. Other methods may be called from any thread."""
+
+    def __init__(self, cluster: Cluster, agent_id: str, lease: dict[str, Any], slots_changed: Callable[[], None]) -> None:
+        self.cluster, self.lease, self._slots_changed = cluster, lease, slots_changed
+        self.id: str = lease["task_id"]
+        self.claim = {"agent_id": agent_id, "epoch": lease["epoch"]}
+        self.is_effect = lease.get("guarantee") in ("exactly_once", "atp-3")
+        self.log = TaskLog(self)
+        self.stopped: concurrent.futures.Future[str] = concurrent.futures.Future()  # the result is the reason
+        self.stopped.set_running_or_notify_cancel()  # so that no waiter can cancel it
+        self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
+        self.offering = False  # a handoff is open; its acceptance looks like a lost lease
+        self.abandoned = False  # the handler ignored the stop signal and lost its slot
+        self.handler_loop: asyncio.AbstractEventLoop | None = None
+        self.waits = 0
+        self.time_limit = math.inf
+        self._renewed = time.monotonic()
+        self._lock = threading.Lock()
+
+    def stop(self, reason: str) -> None:
+        """The first reason counts."""
+        try:
+            self.stopped.set_result(reason)
+        except concurrent.futures.InvalidStateError:
+            return
+
+    def reason(self) -> str | None:
+        """Reads the clock itself, so it is accurate even directly after the process was suspended."""
+        now = time.monotonic()
+        if now >= self.time_limit:
+            self.stop(TIMED_OUT)
+        elif now >= self._usable_until():
+            self.stop(LEASE_LOST)
+        return self.stopped.result() if self.stopped.done() else None
+
+    def check(self) -> None:
+        if reason := self.reason():
+            self.noticed = True
+            raise Cancelled(reason)
+
+    @contextmanager
+    def waiting(self) -> Iterator[None]:
+        """Frees the slot while the handler waits for another task, which may need it."""
+        self._count_wait(1)
+        try:
+            yield
+        finally:
+            self._count_wait(-1)
+
+    def _count_wait(self, change: int) -> None:
+        with self._lock:
+            self.waits += change
+        io_loop().call_soon_threadsafe(self._slots_changed)
+
+    def _usable_until(self) -> float:
+        return self._renewed + USABLE_LEASE * float(self.lease["lease_seconds"])
+
+    async def keep_lease(self, started: bool) -> None:
+        """Renews the lease until it is lost."""
+        interval = min(RENEW_SECONDS, self.lease["lease_seconds"] / 3)
+        while True:
+            await asyncio.sleep(interval if started else interval / 10)  # a short task needs no start report
+            if not await self.renew("renew" if started else "start"):
+                return
+            started = True
+
+    async def renew(self, verb: str) -> bool:
+        """Returns whether a node acknowledged in time. A slow request stays open while the next node is tried."""
+        hedge = min(max(self.lease["lease_seconds"] / 12, 0.05), 0.5)
+        decided: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        requests: dict[Node, asyncio.Task[None]] = {}
+        node = self.cluster.current
+        try:
+            while (left := self._usable_until() - time.monotonic()) > 0:
+                if node not in requests or requests[node].done():
+                    requests[node] = asyncio.create_task(self._renew_at(node, verb, decided))
+                await asyncio.wait([decided], timeout=min(hedge, left))
+                if decided.done():
+                    return decided.result()
+                node = self.cluster.after(node)
+        finally:
+            for request in requests.values():
+                request.cancel()
+        self.stop(LEASE_LOST)
+        return False
+
+    async def _renew_at(self, node: Node, verb: str, decided: asyncio.Future[bool]) -> None:
+        sent = time.monotonic()
+        try:
+            await self.cluster.send(node, "POST", f"/v1/tasks/{self.id}/{verb}", self.claim)
+            self._renewed, self.cluster.current = max(self._renewed, sent), node
+            renewed = True
+        except QuorateError as error:
+            if error.retry != "no" or error.status >= 500 or self.offering:
+                return
+            state = error.args[0].get("state")
+            self.stop(f"the task is {state}" if state in ("cancelled", "timed_out") else f"the lease was lost: {error}")
+            renewed = False
+        if not decided.done():
+            decided.set_result(renewed)
+
+
+class TaskLog:
+    """Keeps the last MAX_LOG_BYTES of an attempt's log, so that it can resend them to another node."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt, self._lock = attempt, threading.Lock()
+        self._text, self._start, self._sent = bytearray(), 0, 0
+        self._uploader: concurrent.futures.Future[None] | None = None
+        self._closed = asyncio.Event()
+
+    def write(self, text: str) -> None:
+        with self._lock:
+            self._text += text.encode(errors="replace")
+            cut = max(len(self._text) - MAX_LOG_BYTES, 0)
+            while cut < len(self._text) and self._text[cut] & 0xC0 == 0x80:  # inside a character
+                cut += 1
+            del self._text[:cut]
+            self._start += cut
+            self._uploader = self._uploader or start(self._upload())
+
+    async def close(self) -> None:
+        self._closed.set()
+        if self._uploader:
+            uploader = asyncio.wrap_future(self._uploader)
+            await asyncio.wait([uploader], timeout=LAST_LOG_SECONDS)
+            uploader.cancel()
+
+    async def _upload(self) -> None:
+        attempt = self._attempt
+        while True:
+            last = self._closed.is_set()
+            with self._lock:
+                offset = max(self._sent, self._start)
+                text, more = bytes(self._text[offset - self._start :]), offset > self._start
+            if text or last:
+                piece = {**attempt.claim, "offset": offset, "text": text.decode(), "more_before": more, "last": last}
+                try:
+                    kept = await attempt.cluster.call("POST", f"/v1/tasks/{attempt.id}/logs", piece, patience=math.inf)
+                except QuorateError as error:
+                    log.warning("cannot upload the log of task %s: %s", attempt.id, error)
+                    return
+                self._sent = min(kept["next"], offset + len(text))
+                if more and self._sent < offset:  # this node lacks earlier text
+                    continue
+            if last:
+                return
+            try:
+                await asyncio.wait_for(self._closed.wait(), LOG_SECONDS)
+            except TimeoutError:
+                continue
+
+
+def block(coroutine: Coroutine[Any, Any, T], interruptible: bool = True) -> T:
+    """Runs a coroutine on the I/O loop. In a handler, the stop signal interrupts it with Cancelled."""
+    attempt = current.get()
+    if attempt and attempt.handler_loop and attempt.handler_loop is _running_loop():
+        coroutine.close()
+        raise RuntimeError("a blocking call would stall every async handler; await the method whose name ends in _async")
+    future = start(coroutine)
+    try:
+        if attempt and interruptible:
+            either: list[concurrent.futures.Future[Any]] = [future, attempt.stopped]
+            concurrent.futures.wait(either, return_when=concurrent.futures.FIRST_COMPLETED)
+            if not future.done():
+                attempt.check()
+        return future.result()
+    finally:
+        future.cancel()
+
+
+async def bridge(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine on the I/O loop from another loop."""
+    return await asyncio.wrap_future(start(coroutine))
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None

@@ -1,0 +1,169 @@
+"""Requests to a cluster, with discovery, failover and retries. Every request sent here is idempotent."""
+
+import asyncio
+import ipaddress
+import json
+import math
+import random
+import ssl
+import time
+from collections.abc import Callable
+from typing import Any
+from urllib.parse import urlsplit
+
+from ._config import Settings, log
+from ._errors import QuorateError, UnavailableError
+from ._http import NETWORK_ERRORS, ConnectError, Endpoint, Response, describe
+from ._tls import Trust
+
+RESPONSE_SECONDS = 15  # in addition to a long poll's wait
+LONG_POLL_SECONDS = 20  # well below the read timeout of common proxies
+MAX_NODES = 64
+SKIP_SECONDS = 10  # an unreachable node is tried last for this long
+LOG_SECONDS = 30  # between repeated warnings about one node
+MIN_BACKOFF, MAX_BACKOFF, MAX_RETRY_AFTER = 0.05, 1.0, 10.0
+
+
+class Node(Endpoint):
+    skip_until = 0.0
+    warned_at = -math.inf
+    untrusted = False
+
+
+class Cluster:
+    """Must be used on one event loop."""
+
+    def __init__(self, settings: Settings, trust: Trust, patience: float, discover: bool) -> None:
+        self._trust, self._patience, self._discover = trust, patience, discover
+        self._configured = [Node(url, trust) for url in settings.urls]
+        self._nodes = self._configured
+        self._reached = False
+        self.current = self._nodes[0]
+        self.headers = {"Content-Type": "application/json", "X-Quorate-Nodes": "?"}
+        if settings.token:
+            self.headers["Authorization"] = f"Bearer {settings.token}"
+
+    def close(self) -> None:
+        for node in self._nodes:
+            node.close()
+
+    def after(self, node: Node) -> Node:
+        """Returns the next node, preferring one that has not failed recently."""
+        start = self._nodes.index(node) + 1 if node in self._nodes else 0
+        order, now = self._nodes[start:] + self._nodes[:start], time.monotonic()
+        return next((n for n in order if n.skip_until <= now and n is not node), order[0])
+
+    async def call(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        wait: float = 0,
+        patience: float | None = None,
+        on_doubt: Callable[[], None] | None = None,
+    ) -> Any:
+        """Retries until a node gives a final response, or raises UnavailableError `patience` seconds after the first failure.
+
+        on_doubt is called after each failed attempt that may have taken effect.
+        """
+        give_up, backoff = None, MIN_BACKOFF
+        while True:
+            for _ in self._nodes:
+                node = self.current
+                try:
+                    return await self.send(node, method, path, body, wait)
+                except QuorateError as error:
+                    if error.retry == "no":
+                        raise
+                    if on_doubt and error.retry == "same_key":
+                        on_doubt()
+                    last = error
+                if self.current is node:
+                    self.current = self.after(node)
+                give_up = give_up or time.monotonic() + (self._patience if patience is None else patience)
+                if time.monotonic() >= give_up:
+                    raise UnavailableError(last.args[0])
+            await asyncio.sleep(max(backoff * random.uniform(0.5, 1), min(last.retry_after, MAX_RETRY_AFTER)))
+            backoff = min(2 * backoff, MAX_BACKOFF)
+
+    async def send(self, node: Node, method: str, path: str, body: object, wait: float = 0) -> Any:
+        """Sends one request to one node. Every failure is a QuorateError."""
+        data = b"" if body is None else json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
+        try:
+            async with asyncio.timeout(wait + RESPONSE_SECONDS), node.request(method, path, self.headers, data) as response:
+                text = await response.read()
+        except NETWORK_ERRORS as error:
+            raise self._unreachable(node, error) from error
+        self._reached, node.skip_until = True, 0
+        self._learn(node, response)
+        try:
+            return _decode(node, response.status, text)
+        except QuorateError as error:
+            if error.retry != "no":
+                self._warn(node, error)
+            raise
+
+    def _unreachable(self, node: Node, error: Exception) -> QuorateError:
+        node.skip_until = time.monotonic() + SKIP_SECONDS
+        node.close()
+        node.untrusted = isinstance(error.__cause__, ssl.SSLError) and not isinstance(error.__cause__, ssl.SSLEOFError)
+        problem = {"code": "no_answer", "retry": "later" if isinstance(error, ConnectError) else "same_key"}
+        problem["detail"] = f"{node.url}: {describe(error)}"
+        if node.untrusted:
+            problem["code"] = "untrusted_node"
+            problem["hint"] = "run `quorate login`, or set QUORATE_TLS_CA to the cluster's CA fingerprint or to a PEM file"
+            if not self._reached and all(n.untrusted for n in self._nodes):  # a wrong setting, not an outage
+                problem["retry"] = "no"
+        failure = QuorateError(problem)
+        self._warn(node, failure)
+        return failure
+
+    def _warn(self, node: Node, error: QuorateError) -> None:
+        if time.monotonic() - node.warned_at >= LOG_SECONDS:
+            node.warned_at = time.monotonic()
+            log.warning("a request to %s failed: %s", node.url, error)
+
+    def _learn(self, node: Node, response: Response) -> None:
+        listed = response.headers.get("x-quorate-nodes")
+        proxied = "server" in response.headers or "via" in response.headers  # a node sets neither
+        if not listed or proxied or not self._discover:
+            return
+        known = {n.url: n for n in self._nodes}
+        urls = [n.url for n in self._configured]
+        urls += [f"{node.parts.scheme}://{a}" for a in listed.split(",") if _reachable(a, node.parts.hostname or "")]
+        urls = list(dict.fromkeys(urls))[: max(MAX_NODES, len(self._configured))]
+        self._nodes = [known.pop(url) if url in known else Node(url, self._trust) for url in urls]
+        for removed in known.values():
+            removed.close()
+
+
+def _decode(node: Node, status: int, text: bytes) -> Any:
+    try:
+        value = json.loads(text or "{}")
+        if status < 300 and isinstance(value, dict):
+            return value
+    except ValueError:
+        value = None
+    if isinstance(value, dict) and "code" in value and "layer" in value:
+        raise QuorateError(value)
+    raise QuorateError({
+        "code": "unexpected_answer",
+        "status": status,
+        "retry": {429: "later", 502: "same_key", 503: "same_key", 504: "same_key"}.get(status, "no"),
+        "detail": f"{node.url} responded with status {status}: {' '.join(text[:200].decode(errors='replace').split())}",
+        "hint": "check the address, its scheme and any proxy in between",
+    })  # fmt: skip
+
+
+def _reachable(address: str, reported_by: str) -> bool:
+    """A wildcard address and another host's loopback address are not reachable."""
+    host = urlsplit(f"//{address}").hostname or ""
+    return host not in ("", "0.0.0.0", "::") and (not _loopback(host) or _loopback(reported_by))
+
+
+def _loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

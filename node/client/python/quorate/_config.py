@@ -1,0 +1,122 @@
+"""Connection settings. Arguments win over QUORATE_*, which wins over the saved login."""
+
+import json
+import logging
+import os
+import sys
+import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from ._errors import ConfigError
+
+DEFAULT_PORT = 7700
+log = logging.getLogger("quorate")
+
+
+@dataclass(frozen=True)
+class Settings:
+    urls: list[str]
+    token: str = field(repr=False)
+    ca: str
+    cert: str
+    key: str
+    ca_from_login: bool
+
+
+def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, login: str | None) -> Settings:
+    """Unless a login is named, a saved token is used only for an address that was saved with it."""
+    env = {} if login else os.environ  # as with the CLI's --login
+    api = api or env.get("QUORATE_API", "")
+    addresses = [a.strip() for a in (api.split(",") if isinstance(api, str) else api) if a.strip()]
+    saved = _find_login(login or env.get("QUORATE_LOGIN", ""), addresses)
+    own_ca = ca or env.get("QUORATE_TLS_CA", "")
+    ca = (own_ca or saved.get("tls_ca") or saved.get("authority") or "").strip()
+    cert, key = os.environ.get("QUORATE_TLS_CERT", ""), os.environ.get("QUORATE_TLS_KEY", "")
+    if bool(cert) != bool(key):
+        raise ConfigError("QUORATE_TLS_CERT and QUORATE_TLS_KEY must be used together")
+    token = "".join((token or env.get("QUORATE_TOKEN") or saved.get("token") or "").split())
+    if not token.isascii():
+        raise ConfigError("the token contains characters that are not ASCII; copy it again")
+    addresses = addresses or saved.get("api") or [f"http://127.0.0.1:{DEFAULT_PORT}"]
+    urls = [_base_url(a, "https" if ca or cert else "http") for a in addresses]
+    if ca and (plain := next((u for u in urls if u.startswith("http:")), None)):
+        raise ConfigError(f"{plain} does not use TLS, so the CA {ca} cannot be checked; use https://")
+    return Settings(urls, token, ca, cert, key, ca_from_login=not own_ca)
+
+
+def _base_url(address: str, scheme: str) -> str:
+    invalid = ConfigError(f"invalid node address {address!r}: use http://HOST:PORT or https://HOST:PORT")
+    url = address.rstrip("/")
+    if "://" not in url:
+        url = f"127.0.0.1:{url}" if url.isdigit() else url
+        url = f"{scheme}://{url}" + ("" if ":" in url.rpartition("]")[2] else f":{DEFAULT_PORT}")
+    try:
+        parts = urlsplit(url)
+        if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or parts.username or parts.query:
+            raise invalid
+    except ValueError:
+        raise invalid from None
+    if " " in url or not url.isprintable() or not url.isascii():
+        raise invalid
+    return parts.geturl()
+
+
+def _logins_file() -> Path:
+    home = Path(os.path.expanduser("~"))
+    if sys.platform == "darwin":
+        base = home / "Library" / "Application Support"
+    else:
+        base = Path(os.environ.get("APPDATA" if os.name == "nt" else "XDG_CONFIG_HOME") or home / ".config")
+    return base / "quorate" / "logins.json"
+
+
+def _read_logins() -> dict[str, Any]:
+    path = _logins_file()
+    try:
+        logins: dict[str, Any] = json.loads(path.read_bytes())
+        logins["clusters"] = {name: dict(login) for name, login in (logins.get("clusters") or {}).items()}
+    except (FileNotFoundError, NotADirectoryError):
+        return {"clusters": {}}
+    except (OSError, ValueError, TypeError, AttributeError) as error:
+        raise ConfigError(f"{path}: {error}; fix the file, or delete it and log in again") from None
+    return logins
+
+
+def _find_login(name: str, addresses: list[str]) -> dict[str, Any]:
+    logins = _read_logins()
+    clusters: dict[str, dict[str, Any]] = logins["clusters"]
+    if name:
+        if name not in clusters:
+            raise ConfigError(f"no saved login is named {name!r}; run `quorate login` to list them")
+        return clusters[name]
+    if not addresses:
+        return clusters.get(logins.get("last", ""), {})
+    wanted = {_host_port(a) for a in addresses}
+    return next((login for login in clusters.values() if wanted & {_host_port(a) for a in login.get("api") or ()}), {})
+
+
+def _host_port(address: str) -> str:
+    return address.rpartition("://")[2].partition("/")[0].lower()
+
+
+def save_fingerprint(old: str, new: str) -> None:
+    """Replaces a CA fingerprint in the saved logins after a key rotation."""
+    path = _logins_file()
+    try:
+        logins = _read_logins()
+        outdated = [login for login in logins["clusters"].values() if login.get("authority") == old]
+        if not outdated:
+            return
+        for login in outdated:
+            login["authority"] = new
+        with tempfile.NamedTemporaryFile("w", dir=path.parent, prefix=".quorate-", delete=False) as file:  # mode 0600
+            json.dump(logins, file, indent=2)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(file.name, path)
+    except (OSError, ConfigError) as error:
+        log.warning("cannot save the cluster's new CA fingerprint in %s: %s", path, error)

@@ -1,0 +1,166 @@
+"""Calls a handler and translates how it ended into a settlement. The cluster decides what happens next."""
+
+import asyncio
+import concurrent.futures
+import contextvars
+import inspect
+import threading
+from collections.abc import Callable
+from functools import cached_property
+from typing import Any
+
+from . import _codec
+from ._attempt import HANDED_OFF, STOPPED, Attempt, current
+from ._config import log
+from ._context import AsyncContext, Context
+from ._errors import Cancelled, NotDoneError, PermanentError, ReleaseError
+
+MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
+MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
+
+Settlement = dict[str, Any]
+
+
+class Handler:
+    """A function of (t, input) or of (t)."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{function!r} is a generator, so calling it runs nothing; use return instead of yield")
+        signature = inspect.signature(function)
+        self._arguments = next((n for n in (2, 1) if _accepts(signature, n)), 0)
+        if not self._arguments:
+            raise TypeError(f"a handler takes (t, input) or (t), not {signature}")
+        self._function, self._parameters = function, list(signature.parameters)
+        candidates = function, inspect.unwrap(function), type(function).__call__
+        self._is_async = any(inspect.iscoroutinefunction(f) for f in candidates)
+
+    @cached_property
+    def _input_type(self) -> Any:  # resolved on first use, when forward references exist
+        return _codec.annotation(self._function, self._parameters[1]) if len(self._parameters) > 1 else Any
+
+    @cached_property
+    def result_type(self) -> Any:
+        return _codec.annotation(self._function, "return")
+
+    async def load_input(self, attempt: Attempt) -> Any:
+        """Returns the handler's input as JSON. An exception fails the attempt."""
+        return attempt.lease.get("input")
+
+    def settle(self, attempt: Attempt, result: Any, error: BaseException | None) -> Settlement:
+        if error is None and attempt.noticed:  # it may have returned without doing the work
+            error = Cancelled()
+        if error is None and isinstance(result, Exception):  # `return` in place of `raise`
+            error = result
+        if error is not None:
+            return failure(attempt, error)
+        try:
+            return {"verdict": "complete", "result": _codec.encode(result)}
+        except _codec.UnfinishedError as unfinished:
+            return failure(attempt, PermanentError(f"the result is not JSON: {unfinished}"))
+        except _codec.TooLargeError as large:
+            return without_result(attempt, "result_too_large", str(large))
+        except Exception as invalid:
+            return without_result(attempt, "result_not_encodable", f"it is not JSON: {invalid}")
+
+    def start(self, attempt: Attempt, input: Any, loop: asyncio.AbstractEventLoop) -> concurrent.futures.Future[Settlement]:
+        """Runs the handler on the given loop, or on a new thread if it is not async."""
+        scope = contextvars.Context()
+        scope.run(current.set, attempt)
+        if self._is_async:
+            attempt.handler_loop = loop
+            return scope.run(asyncio.run_coroutine_threadsafe, self._run_async(attempt, input), loop)
+        ended: concurrent.futures.Future[Settlement] = concurrent.futures.Future()
+        ended.set_running_or_notify_cancel()
+        threading.Thread(
+            target=lambda: ended.set_result(scope.run(self._run, attempt, input, loop)), name=f"quorate-{attempt.id}", daemon=True
+        ).start()
+        return ended
+
+    def _call(self, attempt: Attempt, t: Context | AsyncContext, input: Any) -> Any:
+        if reason := attempt.reason():
+            raise ReleaseError(f"the handler was not started: {reason}", not_done=True)
+        try:
+            arguments = t, _codec.decode(self._input_type, input, "input")
+        except ValueError as error:
+            raise self.invalid_input(f"invalid input: {error}") from None
+        return self._function(*arguments[: self._arguments])
+
+    def invalid_input(self, reason: str) -> Exception:
+        return NotDoneError(reason, retry=False)
+
+    def _run(self, attempt: Attempt, input: Any, loop: asyncio.AbstractEventLoop) -> Settlement:
+        try:
+            result = self._call(attempt, Context(attempt), input)
+            if inspect.isawaitable(result):  # a lambda around an async function
+                attempt.handler_loop = loop
+                result = asyncio.run_coroutine_threadsafe(_until_stopped(attempt, result), loop).result()
+        except BaseException as error:
+            return self.settle(attempt, None, error)
+        return self.settle(attempt, result, None)
+
+    async def _run_async(self, attempt: Attempt, input: Any) -> Settlement:
+        try:
+            result = await _until_stopped(attempt, self._call(attempt, AsyncContext(attempt), input))
+        except BaseException as error:
+            return self.settle(attempt, None, error)
+        return self.settle(attempt, result, None)
+
+
+async def _until_stopped(attempt: Attempt, awaitable: Any) -> Any:
+    """Awaits the handler in the current asyncio task, which the stop signal cancels."""
+    task, loop, running = asyncio.current_task(), asyncio.get_running_loop(), True
+
+    def cancel() -> None:
+        if task and running and attempt.reason() != HANDED_OFF:
+            attempt.noticed = True
+            task.cancel(attempt.reason())
+
+    attempt.stopped.add_done_callback(lambda _: loop.is_closed() or loop.call_soon_threadsafe(cancel))
+    try:
+        return await awaitable
+    finally:
+        running = False
+
+
+def _accepts(signature: inspect.Signature, count: int) -> bool:
+    try:
+        signature.bind(*[None] * count)
+    except TypeError:
+        return False
+    return True
+
+
+def failure(attempt: Attempt, error: BaseException) -> Settlement:
+    """Only NotDoneError and ReleaseError(not_done=True) state that an effect did not happen."""
+    reason = attempt.reason()
+    text = reason if reason and not isinstance(error, Exception) else _describe(error)
+    not_done = error.not_done if isinstance(error, ReleaseError) else isinstance(error, NotDoneError)
+    final = isinstance(error, PermanentError) or (isinstance(error, NotDoneError) and not error.retry)
+    settlement = {"error": text, "not_done": not_done}
+    if isinstance(error, ReleaseError):
+        return {**settlement, "verdict": "release", "retry_after_seconds": min(max(error.after, MIN_DELAY), MAX_DELAY)}
+    if reason == STOPPED:
+        return {**settlement, "verdict": "release"}
+    if not reason:
+        expected = isinstance(error, PermanentError | NotDoneError)
+        log.warning(
+            "task %s failed in attempt %d: %s", attempt.id, attempt.lease["attempt"], text, exc_info=None if expected else error
+        )
+    verdict = "unknown" if attempt.is_effect and not not_done else "fail"
+    return {**settlement, "verdict": verdict, "no_retry": final and not reason}
+
+
+def without_result(attempt: Attempt, flaw: str, detail: str) -> Settlement:
+    """An effect completes even if its result cannot be stored, because it has happened."""
+    log.warning("the result of task %s cannot be stored: %s", attempt.id, detail)
+    if attempt.is_effect:
+        return {"verdict": "complete", "result": {flaw: True}}
+    return {"verdict": "fail", "no_retry": True, "error": _describe(ValueError(f"the result cannot be stored: {detail}"))}
+
+
+def _describe(error: BaseException) -> str:
+    try:
+        return f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS].encode(errors="replace").decode()
+    except Exception:  # its __str__ failed
+        return type(error).__name__

@@ -1,0 +1,82 @@
+"""Task options, and their translation into the fields of a submission."""
+
+import math
+import re
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any, Literal, TypeAlias, TypedDict
+
+Duration: TypeAlias = float | str | timedelta
+"""Seconds, a timedelta, or text such as "500ms", "1h30m" or "7d"."""
+
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_TERM = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+
+
+def seconds(duration: Duration) -> float:
+    value = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if isinstance(value, str) and re.fullmatch(f"(?:{_TERM})+", value):
+        return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_TERM, value))
+    if not isinstance(value, int | float) or not 0 <= value < math.inf:
+        raise ValueError(f"{duration!r} is not a duration: use seconds, a timedelta or text such as '30s' or '7d'")
+    return value
+
+
+class TaskOptions(TypedDict, total=False):
+    """Defaults for the tasks that are submitted through a declaration."""
+
+    retries: int
+    retry_delay: Duration
+    lease: Duration
+    attempt_timeout: Duration
+    deadline: Duration
+    priority: Literal["low", "normal", "high", "critical"]
+
+
+class SubmitOptions(TaskOptions, total=False):
+    """Options of one submission."""
+
+    key: str
+    delay: Duration
+    after: Sequence[str]
+    parent: str
+    session: str
+    affinity: str
+    description: str
+    traceparent: str
+
+
+def _from_now(duration: Duration) -> str:
+    return (datetime.now(UTC) + timedelta(seconds=seconds(duration))).isoformat()
+
+
+_FIELDS: dict[str, tuple[str, Callable[[Any], object] | None]] = {
+    "retries": ("max_retries", None),
+    "retry_delay": ("initial_delay_seconds", seconds),
+    "lease": ("lease_seconds", seconds),
+    "attempt_timeout": ("attempt_timeout_seconds", seconds),
+    "deadline": ("deadline", _from_now),
+    "priority": ("priority", None),
+    "key": ("idempotency_key", None),
+    "delay": ("not_before", _from_now),
+    "after": ("after", None),
+    "parent": ("parent_task_id", None),
+    "session": ("session_id", None),
+    "affinity": ("affinity", None),
+    "description": ("description", None),
+    "traceparent": ("traceparent", None),
+}
+
+
+def spec_fields(options: Mapping[str, object], allowed: type[TaskOptions]) -> dict[str, Any]:
+    """Translates options into API fields. The cluster validates the values."""
+    spec: dict[str, Any] = {}
+    for name, value in options.items():
+        if name not in allowed.__annotations__:
+            raise TypeError(f"unknown option {name!r}; use one of {', '.join(sorted(allowed.__annotations__))}")
+        if name == "key" and not value:
+            raise ValueError(f"key is {value!r}, which would not prevent a duplicate; pass a non-empty key or omit it")
+        field, convert = _FIELDS[name]
+        parent = spec.setdefault("retry_policy", {}) if name in ("retries", "retry_delay") else spec
+        parent[field] = convert(value) if convert else value
+    return spec

@@ -1,0 +1,146 @@
+"""Submitting tasks and waiting for them."""
+
+import asyncio
+import math
+import uuid
+from collections.abc import Callable, Mapping
+from contextlib import nullcontext
+from typing import Any, Generic, TypeVar, Unpack, cast
+from urllib.parse import quote
+
+from . import _codec
+from ._attempt import block, bridge, current
+from ._cluster import LONG_POLL_SECONDS
+from ._errors import OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
+from ._link import Link
+from ._options import Duration, SubmitOptions, TaskOptions, seconds, spec_fields
+
+In = TypeVar("In")
+Out = TypeVar("Out")
+
+LAST_READ_SECONDS = 1  # past a wait's timeout, for the response that gives the task's state
+
+
+class Handle(Generic[Out]):
+    """A submitted task. Each method has a twin for async code."""
+
+    def __init__(self, link: Link, task_id: str, result_type: Callable[[], Any] = lambda: Any) -> None:
+        if not task_id:
+            raise ValueError("the task ID is empty")
+        self.id, self._link, self._result_type = task_id, link, result_type
+        self._path = f"/v1/tasks/{quote(task_id, safe='')}"
+
+    def __repr__(self) -> str:
+        return f"Handle({self.id!r})"
+
+    def result(self, timeout: Duration | None = None) -> Out:
+        """Waits for the task, through any outage. Raises TaskFailedError, WaitTimeoutError or OutcomeUnknownError."""
+        return self._decode(block(self._wait(timeout)))
+
+    async def result_async(self, timeout: Duration | None = None) -> Out:
+        return self._decode(await bridge(self._wait(timeout)))
+
+    def cancel(self, reason: str = "") -> str:
+        """Cancels the task and returns its state, which is "unknown" for an effect that was running."""
+        return block(self._cancel(reason), interruptible=False)
+
+    async def cancel_async(self, reason: str = "") -> str:
+        return await bridge(self._cancel(reason))
+
+    def status(self) -> dict[str, Any]:
+        """Returns the task as the HTTP API describes it, with "state", "attempts" and "error"."""
+        return block(self._read(""))
+
+    async def status_async(self) -> dict[str, Any]:
+        return await bridge(self._read(""))
+
+    def logs(self) -> str:
+        """Returns the retained log text of the task's attempts."""
+        return block(self._logs())
+
+    async def logs_async(self) -> str:
+        return await bridge(self._logs())
+
+    async def _read(self, suffix: str) -> dict[str, Any]:
+        return dict(await self._link.cluster.call("GET", self._path + suffix))
+
+    async def _logs(self) -> str:
+        return "".join(attempt["text"] for attempt in (await self._read("/logs"))["attempts"])
+
+    async def _cancel(self, reason: str) -> str:
+        try:
+            return str((await self._link.cluster.call("POST", f"{self._path}/cancel", {"reason": reason}))["state"])
+        except QuorateError as error:
+            if error.status != 409:
+                raise
+        return str((await self._read(""))["state"])  # it has already ended
+
+    async def _wait(self, timeout: Duration | None) -> dict[str, Any]:
+        loop, attempt = asyncio.get_running_loop(), current.get()
+        until = loop.time() + (math.inf if timeout is None else seconds(timeout))
+        task: dict[str, Any] = {}
+        try:
+            with attempt.waiting() if attempt else nullcontext():
+                async with asyncio.timeout_at(None if timeout is None else until + LAST_READ_SECONDS):
+                    while not task or loop.time() < until:
+                        wait = min(max(until - loop.time(), 0), LONG_POLL_SECONDS)
+                        path = f"{self._path}?wait={math.ceil(wait * 1000)}ms"
+                        task = await self._link.cluster.call("GET", path, wait=wait, patience=math.inf)
+                        if task.get("completed_at"):
+                            return task
+        except TimeoutError:
+            pass
+        if task.get("state") == "unknown":
+            raise OutcomeUnknownError(f"the effect of task {self.id} may have happened; a verifier or a person must resolve it")
+        state = f"is still {task['state']}" if task else "could not be read in time"
+        raise WaitTimeoutError(f"task {self.id} {state}; see `quorate task why {self.id}`")
+
+    def _decode(self, task: dict[str, Any]) -> Out:
+        if task["state"] != "completed":
+            raise TaskFailedError(self.id, task["state"], task.get("error", ""))
+        try:
+            if task.get("evicted"):
+                raise ValueError("retention has deleted its result")
+            return cast(Out, _codec.decode(self._result_type(), task.get("result"), "its result"))
+        except ValueError as error:
+            raise ValueError(f"task {self.id} has completed, but {error}") from error
+
+
+class Task(Generic[In, Out]):
+    """A declared capability, through which tasks are submitted."""
+
+    def __init__(
+        self, link: Link, capability: str, defaults: TaskOptions, terms: Mapping[str, object], result_type: Callable[[], Any]
+    ) -> None:
+        action, _, target = capability.partition(":")
+        if not action or not target:
+            raise ValueError(f"capability {capability!r} is not ACTION:TARGET")
+        spec_fields(defaults, TaskOptions)  # rejects a bad option at the declaration
+        self.capability, self._link, self._defaults, self._result_type = capability, link, defaults, result_type
+        self._terms = {"action": action, "target": target, **terms}
+
+    def submit(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
+        """Returns once a quorum has stored the task. With the same key and input, it returns the existing task."""
+        return block(self._submit(self._spec(input, options)))
+
+    async def submit_async(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
+        return await bridge(self._submit(self._spec(input, options)))
+
+    def handle(self, task_id: str) -> Handle[Out]:
+        """Returns the handle of a task that was submitted earlier."""
+        return Handle(self._link, task_id, self._result_type)
+
+    def _spec(self, input: object, options: SubmitOptions) -> dict[str, Any]:
+        if "*" in (self._terms["action"], self._terms["target"]):
+            raise ValueError(f"cannot submit to the wildcard {self.capability}; use app.remote with a full capability")
+        attempt = current.get()
+        fleet = self._link.fleet or (attempt.lease.get("fleet_id") if attempt else None)
+        spec = {"idempotency_key": f"auto-{uuid.uuid4().hex}", "fleet_id": fleet, "input": _codec.encode(input), **self._terms}
+        return {k: v for k, v in (spec | spec_fields({**self._defaults, **options}, SubmitOptions)).items() if v is not None}
+
+    async def _submit(self, spec: dict[str, Any]) -> Handle[Out]:
+        try:
+            return self.handle((await self._link.cluster.call("POST", "/v1/tasks", spec))["task_id"])
+        except UnavailableError as error:
+            error.key = spec["idempotency_key"]
+            raise

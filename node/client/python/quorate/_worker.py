@@ -1,0 +1,244 @@
+"""The worker: leases tasks for free slots, supervises their handlers and reports the outcomes.
+
+It uses only HTTP/1.1 requests, which any reverse proxy passes. All methods run on the I/O loop.
+"""
+
+import asyncio
+import math
+import time
+from collections.abc import Coroutine, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote
+
+from ._attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt
+from ._cluster import Cluster
+from ._config import log
+from ._errors import Cancelled, QuorateError, ReleaseError
+from ._handler import MIN_DELAY, Handler, Settlement, failure, without_result
+from ._http import NETWORK_ERRORS
+
+MAX_HELD = 1024  # tasks, including those whose handlers wait
+POLL_SECONDS = 2  # short, because a stop waits for the poll: cancelling it could lose a lease
+STOP_SECONDS = 1  # for a handler to return after its stop signal
+LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
+SESSION_SILENCE_SECONDS = 15  # three pings
+SESSION_RETRY_SECONDS = 0.2
+
+
+@dataclass(frozen=True)
+class WorkerOptions:
+    agent_id: str
+    generated_id: bool
+    fleet: str | None
+    slots: int
+    drain: float
+
+
+class Worker:
+    def __init__(
+        self, cluster: Cluster, handlers: Mapping[str, Handler], options: WorkerOptions, handler_loop: asyncio.AbstractEventLoop
+    ) -> None:
+        self._cluster, self._handlers, self._options, self._handler_loop = cluster, handlers, options, handler_loop
+        self._id = options.agent_id
+        self._path = f"/v1/agents/{quote(self._id, safe='')}"
+        self._held: dict[Attempt, asyncio.Task[None]] = {}
+        self._slots_changed, self._stopping, self._hurry = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._lost_response = False
+        self._unsettled: set[tuple[str, int]] = set()  # leases of effects whose outcome was not accepted
+
+    def stop(self) -> None:
+        """The first call starts the drain, and the second ends it."""
+        (self._hurry if self._stopping.is_set() else self._stopping).set()
+        self._slots_changed.set()
+
+    async def run(self) -> None:
+        registration = asyncio.create_task(self._register())
+        await _first(registration, self._stopping.wait())
+        if not registration.done():
+            registration.cancel()
+            return
+        registration.result()
+        log.info("agent %s is ready for %s", self._id, ", ".join(self._handlers))
+        session, poller = asyncio.create_task(self._keep_session()), asyncio.create_task(self._poll())
+        try:
+            await _first(poller, self._stopping.wait())
+            self._stopping.set()
+            await asyncio.gather(self._drain(), asyncio.wait([poller], timeout=POLL_SECONDS + STOP_SECONDS))
+            if reporting := [task for attempt, task in self._held.items() if not attempt.abandoned]:
+                await asyncio.wait(reporting, timeout=LAST_REPORT_SECONDS)
+            if poller.done():
+                poller.result()
+                await self._deregister()
+        finally:
+            for task in (session, poller, *self._held.values()):
+                task.cancel()
+
+    async def _register(self) -> None:
+        manifest = {"agent_id": self._id, "capabilities": list(self._handlers), "takes_handoffs": True}
+        if self._options.fleet:
+            manifest |= {"fleet_id": self._options.fleet, "dedicated": True}
+        await self._cluster.call("POST", "/v1/agents/register", manifest, patience=math.inf)
+
+    async def _deregister(self) -> None:
+        if self._options.generated_id and not self._held:  # no process will use the ID again
+            with suppress(QuorateError, TimeoutError):
+                await asyncio.wait_for(self._cluster.call("DELETE", self._path), POLL_SECONDS)
+
+    async def _drain(self) -> None:
+        if running := list(self._held.values()):
+            await _first(asyncio.wait(running, timeout=self._options.drain), self._hurry.wait())
+        for attempt in self._held:
+            attempt.stop(STOPPED)
+        if running := list(self._held.values()):
+            await asyncio.wait(running, timeout=2 * STOP_SECONDS)
+
+    def _free_slots(self) -> int:
+        busy = sum(not attempt.waits and not attempt.abandoned for attempt in self._held)
+        return min(self._options.slots - busy, MAX_HELD - len(self._held))
+
+    async def _poll(self) -> None:
+        def note_lost_response() -> None:
+            self._lost_response = True
+
+        while not self._stopping.is_set():
+            self._slots_changed.clear()
+            if (free := self._free_slots()) <= 0:
+                await self._slots_changed.wait()
+                continue
+            request = {"agent_id": self._id, "max": free, "wait_seconds": POLL_SECONDS}
+            try:
+                leases = await self._cluster.call(
+                    "POST", "/v1/leases", request, wait=POLL_SECONDS, patience=math.inf, on_doubt=note_lost_response
+                )
+            except QuorateError as error:
+                if error.code != "agent_not_registered":
+                    raise
+                await self._register()  # an operator removed it, or a backup was restored
+                continue
+            for lease in leases["tasks"]:
+                attempt = Attempt(self._cluster, self._id, lease, self._slots_changed.set)
+                self._held[attempt] = asyncio.create_task(self._perform(attempt))
+            if self._lost_response:
+                self._lost_response = False
+                await self._release_unreceived()
+
+    async def _release_unreceived(self) -> None:
+        """Returns leases whose response was lost, which would otherwise expire and use an attempt."""
+        received = self._unsettled | {(attempt.id, attempt.lease["epoch"]) for attempt in self._held}
+        release = {
+            "verdict": "release",
+            "not_done": True,
+            "retry_after_seconds": MIN_DELAY,
+            "error": "the lease was not received",
+        }
+        try:
+            page = await self._cluster.call(
+                "GET", f"/v1/tasks?state=assigned,running&limit=1000&agent_id={quote(self._id, safe='')}"
+            )
+        except QuorateError as error:
+            log.warning("cannot return the leases of a lost response, so they will expire: %s", error)
+            return
+        for task in page["tasks"]:
+            # Another process with the same fixed ID might be running the task.
+            safe = self._options.generated_id or (task["state"] == "assigned" and task["guarantee"] != "exactly_once")
+            if safe and (task["task_id"], task["epoch"]) not in received:
+                with suppress(QuorateError):  # the lease has already ended
+                    await self._settle(task, release)
+
+    async def _perform(self, attempt: Attempt) -> None:
+        keeper = None
+        try:
+            if self._stopping.is_set() or (attempt.is_effect and not await attempt.renew("start")):
+                settlement = failure(attempt, ReleaseError("the handler was not started", not_done=True))
+            else:
+                keeper = asyncio.create_task(attempt.keep_lease(started=attempt.is_effect))
+                settlement = await self._supervise(attempt)
+            await attempt.log.close()
+            if attempt.reason() != HANDED_OFF:
+                await self._report(attempt, settlement)
+        finally:
+            attempt.stop("the attempt has ended")
+            if keeper:
+                keeper.cancel()
+            del self._held[attempt]
+            self._slots_changed.set()
+
+    async def _supervise(self, attempt: Attempt) -> Settlement:
+        action, target = attempt.lease["action"], attempt.lease["target"]
+        names = f"{action}:{target}", f"{action}:*", f"*:{target}", "*:*"
+        handler = next((self._handlers[name] for name in names if name in self._handlers), None)
+        try:
+            if handler is None:
+                raise ReleaseError(f"another process with the agent ID {self._id} registered {names[0]}", after=1, not_done=True)
+            input = await handler.load_input(attempt)
+        except Exception as error:
+            return failure(attempt, error)
+        if limit := attempt.lease.get("attempt_timeout_seconds"):
+            attempt.time_limit = time.monotonic() + limit
+        ended = asyncio.wrap_future(handler.start(attempt, input, self._handler_loop))
+        either: list[asyncio.Future[Any]] = [ended, asyncio.wrap_future(attempt.stopped)]
+        if not (await asyncio.wait(either, timeout=limit or None, return_when=asyncio.FIRST_COMPLETED))[0]:
+            attempt.stop(TIMED_OUT)
+        if not (await asyncio.wait([ended], timeout=STOP_SECONDS))[0]:
+            log.warning("the handler of task %s has not returned after its stop signal: %s", attempt.id, attempt.reason())
+            if attempt.reason() == STOPPED and not attempt.is_effect:
+                return failure(attempt, Cancelled())
+            # A report would tell the cluster that the effect can no longer happen.
+            attempt.abandoned = attempt.reason() in (STOPPED, TIMED_OUT)
+            self._slots_changed.set()
+        return await ended
+
+    async def _report(self, attempt: Attempt, settlement: Settlement) -> None:
+        try:
+            try:
+                await self._settle(attempt.lease, settlement)
+            except QuorateError as error:
+                if error.status not in (400, 413, 422) or settlement["verdict"] != "complete":
+                    raise
+                flaw = "result_too_large" if error.status == 413 else "result_refused"
+                await self._settle(attempt.lease, without_result(attempt, flaw, str(error)))
+        except QuorateError as error:
+            if attempt.is_effect:
+                self._unsettled.add((attempt.id, attempt.lease["epoch"]))
+            report = log.info if error.status == 409 else log.warning  # cancelled or reassigned
+            report("the outcome of task %s was discarded: %s", attempt.id, error)
+
+    async def _settle(self, lease: Mapping[str, Any], settlement: Settlement) -> None:
+        body = {"agent_id": self._id, "epoch": lease["epoch"], **settlement}
+        verb = body.pop("verdict")
+        if verb == "unknown":
+            verb, body["in_doubt"] = "fail", True
+        await self._cluster.call("POST", f"/v1/tasks/{lease['task_id']}/{verb}", body, patience=math.inf)
+
+    async def _keep_session(self) -> None:
+        """Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire."""
+        node = self._cluster.current
+        while True:
+            opened, tail = time.monotonic(), b""
+            with suppress(*NETWORK_ERRORS):
+                async with (
+                    asyncio.timeout(None) as silence,  # a buffering proxy passes no pings
+                    node.request("POST", f"{self._path}/session", self._cluster.headers, b"{}") as response,
+                ):
+                    async for chunk in response.chunks():
+                        tail = chunk or tail
+                        silence.reschedule(asyncio.get_running_loop().time() + SESSION_SILENCE_SECONDS)
+            if b"session_fenced" in tail and not self._options.generated_id:
+                log.warning("another process uses the agent ID %s; omit agent_id to get a unique one", self._id)
+                await asyncio.sleep(SESSION_SILENCE_SECONDS)
+            elif time.monotonic() - opened < 1:
+                await asyncio.sleep(SESSION_RETRY_SECONDS)
+            node = self._cluster.current if self._cluster.current is not node else self._cluster.after(node)
+
+
+async def _first(*awaitables: asyncio.Task[Any] | Coroutine[Any, Any, Any]) -> None:
+    """Waits until one of them ends. It then cancels the coroutines, but not the tasks."""
+    tasks = [asyncio.ensure_future(a) for a in awaitables]
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task, awaitable in zip(tasks, awaitables, strict=True):
+            if task is not awaitable:
+                task.cancel()

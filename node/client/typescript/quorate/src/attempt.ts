@@ -1,0 +1,144 @@
+// One attempt at a leased task: its lease clock and its stop signal.
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Cluster, Node } from "./cluster.js";
+import { CancelledError, QuorateError } from "./errors.js";
+import { TaskLog } from "./log.js";
+import { pause, Scope } from "./timers.js";
+
+const renewMs = 1000; // at most between renewals, which also detect a cancellation
+const usableLease = 0.9; // the rest is a margin for clock drift
+
+export const reasons = {
+  stopped: "the agent was stopped",
+  timedOut: "attempt_timeout: the attempt exceeded its time limit",
+  leaseLost: "no node acknowledged a renewal of the lease",
+  handedOff: "the task was handed off",
+};
+
+export interface Lease {
+  task_id: string;
+  epoch: number;
+  action: string;
+  target: string;
+  attempt: number;
+  lease_seconds: number;
+  guarantee?: string;
+  input?: unknown;
+  context?: unknown;
+  idempotency_key?: string;
+  fleet_id?: string;
+  session_id?: string;
+  parent_task_id?: string;
+  affinity?: string;
+  traceparent?: string;
+  attempt_timeout_seconds?: number;
+  pitfalls?: Record<string, unknown>[];
+  checkpoint?: { version: number; state: unknown };
+  handoff?: { written_by: string; context?: Record<string, unknown> };
+}
+
+/** The attempt whose handler is running. */
+export const current = new AsyncLocalStorage<Attempt>();
+
+export class Attempt {
+  readonly claim: { agent_id: string; epoch: number };
+  readonly path: string;
+  readonly isEffect: boolean;
+  readonly log: TaskLog;
+  /** Aborts when the handler must stop. */
+  readonly stopping = new Scope();
+  /** Aborts when the attempt's requests are no longer needed. */
+  readonly ended: Scope;
+  /** The handler has had access to the stop signal, so it may have skipped work. */
+  watching = false;
+  /** A handoff is open; its acceptance looks like a lost lease. */
+  offering = false;
+  /** The handler ignored the stop signal and lost its slot. */
+  abandoned = false;
+  /** Open waits for other tasks, during which the handler needs no slot. */
+  waits = 0;
+  timeLimit = Infinity;
+
+  /** `renewed` is the earliest time at which the lease can have been granted. */
+  constructor(
+    readonly cluster: Cluster, agentId: string, readonly lease: Lease, private renewed: number,
+    readonly slotsChanged: () => void, workerEnded: AbortSignal,
+  ) {
+    this.claim = { agent_id: agentId, epoch: lease.epoch };
+    this.path = `/v1/tasks/${lease.task_id}`;
+    this.isEffect = lease.guarantee === "exactly_once" || lease.guarantee === "atp-3";
+    this.ended = new Scope(workerEnded);
+    this.log = new TaskLog(this);
+  }
+
+  /** The first reason counts. */
+  stop(reason: string): void {
+    if (!this.stopping.signal.aborted) this.stopping.abort(new CancelledError(reason));
+  }
+
+  /** Reads the clock itself, because no timer fires while synchronous code runs. */
+  reason(): string | undefined {
+    if (performance.now() >= this.timeLimit) this.stop(reasons.timedOut);
+    else if (this.leftMs() <= 0) this.stop(reasons.leaseLost);
+    return (this.stopping.signal.reason as Error | undefined)?.message;
+  }
+
+  /** Returns whether so much of the lease may have passed that it must be renewed before the handler starts. */
+  stale(): boolean {
+    return this.leftMs() < this.lease.lease_seconds * 500;
+  }
+
+  private leftMs(): number {
+    return this.renewed + usableLease * this.lease.lease_seconds * 1000 - performance.now();
+  }
+
+  /** Reports the start, and returns whether the cluster acknowledged the lease. */
+  confirm(): Promise<boolean> {
+    this.renewed = performance.now(); // only bounds the wait; an acknowledgement sets the clock
+    return this.renew("start");
+  }
+
+  /** Renews the lease until it is lost or the attempt has ended. */
+  async keepLease(started: boolean): Promise<void> {
+    const interval = Math.min(renewMs, (this.lease.lease_seconds * 1000) / 3);
+    await pause(started ? interval : interval / 10, this.ended.signal); // a short task needs no start report
+    for (let verb = started ? "renew" : "start"; await this.renew(verb); verb = "renew") await pause(interval, this.ended.signal);
+  }
+
+  /** Returns whether a node acknowledged in time. A slow request stays open while the next node is tried. */
+  private async renew(verb: string): Promise<boolean> {
+    if (this.ended.signal.aborted) return false;
+    const hedgeMs = Math.min(Math.max((this.lease.lease_seconds * 1000) / 12, 50), 500);
+    const decided = new Scope(this.ended.signal);
+    const open = new Set<Node>();
+    for (let node = this.cluster.current; this.leftMs() > 0 && !decided.signal.aborted; node = this.cluster.after(node)) {
+      if (!open.has(node)) {
+        open.add(node);
+        void this.renewAt(node, verb, decided).then((settled) => open.delete(settled));
+      }
+      await pause(Math.min(hedgeMs, this.leftMs()), decided.signal);
+    }
+    decided.close();
+    if (decided.signal.reason === true) return true;
+    this.stop(reasons.leaseLost);
+    return false;
+  }
+
+  private async renewAt(node: Node, verb: string, decided: Scope): Promise<Node> {
+    const sent = performance.now();
+    try {
+      await this.cluster.send(node, "POST", `${this.path}/${verb}`, { body: this.claim, signal: decided.signal });
+      this.renewed = Math.max(this.renewed, sent);
+      this.cluster.current = node;
+      decided.abort(true);
+    } catch (e) {
+      if (e instanceof QuorateError && e.retry === "no" && e.status < 500 && !this.offering) {
+        const { state } = e.problem;
+        this.stop(state === "cancelled" || state === "timed_out" ? `the task is ${state}` : `the lease was lost: ${e.message}`);
+        decided.abort(false);
+      }
+    }
+    return node;
+  }
+}

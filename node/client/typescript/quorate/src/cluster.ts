@@ -1,0 +1,188 @@
+// Requests to a cluster, with discovery, failover and retries. Every request sent here is idempotent.
+
+import http from "node:http";
+import type { Duplex } from "node:stream";
+import type { Settings } from "./config.js";
+import { type Problem, QuorateError, UnavailableError } from "./errors.js";
+import { after, pause, Scope } from "./timers.js";
+import { ConnectError, Trust, UntrustedError } from "./tls.js";
+import type { Logger } from "./types.js";
+
+export const longPollMs = 20_000; // well below the read timeout of common proxies
+const responseMs = 15_000; // in addition to a long poll's wait
+const idleMs = 30_000; // shorter than the keep-alive timeouts of nodes and common proxies
+const maxIdle = 32;
+const maxNodes = 64;
+const skipMs = 10_000; // an unreachable node is tried last for this long
+const logMs = 30_000; // between repeated warnings about one node
+const backoffMs = { min: 50, max: 1000, requested: 10_000 };
+
+export interface CallOptions {
+  body?: unknown;
+  waitMs?: number;
+  patienceMs?: number;
+  signal?: AbortSignal;
+  /** Called after each failed attempt that may have taken effect. */
+  onDoubt?: () => void;
+}
+
+/** One address and its idle connections. */
+export class Node extends http.Agent {
+  skipUntil = 0;
+  warnedAt = -Infinity;
+  untrusted = false;
+  readonly address: URL;
+
+  constructor(readonly url: string, private readonly trust: Trust) {
+    super({ keepAlive: true, maxFreeSockets: maxIdle, timeout: idleMs });
+    this.address = new URL(url);
+  }
+
+  override createConnection(_: unknown, done: (error: Error | null, socket: Duplex) => void): undefined {
+    const { protocol, hostname, port } = this.address;
+    const secure = protocol === "https:";
+    this.trust.connect(secure, hostname.replace(/^\[|\]$/g, ""), Number(port) || (secure ? 443 : 80))
+      .then((socket) => done(null, socket), done as (error: Error) => void);
+  }
+
+  /** Resolves when the response's headers have arrived. */
+  request(method: string, path: string, headers: Record<string, string>, body: string, signal: AbortSignal): Promise<http.IncomingMessage> {
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const { host, pathname } = this.address;
+      const request = http.request({
+        agent: this, method, path: pathname.replace(/\/$/, "") + path,
+        headers: { ...headers, Host: host, "Content-Length": Buffer.byteLength(body) },
+      }, resolve);
+      const abort = (): void => {
+        request.destroy();
+        reject(signal.reason);
+      };
+      signal.addEventListener("abort", abort);
+      request.on("error", reject).on("close", () => signal.removeEventListener("abort", abort)).end(body);
+    });
+  }
+}
+
+export class Cluster {
+  current: Node;
+  readonly headers: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
+  private readonly trust: Trust;
+  private readonly configured: Node[];
+  private nodes: Node[];
+  private reached = false;
+
+  constructor(settings: Settings, private readonly patienceMs: number, private readonly discover: boolean, private readonly logger: Logger) {
+    this.trust = new Trust(settings, logger);
+    this.nodes = this.configured = settings.urls.map((url) => new Node(url, this.trust));
+    this.current = this.nodes[0];
+    if (settings.token) this.headers.Authorization = `Bearer ${settings.token}`;
+  }
+
+  warn(message: string): void {
+    this.logger.warn(`quorate: ${message}`);
+  }
+
+  /** Returns the next node, preferring one that has not failed recently. */
+  after(node: Node): Node {
+    const start = this.nodes.indexOf(node) + 1;
+    const order = [...this.nodes.slice(start), ...this.nodes.slice(0, start)];
+    return order.find((n) => n.skipUntil <= performance.now() && n !== node) ?? order[0];
+  }
+
+  /** Retries until a node gives a final response, or throws UnavailableError `patienceMs` after the first failure. */
+  async call<T>(method: string, path: string, o: CallOptions = {}): Promise<T> {
+    let giveUp: number | undefined;
+    for (let tried = 1, backoff = backoffMs.min; ; tried++) {
+      const node = this.current;
+      try {
+        return await this.send<T>(node, method, path, o);
+      } catch (e) {
+        if (!(e instanceof QuorateError) || e.retry === "no") throw e;
+        if (e.retry === "same_key") o.onDoubt?.();
+        if (this.current === node) this.current = this.after(node);
+        giveUp ??= performance.now() + (o.patienceMs ?? this.patienceMs);
+        if (performance.now() >= giveUp) throw new UnavailableError(e.problem);
+        if (tried % this.nodes.length !== 0) continue;
+        await pause(Math.max(backoff * (0.5 + Math.random() / 2), Math.min(e.problem.retry_after_ms ?? 0, backoffMs.requested)), o.signal);
+        backoff = Math.min(2 * backoff, backoffMs.max);
+      }
+    }
+  }
+
+  /** Sends one request to one node. Every failure is a QuorateError, or the reason of the signal. */
+  async send<T>(node: Node, method: string, path: string, o: CallOptions): Promise<T> {
+    const body = o.body === undefined ? "" : JSON.stringify(o.body);
+    const scope = new Scope(o.signal);
+    const cancel = after((o.waitMs ?? 0) + responseMs, () => scope.abort(new Error("timed out")));
+    let response: http.IncomingMessage;
+    let text = "";
+    try {
+      response = await node.request(method, path, this.headers, body, scope.signal);
+      for await (const chunk of response.setEncoding("utf8")) text += chunk;
+    } catch (e) {
+      o.signal?.throwIfAborted();
+      throw this.unreachable(node, e as Error);
+    } finally {
+      cancel();
+      scope.close();
+    }
+    this.reached = true;
+    node.skipUntil = 0;
+    this.learn(node, response.headers);
+    const value = decode(node, response.statusCode ?? 0, text);
+    if (!(value instanceof QuorateError)) return value as T;
+    throw value.retry === "no" ? value : this.logged(node, value);
+  }
+
+  private unreachable(node: Node, error: Error): QuorateError {
+    node.skipUntil = performance.now() + skipMs;
+    node.untrusted = error instanceof UntrustedError;
+    const problem: Problem = { code: "no_answer", retry: error instanceof ConnectError ? "later" : "same_key", detail: `${node.url}: ${error.message}` };
+    if (node.untrusted) {
+      problem.code = "untrusted_node";
+      problem.hint = "run `quorate login`, or set QUORATE_TLS_CA to the cluster's CA fingerprint or to a PEM file";
+      if (!this.reached && this.nodes.every((n) => n.untrusted)) problem.retry = "no"; // a wrong setting, not an outage
+    }
+    return this.logged(node, new QuorateError(problem));
+  }
+
+  private logged(node: Node, error: QuorateError): QuorateError {
+    if (performance.now() - node.warnedAt >= logMs) {
+      node.warnedAt = performance.now();
+      this.warn(`a request to ${node.url} failed: ${error.message}`);
+    }
+    return error;
+  }
+
+  private learn(node: Node, headers: http.IncomingHttpHeaders): void {
+    const listed = headers["x-quorate-nodes"];
+    const proxied = headers.server ?? headers.via; // a node sets neither
+    if (typeof listed !== "string" || proxied || !this.discover) return;
+    const found = listed.split(",").map((a) => `${node.address.protocol}//${a}`).filter((url) => reachable(url, node.address));
+    const urls = [...new Set([...this.configured.map((n) => n.url), ...found])].slice(0, Math.max(maxNodes, this.configured.length));
+    this.nodes = urls.map((url) => this.nodes.find((n) => n.url === url) ?? new Node(url, this.trust));
+  }
+}
+
+function decode(node: Node, status: number, text: string): object {
+  try {
+    const value = JSON.parse(text || "{}") as Partial<Problem>;
+    if (status < 300 && value instanceof Object) return value;
+    if (value.code && value.layer) return new QuorateError(value as Problem);
+  } catch {
+    // not from a node
+  }
+  return new QuorateError({
+    code: "unexpected_answer", status, retry: status === 429 ? "later" : [502, 503, 504].includes(status) ? "same_key" : "no",
+    detail: `${node.url} responded with status ${status}: ${text.slice(0, 200).replace(/\s+/g, " ").trim()}`,
+    hint: "check the address, its scheme and any proxy in between",
+  });
+}
+
+/** A wildcard address and another host's loopback address are not reachable. */
+function reachable(url: string, reportedBy: URL): boolean {
+  const loopback = (host: string): boolean => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(host);
+  const host = URL.canParse(url) ? new URL(url).hostname : "";
+  return !["", "0.0.0.0", "[::]"].includes(host) && (!loopback(host) || loopback(reportedBy.hostname));
+}

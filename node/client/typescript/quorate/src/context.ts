@@ -1,0 +1,152 @@
+import { randomUUID } from "node:crypto";
+import { format } from "node:util";
+import { type Attempt, reasons } from "./attempt.js";
+import { longPollMs } from "./cluster.js";
+import { QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
+import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
+import { describe } from "./outcome.js";
+import type { Context, Duration, HandoffOptions, Reservation, Resource } from "./types.js";
+
+const reservationSeconds = 24 * 3600; // the maximum; a reservation also ends with its attempt
+const receiverMs = 10_000; // how long an offer waits for a receiver to exist
+const handoffLayer = 4; // its retryable errors mean that there is no receiver
+
+interface ReservationState {
+  reservation_id: string;
+  state: string;
+  epoch: number;
+  waits_for?: { agent_id: string }[];
+}
+
+interface HandoffState {
+  handoff_id: string;
+  state: string;
+}
+
+export function contextOf(attempt: Attempt): Context {
+  const { lease } = attempt;
+  let { version = 0, state: checkpoint } = lease.checkpoint ?? {};
+  let saving: Promise<unknown> = Promise.resolve();
+  const signal = (): AbortSignal => {
+    attempt.watching = true;
+    attempt.reason();
+    return attempt.stopping.signal;
+  };
+  watchClock(attempt);
+  return {
+    id: lease.task_id, agentId: attempt.claim.agent_id, capability: `${lease.action}:${lease.target}`,
+    attempt: lease.attempt, epoch: lease.epoch, key: lease.idempotency_key ?? lease.task_id, context: lease.context,
+    fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", parent: lease.parent_task_id ?? "",
+    affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
+    handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },
+    get checkpoint() { return checkpoint; },
+    get signal() { return signal(); },
+    check: () => { if (attempt.reason()) signal().throwIfAborted(); },
+    log: (...values) => attempt.log.write(`${format(...values)}\n`),
+    async save(value) {
+      // The version is explicit, so that a delayed duplicate cannot replace a newer checkpoint.
+      const body = { ...attempt.claim, state: toJSON(value), version: ++version };
+      const saved = saving.then(() => call(attempt, "POST", `${attempt.path}/checkpoint`, body));
+      saving = saved.catch(() => {});
+      await saved;
+      checkpoint = body.state;
+    },
+    async reserve(resource, use) {
+      const held = await reserve(attempt, resource);
+      try {
+        return await use(held);
+      } finally {
+        await release(attempt, held.id, held.epoch);
+      }
+    },
+    handOff: (context = {}, options = {}) => handOff(attempt, context, options),
+  };
+}
+
+/** Makes a signal that was read earlier accurate directly after synchronous code, during which no timer fires. */
+function watchClock(attempt: Attempt): void {
+  const { signal } = attempt.stopping;
+  const aborted = (): boolean => Reflect.get(AbortSignal.prototype, "aborted", signal);
+  let reading = false;
+  const refresh = (): boolean => {
+    if (reading) return aborted();
+    reading = true; // stopping the attempt reads the signal again
+    attempt.reason();
+    reading = false;
+    return aborted();
+  };
+  Object.defineProperties(signal, {
+    aborted: { get: refresh },
+    throwIfAborted: { value: () => { if (refresh()) throw signal.reason; } },
+  });
+}
+
+/** Sends a request for the handler, until it is decided or the handler must stop. */
+async function call<T>(attempt: Attempt, method: string, path: string, body?: unknown, waitMs = 0, patienceMs = Infinity): Promise<T> {
+  try {
+    return await attempt.cluster.call<T>(method, path, { body, waitMs, patienceMs, signal: attempt.stopping.signal });
+  } catch (e) {
+    if (e instanceof QuorateError && e.code === "stale_lease") attempt.stop(`the lease was lost: ${e.message}`);
+    if (attempt.reason()) attempt.watching = true;
+    throw e;
+  }
+}
+
+async function reserve(attempt: Attempt, resource: Resource): Promise<Reservation> {
+  const request: { name?: string; paths?: readonly string[]; shared?: boolean; timeout?: Duration } =
+    typeof resource === "string" ? { name: resource } : resource;
+  requireKnown(request, ["name", "repository", "paths", "shared", "timeout"]);
+  const { shared, timeout, ...what } = request;
+  const until = performance.now() + (timeout === undefined ? Infinity : milliseconds(timeout));
+  let state = await call<ReservationState>(attempt, "POST", "/v1/reservations", {
+    ...what, mode: shared ? "shared" : "exclusive", ttl_seconds: reservationSeconds,
+    agent_id: attempt.claim.agent_id, task_id: attempt.lease.task_id, fleet_id: attempt.lease.fleet_id,
+  });
+  while (state.state !== "held") {
+    const waitMs = Math.ceil(Math.min(until - performance.now(), longPollMs));
+    if (waitMs <= 0) {
+      await release(attempt, state.reservation_id);
+      throw new WaitTimeoutError(`${what.name ?? what.paths?.join(", ")} is still reserved by ${state.waits_for?.map((h) => h.agent_id).join(", ")}`);
+    }
+    state = await call(attempt, "GET", `/v1/reservations/${state.reservation_id}?wait=${waitMs}ms`, undefined, waitMs);
+  }
+  return { id: state.reservation_id, epoch: state.epoch };
+}
+
+async function release(attempt: Attempt, id: string, epoch?: number): Promise<void> {
+  if (attempt.reason()) return; // it ends with the attempt, or has moved with a handoff
+  try {
+    await attempt.cluster.call("DELETE", `/v1/reservations/${id}${epoch ? `?epoch=${epoch}` : ""}`, { signal: attempt.stopping.signal });
+  } catch (e) {
+    if (e instanceof QuorateError && e.status !== 404) attempt.cluster.warn(`reservation ${id} lasts until its task ends: ${describe(e)}`);
+  }
+}
+
+async function offer(attempt: Attempt, patienceMs: number, body: object): Promise<HandoffState> {
+  for (;;) {
+    try {
+      return await call(attempt, "POST", "/v1/handoff", body, 0, patienceMs);
+    } catch (e) {
+      if (!(e instanceof UnavailableError)) throw e;
+      if (e.layer === handoffLayer) return { handoff_id: "", state: "refused" };
+    }
+  }
+}
+
+async function handOff(attempt: Attempt, context: unknown, o: HandoffOptions): Promise<boolean> {
+  requireKnown(o, ["agent", "person", "capability", "timeout"]);
+  attempt.offering = true;
+  try {
+    let state = await offer(attempt, Math.min(milliseconds(o.timeout ?? receiverMs), receiverMs), {
+      ...attempt.claim, task_id: attempt.lease.task_id, key: randomUUID(), context: toJSON(context),
+      to_agent: o.agent, to_person: o.person, to_capability: o.capability, answer_within_seconds: seconds(o.timeout),
+    });
+    while (state.state === "offered" || state.state === "queued") {
+      state = await call(attempt, "GET", `/v1/handoff/${state.handoff_id}?wait=${longPollMs}ms`, undefined, longPollMs);
+    }
+    if (state.state === "accepted") attempt.stop(reasons.handedOff);
+    return state.state === "accepted";
+  } finally {
+    attempt.offering = false;
+  }
+}

@@ -1,0 +1,222 @@
+// The worker: leases tasks for free slots, supervises their handlers and reports the outcomes.
+// It uses only HTTP/1.1 requests, which any reverse proxy passes.
+
+import { Attempt, type Lease, reasons } from "./attempt.js";
+import type { Cluster } from "./cluster.js";
+import { QuorateError, ReleaseError } from "./errors.js";
+import type { Performer } from "./handlers.js";
+import { describe, failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
+import { after, pause, Scope, settles } from "./timers.js";
+
+export const maxHeld = 1024; // tasks, including those whose handlers wait
+const pollMs = 2000; // short, because a stop waits for the poll: aborting it could lose a lease
+const stopMs = 1000; // for a handler to return after its stop signal
+const lastReportMs = 10_000; // after a stop, for outcomes that no node has acknowledged
+const sessionSilenceMs = 15_000; // three pings
+const sessionRetryMs = 200;
+
+export interface WorkerOptions {
+  agentId: string;
+  generatedId: boolean;
+  fleet?: string;
+  slots: number;
+  drainMs: number;
+}
+
+const nameOf = (lease: Lease): string => `${lease.task_id}/${lease.epoch}`;
+
+export class Worker {
+  private readonly held = new Map<Attempt, Promise<void>>();
+  private readonly unsettled = new Set<string>(); // leases of effects whose outcome was not accepted
+  private readonly stopping = new Scope();
+  private readonly hurry = new Scope();
+  private readonly ended = new Scope();
+  private readonly path: string;
+  private slotsChanged = (): void => {};
+
+  constructor(private readonly cluster: Cluster, private readonly performers: ReadonlyMap<string, Performer>, private readonly o: WorkerOptions) {
+    this.path = `/v1/agents/${encodeURIComponent(o.agentId)}`;
+  }
+
+  /** The first call starts the drain, and the second ends it. */
+  stop(): void {
+    (this.stopping.signal.aborted ? this.hurry : this.stopping).close();
+    this.slotsChanged();
+  }
+
+  async run(): Promise<void> {
+    try {
+      await this.register(this.stopping.signal);
+    } catch (e) {
+      if (this.stopping.signal.aborted) return;
+      throw e;
+    }
+    void this.keepSession();
+    const poller = this.poll();
+    try {
+      await settles(poller, Infinity, this.stopping.signal);
+      this.stopping.close();
+      const [polled] = await Promise.all([settles(poller, pollMs + stopMs), this.drain()]);
+      await settles(Promise.all([...this.held].map(([attempt, done]) => attempt.abandoned || done)), lastReportMs);
+      if (polled) await poller.then(() => this.deregister());
+    } finally {
+      this.ended.close();
+    }
+  }
+
+  private async register(signal: AbortSignal): Promise<void> {
+    const { agentId, fleet } = this.o;
+    const body = { agent_id: agentId, capabilities: [...this.performers.keys()], takes_handoffs: true, fleet_id: fleet, dedicated: Boolean(fleet) };
+    await this.cluster.call("POST", "/v1/agents/register", { body, patienceMs: Infinity, signal });
+  }
+
+  private async deregister(): Promise<void> {
+    if (this.o.generatedId && this.held.size === 0) { // no process will use the ID again
+      await settles(this.cluster.call("DELETE", this.path, { signal: this.ended.signal }), pollMs);
+    }
+  }
+
+  private async drain(): Promise<void> {
+    await settles(Promise.all(this.held.values()), this.o.drainMs, this.hurry.signal);
+    for (const attempt of this.held.keys()) attempt.stop(reasons.stopped);
+    await settles(Promise.all(this.held.values()), 2 * stopMs);
+  }
+
+  private freeSlots(): number {
+    const busy = [...this.held.keys()].filter((attempt) => attempt.waits === 0 && !attempt.abandoned).length;
+    return Math.min(this.o.slots - busy, maxHeld - this.held.size);
+  }
+
+  private async poll(): Promise<void> {
+    const { signal } = this.ended;
+    while (!this.stopping.signal.aborted) {
+      const max = this.freeSlots();
+      if (max <= 0) {
+        await new Promise<void>((resolve) => { this.slotsChanged = resolve; });
+        continue;
+      }
+      let lostResponse = false;
+      const asked = performance.now(); // the response may wait in the socket while a handler blocks the event loop
+      try {
+        const { tasks } = await this.cluster.call<{ tasks: Lease[] }>("POST", "/v1/leases", {
+          body: { agent_id: this.o.agentId, max, wait_seconds: pollMs / 1000 },
+          waitMs: pollMs, patienceMs: Infinity, signal, onDoubt: () => { lostResponse = true; },
+        });
+        for (const lease of tasks) {
+          const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal);
+          this.held.set(attempt, Promise.resolve(attempt).then((a) => this.perform(a)));
+        }
+      } catch (e) {
+        if (!(e instanceof QuorateError) || e.code !== "agent_not_registered") throw e;
+        await this.register(signal); // an operator removed it, or a backup was restored
+      }
+      if (lostResponse) await this.releaseUnreceived();
+    }
+  }
+
+  /** Returns leases whose response was lost, which would otherwise expire and use an attempt. */
+  private async releaseUnreceived(): Promise<void> {
+    const received = new Set([...this.unsettled, ...[...this.held.keys()].map((attempt) => nameOf(attempt.lease))]);
+    try {
+      const path = `/v1/tasks?state=assigned,running&limit=1000&agent_id=${encodeURIComponent(this.o.agentId)}`;
+      for (const task of (await this.cluster.call<{ tasks: (Lease & { state: string })[] }>("GET", path, { signal: this.ended.signal })).tasks) {
+        // Another process with the same fixed ID might be running the task.
+        const safe = this.o.generatedId || (task.state === "assigned" && task.guarantee !== "exactly_once");
+        if (!safe || received.has(nameOf(task))) continue;
+        await this.settle(task, { verdict: "release", not_done: true, retry_after_seconds: minDelaySeconds, error: "the lease was not received" })
+          .catch(() => {}); // the lease has already ended
+      }
+    } catch (e) {
+      if (e instanceof QuorateError) this.cluster.warn(`cannot return the leases of a lost response, so they will expire: ${e.message}`);
+    }
+  }
+
+  private async perform(attempt: Attempt): Promise<void> {
+    try {
+      const confirm = attempt.isEffect || attempt.stale();
+      let settlement: Settlement;
+      if (this.stopping.signal.aborted || (confirm && !(await attempt.confirm()))) {
+        settlement = failure(attempt, new ReleaseError("the handler was not started", { notDone: true }));
+      } else {
+        void attempt.keepLease(confirm);
+        settlement = await this.supervise(attempt);
+      }
+      await attempt.log.close();
+      if (attempt.reason() !== reasons.handedOff) await this.report(attempt, settlement);
+    } catch (e) {
+      if (attempt.isEffect) this.unsettled.add(nameOf(attempt.lease));
+      const expected = this.ended.signal.aborted || (e instanceof QuorateError && e.status === 409); // cancelled or reassigned
+      if (!expected) this.cluster.warn(`the outcome of task ${attempt.lease.task_id} was discarded: ${describe(e)}`);
+    } finally {
+      attempt.stop("the attempt has ended");
+      attempt.ended.close();
+      this.held.delete(attempt);
+      this.slotsChanged();
+    }
+  }
+
+  private async supervise(attempt: Attempt): Promise<Settlement> {
+    const { action, target, task_id: id, attempt_timeout_seconds: limit } = attempt.lease;
+    const perform = [`${action}:${target}`, `${action}:*`, `*:${target}`, "*:*"].map((name) => this.performers.get(name)).find(Boolean);
+    if (!perform) {
+      return failure(attempt, new ReleaseError(`another process with the agent ID ${this.o.agentId} registered ${action}:${target}`, { after: "1s", notDone: true }));
+    }
+    attempt.timeLimit = performance.now() + (limit ? limit * 1000 : Infinity);
+    const outcome = perform(attempt);
+    if (await settles(outcome, attempt.timeLimit - performance.now(), attempt.stopping.signal)) return outcome;
+    attempt.stop(reasons.timedOut); // unless there is another reason
+    if (await settles(outcome, stopMs)) return outcome;
+    const reason = attempt.reason();
+    this.cluster.warn(`the handler of task ${id} has not returned after its stop signal: ${reason}`);
+    if (reason === reasons.stopped && !attempt.isEffect) return failure(attempt, attempt.stopping.signal.reason);
+    // A report would tell the cluster that the effect can no longer happen.
+    attempt.abandoned = reason === reasons.stopped || reason === reasons.timedOut;
+    this.slotsChanged();
+    return outcome;
+  }
+
+  private async report(attempt: Attempt, settlement: Settlement): Promise<void> {
+    try {
+      await this.settle(attempt.lease, settlement);
+    } catch (e) {
+      if (!(e instanceof QuorateError) || ![400, 413, 422].includes(e.status) || settlement.verdict !== "complete") throw e;
+      await this.settle(attempt.lease, withoutResult(attempt, e.status === 413 ? "result_too_large" : "result_refused", e.message));
+    }
+  }
+
+  private async settle(lease: Lease, { verdict, ...fields }: Settlement): Promise<void> {
+    const body = { agent_id: this.o.agentId, epoch: lease.epoch, ...fields, in_doubt: verdict === "unknown" || undefined };
+    const path = `/v1/tasks/${lease.task_id}/${verdict === "unknown" ? "fail" : verdict}`;
+    await this.cluster.call("POST", path, { body, patienceMs: Infinity, signal: this.ended.signal });
+  }
+
+  /** Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire. */
+  private async keepSession(): Promise<void> {
+    const { cluster, ended } = this;
+    for (let node = cluster.current; !ended.signal.aborted; node = cluster.current === node ? cluster.after(node) : cluster.current) {
+      const opened = performance.now();
+      const scope = new Scope(ended.signal);
+      let tail = "";
+      let cancel = (): void => {}; // a buffering proxy passes no pings, so silence counts only after the first
+      try {
+        const response = await node.request("POST", `${this.path}/session`, cluster.headers, "{}", scope.signal);
+        for await (const chunk of response.setEncoding("utf8")) {
+          tail = chunk as string;
+          cancel();
+          cancel = after(sessionSilenceMs, () => scope.close());
+        }
+      } catch {
+        // the lease requests report connection failures
+      } finally {
+        cancel();
+        scope.close();
+      }
+      if (tail.includes("session_fenced") && !this.o.generatedId) {
+        cluster.warn(`another process uses the agent ID ${this.o.agentId}; omit agentId to get a unique one`);
+        await pause(sessionSilenceMs, ended.signal);
+      } else if (performance.now() - opened < 1000) {
+        await pause(sessionRetryMs, ended.signal);
+      }
+    }
+  }
+}
