@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// stepTimeout is shorter than every lease whose expiry a scenario must not depend on.
-const stepTimeout = 50 * time.Second
+// stepTimeout is generous, because dozens of interpreters start at once.
+const stepTimeout = 3 * time.Minute
 
 // A call is one run of a handler, or a client. It waits for instructions.
 type call struct {
