@@ -97,7 +97,7 @@ func (n *Agents) acceptOffer(ctx context.Context, s *agentSlot, caps []string) [
 	s.offers.Store(int32(len(s.mu.offers)))
 	s.mu.Unlock()
 	// The call's wait may end first. The acceptance would still commit, and the agent would never get its lease.
-	accepting, cancel := route.WithCallTimeout(context.WithoutCancel(ctx))
+	accepting, cancel := n.WithCallTimeout(context.WithoutCancel(ctx))
 	defer cancel()
 	g, ok := n.Handoffs.Accept(accepting, s.agent, x.Handoff)
 	if !ok {
