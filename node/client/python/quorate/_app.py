@@ -1,6 +1,7 @@
 """The App: a connection to a cluster, and the handlers that a worker runs."""
 
 import asyncio
+import itertools
 import math
 import os
 import re
@@ -174,12 +175,14 @@ class App:
                 signal.signal(number, previous)
 
     def _signal_handler(self) -> Callable[[int, object], None]:
-        owner = os.getpid()
+        owner, received = os.getpid(), itertools.count(1)
 
         def handle(number: int, _: object) -> None:
-            if os.getpid() == owner:
+            # The default action remains for a forked child, as of multiprocessing, and for a third signal,
+            # in case a handler blocks the event loop.
+            if os.getpid() == owner and self._workers and next(received) < 3:
                 self.stop()
-            else:  # a forked child, as of multiprocessing, keeps the default behaviour
+            else:
                 signal.signal(number, signal.SIG_DFL)
                 signal.raise_signal(number)
 
