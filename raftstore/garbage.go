@@ -60,7 +60,7 @@ func (s *Store) reclaimLoop() {
 		err := s.reclaim(s.env.ctx, false)
 		if err != nil && err.Error() != logged && s.env.ctx.Err() == nil && !errors.Is(err, ErrStopped) {
 			logged = err.Error()
-			s.cfg.Logger.Warn("raftstore: cannot reclaim disk space", "layer", "L5", "error", err)
+			s.cfg.Logger.Warn("raftstore: cannot reclaim disk space", "layer", "L5", "error", logged)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -95,7 +96,7 @@ func (n *Audit) saveCheckpoint(signed []byte) error {
 	path := filepath.Join(n.MerkleLogs.Dir, "checkpoint")
 	n.MerkleLogs.checkpointMu.Lock()
 	defer n.MerkleLogs.checkpointMu.Unlock()
-	if err := n.MerkleLogs.Fs.Replace(path, signed); err != nil { // only a copy; the next checkpoint replaces it
+	if err := n.MerkleLogs.Fs.Overwrite(path, signed, files.BlockBytes); err != nil { // only a copy; the next checkpoint replaces it
 		return problem.Internal(err)
 	}
 	return nil

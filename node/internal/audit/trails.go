@@ -207,17 +207,10 @@ func (n *Audit) trailLoop() {
 	}
 }
 
-// A trickle of records is hashed in batches, because each pass writes to two files. Readers hash on demand.
-const (
-	trickleBytes = 16 << 10
-	trickleDelay = 30 * time.Second
-)
-
 // trail is the progress of trailLoop in one shard.
 type trail struct {
-	bytes         int64 // journal size at the last pass
-	passed, saved time.Time
-	checkpoint    uint64 // index of the state checkpoint at the last save
+	saved      time.Time
+	checkpoint uint64 // index of the state checkpoint at the last save
 }
 
 // follow hashes and indexes a shard's new records. It saves the hashes only after a state checkpoint, because a crash
@@ -227,16 +220,11 @@ func (n *Audit) follow(shard uint32, t *trail, now time.Time) error {
 	if !ok {
 		return nil
 	}
-	unsaved, grown := st.CheckpointIndex != t.checkpoint, st.JournalBytes-t.bytes
-	if !unsaved && grown > 0 && grown < trickleBytes && now.Sub(t.passed) < trickleDelay {
-		return nil
-	}
-	t.bytes, t.passed = st.JournalBytes, now
 	l, err := n.MerkleLog(shard)
 	if err != nil {
 		return err
 	}
-	if unsaved && now.Sub(t.saved) > trailSaveInterval {
+	if st.CheckpointIndex != t.checkpoint && now.Sub(t.saved) > trailSaveInterval {
 		if t.saved, err = now, l.Save(); err != nil {
 			return err
 		}

@@ -33,6 +33,7 @@ type Options struct {
 	// to simulate an unfinished upgrade. Nodes call it concurrently and repeatedly.
 	MaxFormat func(nodeID string) uint8
 	// LogRetain is the number of raft log entries to keep; a small one forces snapshots.
+	// Setting it also makes nodes write state checkpoints however little has changed.
 	LogRetain uint64
 }
 

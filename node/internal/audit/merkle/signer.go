@@ -224,7 +224,7 @@ func (s *Signer) writeLast(heads map[uint32]proof.Head) error {
 	}
 	b, err := json.Marshal(list)
 	if err == nil {
-		err = s.fs.Replace(filepath.Join(s.dir, "signed"), append(b, '\n'))
+		err = s.fs.Overwrite(filepath.Join(s.dir, "signed"), append(b, '\n'), files.SectorBytes)
 	}
 	if err != nil {
 		return fmt.Errorf("audit log: saving the signed heads: %w", err)

@@ -23,6 +23,9 @@ import (
 // checkpointed is long enough for every replica to write a state checkpoint.
 const checkpointed = 5 * time.Second
 
+// eager is a LogRetain, which also makes a node checkpoint however little has changed.
+const eager = 512
+
 // largeJSON returns a distinct JSON string of n bytes. It is compressible if seed is even.
 func largeJSON(seed, n int) []byte {
 	text := strings.Repeat(fmt.Sprintf("line %d of a long text. ", seed), n/16)
@@ -113,7 +116,7 @@ func TestPayloadsSurviveSnapshotsRestartsAndRestores(t *testing.T) {
 }
 
 func TestErasedPayloadsAreNotInBackups(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, LogRetain: eager}, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Nodes[0]
 		n.MustRegister("reader", "read:text")
 		id := n.MustSubmit(largeTask(1))
@@ -148,7 +151,7 @@ func TestErasedPayloadsAreNotInBackups(t *testing.T) {
 func TestPayloadsDuringAnUpgrade(t *testing.T) {
 	var format atomic.Uint32
 	format.Store(ledger.Format2)
-	nodetest.Run(t, nodetest.Options{MaxFormat: func(string) uint8 { return uint8(format.Load()) }}, func(t *testing.T, c *nodetest.Cluster) {
+	nodetest.Run(t, nodetest.Options{LogRetain: eager, MaxFormat: func(string) uint8 { return uint8(format.Load()) }}, func(t *testing.T, c *nodetest.Cluster) {
 		want := map[string]int{}
 		for seed, n := range c.Nodes {
 			want[n.MustSubmit(largeTask(seed))] = seed // the ledger would reject a compressed command
@@ -178,7 +181,7 @@ func TestPolicyAndGatesReadStoredPayloads(t *testing.T) {
 			return r
 		}
 	}
-	nodetest.Run(t, nodetest.Options{Config: withPolicy}, func(t *testing.T, c *nodetest.Cluster) {
+	nodetest.Run(t, nodetest.Options{LogRetain: eager, Config: withPolicy}, func(t *testing.T, c *nodetest.Cluster) {
 		task.Gate = []byte(`{"expression":"result == input"}`)
 		id, n := c.Submit(task), c.Follower(1)
 		c.Advance(checkpointed)
@@ -195,7 +198,7 @@ func TestPolicyAndGatesReadStoredPayloads(t *testing.T) {
 func TestWaitingPayloadsExceedTheMemoryBudget(t *testing.T) {
 	const submitters, each, size = 8, 16, 256 << 10 // twice the budget
 	small := func(cfg *node.Config) { cfg.MemoryBudgetBytes = node.MinMemoryBudget }
-	nodetest.Run(t, nodetest.Options{Nodes: 1, Config: small}, func(t *testing.T, c *nodetest.Cluster) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, LogRetain: eager, Config: small}, func(t *testing.T, c *nodetest.Cluster) {
 		n, task := c.Nodes[0], api.TaskSpec{Action: "read", Target: "text", Input: largeJSON(1, size)}
 		var all sync.WaitGroup
 		for range submitters {
