@@ -73,9 +73,13 @@ func (n *Node) serve() {
 }
 
 // withNodeList adds the API addresses of all nodes to the response if the request asks for them. A
-// client that was configured with one node can then fail over to the others.
+// client that was configured with one node can then fail over to the others. An HTTP/1.0 request
+// comes through a reverse proxy, whose clients may be unable or forbidden to reach the nodes.
 func (n *Node) withNodeList(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !r.ProtoAtLeast(1, 1) {
+			r.Header.Set(api.NodesHeader, api.NoNodes)
+		}
 		if asked := r.Header.Get(api.NodesHeader); asked != "" && asked != api.NoNodes && n.isMember() {
 			w.Header().Set(api.NodesHeader, strings.Join(n.core.Load().agents.APIAddrs(), ","))
 		}
@@ -90,11 +94,14 @@ const pingAfter = 15 * time.Second
 // http2PingInterval is how long an HTTP/2 connection may be idle before the node pings it.
 func (c *Config) http2PingInterval() time.Duration { return min(c.pingAfter, line.NodeTimes.Beat) }
 
-// expectPings is middleware that tells package liveness how often an HTTP/2 connection is pinged.
+// expectPings is middleware that tells package liveness how often an HTTP/2 connection is pinged. An
+// HTTP/1.0 connection belongs to a reverse proxy, so its end does not show that the agent has exited.
 func (n *Node) expectPings(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {
 			liveness.From(r.Context()).Expect(n.cfg.http2PingInterval())
+		} else if !r.ProtoAtLeast(1, 1) {
+			liveness.From(r.Context()).Abandoned()
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -95,11 +95,7 @@ func prometheus(c cluster, ca, target string) func(after time.Time) {
 func TestOwnCertificate(t *testing.T) {
 	need(t, "curl", "openssl")
 	dir := t.TempDir()
-	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	if _, err := run(t, nil, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
-		"-subj", "/CN=own", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", key); err != nil {
-		t.Fatal(err)
-	}
+	cert, key := selfSigned(t)
 	c := start(t, proc.Config{Nodes: 1, Secure: true, Args: []string{"--tls-cert", cert, "--tls-key", key}})
 	n := c.Nodes()[0]
 	token, hint, err := c.try("", "token", "create", "--name", "ann", "--role", "admin", socket(n))

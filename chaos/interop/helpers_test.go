@@ -158,3 +158,14 @@ func run(t *testing.T, env []string, program string, args ...string) (string, er
 	}
 	return string(out), err
 }
+
+// selfSigned creates a certificate for 127.0.0.1 that is valid for one day.
+func selfSigned(t *testing.T) (cert, key string) {
+	dir := t.TempDir()
+	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	if _, err := run(t, nil, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
+		"-subj", "/CN=own", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", key); err != nil {
+		t.Fatal(err)
+	}
+	return cert, key
+}

@@ -240,6 +240,8 @@ func nonNodeError(resp *http.Response, b []byte) *api.Error {
 		e.Retry = api.RetrySameKey
 	case http.StatusServiceUnavailable, http.StatusTooManyRequests:
 		e.Retry = api.RetryLater
+	case http.StatusRequestEntityTooLarge:
+		return e.WithHint("raise the proxy's limit on request bodies, such as client_max_body_size in nginx")
 	default:
 		return e
 	}

@@ -1,5 +1,6 @@
 // Package client is the Go client for Quorate. It uses HTTP/JSON for single
-// operations, and streams (quorate.v1.Work) for agents and bulk submission.
+// operations, and streams (quorate.v1.Work) for agents and bulk submission. Behind a
+// reverse proxy that does not pass streams, both fall back to HTTP requests and long polls.
 //
 // # Examples
 //
@@ -59,6 +60,7 @@
 //	run, writer, reader  Submitter  Close
 //	writer, calls        Work       Work returns
 //	renewers             Work       Work returns
+//	polls                a session  the session ends
 //	renewing             Action     Action returns
 //
 // Work does not wait for a handler that has overrun its attempt time limit.

@@ -47,7 +47,7 @@ type link[Out, In any] interface {
 }
 
 // open opens a stream to a node. It uses a framed connection if Config.Lines is set and the node
-// supports it, and HTTP/2 otherwise.
+// supports it, and HTTP/2 otherwise. It returns errNoStreams if a proxy passes neither.
 func open[Out, In any](ctx context.Context, c *Client, l *streamConn, base, path string) (link[Out, In], error) {
 	h := http.Header{}
 	c.head(h)
@@ -59,6 +59,9 @@ func open[Out, In any](ctx context.Context, c *Client, l *streamConn, base, path
 		if !errors.Is(err, errNoUpgrade) {
 			return nil, err
 		}
+	}
+	if err := l.checkHTTP2(ctx, c, base, path); err != nil {
+		return nil, err
 	}
 	st := connect.NewClient[Out, In](l.http, base+path, streamOptions).CallBidiStream(ctx)
 	maps.Copy(st.RequestHeader(), h)
@@ -97,7 +100,7 @@ func openFramed[Out, In any](ctx context.Context, l *streamConn, base, path stri
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
 		defer conn.Close()
-		if err = refused(resp); errors.Is(err, errNoUpgrade) {
+		if err = refused(resp); errors.Is(err, errNoUpgrade) && !retryable(nonNodeError(resp, nil)) { // else the node behind a proxy may be down
 			l.without, l.asked = base, time.Now()
 		}
 		return nil, err

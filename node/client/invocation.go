@@ -77,6 +77,9 @@ func (w *worker) next() *invocation {
 		lease = 0
 	}
 	v.init(w.running, w.origin, seconds(lease), w.cfg.Grace)
+	if w.polls.Load() {
+		v.every = min(v.every, polledRenewal)
+	}
 	v.renewed.Store(int64(received))
 	if v.unsure = v.usable > 0 && (once || now-received > v.every); !v.unsure {
 		w.watch(v, now)

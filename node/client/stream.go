@@ -22,6 +22,9 @@ type streamConn struct {
 	http      *http.Client
 	without   string    // the last node that did not support framed connections
 	asked     time.Time // time of that failed upgrade
+
+	http2At      string // the last node that HTTP/2 requests reached
+	http2Checked time.Time
 }
 
 type submitStream = link[wire.SubmitRequest, wire.SubmitResponse]

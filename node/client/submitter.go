@@ -297,6 +297,9 @@ func (s *Submitter) stream(ctx context.Context, at *endpoint, l *streamConn, url
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	st, err := open[wire.SubmitRequest, wire.SubmitResponse](ctx, s.c, l, url, pb.WorkSubmitProcedure)
+	if errors.Is(err, errNoStreams) {
+		st, err = newPollLink(ctx, s.c, at, pollSubmissions), nil
+	}
 	if err != nil {
 		return err
 	}

@@ -139,7 +139,7 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	defer l.close()
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // spread agents across the nodes
-	r := &networkRoute{nodeCursor: nodeCursor{c.nodes, c.nodes.configured[int(h.Sum32()>>1)%len(c.nodes.configured)]}, c: c, l: l}
+	r := &networkRoute{nodeCursor: nodeCursor{c.nodes, c.nodes.configured[int(h.Sum32()>>1)%len(c.nodes.configured)]}, c: c, l: l, w: w}
 	if w.renew == nil {
 		w.renew = r.renew
 	}

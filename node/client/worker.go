@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -30,6 +31,7 @@ type worker struct {
 
 	origin       time.Time                                                  // lease times are offsets from it
 	renew        func(context.Context, renewal) (sent time.Time, err error) // nil: only the node renews
+	polls        atomic.Bool                                                // the last session used long polls
 	renewSlots   chan struct{}
 	renewers     sync.WaitGroup
 	renewing     context.Context // outlasts running: a handler keeps its lease while it stops

@@ -41,6 +41,7 @@ type networkRoute struct {
 	nodeCursor
 	c *Client
 	l *streamConn
+	w *worker
 
 	renewAt atomic.Pointer[endpoint] // the session's node, or the last to acknowledge a renewal
 }
@@ -55,7 +56,18 @@ func (r *networkRoute) learn(addrs []string) {
 }
 
 func (r *networkRoute) open(ctx context.Context) (Link, error) {
-	return open[wire.SessionRequest, wire.SessionResponse](ctx, r.c, r.l, r.url(), pb.WorkSessionProcedure)
+	st, err := open[wire.SessionRequest, wire.SessionResponse](ctx, r.c, r.l, r.url(), pb.WorkSessionProcedure)
+	if !errors.Is(err, errNoStreams) {
+		if err == nil {
+			r.w.polls.Store(false)
+		}
+		return st, err
+	}
+	if !r.w.polls.Swap(true) {
+		r.w.cfg.Logger.Warn("a proxy does not pass streams; falling back to long polls", "layer", "L2", "agent", r.w.cfg.Manifest.AgentID, "node", r.url(),
+			"hint", "for lower latency, see quorate help reverse-proxy")
+	}
+	return pollSession(ctx, r.c, r.at, &r.w.cfg), nil
 }
 
 func (r *networkRoute) node() string { return r.url() }

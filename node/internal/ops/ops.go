@@ -143,6 +143,9 @@ func (o *Op[In, Out]) bind(t *Table) Operation {
 			return nil, err
 		}
 		if r.Last != nil && o.plan.waits(v) {
+			if r.MaxWait > 0 {
+				shortenWaits(v, r.MaxWait)
+			}
 			leave, err := r.Last()
 			if err != nil {
 				return nil, err

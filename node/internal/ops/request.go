@@ -22,6 +22,9 @@ const MaxWait = time.Minute
 
 // Request is the raw input of one operation call.
 type Request struct {
+	// MaxWait, if not zero, is a lower limit than the constant MaxWait for this request's long poll.
+	MaxWait time.Duration
+
 	Path  func(name string) string
 	Query url.Values
 	Body  func() ([]byte, error)

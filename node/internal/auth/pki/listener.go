@@ -65,6 +65,9 @@ func (c *sniffConn) decide() (net.Conn, error) {
 	return c.in, c.err
 }
 
+// NetConn returns the connection below TLS, as [tls.Conn.NetConn] does.
+func (c *sniffConn) NetConn() net.Conn { return c.Conn }
+
 func (c *sniffConn) Read(b []byte) (int, error) {
 	in, err := c.decide()
 	if err != nil {

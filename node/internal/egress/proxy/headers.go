@@ -58,7 +58,7 @@ func cleanResponse(h http.Header, secret string) {
 		h.Del(name)
 	}
 	for name, values := range h {
-		if has(values, secret) {
+		if has(values, secret) || strings.HasPrefix(name, "X-Accel-") { // nginx in front of the node would obey those
 			delete(h, name)
 		}
 	}

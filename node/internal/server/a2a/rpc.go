@@ -109,6 +109,7 @@ type call struct {
 	r         *http.Request
 	id        json.RawMessage
 	streaming bool // a streaming response has started
+	begun     bool // the header of a JSON response has been sent
 	gate      *limiter.Limiter
 }
 
@@ -137,6 +138,14 @@ func (c *call) respond(result any) error {
 	c.w.Header().Set("Content-Type", "application/json")
 	_, _ = c.w.Write(append(b, '\n')) // the client may have disconnected
 	return nil
+}
+
+// keepAlive sends white space ahead of a JSON response, so that a proxy does not time out.
+func (c *call) keepAlive() {
+	c.begun = true
+	c.w.Header().Set("Content-Type", "application/json")
+	_, _ = io.WriteString(c.w, "\n") // a disconnect cancels the request's context
+	_ = http.NewResponseController(c.w).Flush()
 }
 
 // sendUpdate sends one update on a stream.
@@ -169,7 +178,7 @@ func (c *call) fail(err error) {
 		return
 	}
 	c.w.Header().Set("Content-Type", "application/json")
-	if e.Status == http.StatusForbidden {
+	if e.Status == http.StatusForbidden && !c.begun {
 		c.w.WriteHeader(e.Status)
 	}
 	_, _ = c.w.Write(append(b, '\n'))

@@ -220,12 +220,16 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			return err
 		}
 		defer leave()
-		for waits() {
+		for sent := time.Now(); waits(); {
 			if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil {
 				return err
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
+			}
+			if waits() && time.Since(sent) >= pingAfter {
+				sent = time.Now()
+				c.keepAlive()
 			}
 		}
 	}

@@ -157,3 +157,18 @@ func (c *Conn) Silent() bool {
 	gap := c.gapEnded.Load()
 	return c.unreachable.Load() || c.gapAt(at) || gap != 0 && at-gap < int64(recovery)
 }
+
+// Reset closes the connection so that the client gets an error rather than the end of the data.
+func (c *Conn) Reset() {
+	if c == nil {
+		return
+	}
+	raw := c.Unwrap()
+	if secured, ok := raw.(interface{ NetConn() net.Conn }); ok {
+		raw = secured.NetConn()
+	}
+	if tcp, ok := raw.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // fails only if the connection is closed
+	}
+	raw.Close()
+}

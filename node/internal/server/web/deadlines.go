@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -56,6 +55,8 @@ type reply struct {
 	wrote   bool // some of the body was written
 	http2   bool
 	whole   bool // the next write is the complete response
+
+	keepAlive *keepAlive // nil unless the response is an event stream
 }
 
 // markFinalWrite marks the next write as the complete response, so that the write deadline stays in effect
@@ -68,14 +69,19 @@ func markFinalWrite(w http.ResponseWriter) {
 
 func (w *reply) WriteHeader(status int) {
 	if status >= 200 && w.status == 0 {
-		w.status = status
+		w.begin(status)
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
 
 func (w *reply) Write(b []byte) (int, error) {
 	if w.status == 0 {
-		w.status = http.StatusOK
+		w.begin(http.StatusOK)
+	}
+	if k := w.keepAlive; k != nil {
+		k.Lock()
+		defer k.Unlock()
+		defer k.sent(b)
 	}
 	w.wrote = w.wrote || len(b) > 0
 	w.setDeadline()
@@ -85,7 +91,13 @@ func (w *reply) Write(b []byte) (int, error) {
 
 // FlushError supports http.ResponseController.
 func (w *reply) FlushError() error {
-	w.status = cmp.Or(w.status, http.StatusOK)
+	if w.status == 0 {
+		w.begin(http.StatusOK)
+	}
+	if k := w.keepAlive; k != nil {
+		k.Lock()
+		defer k.Unlock()
+	}
 	w.setDeadline()
 	defer w.clearDeadline()
 	return w.rc.Flush()
@@ -108,6 +120,9 @@ func (w *reply) clearDeadline() {
 
 // end sets a deadline for the data that the server sends after the handler returns.
 func (w *reply) end() {
+	if w.keepAlive != nil {
+		w.keepAlive.stop()
+	}
 	if w.http2 && !w.whole {
 		w.setDeadline()
 	}

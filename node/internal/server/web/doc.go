@@ -6,6 +6,8 @@
 // browser requests cannot make changes. Slow request bodies and slow readers time out, and a long
 // poll or session ends when its client disconnects.
 //
+// Streams tell a reverse proxy not to buffer them, and idle event streams get comment lines.
+//
 // A gateway (a process without replicas) forwards every /v1 request to a member, over TLS if
 // Config.Trust is set. If a request has the X-Quorate-Nodes header, an outer handler in package
 // node lists the nodes' API addresses in the response.

@@ -59,7 +59,11 @@ func jsonHandler(o ops.Operation) func(*server, http.ResponseWriter, *http.Reque
 
 // request converts r to an ops.Request.
 func (s *server) request(r *http.Request) *ops.Request {
-	return &ops.Request{Path: r.PathValue, Query: r.URL.Query(), Body: func() ([]byte, error) { return body(r) }, Last: func() (func(), error) { return s.lasts(r) }}
+	q := &ops.Request{Path: r.PathValue, Query: r.URL.Query(), Body: func() ([]byte, error) { return body(r) }, Last: func() (func(), error) { return s.lasts(r) }}
+	if !r.ProtoAtLeast(1, 1) {
+		q.MaxWait = proxiedWait
+	}
+	return q
 }
 
 func (s *server) session(w http.ResponseWriter, r *http.Request) error {
@@ -79,7 +83,6 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
-			w.Header().Set("X-Accel-Buffering", "no") // nginx would hold back the events
 			w.WriteHeader(200)
 		}
 		if err := out.Encode(ev); err != nil {

@@ -240,11 +240,11 @@ func (s *server) recovered(w *reply, r *http.Request, id string) {
 		return
 	}
 	if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
-		panic(p)
+		w.abort(r)
 	}
 	_ = contain.Report(s.cfg.Logger.With("path", r.URL.Path, "request_id", id), "HTTP request", p)
 	if w.status != 0 {
-		panic(http.ErrAbortHandler)
+		w.abort(r)
 	}
 	s.fail(w, problem.Panicked(id))
 }
