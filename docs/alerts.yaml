@@ -69,6 +69,16 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations: {summary: "{{ $value }} agents are {{ $labels.state }}."}
+      - alert: QuorateBackupOld
+        expr: min(quorate_l5_backup_age_seconds > 0) > 2 * (max(quorate_l5_backup_interval_seconds > 0) or vector(86400))
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: "The last backup is {{ $value | humanizeDuration }} old."}
+      - alert: QuorateBackupFailing
+        expr: quorate_l5_backup_failing > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations: {summary: "{{ $labels.instance }} reports a failed backup."}
       - alert: QuorateCertificateExpires
         expr: (quorate_l2_api_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
         labels: {severity: ticket}

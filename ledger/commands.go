@@ -155,6 +155,7 @@ var commands = [256]commandInfo{
 	kindDocumentRemove:   onControl(Format2, (*Control).documentRemove),
 
 	kindAgentOwner:     onControl(Format3, (*Control).agentOwner),
+	kindBackupReport:   onControl(Format3, (*Control).backupReport),
 	kindResourcePut:    onControl(Format3, (*Control).resourcePut),
 	kindResourceDelete: onControl(Format3, (*Control).resourceDelete),
 	kindTalliesImport:  onControl(Format3, (*Control).talliesImport),

@@ -160,6 +160,11 @@ func revisionConflict(have uint64) Outcome {
 }
 
 func (c *Control) resourcePut(x *ResourcePut) Outcome {
+	return c.storeResource(x, func(stored *Resource) { c.recordResource(VerbResourcePut, stored, x.By, "") })
+}
+
+// storeResource applies x. If that changes the resource, it calls record, which must write one audit record.
+func (c *Control) storeResource(x *ResourcePut, record func(*Resource)) Outcome {
 	if detail := x.validate(); detail != "" {
 		return invalid(detail)
 	}
@@ -189,7 +194,7 @@ func (c *Control) resourcePut(x *ResourcePut) Outcome {
 		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("all resources together may take %d bytes", MaxResourceTotalBytes)}
 	}
 	c.resources.put(next)
-	c.recordResource(VerbResourcePut, next, x.By, "")
+	record(next)
 	return Outcome{Epoch: next.Revision}
 }
 

@@ -182,6 +182,8 @@ const (
 	VerbAgentOwner        = "agent_owner"  // Fleet became the owner of the agent ID, unless Detail is "removed"
 	VerbResourcePut       = "resource_put" // Detail is KIND/NAME; Epoch is the revision; ResultDigest is that of the JSON
 	VerbResourceDelete    = "resource_delete"
+	VerbBackup            = "backup"        // Detail is the file and its size
+	VerbBackupFailed      = "backup_failed" // Detail is the error
 )
 
 const (

@@ -18,7 +18,7 @@ var verbs = []string{
 	VerbMessageEnd, VerbLeaderStand, VerbLeaderElect, VerbLeaderRenew, VerbLeaderEnd, VerbCredentialPut,
 	VerbCredentialRemove, VerbBudgetPut, VerbBudgetRemove, VerbBudgetSpent, VerbCredentialUse, VerbCertify,
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
-	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner,
+	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
 }
 

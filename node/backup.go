@@ -1,39 +1,50 @@
 package node
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 
-	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/cluster/backups"
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Backup streams a current snapshot of one shard in raftstore's snapshot format. It fails unless
-// this node leads the shard.
+// Backup streams a current snapshot of one shard in raftstore's snapshot format. If another node
+// leads the shard, the snapshot comes from there.
 func (n *Node) Backup(ctx context.Context, shard uint32, w io.Writer) error {
-	c, err := n.member()
-	if err != nil {
-		return err
+	return do(n, func(c *core) error { return c.backups.Shard(ctx, shard, w) })
+}
+
+func (c *Config) backupSchedule() backups.Schedule {
+	if c.BackupDir == "" {
+		return backups.Schedule{}
 	}
-	if shard >= c.Shards {
-		return problem.NoShard(shard)
-	}
-	if shard == spec.ControlShard {
-		c.trust.Flush(ctx)
-	}
-	err = c.Store.Backup(ctx, shard, w)
-	var notLeader *raftstore.NotLeaderError
-	switch {
-	case errors.As(err, &notLeader), errors.Is(err, raftstore.ErrNoShard):
-		if leader, _ := c.Leaders.Of(shard); leader == 0 {
-			return problem.NoLeader(shard)
+	return backups.Schedule{Dir: c.BackupDir, Interval: cmp.Or(c.BackupInterval, backups.DefaultInterval), Keep: cmp.Or(c.BackupKeep, backups.DefaultKeep),
+		ReserveBytes: cmp.Or(c.DiskReserveBytes, raftstore.DefaultDiskReserve)}
+}
+
+func (c *Config) validateBackups(bad func(format string, args ...any)) {
+	s := c.backupSchedule()
+	if s.Dir == "" {
+		if c.BackupInterval != 0 || c.BackupKeep != 0 {
+			bad("a backup interval or retention count needs a backup directory: set --backup-dir")
 		}
-		return problem.NotLeader.Errorf("shard %d is led by another node", shard)
-	case err != nil && ctx.Err() == nil:
-		return fmt.Errorf("node: %w", err)
+		return
 	}
-	return err
+	if s.Interval < backups.MinInterval {
+		bad("backup interval: want at least %v", backups.MinInterval)
+	}
+	if s.Keep < 1 {
+		bad("backups to keep: want at least 1")
+	}
+	if fi, err := os.Stat(s.Dir); err == nil && !fi.IsDir() {
+		bad("backup directory %s is a file", s.Dir)
+	}
+	data, _ := filepath.Abs(c.DataDir) // without a working directory, Rel fails
+	dir, _ := filepath.Abs(s.Dir)
+	if rel, err := filepath.Rel(data, dir); err == nil && filepath.IsLocal(rel) && c.FS == nil && (rel == "." || c.DiskBudgetBytes > 0) {
+		bad("backup directory %s would use up the data directory's space: choose a directory outside %s", s.Dir, c.DataDir)
+	}
 }

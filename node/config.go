@@ -153,6 +153,11 @@ type Config struct {
 	// files with a signed checkpoint each. It must not be shared between nodes. Default:
 	// DataDir/archive.
 	ArchiveDir string
+	// BackupDir enables scheduled backups. The node writes a backup of the whole cluster to this directory
+	// of the OS file system every BackupInterval (default 24 h), and keeps the newest BackupKeep (default 7).
+	BackupDir      string
+	BackupInterval time.Duration
+	BackupKeep     int
 	// RankSuccess, RankLoad and RankTrust are the weights of an agent's rank: success·s + trust·t
 	// − load·l. If all are 0, they default to 1, 0.3 and 0.3.
 	RankSuccess, RankLoad, RankTrust float64
@@ -306,6 +311,7 @@ func (c Config) validate() error {
 		bad("gossip listener and gossip packet connection: want both or neither")
 	}
 	c.validateRetention(bad)
+	c.validateBackups(bad)
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/apply"
+	"github.com/quorate/quorate/node/internal/cluster/backups"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/health"
@@ -50,6 +51,7 @@ import (
 type core struct {
 	health  *health.Health
 	members *members.Members
+	backups *backups.Service
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
 	rules   *rules.Rules
@@ -163,12 +165,14 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.fleets, n.audit, n.tasks, n.agents, n.handoffs, n.members)
 	n.health.Certificate = cfg.certificate
+	describer, _ := self.(backups.Node) // nil in a sandbox
+	n.backups = backups.New(n.Router, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
 
 	// This lists every service, in start order. The node starts those that implement runner, adds those that
 	// implement health.Checker to its health report, and searches the list for operation handlers.
 	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
-		n.certificates, n.health}
+		n.certificates, n.health, n.backups}
 	n.services = append(n.services, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	if cfg.OTLPEndpoint != "" {

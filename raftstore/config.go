@@ -16,6 +16,9 @@ const MaxShards = 4096
 // maxCommand bounds Config.MaxCommandBytes and Config.MaxBatchBytes.
 const maxCommand = 64 << 20
 
+// DefaultDiskReserve is the default of Config.DiskReserveBytes.
+const DefaultDiskReserve = 256 << 20
+
 // Config configures a Store. Zero means the default.
 type Config struct {
 	Dir     string         // data directory; holds log/, state/, journal/, staging/ and marks
@@ -101,7 +104,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.JournalSegmentBytes, 64<<20)
 	// Enough for the log (4 × 16 MiB plus live entries), one table being written and one being
 	// compacted (64 MiB each).
-	setDefault(&c.DiskReserveBytes, 256<<20)
+	setDefault(&c.DiskReserveBytes, DefaultDiskReserve)
 	setDefault(&c.StallAfter, 2*time.Second)
 	setDefault(&c.SnapshotBytesPerSecond, DefaultSnapshotBytesPerSecond)
 	setDefault(&c.CacheBytes, 16<<20)

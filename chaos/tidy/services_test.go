@@ -9,14 +9,14 @@ import (
 // services lists the node's service packages in dependency order. A service must not import a later
 // one, an API package or package node.
 var services = []string{
-	"cluster/address", "cluster/clock", "problem", "spec", "ops", "work/lease", "cluster/route",
+	"cluster/address", "cluster/clock", "problem", "spec", "ops", "work/lease", "cluster/route", "cluster/transfer",
 	"auth/keyring", "cluster/resource", "cluster/fleet", "cluster/meter", "work/quota", "egress/credential", "registry/identity", "registry/trust",
 	"collab/pitfall", "collab/message", "collab/election",
 	"audit", "egress/telemetry",
 	"policy/rules", "policy/quality", "registry/blueprint",
 	"work/tasks", "egress/webhook", "egress/remote", "work/agents", "work/handoff",
 	"registry", "registry/certification", "egress/proxy", "collab/reserve",
-	"cluster/members", "cluster/health", "cluster/prune", "auth/authn", "cluster/apply", "ops/catalog",
+	"cluster/members", "cluster/health", "cluster/backups", "cluster/prune", "auth/authn", "cluster/apply", "ops/catalog",
 }
 
 // apiPackages lists the API packages, which expose the services.

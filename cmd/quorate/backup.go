@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/node"
@@ -18,48 +20,116 @@ import (
 )
 
 type backupCmd struct {
+	Create backupCreateCmd `cmd:"" default:"withargs" help:"Back up a running cluster. The word create is optional."`
+	Verify backupVerifyCmd `cmd:"" help:"Check a backup file offline."`
+}
+
+// Help points to scheduled backups.
+func (backupCmd) Help() string {
+	return `"quorate backup FILE", "quorate backup DIR" and "quorate backup -" create a backup; see "quorate backup create --help". For backups on a schedule, start a node with --backup-dir.`
+}
+
+type backupCreateCmd struct {
 	apiFlags `embed:""`
-	Path     string `arg:"" placeholder:"FILE|DIR" help:"File to create, or a directory in which to create a file named after the cluster and time."`
+	Path     string `arg:"" placeholder:"FILE|DIR|-" help:"File to create, a directory in which to create a file named after the cluster and time, or - for standard output."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-func (backupCmd) Help() string {
+func (backupCreateCmd) Help() string {
 	return `Writes a running cluster to one file. Each shard is read from its leader at a single log index and includes every write acknowledged before that shard's backup began. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
 
 A backup contains inputs, results and the audit log unencrypted, so protect it like the nodes' disks. It identifies the cluster key but does not contain it: keep the key for as long as you keep the backup.
 
-To verify or restore a backup, see "quorate restore --help".`
+With -, the summary goes to standard error, and one shard at a time passes through a temporary file.
+
+For backups on a schedule, start a node with --backup-dir. To restore a backup, see "quorate restore --help".`
 }
 
-func (c *backupCmd) Run(ctx context.Context, con console, first *client.Client) error {
-	v, err := first.Cluster(ctx)
-	if err != nil {
-		return err
+// warningRecorder is a client that warns if the cluster cannot record a backup.
+type warningRecorder struct {
+	*client.Client
+	con console
+}
+
+// RecordBackup implements backup.Recorder.
+func (r warningRecorder) RecordBackup(ctx context.Context, report api.BackupReport) error {
+	if abs, err := filepath.Abs(report.File); err == nil && report.File != "-" {
+		report.File = abs
 	}
-	all := c.apiFlags // backup reads each shard from its leader, which can be any node
-	for _, n := range v.Nodes {
-		if c.bySocket() {
-			break // other nodes require a token, which the admin socket does not
-		}
-		if n.Role == "member" && n.State == "alive" && n.APIAddr != "" {
-			all.API = append(all.API, n.APIAddr)
-		}
+	err := r.Client.RecordBackup(ctx, report)
+	if err != nil && report.Error == "" {
+		say(r.con.err, "warning: the backup is complete, but is missing from the audit log and the metrics: %v\n", err)
 	}
-	cl, err := all.client()
-	if err != nil {
-		return err
+	return err
+}
+
+func (c *backupCreateCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
+	start, path, src := time.Now(), c.Path, warningRecorder{cl, con}
+	var m backup.Manifest
+	switch {
+	case path == "":
+		return usageError{errors.New("the path is empty; specify a file, a directory or -")}
+	case path != "-":
+		path, m, err = backup.Write(ctx, src, path, start)
+	case isTerminal(con.out):
+		return usageError{errors.New("refusing to write a backup to a terminal; redirect standard output")}
+	default:
+		_ = restrictToOwner(con.out)   // the file may belong to another user, as under sudo
+		signal.Ignore(syscall.SIGPIPE) // so that a closed pipe is recorded as a failure
+		m, err = backup.Stream(ctx, src, con.out, c.tempDir(), start)
+		con.out = con.err
 	}
-	defer cl.Close()
-	start := time.Now()
-	path, m, err := backup.Write(ctx, cl, c.Path, start)
-	if err != nil && !errors.As(err, new(*api.Error)) {
+	if err != nil && !errors.As(err, new(*api.Error)) && !errors.Is(err, client.ErrNoAnswer) {
 		err = api.Errorf(500, 5, "backup_failed", api.RetryNo, "%v", err)
 	}
 	if err != nil || c.JSON {
 		return asJSON(con, map[string]any{"file": path, "manifest": m}, err)
 	}
 	printManifest(con, m)
-	return say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(backupSize(m)), time.Since(start).Seconds())
+	return say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(m.Size()), time.Since(start).Seconds())
+}
+
+// tempDir returns the directory for a streamed backup's temporary file. A container may have no
+// writable directory but the node's own.
+func (c *backupCreateCmd) tempDir() string {
+	f, err := os.CreateTemp("", "quorate-")
+	if err == nil {
+		_ = errors.Join(f.Close(), os.Remove(f.Name())) // an empty file is harmless
+	} else if c.bySocket() {
+		return filepath.Dir(strings.TrimPrefix(c.API[0], "unix:"))
+	}
+	return ""
+}
+
+type backupVerifyCmd struct {
+	File string `arg:"" placeholder:"FILE|-" help:"Backup file, or - for standard input."`
+	JSON bool   `name:"json" help:"Print JSON."`
+}
+
+func (backupVerifyCmd) Help() string {
+	return `Reads the whole backup, checks its checksums and recomputes its audit hash chains. It needs no cluster and no key. The exit code is 1 if the backup is empty, truncated, altered or not a backup.`
+}
+
+// Run verifies a backup.
+func (c *backupVerifyCmd) Run(con console) (err error) {
+	var m backup.Manifest
+	name := filepath.Base(c.File)
+	if c.File == "-" {
+		name = "standard input"
+		m, err = backup.CheckReader(con.in, name)
+	} else {
+		m, err = backup.Check(c.File)
+	}
+	switch {
+	case errors.Is(err, backup.ErrDamaged):
+		return api.Errorf(500, 5, "backup_damaged", api.RetryNo, "%v", err)
+	case err != nil:
+		return fileError(err)
+	case c.JSON:
+		return printJSON(con.out, m)
+	}
+	printManifest(con, m)
+	return say(con.out, "\n%s is intact, %s\n", name, mebibytes(m.Size()))
 }
 
 func printManifest(con console, m backup.Manifest) {
@@ -70,13 +140,6 @@ func printManifest(con console, m backup.Manifest) {
 	if m.Authority != "" {
 		say(con.out, "\nrestoring this backup requires the cluster key %s\n", m.Authority)
 	}
-}
-
-func backupSize(m backup.Manifest) (n int64) {
-	for _, s := range m.Contents {
-		n += s.Bytes
-	}
-	return n
 }
 
 func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
@@ -168,15 +231,7 @@ func (c *restoreCmd) check(con console) error {
 	} else if fi.Size() == 0 {
 		return fileError(fmt.Errorf("%s is empty", c.Backup))
 	}
-	m, err := backup.Check(c.Backup)
-	if err != nil {
-		return api.Errorf(500, 5, "backup_damaged", api.RetryNo, "%v", err)
-	}
-	if c.JSON {
-		return printJSON(con.out, m)
-	}
-	printManifest(con, m)
-	return say(con.out, "\n%s is intact, %s\n", filepath.Base(c.Backup), mebibytes(backupSize(m)))
+	return (&backupVerifyCmd{File: c.Backup, JSON: c.JSON}).Run(con)
 }
 
 func printRestored(con console, r node.Restored) {

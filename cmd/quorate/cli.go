@@ -53,7 +53,7 @@ type cli struct {
 	Node    nodeCmd    `cmd:"" help:"Add, drain and remove nodes."`
 	Keygen  keygenCmd  `cmd:"" help:"Generate a cluster key."`
 	Cluster clusterCmd `cmd:"" help:"Print the CA certificate and rotate the cluster key."`
-	Backup  backupCmd  `cmd:"" help:"Back up a cluster."`
+	Backup  backupCmd  `cmd:"" help:"Back up a cluster, and verify backups."`
 	Restore restoreCmd `cmd:"" help:"Restore a cluster."`
 
 	Bench      benchCmd      `cmd:"" help:"Run benchmarks."`

@@ -183,7 +183,9 @@ var examples = map[string][]string{
 	"keygen":             {"quorate keygen > quorate.key"},
 	"cluster ca":         {"quorate cluster ca > ca.pem", "quorate cluster ca --key quorate.key > ca.pem"},
 	"cluster rotate-key": {"quorate cluster rotate-key --out new.key"},
-	"backup":             {"quorate backup /backups/"},
+	"backup":             {"quorate backup /backups/", "quorate backup - | gzip > prod.qbk.gz", "quorate backup verify prod.qbk"},
+	"backup create":      {"quorate backup create /backups/ --api unix:/var/lib/quorate/admin.sock"},
+	"backup verify":      {"quorate backup verify prod.qbk", "gunzip < prod.qbk.gz | quorate backup verify -"},
 	"restore": {
 		"quorate restore --check prod.qbk",
 		"quorate restore prod.qbk --data-dir restored --cluster-key quorate.key \\\n    --member n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3",

@@ -142,6 +142,8 @@ type ledgerVerifyCmd struct {
 	Fleet      string `help:"Accept an export made with a token of this fleet, which withholds all other records."`
 	All        bool   `help:"Verify every cluster member, not only the nodes in --api."`
 	JSON       bool   `name:"json" help:"Print JSON."`
+
+	targets []verifyTarget
 }
 
 // Run verifies a file offline, or asks each node to verify its audit log and prints the first bad
@@ -152,6 +154,9 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	}
 	if c.Fleet != "" {
 		return usageError{errors.New("--fleet applies only to an export; name its file")}
+	}
+	for _, url := range c.API {
+		c.targets = append(c.targets, verifyTarget{api: []string{url}})
 	}
 	if c.All {
 		if err := c.members(ctx); err != nil {
@@ -182,49 +187,13 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 		table(con.out, "NODE SHARD RECORDS HEAD STATE", rows)
 	}
 	err = compareLedgers(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
-		return onNodes(c.apiFlags, c.API[node:node+1], func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
+		return c.targets[node].headAt(ctx, c.apiFlags, shard, size)
 	})
 	if err == nil && len(unreachable) > 0 {
 		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(unreachable, ", ")).
 			WithHint("retry when those nodes are up")
 	}
 	return err
-}
-
-// verifyNodes asks each node to verify its audit log. It then reduces c.API to the nodes that responded.
-func (c *ledgerVerifyCmd) verifyNodes(ctx context.Context) (all []api.LedgerVerification, unreachable []string, err error) {
-	var answered []string
-	for _, url := range c.API {
-		v, bad := onNodes(c.apiFlags, []string{url}, func(cl *client.Client) (api.LedgerVerification, error) { return cl.VerifyLedger(ctx) })
-		switch {
-		case errors.Is(bad, client.ErrNoAnswer) && ctx.Err() == nil:
-			unreachable, err = append(unreachable, url), bad
-		case bad != nil:
-			return nil, nil, bad
-		default:
-			all, answered = append(all, v), append(answered, url)
-		}
-	}
-	if len(all) > 0 {
-		err = nil
-	}
-	c.API = answered
-	return all, unreachable, err
-}
-
-// members sets c.API to the addresses of all cluster members.
-func (c *ledgerVerifyCmd) members(ctx context.Context) error {
-	v, err := onNodes(c.apiFlags, c.API, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
-	if err != nil {
-		return err
-	}
-	c.API = nil
-	for _, n := range v.Nodes {
-		if n.Role == "member" {
-			c.API = append(c.API, n.APIAddr)
-		}
-	}
-	return nil
 }
 
 // compareLedgers returns an error if a node has a bad record or two nodes have different histories. For

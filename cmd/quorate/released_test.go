@@ -42,6 +42,9 @@ func TestReleasedCommands(t *testing.T) {
 				lines = append(lines, flag+" $"+env)
 			}
 		}
+		if n.DefaultCmd != nil {
+			walk(at, n.DefaultCmd)
+		}
 		for _, c := range n.Children {
 			walk(at+" "+c.Name, c)
 		}

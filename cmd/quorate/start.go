@@ -64,6 +64,9 @@ type startCmd struct {
 	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
 	EffectKeyRetention time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
 	ArchiveDir         string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
+	BackupDir          string         `type:"path" placeholder:"DIR" help:"Write backups of the whole cluster to this directory on a schedule. Default: no scheduled backups."`
+	BackupInterval     *time.Duration `placeholder:"24h" help:"Time between scheduled backups (minimum 1s)."`
+	BackupKeep         *int           `placeholder:"7" help:"Number of scheduled backups to keep. Older ones are deleted after a new one is verified."`
 	AuditLevel         string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
 	AutoApprove        []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
 	RankSuccess        float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`
@@ -130,8 +133,17 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
 		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes), DiskPolicy: c.DiskPolicy,
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
+		BackupDir: c.BackupDir, BackupInterval: nonZero(c.BackupInterval), BackupKeep: nonZero(c.BackupKeep),
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
+}
+
+// nonZero returns 0, the default in a node.Config, if option is nil. An explicit 0 becomes the invalid -1.
+func nonZero[T int | time.Duration](option *T) T {
+	if option == nil {
+		return 0
+	}
+	return cmp.Or(*option, -1)
 }
 
 // valueOr returns *option, or def if option is nil.

@@ -12,7 +12,8 @@
 // A frame is a u32 length, a u32 CRC-32C of the payload, and the payload. Numbers
 // are little-endian. A stream has a checksum per chunk and an overall checksum. The
 // manifest records each stream's SHA-256, index, size and audit head. A file is
-// written under a temporary name, fsynced and renamed.
+// written under a temporary name, fsynced and renamed. [Stream] writes the same
+// bytes to a pipe.
 //
 // # Guarantees
 //

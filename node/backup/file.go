@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -59,6 +61,14 @@ type Manifest struct {
 	Contents []Shard `json:"contents"`
 }
 
+// Size returns the total size of the shards' streams.
+func (m Manifest) Size() (n int64) {
+	for _, s := range m.Contents {
+		n += s.Bytes
+	}
+	return n
+}
+
 // ErrDamaged is wrapped by every error about a corrupt backup file.
 var ErrDamaged = errors.New("the backup is damaged")
 
@@ -85,7 +95,10 @@ func readFrame(r io.Reader, v any) error {
 		return fmt.Errorf("frame of %d bytes is too large", n)
 	}
 	b := make([]byte, n)
-	if _, err := io.ReadFull(r, b); err != nil {
+	if got, err := io.ReadFull(r, b); err != nil {
+		if json.NewDecoder(bytes.NewReader(b[:got])).Decode(new(json.RawMessage)) == nil {
+			return errors.New("wrong frame length") // the payload is complete
+		}
 		return fmt.Errorf("truncated: %w", err)
 	}
 	if crc32.Checksum(b, castagnoli) != binary.LittleEndian.Uint32(head[4:]) {
@@ -125,7 +138,8 @@ func (c *chain) describe(info raftstore.SeedInfo) Shard {
 // Reader reads a backup file sequentially.
 type Reader struct {
 	Header Header
-	f      *os.File
+	name   string
+	f      io.Closer // nil if the caller owns the input
 	in     countingReader
 	r      *bufio.Reader
 	next   uint32
@@ -134,13 +148,14 @@ type Reader struct {
 
 // countingReader is a reader that counts bytes.
 type countingReader struct {
-	r io.Reader
-	n int64
+	r   io.Reader
+	n   int64
+	err error // of the last read
 }
 
 func (t *countingReader) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p)
-	t.n += int64(n)
+	t.n, t.err = t.n+int64(n), err
 	return n, err
 }
 
@@ -150,11 +165,43 @@ func Open(path string) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
-	r := &Reader{f: f, in: countingReader{r: f}}
+	r, err := newReader(f, path)
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	r.f = f
+	return r, nil
+}
+
+// foreignFormats maps the first bytes of files that are mistaken for backups to their descriptions.
+var foreignFormats = map[string]string{"\x1f\x8b": "gzip data; decompress it first", "\x28\xb5\x2f\xfd": "zstd data; decompress it first", "PK\x03\x04": "a zip archive"}
+
+// checkMagic returns an error unless b, the start of the input, may be that of a backup.
+func checkMagic(b string) error {
+	switch {
+	case b == "":
+		return errors.New("it is empty")
+	case strings.HasPrefix(magic, b):
+		return nil
+	case b[:len(b)-1] == magic[:len(magic)-1]:
+		return fmt.Errorf("it has format version %d, so it was altered or needs a newer release", b[len(b)-1])
+	}
+	for start, what := range foreignFormats {
+		if strings.HasPrefix(b, start) {
+			return errors.New("it is not a Quorate backup, but " + what)
+		}
+	}
+	return fmt.Errorf("it is not a Quorate backup: it starts with %q", b)
+}
+
+// newReader reads the header from in, which errors call name.
+func newReader(in io.Reader, name string) (*Reader, error) {
+	r := &Reader{name: name, in: countingReader{r: in}}
 	r.r = bufio.NewReaderSize(&r.in, readAhead)
 	b := make([]byte, len(magic))
-	if _, err = io.ReadFull(r.r, b); err == nil && string(b) != magic {
-		err = errors.New("not a backup of a known version")
+	n, err := io.ReadFull(r.r, b)
+	if bad := checkMagic(string(b[:n])); bad != nil && r.readError() == nil {
+		return nil, fmt.Errorf("backup: %s: %w", name, unusable{bad})
 	}
 	if err == nil {
 		err = readFrame(r.r, &r.Header)
@@ -163,7 +210,7 @@ func Open(path string) (*Reader, error) {
 		err = fmt.Errorf("invalid shard count %d", r.Header.Shards)
 	}
 	if err != nil {
-		return nil, errors.Join(r.damaged("header", err), f.Close())
+		return nil, r.damaged("header", err)
 	}
 	return r, nil
 }
@@ -174,11 +221,29 @@ func (r *Reader) Close() error { return r.f.Close() }
 // at returns the file offset of the next byte.
 func (r *Reader) at() int64 { return r.in.n - int64(r.r.Buffered()) }
 
-func (r *Reader) damaged(what string, err error) error {
-	if errors.Is(err, os.ErrClosed) {
-		return err
+// unusable is an ErrDamaged with a text of its own.
+type unusable struct{ error }
+
+// Is supports errors.Is.
+func (unusable) Is(target error) bool { return target == ErrDamaged }
+
+// readError returns the input's error, unless that is its end.
+func (r *Reader) readError() error {
+	if errors.Is(r.in.err, io.EOF) {
+		return nil
 	}
-	return fmt.Errorf("backup: %s: %s, near byte %d: %w: %w", r.f.Name(), what, r.at(), ErrDamaged, err)
+	return r.in.err
+}
+
+// damaged explains err, which occurred in the part what of the input.
+func (r *Reader) damaged(what string, err error) error {
+	switch {
+	case r.readError() != nil:
+		return fmt.Errorf("backup: cannot read %s: %w", r.name, r.in.err)
+	case r.in.err != nil && r.r.Buffered() == 0 && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)):
+		return fmt.Errorf("backup: %s: %w: it is truncated: it ends after %d bytes, in the %s", r.name, ErrDamaged, r.in.n, what)
+	}
+	return fmt.Errorf("backup: %s: %w: it is altered or corrupt: %s, near byte %d: %w", r.name, ErrDamaged, what, r.at(), err)
 }
 
 // Shard passes the next shard's stream to use, which must read it to the end and pass every journal
@@ -194,15 +259,17 @@ func (r *Reader) Shard(use func(shard uint32, stream *bufio.Reader, audit raftst
 		if _, more := through.ReadByte(); err == nil && !errors.Is(more, io.EOF) {
 			err = errors.New("the stream is longer than its contents")
 		}
-		if err == nil && stream.N > 0 {
+		if r.in.err != nil && r.r.Buffered() == 0 && stream.N > 0 { // the input ended before the stream's stated length
 			err = io.ErrUnexpectedEOF
+		} else if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			err = errors.New("the stream is shorter than its contents")
 		}
 	}
 	if err == nil && info.Shard != r.next {
 		err = fmt.Errorf("the stream belongs to shard %d", info.Shard)
 	}
 	if err != nil {
-		return r.damaged(fmt.Sprintf("shard %d", r.next), err)
+		return r.damaged(fmt.Sprintf("data of shard %d", r.next), err)
 	}
 	x := c.describe(info)
 	x.Bytes, x.SHA256 = n, hex.EncodeToString(sum.Sum(nil))
@@ -257,6 +324,19 @@ func Check(path string) (Manifest, error) {
 		return Manifest{}, err
 	}
 	defer r.Close()
+	return r.check()
+}
+
+// CheckReader is like [Check], but reads the backup from in, which errors call name.
+func CheckReader(in io.Reader, name string) (Manifest, error) {
+	r, err := newReader(in, name)
+	if err != nil {
+		return Manifest{}, err
+	}
+	return r.check()
+}
+
+func (r *Reader) check() (Manifest, error) {
 	for range r.Header.Shards {
 		err := r.Shard(func(shard uint32, stream *bufio.Reader, audit raftstore.JournalSight) (raftstore.SeedInfo, error) {
 			return raftstore.CheckStream(stream, audit)

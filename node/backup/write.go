@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -21,7 +22,7 @@ import (
 // Source is the cluster to back up.
 type Source interface {
 	Cluster(ctx context.Context) (api.Cluster, error)
-	// Backup streams a shard from the node that leads it.
+	// Backup streams a shard as its leader has it.
 	Backup(ctx context.Context, shard uint32) (io.ReadCloser, error)
 }
 
@@ -30,30 +31,41 @@ type Source interface {
 const attempts = 5
 
 // Write backs up a cluster to path, which must not exist, and returns the file's name. If path is a
-// directory, the file is created in it and named after the cluster and the time.
+// directory, the file is created in it and named after the cluster and the time. If src is a [Recorder],
+// Write reports the outcome to it.
 func Write(ctx context.Context, src Source, path string, now time.Time) (string, Manifest, error) {
-	v, err := src.Cluster(ctx)
+	m, err := describe(ctx, src, now)
 	if err != nil {
-		return "", Manifest{}, err
-	}
-	m := Manifest{Header: Header{Cluster: v.Cluster, ClusterID: v.ClusterID, Shards: uint32(len(v.Shards)), Time: now.UTC().Truncate(time.Second),
-		Authority: v.Authority, Authentication: v.Authentication}}
-	if m.Shards == 0 {
-		return "", m, problem.NothingToBackUp()
+		return "", m, err
 	}
 	if st, err := os.Stat(path); err == nil && st.IsDir() || strings.HasSuffix(path, "/") {
 		path = filepath.Join(path, fmt.Sprintf("%s-%s.qbk", m.Cluster, m.Time.Format("20060102T150405Z")))
 	}
-	if err := m.write(ctx, src, path); err != nil {
+	if _, err := os.Lstat(path); err == nil {
+		return "", m, fmt.Errorf("backup: %s exists: choose another name, or a directory", path)
+	}
+	err = m.write(ctx, src, path)
+	if m.report(ctx, src, path, err); err != nil {
 		return "", m, fmt.Errorf("backup: %w", err)
 	}
 	return path, m, nil
 }
 
-func (m *Manifest) write(ctx context.Context, src Source, path string) error {
-	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("%s exists: choose another name, or a directory", path)
+// describe returns the manifest of a new backup, without its contents.
+func describe(ctx context.Context, src Source, now time.Time) (Manifest, error) {
+	v, err := src.Cluster(ctx)
+	if err != nil {
+		return Manifest{}, err
 	}
+	m := Manifest{Header: Header{Cluster: v.Cluster, ClusterID: v.ClusterID, Shards: uint32(len(v.Shards)), Time: now.UTC().Truncate(time.Second),
+		Authority: v.Authority, Authentication: v.Authentication}}
+	if m.Shards == 0 {
+		return m, problem.NothingToBackUp()
+	}
+	return m, nil
+}
+
+func (m *Manifest) write(ctx context.Context, src Source, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -62,7 +74,7 @@ func (m *Manifest) write(ctx context.Context, src Source, path string) error {
 	if err != nil {
 		return err
 	}
-	err = m.fill(ctx, src, f)
+	err = m.fill(ctx, src, f, func() error { return nil })
 	if err == nil {
 		err = f.Sync()
 	}
@@ -79,7 +91,8 @@ func (m *Manifest) write(ctx context.Context, src Source, path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-func (m *Manifest) fill(ctx context.Context, src Source, f *os.File) error {
+// fill writes the backup to f. It calls final whenever the bytes so far will not change again.
+func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func() error) error {
 	if _, err := f.WriteString(magic); err != nil {
 		return err
 	}
@@ -100,7 +113,7 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File) error {
 			if x, err = stream(body, shard, f); err == nil {
 				break
 			}
-			if n == attempts || ctx.Err() != nil {
+			if n == attempts || ctx.Err() != nil || errors.Is(err, syscall.ENOSPC) {
 				return fmt.Errorf("shard %d: %w", shard, err)
 			}
 			if _, serr := f.Seek(start, io.SeekStart); serr != nil {
@@ -114,8 +127,14 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File) error {
 		if _, err := f.WriteAt(appendLength(nil, x.Bytes), start); err != nil {
 			return err
 		}
+		if err := final(); err != nil {
+			return err
+		}
 	}
-	return writeFrame(f, m)
+	if err := writeFrame(f, m); err != nil {
+		return err
+	}
+	return final()
 }
 
 // stream verifies one shard and appends it to f, after a placeholder for its length. It closes

@@ -178,7 +178,7 @@ func (c *Client) AuditText(ctx context.Context, path string) ([]byte, error) {
 // maxAuditText limits the size of a proof, or of a checkpoint with all its signatures.
 const maxAuditText = 1 << 20
 
-// Backup streams one shard from its leader, in raftstore's snapshot format. The caller must verify
+// Backup streams one shard as its leader has it, in raftstore's snapshot format. The caller must verify
 // and close the stream.
 func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error) {
 	r := backoff{patience: c.patience}
@@ -248,6 +248,23 @@ func (c *Client) LedgerHeadAt(ctx context.Context, shard uint32, size uint64) (a
 // VerifyLedger makes the responding node recompute and verify its audit hash chains.
 func (c *Client) VerifyLedger(ctx context.Context) (api.LedgerVerification, error) {
 	return get[api.LedgerVerification](ctx, c, verifyTimeout, "/v1/audit/verify", nil)
+}
+
+// VerifyLedgerOf is like VerifyLedger, but has the responding node ask the member nodeID.
+func (c *Client) VerifyLedgerOf(ctx context.Context, nodeID string) (api.LedgerVerification, error) {
+	return get[api.LedgerVerification](ctx, c, verifyTimeout, "/v1/audit/verify", url.Values{"node": {nodeID}})
+}
+
+// LedgerHeadOf is like LedgerHeadAt, but has the responding node ask the member nodeID.
+func (c *Client) LedgerHeadOf(ctx context.Context, nodeID string, shard uint32, size uint64) (api.LedgerHead, error) {
+	v, err := get[api.LedgerVerification](ctx, c, verifyTimeout, "/v1/audit/heads", url.Values{"node": {nodeID}, "sizes": {fmt.Sprintf("%d:%d", shard, size)}})
+	if err == nil && len(v.Heads) != 1 {
+		err = api.Errorf(502, 7, "bad_answer", api.RetryNo, "got %d heads, want one", len(v.Heads))
+	}
+	if err != nil {
+		return api.LedgerHead{}, err
+	}
+	return v.Heads[0], nil
 }
 
 // Cluster returns the cluster's status.

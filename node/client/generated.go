@@ -95,3 +95,8 @@ func (c *Client) ExportConfig(ctx context.Context, f api.ExportFilter) (out api.
 	err = c.call(ctx, requestTimeout, "GET", "/v1/export"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
 	return out, err
 }
+
+// RecordBackup calls POST /v1/backups. Record the outcome of a backup in the audit log and the metrics. `quorate backup` does this.
+func (c *Client) RecordBackup(ctx context.Context, in api.BackupReport) error {
+	return c.call(ctx, requestTimeout, "POST", "/v1/backups", in, nil)
+}

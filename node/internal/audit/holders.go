@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/transfer"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"golang.org/x/mod/sumdb/tlog"
@@ -23,6 +24,7 @@ import (
 // registerHandlers registers the RPC handlers.
 func (n *Audit) registerHandlers() {
 	route.Handle(n.Router, route.MethodCosign, n.cosignHere)
+	transfer.Serve(n.Router, route.MethodInspectLog, n.serveInspection)
 	route.Handle(n.Router, route.MethodHead, n.headHere)
 	route.Handle(n.Router, route.MethodLinks, n.consistencyLocal)
 	route.Handle(n.Router, route.MethodLeaf, n.LeafHere)

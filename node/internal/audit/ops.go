@@ -76,6 +76,7 @@ type ProofQuery struct {
 
 // HeadsQuery selects the log sizes of tree heads; see [ParseSizes].
 type HeadsQuery struct {
+	Node  string `query:"node"`
 	Sizes string `query:"sizes"`
 }
 
@@ -101,19 +102,16 @@ var (
 			}
 			return n.ProveRecord(ctx, *q.Shard, q.Seq)
 		})
-	HeadsOp = ops.Declare(Ops, "ledger_heads", "GET /v1/audit/heads", "Get the responding node's tree heads, either current or at the given sizes (SHARD:SIZE,…).",
-		ops.Audit, ops.ByHandler, func(n *Audit, ctx context.Context, q HeadsQuery) (out HeadsAnswer, err error) {
-			sizes, err := ParseSizes(q.Sizes)
-			if sizes != nil {
-				out.Heads, err = n.LedgerHeadsAt(ctx, sizes)
-			} else if err == nil {
-				out.Heads, err = n.LedgerHeads(ctx)
-			}
-			return out, err
+	HeadsOp = ops.Declare(Ops, "ledger_heads", "GET /v1/audit/heads", "Get the tree heads of the responding node, or of the member named in node, either current or at the given sizes (SHARD:SIZE,…).",
+		ops.Audit, ops.ByHandler, func(n *Audit, ctx context.Context, q HeadsQuery) (HeadsAnswer, error) {
+			v, err := n.inspect(ctx, q.Node, inspection{Sizes: q.Sizes})
+			return HeadsAnswer{Heads: v.Heads}, err
 		})
-	_ = ops.Declare(Ops, "verify_ledger", "GET /v1/audit/verify", "Verify the responding node's audit log on disk.",
-		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).VerifyLedger))
-	BackupOp = ops.Declare(Ops, "backup", "GET /v1/backup/{shard}", "Stream a backup of one shard, for `quorate backup`. Only the shard's leader serves this request.",
+	_ = ops.Declare(Ops, "verify_ledger", "GET /v1/audit/verify", "Verify the audit log on the disk of the responding node, or of the member named in node.",
+		ops.Audit, ops.ClusterWide, func(n *Audit, ctx context.Context, q VerifyQuery) (api.LedgerVerification, error) {
+			return n.inspect(ctx, q.Node, inspection{Verify: true})
+		})
+	BackupOp = ops.Declare(Ops, "backup", "GET /v1/backup/{shard}", "Stream a backup of one shard, for `quorate backup`. The responding node fetches it from the shard's leader.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput(func(n backuper, ctx context.Context, in BackupInput) error { return n.Backup(ctx, in.Shard, in.To) }),
 		ops.Custom[string, ops.None])
 	EventsOp = ops.Declare(Ops, "events", "GET /v1/events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records. Records of tokens, keys, credentials and other configuration require the role auditor.",

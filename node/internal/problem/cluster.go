@@ -35,6 +35,11 @@ var (
 		meaning: "The operation must run on the shard's leader, which is another node.",
 		hint:    "send the request to the leader shown by `quorate status`",
 	})
+	NodeUnreachable = declare(entry{
+		code: "node_unreachable", status: 503, layer: 2, retry: api.RetryLater,
+		meaning: "The request needs data from another node, which does not respond or is busy.",
+		hint:    "check `quorate status`, and retry when that node is up",
+	})
 	NotThereYet = declare(entry{
 		code: "not_there_yet", status: 503, layer: 5, retry: api.RetryLater,
 		meaning: "The node's replica has not caught up to the requested position.",

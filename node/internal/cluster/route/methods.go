@@ -102,6 +102,9 @@ const (
 	MethodHandoff  Method = 160 // one handoff, by task and number
 	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard
 
+	MethodBackup     Method = 217 // a shard's snapshot, from its leader (package transfer)
+	MethodInspectLog Method = 218 // verify a node's audit log, or read its heads (package transfer)
+
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes
 )
 

@@ -20,6 +20,8 @@ var (
 		MethodLiveness:       9,
 		MethodAgentGone:      10,
 		MethodWhy:            11,
+		MethodBackup:         217,
+		MethodInspectLog:     218,
 		MethodCosign:         12,
 		MethodPacks:          13,
 		MethodLease:          238,

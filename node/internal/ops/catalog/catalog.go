@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/auth/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/apply"
+	"github.com/quorate/quorate/node/internal/cluster/backups"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/cluster/members"
@@ -34,5 +35,5 @@ import (
 func New(find func(reflect.Type) (any, error)) *ops.Table {
 	return ops.NewTable(find, tasks.Ops, agents.Ops, remote.Ops, handoff.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
-		apply.Ops)
+		apply.Ops, backups.Ops)
 }

@@ -1,0 +1,107 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/transfer"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Backups"}
+
+var _ = ops.Declare(Ops, "record_backup", "POST /v1/backups", "Record the outcome of a backup in the audit log and the metrics. `quorate backup` does this.",
+	ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).Record), ops.Client("RecordBackup"))
+
+// Node describes the cluster for a backup's header.
+type Node interface {
+	Cluster(ctx context.Context) (api.Cluster, error)
+}
+
+// Service is a member's backup service.
+type Service struct {
+	*route.Router
+	node     Node
+	schedule Schedule
+	flush    func(context.Context) // writes state that the control leader holds only in memory
+
+	outcomes atomic.Pointer[[]resource.Item[outcome]]
+	failure  atomic.Pointer[string] // of this node's last scheduled backup, which the cluster may have been unable to record
+}
+
+// New returns the service of r's node. The control shard's leader calls flush before it backs up that shard.
+func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, flush func(context.Context)) *Service {
+	s := &Service{Router: r, node: node, schedule: schedule, flush: flush}
+	s.outcomes.Store(new([]resource.Item[outcome]))
+	resource.NewKind[outcome](store, ledger.BackupResource).Watch(func(all []resource.Item[outcome], _ error) { s.outcomes.Store(&all) })
+	transfer.Serve(r, route.MethodBackup, s.shardHere)
+	s.Counters.Registry.MustRegister(s.gauges()...)
+	return s
+}
+
+// Run starts the schedule, if the node has one.
+func (s *Service) Run() {
+	if s.schedule.Dir != "" {
+		s.Loop(newScheduler(s).run)
+	}
+}
+
+// shardHere writes a snapshot of a shard that this node leads.
+func (s *Service) shardHere(ctx context.Context, shard uint32, w io.Writer) error {
+	if shard == spec.ControlShard {
+		s.flush(ctx)
+	}
+	err := s.Store.Backup(ctx, shard, w)
+	if errors.As(err, new(*raftstore.NotLeaderError)) || errors.Is(err, raftstore.ErrNoShard) {
+		return problem.ErrNotLeader
+	}
+	return err
+}
+
+// Shard writes a current snapshot of a shard to w, fetching it from the shard's leader.
+func (s *Service) Shard(ctx context.Context, shard uint32, w io.Writer) error {
+	if shard >= s.Shards {
+		return problem.NoShard(shard)
+	}
+	search, cancel := s.WithCallTimeout(ctx)
+	defer cancel()
+	out := &countingWriter{w: w}
+	for {
+		err := problem.ErrNotLeader
+		leader, changed := s.Leaders.Of(shard)
+		if leader == s.ID.RaftID {
+			err = s.shardHere(ctx, shard, out)
+		} else if leader != 0 {
+			err = transfer.Fetch(ctx, s.Router, leader, route.MethodBackup, shard, out)
+		}
+		switch {
+		case errors.Is(err, transfer.ErrUnsupported):
+			return problem.NotLeader.Errorf("shard %d is led by node %s, whose release cannot send it to another node", shard, s.NodeName(leader))
+		case !errors.Is(err, problem.ErrNotLeader):
+			return err
+		case out.n > 0 || !s.Pause(search, changed):
+			return problem.NoLeader(shard)
+		}
+	}
+}
+
+type countingWriter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
+}
