@@ -12,7 +12,7 @@ import (
 
 const (
 	uploadInterval = 200 * time.Millisecond
-	lastUpload     = 2 * time.Second // the longest that the final upload delays an outcome
+	lastUpload     = 8 * time.Second // the longest that the final upload delays an outcome
 )
 
 // taskLog keeps the last api.MaxLogBytes of an attempt's log, so that it can resend them to another node.

@@ -21,7 +21,7 @@ RENEW_SECONDS = 1.0  # at most between renewals, which also detect a cancellatio
 USABLE_LEASE = 0.9  # the rest is a margin for clock drift
 MAX_LOG_BYTES = 64 << 10
 LOG_SECONDS = 0.2  # between uploads
-LAST_LOG_SECONDS = 2  # the longest that the final upload delays an outcome
+LAST_LOG_SECONDS = 8  # the longest that the final upload delays an outcome
 
 STOPPED = "the agent was stopped"
 TIMED_OUT = "attempt_timeout: the attempt exceeded its time limit"

@@ -4,7 +4,7 @@ import { pause, settles } from "./timers.js";
 
 const maxLogBytes = 64 << 10;
 const uploadMs = 200; // between uploads
-const lastUploadMs = 2000; // the longest that the final upload delays an outcome
+const lastUploadMs = 8000; // the longest that the final upload delays an outcome
 
 /** Keeps the last maxLogBytes of an attempt's log, so that it can resend them to another node. */
 export class TaskLog {
