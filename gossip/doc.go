@@ -30,6 +30,8 @@
 //     at least every RejoinMax, because memberlist alone never heals a full partition.
 //   - A node of another cluster receives the reason for its rejection. If a seed
 //     just closes the connection, the node retries, since a proxy may be in between.
+//   - A node whose key is rejected can request a public description of the seed's
+//     keys ([Gossip.KeysAt]). Nothing else is sent in plain text.
 //   - The advertised address is a specific IP, even when the node listens on a
 //     wildcard address ([OwnIP]).
 //

@@ -43,6 +43,9 @@ type Config struct {
 	OnForeign  func(Member)                 // a node of a different cluster with the same name was rejected; repeats with each attempt
 	OnRefused  func(seed string, err error) // a seed or known address rejected this node because the cluster name or key differs; repeats with each attempt
 
+	// DescribeKeys returns public information about Keys for [Gossip.KeysAt]. Anyone can request it. It may be nil.
+	DescribeKeys func() string
+
 	// OnPanic is called, while recovering, for a panic in a callback or in the handling of another
 	// node's metadata. That event is dropped. If OnPanic is nil, the panic ends the process.
 	OnPanic func(value any)
@@ -99,6 +102,7 @@ type Gossip struct {
 	table  *table
 	logs   *logs
 	addr   string
+	dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -111,6 +115,8 @@ type Gossip struct {
 		sync.Mutex
 		meta  Meta
 		heard map[string]bool // seeds that have responded, by configured name
+
+		complete map[string]bool // see Unreached
 	}
 	life struct { // held during Leave: memberlist panics if Leave races with Shutdown
 		sync.Mutex
@@ -257,6 +263,7 @@ func (g *Gossip) listen(mc *memberlist.Config, at *net.TCPAddr) (err error) {
 	if g.cfg.Dial != nil {
 		t.dial = g.cfg.Dial
 	}
+	g.dial, t.keys = t.dial, g.cfg.DescribeKeys
 	t.start()
 	mc.Transport = t
 	return nil

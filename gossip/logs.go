@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"log/slog"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ type logs struct {
 // Write implements io.Writer for a log.Logger without flags. Each call carries one line.
 func (l *logs) Write(line []byte) (int, error) {
 	level, text := slog.LevelDebug, strings.TrimSpace(string(line))
-	if rest, ok := strings.CutPrefix(text, "[ERR] "); ok {
+	if rest, ok := strings.CutPrefix(text, "[ERR] "); ok && !strings.Contains(rest, strconv.Quote(keysLabel)) { // see KeysAt
 		level, text = slog.LevelWarn, rest
 	} else if _, rest, ok := strings.Cut(text, "] "); ok && text[0] == '[' {
 		text = rest

@@ -25,9 +25,10 @@ const rejectTimeout = time.Second
 // inboundConn is an inbound connection. It is not safe for concurrent use.
 type inboundConn struct {
 	net.Conn
-	cluster string // this node's label
-	head    []byte // first bytes received, up to the maximum label size
-	wrote   bool   // Write was called
+	cluster string        // this node's label
+	keys    func() string // see Config.DescribeKeys
+	head    []byte        // first bytes received, up to the maximum label size
+	wrote   bool          // Write was called
 }
 
 // Read implements net.Conn.
@@ -48,7 +49,12 @@ func (c *inboundConn) Write(b []byte) (int, error) {
 // Close implements net.Conn. If the remote label differs, it first sends the reason for the
 // rejection.
 func (c *inboundConn) Close() error {
-	if label, ok := labelOf(c.head); ok && label != c.cluster && !c.wrote {
+	switch label, ok := labelOf(c.head); {
+	case !ok || label == c.cluster || c.wrote:
+	case label == keysLabel && c.keys != nil:
+		text := c.keys()
+		c.refuse(keysPrefix + text[:min(len(text), maxKeysText)])
+	default:
 		c.refuse(fmt.Sprintf("remote node belongs to cluster %q, not %q", c.cluster, label))
 	}
 	return c.Conn.Close()
@@ -81,9 +87,12 @@ func errorMessage(why string) []byte {
 	return append(b, why...)
 }
 
+// keyMismatch is part of memberlist's error for a message that none of the keys decrypts.
+const keyMismatch = "could decrypt the message"
+
 // refusals are substrings of memberlist errors that indicate an explicit rejection. A closed
 // connection alone does not count, because it may come from a proxy.
-var refusals = []string{"remote error: ", "could decrypt the message", "encryption is not configured", "remote state is not encrypted", errForeign.Error()}
+var refusals = []string{"remote error: ", keyMismatch, "encryption is not configured", "remote state is not encrypted", errForeign.Error()}
 
 // isRefusal reports whether err is an explicit rejection, as opposed to an unreachable or slow node
 // or a dropped connection.

@@ -127,3 +127,30 @@ func TestOwnAddressAmongOthers(t *testing.T) {
 		t.Errorf("b is at %s", got)
 	}
 }
+
+func TestRejectedNodeLearnsTheKeysOfItsSeed(t *testing.T) {
+	seed := start(t, "seed", func(c *Config) {
+		c.Key, c.DescribeKeys = []byte("0123456789abcdef"), func() string { return "new old" }
+	})
+	refused := make(chan error, 100)
+	a := start(t, "a", func(c *Config) {
+		c.Key, c.Seeds, c.OnRefused = []byte("fedcba9876543210"), []string{seed.Addr()}, func(_ string, err error) { refused <- err }
+	})
+	if err := <-refused; !IsKeyMismatch(err) {
+		t.Errorf("not a key mismatch: %v", err)
+	}
+	if text, err := a.KeysAt(seed.Addr()); text != "new old" || err != nil {
+		t.Errorf("got %q, %v", text, err)
+	}
+	if text, err := seed.KeysAt(a.Addr()); err == nil {
+		t.Errorf("a node without DescribeKeys responded %q", text)
+	}
+}
+
+func TestSeedIsUnreachedUntilAnAddressFamilyIsComplete(t *testing.T) {
+	g := &Gossip{cfg: Config{Seeds: []string{"unresolved", "partly", "dual"}}}
+	g.noteComplete(map[string][]string{"unresolved": nil, "partly": {"10.0.0.1:1", "10.0.0.2:1"}, "dual": {"[fd00::2]:1", "10.0.0.2:1"}}, []string{"10.0.0.1:1", "[fd00::2]:1"})
+	if got := strings.Join(g.Unreached(), " "); got != "unresolved partly" {
+		t.Errorf("got %q", got)
+	}
+}

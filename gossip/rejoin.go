@@ -21,15 +21,19 @@ func (g *Gossip) rejoin() {
 		case <-g.rejoinNow:
 			wait = rejoinMin
 		}
-		missing := g.missing()
+		missing, resolved := g.missing()
+		var failed []string
 		for _, m := range missing {
 			if g.ctx.Err() != nil {
 				return
 			}
 			if g.contact(m.addr) {
 				g.markResponded(m.seeds)
+			} else {
+				failed = append(failed, m.addr)
 			}
 		}
+		g.noteComplete(resolved, failed)
 		if wait = min(2*wait, g.cfg.RejoinMax); len(missing) == 0 {
 			wait = g.cfg.RejoinMax
 		}
@@ -47,14 +51,16 @@ type missingAddr struct {
 }
 
 // missing resolves the seeds and known addresses and returns those that belong to neither a live
-// member nor this node.
-func (g *Gossip) missing() (out []missingAddr) {
+// member nor this node. It also returns all addresses of each name.
+func (g *Gossip) missing() (out []missingAddr, resolved map[string][]string) {
+	resolved = map[string][]string{}
 	there := map[string]bool{g.addr: true}
 	for _, m := range g.table.list() {
 		there[m.Addr] = true
 	}
 	add := func(name string, seeds []string) {
-		for _, addr := range g.resolve(name) {
+		resolved[name] = g.resolve(name)
+		for _, addr := range resolved[name] {
 			at := slices.IndexFunc(out, func(a missingAddr) bool { return a.addr == addr })
 			switch {
 			case there[addr]:
@@ -74,7 +80,7 @@ func (g *Gossip) missing() (out []missingAddr) {
 			add(name, nil)
 		}
 	}
-	return out
+	return out, resolved
 }
 
 // markResponded marks seeds as having responded.

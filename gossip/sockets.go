@@ -28,6 +28,7 @@ type sockets struct {
 	p       net.PacketConn
 	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	cluster string
+	keys    func() string // see Config.DescribeKeys
 	log     *log.Logger
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -126,7 +127,7 @@ func (s *sockets) accept() {
 			continue
 		}
 		select {
-		case s.streams <- &inboundConn{Conn: c, cluster: s.cluster}:
+		case s.streams <- &inboundConn{Conn: c, cluster: s.cluster, keys: s.keys}:
 		case <-s.done:
 			_ = c.Close()
 			return

@@ -154,6 +154,11 @@ var commands = [256]commandInfo{
 	kindDocumentPut:      onControl(Format2, (*Control).documentPut),
 	kindDocumentRemove:   onControl(Format2, (*Control).documentRemove),
 
+	kindReplicationSet: onControl(Format3, (*Control).replicationSet),
+	kindNodeReplace:    onControl(Format3, (*Control).nodeReplace),
+	kindNodeReadmit:    onControl(Format3, (*Control).nodeReadmit),
+	kindFirstTokenPut:  onControl(Format3, (*Control).firstTokenPut),
+
 	kindAgentOwner:     onControl(Format3, (*Control).agentOwner),
 	kindBackupReport:   onControl(Format3, (*Control).backupReport),
 	kindResourcePut:    onControl(Format3, (*Control).resourcePut),

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// ReplicationFactor is the number of voters per shard, given enough nodes.
+// ReplicationFactor is the default number of voters per shard; see [Control.Replication].
 const ReplicationFactor = 3
 
 // controlFactor is the number of voters in the control shard, given enough nodes. With five, it
@@ -68,6 +68,7 @@ type membership struct {
 	invites    controlTable[Invite, *Invite]
 	placements []Placement // indexed by shard; empty before PlacementInit
 	retired    controlTable[RemovedNode, *RemovedNode]
+	settings   controlTable[clusterSettings, *clusterSettings]
 }
 
 // RemovedNode holds the IDs of a permanently removed node.
@@ -123,11 +124,13 @@ func (c *Control) blockingMember(of uint64, to MemberState) uint64 {
 //	'i' node ID         an admitted node: node ID, peer address, by, since
 //	'p' shard u32 BE    a placement: epoch, voters, learners
 //	'y' node ID         a removed node: node ID, raft ID
+//	'M'                 cluster settings: replication factor u8, first token decided
 const (
 	rowMember    = 'm'
 	rowInvite    = 'i'
 	rowPlacement = 'p'
 	rowRetired   = 'y'
+	rowSettings  = 'M'
 )
 
 func shardRow(shard uint32) string {

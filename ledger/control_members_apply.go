@@ -31,7 +31,7 @@ func (c *Control) placementInit(x *PlacementInit) Outcome {
 		c.placements[shard] = Placement{Shard: uint32(shard), Voters: slices.Clone(ids)}
 	}
 	c.replan()
-	c.record(Record{Verb: VerbPlacementInit, Detail: fmt.Sprintf("%d members, %d shards, replication factor %d", len(ids), c.cluster.Shards, ReplicationFactor)})
+	c.record(Record{Verb: VerbPlacementInit, Detail: fmt.Sprintf("%d members, %d shards, replication factor %d", len(ids), c.cluster.Shards, c.factor())})
 	return Outcome{}
 }
 
@@ -47,7 +47,10 @@ func (c *Control) rejectAndRecord(verb, who, by string, code Code, format string
 	return Outcome{Code: code, Detail: detail}
 }
 
-func (c *Control) nodeAdmit(x *NodeAdmit) Outcome {
+func (c *Control) nodeAdmit(x *NodeAdmit) Outcome { return c.admit(x, false) }
+
+// admit admits a node ID. If reuse is true, the ID may be that of a removed node.
+func (c *Control) admit(x *NodeAdmit, reuse bool) Outcome {
 	if x.NodeID == "" || max(len(x.NodeID), len(x.PeerAddr), len(x.By)) > maxNameBytes {
 		return invalidf("a node ID is required, and names and addresses must not exceed %d bytes", maxNameBytes)
 	}
@@ -57,7 +60,7 @@ func (c *Control) nodeAdmit(x *NodeAdmit) Outcome {
 	if len(c.members.rows) == 0 {
 		return invalid("the cluster is still forming; retry shortly")
 	}
-	if c.retired.get(x.NodeID) != nil {
+	if c.retired.get(x.NodeID) != nil && !reuse {
 		return refuse(NodeRemoved, "node %s was removed from the cluster and never returns: give the new node another ID", x.NodeID)
 	}
 	if n := c.nodeNamed(x.NodeID); n != nil {
@@ -166,8 +169,8 @@ func (c *Control) checkMemberTransition(m *Member, to MemberState) (Code, string
 		return BadState, fmt.Sprintf("node %s is %s, not a member that has replicas", m.NodeID, m.State)
 	case to == MemberMaintenance:
 		return OK, ""
-	case to == MemberAway && others < ReplicationFactor:
-		return LastMembers, fmt.Sprintf("without node %s there are %d nodes for %d replicas", m.NodeID, others, ReplicationFactor)
+	case to == MemberAway && others < c.factor():
+		return LastMembers, fmt.Sprintf("without node %s there are %d nodes for %d replicas", m.NodeID, others, c.factor())
 	case to == MemberAway:
 		return OK, ""
 	case m.State == MemberJoining && to == MemberDraining:
@@ -177,8 +180,8 @@ func (c *Control) checkMemberTransition(m *Member, to MemberState) (Code, string
 	case c.blockingMember(m.RaftID, to) != 0:
 		other, _ := c.Member(c.blockingMember(m.RaftID, to))
 		return MembersBusy, fmt.Sprintf("node %s is %s: let it come to its end, or take that back, first", other.NodeID, other.State)
-	case to == MemberDraining && others < ReplicationFactor:
-		return LastMembers, fmt.Sprintf("without node %s there are %d nodes for %d replicas: add another first", m.NodeID, others, ReplicationFactor)
+	case to == MemberDraining && others < c.factor():
+		return LastMembers, fmt.Sprintf("without node %s there are %d nodes for %d replicas: add another first", m.NodeID, others, c.factor())
 	case others < minMembers:
 		return LastMembers, fmt.Sprintf("without node %s there are %d nodes: fewer than %d lose every majority with the next failure; add another first", m.NodeID, others, minMembers)
 	}

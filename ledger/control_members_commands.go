@@ -103,8 +103,8 @@ func (c *NodeState) read(r *reader) {
 	c.RaftID, c.State, c.By = r.uint(), MemberState(r.u8()), r.string()
 }
 
-// NodeRetire completes a removal once the node holds no replicas. Its raft ID and node ID can never
-// be reused.
+// NodeRetire completes a removal once the node holds no replicas. Its raft ID can never be reused,
+// and its node ID only after a [NodeReadmit].
 type NodeRetire struct{ RaftID uint64 }
 
 func (*NodeRetire) kind() kind { return kindNodeRetire }

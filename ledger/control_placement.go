@@ -28,7 +28,7 @@ func (c *Control) replan() {
 		next[shard] = p.keep(c.placements[shard].Voters, shard != ControlShard)
 	}
 	for shard := range next {
-		want := min(ReplicationFactor, len(p.nodes))
+		want := min(c.factor(), len(p.nodes))
 		if shard == ControlShard && len(p.nodes) >= controlFactor && c.journal.rules >= Format2 {
 			want = controlFactor
 		}

@@ -142,6 +142,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		c.managers.init(c, rowManager, unlimited),
 		c.owners.init(c, rowOwner, MaxAgentOwners),
 		c.skipped.init(c, rowSkipped, unlimited),
+		c.settings.init(c, rowSettings, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

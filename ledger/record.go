@@ -109,6 +109,8 @@ const (
 	VerbNodeJoin        = "node_join"
 	VerbNodeState       = "node_state"
 	VerbNodeRetire      = "node_retire"
+	VerbNodeReplace     = "node_replace"
+	VerbReplicationSet  = "replication_set"
 	VerbAgentRegister   = "agent_register"
 	VerbAgentState      = "agent_state"
 	VerbAgentDeregister = "agent_deregister"

@@ -83,7 +83,8 @@ type Config struct {
 	InsecureListen bool
 	// AllowHosts lists extra Host header values that the API accepts on a loopback address, such as
 	// a reverse proxy's name. IP addresses, localhost and this machine's names are always accepted.
-	// Other names are rejected to prevent DNS rebinding. "*" allows every name.
+	// Other names are rejected to prevent DNS rebinding. "*" allows every name. The certificate that is
+	// derived from ClusterKey is also valid for these names.
 	AllowHosts []string
 	// AutoApprove lists exactly_once actions that need no human approval, as ACTION:TARGET. Either
 	// part may be "*", and "*" alone matches everything. Use the same list on all nodes.
@@ -93,6 +94,13 @@ type Config struct {
 	// Join lists the gossip addresses of other nodes, and may include this node's. They are
 	// contacted before a new cluster is bootstrapped. Default: the addresses that [Enrol] stored.
 	Join []string
+	// Rejoin lets a node with an empty DataDir take over NodeID from a member that is down, under a new
+	// raft ID. It requires ClusterKey, NodeID and Join. Such a node bootstraps a cluster only after every
+	// address of every name in Join has responded, and is ready only once it holds its replicas.
+	Rejoin bool
+	// FirstToken is a token from NewFirstToken. It gets the admin role if the cluster has no token yet.
+	// That happens at most once, so a revoked token stays revoked. Default: none.
+	FirstToken []byte
 	// BootstrapExpect is the number of nodes that form a new cluster; default 3. It is ignored once
 	// the node belongs to a cluster.
 	BootstrapExpect int
@@ -113,8 +121,8 @@ type Config struct {
 	// AgentInterval is the expected heartbeat interval of agents. An agent that misses three
 	// intervals is unresponsive. Default 30 s.
 	AgentInterval time.Duration
-	// RepairAfter is how long a node may be down before its replicas move to other nodes, in a cluster of
-	// more than three nodes. Default DefaultRepairAfter; negative disables repair. Only the value on the
+	// RepairAfter is how long a node may be down before its replicas move to other nodes, in a cluster with
+	// more nodes than the replication factor. Default DefaultRepairAfter; negative disables repair. Only the value on the
 	// control shard's leader takes effect, so use the same value on all nodes.
 	RepairAfter time.Duration
 	// MaxPayloadBytes limits each of a task's input, context and result; default 1 MiB, at most 4
@@ -312,6 +320,7 @@ func (c Config) validate() error {
 	}
 	c.validateRetention(bad)
 	c.validateBackups(bad)
+	c.validateUnattended(bad)
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}

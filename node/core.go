@@ -140,6 +140,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
 	n.tokenService = authn.New(n.Router, n.fleets)
 	n.tokenService.Denials = n.meter
+	n.tokenService.FirstToken, _ = authn.ReadToken(cfg.FirstToken) // validated; empty if there is none
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, n.fleets, cfg.ring)
 	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)

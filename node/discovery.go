@@ -49,10 +49,16 @@ func (n *Node) members() []gossip.Member {
 
 // silentSeeds returns the join addresses that have not responded yet.
 func (n *Node) silentSeeds() []string {
-	if g := n.gossip.Load(); g != nil {
+	g := n.gossip.Load()
+	switch {
+	case g == nil:
+		return n.cfg.Join
+	case !n.cfg.Rejoin:
 		return g.Silent()
+	case n.reseeded.allow(n.cfg.Now()):
+		g.Rejoin() // names may resolve late, or to more addresses
 	}
-	return n.cfg.Join
+	return g.Unreached()
 }
 
 // candidates returns the nodes that can take part in a bootstrap.
@@ -112,10 +118,19 @@ const (
 	maxSeedRejections  = 3
 )
 
-// refusedBySeed is called when a seed (a join address) rejects this node's gossip. If this node has no
-// cluster and reaches no other node, its cluster name is probably wrong, so it stops after maxSeedRejections.
+// refusedBySeed is called when a seed (a join address) rejects this node's gossip. A node that is not a
+// member stops if its key is outdated. It also stops after maxSeedRejections if it reaches no other node,
+// because its key or cluster name is then probably wrong. A gateway's cluster name is known to be right.
 func (n *Node) refusedBySeed(seed string, err error) {
-	if n.core.Load() != nil || n.gateway.Load() || n.refusals.Add(1) < maxSeedRejections || len(n.members()) > 1 {
+	if n.core.Load() != nil {
+		return
+	}
+	outdated, wrongKey := n.wrongKey(seed, err)
+	if !outdated && (n.gateway.Load() && wrongKey == nil || n.refusals.Add(1) < maxSeedRejections || len(n.members()) > 1) {
+		return
+	}
+	if wrongKey != nil {
+		n.fail(wrongKey)
 		return
 	}
 	n.fail(fmt.Errorf("the node at %s rejected this node (%s): it probably does not belong to cluster %q; set the correct name with --cluster",

@@ -46,6 +46,10 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 				n.fail(members.ErrRetired)
 				return
 			}
+			if refused != nil && refused.Code == "node_id_taken" {
+				n.fail(problem.NodeIDTaken(id.NodeID, refused.Detail))
+				return
+			}
 		}
 		if text != "" && text != last {
 			n.cfg.Logger.Info("this node is not a member; it forwards requests as a gateway", "layer", "L5", "reason", text)
@@ -94,6 +98,12 @@ func (n *Node) requestJoin(id bootstrap.Identity) error {
 // joinPrefix starts every join request, to distinguish it from bootstrap requests.
 const joinPrefix = "join "
 
+// joinRequest is a join request on the peer transport.
+type joinRequest struct {
+	api.JoinRequest
+	Rejoin bool `json:"rejoin,omitempty"` // see Config.Rejoin; not part of the API, whose callers do not prove that they hold the cluster key
+}
+
 // joinResponse is the response to a join request.
 type joinResponse struct {
 	api.JoinAnswer
@@ -117,7 +127,7 @@ func (a joinResponse) mode() string {
 // joinByPeer sends a join request over the peer transport, which authenticates nodes and works even
 // if the member's API is on loopback.
 func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joinResponse, error) {
-	body, err := json.Marshal(j)
+	body, err := json.Marshal(joinRequest{j, n.cfg.Rejoin})
 	if err != nil {
 		return joinResponse{}, err
 	}
@@ -143,7 +153,7 @@ var errJoinUnsupported = errors.New("invalid response to the join request")
 // handleNonPeer handles requests from nodes that are not peers: bootstrap requests, join requests,
 // and node list requests from nodes that may have been removed.
 func (n *Node) handleNonPeer(req []byte) []byte {
-	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout))
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout)*4/5) // the requester must receive the reason for a timeout
 	defer cancel()
 	if string(req) == members.NodeListRequest {
 		list, err := n.Nodes(ctx)
@@ -160,10 +170,14 @@ func (n *Node) handleNonPeer(req []byte) []byte {
 	if n.cfg.ring != nil {
 		a.Seal = n.cfg.ring.Now().Seal
 	}
-	var j api.JoinRequest
+	var j joinRequest
 	err := json.Unmarshal(body, &j)
-	if err == nil {
-		a.JoinAnswer, err = n.Join(ctx, j)
+	switch {
+	case err != nil:
+	case j.Rejoin && n.cfg.ring != nil: // the transport has verified the requester's certificate
+		a.JoinAnswer, err = n.answerJoin(ctx, j.JoinRequest, (*members.Members).Rejoin)
+	default:
+		a.JoinAnswer, err = n.Join(ctx, j.JoinRequest)
 	}
 	if err != nil {
 		a = joinResponse{Error: problem.From(err)}
@@ -236,6 +250,7 @@ func (n *Node) onAdmitted(id bootstrap.Identity, a joinResponse) error {
 		c = n.core.Load()
 		c.Contacts.Store(&contacts)
 		c.start()
+		n.gossipChanged() // gossip may know newer addresses than the response
 		n.cfg.Logger.Info("admitted; receiving a replica of the control shard", "layer", "L5")
 		return nil
 	}

@@ -43,6 +43,8 @@ type Node struct {
 	authMode          atomic.Pointer[string] // the authentication mode that the data directory records
 	core              atomic.Pointer[core]   // nil while forming, and on a gateway
 	gateway           atomic.Bool
+	hasReplicas       atomic.Bool // see settled
+	reseeded          logLimiter  // limits attempts to reach the seeds; see silentSeeds
 	opened            time.Time
 	moved             atomic.Int64           // time of the last address change, in Unix nanoseconds
 	moving            sync.Mutex             // serializes address changes
@@ -124,7 +126,7 @@ func (n *Node) open() (err error) {
 	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
 	n.advertised.Store(&told)
 	n.bootstrapper, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
-		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Call: n.peers.CallForm, Timing: n.cfg.timing(), Logger: n.cfg.Logger})
+		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Cautious: n.cfg.Rejoin, Call: n.peers.CallForm, Timing: n.cfg.timing(), Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
 	}
@@ -160,11 +162,12 @@ func (n *Node) open() (err error) {
 // openGossip starts gossip with the node's current addresses.
 func (n *Node) openGossip(id bootstrap.Identity) error {
 	var keys [][]byte
+	var describe func() string
 	if n.cfg.ring != nil {
 		r := n.cfg.ring.Now()
-		keys = r.Gossip()
+		keys, describe = r.Gossip(), n.describeKeys
 	}
-	g, err := gossip.Open(gossip.Config{Keys: keys, Profile: n.cfg.gossipProfile(), Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.advertised.Load().gossip,
+	g, err := gossip.Open(gossip.Config{Keys: keys, DescribeKeys: describe, Profile: n.cfg.gossipProfile(), Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.advertised.Load().gossip,
 		Listener: n.cfg.GossipListener, PacketConn: n.cfg.GossipPacketConn, Dial: n.cfg.hooks.Dial, Meta: n.meta(id),
 		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.onDuplicateID, OnForeign: n.onForeignNode, OnRefused: n.refusedBySeed, OnPanic: n.gossipPanicked, Known: n.knownGossip, Logger: n.cfg.Logger})
 	if err != nil {

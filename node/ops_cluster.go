@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -47,7 +49,9 @@ func (n *Node) Nodes(ctx context.Context) (api.NodeList, error) {
 
 // AddNode admits a node ID, so that the node can join when it starts.
 func (n *Node) AddNode(ctx context.Context, nodeID, peerAddr, by string) (api.ClusterNode, error) {
-	return on(n, func(c *core) (api.ClusterNode, error) { return c.members.AddNode(as(ctx, by), nodeID, peerAddr) })
+	return on(n, func(c *core) (api.ClusterNode, error) {
+		return c.members.AddNode(as(ctx, by), api.AddNode{NodeID: nodeID, PeerAddr: peerAddr})
+	})
 }
 
 // PromoteNode makes a joining node a full member, or cancels a drain.
@@ -72,8 +76,12 @@ func (n *Node) RemoveNode(ctx context.Context, nodeID, by string) (api.ClusterNo
 
 // Join handles the join request of an admitted node.
 func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
+	return n.answerJoin(ctx, j, (*members.Members).Join)
+}
+
+func (n *Node) answerJoin(ctx context.Context, j api.JoinRequest, join func(*members.Members, context.Context, api.JoinRequest) (api.JoinAnswer, error)) (api.JoinAnswer, error) {
 	return on(n, func(c *core) (api.JoinAnswer, error) {
-		a, err := c.members.Join(ctx, j)
+		a, err := join(c.members, ctx, j)
 		a.Open = !n.requireToken.Load() && *n.authMode.Load() != api.AuthToken
 		return a, err
 	})
@@ -112,7 +120,12 @@ func (n *Node) KeyRotation(ctx context.Context) (api.KeyRotation, error) {
 
 // Ready returns nil if the node can serve requests.
 func (n *Node) Ready() error {
-	return do(n, func(c *core) error { return c.health.Ready() })
+	return do(n, func(c *core) error {
+		if err := cmp.Or(c.health.Ready(), n.settled()); err != nil || !c.tokenService.FirstTokenPending() {
+			return err
+		}
+		return problem.NotFormed("the first token is being created")
+	})
 }
 
 // Metrics returns a handler that serves metrics in the Prometheus text format.

@@ -31,6 +31,7 @@ func (n *Node) serve() {
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.apiBudget(&wc, &sc)
 	wc.LongestOperation = n.longestOperation
+	wc.Settled = n.settled
 	if n.cfg.ring != nil {
 		wc.Trust, wc.CA = n.cfg.ring.Trust(), n.cfg.ring.PEM
 	}

@@ -175,7 +175,7 @@ After losing quorum (a majority of the disks is permanently lost):
 
 The survivor's whole log is kept, including entries not known to be committed. Writes that the lost nodes acknowledged after the printed last index are lost.
 
-In a cluster of more than three nodes, no node has every shard. Restore lists the shards that the survivor lacks and stops. With --accept-lost-shards it continues: those shards start empty, and their audit logs record the loss.
+In a cluster with more nodes than replicas per shard, a node may not have every shard. Restore lists the shards that the survivor lacks and stops. With --accept-lost-shards it continues: those shards start empty, and their audit logs record the loss.
 
 Security: a cluster that had a key or required tokens still does, even without --auth. Pass the key from the time of the backup with --cluster-key, here or at the first start; a copy of a node's cluster.key works. A wrong key is rejected. If the key is lost, pass a new one from "quorate keygen" with --accept-new-key. Tokens revoked after the backup become valid again, so restore lists all tokens.
 

@@ -52,7 +52,7 @@ type cli struct {
 	Export  exportCmd  `cmd:"" help:"Print the configuration for apply."`
 	Node    nodeCmd    `cmd:"" help:"Add, drain and remove nodes."`
 	Keygen  keygenCmd  `cmd:"" help:"Generate a cluster key."`
-	Cluster clusterCmd `cmd:"" help:"Print the CA certificate and rotate the cluster key."`
+	Cluster clusterCmd `cmd:"" help:"Manage the CA, the cluster key and replication."`
 	Backup  backupCmd  `cmd:"" help:"Back up a cluster, and verify backups."`
 	Restore restoreCmd `cmd:"" help:"Restore a cluster."`
 

@@ -100,6 +100,9 @@ func printStatus(con console, v *api.Cluster) {
 		say(w, "%s\n", paint(w, red, "NO QUORUM for shard "+strings.Join(lost, ", ")+": its requests fail; other shards are unaffected"))
 	}
 	say(w, "cluster %s  %s  %s (answered by %s)\n", v.Cluster, v.ClusterID, v.Phase, v.NodeID)
+	if v.Replication != nil {
+		say(w, "%s\n", v.Replication.Describe(len(v.Shards)))
+	}
 	if v.Waiting != "" {
 		say(w, "waiting: %s\n", v.Waiting)
 	}

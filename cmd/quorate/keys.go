@@ -20,8 +20,9 @@ import (
 )
 
 type clusterCmd struct {
-	CA        clusterCACmd `cmd:"" name:"ca" help:"Print the cluster's CA certificate as PEM."`
-	RotateKey rotateKeyCmd `cmd:"" help:"Replace the cluster key without downtime."`
+	CA          clusterCACmd   `cmd:"" name:"ca" help:"Print the cluster's CA certificate as PEM."`
+	RotateKey   rotateKeyCmd   `cmd:"" help:"Replace the cluster key without downtime."`
+	Replication replicationCmd `cmd:"" help:"Show or set the number of replicas per shard."`
 }
 
 type rotateKeyCmd struct {
@@ -147,13 +148,19 @@ func (c *rotateKeyCmd) createKeyFile() (*os.File, error) {
 	return os.CreateTemp(dir, fmt.Sprintf("cluster-%s-*.key", time.Now().UTC().Format("20060102T150405Z")))
 }
 
-type keygenCmd struct{}
+type keygenCmd struct {
+	FirstToken bool `env:"-" help:"Generate a token for quorate start --first-token instead."`
+}
 
-func (keygenCmd) Run(con console) error {
+func (c keygenCmd) Run(con console) error {
 	if err := restrictToOwner(con.out); err != nil {
 		return err
 	}
-	_, err := con.out.Write(node.NewClusterKey())
+	generate := node.NewClusterKey
+	if c.FirstToken {
+		generate = node.NewFirstToken
+	}
+	_, err := con.out.Write(generate())
 	return err
 }
 
@@ -177,8 +184,8 @@ func clusterKey(path, dataDir string, log *slog.Logger) ([]byte, error) {
 		return nil, usageError{fmt.Errorf("--cluster-key: %w", err)}
 	}
 	defer f.Close()
-	if st, err := f.Stat(); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o077 != 0 {
-		log.Warn("the cluster key file is readable by other users; run chmod 600 on it", "layer", "L2", "file", path)
+	if st, err := f.Stat(); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o027 != 0 { // a service reads it through its group
+		log.Warn("the cluster key file is readable by other users; run chmod 600 or 640 on it", "layer", "L2", "file", path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
 	if err != nil {

@@ -71,6 +71,7 @@ type nodeAddCmd struct {
 	ID       string `arg:"" optional:"" help:"ID of the new node."`
 	NodeID   string `name:"node-id" help:"ID of the new node, as an alternative to the argument."`
 	Peer     string `help:"Peer address that the node must use (default port 7701)." placeholder:"ADDR"`
+	ReuseID  bool   `name:"reuse-id" env:"-" help:"Accept the ID of a removed node. The new node needs an empty data directory."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
@@ -82,10 +83,15 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 		return usageError{errors.New("specify the new node's ID, either as an argument or with --node-id")}
 	}
 	c.NodeID += c.ID
-	n, err := cl.AddNode(ctx, c.NodeID, c.Peer)
+	add := cl.AddNode
+	if c.ReuseID {
+		add = cl.ReadmitNode
+	}
+	n, err := add(ctx, c.NodeID, c.Peer)
 	if err != nil || c.JSON {
 		return asJSON(con, n, err)
 	}
+	printForecast(con, c.NodeID, n.WillHold)
 	switch x, err := cl.InviteNode(ctx, c.NodeID); {
 	case err == nil:
 		return say(con.out, "node %s is admitted. Within an hour, run this on its host, followed by quorate start with the same --data-dir:\n\n  echo %s | quorate node join --data-dir /var/lib/quorate\n", c.NodeID, x.Token)

@@ -47,13 +47,14 @@ type startCmd struct {
 	Gossip             string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
 	Join               []string       `placeholder:"A,B" help:"Gossip addresses of other nodes (default port 7702). The list may include this node."`
 	Advertise          string         `placeholder:"HOST" help:"Host that others use to reach this node, or any of api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. Default: detected when listening on 0.0.0.0."`
+	Rejoin             bool           `help:"With an empty data directory, take over --node-id from a member that is down. Needs --cluster-key. A new cluster then forms only after every address in --join has responded."`
 	BootstrapExpect    int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
 	Cluster            string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
 	Shards             *int           `placeholder:"N" help:"Number of task shards in a new cluster; it cannot be changed later. 0 uses one per four CPUs of the bootstrapping node."`
 	NetworkProfile     string         `enum:"lan,wan" default:"lan" help:"Network between the nodes: lan or wan. wan suits slow, distant or metered links: longer timeouts, less idle traffic and slower failover. Use the same value on every node."`
 	HeartbeatInterval  time.Duration  `placeholder:"DURATION" help:"Interval between raft heartbeats, a multiple of 100ms. Default: 300ms for lan, 3s for wan."`
 	ElectionTimeout    time.Duration  `placeholder:"DURATION" help:"Silence after which a leader is replaced: 1s to 1m, and at least three heartbeat intervals. Other timeouts between nodes derive from it. Default: 1s for lan, 10s for wan."`
-	RepairAfter        time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while more than three nodes remain."`
+	RepairAfter        time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while there are more nodes than the replication factor."`
 	AgentInterval      time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
 	MaxPayload         *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
 	DiskReserve        *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
@@ -75,6 +76,7 @@ type startCmd struct {
 	SampleLeases       int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
 	FleetWeight        map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
 	ClusterKey         string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
+	FirstToken         string         `placeholder:"FILE" env:"QUORATE_FIRST_TOKEN_FILE" help:"File from quorate keygen --first-token. Its token gets the admin role if the cluster has never had a token."`
 	TLSCert            string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
 	TLSKey             string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
 	TLSCA              string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
@@ -88,7 +90,7 @@ type startCmd struct {
 	OTLPEndpoint       string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
 	OTLPHeader         []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
 	InsecureListen     bool           `help:"Allow unauthenticated listeners on non-loopback addresses. This covers the API without tokens or --tls-ca, and all listeners without --cluster-key."`
-	AllowHost          []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted."`
+	AllowHost          []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted. The names are also added to the API's certificate."`
 	Pprof              string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
 	Profile            string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
 	ClockOffsetFile    string         `hidden:"" placeholder:"FILE" help:"For fault injection: add the duration in this file to the system clock."`
@@ -167,6 +169,11 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 	var err error
 	if cfg.ClusterKey, err = clusterKey(c.ClusterKey, c.DataDir, cfg.Logger); err != nil {
 		return err
+	}
+	if cfg.Rejoin = c.Rejoin; c.FirstToken != "" {
+		if cfg.FirstToken, err = readPrefix(c.FirstToken, maxKeyFile); err != nil {
+			return usageError{fmt.Errorf("--first-token: %w", err)}
+		}
 	}
 	if b := cfg.MemoryBudgetBytes; b > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(3 * b) // a lower soft limit makes a busy node collect garbage continuously (docs/benchmarks.md)

@@ -22,6 +22,8 @@ type Cluster struct {
 	Steals    Steals         `json:"steals" doc:"Tasks that idle agents stole from other agents since the nodes started"`
 
 	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"Authentication mode recorded in the responding node's data directory"`
+
+	Replication *ReplicationStatus `json:"replication,omitempty"`
 }
 
 // Steals counts tasks that agents stole.

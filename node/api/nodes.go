@@ -18,6 +18,8 @@ type ClusterNode struct {
 	Shards    []uint32  `json:"shards" doc:"Shards in which the node is placed as a voter"`
 	Leads     int       `json:"should_lead" doc:"Number of shards that the node should lead"`
 	Hosts     int       `json:"holds_replicas" doc:"Number of task shards that the node is currently a member of, according to their leaders; -1 if unknown"`
+
+	WillHold *NodeForecast `json:"will_hold,omitempty" doc:"Only in the response to an admission"`
 }
 
 // NodeList is the response to GET /v1/nodes.
@@ -29,6 +31,7 @@ type NodeList struct {
 type AddNode struct {
 	NodeID   string `json:"node_id"`
 	PeerAddr string `json:"peer_addr,omitempty" doc:"Peer address that the node must use; empty allows any"`
+	ReuseID  bool   `json:"reuse_id,omitempty" doc:"Accept the ID of a removed node. The new node needs an empty data directory"`
 }
 
 // JoinRequest is a node's request to become a member.

@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// SetReplication calls PUT /v1/cluster/replication. Set the number of replicas of each shard. GET /v1/cluster shows the setting and the progress.
+func (c *Client) SetReplication(ctx context.Context, in api.Replication) (out api.Replication, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/cluster/replication", in, &out)
+	return out, err
+}
+
 // PutFleet calls PUT /v1/fleets/{fleet}. Create or replace a fleet's record. Omitted fields return to their defaults.
 func (c *Client) PutFleet(ctx context.Context, in api.Fleet) (out api.Fleet, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/fleets/"+segment(in.FleetID), in, &out)

@@ -17,6 +17,12 @@ func (c *Client) AddNode(ctx context.Context, nodeID, peerAddr string) (api.Clus
 	return n, c.call(ctx, requestTimeout, "POST", "/v1/nodes", api.AddNode{NodeID: nodeID, PeerAddr: peerAddr}, &n)
 }
 
+// ReadmitNode is like AddNode, but also accepts the ID of a removed node.
+func (c *Client) ReadmitNode(ctx context.Context, nodeID, peerAddr string) (api.ClusterNode, error) {
+	var n api.ClusterNode
+	return n, c.call(ctx, requestTimeout, "POST", "/v1/nodes", api.AddNode{NodeID: nodeID, PeerAddr: peerAddr, ReuseID: true}, &n)
+}
+
 // ChangeNode promotes, drains or removes a node.
 func (c *Client) ChangeNode(ctx context.Context, nodeID, verb string) (api.ClusterNode, error) {
 	var n api.ClusterNode

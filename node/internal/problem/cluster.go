@@ -28,7 +28,7 @@ var (
 	noLeader = declare(entry{
 		code: "no_leader", status: 503, layer: 5, retry: api.RetryLater,
 		meaning: "The node cannot reach a leader for the shard, so the shard cannot process requests.",
-		hint:    "a majority of the nodes must be up; check `quorate status`",
+		hint:    "a majority of the shard's replicas must be up; `quorate status` lists them",
 	})
 	NotLeader = declare(entry{
 		code: "not_leader", status: 503, layer: 5, retry: api.RetryLater,
@@ -69,6 +69,21 @@ var (
 		code: "invalid_join", status: 422, layer: 5, retry: api.RetryNo,
 		meaning: "The join request has no raft ID, or has the ID of a different cluster.",
 		hint:    "start the node with --join set to the address of a member of its own cluster",
+	})
+	InvalidReplicationFactor = declare(entry{
+		code: "invalid_replication_factor", status: 422, layer: 5, retry: api.RetryNo,
+		meaning: "The replication factor is neither 3 nor 5.",
+		hint:    "use 3 to survive one node failure, or 5 to survive two",
+	})
+	ReplicasDown = declare(entry{
+		code: "replicas_down", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The replication factor cannot be lowered while a node that holds replicas is unreachable.",
+		hint:    "start these nodes, or remove them with `quorate node remove`; then repeat the request",
+	})
+	ReplacementWaits = declare(entry{
+		code: "replacement_waits", status: 409, layer: 5, retry: api.RetryLater,
+		meaning: "A node with an empty data directory cannot take over its node ID yet.",
+		hint:    "the node retries automatically; make sure that the previous process has stopped",
 	})
 	notCaughtUp = declare(entry{
 		code: "not_caught_up", status: 409, layer: 5, retry: api.RetryLater,
@@ -207,6 +222,17 @@ func NotJoined(nodeID string) *api.Error {
 
 func NodeRemoved(nodeID string) *api.Error {
 	return nodeRemoved.Errorf("node %s was removed from the cluster and cannot rejoin", nodeID)
+}
+
+// NodeIsAlive rejects the replacement of a running node.
+func NodeIsAlive(nodeID string) *api.Error {
+	return nodeIDTaken.Errorf("node %s is running with another data directory, and cannot be replaced", nodeID)
+}
+
+// NodeIDTaken is the reason why a node stops if another data directory has its ID.
+func NodeIDTaken(nodeID, detail string) *api.Error {
+	return nodeIDTaken.Errorf("%s", detail).WithHint("start this node with its original data directory, or with a different node ID. "+
+		"If the directory is lost and the previous process has stopped, start it with --rejoin and the cluster key, or run `quorate node remove %[1]s` and `quorate node add %[1]s --reuse-id`", nodeID)
 }
 
 func NoNode(nodeID string) *api.Error {

@@ -101,12 +101,12 @@ var (
 	nodeIDTaken = declare(entry{
 		code: "node_id_taken", status: 409, layer: 5, retry: api.RetryNo,
 		meaning: "The node ID belongs to another data directory.",
-		hint:    "start the node with its original data directory, or with a different node ID",
+		hint:    "start the node with its original data directory, or with a different node ID. If the directory is lost, start it with --rejoin and the cluster key, or run `quorate node remove ID` and `quorate node add ID --reuse-id`",
 	})
 	nodeRemoved = declare(entry{
 		code: "node_removed", status: 409, layer: 5, retry: api.RetryNo,
 		meaning: "The node was removed from the cluster and cannot rejoin.",
-		hint:    "run `quorate node add` with a new node ID, and start that node with an empty data directory",
+		hint:    "run `quorate node add` with a new node ID or with --reuse-id, and start that node with an empty data directory",
 	})
 	notAdmitted = declare(entry{
 		code: "not_admitted", status: 403, layer: 5, retry: api.RetryNo,
@@ -120,7 +120,7 @@ var (
 	})
 	tooFewNodesLeft = declare(entry{
 		code: "too_few_nodes_left", status: 409, layer: 5, retry: api.RetryNo,
-		meaning: "Removing the node would leave too few nodes for the cluster's replicas or for a quorum.",
+		meaning: "The change would leave too few nodes for the cluster's replicas or for a quorum.",
 		hint:    "add a node first: run quorate node add --node-id ID, then start that node with --join",
 	})
 	upgradeNotFinished = declare(entry{

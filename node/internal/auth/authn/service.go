@@ -19,6 +19,8 @@ import (
 type Service struct {
 	*route.Router
 	Denials ops.DenialRecorder // set before the node starts
+	// FirstToken becomes an admin token if the cluster has never had one. It is set before the node starts.
+	FirstToken string
 
 	fleets *fleet.Service
 	tokens atomic.Pointer[map[hash]*token] // copy-on-write
@@ -50,8 +52,11 @@ func New(r *route.Router, fleets *fleet.Service) *Service {
 	return n
 }
 
-// Run starts the token expiry loop.
+// Run starts the token expiry loop and offers the first token.
 func (n *Service) Run() {
+	if n.FirstToken != "" {
+		n.Background(n.offerFirstToken)
+	}
 	n.Loop(func() { n.Every(expiryInterval, n.cancelExpired) })
 }
 

@@ -91,12 +91,12 @@ func (d *Decision) chooseKey(o Options) error {
 	}
 	_, same := stored.Find(given.Authority())
 	switch {
-	case d.matches(stored) && (same || d.Member && !d.Unverified):
+	case d.matches(stored) && (same || d.Member && !d.Gateway && !d.Unverified):
 		if !same {
 			d.warn("the cluster key given (%s) is not this cluster's current key: using %s from the data directory", given.Authority(), stored.Authority())
 		}
 		d.install(*stored)
-	case !d.Member:
+	case !d.Member, d.Gateway && stored != nil:
 		d.use(given)
 	case d.Unverified:
 		d.warn("the backup does not name its cluster key, so %s cannot be checked: if logins fail, restart with the right key", given.Authority())

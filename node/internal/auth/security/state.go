@@ -50,8 +50,9 @@ type State struct {
 	// which one. The next key rotation clears it.
 	Unverified bool `json:"unverified,omitempty"`
 
-	Member bool      `json:"-"` // the directory belongs to a cluster
-	Ring   *pki.Ring `json:"-"` // the contents of KeyFile; nil if it is missing
+	Member  bool      `json:"-"` // the directory belongs to a cluster
+	Gateway bool      `json:"-"` // it was never admitted, so it has not followed key rotations
+	Ring    *pki.Ring `json:"-"` // the contents of KeyFile; nil if it is missing
 }
 
 // Dir is a data directory.
@@ -82,6 +83,10 @@ func (d Dir) write(name string, b []byte) error {
 func (d Dir) Load() (State, error) {
 	id, _ := bootstrap.Load(d.FS, d.Path) // bootstrap.Open refuses a damaged identity before anything listens
 	s := State{Member: !id.ClusterID.IsZero()}
+	if id.Joined {
+		admitted, err := d.FS.Exists(filepath.Join(d.Path, "log"))
+		s.Gateway = err == nil && !admitted
+	}
 	b, found, err := d.read(StateFile)
 	switch {
 	case err != nil:

@@ -145,10 +145,9 @@ func (c *core) refuse(m *message) *message {
 	case errors.Is(c.fatal, errDisk):
 		return no(codeFailed, "node %q cannot write its identity", c.me.NodeID)
 	}
-	for _, v := range c.me.Voters {
-		if (v.NodeID == m.FromNode) != (v.RaftID == m.From) {
-			return no(CodeNodeID, "node ID %q belongs to raft ID %x, a founder of cluster %s, not to %x. If its data directory is lost, run "+
-				"`quorate node remove %s`, then `quorate node add` with a new node ID, and start that node", v.NodeID, v.RaftID, c.me.ClusterID, m.From, m.FromNode)
+	for _, v := range c.me.Voters { // whether a founder's node ID is still taken is decided by the control shard
+		if v.RaftID == m.From && v.NodeID != m.FromNode {
+			return no(CodeNodeID, "raft ID %x belongs to node %q, a founder of cluster %s, not to %q", v.RaftID, v.NodeID, c.me.ClusterID, m.FromNode)
 		}
 	}
 	return nil

@@ -41,6 +41,8 @@
 //
 //   - With 2·Expect or more nodes, two partitions can each bootstrap a cluster. Expect
 //     must be more than half the number of nodes that are started together.
+//   - Expect nodes that have lost their data bootstrap again unless they reach a
+//     survivor. With Config.Cautious, they wait as long as any seed is silent.
 //   - If the coordinator is permanently lost between promise and decision, the other
 //     founders block, and Waiting reports it. Such a cluster has never served a
 //     request, so it is safe to delete the founders' data directories.

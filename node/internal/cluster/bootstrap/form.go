@@ -49,6 +49,9 @@ type Config struct {
 	// waits for silent seeds, because they may already belong to a cluster. Silent may be nil.
 	Silent func() []string
 	Seeds  int
+	// Cautious marks a node that may have lost its data. It waits for silent seeds without a timeout, and
+	// never starts a bootstrap once it has seen a cluster.
+	Cautious bool
 	// Call sends req to the node at addr, which handles it in Answer.
 	Call func(ctx context.Context, addr string, req []byte) ([]byte, error)
 
@@ -116,6 +119,7 @@ func (f *Bootstrapper) Run(ctx context.Context) (Outcome, error) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	began, told := time.Now(), time.Now()
+	var existing []string // a node that was seen in a cluster
 	for {
 		if out, done, err := f.result(); done {
 			return out, err
@@ -123,7 +127,12 @@ func (f *Bootstrapper) Run(ctx context.Context) (Outcome, error) {
 		if ctx.Err() != nil {
 			return Outcome{}, fmt.Errorf("form: %s: %w", f.Waiting(), ctx.Err())
 		}
-		all, silent := f.candidates(), f.silent(time.Since(began))
+		silent := f.silent(time.Since(began)) // first, so that the candidates include every seed that has responded
+		all := f.candidates()
+		if i := slices.IndexFunc(all, func(v Candidate) bool { return !v.ClusterID.IsZero() }); i >= 0 && f.cfg.Cautious {
+			existing = []string{"the existing cluster of " + all[i].NodeID}
+		}
+		silent = slices.Concat(silent, existing)
 		f.mu.Lock()
 		requests := f.mu.core.round(all, silent...)
 		f.mu.Unlock()
@@ -157,7 +166,7 @@ func (f *Bootstrapper) silent(waited time.Duration) []string {
 		return nil
 	}
 	list := f.cfg.Silent()
-	if waited > f.cfg.SeedTimeout && (f.cfg.Expect > 1 || len(list) < f.cfg.Seeds) {
+	if !f.cfg.Cautious && waited > f.cfg.SeedTimeout && (f.cfg.Expect > 1 || len(list) < f.cfg.Seeds) {
 		return nil
 	}
 	return list

@@ -183,7 +183,8 @@ func TestPromisedFounderRecovers(t *testing.T) {
 	}
 }
 
-func TestReusedNodeIDIsRefused(t *testing.T) {
+// A node with a founder's node ID never becomes a founder. The control shard decides whether it may join.
+func TestReusedNodeIDBecomesGateway(t *testing.T) {
 	tw := newTown(t)
 	for _, r := range tw.run(tw.start(t.TempDir(), "n1", 2), tw.start(t.TempDir(), "n2", 2)) {
 		if r.err != nil {
@@ -191,8 +192,7 @@ func TestReusedNodeIDIsRefused(t *testing.T) {
 		}
 	}
 	res := tw.run(tw.start(t.TempDir(), "n1", 2))[0] // n2 knows another n1
-	var r *RefusedError
-	if !errors.As(res.err, &r) || r.Code != CodeNodeID {
+	if res.err != nil || !res.Joined {
 		t.Fatalf("%+v", res)
 	}
 }

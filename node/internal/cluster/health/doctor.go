@@ -38,6 +38,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
+	checkTolerance(&c, add)
 	checkDisks(&c, add)
 	n.checkMemory(add)
 	n.checkClocks(add)

@@ -89,8 +89,8 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 		if s.Moving {
 			moving = append(moving, ShardName(s.Shard))
 		}
-		if live < ledger.ReplicationFactor {
-			thin = append(thin, fmt.Sprintf("%d (%d of %d)", s.Shard, live, ledger.ReplicationFactor))
+		if live < c.Replication.Factor && (live < len(s.Voters) || len(s.Placed) < c.Replication.Factor) { // otherwise replicas are being added
+			thin = append(thin, fmt.Sprintf("%d (%d of %d)", s.Shard, live, c.Replication.Factor))
 		}
 	}
 	invites := 0
@@ -105,9 +105,9 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 	case len(moving) > 0 || waiting > 0:
 		add(5, "placement", "ok", "", "replicas are moving: shard %s; %d nodes are joining or leaving", strings.Join(moving, ", "), waiting)
 	case invites > 0:
-		add(5, "placement", "ok", "", "every shard has its %d replicas in place; %d admitted nodes have not joined yet", ledger.ReplicationFactor, invites)
+		add(5, "placement", "ok", "", "every shard has its %d replicas in place; %d admitted nodes have not joined yet", c.Replication.Factor, invites)
 	default:
-		add(5, "placement", "ok", "", "every shard has its %d replicas in place", ledger.ReplicationFactor)
+		add(5, "placement", "ok", "", "every shard has its %d replicas in place", c.Replication.Factor)
 	}
 }
 

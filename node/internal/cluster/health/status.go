@@ -232,6 +232,8 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 		c.Shards = append(c.Shards, s)
 	}
 	n.clusterNodes(&c, all)
+	factor, _ := n.members.Replication()
+	c.Replication = replicationOf(&c, factor)
 	n.clusterQueue(&c, queue, of.caller())
 	return c, nil
 }
@@ -305,7 +307,7 @@ func (n *Health) Ready() error {
 	}
 	for shard := range n.Shards {
 		if id, _ := n.Leaders.Of(shard); id == 0 {
-			return problem.NoLeader(shard)
+			return n.NoLeader(shard)
 		}
 	}
 	if n.Bootstrapping() {

@@ -191,6 +191,10 @@ func (n *Members) changeHere(ctx context.Context, q changeRequest) (struct{}, er
 // step makes one change that moves a shard toward its placement. It reports whether the two differed.
 func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	n.admin.trackLearners(shard, v, n.Cfg.Now())
+	if id := n.replacedReplica(v); id != 0 {
+		n.changeMember(shard, raftstore.Remove, id)
+		return true
+	}
 	has := func(id uint64) bool { return slices.Contains(v.Voters, id) || slices.Contains(v.Learners, id) }
 	waiting := false
 	for _, id := range slices.Concat(p.Voters, p.Learners) {
@@ -216,7 +220,8 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	if waiting {
 		return true // remove no replica before its replacement is a voter
 	}
-	for _, id := range v.Voters {
+	silent := slices.DeleteFunc(slices.Clone(v.Voters), func(id uint64) bool { return id == v.Leader || slices.Contains(v.Active, id) })
+	for _, id := range slices.Concat(silent, v.Voters) { // removing a working voter first could cost the quorum
 		switch {
 		case slices.Contains(p.Voters, id):
 		case id == v.Leader: // the leader's balanceLoop must transfer leadership first
@@ -233,6 +238,17 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		}
 	}
 	return false
+}
+
+// replacedReplica returns a voter whose raft ID was replaced, or 0. It is removed before its successor is
+// added: it never returns, and as a fourth voter it would raise the quorum.
+func (n *Members) replacedReplica(v *shardView) uint64 {
+	for _, id := range v.Voters {
+		if len(v.Voters) > 2 && id != v.Leader && n.IsRemoved(id) {
+			return id
+		}
+	}
+	return 0
 }
 
 // trackLearners records the time at which each learner caught up.
@@ -401,4 +417,4 @@ func (n *Members) retiredHere(context.Context, struct{}) (struct{}, error) {
 }
 
 // ErrRetired is the fatal error of a node that was removed from the cluster.
-var ErrRetired = errors.New("this node was removed from the cluster and cannot rejoin: start a new node with a different ID and an empty data directory")
+var ErrRetired = errors.New("this node was removed from the cluster and cannot rejoin: start it with an empty data directory, after `quorate node add` with a different ID or with --reuse-id")

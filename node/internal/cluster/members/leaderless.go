@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/testhook"
+	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -33,42 +35,64 @@ func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
 	}
 	if h.Reported[spec.ControlShard] && now.Sub(h.Asked) >= route.LeaderlessAfter {
 		h.Asked = now
-		n.Background(n.askRemoved)
+		n.Background(n.askMembers)
 	}
 	for _, shard := range back {
 		n.Cfg.Logger.Info("the shard has a leader again", "layer", "L5", "shard", shard)
 	}
 }
 
-// askRemoved asks the other nodes whether this node was removed while it was down, and stops this node if so.
-// A removed node must ask, because the others no longer connect to it. One response is enough, since removal
-// is permanent and raft IDs are never reused.
-func (n *Members) askRemoved() {
-	ctx, cancel := n.WithPeerTimeout(n.Ctx, JoinTimeout)
-	defer cancel()
-	own := fmt.Sprintf("%016x", n.ID.RaftID)
+// askMembers asks the other nodes for the current members, which may have changed while this node was
+// down. If this node was removed or replaced, it stops; it must ask, because the others no longer connect to
+// it. Otherwise it records the members, because the leader may be a node that it would reject as unknown. One
+// response is enough, since it comes from the control shard's leader.
+func (n *Members) askMembers() {
 	var nodes []ledger.Node
-	n.Control.View(func(c *ledger.Control) { nodes = c.Nodes() })
+	n.Registry(func(c *ledger.Control) { nodes = c.Nodes() })
+	for _, p := range n.Peers.Peers() { // gossip may have found newer addresses
+		if i := slices.IndexFunc(nodes, func(x ledger.Node) bool { return x.RaftID == p.RaftID }); i >= 0 && p.Addr != "" {
+			nodes[i].PeerAddr = p.Addr
+		}
+	}
 	for _, x := range nodes {
 		if x.RaftID == n.ID.RaftID || x.APIAddr == "" {
 			continue
 		}
-		list, err := n.nodesOf(ctx, &x)
-		if err != nil {
-			continue // retried later
+		list, err := n.nodesOf(&x)
+		members := membersIn(list)
+		has := func(id uint64) bool {
+			return slices.ContainsFunc(members, func(m lease.NodeRef) bool { return m.RaftID == id })
 		}
-		if slices.ContainsFunc(list.Nodes, func(c api.ClusterNode) bool { return c.RaftID == own && c.State == "removed" }) {
+		switch {
+		case err != nil || !has(x.RaftID): // another cluster may have the address now
+			continue
+		case !has(n.ID.RaftID):
 			n.Fatal(ErrRetired)
-			return
+		default:
+			members = slices.DeleteFunc(members, func(m lease.NodeRef) bool { return m.RaftID == n.ID.RaftID })
+			n.Contacts.Store(&members)
+		}
+		return
+	}
+}
+
+// membersIn returns the nodes of a list that are members.
+func membersIn(list api.NodeList) (members []lease.NodeRef) {
+	for _, x := range list.Nodes {
+		if id, err := strconv.ParseUint(x.RaftID, 16, 64); err == nil && x.State != "removed" && x.State != api.NotAdmitted {
+			members = append(members, lease.NodeRef{RaftID: id, NodeID: x.NodeID, PeerAddr: x.PeerAddr})
 		}
 	}
+	return members
 }
 
 // NodeListRequest is the request for the node list, including removed nodes. A node answers it even for a
 // non-member, provided that the requester has the cluster key, if there is one.
 const NodeListRequest = "nodes"
 
-func (n *Members) nodesOf(ctx context.Context, x *ledger.Node) (list api.NodeList, err error) {
+func (n *Members) nodesOf(x *ledger.Node) (list api.NodeList, err error) {
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, JoinTimeout)
+	defer cancel()
 	b, err := n.Peers.CallForm(ctx, x.PeerAddr, []byte(NodeListRequest))
 	if err == nil && json.Unmarshal(b, &list) == nil && len(list.Nodes) > 0 {
 		return list, nil

@@ -24,11 +24,12 @@ import (
 // nodesRequest is a membership operation. It runs on the control shard's leader, because only the
 // leader knows the learners' progress.
 type nodesRequest struct {
-	Verb     string          `json:"verb"` // list, add, promote, drain, remove, join
+	Verb     string          `json:"verb"` // list, local, add, promote, drain, remove, join
 	NodeID   string          `json:"node_id,omitempty"`
 	PeerAddr string          `json:"peer_addr,omitempty"`
 	By       string          `json:"by,omitempty"`
 	Join     api.JoinRequest `json:"join"`
+	Reuse    bool            `json:"reuse,omitempty"` // add and join: the node ID may have belonged to another raft ID
 }
 
 type nodesResponse struct {
@@ -48,7 +49,8 @@ func (n *Members) Nodes(ctx context.Context) (api.NodeList, error) {
 }
 
 // AddNode admits a node ID, so that the node can join when it starts.
-func (n *Members) AddNode(ctx context.Context, nodeID, peerAddr string) (api.ClusterNode, error) {
+func (n *Members) AddNode(ctx context.Context, in api.AddNode) (api.ClusterNode, error) {
+	nodeID, peerAddr := in.NodeID, in.PeerAddr
 	if !IsNodeID(nodeID) {
 		return api.ClusterNode{}, problem.InvalidNodeID(nodeID, WantNodeID)
 	}
@@ -58,7 +60,16 @@ func (n *Members) AddNode(ctx context.Context, nodeID, peerAddr string) (api.Clu
 			return api.ClusterNode{}, problem.InvalidAddress(nodeID, err)
 		}
 	}
-	return n.changeNode(ctx, nodesRequest{Verb: "add", NodeID: nodeID, PeerAddr: peerAddr})
+	if in.ReuseID {
+		if err := n.RequireFormat(ctx, ledger.Format3, "reusing a node ID"); err != nil {
+			return api.ClusterNode{}, err
+		}
+	}
+	x, err := n.changeNode(ctx, nodesRequest{Verb: "add", NodeID: nodeID, PeerAddr: peerAddr, Reuse: in.ReuseID})
+	if err == nil && n.AwaitControl(ctx) == nil {
+		x.WillHold = n.forecast(nodeID)
+	}
+	return x, err
 }
 
 // PromoteNode immediately makes a joining node a full member, or cancels a drain.
@@ -98,13 +109,16 @@ func (n *Members) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, 
 	return a.Joined, err
 }
 
-// nodesHere runs an operation on the control shard's leader.
+// nodesHere runs an operation on the control shard's leader. Any node responds to "local" with its own view.
 func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse, error) {
 	if e := spec.CheckBy(q.By); e != nil {
 		return nodesResponse{}, e
 	}
 	if e := spec.CheckNames("a node's ID", q.NodeID, q.Join.NodeID); e != nil {
 		return nodesResponse{}, e
+	}
+	if q.Verb == "local" {
+		return nodesResponse{Nodes: n.listNodes(q.NodeID)}, nil
 	}
 	if _, err := n.Store.ReadIndex(ctx, spec.ControlShard); err != nil {
 		return nodesResponse{}, err
@@ -114,9 +128,12 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 	case "list":
 		return nodesResponse{Nodes: n.listNodes("")}, nil
 	case "join":
-		return n.joinHere(ctx, q.Join)
+		return n.joinHere(ctx, q.Join, q.Reuse)
 	case "add":
 		cmd = &ledger.NodeAdmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
+		if q.Reuse {
+			cmd = &ledger.NodeReadmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
+		}
 	default:
 		var err error
 		if cmd, err = n.stateCommand(ctx, q); err != nil {
@@ -139,7 +156,11 @@ func (n *Members) decideNode(ctx context.Context, cmd ledger.Command) error {
 	if a.Outcome.Code == ledger.OK {
 		return nil
 	}
-	return problem.RefusedChange(a.Outcome)
+	e := problem.RefusedChange(a.Outcome)
+	if factor, _ := n.Replication(); a.Outcome.Code == ledger.LastMembers && factor > ledger.ReplicationFactor {
+		return e.WithHint("%s; or run `quorate cluster replication %d` first", e.Hint, ledger.ReplicationFactor)
+	}
+	return e
 }
 
 // stateCommand returns the ledger command that changes a member's state as q requests.
@@ -182,12 +203,15 @@ func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Comm
 }
 
 // joinHere registers an admitted node and returns the member list.
-func (n *Members) joinHere(ctx context.Context, j api.JoinRequest) (nodesResponse, error) {
+func (n *Members) joinHere(ctx context.Context, j api.JoinRequest, reuse bool) (nodesResponse, error) {
 	raftID, err := strconv.ParseUint(j.RaftID, 16, 64)
 	if err != nil || j.ClusterID != hex.EncodeToString(n.ID.ClusterID[:]) {
 		return nodesResponse{}, problem.InvalidJoin(n.ID.ClusterID[:])
 	}
-	err = n.decideNode(ctx, &ledger.NodeJoin{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version})
+	cmd, err := n.joinCommand(ctx, ledger.Node{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version}, reuse)
+	if err == nil {
+		err = n.decideNode(ctx, cmd)
+	}
 	if err != nil {
 		return nodesResponse{}, err
 	}

@@ -20,17 +20,17 @@ type nodeDirectory interface {
 var (
 	ListOp = ops.Declare(Ops, "list_nodes", "GET /v1/nodes", "List the cluster's nodes, including removed nodes and admitted nodes that have not joined.",
 		ops.View, ops.ByHandler, ops.NoInput(nodeDirectory.Nodes))
-	_ = ops.Declare(Ops, "add_node", "POST /v1/nodes", "Admit a node by ID, so that it can be started with --join. The ID must not belong to a current or removed node.",
-		ops.Operate, ops.ClusterWide, func(n *Members, ctx context.Context, in api.AddNode) (api.ClusterNode, error) {
-			return n.AddNode(ctx, in.NodeID, in.PeerAddr)
-		})
+	_ = ops.Declare(Ops, "add_node", "POST /v1/nodes", "Admit a node by ID, so that it can be started with --join. The ID must not belong to a current node, nor to a removed one unless reuse_id is set.",
+		ops.Operate, ops.ClusterWide, (*Members).AddNode)
+	_ = ops.Declare(Ops, "set_replication", "PUT /v1/cluster/replication", "Set the number of replicas of each shard. GET /v1/cluster shows the setting and the progress.",
+		ops.Operate, ops.ClusterWide, (*Members).SetReplication, ops.Client("SetReplication"))
 	_ = ops.Declare(Ops, "promote_node", "POST /v1/nodes/{id}/promote", "Promote a caught-up joining node to a full member, or end a drain or maintenance.",
 		ops.Operate, ops.ClusterWide, (*Members).PromoteNode)
 	_ = ops.Declare(Ops, "maintain_node", "POST /v1/nodes/{id}/maintenance", "Put a node in maintenance. Its replicas are not moved, however long it is down.",
 		ops.Operate, ops.ClusterWide, (*Members).MaintainNode)
 	DrainOp = ops.Declare(Ops, "drain_node", "POST /v1/nodes/{id}/drain", "Move a node's replicas and leaderships to other nodes.",
 		ops.Operate, ops.ClusterWide, (*Members).DrainNode)
-	_ = ops.Declare(Ops, "remove_node", "POST /v1/nodes/{id}/remove", "Permanently remove a node, whether it is up or down. Its ID cannot be reused.",
+	_ = ops.Declare(Ops, "remove_node", "POST /v1/nodes/{id}/remove", "Permanently remove a node, whether it is up or down. Its data directory cannot be used again.",
 		ops.Operate, ops.ClusterWide, (*Members).RemoveNode)
 	_ = ops.Declare(Ops, "join", "POST /v1/nodes/join", "Join the cluster as an admitted node. For use by nodes only.",
 		ops.Join, ops.ClusterWide, nodeDirectory.Join)

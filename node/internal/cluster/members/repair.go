@@ -28,6 +28,7 @@ func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
 		n.admin.downSince = map[uint64]time.Time{}
 	}
 	now, here := n.Cfg.Now(), 0
+	factor, _ := n.Replication()
 	for _, m := range members {
 		if m.State != ledger.MemberActive || n.reachable(m.RaftID, views) {
 			delete(n.admin.downSince, m.RaftID)
@@ -40,7 +41,7 @@ func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
 	}
 	for _, m := range members {
 		since := n.admin.downSince[m.RaftID]
-		if since.IsZero() || now.Sub(since) < n.Cfg.RepairAfter || here <= ledger.ReplicationFactor {
+		if since.IsZero() || now.Sub(since) < n.Cfg.RepairAfter || here <= factor {
 			continue
 		}
 		a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberAway, By: "administrator"}})[0]

@@ -2,6 +2,7 @@ package members
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/clock"
@@ -44,14 +45,16 @@ func (n *Members) leadsLoop() {
 // followPeers connects to members and disconnects from removed nodes. The map known holds the addresses from
 // earlier calls. Unchanged addresses are skipped, because SetPeer resets the redial backoff.
 func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
-	for _, x := range n.Others() {
+	others := n.Others()
+	for _, x := range others {
 		if known[x.RaftID] != x {
 			known[x.RaftID] = x
 			n.Peers.SetPeer(x.RaftID, x.NodeID, x.PeerAddr)
 		}
 	}
 	for _, p := range n.Peers.Peers() {
-		if n.IsRemoved(p.RaftID) {
+		replaced := slices.ContainsFunc(others, func(x lease.NodeRef) bool { return x.NodeID == p.NodeID && x.RaftID != p.RaftID })
+		if replaced || n.IsRemoved(p.RaftID) {
 			n.Cfg.Logger.Info("node removed; its connections are now rejected", "layer", "L5", "peer", p.NodeID)
 			n.Peers.RemovePeer(p.RaftID)
 			n.Cfg.Clock.RemovePeer(p.RaftID)

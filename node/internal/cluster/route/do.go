@@ -103,7 +103,7 @@ func (n *Router) doWithRetries(ctx context.Context, shard uint32, cmds []ledger.
 	}
 	for _, i := range open {
 		if NotApplied(answers[i].Err) {
-			answers[i].Err = problem.NoLeader(shard)
+			answers[i].Err = n.NoLeader(shard)
 		} else {
 			answers[i].Err = problem.UnknownOutcome("the command")
 		}

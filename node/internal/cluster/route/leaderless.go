@@ -14,7 +14,7 @@ type Leaderless struct {
 	Timing   timing.Timing // scales LeaderlessAfter
 	since    map[uint32]time.Time
 	Reported map[uint32]bool
-	Asked    time.Time // when this node last asked whether it was removed
+	Asked    time.Time // when this node last asked the others for the members
 }
 
 // Check returns two lists: the shards that have just been leaderless for LeaderlessAfter, and the shards from

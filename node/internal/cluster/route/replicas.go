@@ -68,30 +68,33 @@ func (n *Router) Registry(see func(*ledger.Control)) {
 }
 
 // Members returns the cluster members according to the local control shard replica. Until that
-// replica lists any, it returns the founding voters and the contacts received when joining.
+// replica lists any, it returns the founding voters. Contacts complete a replica that is behind.
 func (n *Router) Members() []lease.NodeRef {
-	var out []lease.NodeRef
+	var out, newer []lease.NodeRef
+	contacts, current := *n.Contacts.Load(), !n.ID.Joined
 	n.Registry(func(c *ledger.Control) {
-		members := c.Members()
 		for _, x := range c.Nodes() {
-			if len(members) == 0 || slices.ContainsFunc(members, func(m ledger.Member) bool { return m.RaftID == x.RaftID }) {
+			if _, ok := c.Member(x.RaftID); ok {
 				out = append(out, lease.NodeRef{RaftID: x.RaftID, NodeID: x.NodeID, PeerAddr: x.PeerAddr})
+				current = current || x.RaftID == n.ID.RaftID
 			}
 		}
-		if len(members) == 0 {
-			out = nil
+		for _, x := range contacts {
+			if _, ok := c.Member(x.RaftID); !ok && !c.IsRemoved(x.RaftID) {
+				newer = append(newer, x)
+			}
 		}
 	})
-	if out != nil {
-		return out
+	if !current && len(contacts) > 0 { // the replica has not reached this node's join, so its addresses may be old
+		return slices.Clone(contacts)
 	}
-	for _, v := range n.ID.Voters {
-		out = append(out, lease.NodeRef{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
-	}
-	for _, x := range *n.Contacts.Load() {
-		if !slices.ContainsFunc(out, func(y lease.NodeRef) bool { return y.RaftID == x.RaftID }) {
-			out = append(out, x)
+	if out == nil {
+		for _, v := range n.ID.Voters {
+			out = append(out, lease.NodeRef{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
 		}
+	}
+	for _, x := range newer {
+		out = append(slices.DeleteFunc(out, func(y lease.NodeRef) bool { return y.NodeID == x.NodeID }), x)
 	}
 	return out
 }

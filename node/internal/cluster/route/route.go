@@ -36,7 +36,7 @@ func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Metho
 	}
 	r, lost, err := onLeader(ctx, n, shard, m, q, local)
 	if lost {
-		err = problem.LeaderTimeout(shard)
+		err = n.withReplicas(problem.LeaderTimeout(shard), shard)
 	}
 	return r, err
 }
@@ -66,7 +66,7 @@ func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 			return r, false, err
 		}
 		if !n.Pause(ctx, changed) {
-			return zero, lost, problem.NoLeader(shard)
+			return zero, lost, n.NoLeader(shard)
 		}
 	}
 }

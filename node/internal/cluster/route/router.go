@@ -37,7 +37,7 @@ type Router struct {
 	Control  *ControlMachine
 	Replicas *replicas
 	Leaders  *leaders
-	Contacts atomic.Pointer[[]lease.NodeRef] // members reported when this node joined
+	Contacts atomic.Pointer[[]lease.NodeRef] // other members, as last reported by the control shard's leader
 	Counters *metrics
 	DiskUse  diskUse
 	Fatal    func(error)

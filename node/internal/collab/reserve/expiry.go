@@ -254,7 +254,7 @@ func (n *Reserve) checkTasks(ctx context.Context, cmds []ledger.Command, out []a
 		h, known := of[c.Task]
 		switch {
 		case !known:
-			out[i].Error, cmds[i] = problem.NoLeader(c.Task.Shard()), nil
+			out[i].Error, cmds[i] = n.NoLeader(c.Task.Shard()), nil
 		case h.Agent != c.Agent:
 			out[i].Error, cmds[i] = problem.TaskNotHeld(c.Agent, c.Task.String()), nil
 		}

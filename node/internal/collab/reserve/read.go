@@ -257,7 +257,7 @@ func (n *Reserve) list(ctx context.Context, q listRequest) (list []ledger.Reserv
 			return list, more, nil
 		}
 		if !n.Pause(ctx, changed) {
-			return nil, false, problem.NoLeader(q.Shards[0])
+			return nil, false, n.NoLeader(q.Shards[0])
 		}
 	}
 }

@@ -33,6 +33,8 @@ type Config struct {
 	// WriteTimeout is the time limit for each write to a client. The default is 30 s.
 	WriteTimeout time.Duration
 	Logger       *slog.Logger
+	// Settled is an additional condition of /readyz, which also applies to a gateway. It may be nil.
+	Settled func() error
 	// Hosts lists extra Host header values to accept on loopback connections, in addition to IP
 	// addresses, localhost and this machine's names. AnyHost accepts all.
 	Hosts []string
@@ -172,6 +174,11 @@ func withTombstones(next http.Handler) http.Handler {
 
 // ready returns nil if the node can serve requests. A gateway is ready when it knows a member.
 func (s *server) ready() error {
+	if s.cfg.Settled != nil {
+		if err := s.cfg.Settled(); err != nil {
+			return err
+		}
+	}
 	urls := s.node.Gateway()
 	switch {
 	case len(urls) == 0:

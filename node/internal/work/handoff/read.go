@@ -158,7 +158,7 @@ func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handof
 			break
 		}
 		if !n.Pause(ctx, nil) {
-			return nil, problem.NoLeader(left[0])
+			return nil, n.NoLeader(left[0])
 		}
 	}
 	slices.SortFunc(list, func(a, b api.Handoff) int {

@@ -201,6 +201,8 @@ func (d *openAPIChecker) cluster() {
 	d.call(200, "cluster", "GET /v1/cluster", "")
 	d.call(200, "doctor", "GET /v1/doctor", "")
 	d.call(200, "list_nodes", "GET /v1/nodes", "")
+	d.call(200, "set_replication", "PUT /v1/cluster/replication", `{"factor":3}`)
+	d.call(409, "set_replication", "PUT /v1/cluster/replication", `{"factor":5}`)
 	d.call(200, "maintain_node", "POST /v1/nodes/n1/maintenance", "{}")
 	d.call(200, "promote_node", "POST /v1/nodes/n1/promote", "{}")
 	d.call(200, "add_node", "POST /v1/nodes", `{"node_id":"n2"}`)

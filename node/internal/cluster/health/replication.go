@@ -1,0 +1,64 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+)
+
+// replicationOf summarizes the replicas of c's shards. The weakest shard determines the fault tolerance.
+func replicationOf(c *api.Cluster, factor int) *api.ReplicationStatus {
+	r := &api.ReplicationStatus{Factor: factor, Survives: len(c.Nodes)}
+	for _, s := range c.Shards {
+		voters := s.Voters
+		if len(voters) == 0 { // it has no leader, and no replica here
+			voters = s.Placed
+		}
+		up := 0
+		for _, x := range c.Nodes {
+			if x.State == "alive" && slices.Contains(voters, x.NodeID) {
+				up++
+			}
+		}
+		r.Survives = max(0, min(r.Survives, up-(len(voters)/2+1)))
+		if s.Moving {
+			r.MovingShards++
+		}
+	}
+	return r
+}
+
+// checkTolerance reports how many nodes may fail at once, and the progress of a change.
+func checkTolerance(c *api.Cluster, add route.AddCheck) {
+	r := c.Replication
+	detail := r.Describe(len(c.Shards))
+	members := 0
+	var spare []string
+	for _, x := range c.Nodes {
+		if x.Role != "member" && x.Role != "maintenance" {
+			continue
+		}
+		members++
+		if !slices.ContainsFunc(c.Shards, func(s api.ShardStatus) bool { return s.Kind == "tasks" && slices.Contains(s.Placed, x.NodeID) }) {
+			spare = append(spare, x.NodeID)
+		}
+	}
+	if len(spare) > 0 && len(spare) < members {
+		detail += "; no task shard on " + strings.Join(spare, ", ")
+	}
+	switch {
+	case members < r.Factor && r.Factor > ledger.ReplicationFactor:
+		add(5, "tolerance", "warn", fmt.Sprintf("add nodes with quorate node add, or run quorate cluster replication %d", ledger.ReplicationFactor),
+			"%s; there are only %d full members", detail, members)
+	case r.Survives == 0 && members > 1:
+		add(5, "tolerance", "warn", "start the nodes that are down, or add nodes with quorate node add", "%s", detail)
+	case members >= ledger.MaxReplicationFactor && r.Factor < ledger.MaxReplicationFactor:
+		add(5, "tolerance", "ok", "", "%s; `quorate cluster replication %d` makes it survive two", detail, ledger.MaxReplicationFactor)
+	default:
+		add(5, "tolerance", "ok", "", "%s", detail)
+	}
+}

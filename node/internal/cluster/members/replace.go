@@ -1,0 +1,118 @@
+package members
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// A node that lost its data directory has a new raft ID, and may take over its former node ID. Safety
+// does not depend on the old process being dead: the ledger swaps the IDs in one step, the old raft ID
+// is rejected from then on, and the new one starts as a learner. The checks in this file protect
+// availability. They never give up a replica that works, or one that a shard needs for its quorum.
+
+const (
+	// replaceAfter is how long a member must be disconnected before it can be replaced.
+	replaceAfter = 10 * time.Second
+	// probeTimeout limits the wait for one node's view of the member.
+	probeTimeout = time.Second
+)
+
+// Rejoin is like Join, but replaces the member that has the same node ID if that member is down. The
+// caller must have verified that the node holds the cluster key.
+func (n *Members) Rejoin(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
+	a, err := n.onNodes(ctx, nodesRequest{Verb: "join", Join: j, Reuse: true})
+	return a.Joined, err
+}
+
+// joinCommand returns the command that makes x a member. If reuse is true, it may be a replacement.
+func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool) (ledger.Command, error) {
+	var old uint64
+	for _, m := range n.Members() {
+		if m.NodeID == x.NodeID && m.RaftID != x.RaftID {
+			old = m.RaftID
+		}
+	}
+	if !reuse || old == 0 {
+		return (*ledger.NodeJoin)(&x), nil
+	}
+	if err := n.RequireFormat(ctx, ledger.Format3, "replacing a node under its ID"); err != nil {
+		return nil, err
+	}
+	if err := n.checkDown(ctx, old, x.NodeID); err != nil {
+		return nil, err
+	}
+	if err := n.checkQuorumsWithout(old, x.NodeID); err != nil {
+		return nil, err
+	}
+	n.Cfg.Logger.Warn("a node returned without its data; replacing its old raft ID", "layer", "L5", "peer", x.NodeID)
+	return &ledger.NodeReplace{Old: old, Node: x}, nil
+}
+
+// checkDown returns nil if this node has been disconnected from a member for replaceAfter, and no other
+// reachable node is connected to it. The error is permanent if the member responds.
+func (n *Members) checkDown(ctx context.Context, old uint64, nodeID string) error {
+	ask := func(id uint64) (nodesResponse, error) {
+		ctx, cancel := n.WithPeerTimeout(ctx, probeTimeout)
+		defer cancel()
+		return onNode(ctx, n, id, route.MethodNodes, nodesRequest{Verb: "local", NodeID: nodeID}, n.nodesHere)
+	}
+	if _, err := ask(old); err == nil {
+		return problem.NodeIsAlive(nodeID)
+	}
+	down, wait := false, n.PeerTimeout(replaceAfter)
+	for _, p := range n.Peers.Peers() {
+		down = down || p.RaftID == old && !p.Up && time.Since(p.Since) >= wait
+	}
+	if !down {
+		return problem.ReplacementWaits.Errorf("the previous node %s has not been down for %v yet", nodeID, wait)
+	}
+	for _, x := range n.Others() {
+		if !n.Peers.Up(x.RaftID) {
+			continue
+		}
+		a, err := ask(x.RaftID)
+		if err != nil || slices.ContainsFunc(a.Nodes, func(c api.ClusterNode) bool { return c.Reachable }) {
+			return problem.ReplacementWaits.Errorf("%s may still be connected to the previous node %s", x.NodeID, nodeID)
+		}
+	}
+	return nil
+}
+
+// checkQuorumsWithout returns nil if a majority of every shard's voters is up, not counting one member.
+func (n *Members) checkQuorumsWithout(old uint64, nodeID string) error {
+	for shard := range n.Shards {
+		v, err := n.ViewShard(shard)
+		up := 0
+		for _, id := range v.Voters {
+			if id != old && (id == v.Leader || slices.Contains(v.Active, id)) {
+				up++
+			}
+		}
+		if err != nil || up <= len(v.Voters)/2 {
+			return problem.ReplacementWaits.Errorf("shard %d has no quorum without the previous node %s", shard, nodeID).WithHint("%s", n.NoLeader(shard).Hint)
+		}
+	}
+	return nil
+}
+
+// HoldsReplicas reports whether this node has joined fully and votes in every shard that is placed on it.
+func (n *Members) HoldsReplicas() bool {
+	var m ledger.Member
+	var placements []ledger.Placement
+	n.Control.View(func(c *ledger.Control) {
+		m, _ = c.Member(n.ID.RaftID)
+		placements = c.Placements()
+	})
+	for _, p := range placements {
+		if st, _ := n.Store.ShardStatus(p.Shard); slices.Contains(p.Voters, n.ID.RaftID) && !slices.Contains(st.Voters, n.ID.RaftID) {
+			return false
+		}
+	}
+	return m.RaftID != 0 && m.State != ledger.MemberJoining && m.State != ledger.MemberAway
+}

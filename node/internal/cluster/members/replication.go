@@ -1,0 +1,86 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+var _ = ops.Manage(Ops, ops.Kind[api.Replication]{
+	Name: "replication", Order: ops.OrderFirst, Put: "set_replication",
+	List: ops.Stored(func(n *Members, _ context.Context) (list []api.Replication, _ error) {
+		if factor, set := n.Replication(); set {
+			list = append(list, api.Replication{Factor: factor})
+		}
+		return list, nil
+	}),
+})
+
+// Replication returns the replication factor, and whether it was set explicitly.
+func (n *Members) Replication() (factor int, set bool) {
+	n.Control.View(func(c *ledger.Control) { factor, set = c.Replication() })
+	return factor, set
+}
+
+// SetReplication records a new replication factor. The administrator then adds or removes replicas.
+func (n *Members) SetReplication(ctx context.Context, in api.Replication) (api.Replication, error) {
+	if in.Factor != ledger.ReplicationFactor && in.Factor != ledger.MaxReplicationFactor {
+		return in, problem.InvalidReplicationFactor.Errorf("replication factor %d is not supported", in.Factor)
+	}
+	by := api.CallerOf(ctx).Name
+	if e := spec.CheckBy(by); e != nil {
+		return in, e
+	}
+	if err := n.RequireFormat(ctx, ledger.Format3, "the replication factor"); err != nil {
+		return in, err
+	}
+	if err := n.AwaitControl(ctx); err != nil {
+		return in, err
+	}
+	// Placement is deterministic and cannot know which nodes are up, so it might keep the replicas that are down.
+	if factor, _ := n.Replication(); in.Factor < factor {
+		if down := n.downHolders(); len(down) > 0 {
+			return in, problem.ReplicasDown.Errorf("cannot lower the replication factor while these nodes are unreachable: %s", strings.Join(down, ", "))
+		}
+	}
+	if err := n.CommitControl(ctx, &ledger.ReplicationSet{Factor: uint8(in.Factor), By: by}, problem.RefusedChange); err != nil {
+		return in, err
+	}
+	n.Propagate(ctx) // every node's status shows the change
+	return in, nil
+}
+
+// downHolders returns the unreachable members on which replicas can be placed.
+func (n *Members) downHolders() (names []string) {
+	for _, x := range n.Others() {
+		var m ledger.Member
+		n.Control.View(func(c *ledger.Control) { m, _ = c.Member(x.RaftID) })
+		if (m.State == ledger.MemberActive || m.State == ledger.MemberMaintenance) && !n.Peers.Up(x.RaftID) {
+			names = append(names, x.NodeID)
+		}
+	}
+	return names
+}
+
+// forecast returns the replicas that an admitted node will get.
+func (n *Members) forecast(nodeID string) *api.NodeForecast {
+	f := &api.NodeForecast{OfTaskShards: int(n.Shards) - 1}
+	n.Control.View(func(c *ledger.Control) {
+		f.Factor, _ = c.Replication()
+		f.TaskShards, f.ControlVoter = c.Forecast(nodeID)
+	})
+	switch {
+	case f.TaskShards > 0:
+	case f.Factor < ledger.MaxReplicationFactor:
+		f.Hint = "with five nodes, run `quorate cluster replication 5` to put each shard on five of them and survive two failures"
+	default:
+		f.Hint = fmt.Sprintf("the node is a spare: it gets the replicas of a node that is drained or stays down. To spread tasks over more than %d nodes, create the cluster with more --shards", f.Factor*f.OfTaskShards)
+	}
+	return f
+}
