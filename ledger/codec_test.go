@@ -60,10 +60,6 @@ func fullCommands() []Command {
 		&NodeState{RaftID: 300, State: MemberDraining, By: "bob"},
 		&NodeRetire{RaftID: 1 << 40},
 		&NodeUninvite{NodeID: "n4", By: "bob"},
-		&ReplicationSet{Factor: 5, By: "bob"},
-		&NodeReplace{Old: 1 << 40, Node: node},
-		&NodeReadmit{NodeID: "n4", PeerAddr: "127.0.0.1:7711", By: "bob"},
-		&FirstTokenPut{Hash: [32]byte{1, 31: 2}, Name: "admin", Role: "admin", By: "n1"},
 		&PackPut{Name: "p@1", Text: []byte("pack: p"), By: "bob"},
 		&PackRemove{Name: "p@1", By: "bob"},
 		&FleetBind{Fleet: "fleet", Packs: []string{"p@1", "q@2"}, By: "bob"},
@@ -82,7 +78,7 @@ func fullCommands() []Command {
 	full = append(append(full, fullCompressedCommand(id)), fullTxnCommands(id, parent, spec)...)
 	full = append(full, fullReservationCommands(id, parent)...)
 	full = append(full, fullCollaborationCommands()...)
-	full = append(full, fullCredentialCommands()...)
+	full = append(append(full, fullCredentialCommands()...), fullReplicationCommands(node)...)
 	full = append(append(full, fullOutletCommands()...), fullResourceAndTallyCommands()...)
 	full = append(append(full, fullGateCommands(id, spec)...), fullCertificateCommands()...)
 	for _, c := range full[:len(full):len(full)] {

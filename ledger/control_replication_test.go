@@ -112,3 +112,12 @@ func TestFirstTokenIsCreatedOnce(t *testing.T) {
 		t.Errorf("in a cluster with a token: %+v, %+v", o, f.Tokens())
 	}
 }
+
+func fullReplicationCommands(node Node) []Command {
+	return []Command{
+		&ReplicationSet{Factor: 5, By: "bob"},
+		&NodeReplace{Old: 1 << 40, Node: node},
+		&NodeReadmit{NodeID: "n4", PeerAddr: "127.0.0.1:7711", By: "bob"},
+		&FirstTokenPut{Hash: [32]byte{1, 31: 2}, Name: "admin", Role: "admin", By: "n1"},
+	}
+}

@@ -39,6 +39,12 @@ go list -deps -f '{{with .Module}}{{if .Dir}}{{if not .Main}}{{.Path}} {{.Versio
   done | gzip -9n >"$doc/third-party.gz"
 cp "$doc/third-party.gz" dist/image
 
+# The image needs root certificates for outbound HTTPS. Take only Mozilla's, because the
+# host's bundle may include private CAs.
+roots=/usr/share/ca-certificates/mozilla
+[ -d "$roots" ] || { echo "$roots is missing: install ca-certificates" >&2; exit 1; }
+find "$roots" -name '*.crt' -print0 | LC_ALL=C sort -z | xargs -0 awk 1 >dist/image/ca-certificates.crt
+
 for arch in amd64 arm64; do
   root=dist/debian/$arch
   cp -a "$shared" "$root"

@@ -131,7 +131,7 @@ func TestReplicationRefusalsAndRestore(t *testing.T) {
 		if f := x.WillHold; err != nil || f == nil || f.TaskShards != 0 || f.ControlVoter || !strings.Contains(f.Hint, "cluster replication 5") {
 			t.Errorf("got %+v, %v", f, err)
 		}
-		c.AddNode()
+		c.AwaitMembership(c.StartNode(), "member")
 		n5 := c.AddNode()
 		awaitReplication(c, api.ReplicationStatus{Factor: 3, Survives: 1})
 		expectTolerance(c, "ok", "no task shard on ")
