@@ -6,10 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/node/api"
 )
 
 func TestAddNodeRejectsWildcardAddress(t *testing.T) {
-	if _, err := new(core).members.AddNode(t.Context(), "n9", "0.0.0.0:7701"); code(err) != "invalid_address" {
+	if _, err := new(core).members.AddNode(t.Context(), api.AddNode{NodeID: "n9", PeerAddr: "0.0.0.0:7701"}); code(err) != "invalid_address" {
 		t.Error(err)
 	}
 }
