@@ -90,7 +90,7 @@ func (s *Service) Shard(ctx context.Context, shard uint32, w io.Writer) error {
 		case !errors.Is(err, problem.ErrNotLeader):
 			return err
 		case out.n > 0 || !s.Pause(search, changed):
-			return problem.NoLeader(shard)
+			return s.NoLeader(shard)
 		}
 	}
 }
