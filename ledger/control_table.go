@@ -112,7 +112,9 @@ func (t *controlTable[T, P]) set(x *T) {
 	if i, ok := t.search(P(x).key()); ok {
 		t.rows[i] = x
 	} else {
-		t.rows = slices.Insert(t.rows, i, x)
+		t.rows = append(t.rows, nil) // slices.Insert would add a kilobyte of code per table
+		copy(t.rows[i+1:], t.rows[i:])
+		t.rows[i] = x
 	}
 }
 

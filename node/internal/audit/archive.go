@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -137,7 +138,7 @@ func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 		})
 	}
 	wg.Wait()
-	slices.SortFunc(out.Runs, func(a, b api.ArchiveRun) int {
+	sorting.Func(out.Runs, func(a, b api.ArchiveRun) int {
 		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.First, b.First))
 	})
 	if err := errors.Join(errs...); err != nil {

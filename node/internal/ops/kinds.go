@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Values for [Kind.Order]. A kind must come after the kinds that its objects refer to.
@@ -128,7 +129,7 @@ func (t *Table) Kinds() (kinds []*Managed) {
 	for _, g := range t.groups {
 		kinds = append(kinds, g.kinds...)
 	}
-	slices.SortFunc(kinds, func(a, b *Managed) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Name, b.Name)) })
+	sorting.Func(kinds, func(a, b *Managed) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Name, b.Name)) })
 	return kinds
 }
 

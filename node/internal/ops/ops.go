@@ -2,12 +2,8 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"reflect"
 	"slices"
-	"strings"
-
-	"github.com/quorate/quorate/node/api"
 )
 
 // Size selects the body size limit of an operation.
@@ -54,111 +50,6 @@ type Group struct {
 	Tag   string // heading in the OpenAPI document
 	bind  []func(*Table) Operation
 	kinds []*Managed
-}
-
-// Op is an operation with its input and output types.
-type Op[In, Out any] struct {
-	Operation
-	checks []check
-	run    func(context.Context, *Table, In) (Out, error)
-}
-
-// Declare adds an operation to g. The route has the form "METHOD /path", or is empty. The handler's service S
-// is a pointer to one of the node's services, or an interface that the node implements. Declare panics if the
-// scope or the rule is missing, or if the rule does not fit In.
-func Declare[S, In, Out any](g *Group, name, route, doc string, scope Scope, rule Rule, run func(S, context.Context, In) (Out, error), options ...Option) *Op[In, Out] {
-	o := &Op[In, Out]{Operation: Operation{Name: name, Doc: doc, Tag: g.Tag, Scope: scope, Bound: rule.fleets, Input: reflect.TypeFor[In]()}}
-	if !rule.stated || len(RolesOf(&o.Operation)) == 0 {
-		panic("ops: " + name + " needs a scope and an access rule")
-	}
-	for _, c := range rule.checks {
-		o.checks = append(o.checks, c(o.Input))
-	}
-	o.run = func(ctx context.Context, t *Table, in In) (out Out, err error) {
-		s, err := Service[S](t)
-		if err != nil {
-			return out, err
-		}
-		return run(s, ctx, in)
-	}
-	o.Method, o.Path, _ = strings.Cut(route, " ")
-	if t := reflect.TypeFor[Out](); t != reflect.TypeFor[None]() {
-		o.Out = t
-	}
-	o.plan = planOf(o.Input, o.Path)
-	for _, apply := range options {
-		apply(&o.Operation)
-	}
-	o.In, o.Query = o.plan.shown, o.plan.parameters()
-	if route != "" {
-		g.bind = append(g.bind, o.bind)
-	}
-	return o
-}
-
-// Call runs the operation if the caller in ctx has access to it.
-func (o *Op[In, Out]) Call(ctx context.Context, t *Table, in In) (Out, error) {
-	out, err := o.call(ctx, t, in)
-	return out, Denied(ctx, o.Name, err)
-}
-
-func (o *Op[In, Out]) call(ctx context.Context, t *Table, in In) (out Out, err error) {
-	c := api.CallerOf(ctx)
-	if err := Permit(&c, &o.Operation); err != nil {
-		return out, err
-	}
-	if len(o.checks) > 0 && (c.Proven() || c.Fleet != "" || len(c.Agents) > 0) {
-		scoped := in // only this copy escapes to the heap
-		for _, check := range o.checks {
-			if err := check(ctx, t, &scoped); errors.Is(err, ErrNoEffect) {
-				return out, nil
-			} else if err != nil {
-				return out, err
-			}
-		}
-		in = scoped
-	}
-	return o.Unchecked(ctx, t, in)
-}
-
-// Unchecked runs the operation without an access check. It is for a server's own lookups, and the
-// server must not pass other fleets' data on to the caller.
-func (o *Op[In, Out]) Unchecked(ctx context.Context, t *Table, in In) (Out, error) {
-	if run, ok := t.overrides[o.Name]; ok {
-		return run.(func(context.Context, In) (Out, error))(ctx, in)
-	}
-	return o.run(ctx, t, in)
-}
-
-// bind returns the operation's description, with a Run that uses t.
-func (o *Op[In, Out]) bind(t *Table) Operation {
-	bound := o.Operation
-	if o.plan.custom {
-		return bound
-	}
-	bound.Run = func(ctx context.Context, r *Request) (any, error) {
-		var in In
-		v := reflect.ValueOf(&in).Elem()
-		if err := o.plan.read(ctx, r, v); err != nil {
-			return nil, err
-		}
-		if r.Last != nil && o.plan.waits(v) {
-			if r.MaxWait > 0 {
-				shortenWaits(v, r.MaxWait)
-			}
-			leave, err := r.Last()
-			if err != nil {
-				return nil, err
-			}
-			defer leave()
-		}
-		out, err := o.Call(ctx, t, in)
-		if err != nil || o.Out == nil {
-			return nil, err
-		}
-		return out, nil
-	}
-	return bound
 }
 
 // Option sets a property of an operation.

@@ -14,13 +14,13 @@ type Table struct {
 	find      func(reflect.Type) (any, error)
 	groups    []*Group
 	named     map[string]*Operation
-	overrides map[string]any
+	overrides map[string]func(ctx context.Context, in any) (any, error)
 }
 
 // NewTable returns a table of the operations in groups. The find callback returns the service of a given
 // type, or an error if the node cannot serve requests yet.
 func NewTable(find func(reflect.Type) (any, error), groups ...*Group) *Table {
-	t := &Table{find: find, groups: groups, named: map[string]*Operation{}, overrides: map[string]any{}}
+	t := &Table{find: find, groups: groups, named: map[string]*Operation{}, overrides: map[string]func(context.Context, any) (any, error){}}
 	for _, g := range groups {
 		for _, bind := range g.bind {
 			o := bind(t)
@@ -45,18 +45,24 @@ func (t *Table) Named(name string) *Operation {
 // Service returns the node's service of type S. For a handler that calls other operations, the service is the
 // table itself.
 func Service[S any](t *Table) (S, error) {
-	if s, ok := any(t).(S); ok {
-		return s, nil
-	}
-	found, err := t.find(reflect.TypeFor[S]())
-	s, ok := found.(S)
-	if err == nil && !ok {
-		err = fmt.Errorf("ops: the node has no service %v", reflect.TypeFor[S]())
-	}
+	found, err := t.service(reflect.TypeFor[S]())
+	s, _ := found.(S)
 	return s, err
+}
+
+// service is [Service] without a type parameter.
+func (t *Table) service(typ reflect.Type) (any, error) {
+	if reflect.TypeOf(t).AssignableTo(typ) {
+		return t, nil
+	}
+	found, err := t.find(typ)
+	if err == nil && (found == nil || !reflect.TypeOf(found).AssignableTo(typ)) {
+		err = fmt.Errorf("ops: the node has no service %v", typ)
+	}
+	return found, err
 }
 
 // Override replaces the operation's handler in t, for tests of servers. Access is still checked.
 func (o *Op[In, Out]) Override(t *Table, run func(context.Context, In) (Out, error)) {
-	t.overrides[o.Name] = run
+	t.overrides[o.Name] = func(ctx context.Context, in any) (any, error) { return run(ctx, *in.(*In)) }
 }

@@ -25,12 +25,17 @@ const inDetail = "The detail describes the problem and the valid values."
 // catalogue holds all entries in declaration order.
 var catalogue []*entry
 
+// declare adds an entry to the catalogue. Inlining it for every entry would enlarge the binary.
+//
+//go:noinline
 func declare(e entry) *entry {
 	catalogue = append(catalogue, &e)
 	return &e
 }
 
 // Errorf returns an error with the entry's code and default hint.
+//
+//go:noinline
 func (x *entry) Errorf(format string, args ...any) *api.Error {
 	e := api.Errorf(x.status, x.layer, x.code, x.retry, format, args...)
 	e.Hint = x.hint

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 const (
@@ -222,7 +224,7 @@ func (c *core) view(all []Candidate) []Candidate {
 			out = append(out, v)
 		}
 	}
-	slices.SortFunc(out, func(a, b Candidate) int { return cmp.Compare(a.RaftID, b.RaftID) })
+	sorting.Func(out, func(a, b Candidate) int { return cmp.Compare(a.RaftID, b.RaftID) })
 	seen := map[string]bool{}
 	raft := uint64(0)
 	return slices.DeleteFunc(out, func(v Candidate) bool {

@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Doctor runs the health checks of every layer, and returns their results with hints. For a caller
@@ -45,7 +45,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	if !api.CallerOf(ctx).Confined() {
 		err = n.checkAllFleets(ctx, add)
 	}
-	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
+	sorting.Stable(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
 	return d, err
 }
 

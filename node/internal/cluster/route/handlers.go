@@ -19,10 +19,20 @@ type handler struct {
 // Handle registers the function local as the handler of method m. The handler must check that this node is
 // the right recipient. Services call Handle before the node starts serving.
 func Handle[Q, R any](n *Router, m Method, local func(context.Context, Q) (R, error)) {
-	n.handle(m, handler{run: func(ctx context.Context, _ uint64, body []byte) ([]byte, error) {
-		return serve(ctx, n, body, local), nil
-	},
-		request: reflect.TypeFor[Q](), response: reflect.TypeFor[R]()})
+	n.handleJSON(m, local, func(ctx context.Context, local, q any) (any, error) {
+		return local.(func(context.Context, Q) (R, error))(ctx, *q.(*Q))
+	})
+}
+
+// handleJSON is the part of Handle that the compiler need not copy for each pair of types. The function
+// invoke calls local with the request that q points to.
+func (n *Router) handleJSON(m Method, local any, invoke func(ctx context.Context, local, q any) (any, error)) {
+	h := handler{request: reflect.TypeOf(local).In(1), response: reflect.TypeOf(local).Out(0)}
+	h.run = func(ctx context.Context, _ uint64, body []byte) ([]byte, error) {
+		q := reflect.New(h.request).Interface()
+		return n.serve(ctx, body, q, func(ctx context.Context) (any, error) { return invoke(ctx, local, q) }), nil
+	}
+	n.handle(m, h)
 }
 
 // HandleBytes is Handle for a method whose bodies are not JSON.

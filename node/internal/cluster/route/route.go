@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -21,52 +22,67 @@ const leaderPause = 25 * time.Millisecond
 // leads, and sends an RPC otherwise. It follows leader changes and retries after lost responses until ctx is
 // done. If no attempt succeeds, the error indicates whether the operation may have been applied.
 func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
-	r, lost, err := onLeader(ctx, n, shard, m, q, local)
-	if lost {
-		err = problem.UnknownOutcome("the operation")
-	}
-	return r, err
+	return callLeader(ctx, n, shard, m, q, local, true)
 }
 
 // QueryLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
 // instead of an unknown outcome.
 func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
-	if n.sandbox != nil {
-		return querySandbox(ctx, n.sandbox.live, shard, m, q, local)
-	}
-	r, lost, err := onLeader(ctx, n, shard, m, q, local)
-	if lost {
-		err = n.withReplicas(problem.LeaderTimeout(shard), shard)
-	}
+	return callLeader(ctx, n, shard, m, q, local, false)
+}
+
+// attempt runs an operation once: locally if via is nil, and otherwise as an RPC from via to node id.
+type attempt func(ctx context.Context, via *Router, id uint64) error
+
+// callLeader is the only generic part of the routing, because the compiler copies it for each pair of types.
+func callLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error), writes bool) (r R, err error) {
+	err = n.atLeader(ctx, shard, writes, func(ctx context.Context, via *Router, id uint64) (err error) {
+		if via == nil {
+			r, err = local(ctx, q)
+		} else {
+			r, err = CallPeer[Q, R](ctx, via, id, m, q)
+		}
+		return err
+	})
 	return r, err
 }
 
-// onLeader implements OnLeader. lost is true if a response was lost and no later attempt got a
-// result.
-func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (r R, lost bool, err error) {
+func (n *Router) atLeader(ctx context.Context, shard uint32, writes bool, try attempt) error {
 	if n.sandbox != nil {
-		r, err = onSandbox(ctx, shard, q, local)
-		return r, false, err
+		return n.sandbox.atLeader(ctx, shard, writes, try)
 	}
+	return n.retryAtLeader(ctx, shard, writes, false, try)
+}
+
+// retryAtLeader runs an operation at the shard's leader until an attempt gets a result. If fromSandbox is true,
+// the operation's local function belongs to a sandbox, so this node's own handler runs instead.
+func (n *Router) retryAtLeader(ctx context.Context, shard uint32, writes, fromSandbox bool, try attempt) (err error) {
 	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
-	var zero R
+	lost := false
 	for {
 		id, changed := n.Leaders.Of(shard)
-		switch id {
-		case 0:
+		switch {
+		case id == 0:
 			err = problem.ErrNotLeader
-		case n.ID.RaftID:
-			r, err = local(ctx, q)
+		case id == n.ID.RaftID && fromSandbox:
+			err = try(ctx, n, ownHandlers)
+		case id == n.ID.RaftID:
+			err = try(ctx, nil, id)
 		default:
-			r, err = CallPeer[Q, R](ctx, n, id, m, q)
+			err = try(ctx, n, id)
 			lost = lost || errors.Is(err, peer.ErrCallLost) || errors.Is(err, context.DeadlineExceeded)
 		}
-		if err == nil || !isRetryable(err) {
-			return r, false, err
-		}
-		if !n.Pause(ctx, changed) {
-			return zero, lost, n.NoLeader(shard)
+		switch {
+		case err == nil || !isRetryable(err):
+			return err
+		case n.Pause(ctx, changed):
+		case lost && writes:
+			return problem.UnknownOutcome("the operation")
+		case lost:
+			return n.withReplicas(problem.LeaderTimeout(shard), shard)
+		default:
+			return n.NoLeader(shard)
 		}
 	}
 }
@@ -104,18 +120,30 @@ const (
 // CallPeer sends a JSON RPC to one node, without retries.
 func CallPeer[Q, R any](ctx context.Context, n *Router, id uint64, m Method, q Q) (R, error) {
 	var r R
-	body, err := json.Marshal(q)
+	err := n.callJSON(ctx, id, m, q, &r)
+	return r, err
+}
+
+// ownHandlers is the ID under which callJSON addresses this router's own RPC handlers. No node has it.
+const ownHandlers = math.MaxUint64
+
+func (n *Router) callJSON(ctx context.Context, id uint64, m Method, q, into any) error {
+	b, err := json.Marshal(q)
 	if err != nil {
-		return r, problem.Internal(err)
+		return problem.Internal(err)
 	}
-	b, err := n.CallRaw(ctx, id, m, body)
+	if id != ownHandlers {
+		b, err = n.CallRaw(ctx, id, m, b)
+	} else if b, err = n.Request(ctx, n.ID.RaftID, m, b); err == nil {
+		b, err = decodeResponse(b)
+	}
 	if err != nil {
-		return r, err
+		return err
 	}
-	if err := json.Unmarshal(b, &r); err != nil {
-		return r, problem.Internal(fmt.Errorf("response from node %x: %w", id, err))
+	if err := json.Unmarshal(b, into); err != nil {
+		return problem.Internal(fmt.Errorf("response from node %x: %w", id, err))
 	}
-	return r, nil
+	return nil
 }
 
 // CallRaw sends an RPC to one node and returns the response body, or the error that it encodes.
@@ -148,15 +176,14 @@ func decodeResponse(b []byte) ([]byte, error) {
 	return nil, e
 }
 
-// serve runs a local handler for a request that came from another node.
-func serve[Q, R any](ctx context.Context, n *Router, body []byte, local func(context.Context, Q) (R, error)) []byte {
-	var q Q
-	if err := json.Unmarshal(body, &q); err != nil {
+// serve decodes a request from another node into q, and runs its local handler.
+func (n *Router) serve(ctx context.Context, body []byte, q any, local func(context.Context) (any, error)) []byte {
+	if err := json.Unmarshal(body, q); err != nil {
 		return EncodeResponse(nil, problem.Malformed.Errorf("peer request: %v", err))
 	}
 	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
-	r, err := local(ctx, q)
+	r, err := local(ctx)
 	if err != nil {
 		return EncodeResponse(nil, err)
 	}

@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -74,33 +73,16 @@ func (n *Router) applyInSandbox(shard uint32, cmds []ledger.Command) []CommandRe
 	return results
 }
 
-// onSandbox is OnLeader in a sandbox, which leads its copy of the control shard.
-func onSandbox[Q, R any](ctx context.Context, shard uint32, q Q, local func(context.Context, Q) (R, error)) (r R, err error) {
-	if shard != spec.ControlShard {
-		return r, errNotInSandbox(shard)
-	}
-	return local(ctx, q)
-}
-
-// querySandbox is QueryLeader in a sandbox. A read of a task shard, or one that needs the real leader, such as
-// that of a log position, goes to the real cluster.
-func querySandbox[Q, R any](ctx context.Context, live *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
+// atLeader is Router.atLeader in a sandbox, which leads its copy of the control shard. A read of a task shard,
+// or one that needs the real leader, such as that of a log position, goes to the real cluster.
+func (s *sandbox) atLeader(ctx context.Context, shard uint32, writes bool, try attempt) error {
 	if shard == spec.ControlShard {
-		if r, err := local(ctx, q); !errors.Is(err, problem.ErrNotLeader) {
-			return r, err
+		if err := try(ctx, nil, 0); writes || !errors.Is(err, problem.ErrNotLeader) {
+			return err
 		}
 	}
-	return QueryLeader(ctx, live, shard, m, q, func(ctx context.Context, q Q) (r R, err error) {
-		b, err := json.Marshal(q)
-		if err == nil {
-			b, err = live.Request(ctx, live.ID.RaftID, m, b)
-		}
-		if err == nil {
-			b, err = decodeResponse(b)
-		}
-		if err == nil {
-			err = json.Unmarshal(b, &r)
-		}
-		return r, err
-	})
+	if writes {
+		return errNotInSandbox(shard)
+	}
+	return s.live.retryAtLeader(ctx, shard, false, true, try)
 }

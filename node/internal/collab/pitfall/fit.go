@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Limits for attaching pitfalls to a lease.
@@ -97,7 +98,7 @@ func indexOf(list []*ledger.Pitfall, old *index) *index {
 
 func keepMostReported[K comparable](lists map[K][]*item) {
 	for k, l := range lists {
-		slices.SortFunc(l, (*item).before)
+		sorting.Func(l, (*item).before)
 		lists[k] = slices.Clone(l[:min(len(l), perKey)])
 	}
 }
@@ -159,7 +160,7 @@ func (f *fleetIndex) fit(l *api.Lease) (out []api.Pitfall) {
 	if len(best) == 0 {
 		return nil
 	}
-	slices.SortFunc(best, func(a, b scored) int { return cmp.Or(cmp.Compare(b.points, a.points), a.before(b.item)) })
+	sorting.Func(best, func(a, b scored) int { return cmp.Or(cmp.Compare(b.points, a.points), a.before(b.item)) })
 	out = make([]api.Pitfall, 0, perLease)
 	for _, s := range best[:min(len(best), perLease)] {
 		out = append(out, s.shown)

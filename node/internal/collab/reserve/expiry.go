@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Intervals and timeouts for automatic release.
@@ -214,7 +215,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersRequest) (a holdersR
 // holdersOf returns the holder of each task. It omits the tasks whose leader does not respond.
 func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID, claimants map[string][]string) map[ledger.TaskID]holder {
 	out := map[ledger.TaskID]holder{}
-	slices.SortFunc(ids, ledger.TaskID.Compare)
+	sorting.Func(ids, ledger.TaskID.Compare)
 	ids = slices.Compact(ids)
 	for len(ids) > 0 {
 		k := 1

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -206,7 +207,7 @@ func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, 
 
 // first sorts reservations by ID and keeps at most limit of them. It also reports whether more exist.
 func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservation, bool) {
-	slices.SortFunc(list, func(a, b ledger.Reservation) int { return a.ID.Compare(b.ID) })
+	sorting.Func(list, func(a, b ledger.Reservation) int { return a.ID.Compare(b.ID) })
 	if len(list) > limit {
 		return list[:limit:limit], true
 	}

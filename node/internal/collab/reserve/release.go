@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -145,7 +145,7 @@ func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.Task
 	if epoch != 0 && asOf == nil {
 		return 0, problem.UpgradeNotFinished("release by epoch")
 	}
-	slices.SortFunc(ids, ledger.TaskID.Compare)
+	sorting.Func(ids, ledger.TaskID.Compare)
 	for len(ids) > 0 {
 		shard, k := ids[0].Shard(), 1
 		for k < len(ids) && k < maxReleased && ids[k].Shard() == shard {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -218,7 +219,7 @@ func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostLis
 			out.Total.Money += x.Money
 		}
 	})
-	slices.SortStableFunc(out.Costs, func(a, b api.Cost) int {
+	sorting.Stable(out.Costs, func(a, b api.Cost) int {
 		return cmp.Or(cmp.Compare(b.Day, a.Day), cmp.Compare(b.Money, a.Money), cmp.Compare(b.TokensIn+b.TokensOut, a.TokensIn+a.TokensOut))
 	})
 	out.Costs = out.Costs[:min(len(out.Costs), api.MaxPage)]

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -143,7 +144,7 @@ func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList,
 		}
 		out.Credentials = append(out.Credentials, v)
 	}
-	slices.SortFunc(out.Credentials, func(a, b api.Credential) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Func(out.Credentials, func(a, b api.Credential) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }
 

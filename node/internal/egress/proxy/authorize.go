@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
@@ -13,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
@@ -160,7 +160,7 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (worker, b
 // workingHere returns the newest task that a matching agent has leased through this node, if any.
 func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
 	held := n.agents.Holds.HeldBy(n.agentsOf(q), maxWorking)
-	slices.SortFunc(held, func(a, b lease.ActiveTask) int { return cmp.Compare(b.Since, a.Since) })
+	sorting.Func(held, func(a, b lease.ActiveTask) int { return cmp.Compare(b.Since, a.Since) })
 	for _, h := range held {
 		if q.Task != "" && h.ID.String() != q.Task {
 			continue

@@ -2,7 +2,8 @@ package compliance
 
 import (
 	"cmp"
-	"slices"
+
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Difference is a group of past decisions that share both their recorded outcome and the outcome that they
@@ -54,7 +55,7 @@ func (t *Tally) List() []Difference {
 		}
 		return 0
 	}
-	slices.SortFunc(out, func(a, b Difference) int {
+	sorting.Func(out, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(order(&a), order(&b)), cmp.Compare(b.Count, a.Count), cmp.Compare(a.Then+a.Now+a.Rule+a.Unknown, b.Then+b.Now+b.Rule+b.Unknown))
 	})
 	return out

@@ -2,9 +2,9 @@ package trust
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Checkers returns the agents that check results, ordered by pass rate and then by passes, highest
@@ -19,7 +19,7 @@ func (t *Tallies) Checkers() []api.Checker {
 		}
 	}
 	t.mu.Unlock()
-	slices.SortFunc(list, func(a, b api.Checker) int {
+	sorting.Func(list, func(a, b api.Checker) int {
 		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(b.Passed, a.Passed), cmp.Compare(a.AgentID, b.AgentID))
 	})
 	return list[:min(len(list), api.MaxPage)]

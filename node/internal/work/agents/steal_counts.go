@@ -2,11 +2,11 @@ package agents
 
 import (
 	"cmp"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
@@ -98,8 +98,8 @@ func AddSteals(a, b api.Steals) api.Steals {
 }
 
 func sortSteals(s api.Steals) api.Steals {
-	slices.SortFunc(s.Nodes, func(a, b api.NodeSteals) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-	slices.SortFunc(s.Agents, func(a, b api.AgentSteals) int {
+	sorting.Func(s.Nodes, func(a, b api.NodeSteals) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	sorting.Func(s.Agents, func(a, b api.AgentSteals) int {
 		return cmp.Or(cmp.Compare(b.Stole+b.StolenFrom, a.Stole+a.StolenFrom), cmp.Compare(a.AgentID, b.AgentID))
 	})
 	if len(s.Agents) > stealAgentsShown {

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
@@ -161,7 +162,7 @@ func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handof
 			return nil, n.NoLeader(left[0])
 		}
 	}
-	slices.SortFunc(list, func(a, b api.Handoff) int {
+	sorting.Func(list, func(a, b api.Handoff) int {
 		return cmp.Or(a.OfferedAt.Compare(b.OfferedAt), strings.Compare(a.HandoffID, b.HandoffID))
 	})
 	return list, nil
@@ -286,7 +287,7 @@ func inboxOf(offers []api.Handoff, list []api.Message) api.Inbox {
 		h := &offers[i]
 		list = append(list, api.Message{MessageID: h.HandoffID, Kind: api.MessageHandoff, From: h.From, SentAt: h.OfferedAt, Handoff: h})
 	}
-	slices.SortStableFunc(list, func(a, b api.Message) int { return a.SentAt.Compare(b.SentAt) })
+	sorting.Stable(list, func(a, b api.Message) int { return a.SentAt.Compare(b.SentAt) })
 	box := api.Inbox{Messages: append([]api.Message{}, list[:min(len(list), MaxMessages)]...), More: len(list) > MaxMessages}
 	sum := fnv.New64a()
 	for i := range box.Messages {

@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // maxHeldListed is the maximum number of leased tasks to list from the lease table. If more tasks are leased,
@@ -29,7 +30,7 @@ func (n *Tasks) held(m *route.TaskMachine, q *listRequest) (list []ledger.Task, 
 	var counts [ledger.NumStates]uint64
 	m.View(func(t *ledger.Tasks) { counts = t.Counts() })
 	logged := int(counts[ledger.StateAssigned] + counts[ledger.StateRunning]) // declared actions are not in any agent's lease list
-	slices.SortFunc(ids, ledger.TaskID.Compare)
+	sorting.Func(ids, ledger.TaskID.Compare)
 	for _, id := range ids {
 		t, found, err := m.Peek(id)
 		if err != nil {

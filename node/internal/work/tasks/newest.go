@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // aheadMillis bounds how far the timestamp at the start of a task ID may be ahead of ledger time.
@@ -39,7 +40,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter, hidden []string) (
 		}
 		page.Tasks = append(page.Tasks, a.Tasks...)
 	}
-	slices.SortStableFunc(page.Tasks, func(a, b api.Task) int {
+	sorting.Stable(page.Tasks, func(a, b api.Task) int {
 		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(b.TaskID, a.TaskID))
 	})
 	page.Tasks = page.Tasks[:fitting(page.Tasks, f.Last)]

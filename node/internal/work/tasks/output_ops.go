@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
@@ -234,7 +234,7 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 	for _, a := range best {
 		out = append(out, a)
 	}
-	slices.SortFunc(out, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	sorting.Func(out, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	return out
 }
 
