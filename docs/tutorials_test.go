@@ -40,7 +40,7 @@ import (
 var binary = flag.String("quorate", "", "absolute path of the quorate binary for the tutorials")
 
 const (
-	stepTimeout    = 3 * time.Minute // generous, because one step compiles the Go client
+	stepTimeout    = 9 * time.Minute // generous, because some steps compile a node
 	repeatInterval = 200 * time.Millisecond
 	defaultAddress = "127.0.0.1:7700"
 	exitMarker     = "tutorial command exited with "
@@ -202,7 +202,7 @@ func newSession(t *testing.T, page string) *session {
 		"QUORATE_API=127.0.0.1:" + freePort(t), // keeps a command without an address off the default port
 		"QUORATE_PATIENCE=1m"}
 	switch page {
-	case "tutorial-go.md":
+	case "tutorial-go.md", "tutorial-embedding.md":
 		s.env = append(s.env, goEnv(t)...)
 	case "tutorial-typescript.md":
 		if _, err := os.Stat("../node/client/typescript/quorate/node_modules"); err != nil {

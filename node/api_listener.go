@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/server/console"
 )
 
 // listenAPI opens the API listener. With a cluster key it serves TLS, and also accepts plaintext
@@ -103,14 +102,6 @@ func (d *apiAuthenticator) Enter(r *http.Request, o *ops.Operation) (context.Con
 		return d.Authenticator.Enter(r, o)
 	}
 	return d.Welcome(r, o, d.n.cfg.ring != nil)
-}
-
-// oidcConfig returns the console's single sign-on (OIDC) configuration, or nil.
-func (c *Config) oidcConfig() *console.OIDC {
-	if c.OIDCIssuer == "" {
-		return nil
-	}
-	return &console.OIDC{Issuer: c.OIDCIssuer, Client: c.OIDCClient, Secret: c.OIDCSecretFile, Groups: c.OIDCGroups}
 }
 
 // proxyHandler returns the handler of the credential proxy. It always requires a token, even if the API

@@ -325,6 +325,9 @@ func (c Config) validate() error {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}
 	c.validateDisk(bad)
+	if b := c.MemoryBudgetBytes; int64(int(b)) != b {
+		bad("memory budget %d: want less than 2 GiB on a 32-bit platform", b)
+	}
 	if c.MemoryBudgetBytes != 0 && c.MemoryBudgetBytes < MinMemoryBudget {
 		bad("memory budget %d: want at least %d bytes, or 0 for the default sizes", c.MemoryBudgetBytes, int64(MinMemoryBudget))
 	}
@@ -346,12 +349,8 @@ func (c Config) validate() error {
 			bad("OTLP collector: %w", err)
 		}
 	}
-	if x := c.oidcConfig(); x != nil {
-		if err := x.Check(); err != nil {
-			bad("single sign-on (OIDC): %w", err)
-		}
-	} else if c.OIDCClient != "" || c.OIDCSecretFile != "" || len(c.OIDCGroups) > 0 {
-		bad("single sign-on (OIDC): the issuer is missing")
+	if err := c.checkOIDC(); err != nil {
+		bad("single sign-on (OIDC): %w", err)
 	}
 	for _, p := range c.AutoApprove {
 		if err := rules.CheckAutoApprove(p); err != nil {

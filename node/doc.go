@@ -54,7 +54,8 @@
 // A program can call an embedded node directly: Submit, Task and the other methods
 // are the API, and Work runs an agent over an in-memory stream. A node has no global
 // state, handles no signals and never exits the process, so one program can open
-// several. [Edge] is a low-memory preset.
+// several. [Edge] is a low-memory preset. The build tag quorate_slim omits the
+// optional servers, and forwards CEL and JSON Schema evaluation to a full node.
 //
 // # Invariants
 //

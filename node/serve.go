@@ -15,14 +15,10 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/ops/catalog"
-	"github.com/quorate/quorate/node/internal/server/a2a"
-	"github.com/quorate/quorate/node/internal/server/console"
 	"github.com/quorate/quorate/node/internal/server/limiter"
 	"github.com/quorate/quorate/node/internal/server/liveness"
-	"github.com/quorate/quorate/node/internal/server/mcp"
 	"github.com/quorate/quorate/node/internal/server/streaming"
 	"github.com/quorate/quorate/node/internal/server/web"
-	"github.com/quorate/quorate/node/internal/server/wwa"
 )
 
 // serve starts the HTTP API.
@@ -36,22 +32,20 @@ func (n *Node) serve() {
 		wc.Trust, wc.CA = n.cfg.ring.Trust(), n.cfg.ring.PEM
 	}
 	table := catalog.New(n.service)
-	wc.MCP = mcp.New(table, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
 	d := newAPIAuthenticator(n)
-	wc.Console = console.New(table, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Company: n.cfg.oidcConfig()})
 	wc.Proxy, wc.ProxyPrefix = n.proxyHandler(d), proxy.Prefix
-	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
+	n.addOptionalServers(&wc, table, d)
 	mine := wc         // configuration of the admin socket
 	mine.Console = nil // browsers cannot open a Unix socket
 	mine.Hosts, mine.Streams = []string{web.AnyHost}, streaming.New(n, sc)
 	wc.Authenticator, sc.Authenticator = d, d
 	wc.Streams = streaming.New(n, sc)
-	wc.ExtraOps, wc.BesidePrefix, wc.Version = wwa.Table, wwa.Prefix, Version()
+	wc.Version = Version()
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	handler := n.withNodeList(wwa.Callers(web.New(n, table, wc)))
+	handler := n.withNodeList(n.publicHandler(table, wc))
 	if n.cfg.TLSCA != "" { // not for a custom TLS listener, where many callers may share a certificate
 		handler = pki.WithCertCaller(handler)
 	}
@@ -113,12 +107,4 @@ func (c *Config) http2Limits() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 1024, MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 1 << 20,
 		MaxReceiveBufferPerConnection: 4<<20 - 1, WriteByteTimeout: 30 * time.Second,
 		SendPingTimeout: c.http2PingInterval(), PingTimeout: c.pingAfter*5/3 - c.http2PingInterval()}
-}
-
-// clusterID returns the cluster's ID, or zero until the node is a member.
-func (n *Node) clusterID() (id [16]byte) {
-	if c := n.core.Load(); c != nil {
-		id = c.ID.ClusterID
-	}
-	return id
 }

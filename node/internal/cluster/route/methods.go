@@ -86,6 +86,9 @@ const (
 	MethodGates      Method = 188 // quality gates
 	MethodBlueprints Method = 189
 
+	MethodEvaluatePacks Method = 246 // evaluate rule packs for a slim node
+	MethodEvaluateGate  Method = 247 // evaluate a quality gate for a slim node
+
 	MethodActivities Method = 175 // agents that are working or backing off on a node
 
 	MethodAutonomy  Method = 172 // a fleet's autonomy settings

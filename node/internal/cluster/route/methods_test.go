@@ -54,6 +54,7 @@ var (
 		MethodGates:          188, MethodBlueprints: 189,
 		MethodTokens: 140, MethodTokenUses: 141, MethodClusterKey: 142, MethodKeyring: 143,
 		MethodReservations: 150, MethodReservation: 151, MethodHolders: 152, MethodReservationRule: 153,
+		MethodEvaluatePacks: 246, MethodEvaluateGate: 247,
 		MethodLanes: 230, MethodLastHolder: 231,
 		MethodIdentity:     144,
 		MethodFormats:      130,

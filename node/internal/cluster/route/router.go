@@ -59,6 +59,7 @@ type Router struct {
 	clockAhead   int64                     // the clock's offset at the last CheckClock
 	caughtUp     atomic.Pointer[time.Time] // see FreshControl
 	sandbox      *sandbox                  // nil unless the router was created by Sandbox
+	notFull      skippedPeers              // see CallFull
 	callTimeouts peer.Timeouts             // of CallTimeout
 	handlers     [256]handler
 	notices      [256]func(from uint64, body []byte)

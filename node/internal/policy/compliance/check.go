@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/node/internal/slim"
 )
 
 // roots lists the names that a field path may start with.
@@ -42,7 +44,10 @@ func (v *Validation) prepare() error {
 			return errors.New("cel cannot be combined with a field or another operator")
 		}
 		var err error
-		v.program, err = expressions.Compile(v.Expression)
+		if v.program, err = expressions.Compile(v.Expression); errors.Is(err, slim.ErrOmitted) {
+			v.omitted = err
+			return nil
+		}
 		for u := range v.uses {
 			v.locations = append(v.locations, u.Path)
 		}

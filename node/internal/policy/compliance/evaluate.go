@@ -109,12 +109,15 @@ func levelRank(level string) int {
 }
 
 // Evaluate checks an intent against packs, in order. It returns an error only if the intent's JSON
-// is invalid.
+// is invalid or a pack is not [Pack.Evaluable].
 func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 	d := Decision{Packs: []string{}, Violations: []Violation{}}
 	var task map[string]any
 	s := newSubject(in.Action, in.Target, in.Classification)
 	for _, p := range packs {
+		if !p.Evaluable() {
+			return Decision{}, p.omitted
+		}
 		name := p.Name()
 		d.Packs, d.Verdicts = append(d.Packs, name), slices.Grow(d.Verdicts, len(p.Rules))
 		if v := p.checkClass(packs, s); v != nil {

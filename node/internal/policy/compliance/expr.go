@@ -4,13 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"cel.dev/cel-go/cel"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
 // expressions is the CEL environment for rules. Its only variable is task.
-var expressions = expr.New(cel.Variable("task", cel.MapType(cel.StringType, cel.DynType)),
-	cel.EnableErrorOnBadPresenceTest(true)) // has() on a string or a list is a violation, not false
+var expressions = expr.ForTask()
 
 // uses returns the task fields that the validation's expression names. Their paths omit the variable.
 func (v *Validation) uses(yield func(expr.Use) bool) {

@@ -66,6 +66,7 @@ type Pack struct {
 	known              keySet
 	flaws              []error // mistakes that earlier releases accepted, so that only Parse rejects them
 	extended           bool    // see NeedsFormat3
+	omitted            error   // see Evaluable
 }
 
 // Rule is one requirement.
@@ -109,6 +110,7 @@ type Validation struct {
 	Message     string   `yaml:"message" json:"message,omitempty"` // overrides the rule's message
 
 	program   *expr.Program
+	omitted   error      // set instead of program in a slim build
 	locations [][]string // the paths of all fields that the validation reads
 	known     keySet
 
@@ -146,7 +148,7 @@ func Parse(text []byte) (*Pack, error) {
 	if err == nil {
 		if err = p.checkScalars(doc.Body); err == nil {
 			err = p.prepare()
-			err = cmp.Or(err, p.checkPatterns(), errors.Join(p.flaws...))
+			err = cmp.Or(err, p.omitted, p.checkPatterns(), errors.Join(p.flaws...))
 		}
 	}
 	if err != nil {
@@ -215,6 +217,7 @@ func (p *Pack) prepare() error {
 // adopt records the keys that a prepared validation reads, and the task fields that it misspells.
 func (p *Pack) adopt(r *Rule, v *Validation) {
 	v.known, p.extended = p.known, p.extended || v.Type != ""
+	p.omitted = cmp.Or(p.omitted, v.omitted)
 	for _, path := range v.locations {
 		for _, key := range path[1:] {
 			p.known[key] = true
@@ -224,6 +227,10 @@ func (p *Pack) adopt(r *Rule, v *Validation) {
 		}
 	}
 }
+
+// Evaluable reports whether this build can evaluate the pack. A slim build can parse a stored pack that has
+// a CEL expression, but [Parse] and [Evaluate] reject it with an error that wraps slim.ErrOmitted.
+func (p *Pack) Evaluable() bool { return p.omitted == nil }
 
 // NeedsFormat3 reports whether releases before ledger format 3 reject the pack or ignore a part of it.
 func (p *Pack) NeedsFormat3() bool { return p.extended || p.Classes != nil }

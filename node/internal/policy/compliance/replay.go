@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"cel.dev/cel-go/cel"
-
 	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
@@ -251,10 +249,10 @@ var notRecorded = []string{"input", "context", "description", "approvers", "reve
 
 // recallExpression partially evaluates an expression, treating unrecorded fields as unknown.
 func recallExpression(p *expr.Program, task map[string]any) (ok bool, unknown string) {
-	var open []*cel.AttributePatternType
+	var open []string
 	for _, f := range notRecorded {
 		if _, known := task[f]; !known {
-			open = append(open, cel.AttributePattern("task").QualString(f))
+			open = append(open, f)
 		}
 	}
 	ok, known := p.HoldsPartly(map[string]any{"task": task}, open...)

@@ -1,3 +1,3 @@
 // Package expr compiles and evaluates user-written CEL expressions. A cost limit bounds every
-// evaluation.
+// evaluation. In a slim build, [Env.Compile] always fails; see package slim.
 package expr

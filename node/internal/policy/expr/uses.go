@@ -1,3 +1,5 @@
+//go:build !quorate_slim
+
 package expr
 
 import (
@@ -7,15 +9,6 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 )
-
-// Use describes how an expression uses one field. CEL treats values of different types as unequal and an
-// absent field as a false has(), so a caller that must fail closed checks the fields before it evaluates.
-type Use struct {
-	Path     []string // the variable, then the keys
-	Tested   bool     // the expression tests whether the field is present
-	AnyType  bool     // the expression inspects the field's type itself
-	Literals []any    // the strings, numbers and booleans that the field is compared with
-}
 
 // Uses returns the fields that the expression names with constant keys. The caller must not modify them.
 func (p *Program) Uses() []Use { return p.uses }

@@ -7,13 +7,12 @@ import (
 	"math"
 	"strings"
 
-	"cel.dev/cel-go/cel"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
 // expressions is the CEL environment for gates, with the variables input and result.
-var expressions = expr.New(cel.Variable("input", cel.DynType), cel.Variable("result", cel.DynType))
+var expressions = expr.ForResult()
 
 // compiledGate is the compiled schema and expression of a gate. It excludes the gate's check task.
 type compiledGate struct {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -101,14 +100,14 @@ func (n *Quality) Judge(s Subject, result []byte) (*ledger.Judged, error) {
 	v := &ledger.Judged{}
 	var by, wrong []string
 	for _, g := range list {
-		j, says, err := n.failures(g, &s, result)
+		names, says, err := n.failures(g, &s, result)
 		if err != nil {
 			return nil, err
 		}
 		if says != "" {
 			wrong = append(wrong, strings.TrimPrefix(g.Name+": "+says, ": "))
 		}
-		if name := cmp.Or(g.Name, j.names); name != "" {
+		if name := cmp.Or(g.Name, names); name != "" {
 			by = append(by, name)
 		}
 		if g.Check != nil && !s.Verdict {
@@ -136,17 +135,6 @@ func (n *Quality) maxChecks() int {
 		return ledger.MaxChecks
 	}
 	return ledger.MaxChainedChecks
-}
-
-// failures returns the reasons why a result fails a gate's schema or expression.
-func (n *Quality) failures(g *api.NamedGate, s *Subject, result []byte) (j *compiledGate, says string, err error) {
-	if j, err = n.judge(&g.Gate); err != nil {
-		return nil, "", problem.Internal(err)
-	}
-	if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.failures(s.Input, result) }); err != nil {
-		says = err.Error() // fail closed if the evaluation panics
-	}
-	return j, says, nil
 }
 
 // Controls returns the verdict of each of a task's gates. It evaluates the result unless that is empty.

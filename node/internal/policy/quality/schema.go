@@ -1,3 +1,5 @@
+//go:build !quorate_slim
+
 package quality
 
 import (

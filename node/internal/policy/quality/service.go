@@ -46,6 +46,7 @@ type Quality struct {
 func New(r *route.Router) *Quality {
 	n := &Quality{Router: r}
 	route.Handle(r, route.MethodGates, n.listHere)
+	route.HandleFull(r, route.MethodEvaluateGate, n.evaluateHere)
 	r.Control.Watch(ledger.TableDocuments, n.Changed)
 	return n
 }
@@ -104,8 +105,10 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	if err := checkSchemaCost(g.Schema); err != nil {
 		return problem.InvalidGate.Errorf("%s", err)
 	}
-	if _, err := n.judge(g); err != nil {
-		return problem.InvalidGate.Errorf("%s", err)
+	if v, e := n.evaluate(gateRequest{Schema: g.Schema, Expression: g.Expression, CompileOnly: true}); e != nil {
+		return e
+	} else if v.Invalid != "" {
+		return problem.InvalidGate.Errorf("%s", v.Invalid)
 	}
 	if g.Check == nil {
 		return nil

@@ -34,7 +34,7 @@ func (n *Rules) parsePacks(bound []ledger.Pack) ([]*compliance.Pack, *api.Error)
 func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, error) {
 	text, p, err := parsePack(in.Text)
 	if err != nil {
-		return api.RulePack{}, problem.RulePackInvalid.Errorf("%v", err)
+		return api.RulePack{}, errInvalidPack(err)
 	}
 	if e := cmp.Or(spec.CheckBy(in.By), spec.CheckNames("the pack's name", p.Name())); e != nil {
 		return api.RulePack{}, e

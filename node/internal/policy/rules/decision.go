@@ -38,9 +38,8 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, 
 		}
 	}
 	if len(packs) > 0 {
-		var err error
-		if d.packs, err = n.evaluate(packs, in); err != nil {
-			return d, problem.Invalid(err.Error())
+		if d.packs, e = n.evaluate(packs, in); e != nil {
+			return d, e
 		}
 		r = withPacks(r, &d.packs)
 	}
@@ -51,14 +50,14 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, 
 
 // evaluate evaluates a fleet's packs. Those that its own administrator bound can only restrict: they neither
 // auto-approve a task nor make a data class known to the other packs.
-func (n *Rules) evaluate(packs []*compliance.Pack, in policy.Intent) (compliance.Decision, error) {
-	all, err := compliance.Evaluate(packs, complianceIntent(in))
+func (n *Rules) evaluate(packs []*compliance.Pack, in policy.Intent) (compliance.Decision, *api.Error) {
+	all, err := n.evaluatePacks(packs, complianceIntent(in))
 	b := n.bindings.Load()
 	if err != nil || b == nil || len(b.own[in.Fleet]) == 0 {
 		return all, err
 	}
 	imposed := slices.DeleteFunc(slices.Clone(packs), func(p *compliance.Pack) bool { return slices.Contains(b.own[in.Fleet], p.Name()) })
-	x, err := compliance.Evaluate(imposed, complianceIntent(in))
+	x, err := n.evaluatePacks(imposed, complianceIntent(in))
 	if x.Refused && !all.Refused {
 		return x, err
 	}

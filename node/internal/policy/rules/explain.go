@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
-	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/policy"
 )
 
@@ -71,7 +70,7 @@ func (n *Rules) packsToValidate(ctx context.Context, in *api.ComplianceRequest, 
 	if in.Text != "" {
 		_, p, err := parsePack(in.Text)
 		if err != nil {
-			return nil, problem.RulePackInvalid.Errorf("%v", err)
+			return nil, errInvalidPack(err)
 		}
 		packs = append(packs, p)
 	}

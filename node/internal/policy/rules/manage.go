@@ -47,7 +47,7 @@ func preparePack(p *packObject) error {
 	switch {
 	case err != nil && p.Name != "": // an earlier release may have stored it; otherwise put_pack rejects it
 	case err != nil:
-		return problem.RulePackInvalid.Errorf("%v", err)
+		return errInvalidPack(err)
 	case p.Name != "" && p.Name != parsed.Name():
 		return problem.InvalidObject.Errorf("the text defines the pack %s", parsed.Name()).WithHint("correct or delete the field name")
 	default:

@@ -51,6 +51,7 @@ func New(r *route.Router, fleets *fleet.Service, own policy.Func, approved []str
 	route.Handle(r, route.MethodPacks, n.packsHere)
 	route.Handle(r, route.MethodAutoApprove, n.flaggedHere)
 	route.Handle(r, route.MethodBarAgent, n.barHere)
+	route.HandleFull(r, route.MethodEvaluatePacks, n.evaluateHere)
 	return n
 }
 

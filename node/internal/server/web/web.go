@@ -70,6 +70,8 @@ type Config struct {
 	A2A http.Handler
 	// Console, if not nil, serves the paths under /ui/, and / redirects to it.
 	Console http.Handler
+	// Omitted maps route patterns to the names of the servers that this build omits.
+	Omitted map[string]string
 	// Streams, if not nil, serves the paths under StreamPrefix.
 	Streams      http.Handler
 	StreamPrefix string
@@ -128,6 +130,9 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	}
 	if cfg.ExtraOps != nil {
 		s.registerCompatAPI(mux)
+	}
+	for pattern, name := range cfg.Omitted {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) { s.fail(w, problem.NotInBuild(name)) })
 	}
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(list))
 	mux.HandleFunc("GET /llms.txt", s.llmsPage(""))
