@@ -22,6 +22,7 @@
 //   - [Submits], [Reservations] and [Actions]: the throughput of one kind of request.
 //   - [Calls]: the overhead of the credential proxy.
 //   - [Idle]: the resource use of idle nodes and agents.
+//   - [Edge]: device writes, idle traffic, program size and idle memory with the edge preset.
 //   - [Curve]: lifecycles at several rates. Like Lifecycle, it can plot to SVG or PNG.
 //
 // All benchmarks run on a single host. For comparisons with other systems, run make bench-peers.

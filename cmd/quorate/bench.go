@@ -18,6 +18,7 @@ type benchCmd struct {
 	Curve         benchCurveCmd         `cmd:"" help:"Measure task lifecycle latency at several rates."`
 	Raftstore     benchRaftstoreCmd     `cmd:"" help:"Measure Raft proposals per second on three processes."`
 	Idle          benchIdleCmd          `cmd:"" help:"Measure CPU and memory use of three idle nodes."`
+	Edge          benchEdgeCmd          `cmd:"" help:"Measure device writes, idle traffic, program size and idle memory."`
 	Skew          benchSkewCmd          `cmd:"" help:"Measure the cost of sending all work to one node."`
 	Actions       benchActionsCmd       `cmd:"" help:"Measure exactly-once actions per second."`
 	Submits       benchSubmitsCmd       `cmd:"" help:"Measure submissions per second with no agents running."`

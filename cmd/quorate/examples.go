@@ -198,6 +198,7 @@ var examples = map[string][]string{
 	"bench curve":        {"quorate bench curve --rates 1000,4000,16000 --plot latency.svg"},
 	"bench raftstore":    {"quorate bench raftstore --shards 1,8"},
 	"bench idle":         {"quorate bench idle --preset edge --agents 100"},
+	"bench edge":         {"quorate bench edge", "quorate bench edge --program ./sensor --dir /mnt/sdcard --json"},
 	"bench affinity":     {"quorate bench affinity", "quorate bench affinity --load 80 --cold-start 40ms --json"},
 	"bench skew":         {"quorate bench skew --turns 5"},
 	"bench actions":      {"quorate bench actions --rate 1000"},
