@@ -15,7 +15,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package test e2e race race-virtual race-real lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build release package check-platforms test-slim test-cross smoke-cross test e2e race race-virtual race-real lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -27,16 +27,23 @@ bin/quorate: $(SOURCES)
 
 # Reproducible, static, stripped binaries for each supported platform. The version
 # comes from the commit.
-RELEASE = $(BUILD) $(if $(VCS),,-buildvcs=true) -trimpath
+PLATFORMS ?= linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64
+RELEASE    = GOARM=7 $(BUILD) $(if $(VCS),,-buildvcs=true) -trimpath
 release:
 	@mkdir -p dist
-	GOOS=linux GOARCH=amd64 $(RELEASE) -o dist/quorate-linux-amd64 ./cmd/quorate
-	GOOS=linux GOARCH=arm64 $(RELEASE) -o dist/quorate-linux-arm64 ./cmd/quorate
+	@set -ex; for p in $(PLATFORMS); do \
+		GOOS=$${p%/*} GOARCH=$${p#*/} $(RELEASE) -o dist/quorate-$${p%/*}-$${p#*/} ./cmd/quorate; \
+	done
 	@ls -l dist
+
+# Type-checks every platform and the slim build, which takes seconds instead of minutes each.
+check-platforms:
+	$(GO) test -count=1 ./chaos/tidy -run '^TestPlatforms$$' -args -platforms '$(PLATFORMS) windows/amd64 linux/arm/quorate_slim'
 
 # Debian packages for both architectures, and dist/image, the build context for
 # package/Containerfile. Needs dpkg-deb. An untagged commit gets a date-based version.
 PACKAGE_VERSION ?= $(shell git describe --exact-match --match 'v[0-9]*' 2>/dev/null | sed 's/^v//;s/-/~/g' | grep . || TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=0~%cd.%h)
+package: PLATFORMS = linux/amd64 linux/arm64
 package: release
 	package/build.sh '$(PACKAGE_VERSION)'
 	@ls -l dist/*.deb
@@ -54,6 +61,24 @@ test:
 
 e2e:
 	$(TEST) $(ARGS) $(E2E)
+
+# Slim nodes alone, and in a cluster with a full node.
+test-slim: build
+	$(TEST) -tags quorate_slim $(ARGS) ./node/internal/slim/... -args -quorate '$(CURDIR)/bin/quorate'
+
+# Runs ARM code under qemu-user (Debian: apt-get install qemu-user), without binfmt_misc.
+CROSS ?= arm arm64
+QEMU   = qemu-$$(echo $$arch | sed s/arm64/aarch64/)
+test-cross: smoke-cross
+	@set -ex; for arch in $(CROSS); do \
+		GOARCH=$$arch GOARM=7 $(GO) test -timeout 60m -vet=off -exec $(QEMU) $(ARGS) ./sched/... ./ledger/... ./node/api/line; \
+	done
+
+smoke-cross: build
+	@$(MAKE) release PLATFORMS='$(addprefix linux/,$(CROSS))'
+	@set -ex; for arch in $(CROSS); do \
+		$(TEST) -count=1 ./chaos/smoke -args -emulator $(QEMU) -foreign '$(CURDIR)'/dist/quorate-linux-$$arch -native '$(CURDIR)/bin/quorate'; \
+	done
 
 # Only the concurrency-critical packages. End-to-end tests run nodes as separate
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,

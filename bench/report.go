@@ -8,8 +8,6 @@ import (
 	"maps"
 	"runtime"
 	"slices"
-	"syscall"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 )
@@ -88,15 +86,6 @@ func (m *measurement) describeTasks(ctx context.Context) string {
 		return text
 	}
 	return errors.Join(errs...).Error()
-}
-
-// selfCPU returns this process's CPU time.
-func selfCPU() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0 // it cannot fail for this process
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 func describeLoop(rate int) string {

@@ -296,7 +296,7 @@ func schedTasksTo(n, workers int) {
 		k := min(schedRun, n-i)
 		for j := range k {
 			slab[i+j] = schedTask{generation: 1, body: body}
-			list[j].Handle, list[j].Band = sched.Handle(1<<32|i+j), sched.Band(j&3)
+			list[j].Handle, list[j].Band = 1<<32|sched.Handle(i+j), sched.Band(j&3)
 		}
 		s.PushBatch(list[:k])
 	}

@@ -72,11 +72,11 @@ func nextFrame(b []byte) (record []byte, n int, err error) {
 	if len(b) < journalFrameBytes {
 		return nil, 0, nil
 	}
-	length, sum := int(binary.LittleEndian.Uint32(b)), binary.LittleEndian.Uint32(b[4:])
+	length, sum := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 	if length == 0 || length > maxJournalRecord {
 		return nil, 0, fmt.Errorf("invalid record length %d: %w", length, ErrCorrupt)
 	}
-	if n = journalFrameBytes + length; len(b) < n {
+	if n = journalFrameBytes + int(length); len(b) < n {
 		return nil, 0, nil
 	}
 	if record = b[journalFrameBytes:n]; crcOf(record) != sum {

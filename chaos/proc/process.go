@@ -40,8 +40,7 @@ func spawn(name, logPath string, cmd *exec.Cmd, detach bool) (*Process, error) {
 	}
 	defer log.Close() // the child has its own descriptor
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = procAttr(detach)
-	if err := cmd.Start(); err != nil {
+	if err := startCommand(cmd, detach); err != nil {
 		return nil, fmt.Errorf("proc: start %s: %w", name, err)
 	}
 	p := &Process{Name: name, Log: logPath, cmd: cmd, done: make(chan struct{})}
@@ -103,10 +102,10 @@ func (p *Process) Stop(ctx context.Context) error {
 }
 
 // Pause freezes the process with SIGSTOP, simulating a hung machine.
-func (p *Process) Pause() error { return p.signal(syscall.SIGSTOP) }
+func (p *Process) Pause() error { return p.signal(sigStop) }
 
 // Resume continues a paused process with SIGCONT.
-func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
+func (p *Process) Resume() error { return p.signal(sigCont) }
 
 func (p *Process) signal(s syscall.Signal) error {
 	if !p.Running() {

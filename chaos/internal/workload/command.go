@@ -26,7 +26,7 @@ const commandPoll = 50 * time.Millisecond
 
 func (w *Workload) startCommands() error {
 	path := filepath.Join(w.cfg.Dir, "calls")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
+	if err := mkfifo(path); err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
 	calls, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -67,7 +67,7 @@ func (w *Workload) serveCommand(ctx context.Context, pipe string, pid int, a att
 	defer alive.stop()
 	alive.run(func(ctx context.Context) {
 		for Sleep(ctx, commandPoll) {
-			if syscall.Kill(pid, 0) != nil {
+			if !isRunning(pid) {
 				alive.cancel()
 			}
 		}

@@ -186,19 +186,19 @@ func (l *Conn) Receive() ([]byte, error) {
 		if err != nil {
 			return nil, unexpectedEOF(err)
 		}
-		kind, n := head[0], int(binary.BigEndian.Uint32(head[1:]))
+		kind, n := head[0], int64(binary.BigEndian.Uint32(head[1:]))
 		_, _ = l.in.Discard(headBytes) // cannot fail after Peek
 		switch {
 		case kind == beat && n == 0:
 			continue
-		case kind == message && n <= l.limit:
-			return l.read(n)
+		case kind == message && n <= int64(l.limit):
+			return l.read(int(n))
 		case kind == message:
 			return nil, fmt.Errorf("%w: %d bytes; the limit is %d", ErrTooLarge, n, l.limit)
 		case kind == end && n == 0:
 			return nil, io.EOF
 		case kind == end && n <= maxEndBytes:
-			why, err := l.read(n)
+			why, err := l.read(int(n))
 			if err != nil {
 				return nil, err
 			}

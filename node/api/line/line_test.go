@@ -108,6 +108,13 @@ func TestLimitsOfFrames(t *testing.T) {
 	if _, err := y.Receive(); !errors.Is(err, ErrTooLarge) {
 		t.Fatal(err)
 	}
+	x, y = ends(t, 10, frequentBeats, frequentBeats)
+	if _, err := x.c.Write([]byte{message, 0xff, 0, 0, 0}); err != nil { // negative as a 32-bit int
+		t.Fatal(err)
+	}
+	if _, err := y.Receive(); !errors.Is(err, ErrTooLarge) {
+		t.Fatal(err)
+	}
 	x, y = ends(t, 1<<30, frequentBeats, frequentBeats)
 	full := errors.New("no room")
 	y.taken = func(n int) error {

@@ -42,6 +42,9 @@ type ActionConfig struct {
 // The returned verdict is the cluster's final decision. It is "done" if the effect happened, in
 // this run or an earlier one.
 func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
+	if err := checkPlatform(); err != nil {
+		return api.ActionVerdict{}, err
+	}
 	if len(cfg.Command) == 0 {
 		return api.ActionVerdict{}, errors.New("execagent: an action needs a command")
 	}

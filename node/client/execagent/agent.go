@@ -46,6 +46,9 @@ const maxTasks = 1024
 
 // New validates cfg and returns an Agent.
 func New(cfg Config) (*Agent, error) {
+	if err := checkPlatform(); err != nil {
+		return nil, err
+	}
 	if len(cfg.Command) == 0 {
 		return nil, errors.New("execagent: no command: specify it after --")
 	}

@@ -34,7 +34,7 @@ kill -s KILL -- "-$$"`
 func newGuard() (*guard, error) {
 	cmd := exec.Command("/bin/sh", "-c", guardScript)
 	cmd.Env = []string{}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = sessionAttr()
 	hold, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (g *guard) end() {
 	if g == nil {
 		return
 	}
-	_ = syscall.Kill(-g.cmd.Process.Pid, syscall.SIGKILL) // includes its timers; it may have exited already
+	_ = signalGroup(g.cmd.Process.Pid, syscall.SIGKILL) // includes its timers; it may have exited already
 	_ = g.hold.Close()
 	_ = g.cmd.Wait() // always reports the kill
 	children.forget(g.cmd)

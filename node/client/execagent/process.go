@@ -74,7 +74,7 @@ func (p *process) signal(s syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.over {
-		_ = syscall.Kill(-p.cmd.Process.Pid, s) // the group may have exited already
+		_ = signalGroup(p.cmd.Process.Pid, s) // the group may have exited already
 	}
 }
 

@@ -221,15 +221,7 @@ func (f FS) Lock(path string) (io.Closer, error) {
 		}
 		return c, nil
 	}
-	x, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(x.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		x.Close()
-		return nil, lockError(err)
-	}
-	return x, nil
+	return lockOnDisk(path)
 }
 
 // lockError distinguishes a lock that is already held (ErrLocked) from other locking failures.

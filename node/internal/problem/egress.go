@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"math"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -184,14 +185,14 @@ func CallTooLarge(limit int64) *api.Error {
 
 func UpstreamBusy(origin string, millis int64) *api.Error {
 	e := upstreamBusy.Errorf("%s asked clients to back off", origin)
-	e.After = int(max(millis, 1000))
+	e.After = retryAfterMillis(millis)
 	return e
 }
 
 // BudgetSpent reports an exhausted budget that resets at until. Both times are ledger time.
 func BudgetSpent(name, limit string, until, now int64) *api.Error {
 	e := budgetSpent.Errorf("budget %s is exhausted: the limit is %s; it resets at %s", name, limit, time.UnixMilli(until).UTC().Format(time.RFC3339))
-	e.After = int(max(until-now, 1000))
+	e.After = retryAfterMillis(until - now)
 	return e
 }
 
@@ -210,3 +211,6 @@ func RefusedWebhook(what string, o ledger.Outcome) *api.Error {
 }
 
 func NoBudget(name string) *api.Error { return budgetNotFound.Errorf("there is no budget %.80q", name) }
+
+// retryAfterMillis limits a delay to what nodes and clients with a 32-bit int can decode, almost 25 days.
+func retryAfterMillis(millis int64) int { return int(min(max(millis, 1000), math.MaxInt32)) }

@@ -15,7 +15,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
@@ -79,8 +78,8 @@ func writable(home, project, path string) error {
 		if st.Mode()&fs.ModeSymlink != 0 {
 			return fmt.Errorf("%s is a symlink", at)
 		}
-		if s, ok := st.Sys().(*syscall.Stat_t); ok && int(s.Uid) != os.Geteuid() {
-			return fmt.Errorf("%s belongs to another user", at)
+		if err := checkOwner(at, st); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
@@ -144,7 +143,7 @@ func openSession(x *logins.Agent, e coding.Event) (*session, error) {
 	if s.file, err = os.OpenFile(filepath.Join(dir, s.id+".json"), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(s.file.Fd()), syscall.LOCK_EX); err != nil {
+	if err := lockFile(s.file); err != nil {
 		return nil, errors.Join(err, s.file.Close())
 	}
 	if b, err := io.ReadAll(s.file); err == nil {

@@ -45,7 +45,7 @@ func (h History) Extend(clusterID [16]byte, last []uint64) (*ledger.DocumentPut,
 // Because the suffix depends on the writer, an event that is redelivered after a restore keeps its ID.
 func (h History) Suffix(shard uint32, index uint64) string {
 	for _, r := range slices.Backward(h) {
-		if int(shard) >= len(r.Last) || index > r.Last[shard] {
+		if shard >= uint32(len(r.Last)) || index > r.Last[shard] {
 			return r.Suffix
 		}
 	}

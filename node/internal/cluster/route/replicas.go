@@ -127,7 +127,7 @@ func (n *Router) Serving() bool {
 // Placement returns a shard's assigned nodes. ok is false until placement has run.
 func (n *Router) Placement(shard uint32) (p ledger.Placement, ok bool) {
 	n.Control.View(func(c *ledger.Control) {
-		if all := c.Placements(); int(shard) < len(all) {
+		if all := c.Placements(); shard < uint32(len(all)) {
 			p, ok = all[shard], true
 		}
 	})

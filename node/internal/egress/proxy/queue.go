@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -64,7 +65,7 @@ func (l *waitQueue) wait(ctx context.Context, urgency int, place uint64, now fun
 		if a.urgency != b.urgency {
 			return b.urgency - a.urgency
 		}
-		return int(int64(a.place - b.place))
+		return cmp.Compare(int64(a.place-b.place), 0)
 	})
 	l.waiting = slices.Insert(l.waiting, i, t)
 	if !l.served {
