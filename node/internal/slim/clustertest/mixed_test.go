@@ -162,8 +162,8 @@ func (m *mixed) finish(held api.Lease, allowed, forbidden []string) {
 	for i, result := range []string{`{"paid":6}`, `{}`} {
 		eventually(m.T, func() error {
 			err := m.complete(leases[i], result)
-			if t, _ := m.slim.Task(m.Context(), leases[i].TaskID, 0); t.State == "completed" || !strings.Contains(t.Error, "receipt: ") {
-				return fmt.Errorf("after the result %s, the task is %s with the error %q: %v", result, t.State, t.Error, err)
+			if t, _ := m.slim.Task(m.Context(), leases[i].TaskID, 0); t.State == "completed" || !strings.Contains(t.LastError, "receipt: ") {
+				return fmt.Errorf("after the result %s, the task is %s with the error %q: %v", result, t.State, t.LastError, err)
 			}
 			return nil
 		})
