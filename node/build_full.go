@@ -28,7 +28,7 @@ func (n *Node) publicHandler(table *ops.Table, wc web.Config) http.Handler {
 }
 
 // buildChecks returns the doctor checks that are specific to this build.
-func (*core) buildChecks() []any { return nil }
+func buildChecks(*core) []any { return nil }
 
 // checkOIDC validates the single sign-on settings.
 func (c *Config) checkOIDC() error {

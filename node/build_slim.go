@@ -39,7 +39,7 @@ func (c *Config) checkOIDC() error {
 }
 
 // buildChecks returns the doctor checks that are specific to this build.
-func (n *core) buildChecks() []any { return []any{slimCheck{n}} }
+func buildChecks(n *core) []any { return []any{slimCheck{n}} }
 
 type slimCheck struct{ n *core }
 

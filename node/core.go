@@ -176,7 +176,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
-	n.services = append(n.services, n.buildChecks()...)
+	n.services = append(n.services, buildChecks(n)...)
 	if cfg.OTLPEndpoint != "" {
 		n.services = append(n.services, telemetry.New(n.Router, n.audit, *cfg.spans()))
 	}

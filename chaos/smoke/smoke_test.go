@@ -27,7 +27,7 @@ var (
 // native process on the same data, and its audit log must stay equal to those of the emulated nodes.
 func TestThreeNodes(t *testing.T) {
 	if *emulator == "" {
-		t.Skip("run by make test-cross")
+		t.Skip("needs -emulator") // make test-cross passes qemu-user
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -22,7 +22,7 @@ var platforms = flag.String("platforms", "", "space-separated list of GOOS/GOARC
 // errors of a cross build in seconds instead of minutes, but does not assemble or link.
 func TestPlatforms(t *testing.T) {
 	if *platforms == "" {
-		t.Skip("run by make check-platforms")
+		t.Skip("needs -platforms") // make check-platforms passes it
 	}
 	fset := token.NewFileSet()
 	parsed := map[string]*ast.File{}
