@@ -14,6 +14,14 @@ import (
 // expressions is the CEL environment for gates, with the variables input and result.
 var expressions = expr.ForResult()
 
+// maxSteps limits how many times subschemas are applied while validating one result, to about 0.2 s
+// of work. Without it, a small recursive schema could take exponential time.
+const maxSteps = 1 << 20
+
+// errTooManySteps must be in a file that sorts before ops.go. Otherwise Go would initialize put_gate,
+// which depends on it, after the other operations, and reorder the generated client.
+var errTooManySteps = fmt.Errorf("validating this result against the schema takes more than %d steps", maxSteps)
+
 // compiledGate is the compiled schema and expression of a gate. It excludes the gate's check task.
 type compiledGate struct {
 	schema     *schema

@@ -12,10 +12,6 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// maxSteps limits how many times subschemas are applied while validating one result, to about 0.2 s
-// of work. Without it, a small recursive schema could take exponential time.
-const maxSteps = 1 << 20
-
 // schema is a compiled JSON Schema. It holds the step counters, so it validates one result at a
 // time.
 type schema struct {
@@ -24,8 +20,6 @@ type schema struct {
 	steps  int
 	errors int // see step
 }
-
-var errTooManySteps = fmt.Errorf("validating this result against the schema takes more than %d steps", maxSteps)
 
 // noExternalLoader is a schema loader that rejects all external references.
 type noExternalLoader struct{}
