@@ -22,7 +22,21 @@ type controlTable[T any, P controlRow[T]] struct {
 	prefix  byte
 	limit   int                   // see full
 	compare func(a, b string) int // orders keys
+
+	// These are the methods of [tableMethods].
+	value                  func(key string) (T, bool)
+	values                 func() []T
+	withPrefix             func(prefix string) []*T
+	put, putUnwatched, set func(*T)
+	remove                 func(key string)
+	removeFunc             func(match func(*T) bool) bool
+	removable              func(key, by, noun string) (*T, Outcome)
 }
+
+// tableMethods holds most methods of a controlTable. The compiler instantiates every method of every generic type
+// that is reachable from [Control] again in each package that uses Control. This type is not reachable, which
+// saves about a third of the node's build time.
+type tableMethods[T any, P controlRow[T]] struct{ *controlTable[T, P] }
 
 // tableCodec is the part of a table that checkpoints and digests use.
 type tableCodec struct {
@@ -34,24 +48,27 @@ type tableCodec struct {
 	// digest adds the rows to h. An empty table leaves h unchanged, so that a new kind of table
 	// does not change the digest of a cluster that runs an older format.
 	digest func(h uint64) uint64
-	// table is the controlTable, or nil if the state has another form.
+	// table copies the controlTable, or is nil if the state has another form.
 	table copier
 }
 
 // copier is a table that can copy the rows of another table of its own type.
 type copier interface{ copyFrom(other copier) }
 
-func (t *controlTable[T, P]) copyFrom(other copier) {
-	t.rows = slices.Clone(other.(*controlTable[T, P]).rows)
+func (t tableMethods[T, P]) copyFrom(other copier) {
+	t.rows = slices.Clone(other.(tableMethods[T, P]).rows)
 }
 
 // unlimited is the limit of a table whose size is bounded by other rules.
 const unlimited = 1<<31 - 1
 
-// init attaches an empty table to c and returns its codec.
-func (t *controlTable[T, P]) init(c *Control, prefix byte, limit int) tableCodec {
-	*t = controlTable[T, P]{c: c, prefix: prefix, limit: limit, compare: strings.Compare}
-	return tableCodec{prefix, t.row, t.restore, t.digest, t}
+// initTable attaches an empty table to c and returns its codec.
+func initTable[T any, P controlRow[T]](t *controlTable[T, P], c *Control, prefix byte, limit int) tableCodec {
+	m := tableMethods[T, P]{t}
+	*t = controlTable[T, P]{c: c, prefix: prefix, limit: limit, compare: strings.Compare,
+		value: m.value, values: m.values, withPrefix: m.withPrefix, put: m.put, putUnwatched: m.putUnwatched, set: m.set,
+		remove: m.remove, removeFunc: m.removeFunc, removable: m.removable}
+	return tableCodec{prefix, m.row, m.restore, m.digest, m}
 }
 
 func (t *controlTable[T, P]) search(key string) (int, bool) {
@@ -67,7 +84,7 @@ func (t *controlTable[T, P]) get(key string) *T {
 }
 
 // value returns a copy of the object with the given key.
-func (t *controlTable[T, P]) value(key string) (x T, ok bool) {
+func (t tableMethods[T, P]) value(key string) (x T, ok bool) {
 	if p := t.get(key); p != nil {
 		return *p, true
 	}
@@ -75,7 +92,7 @@ func (t *controlTable[T, P]) value(key string) (x T, ok bool) {
 }
 
 // values returns copies of all objects.
-func (t *controlTable[T, P]) values() []T {
+func (t tableMethods[T, P]) values() []T {
 	list := slices.Grow([]T(nil), len(t.rows))
 	for _, x := range t.rows {
 		list = append(list, *x)
@@ -84,7 +101,7 @@ func (t *controlTable[T, P]) values() []T {
 }
 
 // withPrefix returns the objects whose keys start with prefix. The result aliases the table.
-func (t *controlTable[T, P]) withPrefix(prefix string) []*T {
+func (t tableMethods[T, P]) withPrefix(prefix string) []*T {
 	from, _ := t.search(prefix)
 	to := from
 	for to < len(t.rows) && strings.HasPrefix(P(t.rows[to]).key(), prefix) {
@@ -97,18 +114,18 @@ func (t *controlTable[T, P]) withPrefix(prefix string) []*T {
 func (t *controlTable[T, P]) full() bool { return len(t.rows) >= t.limit }
 
 // put inserts or replaces an object.
-func (t *controlTable[T, P]) put(x *T) {
+func (t tableMethods[T, P]) put(x *T) {
 	t.c.revisions[t.prefix]++
 	t.putUnwatched(x)
 }
 
 // putUnwatched is put without a new [Control.Revision].
-func (t *controlTable[T, P]) putUnwatched(x *T) {
+func (t tableMethods[T, P]) putUnwatched(x *T) {
 	t.set(x)
 	t.c.touch(t.prefix, P(x).key())
 }
 
-func (t *controlTable[T, P]) set(x *T) {
+func (t tableMethods[T, P]) set(x *T) {
 	if i, ok := t.search(P(x).key()); ok {
 		t.rows[i] = x
 	} else {
@@ -119,7 +136,7 @@ func (t *controlTable[T, P]) set(x *T) {
 }
 
 // remove deletes the object with the given key, if there is one.
-func (t *controlTable[T, P]) remove(key string) {
+func (t tableMethods[T, P]) remove(key string) {
 	if i, ok := t.search(key); ok {
 		t.rows = slices.Delete(t.rows, i, i+1)
 		t.c.revisions[t.prefix]++
@@ -128,7 +145,7 @@ func (t *controlTable[T, P]) remove(key string) {
 }
 
 // removeFunc deletes the objects that match, in order, and reports whether there were any.
-func (t *controlTable[T, P]) removeFunc(match func(*T) bool) bool {
+func (t tableMethods[T, P]) removeFunc(match func(*T) bool) bool {
 	before := len(t.rows)
 	t.rows = slices.DeleteFunc(t.rows, func(x *T) bool {
 		if !match(x) {
@@ -142,7 +159,7 @@ func (t *controlTable[T, P]) removeFunc(match func(*T) bool) bool {
 }
 
 // removable validates a delete command. It returns the object to delete, or nil and the rejection.
-func (t *controlTable[T, P]) removable(key, by, noun string) (*T, Outcome) {
+func (t tableMethods[T, P]) removable(key, by, noun string) (*T, Outcome) {
 	if len(by) > maxNameBytes {
 		return nil, invalidf("the caller name exceeds %d bytes", maxNameBytes)
 	}
@@ -152,21 +169,21 @@ func (t *controlTable[T, P]) removable(key, by, noun string) (*T, Outcome) {
 	return nil, Outcome{Code: NotFound, Detail: "there is no such " + noun}
 }
 
-func (t *controlTable[T, P]) row(key string, dst []byte) []byte {
+func (t tableMethods[T, P]) row(key string, dst []byte) []byte {
 	if x := t.get(key); x != nil {
 		return P(x).append(dst)
 	}
 	return nil
 }
 
-func (t *controlTable[T, P]) restore(_ string, r *reader) string {
+func (t tableMethods[T, P]) restore(_ string, r *reader) string {
 	x := new(T)
 	P(x).read(r)
 	t.set(x)
 	return P(x).key()
 }
 
-func (t *controlTable[T, P]) digest(h uint64) uint64 {
+func (t tableMethods[T, P]) digest(h uint64) uint64 {
 	var buf []byte
 	for _, x := range t.rows {
 		buf = P(x).append(buf[:0])
@@ -177,7 +194,7 @@ func (t *controlTable[T, P]) digest(h uint64) uint64 {
 
 // hashedBy returns codec with a custom row hash, for a table whose released digest is not the hash
 // of its encoding.
-func (t *controlTable[T, P]) hashedBy(codec tableCodec, hash func(x *T, h uint64) uint64) tableCodec {
+func hashedBy[T any, P controlRow[T]](t *controlTable[T, P], codec tableCodec, hash func(x *T, h uint64) uint64) tableCodec {
 	codec.digest = func(h uint64) uint64 {
 		for _, x := range t.rows {
 			h = hash(x, h)
