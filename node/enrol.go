@@ -83,8 +83,11 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 func EnrolWithCertificate(ctx context.Context, dir, text string, certs []tls.Certificate) (api.Enrolment, error) {
 	var e api.Enrolment
 	disk := files.FS{}
-	if _, err := bootstrap.Load(disk, dir); !errors.Is(err, bootstrap.ErrNoIdentity) {
+	switch _, err := bootstrap.Load(disk, dir); {
+	case err == nil:
 		return e, fmt.Errorf("%s already contains a node's data: use an empty directory", dir)
+	case !errors.Is(err, bootstrap.ErrNoIdentity):
+		return e, fmt.Errorf("cannot use %s as a new data directory: %w", dir, err)
 	}
 	var in invitation
 	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(text), ""), invitePrefix))

@@ -122,6 +122,23 @@ func TestKeyRotationWaitsForAllMembers(t *testing.T) {
 }
 
 // An invitation enrolls one specific node, once.
+func TestRemovalCancelsAnInvitation(t *testing.T) {
+	t.Parallel()
+	c := startSecureCluster(t, 1)
+	ctx := t.Context()
+	c.eventually("it is admitted", func() error { _, err := c.admin.AddNode(ctx, "n2", ""); return err })
+	x, err := c.admin.InviteNode(ctx, "n2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.admin.ChangeNode(ctx, "n2", "remove"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Enrol(ctx, t.TempDir(), x.Token); code(err) != "not_invited" {
+		t.Errorf("joining after the removal: %v", err)
+	}
+}
+
 func TestInvitedNode(t *testing.T) {
 	t.Parallel()
 	c := startSecureCluster(t, 3)

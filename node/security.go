@@ -38,6 +38,9 @@ func (n *Node) enforce(d security.Decision) error {
 	for _, w := range d.Warnings {
 		n.cfg.Logger.Warn("check this node's security settings", "layer", "L2", "reason", w)
 	}
+	if n.cfg.FirstToken != nil && !d.Tokens {
+		n.cfg.Logger.Warn("a first token is set, but the API accepts callers without a token; add --cluster-key or --auth", "layer", "L2")
+	}
 	n.requireToken.Store(d.Tokens)
 	n.authMode.Store(&d.Authentication)
 	return nil

@@ -186,6 +186,9 @@ The cluster, Raft and event IDs are new. Terms and epochs start above all old va
 
 // Run restores a cluster, or verifies a backup with --check.
 func (c *restoreCmd) Run(ctx context.Context, con console) error {
+	if c.Backup == "-" {
+		return usageError{fmt.Errorf("restore: the backup must be a file, because it is read more than once; quorate backup verify - checks standard input")}
+	}
 	if c.Check {
 		return c.check(con)
 	}

@@ -154,7 +154,7 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client)
 	if _, err := cl.KeyRotation(ctx); err != nil {
 		return nil //nolint:nilerr // the cluster has no key, or runs an older release
 	}
-	return say(con.err, "%s still has the cluster key; run `quorate cluster rotate-key` once the removal completes\n", c.ID)
+	return say(con.err, "%s keeps the cluster key if it has received it; run `quorate cluster rotate-key` once the removal completes\n", c.ID)
 }
 
 // nodeChange has the flags of promote, maintain, drain and remove.

@@ -69,17 +69,17 @@ func (m *Manifest) write(ctx context.Context, src Source, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	partial := path + ".partial"
-	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.partial")
 	if err != nil {
 		return err
 	}
+	partial := f.Name()
 	err = m.fill(ctx, src, f, func() error { return nil })
 	if err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(partial, path)
+		err = publish(partial, path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(partial))
@@ -89,6 +89,18 @@ func (m *Manifest) write(ctx context.Context, src Source, path string) error {
 		return err
 	}
 	return errors.Join(d.Sync(), d.Close())
+}
+
+// publish renames a complete backup, unless another backup has taken the name meanwhile.
+func publish(partial, path string) error {
+	switch err := os.Link(partial, path); {
+	case err == nil:
+		return os.Remove(partial)
+	case errors.Is(err, os.ErrExist):
+		return fmt.Errorf("another backup has just created %s: choose another name", path)
+	default: // the file system has no hard links
+		return os.Rename(partial, path)
+	}
 }
 
 // fill writes the backup to f. It calls final whenever the bytes so far will not change again.

@@ -26,7 +26,7 @@ func (n *Service) Invite(ctx context.Context, nodeID string) (text string, end t
 	var old []ledger.Command
 	by := api.CallerOf(ctx).Name
 	n.Control.View(func(c *ledger.Control) {
-		admitted = slices.ContainsFunc(c.Invites(), func(x ledger.Invite) bool { return x.NodeID == nodeID })
+		admitted = isAdmitted(c, nodeID)
 		for _, t := range c.Tokens() {
 			if t.Name == nodeID && slices.Equal(t.Roles, []string{ops.RoleNode}) {
 				old = append(old, &ledger.TokenRemove{Hash: t.Hash, By: by})
@@ -64,5 +64,18 @@ func (n *Service) Enrol(ctx context.Context) (nodeID string, err error) {
 	if err := n.Revoke(ctx, c.Token); err != nil {
 		return "", err // another host may have used the invitation first
 	}
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return "", problem.From(err)
+	}
+	admitted := false
+	n.Control.View(func(state *ledger.Control) { admitted = isAdmitted(state, c.Name) })
+	if !admitted { // it was removed, or has joined without the invitation
+		return "", problem.NotInvited(c.Name)
+	}
 	return c.Name, nil
+}
+
+// isAdmitted reports whether a node is admitted and has not joined yet.
+func isAdmitted(c *ledger.Control, nodeID string) bool {
+	return slices.ContainsFunc(c.Invites(), func(x ledger.Invite) bool { return x.NodeID == nodeID })
 }

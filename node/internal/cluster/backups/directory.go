@@ -50,7 +50,7 @@ func (d *directory) pathOf(at time.Time, seq uint64) string {
 // list returns the cluster's files, newest first.
 func (d *directory) list() (list []file, err error) {
 	entries, err := os.ReadDir(d.path)
-	pattern := regexp.MustCompile(`^` + regexp.QuoteMeta(d.cluster) + `-\d+T\d{6}Z-` + regexp.QuoteMeta(d.tag()) + `-(\d{1,18})\.qbk(\.partial)?$`)
+	pattern := regexp.MustCompile(`^` + regexp.QuoteMeta(d.cluster) + `-\d+T\d{6}Z-` + regexp.QuoteMeta(d.tag()) + `-(\d{1,18})\.qbk((?:\.\d+)?\.partial)?$`)
 	for _, e := range entries {
 		if m := pattern.FindStringSubmatch(e.Name()); m != nil && e.Type().IsRegular() {
 			seq, _ := strconv.ParseUint(m[1], 10, 64) // the pattern allows only valid numbers

@@ -98,7 +98,7 @@ func TestScheduleAndRetention(t *testing.T) {
 		whole, err := os.ReadFile(first)
 		must(t, err)
 		must(t, os.WriteFile(filepath.Join(dir, "manual.qbk"), whole, 0o600))
-		must(t, os.WriteFile(strings.Replace(first, "-1.qbk", "-2.qbk.partial", 1), whole[:9], 0o600))
+		must(t, os.WriteFile(strings.Replace(first, "-1.qbk", "-2.qbk.12345.partial", 1), whole[:9], 0o600))
 		must(t, os.Truncate(first, int64(len(whole)-1)))
 		awaitFiles(c, dir, "1 3 manual")
 		c.Advance(2*interval + 10*time.Second)
