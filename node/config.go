@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -366,6 +367,9 @@ func (c Config) validate() error {
 func (c *Config) validateRetention(bad func(format string, args ...any)) {
 	if c.TaskRetention != 0 && c.TaskRetention < tasks.MinTaskRetention {
 		bad("task retention %v: want at least %v, or 0 to keep tasks forever", c.TaskRetention, tasks.MinTaskRetention)
+	}
+	if fi, err := os.Stat(c.ArchiveDir); c.FS == nil && c.ArchiveDir != filepath.Join(c.DataDir, "archive") && (err == nil && !fi.IsDir() || errors.Is(err, syscall.ENOTDIR)) {
+		bad("archive directory %s: it or one of its parents is a file", c.ArchiveDir)
 	}
 	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {
 		bad("effect key retention %v: want at least %v", c.EffectKeyRetention, tasks.MinTaskRetention)

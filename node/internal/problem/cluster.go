@@ -275,7 +275,7 @@ func RequestTimeout(seconds uint64) *api.Error {
 
 func Overloaded(what string) *api.Error { return overloaded.Errorf("%s is over its limit", what) }
 
-func DiskFull() *api.Error { return diskFull.Errorf("too little disk space is left for new tasks") }
+func DiskFull() *api.Error { return diskFull.Errorf("too little disk space is left for new work") }
 
 func NodeClosed() *api.Error { return nodeClosed.Errorf("the node in this process was closed") }
 

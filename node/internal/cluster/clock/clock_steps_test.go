@@ -106,6 +106,19 @@ func TestStartBehindTheLedger(t *testing.T) {
 	}
 }
 
+func TestDelayAsLongAsTheGap(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	m := newMachineClock(time.Unix(1_790_000_000, 0), 0)
+	m.set(week)
+	m.looks(2 * settleTime)
+	m.clock.Observe(m.clock.Now().UnixMilli(), true)
+	m.set(-week)
+	m.looks(2 * settleTime)
+	if in := time.UnixMilli(m.clock.LedgerMillis(m.wall.Add(week))).Sub(m.clock.Now()); in.Round(time.Second) != week {
+		t.Errorf("a week from now is in %v", in)
+	}
+}
+
 func TestStartAheadOfTheLedger(t *testing.T) {
 	stamp := time.Unix(1_790_000_000, 0)
 	for _, x := range []struct{ off, otherShard, jump time.Duration }{

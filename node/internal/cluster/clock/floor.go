@@ -74,11 +74,12 @@ func (c *Clock) Wall() time.Time { return c.Now().Add(-c.Gap()) }
 
 // LedgerMillis converts a time in a request to ledger time. While there is a gap, it assumes that the caller's
 // clock agrees with the nodes' clocks, so that "in one hour" stays one hour. The exception is a time close to
-// ledger time when the gap exceeds a day: then the nodes' clocks are the wrong ones.
+// ledger time when the gap exceeds a day: then the nodes' clocks are probably the wrong ones. That does not apply if the
+// ledger skipped the present time, which shows that a clock was ahead earlier.
 func (c *Clock) LedgerMillis(t time.Time) int64 {
 	millis, gap := t.UnixMilli(), c.gap.Load()
 	if gap > maxDowntime {
-		if in := millis - c.Now().UnixMilli(); in > -requestSlack && in < gap {
+		if in := millis - c.Now().UnixMilli(); in > -requestSlack && in < gap && !c.skipped(c.Wall().UnixMilli()) {
 			return millis
 		}
 	}

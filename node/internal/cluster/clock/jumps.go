@@ -74,6 +74,13 @@ func (c *Clock) RecordStep(fromMillis, toMillis int64) {
 	c.addJump(jump{from: fromMillis, to: toMillis})
 }
 
+// skipped reports whether a time lies inside a jump.
+func (c *Clock) skipped(millis int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.mu.jumps, func(j jump) bool { return j.from-Tolerance <= millis && millis < j.to })
+}
+
 // Pending returns the length in ms of the jumps that a shard with the given time has not made yet.
 func (c *Clock) Pending(shardMillis int64) (sum int64) {
 	if shardMillis >= c.jumpEnd.Load() {

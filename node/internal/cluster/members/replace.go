@@ -47,7 +47,7 @@ func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool) (l
 	if err := n.checkDown(ctx, old, x.NodeID); err != nil {
 		return nil, err
 	}
-	if err := n.checkQuorumsWithout(old, x.NodeID); err != nil {
+	if err := n.checkQuorumsWithout(ctx, old, x.NodeID); err != nil {
 		return nil, err
 	}
 	n.Cfg.Logger.Warn("a node returned without its data; replacing its old raft ID", "layer", "L5", "peer", x.NodeID)
@@ -85,9 +85,11 @@ func (n *Members) checkDown(ctx context.Context, old uint64, nodeID string) erro
 }
 
 // checkQuorumsWithout returns nil if a majority of every shard's voters is up, not counting one member.
-func (n *Members) checkQuorumsWithout(old uint64, nodeID string) error {
+func (n *Members) checkQuorumsWithout(ctx context.Context, old uint64, nodeID string) error {
 	for shard := range n.Shards {
-		v, err := n.ViewShard(shard)
+		probe, cancel := n.WithPeerTimeout(ctx, probeTimeout) // short, so that the caller still receives the reason
+		v, err := route.QueryLeader(probe, n.Router, shard, route.MethodShard, shard, n.shardHere)
+		cancel()
 		up := 0
 		for _, id := range v.Voters {
 			if id != old && (id == v.Leader || slices.Contains(v.Active, id)) {

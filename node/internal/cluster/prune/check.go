@@ -20,11 +20,13 @@ const pruneHint = "start the nodes with --disk-policy prune to delete the oldest
 
 // Check reports whether this node will run out of disk space.
 func (s *Service) Check(_ context.Context, add route.AddCheck) {
-	space := s.r.Store.Space()
+	space, disk := s.r.Store.Space(), s.r.Store.DiskHealth()
 	switch {
 	case s.r.Cfg.PruneDisk:
 		s.checkPruning(space, add)
-	case s.r.Store.DiskHealth().BudgetBytes == 0:
+	case disk.BudgetBytes == 0:
+	case space.Level >= raftstore.SpaceTight && disk.FreeBytes >= 0 && disk.FreeBytes-disk.ReserveBytes < disk.BudgetBytes*7/8-disk.UsedBytes:
+		add(5, "disk_policy", "warn", "free space on the data directory's file system", "the file system is running out of space before the disk budget: %d MiB are free", disk.FreeBytes>>20)
 	case space.Level >= raftstore.SpaceTight:
 		add(5, "disk_policy", "warn", pruneHint, "the disk budget is running out: this node rejects new tasks after %d more MiB", max(space.RoomBytes, 0)>>20)
 	default:
