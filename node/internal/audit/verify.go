@@ -80,6 +80,8 @@ func (x *rehash) add(body []byte) {
 }
 
 func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, *api.BadRecord, error) {
+	st, _ := n.Store.ShardStatus(shard)
+	replaying := st.Leader == 0 || st.Applied < max(st.Commit, st.LastIndex)
 	want := n.Head(shard)
 	from, err := n.FloorHere(shard)
 	if err != nil {
@@ -109,6 +111,11 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 	head := api.LedgerHead{Shard: shard, Size: x.tree.Size, Hash: hex.EncodeToString(root[:])}
 	switch {
 	case err != nil || bad != nil:
+	case replaying && x.kept.Size > head.Size && head.Size >= want.Seq && atWant == want.Hash:
+		// After a crash, the saved hashes can cover records that the raft log has not rebuilt yet.
+		if bad, err = n.firstAltered(ctx, shard, x.log, from, head.Size); bad != nil && bad.Seq > head.Size {
+			bad = nil
+		}
 	case x.kept.Size >= max(from.Records, 1) && x.root != x.kept.Root:
 		bad, err = n.firstAltered(ctx, shard, x.log, from, x.kept.Size)
 	case want.Seq > 0 && atWant != want.Hash:
