@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -60,6 +62,16 @@ func fill(t *testing.T, file string, leave int64) {
 	}
 }
 
+// growLog makes a write that a full disk does not reject. A node needs new space only after many of them, because
+// its log is preallocated.
+func growLog(ctx context.Context, c wire.Client) {
+	var capabilities []string
+	for range 60 {
+		capabilities = append(capabilities, "grow:"+strings.ToLower(strings.Repeat(rand.Text(), 8)))
+	}
+	_ = c.Register(ctx, "grower", capabilities...) // fails while a leader stops
+}
+
 // TestDiskFull fills one node's disk under load, first to the reserve and then completely. At the
 // reserve, new tasks are rejected but existing ones can finish. When the disk is full, the node
 // stops and the others continue. Once space is freed, it recovers without losing acknowledged data.
@@ -99,7 +111,7 @@ func TestDiskFull(t *testing.T) {
 	defer cancel()
 	for small.Running() {
 		fill(t, ballast, 0) // also fill the space that the node has freed
-		if !pause(wait, pollInterval) {
+		if growLog(wait, u.nodes[1]); !pause(wait, pollInterval) {
 			t.Fatal("the node is still running although its disk is full")
 		}
 	}

@@ -36,8 +36,9 @@ func TestDiskFullRestarts(t *testing.T) {
 	u.begin(t, u.nodes)
 
 	ballast := filepath.Join(disk, "ballast")
-	await(t, "the node waits for space", func(context.Context) (bool, error) {
+	await(t, "the node waits for space", func(ctx context.Context) (bool, error) {
 		fill(t, ballast, 0)
+		growLog(ctx, u.nodes[1])
 		return strings.Contains(string(proc.LogTail(small.Log(), 1<<16)), "restarts when there is space"), nil
 	})
 	if err := os.Remove(ballast); err != nil {

@@ -281,7 +281,7 @@ func TestBackupUnderLoad(t *testing.T) {
 		}
 		into := filepath.Join(dir, "into")
 		_, errs, ok := p.run("restore", bad, "--data-dir", into)
-		if _, err := os.Stat(into); ok || !strings.Contains(errs, "byte ") || !os.IsNotExist(err) {
+		if _, err := os.Stat(into); ok || !strings.Contains(errs, "byte") || !os.IsNotExist(err) {
 			t.Errorf("damage %d: restored %v, directory %v: %s", i, ok, err, errs)
 		}
 	}

@@ -61,9 +61,6 @@ func (n *Service) Enrol(ctx context.Context) (nodeID string, err error) {
 	if !slices.Equal(c.Roles, []string{ops.RoleNode}) {
 		return "", problem.NotInvited(c.Name)
 	}
-	if err := n.Revoke(ctx, c.Token); err != nil {
-		return "", err // another host may have used the invitation first
-	}
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return "", problem.From(err)
 	}
@@ -71,6 +68,9 @@ func (n *Service) Enrol(ctx context.Context) (nodeID string, err error) {
 	n.Control.View(func(state *ledger.Control) { admitted = isAdmitted(state, c.Name) })
 	if !admitted { // it was removed, or has joined without the invitation
 		return "", problem.NotInvited(c.Name)
+	}
+	if err := n.Revoke(ctx, c.Token); err != nil {
+		return "", err // another host may have used the invitation first
 	}
 	return c.Name, nil
 }
