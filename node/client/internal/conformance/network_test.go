@@ -110,7 +110,7 @@ func behindNginx(f *fixture) {
 	for _, step := range []func(*fixture){outcomes, checkpointsAndLogs, cancellation, reservations, verifiedEffects} {
 		step(f)
 	}
-	must(f.T, f.begin(submission{Kind: "task", Lease: 3600}).process.cmd.Process.Kill())
+	must(f.T, f.begin(submission{Kind: "task", Lease: 10}).process.cmd.Process.Kill()) // behind a proxy, the task waits for its lease to expire
 	f.startWorker(env)
 	f.finish(f.next("task"), 2)
 }
