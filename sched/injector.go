@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"math/bits"
 	"sync"
 	"sync/atomic"
 )
@@ -39,9 +40,9 @@ const (
 // Stamping each slot instead of each run makes a 32-handle push 1.8 times slower.
 type injector struct {
 	head atomic.Pointer[node] // consumer end; not past tail unless tail is lagging
-	_    [cacheLine - 8]byte
+	_    [cacheLine - bits.UintSize/8]byte
 	tail atomic.Pointer[node] // producer end
-	_    [cacheLine - 8]byte
+	_    [cacheLine - bits.UintSize/8]byte
 }
 
 type node struct {
