@@ -59,7 +59,7 @@ func (n *Network) send(dst net.Conn, b []byte, from, to string) {
 	for len(b) > 0 && n.ctx.Err() == nil {
 		size, at := n.reserve(from, to, len(b))
 		if !at.IsZero() {
-			time.Sleep(time.Until(at))
+			time.Sleep(time.Until(at)) // the delay is the injected fault: the segment's transmission time
 		}
 		if _, err := dst.Write(b[:size]); err != nil {
 			return // the pump in the other direction notices that dst is closed

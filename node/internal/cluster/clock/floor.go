@@ -55,10 +55,7 @@ func (c *Clock) Observe(millis int64, local bool) Changes {
 func (c *Clock) updateGap(ahead int64) {
 	latest := c.mu.shows
 	for _, p := range c.mu.peers {
-		if near(p.shows, p.latest) {
-			p.shows = p.offset()
-		}
-		latest = max(latest, p.shows)
+		latest = max(latest, p.observed())
 	}
 	if ahead-latest < Tolerance {
 		latest = ahead

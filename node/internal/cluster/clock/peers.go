@@ -14,6 +14,14 @@ type peerClock struct {
 // offset returns the later of two readings, because a delayed notification makes the sender appear slow.
 func (p peerClock) offset() int64 { return max(p.latest, p.previous) }
 
+// observed returns the offset of the peer's wall clock, including a change that the peer has not accepted yet.
+func (p peerClock) observed() int64 {
+	if near(p.shows, p.latest) {
+		return p.offset()
+	}
+	return p.shows
+}
+
 // Sizes of the two kinds of notification. Released builds ignore the second.
 const (
 	readingBytes = 8  // the accepted wall clock time
@@ -71,10 +79,7 @@ func (c *Clock) Offsets() (own time.Duration, peers map[uint64]time.Duration) {
 	ahead := c.Ahead.Load()
 	peers = map[uint64]time.Duration{}
 	for id, p := range c.mu.peers {
-		if near(p.shows, p.latest) {
-			p.shows = p.offset()
-		}
-		peers[id] = time.Duration(p.shows-ahead) * time.Millisecond
+		peers[id] = time.Duration(p.observed()-ahead) * time.Millisecond
 	}
 	return time.Duration(c.mu.shows-ahead) * time.Millisecond, peers
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// fill submits tasks of one fleet until they are rejected with code for good, and calls each with every batch.
+// fill submits tasks of one fleet until they are permanently rejected with the given error code. It passes
+// every batch to the callback each.
 func fill(c *nodetest.Cluster, n *nodetest.Node, size int, code string, each func(ids []string)) {
 	t := c.T()
 	t.Helper()
