@@ -144,6 +144,8 @@ type Lease struct {
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 	Affinity              string  `json:"affinity,omitempty" doc:"The task's affinity key, which identifies the state that the agent should load or reuse"`
+
+	KeptSteps *StepPage `json:"kept_steps,omitempty" doc:"The first page of the task's steps; absent if it has none"`
 }
 
 // Leases is the response to a [LeaseRequest]. It is empty if the wait timed out.

@@ -1,0 +1,143 @@
+package api
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Limits of a task's steps.
+const (
+	MaxSteps          = 10_000   // steps of one task
+	MaxStepNameBytes  = 256      // name of a step, signal or file
+	MaxStepValueBytes = 1 << 20  // one value
+	MaxTaskStepBytes  = 64 << 20 // all values of one task, without its files
+	MaxStepBatch      = 256      // steps in one request
+	MaxUnreadSignals  = 256      // signals of one task that no handler has waited for
+	MaxFileBytes      = 64 << 20 // one file
+	MaxStepWait       = 366 * 24 * time.Hour
+)
+
+// Kinds of a [Step].
+const (
+	StepValue    = "value"    // written by the task's holder
+	StepChild    = "child"    // the outcome of another task
+	StepSleep    = "sleep"    // done at its due time
+	StepSignal   = "signal"   // sent by any submitter; the nth signal NAME is the step NAME#n
+	StepQuestion = "question" // answered by a person
+	StepFile     = "file"     // its value is a [File]
+)
+
+// States of a [Step]. A step that is done or failed never changes, unless a retry of its task deletes it.
+const (
+	StepOpen   = "open"
+	StepDone   = "done"
+	StepFailed = "failed"
+)
+
+// Step is a named, write-once result that belongs to a task.
+type Step struct {
+	Seq         uint64          `json:"seq" doc:"Orders the changes of a task's steps. A step gets a new number when it finishes"`
+	Name        string          `json:"name"`
+	Kind        string          `json:"kind" enum:"value,child,sleep,signal,question,file"`
+	State       string          `json:"state" enum:"open,done,failed"`
+	Value       json.RawMessage `json:"value,omitempty" doc:"Present if the step is done, unless the task was erased"`
+	Error       string          `json:"error,omitempty" doc:"Why the step failed"`
+	ErrorCode   string          `json:"error_code,omitempty" doc:"timed_out for a signal or question; for a child, its final state or the code with which it was rejected"`
+	TaskID      string          `json:"task_id,omitempty" doc:"The child task"`
+	Question    *Question       `json:"question,omitempty"`
+	DueAt       *time.Time      `json:"due_at,omitempty" doc:"When a sleep ends, or a signal or question times out"`
+	Unread      bool            `json:"unread,omitempty" doc:"A signal that no handler has waited for yet"`
+	Fingerprint string          `json:"fingerprint,omitempty" doc:"As given when the child was created"`
+	By          string          `json:"by,omitempty" doc:"The agent, sender or person that finished the step"`
+	OpenedAt    time.Time       `json:"opened_at" doc:"When the step was created; for a value, when its work began"`
+	At          time.Time       `json:"at" doc:"Time of the last change"`
+}
+
+// Question is a request for a person's answer.
+type Question struct {
+	Text   string          `json:"text"`
+	To     string          `json:"to,omitempty" doc:"The only caller who may answer. Default: any approver or submitter of the fleet"`
+	Schema json.RawMessage `json:"schema,omitempty" doc:"A JSON Schema that the answer must match"`
+}
+
+// StepRequest saves or opens one step. It has exactly one of Value, Error, Task, Question and Signal, or
+// only a due time for a sleep.
+type StepRequest struct {
+	Name         string          `json:"name"`
+	Value        json.RawMessage `json:"value,omitempty" doc:"Any JSON, including null"`
+	Error        string          `json:"error,omitempty" doc:"Saves a failure as the step's outcome"`
+	Task         *TaskSpec       `json:"task,omitempty" doc:"Creates a child task in this task's fleet, or finds it by its idempotency key"`
+	Question     *Question       `json:"question,omitempty"`
+	Signal       bool            `json:"signal,omitempty" doc:"Waits for a signal. The name is NAME#n for the nth signal NAME"`
+	DueAt        *time.Time      `json:"due_at,omitempty" doc:"The end of a sleep, or the timeout of a signal or question; at most a year ahead"`
+	DueInSeconds *float64        `json:"due_in_seconds,omitempty" doc:"Like due_at, but relative to the cluster's clock"`
+	TookSeconds  float64         `json:"took_seconds,omitempty" doc:"With value or error: how long the work took"`
+	Detached     bool            `json:"detached,omitempty" doc:"With task: the child continues when this task ends"`
+	Fingerprint  string          `json:"fingerprint,omitempty" doc:"With task: up to 64 bytes that identify the request, so that a later attempt need not send it again"`
+}
+
+// StepsRequest saves or opens steps of a held task: all of them or none. A step that exists is returned unchanged.
+type StepsRequest struct {
+	AgentID string        `json:"agent_id"`
+	Epoch   uint64        `json:"epoch"`
+	Steps   []StepRequest `json:"steps"`
+}
+
+// StepPage is a list of steps. A listing is ordered by Seq, and the response to a [StepsRequest] like the request.
+type StepPage struct {
+	Steps []Step `json:"steps"`
+	Next  uint64 `json:"next" doc:"In a listing, the value of after for the next request"`
+	More  bool   `json:"more,omitempty" doc:"The listing has further steps now"`
+	State string `json:"state,omitempty" schema:"TaskState" doc:"The task's state in the ledger"`
+}
+
+// SuspendRequest ends a lease without using an attempt. The task waits until enough steps have finished.
+type SuspendRequest struct {
+	AgentID string   `json:"agent_id"`
+	Epoch   uint64   `json:"epoch"`
+	Names   []string `json:"names,omitempty" doc:"The awaited steps. Without names, the task is ready again at once"`
+	Need    int      `json:"need,omitempty" doc:"How many of them must have finished; default 1"`
+}
+
+// SignalRequest sends a signal to a task, or answers its question of that name.
+type SignalRequest struct {
+	Name  string          `json:"name"`
+	Value json.RawMessage `json:"value,omitempty" doc:"Any JSON; default null"`
+	Key   string          `json:"key,omitempty" doc:"Idempotency key. A repeated signal with the same name and key is delivered once"`
+	By    string          `json:"by,omitempty" doc:"The sender's name, if the cluster has no authentication"`
+}
+
+// OpenQuestion is a question that awaits its answer.
+type OpenQuestion struct {
+	TaskID  string `json:"task_id"`
+	FleetID string `json:"fleet_id"`
+	Action  string `json:"action"`
+	Target  string `json:"target"`
+	Name    string `json:"name" doc:"The step's name"`
+	Question
+	AskedAt time.Time  `json:"asked_at"`
+	DueAt   *time.Time `json:"due_at,omitempty"`
+}
+
+// QuestionFilter selects open questions; zero fields match all.
+type QuestionFilter struct {
+	FleetID string `query:"fleet_id"`
+	To      string `query:"to"`     // questions that are addressed to this name or to nobody
+	Limit   int    `query:"limit"`  // 1..[MaxPage], 0 = [DefaultPage]
+	Cursor  string `query:"cursor"` // from the previous page
+}
+
+// QuestionPage is one page of open questions.
+type QuestionPage struct {
+	Questions  []OpenQuestion `json:"questions"`
+	NextCursor string         `json:"next_cursor,omitempty"`
+}
+
+// File describes a file that a task has stored. It is the value of a [StepFile] step.
+type File struct {
+	TaskID      string `json:"task_id"`
+	Name        string `json:"name"`
+	Size        int64  `json:"size"`
+	SHA256      string `json:"sha256" doc:"Hexadecimal"`
+	ContentType string `json:"content_type,omitempty"`
+}
