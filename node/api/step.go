@@ -47,6 +47,7 @@ type Step struct {
 	Question    *Question       `json:"question,omitempty"`
 	DueAt       *time.Time      `json:"due_at,omitempty" doc:"When a sleep ends, or a signal or question times out"`
 	Unread      bool            `json:"unread,omitempty" doc:"A signal that no handler has waited for yet"`
+	Streamed    bool            `json:"streamed,omitempty" doc:"The value is the text of a token stream"`
 	Fingerprint string          `json:"fingerprint,omitempty" doc:"As given when the child was created"`
 	By          string          `json:"by,omitempty" doc:"The agent, sender or person that finished the step"`
 	OpenedAt    time.Time       `json:"opened_at" doc:"When the step was created; for a value, when its work began"`
@@ -72,6 +73,7 @@ type StepRequest struct {
 	DueAt        *time.Time      `json:"due_at,omitempty" doc:"The end of a sleep, or the timeout of a signal or question; at most a year ahead"`
 	DueInSeconds *float64        `json:"due_in_seconds,omitempty" doc:"Like due_at, but relative to the cluster's clock"`
 	TookSeconds  float64         `json:"took_seconds,omitempty" doc:"With value or error: how long the work took"`
+	Streamed     bool            `json:"streamed,omitempty" doc:"With value: it is the whole text that the step sent to the stream"`
 	Detached     bool            `json:"detached,omitempty" doc:"With task: the child continues when this task ends"`
 	Fingerprint  string          `json:"fingerprint,omitempty" doc:"With task: up to 64 bytes that identify the request, so that a later attempt need not send it again"`
 }
