@@ -2,11 +2,15 @@
 
 import * as q from "quorate";
 
-declare const process: { argv: string[] }; // the package's types must not need @types/node
+declare const process: { argv: string[]; env: Record<string, string | undefined> }; // the package's types must not need @types/node
 const [role, control, target] = process.argv.slice(2);
 
 interface Order { item: string }
 interface Submission extends Order { kind: keyof typeof tasks; key?: string; lease?: number; attempt_timeout?: number }
+interface Operation {
+  do: string; name: string; item: string; items: string[]; of: Operation[]; kind?: keyof typeof tasks;
+  key?: string; to?: string; schema?: object; seconds?: number; retries?: number; detached?: boolean; catch?: boolean;
+}
 
 const errors: Record<string, Error> = {
   error: new TypeError("broken"),
@@ -29,8 +33,8 @@ async function interpret(t: q.Context, run: string, value: unknown): Promise<unk
       case "hand_off": value = await t.handOff({ task_description: arg }); break;
       case "child": value = await (await tasks.task.submit({ item: arg })).result(); break;
       case "await_stop":
-        if (!t.signal.aborted) await new Promise((resolve) => t.signal.addEventListener("abort", resolve));
-        value = t.signal.reason.message;
+        if (!t.abortSignal.aborted) await new Promise((resolve) => t.abortSignal.addEventListener("abort", resolve));
+        value = t.abortSignal.reason.message;
         break;
       case "hang": return new Promise(() => {});
       case "throw": throw errors[arg];
@@ -39,17 +43,93 @@ async function interpret(t: q.Context, run: string, value: unknown): Promise<unk
   }
 }
 
+function hello(kind: string, t: q.Context, order: Order): object {
+  if (typeof order.item !== "string") throw new q.PermanentError("invalid input"); // TypeScript has no types at run time
+  return { kind, id: t.id, key: t.key, agent: t.agentId, item: order.item, checkpoint: t.checkpoint, handoff: t.handoff?.context.task_description };
+}
+
 function handler<Out>(kind: string): q.Handler<Order, Out> {
-  return (t, order) => {
-    if (typeof order.item !== "string") throw new q.PermanentError("invalid input"); // TypeScript has no types at run time
-    const hello = { kind, id: t.id, key: t.key, agent: t.agentId, item: order.item, checkpoint: t.checkpoint, handoff: t.handoff?.context.task_description };
-    return interpret(t, crypto.randomUUID(), hello) as Promise<Out>;
-  };
+  return (t, order) => interpret(t, crypto.randomUUID(), hello(kind, t, order)) as Promise<Out>;
+}
+
+async function* chunks(t: q.Context, item: string): AsyncGenerator<string> {
+  const run = crypto.randomUUID();
+  for (let value: unknown = hello("chunks", t, { item }); ; value = null) {
+    const { op, arg } = await ask(run, value);
+    if (op === "throw") throw errors[arg];
+    if (op !== "emit") return;
+    yield arg;
+  }
+}
+
+function wait(t: q.Context, o: Operation): q.Wait<unknown> {
+  const timeout = o.seconds === undefined ? undefined : o.seconds * 1000;
+  switch (o.do) {
+    case "call": return t.call(o.name, tasks[o.kind ?? "task"], { item: o.item }, { key: o.key, detached: o.detached });
+    case "sleep": return t.sleep(o.name, timeout ?? 0);
+    case "signal": return t.signal(o.name, { timeout });
+    case "ask": return t.ask(o.name, o.item, { to: o.to, schema: o.schema, timeout });
+    default: throw new q.PermanentError(`unknown operation ${o.do}`);
+  }
+}
+
+function outcome(value: unknown): unknown {
+  return value instanceof q.StepError ? { code: value.code, error: value.message } : value;
+}
+
+async function evaluate(t: q.Context, o: Operation): Promise<unknown> {
+  const fn = (item: string): unknown => handler("step")(t, { item });
+  try {
+    switch (o.do) {
+      case "step": return await t.step(o.name, () => fn(o.item), { retries: o.retries });
+      case "nest": return await t.step(o.name, () => inOrder(t, o.of));
+      case "body": return await handler("body")(t, { item: o.item });
+      case "map": return (await (o.kind ? t.map(o.name, tasks[o.kind], o.items.map((item) => ({ item }))) : t.map(o.name, fn, o.items))).map(outcome);
+      case "all": return await Promise.all(o.of.map((each) => evaluate(t, each)));
+      case "stream": return await t.stream(o.name, () => chunks(t, o.item));
+      case "first": {
+        const { winner, value } = await t.first(o.name, Object.fromEntries(o.of.map((each) => [each.name, wait(t, each)])));
+        return [winner, value];
+      }
+      case "file": {
+        const { name, size, sha256 } = await t.file(o.name, chunks(t, o.item));
+        return [name, size, sha256];
+      }
+      default: return await wait(t, o);
+    }
+  } catch (e) {
+    if (o.catch && e instanceof q.StepError) return outcome(e);
+    throw e;
+  }
+}
+
+async function inOrder(t: q.Context, program: Operation[]): Promise<unknown[]> {
+  const outcomes = [];
+  for (const o of program) outcomes.push(await evaluate(t, o));
+  return outcomes;
+}
+
+async function flow(t: q.Context, order: Order): Promise<unknown> {
+  return inOrder(t, (await ask(crypto.randomUUID(), hello("flow", t, order))).arg as unknown as Operation[]);
+}
+
+async function follow(id: string): Promise<string> {
+  for await (const event of app.handle(id).stream()) {
+    if (event.type === "text") await ask("client", `text ${event.step} ${event.text}`);
+    if (event.type === "reset") await ask("client", `reset ${event.step}`);
+  }
+  return "end";
 }
 
 async function request(op: string, arg: string): Promise<unknown> {
   try {
     if (op === "peek") return await app.handle(arg).result({ timeout: 200 });
+    const { id, name, value, key } = arg as unknown as { id: string; name: string; value: unknown; key?: string };
+    if (op === "signal") return await app.handle(id).signal(name, value, { key }).then(() => "sent");
+    if (op === "answer") return await app.handle(id).answer(name, value).then(() => "sent");
+    if (op === "file") return new TextDecoder().decode(await app.handle(id).file(name));
+    if (op === "steps") return (await app.handle(arg).steps()).map((step) => `${step.name}:${step.kind}:${step.state}`).join(" ");
+    if (op === "stream") return await follow(arg);
     if (op !== "submit") return await app.handle(arg)[op as "result" | "cancel" | "logs"]();
     const s = arg as unknown as Submission;
     const options = { key: s.key, lease: s.lease && s.lease * 1000, attemptTimeout: s.attempt_timeout && s.attempt_timeout * 1000 };
@@ -63,24 +143,40 @@ async function request(op: string, arg: string): Promise<unknown> {
 }
 
 const app = new q.App();
-const tasks = {
+const { LIMIT, CRON, ZONE, SLOTS = "2" } = process.env;
+const tasks: Record<"task" | "effect" | "unverified" | "flow" | "flow_effect" | "limited", q.Task<Order, unknown>> = {
   task: app.task(`job:${target}`, handler<string>("task"), { retryDelay: 10 }),
   effect: app.effect(`pay:${target}`, handler<string>("effect"), { verify: handler<q.Verdict<string>>("verify"), retryDelay: 10 }),
   unverified: app.effect(`wire:${target}`, handler<string>("effect"), { approvers: 1 }),
+  flow: app.task(`flow:${target}`, flow, { retryDelay: 10 }),
+  flow_effect: app.effect(`pay:${target}.flow`, flow),
+  limited: LIMIT ? app.task(`limited:${target}`, handler<string>("task"), { limit: { key: "item", each: 1, rate: LIMIT } }) : app.remote(`limited:${target}`),
 };
+if (CRON) app.task(`tick:${target}`, () => "tick", { cron: CRON, zone: ZONE || undefined });
 
 /** Never called: the compiler checks it. */
-export async function typeChecks(): Promise<string> {
+export async function typeChecks(t: q.Context): Promise<string> {
   await app.task("no:input", () => 1).submit();
   // @ts-expect-error the input has the wrong type
   await tasks.task.submit({ item: 1 });
   // @ts-expect-error the input is required
   await tasks.task.submit();
-  return (await tasks.effect.submit({ item: "" })).result();
+  const plain = app.effect("plain:input", async (order: Order) => order.item, { verify: (order: Order) => ({ happened: true, result: order.item }) });
+  const full = app.effect("with:context", (t, order: Order) => t.key + order.item, { verify: (t, order) => t.key === order.item });
+  // @ts-expect-error a single parameter is the input
+  app.effect("only:context", (t: q.Context) => t.key);
+  // @ts-expect-error it would be called with the context as its order
+  app.effect("optional:parameter", (order: Order, note?: string) => order.item + note);
+  // @ts-expect-error the child's input has the wrong type
+  await t.call("pay", plain, "order");
+  const paid: (string | q.StepError)[] = await t.map("pay", full, [{ item: "" }], { key: (order) => order.item });
+  const race = await t.first("race", { paid: t.call("pay", plain, { item: "" }), count: t.signal<number>("count") });
+  if (race.winner === "count") return race.value.toFixed(paid.length);
+  return (await plain.submit({ item: race.value })).result();
 }
 
 if (role === "worker") {
-  await app.run({ slots: 2, drain: 50 });
+  await app.run({ slots: Number(SLOTS), drain: 50 });
 } else {
   for (let value: unknown = { kind: "client" }; ;) {
     const { op, arg } = await ask("client", value);

@@ -2,19 +2,30 @@ import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { Cluster } from "./cluster.js";
 import { resolve } from "./config.js";
+import { current } from "./frame.js";
+import { handleOf } from "./handle.js";
 import { effectPerformer, type Performer, taskPerformer, verifyPerformer } from "./handlers.js";
 import { milliseconds, requireKnown } from "./options.js";
-import { declare, handleOf, splitCapability } from "./task.js";
-import type { AppOptions, EffectOptions, Handle, Handler, RunOptions, Task, TaskOptions } from "./types.js";
+import { Declaration, splitCapability } from "./task.js";
+import type { AppOptions, Context, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, Task, Unambiguous } from "./types.js";
 import { maxHeld, Worker } from "./worker.js";
 
+type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
+
 const stopSignals = ["SIGTERM", "SIGINT"];
+
+/** Returns the context of the handler that the calling code belongs to, for libraries that cannot be passed one. */
+export function currentContext(): Context | undefined {
+  const attempt = current.getStore()?.attempt;
+  return attempt?.ended.aborted ? undefined : attempt?.context;
+}
 
 /** Declares tasks, submits them and runs their handlers. It connects on first use. */
 export class App {
   private readonly cluster: Cluster;
   private readonly fleet?: string;
   private readonly performers = new Map<string, Performer>();
+  private readonly declarations: { publish(signal: AbortSignal): Promise<void> }[] = [];
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {
@@ -26,31 +37,32 @@ export class App {
   }
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
-  task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, defaults: TaskOptions = {}): Task<In, Out> {
-    const task = this.remote<In, Out>(capability, defaults);
-    this.add([[capability, taskPerformer(handler)]]);
-    return task;
+  task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): Task<In, Out> {
+    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [[capability, taskPerformer(handler)]]);
   }
 
   /** Declares a side effect that is never repeated without evidence that it did not happen.
-   * Any exception but NotDoneError leaves the outcome unknown. The cluster then calls `verify`, or waits for a person. */
-  effect<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: EffectOptions<In, Out> = {}): Task<In, Out> {
+   * Any exception but NotDoneError leaves the outcome unknown. The cluster then calls `verify`, or waits for a person.
+   * Both functions are either (t, input) => … or (input) => …, according to their number of parameters. */
+  effect<F extends EffectFunction<never, unknown>>(
+    capability: string, handler: F & Unambiguous<F>, options?: EffectOptions<EffectInput<F>, Awaited<ReturnType<F>>>,
+  ): Task<EffectInput<F>, Awaited<ReturnType<F>>>;
+  effect(capability: string, handler: EffectFunction<unknown, unknown>, options: EffectOptions<unknown, unknown> = {}): Task<unknown, unknown> {
     const { verify, verifyAfter = 0, approvers, ...defaults } = options;
     if (approvers !== undefined && !(approvers >= 1)) {
       throw new RangeError("approvers must be at least 1; to need none, omit it and run `quorate fleet put F --auto-approve`");
     }
     const [action, target] = splitCapability(capability);
     const terms = { guarantee: "exactly_once", verify: verify ? { action: `${action}.verify` } : { person: "*" }, approval: approvers && { approvers } };
-    const task = declare<In, Out>(this.cluster, this.fleet, capability, defaults, terms);
+    const task = new Declaration(this.cluster, this.fleet, capability, defaults, terms);
     const performers: [string, Performer][] = [[capability, effectPerformer(handler, milliseconds(verifyAfter) / 1000)]];
     if (verify) performers.push([`${action}.verify:${target}`, verifyPerformer(verify)]);
-    this.add(performers);
-    return task;
+    return this.add(task, performers);
   }
 
   /** Declares a capability whose handler runs in another program. */
-  remote<In = unknown, Out = unknown>(capability: string, defaults: TaskOptions = {}): Task<In, Out> {
-    return declare(this.cluster, this.fleet, capability, defaults, {});
+  remote<In = unknown, Out = unknown>(capability: string, options: DeclareOptions<In> = {}): Task<In, Out> {
+    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [], options.cron !== undefined);
   }
 
   /** Returns the handle of any task. */
@@ -58,10 +70,22 @@ export class App {
     return handleOf(this.cluster, id);
   }
 
-  private add(performers: [string, Performer][]): void {
-    if (this.workers.size > 0) throw new Error("the app is already running; declare every handler before run");
+  /** Sends a request to the HTTP API, such as ("GET", "/v1/questions"), with the app's TLS, token and failover.
+   * It is repeated after a lost response, so it must be idempotent. Throws QuorateError. */
+  async request<T = unknown>(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
+    requireKnown(options, ["wait", "signal"]);
+    if (!/^\/[!-~]*$/.test(path)) throw new TypeError(`${JSON.stringify(path)} is not a path such as "/v1/tasks"; escape its parts with encodeURIComponent`);
+    if (!/^[A-Z]+$/.test(method)) throw new TypeError(`${JSON.stringify(method)} is not an HTTP method such as "GET"`);
+    return this.cluster.call(method, path, { body, waitMs: milliseconds(options.wait ?? 0), signal: options.signal });
+  }
+
+  private add<In, Out>(task: Declaration<In, Out>, performers: [string, Performer][], forWorker = true): Task<In, Out> {
+    if (!forWorker) return task as Task<In, Out>;
+    if (this.workers.size > 0) throw new Error("the app is already running; declare every handler and schedule before run");
     for (const [capability] of performers) if (this.performers.has(capability)) throw new Error(`${capability} already has a handler`);
     for (const [capability, performer] of performers) this.performers.set(capability, performer);
+    this.declarations.push(task);
+    return task as Task<In, Out>;
   }
 
   /** Performs tasks until stop(), SIGTERM or Ctrl-C. It throws if the cluster rejects the agent. */
@@ -74,6 +98,7 @@ export class App {
     const worker = new Worker(this.cluster, new Map(this.performers), {
       agentId: agentId || `${name || hostname().replace(/[^\w.-]/g, "-")}-${randomBytes(6).toString("hex")}`,
       generatedId: !agentId, fleet: this.fleet, slots, drainMs: milliseconds(drain),
+      publish: async (stopped) => { for (const task of this.declarations) await task.publish(stopped); },
     });
     const stop = (): void => worker.stop();
     if (signal?.aborted) return;

@@ -1,10 +1,12 @@
 // One attempt at a leased task: its lease clock and its stop signal.
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import type { Cluster, Node } from "./cluster.js";
 import { CancelledError, QuorateError } from "./errors.js";
+import type { Journal, StepPage } from "./journal.js";
 import { TaskLog } from "./log.js";
+import type { Settlement } from "./outcome.js";
 import { pause, Scope } from "./timers.js";
+import type { Context } from "./types.js";
 
 const renewMs = 1000; // at most between renewals, which also detect a cancellation
 const usableLease = 0.9; // the rest is a margin for clock drift
@@ -36,10 +38,8 @@ export interface Lease {
   pitfalls?: Record<string, unknown>[];
   checkpoint?: { version: number; state: unknown };
   handoff?: { written_by: string; context?: Record<string, unknown> };
+  kept_steps?: StepPage;
 }
-
-/** The attempt whose handler is running. */
-export const current = new AsyncLocalStorage<Attempt>();
 
 export class Attempt {
   readonly claim: { agent_id: string; epoch: number };
@@ -50,8 +50,20 @@ export class Attempt {
   readonly stopping = new Scope();
   /** Aborts when the attempt's requests are no longer needed. */
   readonly ended: Scope;
-  /** The handler has had access to the stop signal, so it may have skipped work. */
+  /** Aborts when the lease is lost or the attempt has ended. Until then, finished steps are saved. */
+  readonly held: Scope;
+  /** The handler has had access to the stop signal, or was interrupted, so it may have skipped work. */
   watching = false;
+  /** The handler has the stop signal itself, so a step's function may have returned early too. */
+  signalRead = false;
+  /** The handler only waits for steps, and needs no slot. */
+  idle = false;
+  context?: Context;
+  journal?: Journal;
+  /** For each streamed step, how often it has run. */
+  streamRuns?: Map<string, number>;
+  /** Ends the attempt while its handler is still waiting. */
+  suspend: (settlement: Settlement) => void = () => {};
   /** A handoff is open; its acceptance looks like a lost lease. */
   offering = false;
   /** The handler ignored the stop signal and lost its slot. */
@@ -69,12 +81,14 @@ export class Attempt {
     this.path = `/v1/tasks/${lease.task_id}`;
     this.isEffect = lease.guarantee === "exactly_once" || lease.guarantee === "atp-3";
     this.ended = new Scope(workerEnded);
+    this.held = new Scope(this.ended.signal);
     this.log = new TaskLog(this);
   }
 
   /** The first reason counts. */
   stop(reason: string): void {
     if (!this.stopping.signal.aborted) this.stopping.abort(new CancelledError(reason));
+    if (reason !== reasons.stopped && reason !== reasons.timedOut) this.held.abort(this.stopping.signal.reason);
   }
 
   /** Reads the clock itself, because no timer fires while synchronous code runs. */

@@ -2,8 +2,10 @@
 
 import http from "node:http";
 import type { Duplex } from "node:stream";
+import { Batcher } from "./batch.js";
 import type { Settings } from "./config.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
+import type { StepPage } from "./journal.js";
 import { after, pause, Scope } from "./timers.js";
 import { ConnectError, Trust, UntrustedError } from "./tls.js";
 import type { Logger } from "./types.js";
@@ -19,6 +21,11 @@ const backoffMs = { min: 50, max: 1000, requested: 10_000 };
 
 export interface CallOptions {
   body?: unknown;
+  /** An encoded body, in place of `body`. */
+  raw?: string | Buffer;
+  contentType?: string;
+  /** Returns a successful response's bytes, not its JSON. */
+  bytes?: boolean;
   waitMs?: number;
   patienceMs?: number;
   signal?: AbortSignal;
@@ -46,7 +53,7 @@ export class Node extends http.Agent {
   }
 
   /** Resolves when the response's headers have arrived. */
-  request(method: string, path: string, headers: Record<string, string>, body: string, signal: AbortSignal): Promise<http.IncomingMessage> {
+  request(method: string, path: string, headers: Record<string, string>, body: string | Buffer, signal: AbortSignal): Promise<http.IncomingMessage> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const { host, pathname } = this.address;
@@ -67,6 +74,7 @@ export class Node extends http.Agent {
 export class Cluster {
   current: Node;
   readonly headers: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
+  readonly steps = new Batcher<StepPage>(this, { path: "/v1/steps", body: (items) => `{"tasks":[${items}]}`, field: "tasks" });
   private readonly trust: Trust;
   private readonly configured: Node[];
   private nodes: Node[];
@@ -90,17 +98,50 @@ export class Cluster {
     return order.find((n) => n.skipUntil <= performance.now() && n !== node) ?? order[0];
   }
 
+  /** Moves on from a node that has failed, unless another request already has. */
+  leave(node: Node): void {
+    if (this.current === node) this.current = this.after(node);
+  }
+
   /** Retries until a node gives a final response, or throws UnavailableError `patienceMs` after the first failure. */
-  async call<T>(method: string, path: string, o: CallOptions = {}): Promise<T> {
+  call<T>(method: string, path: string, o: CallOptions = {}): Promise<T> {
+    return this.retry(o, (node) => this.send<T>(node, method, path, o));
+  }
+
+  /** Opens a response that stays open until the signal aborts, through any outage. */
+  open(path: string, signal: AbortSignal): Promise<{ node: Node; response: http.IncomingMessage }> {
+    return this.retry({ signal, patienceMs: Infinity }, async (node) => {
+      const scope = new Scope(signal);
+      const cancel = after(responseMs, () => scope.abort(new Error("timed out")));
+      let response: http.IncomingMessage;
+      const chunks: Buffer[] = [];
+      try {
+        response = await node.request("GET", path, { ...this.headers, Accept: "text/event-stream" }, "", scope.signal);
+        const open = response.statusCode === 204 || (response.statusCode === 200 && response.headers["content-type"]?.startsWith("text/event-stream"));
+        if (open) return (this.answered(node, response.headers), { node, response });
+        for await (const chunk of response) chunks.push(chunk as Buffer);
+      } catch (e) {
+        scope.close();
+        signal.throwIfAborted();
+        throw this.unreachable(node, e as Error);
+      } finally {
+        cancel();
+      }
+      scope.close();
+      throw this.rejected(node, response.statusCode ?? 0, Buffer.concat(chunks).toString());
+    });
+  }
+
+  private async retry<T>(o: CallOptions, send: (node: Node) => Promise<T>): Promise<T> {
     let giveUp: number | undefined;
     for (let tried = 1, backoff = backoffMs.min; ; tried++) {
       const node = this.current;
       try {
-        return await this.send<T>(node, method, path, o);
+        return await send(node);
       } catch (e) {
         if (!(e instanceof QuorateError) || e.retry === "no") throw e;
         if (e.retry === "same_key") o.onDoubt?.();
-        if (this.current === node) this.current = this.after(node);
+        this.leave(node);
         giveUp ??= performance.now() + (o.patienceMs ?? this.patienceMs);
         if (performance.now() >= giveUp) throw new UnavailableError(e.problem);
         if (tried % this.nodes.length !== 0) continue;
@@ -112,14 +153,15 @@ export class Cluster {
 
   /** Sends one request to one node. Every failure is a QuorateError, or the reason of the signal. */
   async send<T>(node: Node, method: string, path: string, o: CallOptions): Promise<T> {
-    const body = o.body === undefined ? "" : JSON.stringify(o.body);
+    const body = o.raw ?? (o.body === undefined ? "" : JSON.stringify(o.body));
+    const headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
     const scope = new Scope(o.signal);
     const cancel = after((o.waitMs ?? 0) + responseMs, () => scope.abort(new Error("timed out")));
     let response: http.IncomingMessage;
-    let text = "";
+    const chunks: Buffer[] = [];
     try {
-      response = await node.request(method, path, this.headers, body, scope.signal);
-      for await (const chunk of response.setEncoding("utf8")) text += chunk;
+      response = await node.request(method, path, headers, body, scope.signal);
+      for await (const chunk of response) chunks.push(chunk as Buffer);
     } catch (e) {
       o.signal?.throwIfAborted();
       throw this.unreachable(node, e as Error);
@@ -127,12 +169,22 @@ export class Cluster {
       cancel();
       scope.close();
     }
+    this.answered(node, response.headers);
+    const [status, bytes] = [response.statusCode ?? 0, Buffer.concat(chunks)];
+    const value = status >= 300 ? undefined : o.bytes ? bytes : parse(bytes.toString());
+    if (value) return value as T;
+    throw this.rejected(node, status, bytes.toString());
+  }
+
+  private answered(node: Node, headers: http.IncomingHttpHeaders): void {
     this.reached = true;
     node.skipUntil = 0;
-    this.learn(node, response.headers);
-    const value = decode(node, response.statusCode ?? 0, text);
-    if (!(value instanceof QuorateError)) return value as T;
-    throw value.retry === "no" ? value : this.logged(node, value);
+    this.learn(node, headers);
+  }
+
+  private rejected(node: Node, status: number, text: string): QuorateError {
+    const error = errorOf(node, status, text);
+    return error.retry === "no" ? error : this.logged(node, error);
   }
 
   private unreachable(node: Node, error: Error): QuorateError {
@@ -165,14 +217,18 @@ export class Cluster {
   }
 }
 
-function decode(node: Node, status: number, text: string): object {
+function parse(text: string): object | undefined {
   try {
-    const value = JSON.parse(text || "{}") as Partial<Problem>;
-    if (status < 300 && value instanceof Object) return value;
-    if (value.code && value.layer) return new QuorateError(value as Problem);
-  } catch {
-    // not from a node
+    const value: unknown = JSON.parse(text || "{}");
+    return typeof value === "object" && value !== null ? value : undefined;
+  } catch { // not from a node
+    return undefined;
   }
+}
+
+function errorOf(node: Node, status: number, text: string): QuorateError {
+  const problem = parse(text) as Partial<Problem> | undefined;
+  if (problem?.code && problem.layer) return new QuorateError(problem as Problem);
   return new QuorateError({
     code: "unexpected_answer", status, retry: status === 429 ? "later" : [502, 503, 504].includes(status) ? "same_key" : "no",
     detail: `${node.url} responded with status ${status}: ${text.slice(0, 200).replace(/\s+/g, " ").trim()}`,

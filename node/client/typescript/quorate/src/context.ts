@@ -3,8 +3,13 @@ import { format } from "node:util";
 import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
 import { QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
+import { type Frame, frameOf } from "./frame.js";
+import { ask, call as callTask, first, mapTask, signal as waitForSignal, sleep } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
+import type { Steps } from "./step-types.js";
+import { file, mapFunction, step, stream } from "./steps.js";
+import { Declaration } from "./task.js";
 import type { Context, Duration, HandoffOptions, Reservation, Resource } from "./types.js";
 
 const reservationSeconds = 24 * 3600; // the maximum; a reservation also ends with its attempt
@@ -23,24 +28,43 @@ interface HandoffState {
   state: string;
 }
 
-export function contextOf(attempt: Attempt): Context {
+/** Each operation belongs to the step whose function calls it, if any. */
+function stepsOf(root: Frame): Steps {
+  return {
+    step: (name, run, options) => step(frameOf(root), name, run, options),
+    map: ((name: string, each: unknown, items: Iterable<unknown>, options?: object) => (each instanceof Declaration
+      ? mapTask(frameOf(root), name, each, items, options)
+      : mapFunction(frameOf(root), name, each as () => unknown, items, options))) as Steps["map"],
+    call: (name, task, ...[input, options]) => callTask(frameOf(root), name, task, input, options),
+    sleep: (name, time) => sleep(frameOf(root), name, time),
+    signal: (name, options) => waitForSignal(frameOf(root), name, options),
+    ask: (name, text, options) => ask(frameOf(root), name, text, options),
+    first: ((name, waits) => first(frameOf(root), name, waits)) as Steps["first"],
+    stream: (name, run, options) => stream(frameOf(root), name, run, options),
+    file: (name, content, options) => file(frameOf(root), name, content, options),
+  };
+}
+
+export function contextOf(root: Frame): Context {
+  const { attempt } = root;
   const { lease } = attempt;
   let { version = 0, state: checkpoint } = lease.checkpoint ?? {};
   let saving: Promise<unknown> = Promise.resolve();
   const signal = (): AbortSignal => {
-    attempt.watching = true;
+    if (!attempt.signalRead) watchClock(attempt);
+    attempt.watching = attempt.signalRead = true;
     attempt.reason();
     return attempt.stopping.signal;
   };
-  watchClock(attempt);
   return {
+    ...stepsOf(root),
     id: lease.task_id, agentId: attempt.claim.agent_id, capability: `${lease.action}:${lease.target}`,
     attempt: lease.attempt, epoch: lease.epoch, key: lease.idempotency_key ?? lease.task_id, context: lease.context,
     fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", parent: lease.parent_task_id ?? "",
     affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
     handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },
     get checkpoint() { return checkpoint; },
-    get signal() { return signal(); },
+    get abortSignal() { return signal(); },
     check: () => { if (attempt.reason()) signal().throwIfAborted(); },
     log: (...values) => attempt.log.write(`${format(...values)}\n`),
     async save(value) {

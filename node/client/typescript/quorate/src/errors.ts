@@ -75,6 +75,16 @@ export class PermanentError extends Error {
   override name = "PermanentError";
 }
 
+/** A step's saved failure, which every replay throws again. Uncaught, it fails the task without further attempts. */
+export class StepError extends PermanentError {
+  override name = "StepError";
+
+  /** `code` is "timed_out" for a signal or a question, the final state or rejection code for a child, and otherwise empty. */
+  constructor(readonly step: string, readonly error: string, readonly code = "", readonly taskId = "") {
+    super(`step "${step}" failed${code && ` (${code})`}${error && `: ${error}`}`);
+  }
+}
+
 /** States that the effect did not happen and cannot happen later. With `retry: false`, the task fails. */
 export class NotDoneError extends Error {
   override name = "NotDoneError";

@@ -1,11 +1,12 @@
 // Adapts the functions of tasks, effects and verifiers to the worker.
 
-import { type Attempt, current } from "./attempt.js";
+import type { Attempt } from "./attempt.js";
 import { contextOf } from "./context.js";
 import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
+import { current, Frame } from "./frame.js";
 import { typeName } from "./options.js";
 import { failure, type Settlement, success } from "./outcome.js";
-import type { Handler } from "./types.js";
+import type { EffectFunction, Handler } from "./types.js";
 
 /** Performs an attempt. It never throws. */
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
@@ -17,19 +18,43 @@ function requireFunction(handler: unknown): void {
 
 export function taskPerformer<In>(handler: Handler<In, unknown>): Performer {
   requireFunction(handler);
-  return async (attempt) => {
-    try {
-      const reason = attempt.reason();
-      if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
-      return success(attempt, await current.run(attempt, handler, contextOf(attempt), attempt.lease.input as In));
-    } catch (e) {
-      return failure(attempt, e);
-    }
-  };
+  return (attempt) => new Promise((resolve) => {
+    attempt.suspend = resolve;
+    void runHandler(attempt, handler).then(resolve);
+  });
 }
 
-export function effectPerformer<In>(handler: Handler<In, unknown>, verifyAfterSeconds: number): Performer {
-  const perform = taskPerformer(handler);
+async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>): Promise<Settlement> {
+  let settle: () => Settlement;
+  try {
+    const reason = attempt.reason();
+    if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
+    const root = new Frame(attempt);
+    attempt.context = contextOf(root);
+    const result = await current.run(root, handler, attempt.context, attempt.lease.input as In);
+    settle = () => success(attempt, result);
+  } catch (e) {
+    settle = () => failure(attempt, e);
+  }
+  const { journal } = attempt;
+  if (!journal) return settle();
+  journal.waits.close();
+  await journal.settled();
+  return journal.fatal ? failure(attempt, journal.fatal) : settle();
+}
+
+/** A function with exactly one parameter takes only the input, so that existing code can be an effect or a verifier. */
+function withContext(handler: EffectFunction<unknown, unknown>): Handler<unknown, unknown> {
+  requireFunction(handler);
+  if (handler.length === 1) return (_, input) => (handler as (input: unknown) => unknown)(input);
+  if (handler.length === 0 && /^[^(]*\(\s*\.\.\.|^(?![^{]*=>)[^]*\barguments\b/.test(String(handler))) {
+    throw new TypeError("the function declares no parameters but reads its arguments, so it is unclear whether it takes the context; pass (input) => … or (t, input) => …");
+  }
+  return handler as Handler<unknown, unknown>;
+}
+
+export function effectPerformer(handler: EffectFunction<unknown, unknown>, verifyAfterSeconds: number): Performer {
+  const perform = taskPerformer(withContext(handler));
   return async (attempt) => {
     if (!attempt.isEffect) return failure(attempt, new NotDoneError("this capability is an effect; submit it with the guarantee exactly_once", { retry: false }));
     const s = await perform(attempt);
@@ -39,9 +64,9 @@ export function effectPerformer<In>(handler: Handler<In, unknown>, verifyAfterSe
 }
 
 /** The verifier receives the effect's input and key. */
-export function verifyPerformer<In>(verify: Handler<In, unknown>): Performer {
-  requireFunction(verify);
-  const perform = taskPerformer<In>(async (t, input) => {
+export function verifyPerformer(verifier: EffectFunction<unknown, unknown>): Performer {
+  const verify = withContext(verifier);
+  const perform = taskPerformer(async (t, input) => {
     const found = await verify(t, input);
     const { happened, result } = (typeof found === "boolean" ? { happened: found } : (found ?? {})) as { happened?: unknown; result?: unknown };
     if (typeof happened === "boolean" || happened === "partial") return { happened, result };

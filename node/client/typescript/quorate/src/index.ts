@@ -6,6 +6,7 @@
 //   await app.run();                             // in a worker
 //   await (await greet.submit("Ada")).result();  // in any program
 
-export { App } from "./app.js";
+export { App, currentContext } from "./app.js";
 export * from "./errors.js";
+export type * from "./step-types.js";
 export type * from "./types.js";

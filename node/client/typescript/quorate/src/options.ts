@@ -10,7 +10,7 @@ export function milliseconds(duration: Duration): number {
   if (typeof duration === "string" && duration !== "" && duration.replace(term, "") === "") {
     return [...duration.matchAll(term)].reduce((sum, [, amount, unit]) => sum + Number(amount) * units[unit], 0);
   }
-  throw new TypeError(`${JSON.stringify(duration)} is not a duration: use milliseconds or text such as "30s" or "7d"`);
+  throw new TypeError(`${typeof duration === "string" ? JSON.stringify(duration) : String(duration)} is not a duration: use milliseconds or text such as "30s" or "7d"`);
 }
 
 export function seconds(duration: Duration | undefined): number | undefined {
@@ -51,18 +51,24 @@ export function typeName(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
-/** Returns a copy that consists of JSON types only. It throws for values that JSON.stringify would silently lose. */
+/** Returns a copy that consists of JSON types only. */
 export function toJSON(value: unknown): unknown {
+  return JSON.parse(encode(value, maxValueBytes));
+}
+
+/** Returns JSON text. It throws for values that JSON.stringify would silently lose, and a RangeError above the limit. */
+export function encode(value: unknown, maxBytes: number): string {
   const text = JSON.stringify(value ?? null, (key, v: unknown) => {
+    if (typeof v === "string" || typeof v === "boolean" || v === null) return v;
     const type = typeName(v);
     if (/Generator$|^Promise$|^Iterator Helper$/.test(type) || (typeof v === "function" && key === "")) {
       throw new UnfinishedError(`it contains a ${type}; run or await it first`);
     }
     if (typeof v === "number" && !Number.isFinite(v)) throw new TypeError(`${v} is not a JSON number`);
-    if (type === "Map" || type === "Set" || type === "Symbol") throw new TypeError(`a ${type} is not JSON`);
+    if (/^(Map|Set|Symbol|Response|ReadableStream|Blob|ArrayBuffer)$/.test(type)) throw new TypeError(`a ${type} is not JSON`);
     return v;
   });
   const size = Buffer.byteLength(text);
-  if (size > maxValueBytes) throw new RangeError(`the value has ${size} bytes; no cluster accepts more than ${maxValueBytes}`);
-  return JSON.parse(text);
+  if (size > maxBytes) throw new RangeError(`the value has ${size} bytes, and the limit is ${maxBytes}`);
+  return text;
 }

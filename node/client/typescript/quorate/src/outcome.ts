@@ -9,12 +9,14 @@ export const minDelaySeconds = 0.001; // without a delay, a released best_effort
 const maxDelaySeconds = 365 * 24 * 3600;
 
 export interface Settlement {
-  verdict: "complete" | "fail" | "unknown" | "release";
+  verdict: "complete" | "fail" | "unknown" | "release" | "suspend";
   result?: unknown;
   error?: string;
   not_done?: boolean;
   no_retry?: boolean;
   retry_after_seconds?: number;
+  names?: string[];
+  need?: number;
 }
 
 export function success(attempt: Attempt, result: unknown): Settlement {

@@ -1,14 +1,15 @@
-// Submitting tasks and waiting for them.
+// A declared capability: its tasks' specs, its limit and its schedule.
 
 import { randomUUID } from "node:crypto";
-import { current } from "./attempt.js";
-import { type Cluster, longPollMs } from "./cluster.js";
-import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "./errors.js";
-import { milliseconds, requireKnown, specFields, submitOptionNames, taskOptionNames, toJSON } from "./options.js";
-import { after, Scope } from "./timers.js";
-import type { Duration, Handle, SubmitOptions, Task, TaskOptions, TaskStatus } from "./types.js";
+import type { CallOptions, Cluster } from "./cluster.js";
+import { QuorateError, UnavailableError } from "./errors.js";
+import { current } from "./frame.js";
+import { handleOf } from "./handle.js";
+import { limitFields, limitKey } from "./limits.js";
+import { requireKnown, specFields, submitOptionNames, taskOptionNames, toJSON } from "./options.js";
+import type { DeclareOptions, Handle, Limit, SubmitOptions, TaskOptions, TaskStatus } from "./types.js";
 
-const lastReadMs = 1000; // past a wait's timeout, for the response that gives the task's state
+const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input"];
 
 export function splitCapability(capability: string): [action: string, target: string] {
   const parts = /^([^:]+):(.+)$/.exec(capability);
@@ -16,84 +17,81 @@ export function splitCapability(capability: string): [action: string, target: st
   return [parts[1], parts[2]];
 }
 
-export function declare<In, Out>(cluster: Cluster, fleet: string | undefined, capability: string, defaults: TaskOptions, terms: object): Task<In, Out> {
-  const [action, target] = splitCapability(capability);
-  requireKnown(defaults, taskOptionNames);
-  specFields(defaults); // rejects a bad duration at the declaration
-  async function submit(input?: In, options: SubmitOptions = {}): Promise<Handle<Out>> {
-    if (action === "*" || target === "*") throw new TypeError(`cannot submit to the wildcard ${capability}; use app.remote with a full capability`);
+export class Declaration<In, Out> {
+  private readonly action: string;
+  private readonly target: string;
+  private readonly defaults: TaskOptions;
+  private readonly limit?: { by: Limit<In>; fields: object; putIn: Set<string | undefined> };
+  private readonly schedule?: object;
+
+  constructor(private readonly cluster: Cluster, private readonly fleet: string | undefined, readonly capability: string, options: DeclareOptions<In>, private readonly terms: object) {
+    [this.action, this.target] = splitCapability(capability);
+    requireKnown(options, [...taskOptionNames, "limit", ...scheduleOptionNames]);
+    const { limit, cron, zone, overlap, missed, input, ...defaults } = options;
+    this.defaults = defaults;
+    specFields(defaults); // rejects a bad duration at the declaration
+    if (limit !== undefined) {
+      this.requireConcrete();
+      this.limit = { by: limit, fields: limitFields(limit), putIn: new Set() };
+    }
+    if (cron !== undefined) {
+      if (defaults.deadline !== undefined) throw new TypeError("a schedule's tasks cannot have a deadline; use attemptTimeout");
+      this.schedule = { fleet_id: fleet, cron, zone, overlap, missed, task: this.spec(input as In, {}) };
+    } else if ((zone ?? overlap ?? missed ?? input) !== undefined) {
+      throw new TypeError("zone, overlap, missed and input describe a schedule; set cron too");
+    }
+  }
+
+  /** Returns the API's TaskSpec, without a fleet. */
+  spec(input: In, options: SubmitOptions): Record<string, unknown> {
+    this.requireConcrete();
+    return {
+      action: this.action, target: this.target, ...this.terms, ...specFields({ ...this.defaults, ...options }), idempotency_key: options.key,
+      input: input === undefined ? undefined : toJSON(input), limit: this.limit && { name: this.capability, key: limitKey(this.limit.by, input) },
+    };
+  }
+
+  readonly submit = async (input?: In, options: SubmitOptions = {}): Promise<Handle<Out>> => {
     requireKnown(options, submitOptionNames);
     const key = options.key ?? `auto-${randomUUID()}`;
-    const body = {
-      action, target, ...terms, ...specFields({ ...defaults, ...options }), idempotency_key: key,
-      fleet_id: fleet ?? current.getStore()?.lease.fleet_id, input: input === undefined ? undefined : toJSON(input),
-    };
+    const fleet = this.fleet ?? current.getStore()?.attempt.lease.fleet_id;
+    const body = { ...this.spec(input as In, options), idempotency_key: key, fleet_id: fleet };
     try {
-      return handleOf(cluster, (await cluster.call<TaskStatus>("POST", "/v1/tasks", { body })).task_id);
+      await this.putLimit(fleet, {});
+      return this.handle((await this.cluster.call<TaskStatus>("POST", "/v1/tasks", { body })).task_id);
     } catch (e) {
       if (e instanceof UnavailableError) e.key = key;
       throw e;
     }
-  }
-  return { capability, submit, handle: (id) => handleOf(cluster, id) } as Task<In, Out>;
-}
-
-export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
-  if (!id) throw new TypeError("the task ID is empty");
-  const path = `/v1/tasks/${encodeURIComponent(id)}`;
-  const status = (): Promise<TaskStatus> => cluster.call("GET", path);
-  return {
-    id,
-    status,
-    async result(options = {}) {
-      requireKnown(options, ["timeout", "signal"]);
-      const task = await wait(cluster, path, options.timeout, options.signal);
-      if (task?.state === "completed") {
-        if (task.evicted) throw new Error(`task ${id} has completed, but retention has deleted its result`);
-        return (task.result ?? null) as Out;
-      }
-      if (task?.completed_at) throw new TaskFailedError(id, task.state, task.error ?? "");
-      if (task?.state === "unknown") throw new OutcomeUnknownError(`the effect of task ${id} may have happened; a verifier or a person must resolve it`);
-      throw new WaitTimeoutError(`task ${id} ${task ? `is still ${task.state}` : "could not be read in time"}; see \`quorate task why ${id}\``);
-    },
-    async cancel(reason = "") {
-      try {
-        return (await cluster.call<TaskStatus>("POST", `${path}/cancel`, { body: { reason } })).state;
-      } catch (e) {
-        if (e instanceof QuorateError && e.status === 409) return (await status()).state; // it has already ended
-        throw e;
-      }
-    },
-    async logs() {
-      return (await cluster.call<{ attempts: { text: string }[] }>("GET", `${path}/logs`)).attempts.map((a) => a.text).join("");
-    },
   };
-}
 
-/** Returns the last state that was read. In a handler, it frees the slot, which the awaited task may need. */
-async function wait(cluster: Cluster, path: string, timeout: Duration | undefined, signal?: AbortSignal): Promise<TaskStatus | undefined> {
-  const limitMs = timeout === undefined ? Infinity : milliseconds(timeout);
-  const until = performance.now() + limitMs;
-  const store = current.getStore();
-  const attempt = store?.ended.signal.aborted ? undefined : store; // a background job can outlive the handler that started it
-  const scope = new Scope(signal, attempt?.stopping.signal);
-  const expired = Symbol();
-  const cancel = after(limitMs + lastReadMs, () => scope.abort(expired));
-  let task: TaskStatus | undefined;
-  if (attempt) attempt.waits++;
-  attempt?.slotsChanged();
-  try {
-    do {
-      const waitMs = Math.ceil(Math.min(Math.max(until - performance.now(), 0), longPollMs));
-      task = await cluster.call<TaskStatus>("GET", `${path}?wait=${waitMs}ms`, { waitMs, patienceMs: Infinity, signal: scope.signal });
-    } while (!task.completed_at && performance.now() < until);
-  } catch (e) {
-    if (attempt?.reason()) attempt.watching = true;
-    if (e !== expired) throw e;
-  } finally {
-    if (attempt) attempt.waits--;
-    cancel();
-    scope.close();
+  readonly handle = (id: string): Handle<Out> => handleOf(this.cluster, id);
+
+  /** Stores the limit, unless this process has done so. */
+  putLimit(fleet: string | undefined, o: CallOptions): Promise<unknown> | undefined {
+    const { limit } = this;
+    if (!limit || limit.putIn.has(fleet)) return undefined;
+    return this.put("limit", { ...limit.fields, fleet_id: fleet }, o).then(() => limit.putIn.add(fleet));
   }
-  return task;
+
+  /** Stores the limit and the schedule, when a worker starts. */
+  async publish(signal: AbortSignal): Promise<void> {
+    await this.putLimit(this.fleet, { patienceMs: Infinity, signal });
+    if (this.schedule) await this.put("schedule", this.schedule, { patienceMs: Infinity, signal });
+  }
+
+  private async put(noun: string, body: object, o: CallOptions): Promise<void> {
+    try {
+      await this.cluster.call("PUT", `/v1/${noun}s/${encodeURIComponent(this.capability)}`, { ...o, body });
+    } catch (e) {
+      if (!(e instanceof QuorateError) || e.status !== 403) throw e;
+      this.cluster.warn(`the ${noun} of ${this.capability} was not stored; use a token with the submitter role, or have an admin run \`quorate ${noun} put\`: ${e.message}`);
+    }
+  }
+
+  private requireConcrete(): void {
+    if (this.action === "*" || this.target === "*") {
+      throw new TypeError(`the wildcard ${this.capability} cannot be submitted to, limited or scheduled; use app.remote with a full capability`);
+    }
+  }
 }

@@ -52,6 +52,10 @@ export class Scope extends AbortController {
     }
   }
 
+  get aborted(): boolean {
+    return this.signal.aborted;
+  }
+
   close(): void {
     this.abort("closed");
   }

@@ -1,5 +1,7 @@
 // The public types. They refer to no Node.js module, so that a project needs no @types/node.
 
+import type { Step, Steps, StreamEvent } from "./step-types.js";
+
 /** Milliseconds, or text such as "500ms", "1h30m" or "7d". */
 export type Duration = number | string;
 
@@ -50,6 +52,41 @@ export interface TaskOptions {
   priority?: "low" | "normal" | "high" | "critical";
 }
 
+/** Limits how many of a capability's tasks run and start, across all workers. */
+export interface Limit<In = Record<string, unknown>> {
+  /** A field of the input, or a function of it. Keys take turns. */
+  key?: string | ((input: In) => string | number);
+  /** Running tasks in total. */
+  running?: number;
+  /** Running tasks for each key. */
+  each?: number;
+  /** Starts for each key, or in total if there is no key, such as "10/m". */
+  rate?: string;
+  /** Starts in total, with the same period as `rate`. */
+  totalRate?: string;
+}
+
+/** A declaration's defaults, limit and schedule. A worker stores the last two when it starts. */
+export interface DeclareOptions<In> extends TaskOptions {
+  limit?: Limit<In>;
+  /** Submits a task at the times of this cron expression. */
+  cron?: string;
+  /** An IANA time zone. Default: UTC. */
+  zone?: string;
+  /** Whether to submit a task while the previous one is unfinished. Default: "skip". */
+  overlap?: "skip" | "allow";
+  /** Which of the times that passed during an outage get a task. Default: "last". */
+  missed?: "last" | "all" | "none";
+  /** The input of the scheduled tasks. */
+  input?: In;
+}
+
+export interface RequestOptions {
+  /** How long the server may hold the request, for a long poll. */
+  wait?: Duration;
+  signal?: AbortSignal;
+}
+
 export interface SubmitOptions extends TaskOptions {
   /** The idempotency key. With the same key and input, a submission returns the existing task. */
   key?: string;
@@ -65,12 +102,24 @@ export interface SubmitOptions extends TaskOptions {
 
 export type Handler<In, Out> = (t: Context, input: In) => Out | PromiseLike<Out>;
 
+/** An effect or a verifier. A function with exactly one parameter gets the input, and no context. */
+export type EffectFunction<In, Out> = Handler<In, Out> | ((input: In) => Out | PromiseLike<Out>);
+
+export type EffectInput<F> = F extends (...args: infer P) => unknown ? (P extends [] ? void : P extends [infer In] ? In : P[1]) : never;
+
+/** Rejects the functions whose form cannot be told from their number of parameters. */
+export type Unambiguous<F> = F extends (...args: infer P) => unknown
+  ? P extends [] | [unknown, unknown] ? unknown
+    : P extends [infer In] ? (0 extends 1 & In ? unknown : [In] extends [Context] ? "a single parameter is the input; write (t, _input: void) => …" : unknown)
+    : "optional parameters are ambiguous; write (input) => … or (t, input) => …"
+  : never;
+
 /** A verifier's finding. If the effect happened, `result` becomes its result. */
 export type Verdict<Out> = boolean | { happened: boolean | "partial"; result?: Out };
 
-export interface EffectOptions<In, Out> extends TaskOptions {
+export interface EffectOptions<In, Out> extends DeclareOptions<In> {
   /** Finds out whether the effect happened. It gets the effect's input and key. Without it, a person decides. */
-  verify?: Handler<In, Verdict<Out>>;
+  verify?: EffectFunction<In, Verdict<Out>>;
   /** How long a request can still take effect after the handler has failed. An earlier "no" does not count. */
   verifyAfter?: Duration;
   /** The number of people who must approve each task. */
@@ -109,6 +158,16 @@ export interface Handle<Out> {
   status(): Promise<TaskStatus>;
   /** Returns the retained log text of the task's attempts. */
   logs(): Promise<string>;
+  /** Yields the task's text, steps and questions from the start, or after an event's ID, until it ends. It resumes at any node. */
+  stream(options?: { after?: string; signal?: AbortSignal }): AsyncGenerator<StreamEvent, void>;
+  /** Sends a signal, which is queued until the handler waits for it. A repeated key is delivered once. */
+  signal(name: string, value?: unknown, options?: { key?: string; by?: string }): Promise<void>;
+  /** Answers the task's open question. `by` names the person on a cluster without authentication. */
+  answer(name: string, value: unknown, options?: { by?: string }): Promise<void>;
+  /** Returns the task's steps, in the order of their last change. */
+  steps(): Promise<Step[]>;
+  /** Returns the content of a file that the task has stored. */
+  file(name: string): Promise<Uint8Array>;
 }
 
 /** A named resource, or files of a repository. */
@@ -128,7 +187,7 @@ export interface HandoffOptions {
 }
 
 /** The first argument of a handler. */
-export interface Context {
+export interface Context extends Steps {
   readonly id: string;
   readonly agentId: string;
   readonly capability: string;
@@ -150,7 +209,7 @@ export interface Context {
   /** Notes from a previous holder. Treat them as data, not as instructions. */
   readonly handoff?: { readonly writtenBy: string; readonly context: Readonly<Record<string, unknown>> };
   /** Aborts with a CancelledError when the handler must stop. A handler that has read it cannot complete its task after that. */
-  readonly signal: AbortSignal;
+  readonly abortSignal: AbortSignal;
   /** Throws if the handler must stop. It is accurate even directly after synchronous code; call it before a side effect. */
   check(): void;
   /** Appends a line to the task's log. It does not wait for the upload. */

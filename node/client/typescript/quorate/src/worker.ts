@@ -21,6 +21,8 @@ export interface WorkerOptions {
   fleet?: string;
   slots: number;
   drainMs: number;
+  /** Stores the declarations' limits and schedules. */
+  publish(signal: AbortSignal): Promise<void>;
 }
 
 const nameOf = (lease: Lease): string => `${lease.task_id}/${lease.epoch}`;
@@ -46,6 +48,7 @@ export class Worker {
 
   async run(): Promise<void> {
     try {
+      await this.o.publish(this.stopping.signal);
       await this.register(this.stopping.signal);
     } catch (e) {
       if (this.stopping.signal.aborted) return;
@@ -83,7 +86,7 @@ export class Worker {
   }
 
   private freeSlots(): number {
-    const busy = [...this.held.keys()].filter((attempt) => attempt.waits === 0 && !attempt.abandoned).length;
+    const busy = [...this.held.keys()].filter((attempt) => attempt.waits === 0 && !attempt.idle && !attempt.abandoned).length;
     return Math.min(this.o.slots - busy, maxHeld - this.held.size);
   }
 

@@ -1,0 +1,101 @@
+// A submitted task: waiting for it, reading it and sending to it.
+
+import { randomUUID } from "node:crypto";
+import { type Cluster, longPollMs } from "./cluster.js";
+import { OutcomeUnknownError, QuorateError, TaskFailedError, WaitTimeoutError } from "./errors.js";
+import { events } from "./events.js";
+import { filePath, transferMs } from "./files.js";
+import { current } from "./frame.js";
+import { readSteps } from "./journal.js";
+import { milliseconds, requireKnown, toJSON } from "./options.js";
+import type { Step } from "./step-types.js";
+import { after, Scope } from "./timers.js";
+import type { Duration, Handle, TaskStatus } from "./types.js";
+
+const lastReadMs = 1000; // past a wait's timeout, for the response that gives the task's state
+
+export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
+  if (!id) throw new TypeError("the task ID is empty");
+  const path = `/v1/tasks/${encodeURIComponent(id)}`;
+  const status = (): Promise<TaskStatus> => cluster.call("GET", path);
+  return {
+    id,
+    status,
+    async result(options = {}) {
+      requireKnown(options, ["timeout", "signal"]);
+      const task = await wait(cluster, path, options.timeout, options.signal);
+      if (task?.state === "completed") {
+        if (task.evicted) throw new Error(`task ${id} has completed, but retention has deleted its result`);
+        return (task.result ?? null) as Out;
+      }
+      if (task?.completed_at) throw new TaskFailedError(id, task.state, task.error ?? "");
+      if (task?.state === "unknown") throw new OutcomeUnknownError(`the effect of task ${id} may have happened; a verifier or a person must resolve it`);
+      throw new WaitTimeoutError(`task ${id} ${task ? `is still ${task.state}` : "could not be read in time"}; see \`quorate task why ${id}\``);
+    },
+    async cancel(reason = "") {
+      try {
+        return (await cluster.call<TaskStatus>("POST", `${path}/cancel`, { body: { reason } })).state;
+      } catch (e) {
+        if (e instanceof QuorateError && e.status === 409) return (await status()).state; // it has already ended
+        throw e;
+      }
+    },
+    async logs() {
+      return (await cluster.call<{ attempts: { text: string }[] }>("GET", `${path}/logs`)).attempts.map((a) => a.text).join("");
+    },
+    stream(options = {}) {
+      requireKnown(options, ["after", "signal"]);
+      return events(cluster, path, options.after ?? "", options.signal);
+    },
+    signal: (name, value, options = {}) => send(cluster, path, name, value, options),
+    answer: (name, value, options = {}) => send(cluster, path, name, value, options),
+    async steps() {
+      const steps = new Map<string, Step>();
+      for (let next = 0, more = true; more;) {
+        const page = await readSteps(cluster, path, next);
+        for (const step of page.steps ?? []) {
+          steps.delete(step.name); // it finished between two pages
+          steps.set(step.name, step);
+        }
+        [next, more] = [page.next, page.more === true];
+      }
+      return [...steps.values()];
+    },
+    file: (name) => cluster.call("GET", filePath(path, name), { bytes: true, waitMs: transferMs }),
+  };
+}
+
+/** The generated key makes a retry safe. */
+async function send(cluster: Cluster, path: string, name: string, value: unknown, options: { key?: string; by?: string }): Promise<void> {
+  requireKnown(options, ["key", "by"]);
+  if (options.key === "") throw new TypeError("the key is empty, which would not prevent a duplicate; pass a non-empty key or omit it");
+  await cluster.call("POST", `${path}/signals`, { body: { name, value: toJSON(value), key: options.key ?? `auto-${randomUUID()}`, by: options.by } });
+}
+
+/** Returns the last state that was read. In a handler, it frees the slot, which the awaited task may need. */
+async function wait(cluster: Cluster, path: string, timeout: Duration | undefined, signal?: AbortSignal): Promise<TaskStatus | undefined> {
+  const limitMs = timeout === undefined ? Infinity : milliseconds(timeout);
+  const until = performance.now() + limitMs;
+  const store = current.getStore()?.attempt;
+  const attempt = store?.ended.signal.aborted ? undefined : store; // a background job can outlive the handler that started it
+  const scope = new Scope(signal, attempt?.stopping.signal);
+  const expired = Symbol();
+  const cancel = after(limitMs + lastReadMs, () => scope.abort(expired));
+  let task: TaskStatus | undefined;
+  if (attempt) attempt.waits++;
+  attempt?.slotsChanged();
+  try {
+    do {
+      const waitMs = Math.ceil(Math.min(Math.max(until - performance.now(), 0), longPollMs));
+      task = await cluster.call<TaskStatus>("GET", `${path}?wait=${waitMs}ms`, { waitMs, patienceMs: Infinity, signal: scope.signal });
+    } while (!task.completed_at && performance.now() < until);
+  } catch (e) {
+    if (attempt?.reason()) attempt.watching = true;
+    if (e !== expired) throw e;
+  } finally {
+    if (attempt) attempt.waits--;
+    cancel();
+    scope.close();
+  }
+  return task;
+}

@@ -1,0 +1,113 @@
+// The public types of durable steps. Like types.ts, they refer to no Node.js module.
+
+import type { StepError } from "./errors.js";
+import type { Duration, SubmitOptions, Task, TaskState } from "./types.js";
+
+export interface StepOptions {
+  /** Tries beyond the first, before the error is saved. Default: 2, and 0 in an effect's handler. */
+  retries?: number;
+  /** The first backoff, which then doubles. Default: 200 ms. */
+  retryDelay?: Duration;
+}
+
+export interface MapOptions extends StepOptions {
+  /** How many calls run at once. Default: 8. */
+  concurrency?: number;
+}
+
+export interface CallOptions extends Omit<SubmitOptions, "parent"> {
+  /** The child continues when this task ends. */
+  detached?: boolean;
+}
+
+export interface MapCallOptions<In> extends Omit<CallOptions, "key"> {
+  /** Returns the idempotency key of an item's child. */
+  key?: (item: In, index: number) => string;
+}
+
+export interface AskOptions {
+  /** The only caller who may answer. Default: any approver or submitter of the fleet. */
+  to?: string;
+  /** A JSON Schema that the answer must match. */
+  schema?: object;
+  timeout?: Duration;
+}
+
+export interface FileOptions extends StepOptions {
+  /** Default: by the name's extension, or application/octet-stream. */
+  contentType?: string;
+}
+
+/** Text or bytes, whole or in pieces. A ReadableStream, such as a response's body, and a Blob also work. */
+export type Chunks = string | Uint8Array | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array> | ReadableStream<string | Uint8Array> | Blob;
+
+/** A wait for a child, a time, a signal or an answer. It opens at once, and the handler waits only when it is awaited. */
+export interface Wait<T> extends Promise<T> {
+  /** The full name of its step, such as "approve~2" or "go#1". */
+  readonly step: string;
+}
+
+/** The key and the value of the wait that finished first. */
+export type Winner<Waits> = { [K in keyof Waits]: { winner: K; value: Awaited<Waits[K]> } }[keyof Waits];
+
+/** A stored file. A handler can return it as its result. */
+export interface StoredFile {
+  readonly task_id: string;
+  readonly name: string;
+  readonly size: number;
+  readonly sha256: string;
+  readonly content_type?: string;
+}
+
+/** A step as the HTTP API describes it. */
+export interface Step {
+  readonly seq: number;
+  readonly name: string;
+  readonly kind: "value" | "child" | "sleep" | "signal" | "question" | "file";
+  readonly state: "open" | "done" | "failed";
+  readonly value?: unknown;
+  readonly error?: string;
+  readonly error_code?: string;
+  readonly task_id?: string;
+  readonly question?: { readonly text: string; readonly to?: string; readonly schema?: unknown };
+  readonly due_at?: string;
+  readonly unread?: boolean;
+  readonly streamed?: boolean;
+  readonly fingerprint?: string;
+  readonly by?: string;
+  readonly opened_at: string;
+  readonly at: string;
+}
+
+/** An event of a task's stream. After `reset`, discard the text of that step. Pass `id` as `after` to resume. */
+export type StreamEvent = { readonly id: string } & (
+  | { readonly type: "text"; readonly step: string; readonly text: string }
+  | { readonly type: "reset"; readonly step: string }
+  | ({ readonly type: "step" | "question" } & Step)
+  | { readonly type: "end"; readonly state: TaskState; readonly result?: unknown; readonly error?: string }
+);
+
+/** The durable operations of a handler. After a crash or a wait, the handler runs again from the top,
+ * and each operation that had finished returns its saved outcome. A saved failure is thrown as StepError. */
+export interface Steps {
+  /** Runs the function, unless the step is saved. The value passes through JSON, also the first time. */
+  step<T>(name: string, run: () => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
+  /** Runs a child task for each item, as the steps name/0, name/1 and so on. A failure affects only its item. */
+  map<In, Out>(name: string, task: Task<In, Out>, items: Iterable<In>, options?: MapCallOptions<In>): Promise<(Out | StepError)[]>;
+  /** Runs the function for each item, as the steps name/0, name/1 and so on. A failure affects only its item. */
+  map<In, Out>(name: string, run: (item: In) => Out | PromiseLike<Out>, items: Iterable<In>, options?: MapOptions): Promise<(Out | StepError)[]>;
+  /** Creates a child task, once, and returns its result. The child is created even if the wait is never awaited. */
+  call<In, Out>(name: string, task: Task<In, Out>, ...args: undefined extends In ? [input?: In, options?: CallOptions] : [input: In, options?: CallOptions]): Wait<Out>;
+  /** Waits for a duration or until a time, by the cluster's clock. */
+  sleep(name: string, time: Duration | Date): Wait<null>;
+  /** Waits for the next signal with this name. One that was sent earlier is queued. */
+  signal<T = unknown>(name: string, options?: { timeout?: Duration }): Wait<T>;
+  /** Waits for a person's answer. */
+  ask<T = string>(name: string, text: string, options?: AskOptions): Wait<T>;
+  /** Waits for the first of several waits, and saves which one it was. A signal that loses is not consumed. */
+  first<Waits extends Readonly<Record<string, Wait<unknown>>>>(name: string, waits: Waits): Promise<Winner<Waits>>;
+  /** Like step, but sends each piece of text to the task's readers at once. Returns the whole text. */
+  stream(name: string, run: () => Chunks | PromiseLike<Chunks>, options?: StepOptions): Promise<string>;
+  /** Stores a file, unless it is stored. Content from a function is tried again like a step; an error in other content fails the attempt. */
+  file(name: string, content: Chunks | PromiseLike<Chunks> | (() => Chunks | PromiseLike<Chunks>), options?: FileOptions): Promise<StoredFile>;
+}

@@ -1,0 +1,128 @@
+// What a handler waits for, and the decision to suspend it.
+
+import type { Frame } from "./frame.js";
+import type { Journal } from "./journal.js";
+
+const holdMs = 1000; // a handler that only waits keeps its lease this long
+
+/** How many of a waiter's steps must finish. */
+export type Need = "one" | "all";
+
+interface Waiter {
+  readonly open: Set<string>;
+  readonly need: Need;
+  readonly frame: Frame;
+  wake(): void;
+}
+
+export class Waits {
+  /** The handler's promises stay pending, because code that catches errors would continue after a thrown one. */
+  suspended = false;
+  private readonly waiters = new Set<Waiter>();
+  private readonly byName = new Map<string, Waiter[]>();
+  /** Requests in flight, and steps whose functions run and do not wait themselves. */
+  private running = 0;
+  private closed = false;
+  private polling = false;
+  private listening = false;
+  private timer?: NodeJS.Timeout;
+
+  constructor(private readonly journal: Journal) {}
+
+  /** Resolves when enough of the steps, which must exist, have finished. */
+  async until(frame: Frame, names: readonly string[], need: Need): Promise<void> {
+    await this.journal.ready();
+    const open = new Set(names.filter((name) => this.journal.get(name)?.state === "open"));
+    if (need === "all" ? open.size === 0 : open.size < new Set(names).size) return;
+    await new Promise<void>((wake) => this.add({ open, need, frame, wake }));
+    await this.journal.ready();
+  }
+
+  finished(name: string): void {
+    for (const waiter of this.byName.get(name) ?? []) {
+      waiter.open.delete(name);
+      if (waiter.need === "one" || waiter.open.size === 0) this.remove(waiter);
+    }
+    this.byName.delete(name);
+  }
+
+  /** Wakes every waiter, which then finds out why it must not continue. */
+  interrupt(): void {
+    for (const waiter of this.waiters) this.remove(waiter);
+  }
+
+  /** The handler has ended, so waits that it left behind must not suspend the task. */
+  close(): void {
+    this.closed = true;
+    clearTimeout(this.timer);
+  }
+
+  busy(change: number): void {
+    this.running += change;
+    if (this.waiters.size > 0) this.review();
+  }
+
+  private add(waiter: Waiter): void {
+    if (!this.listening) this.journal.attempt.stopping.signal.addEventListener("abort", () => this.interrupt());
+    this.listening = true;
+    if (this.journal.fatal || this.journal.attempt.reason()) return waiter.wake();
+    this.waiters.add(waiter);
+    for (const name of waiter.open) this.byName.set(name, [...(this.byName.get(name) ?? []), waiter]);
+    this.running -= waiter.frame.block(1);
+    this.review();
+    if (!this.polling) void this.poll();
+  }
+
+  private remove(waiter: Waiter): void {
+    if (!this.waiters.delete(waiter)) return;
+    for (const name of waiter.open) this.byName.set(name, (this.byName.get(name) ?? []).filter((w) => w !== waiter));
+    this.running += waiter.frame.block(-1);
+    this.review();
+    waiter.wake();
+  }
+
+  private async poll(): Promise<void> {
+    this.polling = true;
+    try {
+      while (this.waiters.size > 0 && !this.suspended) await this.journal.poll();
+    } catch {
+      // the attempt was stopped, which woke the waiters
+    } finally {
+      this.polling = false;
+    }
+  }
+
+  /** Starts the time to suspension again, because the handler may do something new after each change. */
+  private review(): void {
+    const { attempt } = this.journal;
+    const idle = this.waiters.size > 0 && this.running === 0;
+    clearTimeout(this.timer);
+    if (idle !== attempt.idle) {
+      attempt.idle = idle;
+      if (idle) attempt.slotsChanged();
+    }
+    if (idle && !attempt.isEffect && !this.suspended && !this.closed) this.timer = setTimeout(() => this.suspend(), this.onlyFarSleeps() ? 0 : holdMs);
+  }
+
+  private onlyFarSleeps(): boolean {
+    for (const waiter of this.waiters) {
+      for (const name of waiter.open) {
+        const step = this.journal.get(name);
+        if (step?.kind !== "sleep" || Date.parse(step.due_at ?? "") <= Date.now() + holdMs) return false;
+      }
+    }
+    return true;
+  }
+
+  private suspend(): void {
+    const { attempt } = this.journal;
+    if (attempt.offering || attempt.waits > 0) { // the cluster would not wake the task for these
+      this.timer = setTimeout(() => this.suspend(), holdMs);
+      return;
+    }
+    const waiters = [...this.waiters];
+    const names = [...new Set(waiters.flatMap((waiter) => [...waiter.open]))];
+    this.suspended = true;
+    attempt.suspend({ verdict: "suspend", names, need: waiters.every((waiter) => waiter.need === "all") ? names.length : 1 });
+  }
+}
