@@ -1,7 +1,8 @@
 #!/bin/sh
-# Lints the SDK and its test program, and type-checks the SDK. Needs ruff and mypy.
+# Lints the SDK, its tests and its examples, and type-checks the SDK and the examples. Needs ruff and mypy.
 set -eu
 cd "$(dirname "$0")"
-ruff check --config pyproject.toml . ../internal/conformance/testdata
-ruff format --check --config pyproject.toml . ../internal/conformance/testdata
+set -- . ../internal/conformance/testdata ../../../docs/examples
+ruff check --config pyproject.toml "$@"
+ruff format --check --config pyproject.toml "$@"
 mypy

@@ -9,7 +9,8 @@
     app.run()                       # in a worker
     greet.submit("Ada").result()    # in any program
 
-`quorate help sdks` is the manual. Connection failures and failed attempts go to the logger "quorate".
+`quorate help sdks` and `quorate help sdk-steps` are the manual.
+Connection failures and failed attempts go to the logger "quorate".
 """
 
 from ._app import App
@@ -24,30 +25,45 @@ from ._errors import (
     PermanentError,
     QuorateError,
     ReleaseError,
+    StepError,
+    StepTimeoutError,
+    Suspended,
     TaskFailedError,
     UnavailableError,
     WaitTimeoutError,
 )
-from ._options import Duration, SubmitOptions, TaskOptions
+from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitOptions, TaskOptions
+from ._records import Event, File, Step
+from ._rules import Limit
 from ._task import Handle, Task
 
 __all__ = [
     "App",
     "AsyncContext",
+    "CallOptions",
     "Cancelled",
     "ConfigError",
     "Context",
     "Duration",
+    "Event",
+    "File",
     "Handle",
     "Handoff",
     "InDoubtError",
+    "Limit",
+    "MapOptions",
     "NotDoneError",
     "OutcomeUnknownError",
     "PermanentError",
     "QuorateError",
     "ReleaseError",
     "Reservation",
+    "Step",
+    "StepError",
+    "StepOptions",
+    "StepTimeoutError",
     "SubmitOptions",
+    "Suspended",
     "Task",
     "TaskFailedError",
     "TaskOptions",

@@ -10,7 +10,7 @@ import signal
 import socket
 import threading
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Protocol, TypeVar, Unpack, overload
+from typing import Any, Literal, Protocol, TypeVar, Unpack, overload
 
 from ._config import resolve
 from ._context import AsyncContext, Context
@@ -18,13 +18,18 @@ from ._effects import EffectHandler, Verdict, VerifyHandler
 from ._handler import Handler
 from ._link import Link, io_loop, start
 from ._options import Duration, TaskOptions, seconds
+from ._rules import Limit, put_rule
 from ._task import Handle, Task
 from ._worker import MAX_HELD, Worker, WorkerOptions
 
 In = TypeVar("In")
 Out = TypeVar("Out")
 
-Verifier = Callable[[Context, In], Verdict | bool] | Callable[[AsyncContext, In], Awaitable[Verdict | bool]]
+Verifier = (
+    Callable[[Context, In], Verdict | bool]
+    | Callable[[AsyncContext, In], Awaitable[Verdict | bool]]
+    | Callable[[In], Verdict | bool | Awaitable[Verdict | bool]]
+)
 
 
 class _Decorator(Protocol):
@@ -67,19 +72,42 @@ class App:
             patience = 0 if text == "0" else text
         self._link = Link(resolve(api, token, ca, login), fleet, seconds(patience) or math.inf, discover)
         self._handlers: dict[str, Handler] = {}
+        self._tasks: list[Task[Any, Any]] = []
+        self._schedules: dict[str, dict[str, Any]] = {}
         self._workers: set[Worker] = set()
 
-    def task(self, capability: str, **defaults: Unpack[TaskOptions]) -> _Decorator:
-        """Decorates the handler of "action:target". It may run more than once for a task."""
+    def task(
+        self,
+        capability: str,
+        *,
+        limit: Limit | None = None,
+        cron: str | None = None,
+        zone: str | None = None,
+        overlap: Literal["skip", "allow"] | None = None,
+        missed: Literal["last", "all", "none"] | None = None,
+        **defaults: Unpack[TaskOptions],
+    ) -> _Decorator:
+        """Decorates the handler of "action:target". It may run more than once for a task.
+
+        With cron, the worker creates a schedule that submits the task without an input. zone is an IANA name; default UTC.
+        """
 
         def declare(function: Callable[..., Any], /) -> Task[Any, Any]:
             handler = Handler(function)
-            task: Task[Any, Any] = Task(self._link, capability, defaults, {}, lambda: handler.result_type)
-            self._add({capability: handler})
+            task: Task[Any, Any] = Task(self._link, capability, defaults, {}, lambda: handler.result_type, limit)
+            schedule = {**timing, "task": task._spec(None, {})} if timing else None
+            self._add(task, {capability: handler})
+            if schedule:
+                self._schedules[capability] = schedule
             return task
 
         if not isinstance(capability, str):
             raise TypeError('the decorator needs a capability, as in @app.task("action:target")')
+        timing = {k: v for k, v in {"cron": cron, "zone": zone, "overlap": overlap, "missed": missed}.items() if v is not None}
+        if timing and cron is None:
+            raise ValueError(f"{next(iter(timing))} has no effect without cron")
+        if timing and "deadline" in defaults:
+            raise ValueError("a scheduled task cannot have a deadline; use attempt_timeout")
         return declare
 
     @overload
@@ -91,6 +119,7 @@ class App:
         verify: Verifier[In] | None = None,
         verify_after: Duration = 0,
         approvers: int | None = None,
+        limit: Limit | None = None,
         **defaults: Unpack[TaskOptions],
     ) -> Task[In, Out]: ...
 
@@ -103,6 +132,33 @@ class App:
         verify: Verifier[In] | None = None,
         verify_after: Duration = 0,
         approvers: int | None = None,
+        limit: Limit | None = None,
+        **defaults: Unpack[TaskOptions],
+    ) -> Task[In, Out]: ...
+
+    @overload
+    def effect(
+        self,
+        capability: str,
+        handler: Callable[[In], Awaitable[Out]],
+        *,
+        verify: Verifier[In] | None = None,
+        verify_after: Duration = 0,
+        approvers: int | None = None,
+        limit: Limit | None = None,
+        **defaults: Unpack[TaskOptions],
+    ) -> Task[In, Out]: ...
+
+    @overload
+    def effect(
+        self,
+        capability: str,
+        handler: Callable[[In], Out],
+        *,
+        verify: Verifier[In] | None = None,
+        verify_after: Duration = 0,
+        approvers: int | None = None,
+        limit: Limit | None = None,
         **defaults: Unpack[TaskOptions],
     ) -> Task[In, Out]: ...
 
@@ -114,6 +170,7 @@ class App:
         verify: Callable[..., Any] | None = None,
         verify_after: Duration = 0,
         approvers: int | None = None,
+        limit: Limit | None = None,
         **defaults: Unpack[TaskOptions],
     ) -> Task[Any, Any]:
         """Declares a side effect that is never repeated without evidence that it did not happen.
@@ -121,6 +178,7 @@ class App:
         Any exception but NotDoneError leaves the outcome unknown. The cluster then calls verify with the same
         input and key, or waits for a person if there is none. verify_after is how long a request can still take
         effect after the handler has failed. approvers is the number of people who must approve each task.
+        Both functions take (t, input) or only the input.
         """
         if approvers is not None and approvers < 1:
             raise ValueError("approvers must be at least 1; to need none, omit it and run `quorate fleet put F --auto-approve`")
@@ -133,24 +191,31 @@ class App:
             terms["verify"] = {"action": f"{action}.verify"}
         if approvers:
             terms["approval"] = {"approvers": approvers}
-        task: Task[Any, Any] = Task(self._link, capability, defaults, terms, lambda: effect.result_type | None)
-        self._add(handlers)
+        task: Task[Any, Any] = Task(self._link, capability, defaults, terms, lambda: effect.result_type | None, limit)
+        self._add(task, handlers)
         return task
 
-    def remote(self, capability: str, **defaults: Unpack[TaskOptions]) -> Task[Any, Any]:
+    def remote(self, capability: str, *, limit: Limit | None = None, **defaults: Unpack[TaskOptions]) -> Task[Any, Any]:
         """Declares a capability whose handler runs in another program."""
-        return Task(self._link, capability, defaults, {}, lambda: Any)
+        return Task(self._link, capability, defaults, {}, lambda: Any, limit)
 
     def handle(self, task_id: str) -> Handle[Any]:
         """Returns the handle of any task."""
         return Handle(self._link, task_id)
 
-    def _add(self, handlers: dict[str, Handler]) -> None:
+    def _add(self, task: Task[Any, Any], handlers: dict[str, Handler]) -> None:
         if self._workers:
             raise RuntimeError("the app is already running; declare every handler before run")
         if taken := handlers.keys() & self._handlers.keys():
             raise ValueError(f"{taken.pop()} already has a handler")
         self._handlers |= handlers
+        self._tasks.append(task)
+
+    async def _put_rules(self) -> None:
+        for task in self._tasks:
+            await task._put_limit(self._link.fleet, forever=True)
+        for name, schedule in self._schedules.items():
+            await put_rule(self._link.cluster, "schedule", name, self._link.fleet, schedule, forever=True)
 
     def run(self, *, slots: int = 8, agent_id: str | None = None, name: str | None = None, drain: Duration = 5) -> None:
         """Performs tasks until stop, SIGTERM or Ctrl-C. A signal that the program handles itself is left alone.
@@ -200,7 +265,7 @@ class App:
             raise ValueError("pass either agent_id or name")
         prefix = name or re.sub(r"[^\w.-]", "-", socket.gethostname())
         options = WorkerOptions(
-            agent_id or f"{prefix}-{secrets.token_hex(6)}", not agent_id, self._link.fleet, slots, seconds(drain)
+            agent_id or f"{prefix}-{secrets.token_hex(6)}", not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

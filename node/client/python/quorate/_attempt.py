@@ -12,7 +12,8 @@ from typing import Any, TypeVar
 
 from ._cluster import Cluster, Node
 from ._config import log
-from ._errors import Cancelled, QuorateError
+from ._errors import Cancelled, QuorateError, Suspended
+from ._frames import enclosing
 from ._link import io_loop, start
 
 T = TypeVar("T")
@@ -27,6 +28,7 @@ STOPPED = "the agent was stopped"
 TIMED_OUT = "attempt_timeout: the attempt exceeded its time limit"
 LEASE_LOST = "no node acknowledged a renewal of the lease"
 HANDED_OFF = "the task was handed off"
+SUSPENDED = "the task was suspended until an awaited step finishes"
 
 current: contextvars.ContextVar["Attempt | None"] = contextvars.ContextVar("quorate_attempt", default=None)
 
@@ -43,6 +45,10 @@ class Attempt:
         self.stopped: concurrent.futures.Future[str] = concurrent.futures.Future()  # the result is the reason
         self.stopped.set_running_or_notify_cancel()  # so that no waiter can cancel it
         self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
+        self.noticed_outside_steps = False  # possibly on a thread that a step's function has started
+        self.fatal = ""  # why the task must fail, whatever the handler returns
+        self.suspension: dict[str, Any] = {}
+        self.close_steps: Callable[[float, asyncio.Task[None]], Coroutine[Any, Any, None]] | None = None
         self.offering = False  # a handoff is open; its acceptance looks like a lost lease
         self.abandoned = False  # the handler ignored the stop signal and lost its slot
         self.handler_loop: asyncio.AbstractEventLoop | None = None
@@ -67,21 +73,29 @@ class Attempt:
             self.stop(LEASE_LOST)
         return self.stopped.result() if self.stopped.done() else None
 
-    def check(self) -> None:
+    def notice(self) -> str | None:
+        """Returns the reason to user code, whose result then cannot be trusted to be complete."""
         if reason := self.reason():
             self.noticed = True
-            raise Cancelled(reason)
+            frame = enclosing.get()
+            while frame:
+                frame.interrupted, frame = True, frame.parent
+        return reason
+
+    def check(self) -> None:
+        if reason := self.notice():
+            raise (Suspended if reason == SUSPENDED else Cancelled)(reason)
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
         """Frees the slot while the handler waits for another task, which may need it."""
-        self._count_wait(1)
+        self.count_wait(1)
         try:
             yield
         finally:
-            self._count_wait(-1)
+            self.count_wait(-1)
 
-    def _count_wait(self, change: int) -> None:
+    def count_wait(self, change: int) -> None:
         with self._lock:
             self.waits += change
         io_loop().call_soon_threadsafe(self._slots_changed)
@@ -188,7 +202,7 @@ class TaskLog:
 def block(coroutine: Coroutine[Any, Any, T], interruptible: bool = True) -> T:
     """Runs a coroutine on the I/O loop. In a handler, the stop signal interrupts it with Cancelled."""
     attempt = current.get()
-    if attempt and attempt.handler_loop and attempt.handler_loop is _running_loop():
+    if attempt and attempt.handler_loop and attempt.handler_loop is running_loop():
         coroutine.close()
         raise RuntimeError("a blocking call would stall every async handler; await the method whose name ends in _async")
     future = start(coroutine)
@@ -208,7 +222,7 @@ async def bridge(coroutine: Coroutine[Any, Any, T]) -> T:
     return await asyncio.wrap_future(start(coroutine))
 
 
-def _running_loop() -> asyncio.AbstractEventLoop | None:
+def running_loop() -> asyncio.AbstractEventLoop | None:
     try:
         return asyncio.get_running_loop()
     except RuntimeError:

@@ -7,10 +7,13 @@ import math
 import random
 import ssl
 import time
-from collections.abc import Callable
-from typing import Any
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import AsyncExitStack, suppress
+from dataclasses import dataclass
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
+from . import _codec
 from ._config import Settings, log
 from ._errors import QuorateError, UnavailableError
 from ._http import NETWORK_ERRORS, ConnectError, Endpoint, Response, describe
@@ -22,6 +25,21 @@ MAX_NODES = 64
 SKIP_SECONDS = 10  # an unreachable node is tried last for this long
 LOG_SECONDS = 30  # between repeated warnings about one node
 MIN_BACKOFF, MAX_BACKOFF, MAX_RETRY_AFTER = 0.05, 1.0, 10.0
+SILENCE_SECONDS = 60  # in a download or an event stream, which has heartbeats
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Raw:
+    """A request body that is not JSON."""
+
+    data: bytes | bytearray
+    content_type: str
+
+
+class NoContent(Exception):
+    """A download has the status 204."""
 
 
 class Node(Endpoint):
@@ -67,12 +85,17 @@ class Cluster:
 
         on_doubt is called after each failed attempt that may have taken effect.
         """
+        return await self.retry(lambda node: self.send(node, method, path, body, wait), patience, on_doubt)
+
+    async def retry(
+        self, request: Callable[[Node], Awaitable[T]], patience: float | None = None, on_doubt: Callable[[], None] | None = None
+    ) -> T:
         give_up, backoff = None, MIN_BACKOFF
         while True:
             for _ in self._nodes:
                 node = self.current
                 try:
-                    return await self.send(node, method, path, body, wait)
+                    return await request(node)
                 except QuorateError as error:
                     if error.retry == "no":
                         raise
@@ -89,9 +112,12 @@ class Cluster:
 
     async def send(self, node: Node, method: str, path: str, body: object, wait: float = 0) -> Any:
         """Sends one request to one node. Every failure is a QuorateError."""
-        data = b"" if body is None else json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
+        if isinstance(body, Raw):
+            data, headers = body.data, self.headers | {"Content-Type": body.content_type}
+        else:
+            data, headers = b"" if body is None else _codec.dump(body), self.headers
         try:
-            async with asyncio.timeout(wait + RESPONSE_SECONDS), node.request(method, path, self.headers, data) as response:
+            async with asyncio.timeout(wait + RESPONSE_SECONDS), node.request(method, path, headers, data) as response:
                 text = await response.read()
         except NETWORK_ERRORS as error:
             raise self._unreachable(node, error) from error
@@ -103,6 +129,28 @@ class Cluster:
             if error.retry != "no":
                 self._warn(node, error)
             raise
+
+    async def download(self, node: Node, path: str, headers: Mapping[str, str]) -> AsyncGenerator[bytes, None]:
+        """Yields a response body of any type and length as it arrives. Every failure is a QuorateError."""
+        try:
+            async with AsyncExitStack() as stack:
+                async with asyncio.timeout(RESPONSE_SECONDS):
+                    response = await stack.enter_async_context(node.request("GET", path, {**self.headers, **headers}, b""))
+                    if response.status not in (200, 204):
+                        raise _rejection(node, response.status, await response.read())
+                self._reached, node.skip_until = True, 0
+                self._learn(node, response)
+                if response.status == 204:
+                    raise NoContent
+                chunks = response.chunks()
+                while True:
+                    async with asyncio.timeout(SILENCE_SECONDS):
+                        chunk = await anext(chunks, None)
+                    if chunk is None:
+                        return
+                    yield chunk
+        except NETWORK_ERRORS as error:
+            raise self._unreachable(node, error) from error
 
     def _unreachable(self, node: Node, error: Exception) -> QuorateError:
         node.skip_until = time.monotonic() + SKIP_SECONDS
@@ -139,15 +187,17 @@ class Cluster:
 
 
 def _decode(node: Node, status: int, text: bytes) -> Any:
-    try:
-        value = json.loads(text or "{}")
-        if status < 300 and isinstance(value, dict):
+    with suppress(ValueError):
+        if status < 300 and isinstance(value := json.loads(text or "{}"), dict):
             return value
-    except ValueError:
-        value = None
-    if isinstance(value, dict) and "code" in value and "layer" in value:
-        raise QuorateError(value)
-    raise QuorateError({
+    raise _rejection(node, status, text)
+
+
+def _rejection(node: Node, status: int, text: bytes) -> QuorateError:
+    with suppress(ValueError):
+        if isinstance(value := json.loads(text), dict) and "code" in value and "layer" in value:
+            return QuorateError(value)
+    return QuorateError({
         "code": "unexpected_answer",
         "status": status,
         "retry": {429: "later", 502: "same_key", 503: "same_key", 504: "same_key"}.get(status, "no"),

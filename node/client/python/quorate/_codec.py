@@ -2,23 +2,37 @@
 
 import dataclasses
 import enum
+import functools
 import inspect
 import json
 import types
 import typing
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
 MAX_VALUE_BYTES = 4 << 20  # the largest --max-payload
+_SCHEMA_TYPES: dict[type, str] = {
+    str: "string",
+    int: "integer",
+    float: "number",
+    bool: "boolean",
+    type(None): "null",
+    dict: "object",
+    tuple: "array",
+}
 
 
 class TooLargeError(ValueError):
     pass
 
 
+def dump(value: object) -> bytes:
+    return json.dumps(value, default=_plain, allow_nan=False, ensure_ascii=False, separators=(",", ":")).encode()
+
+
 def encode(value: object) -> Any:
     """Returns a copy of the value that consists of JSON types only."""
-    text = json.dumps(value, default=_plain, allow_nan=False, ensure_ascii=False, separators=(",", ":")).encode()
+    text = dump(value)
     if len(text) > MAX_VALUE_BYTES:
         raise TooLargeError(f"the value has {len(text)} bytes; no cluster accepts more than {MAX_VALUE_BYTES}")
     return json.loads(text)
@@ -49,11 +63,54 @@ def annotation(function: Callable[..., object], name: str) -> Any:
     hint = signature.return_annotation if name == "return" else signature.parameters[name].annotation
     if hint is inspect.Signature.empty:
         return Any
-    scope = getattr(inspect.unwrap(function), "__globals__", {})
+    while isinstance(function, functools.partial):
+        function = function.func
+    scope = getattr(inspect.unwrap(function), "__globals__", None) or getattr(type(function).__call__, "__globals__", {})
     try:
         return typing.get_type_hints(types.SimpleNamespace(__annotations__={name: hint}), scope)[name]
     except NameError:
         return Any
+
+
+def returned(function: Callable[..., object]) -> Any:
+    """Returns the type of a function's result after it has been awaited."""
+    if isinstance(function, type):
+        return function
+    try:
+        hint = annotation(function, "return")
+    except (TypeError, ValueError):  # a built-in function has no signature
+        return Any
+    return typing.get_args(hint)[-1] if typing.get_origin(hint) in (Awaitable, Coroutine) else hint
+
+
+def schema(hint: Any, outer: tuple[Any, ...] = ()) -> dict[str, Any]:
+    """Returns a JSON Schema for the values that decode accepts. An unknown or recursive type allows any value."""
+    origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+    if origin in (typing.Union, types.UnionType):
+        return {"anyOf": [schema(member, (*outer, hint)) for member in arguments]}
+    if origin is typing.Literal:
+        return {"enum": encode(arguments)}
+    if origin in (list, Sequence):
+        return {"type": "array", "items": schema(arguments[0], (*outer, hint)) if arguments else {}}
+    if not isinstance(origin, type) or origin in outer:
+        return {}
+    if hasattr(origin, "model_json_schema"):
+        return {} if outer else dict(origin.model_json_schema())  # its references are relative to the root
+    if issubclass(origin, enum.Enum):
+        return {"enum": encode(list(origin))}
+    if dataclasses.is_dataclass(origin):
+        hints, fields = _field_hints(origin), [f for f in dataclasses.fields(origin) if f.init]
+        required = [f.name for f in fields if f.default is f.default_factory is dataclasses.MISSING]
+        properties = {f.name: schema(hints.get(f.name, Any), (*outer, origin)) for f in fields}
+        return {"type": "object", "properties": properties, "required": required}
+    return {"type": _SCHEMA_TYPES[origin]} if origin in _SCHEMA_TYPES else {}
+
+
+def _field_hints(cls: Any) -> dict[str, Any]:
+    try:
+        return typing.get_type_hints(cls)
+    except NameError:
+        return {}
 
 
 def decode(hint: Any, value: Any, path: str) -> Any:
@@ -101,10 +158,7 @@ def _decode_class(cls: Any, value: Any, path: str) -> Any:
 
 def _decode_dataclass(cls: Any, value: Any, path: str) -> Any:
     _require(isinstance(value, dict), cls, value, path)
-    try:
-        hints = typing.get_type_hints(cls)
-    except NameError:
-        hints = {}
+    hints = _field_hints(cls)
     names = [f.name for f in dataclasses.fields(cls) if f.init and f.name in value]  # a newer submitter may send more
     try:
         return cls(**{name: decode(hints.get(name, Any), value[name], f"{path}.{name}") for name in names})

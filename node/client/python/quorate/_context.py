@@ -15,7 +15,9 @@ from ._attempt import HANDED_OFF, Attempt, block, bridge
 from ._cluster import LONG_POLL_SECONDS
 from ._config import log
 from ._errors import QuorateError, UnavailableError, WaitTimeoutError
+from ._frames import enclosing
 from ._options import Duration, seconds
+from ._step_methods import AsyncSteps, BlockingSteps
 
 RESERVATION_SECONDS = 24 * 3600  # the maximum; a reservation also ends with its attempt
 RECEIVER_SECONDS = 10  # how long an offer waits for a receiver to exist
@@ -67,8 +69,8 @@ class _BaseContext:
     @property
     def cancelled(self) -> str | None:
         """The reason why the handler must stop, or None. A handler that has seen a reason cannot complete its task."""
-        reason = self._attempt.reason()
-        self._attempt.noticed |= reason is not None
+        reason = self._attempt.notice()
+        self._attempt.noticed_outside_steps |= reason is not None and enclosing.get() is None
         return reason
 
     def check(self) -> None:
@@ -158,8 +160,12 @@ class _BaseContext:
         return accepted
 
 
-class Context(_BaseContext):
+class Context(_BaseContext, BlockingSteps):
     """The context of a plain handler, which runs on a thread of its own."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        _BaseContext.__init__(self, attempt)
+        BlockingSteps.__init__(self, attempt)
 
     def pause(self, duration: Duration) -> None:
         """Like time.sleep, but raises Cancelled as soon as the handler must stop. The task keeps its slot."""
@@ -200,8 +206,12 @@ class Context(_BaseContext):
         return self._after_handoff(block(self._hand_off(_codec.encode(context or {}), agent, person, capability, timeout)))
 
 
-class AsyncContext(_BaseContext):
-    """The context of an `async def` handler. The handler's asyncio task is cancelled when it must stop."""
+class AsyncContext(_BaseContext, AsyncSteps):
+    """The context of an `async def` handler. The handler's asyncio task is cancelled when it must stop or suspend."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        _BaseContext.__init__(self, attempt)
+        AsyncSteps.__init__(self, attempt)
 
     async def save(self, state: object) -> None:
         """See Context.save."""

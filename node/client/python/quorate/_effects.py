@@ -19,7 +19,7 @@ class Verdict:
 
 class EffectHandler(Handler):
     def __init__(self, function: Callable[..., Any], verify_after: float) -> None:
-        super().__init__(function)
+        super().__init__(function, context_optional=True)
         self._verify_after = verify_after
 
     async def load_input(self, attempt: Attempt) -> Any:
@@ -37,6 +37,9 @@ class EffectHandler(Handler):
 
 class VerifyHandler(Handler):
     """Receives the effect's input and key."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        super().__init__(function, context_optional=True)
 
     async def load_input(self, attempt: Attempt) -> Any:
         effect = attempt.lease.get("context")

@@ -5,6 +5,8 @@ from typing import Any
 
 from ._options import Duration, seconds
 
+MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
+
 
 class ConfigError(ValueError):
     """An address, a login or a TLS setting is invalid."""
@@ -57,6 +59,29 @@ class PermanentError(Exception):
     """Fails the task without further attempts. An effect is verified first."""
 
 
+class StepError(PermanentError):
+    """A step has failed. Every replay raises the same error, so the task fails unless the handler catches it."""
+
+    def __init__(self, step: str, message: str, code: str = "", task_id: str = "") -> None:
+        super().__init__(step, message, code, task_id)
+        self.step, self.message = step, message
+        self.code = code
+        """Empty for a function's error. For a child, its final state or the code with which it was rejected."""
+        self.task_id = task_id
+        """The child task, if there is one."""
+
+    def __str__(self) -> str:
+        return (
+            f"step {self.step!r} failed"
+            + (f" ({self.code})" if self.code else "")
+            + (f": {self.message}" if self.message else "")
+        )
+
+
+class StepTimeoutError(StepError):
+    """A signal, a question or a child has timed out."""
+
+
 class NotDoneError(Exception):
     """States that the effect did not happen and cannot happen later. With retry=False, the task fails."""
 
@@ -79,3 +104,14 @@ class ReleaseError(Exception):
 
 class Cancelled(BaseException):
     """The handler must stop. Like asyncio.CancelledError, it passes through `except Exception`."""
+
+
+class Suspended(Cancelled):
+    """A plain handler ends because its task waits for a step. It runs again from the top when the step has finished."""
+
+
+def describe(error: BaseException) -> str:
+    try:
+        return f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS].encode(errors="replace").decode()
+    except Exception:  # its __str__ failed
+        return type(error).__name__

@@ -10,34 +10,38 @@ from functools import cached_property
 from typing import Any
 
 from . import _codec
-from ._attempt import HANDED_OFF, STOPPED, Attempt, current
+from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, Attempt, current
 from ._config import log
 from ._context import AsyncContext, Context
-from ._errors import Cancelled, NotDoneError, PermanentError, ReleaseError
+from ._errors import Cancelled, NotDoneError, PermanentError, ReleaseError, describe
+from ._runners import is_async
 
-MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
 MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
 
 Settlement = dict[str, Any]
 
 
 class Handler:
-    """A function of (t, input) or of (t)."""
+    """A function of (t, input) or of (t). If context_optional is set, it may also be a function of (input)."""
 
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., Any], context_optional: bool = False) -> None:
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{function!r} is a generator, so calling it runs nothing; use return instead of yield")
         signature = inspect.signature(function)
-        self._arguments = next((n for n in (2, 1) if _accepts(signature, n)), 0)
-        if not self._arguments:
+        count = next((n for n in (2, 1) if _accepts(signature, n)), 0)
+        if not count:
             raise TypeError(f"a handler takes (t, input) or (t), not {signature}")
+        self._input_only = (
+            context_optional and _accepts(signature, 1) and not _is_context(next(iter(signature.parameters.values())))
+        )
+        self._arguments = count
         self._function, self._parameters = function, list(signature.parameters)
-        candidates = function, inspect.unwrap(function), type(function).__call__
-        self._is_async = any(inspect.iscoroutinefunction(f) for f in candidates)
+        self._is_async = is_async(function)
 
     @cached_property
     def _input_type(self) -> Any:  # resolved on first use, when forward references exist
-        return _codec.annotation(self._function, self._parameters[1]) if len(self._parameters) > 1 else Any
+        index = 0 if self._input_only else 1
+        return _codec.annotation(self._function, self._parameters[index]) if len(self._parameters) > index else Any
 
     @cached_property
     def result_type(self) -> Any:
@@ -48,8 +52,8 @@ class Handler:
         return attempt.lease.get("input")
 
     def settle(self, attempt: Attempt, result: Any, error: BaseException | None) -> Settlement:
-        if error is None and attempt.noticed:  # it may have returned without doing the work
-            error = Cancelled()
+        if error is None and (attempt.noticed or attempt.fatal or attempt.reason() == SUSPENDED):
+            error = Cancelled()  # it may have returned without doing the work
         if error is None and isinstance(result, Exception):  # `return` in place of `raise`
             error = result
         if error is not None:
@@ -67,8 +71,8 @@ class Handler:
         """Runs the handler on the given loop, or on a new thread if it is not async."""
         scope = contextvars.Context()
         scope.run(current.set, attempt)
+        attempt.handler_loop = loop
         if self._is_async:
-            attempt.handler_loop = loop
             return scope.run(asyncio.run_coroutine_threadsafe, self._run_async(attempt, input), loop)
         ended: concurrent.futures.Future[Settlement] = concurrent.futures.Future()
         ended.set_running_or_notify_cancel()
@@ -84,7 +88,7 @@ class Handler:
             arguments = t, _codec.decode(self._input_type, input, "input")
         except ValueError as error:
             raise self.invalid_input(f"invalid input: {error}") from None
-        return self._function(*arguments[: self._arguments])
+        return self._function(*(arguments[1:] if self._input_only else arguments[: self._arguments]))
 
     def invalid_input(self, reason: str) -> Exception:
         return NotDoneError(reason, retry=False)
@@ -93,7 +97,6 @@ class Handler:
         try:
             result = self._call(attempt, Context(attempt), input)
             if inspect.isawaitable(result):  # a lambda around an async function
-                attempt.handler_loop = loop
                 result = asyncio.run_coroutine_threadsafe(_until_stopped(attempt, result), loop).result()
         except BaseException as error:
             return self.settle(attempt, None, error)
@@ -123,6 +126,15 @@ async def _until_stopped(attempt: Attempt, awaitable: Any) -> Any:
         running = False
 
 
+def _is_context(parameter: inspect.Parameter) -> bool:
+    if parameter.kind is parameter.VAR_POSITIONAL:
+        return True
+    if parameter.annotation is parameter.empty:
+        return parameter.name.lstrip("_") in ("", "t", "ctx", "context")
+    name = parameter.annotation.rpartition(".")[2] if isinstance(parameter.annotation, str) else None
+    return parameter.annotation in (Context, AsyncContext) or name in ("Context", "AsyncContext")
+
+
 def _accepts(signature: inspect.Signature, count: int) -> bool:
     try:
         signature.bind(*[None] * count)
@@ -134,7 +146,13 @@ def _accepts(signature: inspect.Signature, count: int) -> bool:
 def failure(attempt: Attempt, error: BaseException) -> Settlement:
     """Only NotDoneError and ReleaseError(not_done=True) state that an effect did not happen."""
     reason = attempt.reason()
-    text = reason if reason and not isinstance(error, Exception) else _describe(error)
+    if attempt.fatal:
+        reason, error = None, PermanentError(attempt.fatal)
+    if reason == SUSPENDED:
+        return {"verdict": "suspend", **attempt.suspension}
+    while isinstance(error, ExceptionGroup) and error.split(PermanentError)[1] is None:  # from a TaskGroup
+        error = error.exceptions[0]
+    text = reason if reason and not isinstance(error, Exception) else describe(error)
     not_done = error.not_done if isinstance(error, ReleaseError) else isinstance(error, NotDoneError)
     final = isinstance(error, PermanentError) or (isinstance(error, NotDoneError) and not error.retry)
     settlement = {"error": text, "not_done": not_done}
@@ -156,11 +174,4 @@ def without_result(attempt: Attempt, flaw: str, detail: str) -> Settlement:
     log.warning("the result of task %s cannot be stored: %s", attempt.id, detail)
     if attempt.is_effect:
         return {"verdict": "complete", "result": {flaw: True}}
-    return {"verdict": "fail", "no_retry": True, "error": _describe(ValueError(f"the result cannot be stored: {detail}"))}
-
-
-def _describe(error: BaseException) -> str:
-    try:
-        return f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS].encode(errors="replace").decode()
-    except Exception:  # its __str__ failed
-        return type(error).__name__
+    return {"verdict": "fail", "no_retry": True, "error": describe(ValueError(f"the result cannot be stored: {detail}"))}

@@ -38,7 +38,8 @@ class Response:
             while await reader.readuntil(b"\r\n") != b"\r\n":  # trailers
                 pass
         elif "content-length" in self.headers or self.status == 204:
-            yield await reader.readexactly(int(self.headers.get("content-length", 0)))
+            for left in range(int(self.headers.get("content-length", 0)), 0, -_READ_BYTES):
+                yield await reader.readexactly(min(left, _READ_BYTES))
         else:
             while chunk := await reader.read(_READ_BYTES):
                 yield chunk
@@ -76,7 +77,9 @@ class Endpoint:
             raise ConnectError(describe(error)) from error
 
     @asynccontextmanager
-    async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> AsyncIterator[Response]:
+    async def request(
+        self, method: str, path: str, headers: Mapping[str, str], body: bytes | bytearray
+    ) -> AsyncIterator[Response]:
         reader, writer = await self._connect()
         response = None
         try:

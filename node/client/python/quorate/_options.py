@@ -33,17 +33,48 @@ class TaskOptions(TypedDict, total=False):
     priority: Literal["low", "normal", "high", "critical"]
 
 
-class SubmitOptions(TaskOptions, total=False):
-    """Options of one submission."""
-
-    key: str
+class _Placement(TaskOptions, total=False):
     delay: Duration
     after: Sequence[str]
-    parent: str
     session: str
     affinity: str
     description: str
     traceparent: str
+
+
+class SubmitOptions(_Placement, total=False):
+    """Options of one submission."""
+
+    key: str
+    parent: str
+
+
+class CallOptions(_Placement, total=False):
+    """Options of a child task. A detached child continues when its parent ends."""
+
+    key: str
+    detached: bool
+
+
+class MapOptions(_Placement, total=False):
+    """With a task, the options of its children; key is a function of the item. With a function, StepOptions and concurrency."""
+
+    key: Callable[[Any], str]
+    detached: bool
+    concurrency: int
+
+
+class StepOptions(TypedDict, total=False):
+    """How often a step's function is tried beyond the first time (default 2), and the first backoff (default 0.2 s)."""
+
+    retries: int
+    retry_delay: Duration
+
+
+def check_options(options: Mapping[str, object], allowed: type) -> None:
+    for name in options:
+        if name not in allowed.__annotations__:
+            raise TypeError(f"unknown option {name!r}; use one of {', '.join(sorted(allowed.__annotations__))}")
 
 
 def _from_now(duration: Duration) -> str:
@@ -71,9 +102,8 @@ _FIELDS: dict[str, tuple[str, Callable[[Any], object] | None]] = {
 def spec_fields(options: Mapping[str, object], allowed: type[TaskOptions]) -> dict[str, Any]:
     """Translates options into API fields. The cluster validates the values."""
     spec: dict[str, Any] = {}
+    check_options(options, allowed)
     for name, value in options.items():
-        if name not in allowed.__annotations__:
-            raise TypeError(f"unknown option {name!r}; use one of {', '.join(sorted(allowed.__annotations__))}")
         if name == "key" and not value:
             raise ValueError(f"key is {value!r}, which would not prevent a duplicate; pass a non-empty key or omit it")
         field, convert = _FIELDS[name]

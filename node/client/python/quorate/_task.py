@@ -3,17 +3,20 @@
 import asyncio
 import math
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import nullcontext
 from typing import Any, Generic, TypeVar, Unpack, cast
 from urllib.parse import quote
 
 from . import _codec
 from ._attempt import block, bridge, current
-from ._cluster import LONG_POLL_SECONDS
+from ._cluster import LONG_POLL_SECONDS, Node
 from ._errors import OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
-from ._link import Link
+from ._events import EventReader
+from ._link import Link, start
 from ._options import Duration, SubmitOptions, TaskOptions, seconds, spec_fields
+from ._records import Event, Step
+from ._rules import Limit, put_rule
 
 In = TypeVar("In")
 Out = TypeVar("Out")
@@ -60,6 +63,87 @@ class Handle(Generic[Out]):
 
     async def logs_async(self) -> str:
         return await bridge(self._logs())
+
+    def signal(self, name: str, value: object = None, *, key: str | None = None) -> None:
+        """Sends a signal, which is queued until the handler waits for it. A repeated key is delivered once."""
+        block(self._signal(name, _codec.encode(value), key))
+
+    async def signal_async(self, name: str, value: object = None, *, key: str | None = None) -> None:
+        await bridge(self._signal(name, _codec.encode(value), key))
+
+    def answer(self, name: str, value: object) -> None:
+        """Answers the task's question of that name. Raises LookupError if the task has not asked it."""
+        block(self._answer(name, _codec.encode(value)))
+
+    async def answer_async(self, name: str, value: object) -> None:
+        await bridge(self._answer(name, _codec.encode(value)))
+
+    def steps(self) -> list[Step]:
+        """Returns the task's steps in the order of their last change."""
+        return block(self._steps())
+
+    async def steps_async(self) -> list[Step]:
+        return await bridge(self._steps())
+
+    def file(self, name: str) -> bytes:
+        """Returns the content of a file that the task has stored."""
+        return block(self._file(name))
+
+    async def file_async(self, name: str) -> bytes:
+        return await bridge(self._file(name))
+
+    def stream(self, after: str = "") -> Iterator[Event]:
+        """Yields the task's events until "end", through any outage. after is the ID of the last event received."""
+        reader = EventReader(self._link.cluster, f"{self._path}/stream", after)
+        try:
+            while events := block(reader.read()):
+                yield from events
+        finally:
+            start(reader.close())
+
+    async def stream_async(self, after: str = "") -> AsyncIterator[Event]:
+        reader = EventReader(self._link.cluster, f"{self._path}/stream", after)
+        try:
+            while events := await bridge(reader.read()):
+                for event in events:
+                    yield event
+        finally:
+            start(reader.close())
+
+    async def _signal(self, name: str, value: Any, key: str | None) -> None:
+        if key is not None and not key:
+            raise ValueError("key is empty, which would not prevent a duplicate; pass a non-empty key or omit it")
+        body = {"name": name, "value": value, "key": key or f"auto-{uuid.uuid4().hex}"}
+        try:
+            await self._link.cluster.call("POST", f"{self._path}/signals", body)
+        except UnavailableError as error:
+            error.key = body["key"]
+            raise
+
+    async def _answer(self, name: str, value: Any) -> None:
+        # The route would queue an early answer as a signal, which no question ever reads.
+        asked = any(step.name == name and step.kind == "question" for step in await self._steps())
+        if not asked and not (await self._read("")).get("completed_at"):
+            raise LookupError(f"task {self.id} has not asked {name!r}; wait for its question event, or see handle.steps()")
+        await self._signal(name, value, None)
+
+    async def _steps(self) -> list[Step]:
+        steps: dict[str, Step] = {}
+        page: dict[str, Any] = {"more": True, "next": 0}
+        while page.get("more"):
+            page = await self._read(f"/steps?after={page['next']}")
+            for step in page["steps"] or ():
+                steps.pop(step["name"], None)  # it has finished between two pages
+                steps[step["name"]] = Step.from_json(step)
+        return list(steps.values())
+
+    async def _file(self, name: str) -> bytes:
+        cluster, path = self._link.cluster, f"{self._path}/files/{quote(name, safe='')}"
+
+        async def download(node: Node) -> bytes:
+            return b"".join([chunk async for chunk in cluster.download(node, path, {})])
+
+        return await cluster.retry(download)
 
     async def _read(self, suffix: str) -> dict[str, Any]:
         return dict(await self._link.cluster.call("GET", self._path + suffix))
@@ -110,7 +194,13 @@ class Task(Generic[In, Out]):
     """A declared capability, through which tasks are submitted."""
 
     def __init__(
-        self, link: Link, capability: str, defaults: TaskOptions, terms: Mapping[str, object], result_type: Callable[[], Any]
+        self,
+        link: Link,
+        capability: str,
+        defaults: TaskOptions,
+        terms: Mapping[str, object],
+        result_type: Callable[[], Any],
+        limit: Limit | None,
     ) -> None:
         action, _, target = capability.partition(":")
         if not action or not target:
@@ -118,13 +208,17 @@ class Task(Generic[In, Out]):
         spec_fields(defaults, TaskOptions)  # rejects a bad option at the declaration
         self.capability, self._link, self._defaults, self._result_type = capability, link, defaults, result_type
         self._terms = {"action": action, "target": target, **terms}
+        if limit is not None and not isinstance(limit, Limit):
+            raise TypeError(f"limit is {limit!r}; use quorate.Limit(…)")
+        self._limit = limit
+        self._limited_fleets: set[str | None] = set()
 
     def submit(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
         """Returns once a quorum has stored the task. With the same key and input, it returns the existing task."""
-        return block(self._submit(self._spec(input, options)))
+        return block(self._submit(self._submission(input, options)))
 
     async def submit_async(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
-        return await bridge(self._submit(self._spec(input, options)))
+        return await bridge(self._submit(self._submission(input, options)))
 
     def handle(self, task_id: str) -> Handle[Out]:
         """Returns the handle of a task that was submitted earlier."""
@@ -133,13 +227,28 @@ class Task(Generic[In, Out]):
     def _spec(self, input: object, options: SubmitOptions) -> dict[str, Any]:
         if "*" in (self._terms["action"], self._terms["target"]):
             raise ValueError(f"cannot submit to the wildcard {self.capability}; use app.remote with a full capability")
+        spec = {"input": _codec.encode(input), **self._terms}
+        if self._limit:
+            spec["limit"] = {"name": self.capability, "key": self._limit._key_of(input, spec["input"])}
+        return {k: v for k, v in (spec | spec_fields({**self._defaults, **options}, SubmitOptions)).items() if v is not None}
+
+    def _submission(self, input: object, options: SubmitOptions) -> dict[str, Any]:
         attempt = current.get()
         fleet = self._link.fleet or (attempt.lease.get("fleet_id") if attempt else None)
-        spec = {"idempotency_key": f"auto-{uuid.uuid4().hex}", "fleet_id": fleet, "input": _codec.encode(input), **self._terms}
-        return {k: v for k, v in (spec | spec_fields({**self._defaults, **options}, SubmitOptions)).items() if v is not None}
+        return {
+            "idempotency_key": f"auto-{uuid.uuid4().hex}",
+            **({"fleet_id": fleet} if fleet else {}),
+            **self._spec(input, options),
+        }
+
+    async def _put_limit(self, fleet: str | None, forever: bool = False) -> None:
+        if self._limit and fleet not in self._limited_fleets:
+            await put_rule(self._link.cluster, "limit", self.capability, fleet, self._limit._fields(), forever)
+            self._limited_fleets.add(fleet)
 
     async def _submit(self, spec: dict[str, Any]) -> Handle[Out]:
         try:
+            await self._put_limit(spec.get("fleet_id"))
             return self.handle((await self._link.cluster.call("POST", "/v1/tasks", spec))["task_id"])
         except UnavailableError as error:
             error.key = spec["idempotency_key"]

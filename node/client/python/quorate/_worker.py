@@ -6,13 +6,13 @@ It uses only HTTP/1.1 requests, which any reverse proxy passes. All methods run 
 import asyncio
 import math
 import time
-from collections.abc import Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from ._attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt
+from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, TIMED_OUT, Attempt
 from ._cluster import Cluster
 from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError
@@ -34,6 +34,7 @@ class WorkerOptions:
     fleet: str | None
     slots: int
     drain: float
+    prepare: Callable[[], Awaitable[None]]  # runs before the agent registers
 
 
 class Worker:
@@ -54,7 +55,7 @@ class Worker:
         self._slots_changed.set()
 
     async def run(self) -> None:
-        registration = asyncio.create_task(self._register())
+        registration = asyncio.create_task(self._start())
         await _first(registration, self._stopping.wait())
         if not registration.done():
             registration.cancel()
@@ -74,6 +75,10 @@ class Worker:
         finally:
             for task in (session, poller, *self._held.values()):
                 task.cancel()
+
+    async def _start(self) -> None:
+        await self._options.prepare()
+        await self._register()
 
     async def _register(self) -> None:
         manifest = {"agent_id": self._id, "capabilities": list(self._handlers), "takes_handoffs": True}
@@ -155,6 +160,8 @@ class Worker:
             else:
                 keeper = asyncio.create_task(attempt.keep_lease(started=attempt.is_effect))
                 settlement = await self._supervise(attempt)
+                if attempt.close_steps:
+                    await attempt.close_steps(STOP_SECONDS / 2, keeper)
             await attempt.log.close()
             if attempt.reason() != HANDED_OFF:
                 await self._report(attempt, settlement)
@@ -183,7 +190,7 @@ class Worker:
             attempt.stop(TIMED_OUT)
         if not (await asyncio.wait([ended], timeout=STOP_SECONDS))[0]:
             log.warning("the handler of task %s has not returned after its stop signal: %s", attempt.id, attempt.reason())
-            if attempt.reason() == STOPPED and not attempt.is_effect:
+            if attempt.reason() in (STOPPED, SUSPENDED) and not attempt.is_effect:
                 return failure(attempt, Cancelled())
             # A report would tell the cluster that the effect can no longer happen.
             attempt.abandoned = attempt.reason() in (STOPPED, TIMED_OUT)

@@ -1,8 +1,12 @@
 """The conformance suite's interpreter. Arguments: sync or async, worker or client, the control URL, the target."""
 
 import asyncio
+import contextvars
 import json
+import os
+import queue
 import sys
+import threading
 import time
 import urllib.request
 import uuid
@@ -101,6 +105,123 @@ def handler(kind):
     return plain if style == "sync" else coroutine
 
 
+def chunks(t, item):
+    run = uuid.uuid4().hex
+    op, arg = ask(run, hello("chunks", t, Order(item)))
+    while op == "emit":
+        yield arg
+        op, arg = ask(run, None)
+    if op == "throw":
+        raise ERRORS[arg]
+
+
+async def chunks_async(t, item):
+    pieces = chunks(t, item)
+    while (piece := await asyncio.to_thread(next, pieces, None)) is not None:
+        yield piece
+
+
+def given(operation, **fields):
+    return {option: operation[field] for option, field in fields.items() if field in operation}
+
+
+def begin(t, o):
+    """Calls the SDK for one operation. In the async style, it returns a coroutine."""
+    plain, name, item = style == "sync", o.get("name"), o.get("item", "")
+    evaluate_all, generate = (evaluate_program, chunks) if plain else (evaluate_program_async, chunks_async)
+
+    def fn(item):
+        return handler("step")(t, Order(item))
+
+    return {
+        "step": lambda: t.step(name, fn, item, **given(o, retries="retries")),
+        "nest": lambda: t.step(name, evaluate_all, t, o["of"]),
+        "body": lambda: handler("body")(t, Order(item)),
+        "map": lambda: t.map(name, tasks[o["kind"]], map(Order, o["items"])) if "kind" in o else t.map(name, fn, o["items"]),
+        "call": lambda: t.call(name, tasks[o["kind"]], Order(item), **given(o, key="key", detached="detached")),
+        "sleep": lambda: t.sleep(name, o["seconds"]),
+        "signal": lambda: t.signal(name, **given(o, timeout="seconds")),
+        "ask": lambda: t.ask(name, item, **given(o, to="to", schema="schema", timeout="seconds")),
+        "first": lambda: t.first(name, **{b["name"]: (lambda b=b: begin(t, b)) if plain else begin(t, b) for b in o["of"]}),
+        "all": lambda: on_threads(t, o["of"]) if plain else asyncio.gather(*(evaluate_async(t, b) for b in o["of"])),
+        "stream": lambda: t.stream(name, generate, t, item),
+        "file": lambda: t.file(name, generate(t, item)),
+    }[o["do"]]()
+
+
+def outcome(value):
+    if isinstance(value, quorate.StepError):
+        return {"code": value.code, "error": str(value)}
+    if isinstance(value, quorate.File):
+        return [value.name, value.size, value.sha256]
+    return [outcome(v) for v in value] if isinstance(value, list) else value
+
+
+def evaluate(t, operation):
+    try:
+        return outcome(begin(t, operation))
+    except quorate.StepError if operation.get("catch") else () as error:  # noqa: B030
+        return outcome(error)
+
+
+async def evaluate_async(t, operation):
+    try:
+        return outcome(await begin(t, operation))
+    except quorate.StepError if operation.get("catch") else () as error:  # noqa: B030
+        return outcome(error)
+
+
+def evaluate_program(t, program):
+    return [evaluate(t, operation) for operation in program]
+
+
+async def evaluate_program_async(t, program):
+    return [await evaluate_async(t, operation) for operation in program]
+
+
+def on_threads(t, program):
+    ended, outcomes = queue.Queue(), [None] * len(program)
+
+    def run(i):
+        try:
+            outcomes[i] = evaluate(t, program[i])
+            ended.put(None)
+        except BaseException as error:
+            ended.put(error)
+
+    for i in range(len(program)):
+        threading.Thread(target=contextvars.copy_context().run, args=(run, i), daemon=True).start()
+    for _ in program:
+        if error := ended.get():
+            raise error
+    return outcomes
+
+
+def flow(t, order: Order):
+    return evaluate_program(t, ask(uuid.uuid4().hex, hello("flow", t, order))[1])
+
+
+async def flow_async(t, order: Order):
+    return await evaluate_program_async(t, (await asyncio.to_thread(ask, uuid.uuid4().hex, hello("flow", t, order)))[1])
+
+
+def follow(handle):
+    def report(event):
+        if event.type in ("text", "reset"):
+            ask("client", f"text {event.step} {event.text}" if event.type == "text" else f"reset {event.step}")
+
+    async def follow_async():
+        async for event in handle.stream_async():
+            report(event)
+
+    if style == "sync":
+        for event in handle.stream():
+            report(event)
+    else:
+        asyncio.run(follow_async())
+    return "end"
+
+
 def invoke(receiver, method, *args, **options):
     if style == "sync":
         return getattr(receiver, method)(*args, **options)
@@ -114,6 +235,15 @@ def request(op, arg):
             return invoke(tasks[arg["kind"]], "submit", Order(arg["item"]), **options).id
         if op == "peek":
             return invoke(app.handle(arg), "result", timeout=0.2)
+        if op in ("signal", "answer"):
+            invoke(app.handle(arg["id"]), op, arg["name"], arg.get("value"), **given(arg, key="key"))
+            return "sent"
+        if op == "steps":
+            return " ".join(f"{step.name}:{step.kind}:{step.state}" for step in invoke(app.handle(arg), op))
+        if op == "file":
+            return invoke(app.handle(arg["id"]), op, arg["name"]).decode()
+        if op == "stream":
+            return follow(app.handle(arg))
         return invoke(app.handle(arg), op)
     except quorate.QuorateError as error:
         return f"error {error.code}"
@@ -128,9 +258,15 @@ tasks = {
     "task": app.task(f"job:{target}", retry_delay=0.01)(handler("task")),
     "effect": app.effect(f"pay:{target}", handler("effect"), verify=handler("verify"), retry_delay=0.01),
     "unverified": app.effect(f"wire:{target}", handler("effect"), approvers=1),
+    "flow": app.task(f"flow:{target}", retry_delay=0.01)(flow if style == "sync" else flow_async),
+    "flow_effect": app.effect(f"pay:{target}.flow", flow if style == "sync" else flow_async),
 }
+if rate := os.environ.get("LIMIT"):
+    tasks["limited"] = app.task(f"limited:{target}", limit=quorate.Limit(key="item", each=1, rate=rate))(handler("task"))
+if cron := os.environ.get("CRON"):
+    app.task(f"tick:{target}", cron=cron, zone=os.environ.get("ZONE") or None)(lambda t: "tick")
 if role == "worker":
-    app.run(slots=2, drain=0.05)
+    app.run(slots=int(os.environ.get("SLOTS", 2)), drain=0.05)
 else:
     value = {"kind": "client"}
     while True:

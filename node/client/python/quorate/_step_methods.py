@@ -1,0 +1,262 @@
+"""The typed step methods of both contexts. Steps implements them."""
+
+import asyncio
+import os
+import threading
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Mapping
+from datetime import datetime
+from typing import Any, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
+
+from ._attempt import Attempt
+from ._errors import StepError
+from ._options import CallOptions, Duration, MapOptions, StepOptions
+from ._records import File
+from ._runners import drive
+from ._steps import Steps
+from ._task import Task
+
+T = TypeVar("T")
+In = TypeVar("In")
+Args = TypeVarTuple("Args")
+
+Schema: TypeAlias = Mapping[str, Any] | None
+Text: TypeAlias = Iterable[str] | AsyncIterable[str]
+Content: TypeAlias = bytes | os.PathLike[str] | Iterable[str | bytes] | AsyncIterable[str | bytes]
+
+_creating = threading.Lock()
+
+
+class _HasSteps:
+    def __init__(self, attempt: Attempt, owner: object, blocking: bool) -> None:
+        self._steps_arguments = attempt, owner, blocking
+        self._created_steps: Steps | None = None
+
+    @property
+    def _steps(self) -> Steps:
+        with _creating:  # on first use, so that a task without steps pays nothing
+            self._created_steps = self._created_steps or Steps(*self._steps_arguments)
+            return self._created_steps
+
+
+class BlockingSteps(_HasSteps):
+    def __init__(self, attempt: Attempt) -> None:
+        super().__init__(attempt, threading.current_thread(), blocking=True)
+
+    @overload
+    def step(
+        self, name: str, function: Callable[[*Args], Awaitable[T]], /, *args: *Args, **options: Unpack[StepOptions]
+    ) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[[*Args], T], /, *args: *Args, **options: Unpack[StepOptions]) -> T: ...
+    @overload
+    def step(
+        self, name: str, function: Callable[[*Args], object], /, *args: *Args, returns: type[T], **options: Unpack[StepOptions]
+    ) -> T: ...
+    def step(self, name: str, function: Any, /, *args: *Args, returns: Any = None, **options: Unpack[StepOptions]) -> Any:
+        """Calls the function and saves its result, or returns the result that an earlier run has saved.
+
+        The result passes through JSON, and is converted to `returns` or to the function's return annotation.
+        A function that fails on every try raises StepError, now and on every replay.
+        """
+        return drive(self._steps.step(name, function, args, returns, options))
+
+    @overload
+    def map(
+        self, name: str, target: Task[In, T], items: Iterable[In], /, **options: Unpack[MapOptions]
+    ) -> list[T | StepError]: ...
+    @overload
+    def map(
+        self, name: str, target: Callable[[In], Awaitable[T]], items: Iterable[In], /, **options: Unpack[MapOptions]
+    ) -> list[T | StepError]: ...
+    @overload
+    def map(
+        self, name: str, target: Callable[[In], T], items: Iterable[In], /, **options: Unpack[MapOptions]
+    ) -> list[T | StepError]: ...
+    def map(self, name: str, target: Any, items: Iterable[Any], /, **options: Unpack[MapOptions]) -> list[Any]:
+        """Returns a result or a StepError for each item. A task runs as children, and a function as steps, eight at a time."""
+        return drive(self._steps.map(name, target, items, options))
+
+    def call(self, name: str, task: Task[In, T], input: In | None = None, /, **options: Unpack[CallOptions]) -> T:
+        """Runs a task or an effect as a child and returns its result. Raises StepError if it does not complete."""
+        return cast(T, drive(self._steps.call(name, task, input, options)))
+
+    def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> None:
+        """Creates a child without waiting for it. Unless it is detached, it is cancelled when this task ends."""
+        drive(self._steps.call(name, task, input, options, wait=False))
+
+    def sleep(self, name: str, until: Duration | datetime, /) -> None:
+        """Waits for a duration, counted from the first run, or until a time. The cluster's clock decides."""
+        drive(self._steps.sleep(name, until))
+
+    @overload
+    def signal(self, name: str, /, *, returns: type[T], timeout: Duration | None = None) -> T: ...
+    @overload
+    def signal(self, name: str, /, *, returns: Any = None, timeout: Duration | None = None) -> Any: ...
+    def signal(self, name: str, /, *, returns: Any = None, timeout: Duration | None = None) -> Any:
+        """Returns the value of the next signal with that name, even if it was sent earlier. May raise StepTimeoutError."""
+        return drive(self._steps.signal(name, returns, timeout))
+
+    @overload
+    def ask(
+        self, name: str, text: str, /, *, returns: type[T], to: str = "", schema: Schema = None, timeout: Duration | None = None
+    ) -> T: ...
+    @overload
+    def ask(
+        self,
+        name: str,
+        text: str,
+        /,
+        *,
+        returns: Any = None,
+        to: str = "",
+        schema: Schema = None,
+        timeout: Duration | None = None,
+    ) -> Any: ...
+    def ask(
+        self,
+        name: str,
+        text: str,
+        /,
+        *,
+        returns: Any = None,
+        to: str = "",
+        schema: Schema = None,
+        timeout: Duration | None = None,
+    ) -> Any:
+        """Returns a person's answer, or raises StepTimeoutError.
+
+        `to` names the only caller who may answer. The answer must match `schema`, which defaults to that of `returns`.
+        """
+        return drive(self._steps.ask(name, {"text": text, "to": to, "schema": schema}, returns, timeout))
+
+    def first(self, name: str, /, **branches: Callable[[], Any]) -> tuple[str, Any]:
+        """Returns the label and the result of the branch that finishes first, and saves which one it was.
+
+        Each branch is one step operation: a function that calls it, or in an async handler its coroutine.
+        """
+        return drive(self._steps.first(name, branches))
+
+    def stream(
+        self, name: str, source: Callable[[*Args], Text | Awaitable[Text]] | Text, /, *args: *Args, **options: Unpack[StepOptions]
+    ) -> str:
+        """Like step, for a function that yields text. Readers get each piece at once, and the whole text is the result."""
+        return drive(self._steps.stream(name, source, args, options))
+
+    def file(
+        self,
+        name: str,
+        content: Content | Callable[[], Content | Awaitable[Content]],
+        /,
+        *,
+        content_type: str | None = None,
+        **options: Unpack[StepOptions],
+    ) -> File:
+        """Stores up to 64 MiB: text, bytes, a path, an open file, an iterator or a function. A replay does not read it."""
+        return drive(self._steps.file(name, content, content_type, options))
+
+
+class AsyncSteps(_HasSteps):
+    def __init__(self, attempt: Attempt) -> None:
+        super().__init__(attempt, asyncio.current_task(), blocking=False)
+
+    @overload
+    async def step(
+        self, name: str, function: Callable[[*Args], Awaitable[T]], /, *args: *Args, **options: Unpack[StepOptions]
+    ) -> T: ...
+    @overload
+    async def step(self, name: str, function: Callable[[*Args], T], /, *args: *Args, **options: Unpack[StepOptions]) -> T: ...
+    @overload
+    async def step(
+        self, name: str, function: Callable[[*Args], object], /, *args: *Args, returns: type[T], **options: Unpack[StepOptions]
+    ) -> T: ...
+    async def step(self, name: str, function: Any, /, *args: *Args, returns: Any = None, **options: Unpack[StepOptions]) -> Any:
+        """See Context.step."""
+        return await self._steps.step(name, function, args, returns, options)
+
+    @overload
+    async def map(
+        self, name: str, target: Task[In, T], items: Iterable[In], /, **options: Unpack[MapOptions]
+    ) -> list[T | StepError]: ...
+    @overload
+    async def map(
+        self, name: str, target: Callable[[In], Awaitable[T]], items: Iterable[In], /, **options: Unpack[MapOptions]
+    ) -> list[T | StepError]: ...
+    @overload
+    async def map(
+        self, name: str, target: Callable[[In], T], items: Iterable[In], /, **options: Unpack[MapOptions]
+    ) -> list[T | StepError]: ...
+    async def map(self, name: str, target: Any, items: Iterable[Any], /, **options: Unpack[MapOptions]) -> list[Any]:
+        """See Context.map."""
+        return await self._steps.map(name, target, items, options)
+
+    async def call(self, name: str, task: Task[In, T], input: In | None = None, /, **options: Unpack[CallOptions]) -> T:
+        """See Context.call."""
+        return cast(T, await self._steps.call(name, task, input, options))
+
+    async def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> None:
+        """See Context.start."""
+        await self._steps.call(name, task, input, options, wait=False)
+
+    async def sleep(self, name: str, until: Duration | datetime, /) -> None:
+        """See Context.sleep."""
+        await self._steps.sleep(name, until)
+
+    @overload
+    async def signal(self, name: str, /, *, returns: type[T], timeout: Duration | None = None) -> T: ...
+    @overload
+    async def signal(self, name: str, /, *, returns: Any = None, timeout: Duration | None = None) -> Any: ...
+    async def signal(self, name: str, /, *, returns: Any = None, timeout: Duration | None = None) -> Any:
+        """See Context.signal."""
+        return await self._steps.signal(name, returns, timeout)
+
+    @overload
+    async def ask(
+        self, name: str, text: str, /, *, returns: type[T], to: str = "", schema: Schema = None, timeout: Duration | None = None
+    ) -> T: ...
+    @overload
+    async def ask(
+        self,
+        name: str,
+        text: str,
+        /,
+        *,
+        returns: Any = None,
+        to: str = "",
+        schema: Schema = None,
+        timeout: Duration | None = None,
+    ) -> Any: ...
+    async def ask(
+        self,
+        name: str,
+        text: str,
+        /,
+        *,
+        returns: Any = None,
+        to: str = "",
+        schema: Schema = None,
+        timeout: Duration | None = None,
+    ) -> Any:
+        """See Context.ask."""
+        return await self._steps.ask(name, {"text": text, "to": to, "schema": schema}, returns, timeout)
+
+    async def first(self, name: str, /, **branches: Awaitable[Any] | Callable[[], Awaitable[Any]]) -> tuple[str, Any]:
+        """See Context.first."""
+        return await self._steps.first(name, branches)
+
+    async def stream(
+        self, name: str, source: Callable[[*Args], Text | Awaitable[Text]] | Text, /, *args: *Args, **options: Unpack[StepOptions]
+    ) -> str:
+        """See Context.stream."""
+        return await self._steps.stream(name, source, args, options)
+
+    async def file(
+        self,
+        name: str,
+        content: Content | Callable[[], Content | Awaitable[Content]],
+        /,
+        *,
+        content_type: str | None = None,
+        **options: Unpack[StepOptions],
+    ) -> File:
+        """See Context.file."""
+        return await self._steps.file(name, content, content_type, options)

@@ -1,0 +1,307 @@
+"""An attempt's copy of its task's steps. It saves steps in batches, polls for awaited ones and decides when to suspend."""
+
+import asyncio
+import concurrent.futures
+import math
+import threading
+from collections import deque
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from . import _codec
+from ._attempt import STOPPED, SUSPENDED, Attempt
+from ._cluster import LONG_POLL_SECONDS
+from ._errors import PermanentError, QuorateError
+from ._frames import Frame, Names, promise
+from ._link import start
+
+MAX_BATCH = 256
+BATCH_BYTES = 900 << 10  # below the request limit of nginx; a larger step is sent alone
+IDLE_SECONDS = 1.0  # of waiting before the handler suspends
+SETTLE_SECONDS = 0.02  # for callbacks that became ready while the handlers' loop was blocked
+LAST_SAVE_SECONDS = 8  # the longest that unsaved values delay an outcome
+FINAL_STATES = ("completed", "failed", "cancelled", "timed_out", "rolled_back")
+
+Json = dict[str, Any]
+Future = concurrent.futures.Future[Any]
+
+
+@dataclass(eq=False)
+class _Group:
+    """Requests of one operation, which the cluster accepts or rejects together."""
+
+    requests: list[Json] = field(default_factory=list)
+    size: int = 0
+    saved: Future = field(default_factory=promise)
+
+
+@dataclass(eq=False)
+class _Wait:
+    frame: Frame
+    open: set[str]
+    is_map: bool
+    is_long_sleep: bool
+    done: Future = field(default_factory=promise)
+
+
+class StepStore:
+    """Coroutines run on the I/O loop. Other methods may be called from any thread.
+
+    A request that fails either fails its future with PermanentError, or stops the attempt and leaves the future open.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt, self._path = attempt, f"/v1/tasks/{attempt.id}"
+        self.lock = threading.RLock()
+        self.names = Names()
+        self.known: dict[str, Json] = {}
+        self._cursor = 0
+        self._queue: deque[_Group] = deque()
+        self._sending = self._polling = False
+        self._waits: dict[Frame, _Wait] = {}
+        self._awaited: dict[str, _Wait] = {}
+        self._busy: set[object] = set()  # operations that do not wait, and unfinished background work
+        self._idle = False
+        self._changes = 0  # invalidates the suspension timer
+        self._requests: set[Future] = set()
+        self._writes: set[Future] = set()
+        self._threads: set[Future] = set()
+        self.loaded = promise()
+        kept = attempt.lease.pop("kept_steps", None) or {}
+        self._learn_page(kept)
+        if kept.get("more"):
+            self.background(self._load())
+        else:
+            self.loaded.set_result(None)
+
+    def fatal(self, reason: str) -> PermanentError:
+        """Fails the task permanently, even if the handler catches the returned error."""
+        self._attempt.fatal = self._attempt.fatal or reason
+        return PermanentError(reason)
+
+    def begin(self, frame: Frame) -> None:
+        with self.lock:
+            self._busy.add(frame)
+            self._changed()
+
+    def end(self, frame: Frame) -> None:
+        with self.lock:
+            if not frame.ended:
+                frame.ended = True
+                frame.names.active.discard(frame.written)
+                self._unwatch(frame)
+                self._busy.discard(frame)
+                self._changed()
+
+    def background(self, coroutine: Coroutine[Any, Any, Any]) -> Future:
+        """Starts a coroutine that ends with the attempt at the latest."""
+        return self._track(self._requests, start(coroutine))
+
+    def track_write(self, future: Future) -> Future:
+        """Delays the suspension and the attempt's outcome until the future is done."""
+        return self._track(self._writes, future, busy=True)
+
+    def track_thread(self, future: Future) -> Future:
+        """Like track_write, for a function that continues even if its caller was cancelled."""
+        return self._track(self._threads, future, busy=True)
+
+    def _track(self, futures: set[Future], future: Future, busy: bool = False) -> Future:
+        def forget(_: object) -> None:
+            with self.lock:
+                futures.discard(future)
+                if busy:
+                    self._busy.discard(future)
+                    self._changed()
+
+        with self.lock:
+            futures.add(future)
+            if busy:
+                self._busy.add(future)
+                self._changed()
+        future.add_done_callback(forget)
+        return future
+
+    async def close(self, grace: float, keeper: asyncio.Task[None]) -> None:
+        """Saves the values of finished functions while the lease lasts, then ends all requests."""
+        loop = asyncio.get_running_loop()
+        if self._attempt.reason() == STOPPED:
+            await self._flush(self._threads, keeper, loop.time() + grace)
+        await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
+        self._attempt.stop("the attempt has ended")
+        with self.lock:
+            requests = list(self._requests)
+        for request in requests:
+            request.cancel()
+
+    async def _flush(self, futures: set[Future], keeper: asyncio.Task[None], until: float) -> None:
+        while (left := until - asyncio.get_running_loop().time()) > 0 and not keeper.done():
+            with self.lock:
+                future = next(iter(futures), None)
+            if future is None:
+                return
+            waiter = asyncio.wrap_future(future)
+            waiter.add_done_callback(lambda done: done.cancelled() or done.exception())  # the handler gets the error
+            await asyncio.wait([waiter, keeper], timeout=left, return_when=asyncio.FIRST_COMPLETED)
+
+    def save(self, requests: list[Json]) -> list[Future]:
+        """Sends the requests at once, or with the next batch. When all futures are done, `known` has the steps."""
+        groups: list[_Group] = []
+        for request in requests:
+            size = len(_codec.dump(request))
+            if not groups or len(groups[-1].requests) == MAX_BATCH or groups[-1].size + size > BATCH_BYTES:
+                groups.append(_Group())
+            groups[-1].requests.append(request)
+            groups[-1].size += size
+        with self.lock:
+            saved = [self.track_write(group.saved) for group in groups]
+            self._queue += groups
+            if groups and not self._sending:
+                self._sending = True
+                self.background(self._send_queue())
+        return saved
+
+    async def _send_queue(self) -> None:
+        while True:
+            batch: list[_Group] = []
+            count = size = 0
+            with self.lock:
+                while self._queue:
+                    count, size = count + len(self._queue[0].requests), size + self._queue[0].size
+                    if batch and (count > MAX_BATCH or size > BATCH_BYTES):
+                        break
+                    batch.append(self._queue.popleft())
+                if not batch:
+                    self._sending = False
+                    return
+            await self._send(batch)
+
+    async def _send(self, batch: list[_Group]) -> None:
+        body = {**self._attempt.claim, "steps": [request for group in batch for request in group.requests]}
+        try:
+            page = await self._attempt.cluster.call("POST", f"{self._path}/steps", body, patience=math.inf)
+        except QuorateError as error:
+            if len(batch) > 1 and _is_invalid(error):  # one bad step must not lose the others
+                for group in batch:
+                    await self._send([group])
+                return
+            for group in batch:
+                self.reject(group.saved, group.requests[0]["name"], error)
+            return
+        self.learn(page["steps"])
+        for group in batch:
+            group.saved.set_result(None)
+
+    def reject(self, future: Future, name: str, error: QuorateError) -> None:
+        if _is_invalid(error):
+            future.set_exception(self.fatal(f"step {name!r}: {error}"))
+            return
+        self._attempt.stop(f"the lease was lost: {error}" if error.status == 409 else f"cannot save step {name!r}: {error}")
+        with self.lock:
+            self._writes.discard(future)
+
+    def learn(self, steps: list[Json]) -> None:
+        with self.lock:
+            for step in steps:
+                name = step["name"]
+                if step["seq"] >= self.known.get(name, step)["seq"]:
+                    self.known[name] = step
+                if step["seq"] == self._cursor + 1:  # the poll need not download it again
+                    self._cursor += 1
+                if step["state"] != "open" and (wait := self._awaited.pop(name, None)):
+                    wait.open.discard(name)
+                    if not wait.open:
+                        self._unwatch(wait.frame)
+                        self._changed()
+                        wait.done.set_result(None)
+
+    def _learn_page(self, page: Json) -> None:
+        with self.lock:
+            self.learn(page.get("steps") or [])
+            self._cursor = max(self._cursor, page.get("next", 0))
+
+    async def _read(self, wait: float) -> Json | None:
+        """Returns None if the attempt must stop."""
+        path = f"{self._path}/steps?after={self._cursor}&wait={wait}s"
+        try:
+            page: Json = await self._attempt.cluster.call("GET", path, wait=wait, patience=math.inf)
+        except QuorateError as error:
+            self._attempt.stop(f"cannot read the task's steps: {error}")
+            return None
+        if page.get("state") in FINAL_STATES:
+            self._attempt.stop(f"the task is {page['state']}")
+            return None
+        self._learn_page(page)
+        return page
+
+    async def _load(self) -> None:
+        while page := await self._read(0):
+            if not page.get("more"):
+                self.loaded.set_result(None)
+                return
+
+    async def _poll(self) -> None:
+        while await self._read(LONG_POLL_SECONDS):
+            with self.lock:
+                if not self._waits:
+                    self._polling = False
+                    return
+
+    @contextmanager
+    def watch(self, frame: Frame, names: list[str], is_map: bool, is_long_sleep: bool) -> Iterator[Future]:
+        """Yields a future that is done when all the named steps have finished."""
+        with self.lock:
+            wait = _Wait(frame, {name for name in names if self.known[name]["state"] == "open"}, is_map, is_long_sleep)
+            if not wait.open:
+                wait.done.set_result(None)
+            elif not frame.ended:
+                self._waits[frame] = wait
+                self._awaited |= dict.fromkeys(wait.open, wait)
+                self._block(frame, 1)
+                self._changed()
+                if not self._polling:
+                    self._polling = True
+                    self.background(self._poll())
+        try:
+            yield wait.done
+        finally:
+            with self.lock:
+                self._unwatch(frame)
+                self._changed()
+
+    def _unwatch(self, frame: Frame) -> None:
+        if wait := self._waits.pop(frame, None):
+            for name in wait.open:
+                self._awaited.pop(name, None)
+            self._block(frame, -1)
+
+    def _block(self, frame: Frame | None, change: int) -> None:
+        while frame:
+            frame.blocked += change
+            (self._busy.discard if frame.blocked or frame.ended else self._busy.add)(frame)
+            frame = frame.parent
+
+    def _changed(self) -> None:
+        self._changes += 1
+        idle = bool(self._waits) and not self._busy
+        if idle != self._idle:
+            self._idle = idle
+            self._attempt.count_wait(1 if idle else -1)
+        loop = self._attempt.handler_loop
+        if idle and loop and not self._attempt.is_effect:  # an effect's lease must not end while it may happen
+            delay = 0 if all(wait.is_long_sleep for wait in self._waits.values()) else IDLE_SECONDS
+            with suppress(RuntimeError):  # the worker has stopped
+                loop.call_soon_threadsafe(loop.call_later, delay, loop.call_later, SETTLE_SECONDS, self._suspend, self._changes)
+
+    def _suspend(self, changes: int) -> None:
+        with self.lock:
+            if changes == self._changes and not self._attempt.reason():
+                need = len(self._awaited) if all(wait.is_map for wait in self._waits.values()) else 1
+                self._attempt.suspension = {"names": list(self._awaited), "need": need}
+                self._attempt.stop(SUSPENDED)
+
+
+def _is_invalid(error: QuorateError) -> bool:
+    """Whether every attempt would get the same rejection."""
+    return error.status in (400, 413, 422) or error.code in ("step_differs", "invalid_step", "step_too_large", "too_many_steps")
