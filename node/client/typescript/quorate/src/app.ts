@@ -25,7 +25,7 @@ export class App {
   private readonly cluster: Cluster;
   private readonly fleet?: string;
   private readonly performers = new Map<string, Performer>();
-  private readonly declarations: { publish(signal: AbortSignal): Promise<void> }[] = [];
+  private readonly declarations: Pick<Declaration<unknown, unknown>, "publish">[] = [];
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {

@@ -5,7 +5,7 @@ import { CancelledError, QuorateError } from "./errors.js";
 import type { Journal, StepPage } from "./journal.js";
 import { TaskLog } from "./log.js";
 import type { Settlement } from "./outcome.js";
-import { pause, Scope } from "./timers.js";
+import { pause, Scope, type Signal } from "./timers.js";
 import type { Context } from "./types.js";
 
 const renewMs = 1000; // at most between renewals, which also detect a cancellation
@@ -17,6 +17,8 @@ export const reasons = {
   leaseLost: "no node acknowledged a renewal of the lease",
   handedOff: "the task was handed off",
 };
+
+const endedError = new CancelledError("the attempt has ended"); // shared, because a stack trace is expensive
 
 export interface Lease {
   task_id: string;
@@ -75,27 +77,33 @@ export class Attempt {
   /** `renewed` is the earliest time at which the lease can have been granted. */
   constructor(
     readonly cluster: Cluster, agentId: string, readonly lease: Lease, private renewed: number,
-    readonly slotsChanged: () => void, workerEnded: AbortSignal,
+    readonly slotsChanged: () => void, workerEnded: Signal,
   ) {
     this.claim = { agent_id: agentId, epoch: lease.epoch };
     this.path = `/v1/tasks/${lease.task_id}`;
     this.isEffect = lease.guarantee === "exactly_once" || lease.guarantee === "atp-3";
     this.ended = new Scope(workerEnded);
-    this.held = new Scope(this.ended.signal);
+    this.held = new Scope(this.ended);
     this.log = new TaskLog(this);
   }
 
   /** The first reason counts. */
   stop(reason: string): void {
-    if (!this.stopping.signal.aborted) this.stopping.abort(new CancelledError(reason));
-    if (reason !== reasons.stopped && reason !== reasons.timedOut) this.held.abort(this.stopping.signal.reason);
+    if (!this.stopping.aborted) this.stopping.abort(new CancelledError(reason));
+    if (reason !== reasons.stopped && reason !== reasons.timedOut) this.held.abort(this.stopping.reason);
+  }
+
+  /** Ends everything that the handler has left running. */
+  end(): void {
+    this.stopping.abort(endedError);
+    this.ended.close();
   }
 
   /** Reads the clock itself, because no timer fires while synchronous code runs. */
   reason(): string | undefined {
     if (performance.now() >= this.timeLimit) this.stop(reasons.timedOut);
     else if (this.leftMs() <= 0) this.stop(reasons.leaseLost);
-    return (this.stopping.signal.reason as Error | undefined)?.message;
+    return (this.stopping.reason as Error | undefined)?.message;
   }
 
   /** Returns whether so much of the lease may have passed that it must be renewed before the handler starts. */
@@ -116,25 +124,25 @@ export class Attempt {
   /** Renews the lease until it is lost or the attempt has ended. */
   async keepLease(started: boolean): Promise<void> {
     const interval = Math.min(renewMs, (this.lease.lease_seconds * 1000) / 3);
-    await pause(started ? interval : interval / 10, this.ended.signal); // a short task needs no start report
-    for (let verb = started ? "renew" : "start"; await this.renew(verb); verb = "renew") await pause(interval, this.ended.signal);
+    await pause(started ? interval : interval / 10, this.ended); // a short task needs no start report
+    for (let verb = started ? "renew" : "start"; await this.renew(verb); verb = "renew") await pause(interval, this.ended);
   }
 
   /** Returns whether a node acknowledged in time. A slow request stays open while the next node is tried. */
   private async renew(verb: string): Promise<boolean> {
-    if (this.ended.signal.aborted) return false;
+    if (this.ended.aborted) return false;
     const hedgeMs = Math.min(Math.max((this.lease.lease_seconds * 1000) / 12, 50), 500);
-    const decided = new Scope(this.ended.signal);
+    const decided = new Scope(this.ended);
     const open = new Set<Node>();
-    for (let node = this.cluster.current; this.leftMs() > 0 && !decided.signal.aborted; node = this.cluster.after(node)) {
+    for (let node = this.cluster.current; this.leftMs() > 0 && !decided.aborted; node = this.cluster.after(node)) {
       if (!open.has(node)) {
         open.add(node);
         void this.renewAt(node, verb, decided).then((settled) => open.delete(settled));
       }
-      await pause(Math.min(hedgeMs, this.leftMs()), decided.signal);
+      await pause(Math.min(hedgeMs, this.leftMs()), decided);
     }
     decided.close();
-    if (decided.signal.reason === true) return true;
+    if (decided.reason === true) return true;
     this.stop(reasons.leaseLost);
     return false;
   }
@@ -142,7 +150,7 @@ export class Attempt {
   private async renewAt(node: Node, verb: string, decided: Scope): Promise<Node> {
     const sent = performance.now();
     try {
-      await this.cluster.send(node, "POST", `${this.path}/${verb}`, { body: this.claim, signal: decided.signal });
+      await this.cluster.send(node, "POST", `${this.path}/${verb}`, { body: this.claim, signal: decided });
       this.renewed = Math.max(this.renewed, sent);
       this.cluster.current = node;
       decided.abort(true);

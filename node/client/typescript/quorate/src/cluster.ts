@@ -6,14 +6,14 @@ import { Batcher } from "./batch.js";
 import type { Settings } from "./config.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
 import type { StepPage } from "./journal.js";
-import { after, pause, Scope } from "./timers.js";
+import { after, pause, Scope, type Signal } from "./timers.js";
 import { ConnectError, Trust, UntrustedError } from "./tls.js";
 import type { Logger } from "./types.js";
 
 export const longPollMs = 20_000; // well below the read timeout of common proxies
 const responseMs = 15_000; // in addition to a long poll's wait
 const idleMs = 30_000; // shorter than the keep-alive timeouts of nodes and common proxies
-const maxIdle = 32;
+const maxIdle = 256; // each wait for a result has a connection
 const maxNodes = 64;
 const skipMs = 10_000; // an unreachable node is tried last for this long
 const logMs = 30_000; // between repeated warnings about one node
@@ -28,7 +28,7 @@ export interface CallOptions {
   bytes?: boolean;
   waitMs?: number;
   patienceMs?: number;
-  signal?: AbortSignal;
+  signal?: Signal;
   /** Called after each failed attempt that may have taken effect. */
   onDoubt?: () => void;
 }
@@ -53,7 +53,7 @@ export class Node extends http.Agent {
   }
 
   /** Resolves when the response's headers have arrived. */
-  request(method: string, path: string, headers: Record<string, string>, body: string | Buffer, signal: AbortSignal): Promise<http.IncomingMessage> {
+  request(method: string, path: string, headers: Record<string, string>, body: string | Buffer, signal: Signal): Promise<http.IncomingMessage> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const { host, pathname } = this.address;
@@ -75,10 +75,12 @@ export class Cluster {
   current: Node;
   readonly headers: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
   readonly steps = new Batcher<StepPage>(this, { path: "/v1/steps", body: (items) => `{"tasks":[${items}]}`, field: "tasks" });
+  readonly submissions = new Batcher<{ task_id: string }>(this, { path: "/v1/tasks", body: (items) => `[${items}]`, field: "tasks" });
   private readonly trust: Trust;
   private readonly configured: Node[];
   private nodes: Node[];
   private reached = false;
+  private learned = "";
 
   constructor(settings: Settings, private readonly patienceMs: number, private readonly discover: boolean, private readonly logger: Logger) {
     this.trust = new Trust(settings, logger);
@@ -109,17 +111,17 @@ export class Cluster {
   }
 
   /** Opens a response that stays open until the signal aborts, through any outage. */
-  open(path: string, signal: AbortSignal): Promise<{ node: Node; response: http.IncomingMessage }> {
+  open(path: string, signal: Signal): Promise<{ node: Node; response: http.IncomingMessage }> {
     return this.retry({ signal, patienceMs: Infinity }, async (node) => {
       const scope = new Scope(signal);
       const cancel = after(responseMs, () => scope.abort(new Error("timed out")));
       let response: http.IncomingMessage;
-      const chunks: Buffer[] = [];
+      let bytes: Buffer;
       try {
-        response = await node.request("GET", path, { ...this.headers, Accept: "text/event-stream" }, "", scope.signal);
+        response = await node.request("GET", path, { ...this.headers, Accept: "text/event-stream" }, "", scope);
         const open = response.statusCode === 204 || (response.statusCode === 200 && response.headers["content-type"]?.startsWith("text/event-stream"));
         if (open) return (this.answered(node, response.headers), { node, response });
-        for await (const chunk of response) chunks.push(chunk as Buffer);
+        bytes = await bodyOf(response);
       } catch (e) {
         scope.close();
         signal.throwIfAborted();
@@ -128,7 +130,7 @@ export class Cluster {
         cancel();
       }
       scope.close();
-      throw this.rejected(node, response.statusCode ?? 0, Buffer.concat(chunks).toString());
+      throw this.rejected(node, response.statusCode ?? 0, bytes.toString());
     });
   }
 
@@ -158,10 +160,10 @@ export class Cluster {
     const scope = new Scope(o.signal);
     const cancel = after((o.waitMs ?? 0) + responseMs, () => scope.abort(new Error("timed out")));
     let response: http.IncomingMessage;
-    const chunks: Buffer[] = [];
+    let bytes: Buffer;
     try {
-      response = await node.request(method, path, headers, body, scope.signal);
-      for await (const chunk of response) chunks.push(chunk as Buffer);
+      response = await node.request(method, path, headers, body, scope);
+      bytes = await bodyOf(response);
     } catch (e) {
       o.signal?.throwIfAborted();
       throw this.unreachable(node, e as Error);
@@ -170,7 +172,7 @@ export class Cluster {
       scope.close();
     }
     this.answered(node, response.headers);
-    const [status, bytes] = [response.statusCode ?? 0, Buffer.concat(chunks)];
+    const status = response.statusCode ?? 0;
     const value = status >= 300 ? undefined : o.bytes ? bytes : parse(bytes.toString());
     if (value) return value as T;
     throw this.rejected(node, status, bytes.toString());
@@ -210,11 +212,21 @@ export class Cluster {
   private learn(node: Node, headers: http.IncomingHttpHeaders): void {
     const listed = headers["x-quorate-nodes"];
     const proxied = headers.server ?? headers.via; // a node sets neither
-    if (typeof listed !== "string" || proxied || !this.discover) return;
+    if (typeof listed !== "string" || proxied || !this.discover || `${node.url} ${listed}` === this.learned) return;
+    this.learned = `${node.url} ${listed}`;
     const found = listed.split(",").map((a) => `${node.address.protocol}//${a}`).filter((url) => reachable(url, node.address));
     const urls = [...new Set([...this.configured.map((n) => n.url), ...found])].slice(0, Math.max(maxNodes, this.configured.length));
     this.nodes = urls.map((url) => this.nodes.find((n) => n.url === url) ?? new Node(url, this.trust));
   }
+}
+
+/** Events cost much less than an async iterator. */
+function bodyOf(response: http.IncomingMessage): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    if (response.destroyed) return reject(new Error("aborted"));
+    response.on("data", (chunk: Buffer) => chunks.push(chunk)).on("error", reject).on("end", () => resolve(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
+  });
 }
 
 function parse(text: string): object | undefined {

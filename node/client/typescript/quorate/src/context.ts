@@ -4,7 +4,7 @@ import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
 import { QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
-import { ask, call as callTask, first, mapTask, signal as waitForSignal, sleep } from "./operations.js";
+import { ask, call as callTask, first, mapTask, signal as waitForSignal, sleep, start } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
 import type { Steps } from "./step-types.js";
@@ -36,6 +36,7 @@ function stepsOf(root: Frame): Steps {
       ? mapTask(frameOf(root), name, each, items, options)
       : mapFunction(frameOf(root), name, each as () => unknown, items, options))) as Steps["map"],
     call: (name, task, ...[input, options]) => callTask(frameOf(root), name, task, input, options),
+    start: (name, task, ...[input, options]) => start(frameOf(root), name, task, input, options),
     sleep: (name, time) => sleep(frameOf(root), name, time),
     signal: (name, options) => waitForSignal(frameOf(root), name, options),
     ask: (name, text, options) => ask(frameOf(root), name, text, options),
@@ -50,11 +51,11 @@ export function contextOf(root: Frame): Context {
   const { lease } = attempt;
   let { version = 0, state: checkpoint } = lease.checkpoint ?? {};
   let saving: Promise<unknown> = Promise.resolve();
+  let abortSignal: AbortSignal | undefined;
   const signal = (): AbortSignal => {
-    if (!attempt.signalRead) watchClock(attempt);
     attempt.watching = attempt.signalRead = true;
     attempt.reason();
-    return attempt.stopping.signal;
+    return (abortSignal ??= abortSignalOf(attempt));
   };
   return {
     ...stepsOf(root),
@@ -87,28 +88,23 @@ export function contextOf(root: Frame): Context {
   };
 }
 
-/** Makes a signal that was read earlier accurate directly after synchronous code, during which no timer fires. */
-function watchClock(attempt: Attempt): void {
+/** The signal is accurate even directly after synchronous code, during which no timer fires. */
+function abortSignalOf(attempt: Attempt): AbortSignal {
   const { signal } = attempt.stopping;
-  const aborted = (): boolean => Reflect.get(AbortSignal.prototype, "aborted", signal);
-  let reading = false;
-  const refresh = (): boolean => {
-    if (reading) return aborted();
-    reading = true; // stopping the attempt reads the signal again
+  const aborted = (): boolean => {
     attempt.reason();
-    reading = false;
-    return aborted();
+    return Reflect.get(AbortSignal.prototype, "aborted", signal);
   };
-  Object.defineProperties(signal, {
-    aborted: { get: refresh },
-    throwIfAborted: { value: () => { if (refresh()) throw signal.reason; } },
+  return Object.defineProperties(signal, {
+    aborted: { get: aborted },
+    throwIfAborted: { value: () => { if (aborted()) throw signal.reason; } },
   });
 }
 
 /** Sends a request for the handler, until it is decided or the handler must stop. */
 async function call<T>(attempt: Attempt, method: string, path: string, body?: unknown, waitMs = 0, patienceMs = Infinity): Promise<T> {
   try {
-    return await attempt.cluster.call<T>(method, path, { body, waitMs, patienceMs, signal: attempt.stopping.signal });
+    return await attempt.cluster.call<T>(method, path, { body, waitMs, patienceMs, signal: attempt.stopping });
   } catch (e) {
     if (e instanceof QuorateError && e.code === "stale_lease") attempt.stop(`the lease was lost: ${e.message}`);
     if (attempt.reason()) attempt.watching = true;
@@ -140,7 +136,7 @@ async function reserve(attempt: Attempt, resource: Resource): Promise<Reservatio
 async function release(attempt: Attempt, id: string, epoch?: number): Promise<void> {
   if (attempt.reason()) return; // it ends with the attempt, or has moved with a handoff
   try {
-    await attempt.cluster.call("DELETE", `/v1/reservations/${id}${epoch ? `?epoch=${epoch}` : ""}`, { signal: attempt.stopping.signal });
+    await attempt.cluster.call("DELETE", `/v1/reservations/${id}${epoch ? `?epoch=${epoch}` : ""}`, { signal: attempt.stopping });
   } catch (e) {
     if (e instanceof QuorateError && e.status !== 404) attempt.cluster.warn(`reservation ${id} lasts until its task ends: ${describe(e)}`);
   }

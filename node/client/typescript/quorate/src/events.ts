@@ -49,7 +49,7 @@ export async function* events(cluster: Cluster, path: string, last: string, sign
     let cancel = (): void => {};
     let node = cluster.current;
     try {
-      const opened = await cluster.open(`${path}/stream${last && `?after=${encodeURIComponent(last)}`}`, connection.signal);
+      const opened = await cluster.open(`${path}/stream${last && `?after=${encodeURIComponent(last)}`}`, connection);
       if (opened.response.statusCode === 204) return; // it was resumed after its end
       const chunks = opened.response.setEncoding("utf8")[Symbol.asyncIterator]();
       node = opened.node;

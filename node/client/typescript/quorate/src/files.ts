@@ -52,7 +52,7 @@ export async function upload(journal: Journal, name: string, raw: Buffer, conten
   const { cluster, claim, path, held } = journal.attempt;
   const url = `${filePath(path, name)}?agent_id=${encodeURIComponent(claim.agent_id)}&epoch=${claim.epoch}`;
   try {
-    const value = await cluster.call<StoredFile>("PUT", url, { raw, contentType, waitMs: transferMs, patienceMs: Infinity, signal: held.signal });
+    const value = await cluster.call<StoredFile>("PUT", url, { raw, contentType, waitMs: transferMs, patienceMs: Infinity, signal: held });
     return journal.remember({ seq: 0, name, kind: "file", state: "done", value, opened_at: "", at: "" });
   } catch (e) {
     throw journal.rejection(name, e);

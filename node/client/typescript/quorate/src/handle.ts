@@ -77,8 +77,8 @@ async function wait(cluster: Cluster, path: string, timeout: Duration | undefine
   const limitMs = timeout === undefined ? Infinity : milliseconds(timeout);
   const until = performance.now() + limitMs;
   const store = current.getStore()?.attempt;
-  const attempt = store?.ended.signal.aborted ? undefined : store; // a background job can outlive the handler that started it
-  const scope = new Scope(signal, attempt?.stopping.signal);
+  const attempt = store?.ended.aborted ? undefined : store; // a background job can outlive the handler that started it
+  const scope = new Scope(signal, attempt?.stopping);
   const expired = Symbol();
   const cancel = after(limitMs + lastReadMs, () => scope.abort(expired));
   let task: TaskStatus | undefined;
@@ -87,7 +87,7 @@ async function wait(cluster: Cluster, path: string, timeout: Duration | undefine
   try {
     do {
       const waitMs = Math.ceil(Math.min(Math.max(until - performance.now(), 0), longPollMs));
-      task = await cluster.call<TaskStatus>("GET", `${path}?wait=${waitMs}ms`, { waitMs, patienceMs: Infinity, signal: scope.signal });
+      task = await cluster.call<TaskStatus>("GET", `${path}?wait=${waitMs}ms`, { waitMs, patienceMs: Infinity, signal: scope });
     } while (!task.completed_at && performance.now() < until);
   } catch (e) {
     if (attempt?.reason()) attempt.watching = true;

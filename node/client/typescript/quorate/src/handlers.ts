@@ -78,7 +78,7 @@ export function verifyPerformer(verifier: EffectFunction<unknown, unknown>): Per
       if (!effect?.verify) throw new PermanentError("only the cluster submits verify tasks");
       const complete = "input" in effect // the context omits a large input
         ? effect
-        : await attempt.cluster.call<{ input?: unknown }>("GET", `/v1/tasks/${effect.verify}`, { signal: attempt.stopping.signal });
+        : await attempt.cluster.call<{ input?: unknown }>("GET", `/v1/tasks/${effect.verify}`, { signal: attempt.stopping });
       Object.assign(attempt.lease, { input: complete.input, idempotency_key: effect.idempotency_key });
     } catch (e) {
       return failure(attempt, e);

@@ -4,6 +4,7 @@ import type { Attempt } from "./attempt.js";
 import { type Cluster, longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError } from "./errors.js";
 import type { Step } from "./step-types.js";
+import type { Signal } from "./timers.js";
 import { Waits } from "./waits.js";
 
 export const maxStepBatch = 256;
@@ -25,7 +26,7 @@ interface Save {
   reject(error: unknown): void;
 }
 
-export function readSteps(cluster: Cluster, path: string, after: number, o: { waitMs?: number; patienceMs?: number; signal?: AbortSignal } = {}): Promise<StepPage> {
+export function readSteps(cluster: Cluster, path: string, after: number, o: { waitMs?: number; patienceMs?: number; signal?: Signal } = {}): Promise<StepPage> {
   return cluster.call("GET", `${path}/steps?after=${after}${o.waitMs ? `&wait=${o.waitMs}ms` : ""}`, o);
 }
 
@@ -63,7 +64,7 @@ export class Journal {
     if (this.fatal) throw this.fatal;
     if (!this.attempt.reason()) return;
     this.attempt.watching = true;
-    throw this.attempt.stopping.signal.reason;
+    throw this.attempt.stopping.reason;
   }
 
   /** Makes the task fail permanently, and returns the error to throw. */
@@ -124,15 +125,15 @@ export class Journal {
     else if (e instanceof QuorateError && e.status !== 401 && e.status < 500) return this.fail(`step "${name}" was rejected: ${e.message}`);
     else if (e instanceof QuorateError) this.attempt.stop(`step "${name}" could not be saved: ${e.message}`);
     this.attempt.watching = true;
-    return this.attempt.stopping.signal.reason ?? e;
+    return this.attempt.stopping.reason ?? e;
   }
 
   private list(waitMs: number): Promise<StepPage> {
     const { cluster, path, stopping } = this.attempt;
-    return readSteps(cluster, path, this.cursor, { waitMs, patienceMs: Infinity, signal: stopping.signal }).catch((e: unknown) => {
+    return readSteps(cluster, path, this.cursor, { waitMs, patienceMs: Infinity, signal: stopping }).catch((e: unknown) => {
       this.attempt.stop(`the task's steps cannot be read: ${(e as Error).message}`);
       this.attempt.watching = true;
-      throw stopping.signal.reason;
+      throw stopping.reason;
     });
   }
 
@@ -192,7 +193,7 @@ export class Journal {
     const fields = `"agent_id":${JSON.stringify(claim.agent_id)},"epoch":${claim.epoch},"steps":[${requests.join(",")}]}`;
     const page = await cluster.steps.add({
       json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length,
-      alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held.signal }),
+      alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held }),
     });
     return page.steps ?? [];
   }

@@ -1,6 +1,6 @@
 import type { Attempt } from "./attempt.js";
 import { describe } from "./outcome.js";
-import { pause, settles } from "./timers.js";
+import { pause, Scope, settles } from "./timers.js";
 
 const maxLogBytes = 64 << 10;
 const uploadMs = 200; // between uploads
@@ -12,7 +12,7 @@ export class TaskLog {
   private start = 0;
   private sent = 0;
   private uploader?: Promise<void>;
-  private readonly closed = new AbortController();
+  private readonly closed = new Scope();
 
   constructor(private readonly attempt: Attempt) {}
 
@@ -24,30 +24,30 @@ export class TaskLog {
     this.start += cut;
     this.uploader ??= this.upload().catch((e: unknown) => {
       const { cluster, lease, ended } = this.attempt;
-      if (!ended.signal.aborted) cluster.warn(`cannot upload the log of task ${lease.task_id}: ${describe(e)}`);
+      if (!ended.aborted) cluster.warn(`cannot upload the log of task ${lease.task_id}: ${describe(e)}`);
     });
   }
 
   async close(): Promise<void> {
-    this.closed.abort();
+    this.closed.close();
     if (this.uploader) await settles(this.uploader, lastUploadMs);
   }
 
   private async upload(): Promise<void> {
     const { cluster, claim, path, ended } = this.attempt;
-    while (!ended.signal.aborted) {
-      const last = this.closed.signal.aborted;
+    while (!ended.aborted) {
+      const last = this.closed.aborted;
       const offset = Math.max(this.sent, this.start);
       const text = this.text.subarray(offset - this.start);
       const more = offset > this.start;
       if (text.length > 0 || last) {
         const body = { ...claim, offset, text: text.toString(), more_before: more, last };
-        const kept = await cluster.call<{ next: number }>("POST", `${path}/logs`, { body, patienceMs: Infinity, signal: ended.signal });
+        const kept = await cluster.call<{ next: number }>("POST", `${path}/logs`, { body, patienceMs: Infinity, signal: ended });
         this.sent = Math.min(kept.next, offset + text.length);
         if (more && this.sent < offset) continue; // this node lacks earlier text
       }
       if (last) return;
-      await pause(uploadMs, this.closed.signal);
+      await pause(uploadMs, this.closed);
     }
   }
 }

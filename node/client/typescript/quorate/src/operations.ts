@@ -7,7 +7,7 @@ import { requireKnown, seconds, submitOptionNames, typeName } from "./options.js
 import type { AskOptions, CallOptions, MapCallOptions, Step, Wait } from "./step-types.js";
 import { argument, listOf, named, outcomeOf, saveValue, valueOf } from "./steps.js";
 import { Declaration } from "./task.js";
-import type { Duration } from "./types.js";
+import type { Duration, Handle } from "./types.js";
 
 const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached"];
 
@@ -125,7 +125,7 @@ async function openChildren(frame: Frame, task: Declaration<unknown, unknown>, c
   if (missing.length === 0) return;
   journal.waits.busy(1);
   try {
-    await task.putLimit(attempt.lease.fleet_id, { patienceMs: Infinity, signal: attempt.held.signal })?.catch((e: unknown) => {
+    await task.putLimit(attempt.lease.fleet_id, { patienceMs: Infinity, signal: attempt.held })?.catch((e: unknown) => {
       throw journal.rejection(missing[0].name, e);
     });
     for (let start = 0, end = 0; start < missing.length; start = end) {
@@ -142,6 +142,17 @@ async function openChildren(frame: Frame, task: Declaration<unknown, unknown>, c
 
 export function call<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions = {}): Wait<Out> {
   return waitFor(frame, name, async (step) => openChildren(frame, task as Declaration<unknown, unknown>, [childOf(frame, step, task, input, options)]));
+}
+
+export function start<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions = {}): Promise<Handle<Out>> {
+  const started = named(frame, name, async (full) => {
+    await openChildren(frame, task as Declaration<unknown, unknown>, [childOf(frame, full, task, input, options)]);
+    const step = frame.journal.get(full) as Step;
+    if (!step.task_id) throw outcomeOf(step); // policy has rejected it
+    return (task as Declaration<unknown, Out>).handle(step.task_id);
+  });
+  frame.journal.track(started);
+  return started;
 }
 
 export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknown, unknown>, items: Iterable<In>, options: MapCallOptions<In> = {}): Promise<unknown[]> {

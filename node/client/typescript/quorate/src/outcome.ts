@@ -20,7 +20,7 @@ export interface Settlement {
 }
 
 export function success(attempt: Attempt, result: unknown): Settlement {
-  if (attempt.watching && attempt.reason()) return failure(attempt, attempt.stopping.signal.reason); // it may have skipped work
+  if (attempt.watching && attempt.reason()) return failure(attempt, attempt.stopping.reason); // it may have skipped work
   if (result instanceof Error || typeName(result) === "Error") return failure(attempt, result); // `return` in place of `throw`
   try {
     return { verdict: "complete", result: toJSON(result) };

@@ -1,7 +1,7 @@
 // The public types of durable steps. Like types.ts, they refer to no Node.js module.
 
 import type { StepError } from "./errors.js";
-import type { Duration, SubmitOptions, Task, TaskState } from "./types.js";
+import type { Duration, Handle, SubmitOptions, Task, TaskState } from "./types.js";
 
 export interface StepOptions {
   /** Tries beyond the first, before the error is saved. Default: 2, and 0 in an effect's handler. */
@@ -19,6 +19,8 @@ export interface CallOptions extends Omit<SubmitOptions, "parent"> {
   /** The child continues when this task ends. */
   detached?: boolean;
 }
+
+export type CallArguments<In> = undefined extends In ? [input?: In, options?: CallOptions] : [input: In, options?: CallOptions];
 
 export interface MapCallOptions<In> extends Omit<CallOptions, "key"> {
   /** Returns the idempotency key of an item's child. */
@@ -96,8 +98,10 @@ export interface Steps {
   map<In, Out>(name: string, task: Task<In, Out>, items: Iterable<In>, options?: MapCallOptions<In>): Promise<(Out | StepError)[]>;
   /** Runs the function for each item, as the steps name/0, name/1 and so on. A failure affects only its item. */
   map<In, Out>(name: string, run: (item: In) => Out | PromiseLike<Out>, items: Iterable<In>, options?: MapOptions): Promise<(Out | StepError)[]>;
-  /** Creates a child task, once, and returns its result. The child is created even if the wait is never awaited. */
-  call<In, Out>(name: string, task: Task<In, Out>, ...args: undefined extends In ? [input?: In, options?: CallOptions] : [input: In, options?: CallOptions]): Wait<Out>;
+  /** Creates a child task, once, and returns its result. */
+  call<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In>): Wait<Out>;
+  /** Creates a child task, once, and returns its handle without waiting for it. */
+  start<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In>): Promise<Handle<Out>>;
   /** Waits for a duration or until a time, by the cluster's clock. */
   sleep(name: string, time: Duration | Date): Wait<null>;
   /** Waits for the next signal with this name. One that was sent earlier is queued. */

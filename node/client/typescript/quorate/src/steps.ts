@@ -97,10 +97,10 @@ async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       } catch (e) {
         inner.close();
         await journal.ready(); // a stop is not the step's failure
-        if (e instanceof ReleaseError || (e instanceof NotDoneError && attempt.isEffect)) throw e; // these are about the task
-        if (tries.once && !isFinal(e)) throw e;
-        if (run >= tries.retries || isFinal(e)) return await saveError(frame, name, describe(e), took());
-        await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping.signal);
+        if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
+        if (tries.once && !(e instanceof PermanentError)) throw e;
+        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describe(e), took());
+        await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping);
         await journal.ready();
         continue;
       }
@@ -112,10 +112,6 @@ async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   } finally {
     journal.waits.busy(-1);
   }
-}
-
-function isFinal(e: unknown): boolean {
-  return e instanceof PermanentError || (e instanceof NotDoneError && !e.retry);
 }
 
 async function saveError(frame: Frame, name: string, error: string, took: number): Promise<Step> {

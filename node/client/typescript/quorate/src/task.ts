@@ -7,7 +7,8 @@ import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
 import { limitFields, limitKey } from "./limits.js";
 import { requireKnown, specFields, submitOptionNames, taskOptionNames, toJSON } from "./options.js";
-import type { DeclareOptions, Handle, Limit, SubmitOptions, TaskOptions, TaskStatus } from "./types.js";
+import type { Signal } from "./timers.js";
+import type { DeclareOptions, Handle, Limit, SubmitOptions, TaskOptions } from "./types.js";
 
 const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input"];
 
@@ -55,10 +56,11 @@ export class Declaration<In, Out> {
     requireKnown(options, submitOptionNames);
     const key = options.key ?? `auto-${randomUUID()}`;
     const fleet = this.fleet ?? current.getStore()?.attempt.lease.fleet_id;
-    const body = { ...this.spec(input as In, options), idempotency_key: key, fleet_id: fleet };
+    const raw = JSON.stringify({ ...this.spec(input as In, options), idempotency_key: key, fleet_id: fleet });
+    const { cluster } = this;
     try {
       await this.putLimit(fleet, {});
-      return this.handle((await this.cluster.call<TaskStatus>("POST", "/v1/tasks", { body })).task_id);
+      return this.handle((await cluster.submissions.add({ json: raw, weight: 1, alone: () => cluster.call("POST", "/v1/tasks", { raw }) })).task_id);
     } catch (e) {
       if (e instanceof UnavailableError) e.key = key;
       throw e;
@@ -75,7 +77,7 @@ export class Declaration<In, Out> {
   }
 
   /** Stores the limit and the schedule, when a worker starts. */
-  async publish(signal: AbortSignal): Promise<void> {
+  async publish(signal: Signal): Promise<void> {
     await this.putLimit(this.fleet, { patienceMs: Infinity, signal });
     if (this.schedule) await this.put("schedule", this.schedule, { patienceMs: Infinity, signal });
   }

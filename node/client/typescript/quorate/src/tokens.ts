@@ -21,7 +21,7 @@ export class TokenSender {
   constructor(private readonly attempt: Attempt, private readonly step: string) {
     this.run = (attempt.streamRuns ??= new Map()).get(step) ?? 0;
     attempt.streamRuns.set(step, this.run + 1);
-    this.open = new Scope(attempt.held.signal);
+    this.open = new Scope(attempt.held);
     if (this.run > 0) this.sending = this.send(); // readers discard the failed text now, not at the next token
   }
 
@@ -59,7 +59,7 @@ export class TokenSender {
         let end = Math.min(this.size, offset + maxPieceBytes);
         while (end < this.size && (this.buffer[end] & 0xc0) === 0x80) end--; // inside a character
         const body = { ...claim, step, run, offset, text: this.buffer.toString("utf8", offset, end) };
-        const { next } = await cluster.call<{ next: number }>("POST", `${path}/logs`, { body, patienceMs: Infinity, signal: open.signal });
+        const { next } = await cluster.call<{ next: number }>("POST", `${path}/logs`, { body, patienceMs: Infinity, signal: open });
         if (next === offset && end > offset) throw new Error("the node accepts no more text");
         this.sent = Math.min(next, end);
       } while (this.sent < this.size);

@@ -63,14 +63,13 @@ export class Waits {
   }
 
   private add(waiter: Waiter): void {
-    if (!this.listening) this.journal.attempt.stopping.signal.addEventListener("abort", () => this.interrupt());
+    if (!this.listening) this.journal.attempt.stopping.addEventListener("abort", () => this.interrupt());
     this.listening = true;
     if (this.journal.fatal || this.journal.attempt.reason()) return waiter.wake();
     this.waiters.add(waiter);
     for (const name of waiter.open) this.byName.set(name, [...(this.byName.get(name) ?? []), waiter]);
     this.running -= waiter.frame.block(1);
     this.review();
-    if (!this.polling) void this.poll();
   }
 
   private remove(waiter: Waiter): void {
@@ -82,6 +81,7 @@ export class Waits {
   }
 
   private async poll(): Promise<void> {
+    if (this.polling) return;
     this.polling = true;
     try {
       while (this.waiters.size > 0 && !this.suspended) await this.journal.poll();
@@ -101,7 +101,10 @@ export class Waits {
       attempt.idle = idle;
       if (idle) attempt.slotsChanged();
     }
-    if (idle && !attempt.isEffect && !this.suspended && !this.closed) this.timer = setTimeout(() => this.suspend(), this.onlyFarSleeps() ? 0 : holdMs);
+    if (this.suspended || this.closed) return;
+    const atOnce = idle && !attempt.isEffect && this.onlyFarSleeps();
+    if (idle && !attempt.isEffect) this.timer = setTimeout(() => this.suspend(), atOnce ? 0 : holdMs);
+    if (!atOnce) void this.poll(); // ending a poll costs its connection
   }
 
   private onlyFarSleeps(): boolean {
@@ -118,7 +121,7 @@ export class Waits {
     const { attempt } = this.journal;
     if (attempt.offering || attempt.waits > 0) { // the cluster would not wake the task for these
       this.timer = setTimeout(() => this.suspend(), holdMs);
-      return;
+      return void this.poll();
     }
     const waiters = [...this.waiters];
     const names = [...new Set(waiters.flatMap((waiter) => [...waiter.open]))];

@@ -2,11 +2,12 @@
 // It uses only HTTP/1.1 requests, which any reverse proxy passes.
 
 import { Attempt, type Lease, reasons } from "./attempt.js";
+import { Batcher } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { QuorateError, ReleaseError } from "./errors.js";
 import type { Performer } from "./handlers.js";
 import { describe, failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
-import { after, pause, Scope, settles } from "./timers.js";
+import { after, pause, Scope, settles, type Signal } from "./timers.js";
 
 export const maxHeld = 1024; // tasks, including those whose handlers wait
 const pollMs = 2000; // short, because a stop waits for the poll: aborting it could lose a lease
@@ -22,7 +23,7 @@ export interface WorkerOptions {
   slots: number;
   drainMs: number;
   /** Stores the declarations' limits and schedules. */
-  publish(signal: AbortSignal): Promise<void>;
+  publish(signal: Signal): Promise<void>;
 }
 
 const nameOf = (lease: Lease): string => `${lease.task_id}/${lease.epoch}`;
@@ -34,30 +35,33 @@ export class Worker {
   private readonly hurry = new Scope();
   private readonly ended = new Scope();
   private readonly path: string;
+  private readonly completions: Batcher<unknown>;
   private slotsChanged = (): void => {};
 
   constructor(private readonly cluster: Cluster, private readonly performers: ReadonlyMap<string, Performer>, private readonly o: WorkerOptions) {
     this.path = `/v1/agents/${encodeURIComponent(o.agentId)}`;
+    const body = (items: string): string => `{"agent_id":${JSON.stringify(o.agentId)},"outcomes":[${items}]}`;
+    this.completions = new Batcher(cluster, { path: "/v1/leases/settle", body, field: "outcomes" });
   }
 
   /** The first call starts the drain, and the second ends it. */
   stop(): void {
-    (this.stopping.signal.aborted ? this.hurry : this.stopping).close();
+    (this.stopping.aborted ? this.hurry : this.stopping).close();
     this.slotsChanged();
   }
 
   async run(): Promise<void> {
     try {
-      await this.o.publish(this.stopping.signal);
-      await this.register(this.stopping.signal);
+      await this.o.publish(this.stopping);
+      await this.register(this.stopping);
     } catch (e) {
-      if (this.stopping.signal.aborted) return;
+      if (this.stopping.aborted) return;
       throw e;
     }
     void this.keepSession();
     const poller = this.poll();
     try {
-      await settles(poller, Infinity, this.stopping.signal);
+      await settles(poller, Infinity, this.stopping);
       this.stopping.close();
       const [polled] = await Promise.all([settles(poller, pollMs + stopMs), this.drain()]);
       await settles(Promise.all([...this.held].map(([attempt, done]) => attempt.abandoned || done)), lastReportMs);
@@ -67,7 +71,7 @@ export class Worker {
     }
   }
 
-  private async register(signal: AbortSignal): Promise<void> {
+  private async register(signal: Signal): Promise<void> {
     const { agentId, fleet } = this.o;
     const body = { agent_id: agentId, capabilities: [...this.performers.keys()], takes_handoffs: true, fleet_id: fleet, dedicated: Boolean(fleet) };
     await this.cluster.call("POST", "/v1/agents/register", { body, patienceMs: Infinity, signal });
@@ -75,27 +79,29 @@ export class Worker {
 
   private async deregister(): Promise<void> {
     if (this.o.generatedId && this.held.size === 0) { // no process will use the ID again
-      await settles(this.cluster.call("DELETE", this.path, { signal: this.ended.signal }), pollMs);
+      await settles(this.cluster.call("DELETE", this.path, { signal: this.ended }), pollMs);
     }
   }
 
   private async drain(): Promise<void> {
-    await settles(Promise.all(this.held.values()), this.o.drainMs, this.hurry.signal);
+    await settles(Promise.all(this.held.values()), this.o.drainMs, this.hurry);
     for (const attempt of this.held.keys()) attempt.stop(reasons.stopped);
     await settles(Promise.all(this.held.values()), 2 * stopMs);
   }
 
   private freeSlots(): number {
-    const busy = [...this.held.keys()].filter((attempt) => attempt.waits === 0 && !attempt.idle && !attempt.abandoned).length;
+    let busy = 0;
+    for (const attempt of this.held.keys()) if (attempt.waits === 0 && !attempt.idle && !attempt.abandoned) busy++;
     return Math.min(this.o.slots - busy, maxHeld - this.held.size);
   }
 
   private async poll(): Promise<void> {
-    const { signal } = this.ended;
-    while (!this.stopping.signal.aborted) {
+    const signal = this.ended;
+    while (!this.stopping.aborted) {
       const max = this.freeSlots();
       if (max <= 0) {
         await new Promise<void>((resolve) => { this.slotsChanged = resolve; });
+        await new Promise(setImmediate); // one request covers all slots that a batch of completions frees
         continue;
       }
       let lostResponse = false;
@@ -122,7 +128,7 @@ export class Worker {
     const received = new Set([...this.unsettled, ...[...this.held.keys()].map((attempt) => nameOf(attempt.lease))]);
     try {
       const path = `/v1/tasks?state=assigned,running&limit=1000&agent_id=${encodeURIComponent(this.o.agentId)}`;
-      for (const task of (await this.cluster.call<{ tasks: (Lease & { state: string })[] }>("GET", path, { signal: this.ended.signal })).tasks) {
+      for (const task of (await this.cluster.call<{ tasks: (Lease & { state: string })[] }>("GET", path, { signal: this.ended })).tasks) {
         // Another process with the same fixed ID might be running the task.
         const safe = this.o.generatedId || (task.state === "assigned" && task.guarantee !== "exactly_once");
         if (!safe || received.has(nameOf(task))) continue;
@@ -138,7 +144,7 @@ export class Worker {
     try {
       const confirm = attempt.isEffect || attempt.stale();
       let settlement: Settlement;
-      if (this.stopping.signal.aborted || (confirm && !(await attempt.confirm()))) {
+      if (this.stopping.aborted || (confirm && !(await attempt.confirm()))) {
         settlement = failure(attempt, new ReleaseError("the handler was not started", { notDone: true }));
       } else {
         void attempt.keepLease(confirm);
@@ -148,11 +154,10 @@ export class Worker {
       if (attempt.reason() !== reasons.handedOff) await this.report(attempt, settlement);
     } catch (e) {
       if (attempt.isEffect) this.unsettled.add(nameOf(attempt.lease));
-      const expected = this.ended.signal.aborted || (e instanceof QuorateError && e.status === 409); // cancelled or reassigned
+      const expected = this.ended.aborted || (e instanceof QuorateError && e.status === 409); // cancelled or reassigned
       if (!expected) this.cluster.warn(`the outcome of task ${attempt.lease.task_id} was discarded: ${describe(e)}`);
     } finally {
-      attempt.stop("the attempt has ended");
-      attempt.ended.close();
+      attempt.end();
       this.held.delete(attempt);
       this.slotsChanged();
     }
@@ -166,12 +171,12 @@ export class Worker {
     }
     attempt.timeLimit = performance.now() + (limit ? limit * 1000 : Infinity);
     const outcome = perform(attempt);
-    if (await settles(outcome, attempt.timeLimit - performance.now(), attempt.stopping.signal)) return outcome;
+    if (await settles(outcome, attempt.timeLimit - performance.now(), attempt.stopping)) return outcome;
     attempt.stop(reasons.timedOut); // unless there is another reason
     if (await settles(outcome, stopMs)) return outcome;
     const reason = attempt.reason();
     this.cluster.warn(`the handler of task ${id} has not returned after its stop signal: ${reason}`);
-    if (reason === reasons.stopped && !attempt.isEffect) return failure(attempt, attempt.stopping.signal.reason);
+    if (reason === reasons.stopped && !attempt.isEffect) return failure(attempt, attempt.stopping.reason);
     // A report would tell the cluster that the effect can no longer happen.
     attempt.abandoned = reason === reasons.stopped || reason === reasons.timedOut;
     this.slotsChanged();
@@ -188,21 +193,25 @@ export class Worker {
   }
 
   private async settle(lease: Lease, { verdict, ...fields }: Settlement): Promise<void> {
-    const body = { agent_id: this.o.agentId, epoch: lease.epoch, ...fields, in_doubt: verdict === "unknown" || undefined };
-    const path = `/v1/tasks/${lease.task_id}/${verdict === "unknown" ? "fail" : verdict}`;
-    await this.cluster.call("POST", path, { body, patienceMs: Infinity, signal: this.ended.signal });
+    const alone = (): Promise<unknown> => {
+      const body = { agent_id: this.o.agentId, epoch: lease.epoch, ...fields, in_doubt: verdict === "unknown" || undefined };
+      const path = `/v1/tasks/${lease.task_id}/${verdict === "unknown" ? "fail" : verdict}`;
+      return this.cluster.call("POST", path, { body, patienceMs: Infinity, signal: this.ended });
+    };
+    if (verdict !== "complete") await alone();
+    else await this.completions.add({ json: JSON.stringify({ task_id: lease.task_id, epoch: lease.epoch, verdict, ...fields }), weight: 1, alone });
   }
 
   /** Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire. */
   private async keepSession(): Promise<void> {
     const { cluster, ended } = this;
-    for (let node = cluster.current; !ended.signal.aborted; node = cluster.current === node ? cluster.after(node) : cluster.current) {
+    for (let node = cluster.current; !ended.aborted; node = cluster.current === node ? cluster.after(node) : cluster.current) {
       const opened = performance.now();
-      const scope = new Scope(ended.signal);
+      const scope = new Scope(ended);
       let tail = "";
       let cancel = (): void => {}; // a buffering proxy passes no pings, so silence counts only after the first
       try {
-        const response = await node.request("POST", `${this.path}/session`, cluster.headers, "{}", scope.signal);
+        const response = await node.request("POST", `${this.path}/session`, cluster.headers, "{}", scope);
         for await (const chunk of response.setEncoding("utf8")) {
           tail = chunk as string;
           cancel();
@@ -216,9 +225,9 @@ export class Worker {
       }
       if (tail.includes("session_fenced") && !this.o.generatedId) {
         cluster.warn(`another process uses the agent ID ${this.o.agentId}; omit agentId to get a unique one`);
-        await pause(sessionSilenceMs, ended.signal);
+        await pause(sessionSilenceMs, ended);
       } else if (performance.now() - opened < 1000) {
-        await pause(sessionRetryMs, ended.signal);
+        await pause(sessionRetryMs, ended);
       }
     }
   }
