@@ -58,6 +58,9 @@ var commands = [256]commandInfo{
 	kindFleetBindOwn:       onControl(Format3, (*Control).fleetBindOwn),
 	kindDocumentSwap:       onControl(Format3, (*Control).documentSwap),
 
+	// Schedules
+	kindScheduleAdvance: onTxn[ScheduleAdvance](Format3),
+
 	// Tombstones
 	kindEvictEffects:     onTxn[EvictEffects](Format3),
 	kindExpireTombstones: onTxn[ExpireTombstones](Format3),

@@ -19,6 +19,7 @@ func fullResourceAndTallyCommands() []Command {
 		&TalliesAdd{1, 9, 12, tallies},
 		&ScoresPut{tallies},
 		&AgentOwner{"w1", "fleet", "ann"},
+		&ScheduleAdvance{ScheduleCursor{"fleet", "nightly", 3, true, []byte(`{}`)}, 2, []string{"missed"}, []byte{1, 1}},
 	}
 }
 
@@ -82,7 +83,7 @@ func TestPolicyVerbs(t *testing.T) {
 }
 
 func TestResourceCompareAndSwap(t *testing.T) {
-	id := ResourceID{"schedule", "web", "nightly"}
+	id := ResourceID{"reminder", "web", "nightly"}
 	put := func(expect, request uint64, json string) *ResourcePut {
 		return &ResourcePut{ResourceID: id, Expect: expect, Request: request, JSON: []byte(json), By: "ann"}
 	}
@@ -90,7 +91,7 @@ func TestResourceCompareAndSwap(t *testing.T) {
 	f := newControlFixture(t, Format3)
 	f.want(Exists, put(5, 1, "1"))
 	first := f.want(OK, put(NoRevision, 1, "1")).Epoch
-	if r := f.lastRecord(); r.Verb != VerbResourcePut || r.Detail != "schedule/nightly" || r.Fleet != "web" || r.Actor != "ann" || r.Seq != first {
+	if r := f.lastRecord(); r.Verb != VerbResourcePut || r.Detail != "reminder/nightly" || r.Fleet != "web" || r.Actor != "ann" || r.Seq != first {
 		t.Errorf("record %+v", r)
 	}
 	f.restart()
@@ -103,7 +104,7 @@ func TestResourceCompareAndSwap(t *testing.T) {
 	f.want(Exists, &ResourceDelete{id, first, ""})
 	f.want(OK, &ResourceDelete{id, second, ""})
 	f.want(NotFound, &ResourceDelete{id, AnyRevision, ""})
-	if third := f.want(OK, put(AnyRevision, 5, "1")).Epoch; third <= second || len(f.Resources("schedule")) != 1 || len(f.Resources("sched")) != 0 {
+	if third := f.want(OK, put(AnyRevision, 5, "1")).Epoch; third <= second || len(f.Resources("reminder")) != 1 || len(f.Resources("remind")) != 0 {
 		t.Errorf("revision %d after %d, resources %v", third, second, f.Resources(""))
 	}
 }

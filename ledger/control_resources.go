@@ -173,12 +173,6 @@ func (c *Control) storeResource(x *ResourcePut, record func(*Resource)) Outcome 
 	if x.KeepSecret {
 		next.Key, next.Sealed = old.Key, old.Sealed
 	}
-	total := next.size()
-	for _, other := range c.resources.rows {
-		if other.ResourceID != x.ResourceID {
-			total += other.size()
-		}
-	}
 	switch {
 	case x.Request != 0 && x.Request == old.request:
 		return Outcome{Replayed: true, Epoch: old.Revision}
@@ -188,10 +182,9 @@ func (c *Control) storeResource(x *ResourcePut, record func(*Resource)) Outcome 
 		return Outcome{Replayed: true, Epoch: old.Revision}
 	case c.keyRetired(x.Key):
 		return Outcome{Code: BadState, Detail: "the secret is encrypted with a retired cluster key"}
-	case !known && len(c.resources.withPrefix(ResourceID{Kind: x.Kind, Fleet: x.Fleet}.key())) >= MaxResources:
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit is %d per kind and fleet", MaxResources)}
-	case total > MaxResourceTotalBytes:
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("all resources together may take %d bytes", MaxResourceTotalBytes)}
+	}
+	if detail := c.exceedsResourceLimit(next, known); detail != "" {
+		return Outcome{Code: MailboxFull, Detail: detail}
 	}
 	c.resources.put(next)
 	record(next)

@@ -113,6 +113,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.tighten(c)
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:
 		return t.decideReservation(c)
+	case *ScheduleAdvance:
+		return t.scheduleAdvance(c)
 	case *EvictEffects:
 		return t.evictEffects(c)
 	case *ExpireTombstones:

@@ -126,6 +126,8 @@ func (t *Tasks) extraRow(x extra) []byte {
 		return t.pins.row(x.name)
 	case x.prefix == prefixTombstone || x.prefix == prefixTombstoneKey:
 		return t.pending[x].value
+	case x.prefix == prefixSchedule:
+		return t.schedules.row(x.name)
 	case x.prefix == prefixStuck:
 		if _, ok := slices.BinarySearchFunc(t.stuck, TaskID(x.name), TaskID.Compare); ok {
 			return []byte{1}
@@ -184,7 +186,7 @@ func (t *Tasks) restoreExtras() error {
 	if err != nil {
 		return err
 	}
-	if err = scan(prefixPin, t.pins.restore); err != nil {
+	if err = cmp.Or(scan(prefixPin, t.pins.restore), scan(prefixSchedule, t.schedules.restore)); err != nil {
 		return err
 	}
 	if err = scan(prefixReservation, t.restoreBooking); err != nil {
@@ -201,6 +203,7 @@ func (t *Tasks) digestExtras(h uint64) uint64 {
 	for i := range t.outbox.letters {
 		h = hashBytes(mix(h, t.outbox.letters[i].Seq), t.outbox.letters[i].Command)
 	}
+	h += t.schedules.sum
 	for i := range t.stuck {
 		h = hashBytes(h, t.stuck[i][:])
 	}

@@ -186,6 +186,7 @@ const (
 	VerbResourceDelete    = "resource_delete"
 	VerbBackup            = "backup"        // Detail is the file and its size
 	VerbBackupFailed      = "backup_failed" // Detail is the error
+	VerbScheduleSkip      = "schedule_skip" // Detail names the schedule, the times that created no task, and the reason
 )
 
 const (

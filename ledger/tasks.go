@@ -60,6 +60,8 @@ type Tasks struct {
 	booked reservations
 	mail   mail
 
+	schedules scheduleTable
+
 	pending map[extra]pendingRow // tombstone rows that are not checkpointed yet
 	pins    pinTable
 
@@ -100,7 +102,7 @@ func (t *Tasks) reset() {
 	t.keys, t.eras, t.oldIDs, t.renewal = bloom{}, nil, bloom{ids: true}, filterRenewal{}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
-	t.pins, t.changed, t.changes = pinTable{}, nil, 0
+	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 }
 

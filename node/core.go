@@ -41,6 +41,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/quota"
+	"github.com/quorate/quorate/node/internal/work/schedule"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
 	"github.com/quorate/quorate/sched"
@@ -175,6 +176,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
+	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	n.services = append(n.services, buildChecks(n)...)
 	if cfg.OTLPEndpoint != "" {

@@ -34,7 +34,8 @@ var methodNames = map[route.Method]string{
 	route.MethodLanes: "lanes", route.MethodLastHolder: "last_holder", route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
 	route.MethodQuota: "quota", route.MethodFleetUsage: "fleet_usage", route.MethodKnownKeys: "known_keys",
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
-	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
+	route.MethodScheduleCursors: "schedule_cursors",
+	route.MethodPitfalls:        "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
 	route.MethodCredentials: "credentials", route.MethodLogPosition: "place", route.MethodHeldTasks: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 

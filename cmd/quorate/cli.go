@@ -27,6 +27,8 @@ type cli struct {
 	Action actionCmd `cmd:"" help:"Run a side effect without repeating it."`
 	Agent  agentCmd  `cmd:"" help:"Run and manage agents."`
 
+	Schedule scheduleCmd `cmd:"" help:"Submit tasks on a cron schedule."`
+
 	Reservation reservationCmd `cmd:"" help:"Reserve files and resources."`
 	Handoff     handoffCmd     `cmd:"" help:"Transfer a running task."`
 	Message     messageCmd     `cmd:"" help:"Send and read messages."`

@@ -139,6 +139,13 @@ var examples = map[string][]string{
 	"ledger archive":    {"quorate ledger archive", "quorate ledger archive --list"},
 	"ledger keys":       {"quorate ledger keys > trusted.keys"},
 
+	"schedule put":    {`quorate schedule put nightly export:all --cron "30 2 * * *" --zone Europe/Berlin`, `quorate schedule put poll:inbox --cron "@every 90s"`},
+	"schedule list":   {"quorate schedule list --fleet payments"},
+	"schedule get":    {"quorate schedule get nightly"},
+	"schedule pause":  {"quorate schedule pause nightly"},
+	"schedule resume": {"quorate schedule resume nightly"},
+	"schedule remove": {"quorate schedule remove nightly"},
+
 	"fleet put":      {"quorate fleet put payments --weight 2 --max-waiting-tasks 10000", "quorate fleet put payments --pool gpu"},
 	"fleet list":     {"quorate fleet list"},
 	"fleet get":      {"quorate fleet get payments"},

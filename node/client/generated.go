@@ -9,6 +9,24 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// PutSchedule calls PUT /v1/schedules/{name}. Create or replace a cron schedule. An identical request changes nothing. Only an admin may change a schedule that an admin wrote.
+func (c *Client) PutSchedule(ctx context.Context, in api.Schedule) (out api.Schedule, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/schedules/"+segment(in.Name), in, &out)
+	return out, err
+}
+
+// PauseSchedule calls POST /v1/schedules/{name}/pause. Pause a schedule. Its unfinished tasks continue.
+func (c *Client) PauseSchedule(ctx context.Context, in api.ScheduleRef) (out api.Schedule, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/schedules/"+segment(in.Name)+"/pause", in, &out)
+	return out, err
+}
+
+// ResumeSchedule calls POST /v1/schedules/{name}/resume. Resume a paused schedule. The times during the pause do not fire.
+func (c *Client) ResumeSchedule(ctx context.Context, in api.ScheduleRef) (out api.Schedule, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/schedules/"+segment(in.Name)+"/resume", in, &out)
+	return out, err
+}
+
 // SetReplication calls PUT /v1/cluster/replication. Set the number of replicas of each shard. GET /v1/cluster shows the setting and the progress.
 func (c *Client) SetReplication(ctx context.Context, in api.Replication) (out api.Replication, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/cluster/replication", in, &out)

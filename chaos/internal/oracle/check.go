@@ -25,6 +25,7 @@ const (
 	RuleRestoreOpen   = "restore_open"
 	RuleRestoreKey    = "restore_key"
 	RuleEventID       = "event_id"
+	RuleSchedule      = "schedule"
 	RuleOperation     = "operation"
 	RuleCoverage      = "coverage"
 )
@@ -44,6 +45,8 @@ func Guarantee(rule string) string {
 		return "no input ends a node or stalls a queue"
 	case RuleRestoreEffect, RuleRestoreOpen, RuleRestoreKey, RuleEventID:
 		return "restore is safe"
+	case RuleSchedule:
+		return "a scheduled time fires at most once"
 	case RuleOperation:
 		return "valid requests succeed"
 	case RuleCoverage:

@@ -122,7 +122,7 @@ func Start(ctx context.Context, cfg Config) (*Workload, error) {
 	}
 	setup, cancel := context.WithTimeout(ctx, cfg.Drain+time.Minute)
 	defer cancel()
-	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests} {
+	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSchedule} {
 		if err := step(setup); err != nil {
 			w.Close()
 			return nil, fmt.Errorf("start workload: %w", err)
@@ -208,7 +208,7 @@ func (w *Workload) httpClient(timeout time.Duration) *http.Client {
 
 // Required returns the kinds of work that a full-length run must exercise at least once.
 func (w *Workload) Required() []string {
-	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent}
+	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent, countFiring}
 	for pool, modes := range w.modes {
 		for _, m := range modes {
 			if m != modePerson { // older releases reject this mode

@@ -20,7 +20,7 @@ type write = resource.Write[schedule]
 func store(n *nodetest.Node) *resource.Store { return testhook.Resources(n.Node).(*resource.Store) }
 
 func schedules(n *nodetest.Node) resource.Kind[schedule] {
-	return resource.NewKind[schedule](store(n), "schedule")
+	return resource.NewKind[schedule](store(n), "reminder")
 }
 
 func wantCode(t *testing.T, err error, code string) {

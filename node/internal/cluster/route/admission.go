@@ -39,6 +39,10 @@ func classOf(c ledger.Command) class {
 			return classHelper
 		}
 		return classTask
+	case *ledger.ScheduleAdvance:
+		if len(c.Task) > 0 {
+			return classTask
+		}
 	case *ledger.Reserve, *ledger.MessageSend:
 		return classHelper
 	}
@@ -154,6 +158,8 @@ func fleetAndSize(c ledger.Command) (fleet string, size int64) {
 		fleet = x.Spec.Fleet
 	case *ledger.Declare:
 		fleet = x.Spec.Fleet
+	case *ledger.ScheduleAdvance:
+		fleet = x.Fleet
 	}
 	return fleet, int64(len(c.Append(nil)))
 }

@@ -89,6 +89,8 @@ const (
 	MethodEvaluatePacks Method = 246 // evaluate rule packs for a slim node
 	MethodEvaluateGate  Method = 247 // evaluate a quality gate for a slim node
 
+	MethodScheduleCursors Method = 210 // the progress of schedules, from their shard's leader
+
 	MethodActivities Method = 175 // agents that are working or backing off on a node
 
 	MethodAutonomy  Method = 172 // a fleet's autonomy settings

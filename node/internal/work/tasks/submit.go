@@ -19,6 +19,11 @@ const MaxSubmit = 1024
 // Submit creates tasks and returns one verdict per task, in order: accepted, replayed by
 // idempotency key, or rejected. An accepted task is fsynced on a quorum unless it is best_effort.
 func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
+	return n.SubmitWithin(ctx, specs, nil)
+}
+
+// SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
+func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
 	by := api.CallerOf(ctx).Name
 	if len(specs) > MaxSubmit {
 		return nil, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(specs), MaxSubmit)
@@ -69,7 +74,7 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	defer n.finishBatch(ctx, n.applyQuotas(ctx, &rulings, view), view)
 	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i], cmds[i] = submitVerdict(c, a), nil })
 	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i].Error, cmds[i] = err, nil })
-	n.Decide(ctx, cmds, func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }, func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })
+	n.Decide(ctx, envelope.enclose(cmds), func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }, func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })
 	n.recheckTasks(ctx, &rulings, cmds, verdicts)
 	n.Counters.Submitted.Add(float64(len(specs)))
 	return verdicts, nil

@@ -103,6 +103,25 @@ func (s *scene) acceptOffer() bool {
 	return true
 }
 
+// scheduled reports whether the first time of a new schedule creates a task.
+func scheduled(s *scene) bool {
+	spec, ctx := s.spec(), s.t.Context()
+	spec.IdempotencyKey = ""
+	got, err := s.Admin.PutSchedule(ctx, api.Schedule{Name: s.target, Cron: "@every 2s", Task: spec, Paused: new(true)})
+	if !s.accepted(nil, err) {
+		return false
+	}
+	s.must(s.Admin.ResumeSchedule(ctx, api.ScheduleRef{Name: s.target}))
+	s.Eventually("the first firing", func() error {
+		if got, err = s.Admin.Schedule(ctx, "", s.target); err == nil && got.Counts.Fired+got.Counts.Rejected == 0 {
+			err = fmt.Errorf("%+v", got)
+		}
+		return err
+	})
+	s.must(nil, s.Admin.RemoveSchedule(ctx, "", s.target))
+	return got.Counts.Fired > 0
+}
+
 func submitted(s *scene) bool { return s.submit(s.spec()) }
 func polled(s *scene) bool    { return s.take(s.worker) }
 
@@ -136,6 +155,7 @@ var starts = []start{
 		out, err := s.Admin.Distribute(s.t.Context(), api.Distribution{FleetID: "default", AgentID: "helper1", Term: leader.Term, Tasks: []api.TaskSpec{s.spec()}})
 		return s.allAccepted(out.Tasks, err)
 	}},
+	{name: "schedule", operations: []string{"put_schedule", "resume_schedule"}, obtain: polled, create: scheduled},
 	{name: "MCP", obtain: polled, create: func(s *scene) bool {
 		return s.tool("submit_task", "task_id", `"do":"%s:%s","key":%[2]q`, action, s.target)
 	}},

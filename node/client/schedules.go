@@ -1,0 +1,24 @@
+package client
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Schedule returns a schedule with its next and recent firings. An empty fleet is the token's, or the default fleet.
+func (c *Client) Schedule(ctx context.Context, fleet, name string) (api.Schedule, error) {
+	return get[api.Schedule](ctx, c, requestTimeout, "/v1/schedules/"+segment(name), reading(ctx, query("fleet_id", fleet)))
+}
+
+// Schedules returns one page of schedules.
+func (c *Client) Schedules(ctx context.Context, f api.ScheduleFilter) (api.SchedulePage, error) {
+	q := query("fleet_id", f.FleetID, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor)
+	return get[api.SchedulePage](ctx, c, requestTimeout, "/v1/schedules", reading(ctx, q))
+}
+
+// RemoveSchedule deletes a schedule. Its tasks are kept.
+func (c *Client) RemoveSchedule(ctx context.Context, fleet, name string) error {
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/schedules/"+segment(name)+"?"+query("fleet_id", fleet).Encode(), nil, nil)
+}

@@ -1,0 +1,168 @@
+package schedule
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// maxConflicts limits how often a write starts again because another one came first.
+const maxConflicts = 16
+
+func authorOf(ctx context.Context) author {
+	c := api.CallerOf(ctx)
+	admin := ops.HasScope(&c, ops.Operate) || c.Known != api.KnownToken && c.Fleet == "" // see ops.Permit
+	return author{Name: c.Name, Known: c.Known, Fleet: c.Fleet, Admin: admin, Shared: !admin && c.Fleet == "" && slices.Contains(c.Roles, api.RoleAgent)}
+}
+
+func idOf(fleet, name string) id { return id{cmp.Or(fleet, api.DefaultFleet), name} }
+
+// Put creates or replaces a schedule. A request that matches the stored schedule changes nothing.
+func (s *Service) Put(ctx context.Context, in api.Schedule) (api.Schedule, error) {
+	in.FleetID = cmp.Or(in.FleetID, in.Task.FleetID)
+	if err := ops.ScopeObject(ctx, &in.FleetID); err != nil {
+		return api.Schedule{}, err
+	}
+	x, by := idOf(in.FleetID, in.Name), authorOf(ctx)
+	in.FleetID = x.Fleet
+	want, e := newDefinition(&in)
+	if e == nil {
+		e = s.tasks.CheckSpec(ctx, want.taskAt(x, time.Unix(s.now(), 0), &s.Limits))
+	}
+	if e != nil {
+		return api.Schedule{}, e
+	}
+	return s.update(ctx, x, true, func(d *definition) (changed bool, err error) {
+		if changed = !d.sameSettings(&want); changed {
+			if err := d.checkChange(x, by); err != nil {
+				return false, err
+			}
+			s.replace(d, &want, by)
+		}
+		if in.Paused == nil {
+			return changed, nil
+		}
+		toggled, err := d.setPaused(x, by, *in.Paused, s.now())
+		return changed || toggled, err
+	})
+}
+
+// replace gives d, which is zero for a new schedule, the settings of want.
+func (s *Service) replace(d, want *definition, by author) {
+	now := s.now()
+	if d.Generation == 0 {
+		d.Generation, d.Cluster, d.Created = s.Random()>>12|1, s.cluster(), now
+	} else if d.Cron != want.Cron || d.Zone != want.Zone {
+		d.Replaced = new(d.timing)
+	}
+	if d.Cron != want.Cron || d.Zone != want.Zone {
+		d.timing = timing{want.Cron, want.Zone, now}
+	}
+	d.Task, d.Overlap, d.Missed, d.Author = want.Task, want.Overlap, want.Missed, by
+}
+
+func (d *definition) checkChange(x id, by author) error {
+	if d.Author.Admin && !by.Admin {
+		return problem.ScheduleProtected.Errorf("schedule %q was last written by the admin %s", x.Name, d.Author.Name)
+	}
+	return nil
+}
+
+// checkRelease returns an error unless the caller may resume or delete the schedule.
+func (d *definition) checkRelease(x id, by author) error {
+	if d.PausedByAdmin && !by.Admin {
+		return problem.ScheduleProtected.Errorf("schedule %q was paused by an admin", x.Name).WithHint("ask an admin to run quorate schedule resume")
+	}
+	return d.checkChange(x, by)
+}
+
+// setPaused does not change the author, so a worker can still update a schedule that an admin has paused.
+func (d *definition) setPaused(x id, by author, paused bool, now int64) (changed bool, err error) {
+	if d.Paused == paused {
+		return false, nil
+	}
+	if err := d.checkRelease(x, by); err != nil {
+		return false, err
+	}
+	if d.Paused, d.PausedByAdmin = paused, paused && by.Admin; !paused {
+		d.Resumed = now
+	}
+	return true, nil
+}
+
+// Pause stops a schedule from firing.
+func (s *Service) Pause(ctx context.Context, in api.ScheduleRef) (api.Schedule, error) {
+	return s.toggle(ctx, in, true)
+}
+
+// Resume lets a schedule fire again, from the present on.
+func (s *Service) Resume(ctx context.Context, in api.ScheduleRef) (api.Schedule, error) {
+	return s.toggle(ctx, in, false)
+}
+
+func (s *Service) toggle(ctx context.Context, in api.ScheduleRef, paused bool) (api.Schedule, error) {
+	x, by := idOf(in.FleetID, in.Name), authorOf(ctx)
+	return s.update(ctx, x, false, func(d *definition) (bool, error) {
+		if paused && d.Paused && by.Admin && !d.PausedByAdmin { // the author must not be able to undo it
+			d.PausedByAdmin = true
+			return true, nil
+		}
+		return d.setPaused(x, by, paused, s.now())
+	})
+}
+
+// update applies change to a stored definition, or to a zero one if create is true and there is none.
+func (s *Service) update(ctx context.Context, x id, create bool, change func(*definition) (bool, error)) (api.Schedule, error) {
+	var item resource.Item[definition]
+	err := retryConflicts(func() (err error) {
+		if item, err = s.definitions.Get(ctx, x.Fleet, x.Name); err != nil && (!create || problem.From(err).Code != "resource_not_found") {
+			return err
+		}
+		if changed, err := change(&item.Value); err != nil || !changed {
+			return err
+		}
+		item.UpdatedAt = s.Cfg.Clock.Now().UTC().Truncate(time.Millisecond)
+		_, err = s.definitions.Put(ctx, resource.Write[definition]{Fleet: x.Fleet, Name: x.Name, Expect: item.Revision, Value: item.Value})
+		return err
+	})
+	if err != nil {
+		return api.Schedule{}, err
+	}
+	out := item.Value.settings(x)
+	out.Author, out.UpdatedAt = item.Value.Author.Name, &item.UpdatedAt
+	if times, zone, e := item.Value.parse(); e == nil {
+		now := s.now()
+		(&schedule{definition: item.Value, times: times, zone: zone}).addUpcoming(&out, &progress{Through: now}, now)
+	}
+	return out, nil
+}
+
+func retryConflicts(write func() error) (err error) {
+	for range maxConflicts {
+		if err = write(); err == nil || problem.From(err).Code != "revision_conflict" {
+			break
+		}
+	}
+	return err
+}
+
+// Remove deletes a schedule. Its tasks are kept, and its shard's leader deletes its cursor.
+func (s *Service) Remove(ctx context.Context, in byName) error {
+	x := idOf(in.FleetID, in.Name)
+	return retryConflicts(func() error {
+		item, err := s.definitions.Get(ctx, x.Fleet, x.Name)
+		if err == nil {
+			err = item.Value.checkRelease(x, authorOf(ctx))
+		}
+		if err != nil {
+			return err
+		}
+		return s.definitions.Delete(ctx, x.Fleet, x.Name, item.Revision)
+	})
+}
