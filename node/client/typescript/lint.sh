@@ -11,5 +11,5 @@ trap 'rm -rf "$tools"' EXIT
 npm install --no-audit --no-fund --prefix "$tools" eslint@9.39.5 typescript-eslint@8.77.0 typescript@5.9.3
 cp eslint.config.mjs "$tools"
 cd ../../..
-"$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" node/client/typescript/src node/client/typescript/quorate/src \
+"$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" node/client/typescript/src node/client/typescript/quorate/src node/client/typescript/quorate/test \
   node/client/internal/conformance/testdata/agent.ts docs/examples/typescript bench/durable/src

@@ -21,16 +21,31 @@ export function filePath(taskPath: string, name: string): string {
   return `${taskPath}/files/${encodeURIComponent(name)}`;
 }
 
-/** Iterates over any of the types in Chunks. */
+/** Cuts off a final high surrogate, which UTF-8 can encode only together with the start of the next piece. */
+export function cutHalfPair(text: string): [whole: string, half: string] {
+  return (text.charCodeAt(text.length - 1) & 0xfc00) === 0xd800 ? [text.slice(0, -1), text.slice(-1)] : [text, ""];
+}
+
+/** Iterates over any of the types in Chunks. No piece ends inside a character. */
 export async function* pieces(content: unknown): AsyncGenerator<string | Uint8Array> {
   const source = content instanceof Blob ? content.stream() : typeof content === "string" || content instanceof Uint8Array ? [content] : content;
   if (!(Symbol.asyncIterator in Object(source) || Symbol.iterator in Object(source))) {
     throw new PermanentError(`its content must be text, bytes or an iterable of them, not a value of type ${typeName(content)}`);
   }
+  let halfPair = "";
   for await (const piece of source as AsyncIterable<unknown>) {
-    if (typeof piece !== "string" && !(piece instanceof Uint8Array)) throw new PermanentError(`each piece must be a string or a Uint8Array, not a value of type ${typeName(piece)}`);
+    if (typeof piece === "string") {
+      const [text, rest] = cutHalfPair(halfPair + piece);
+      halfPair = rest;
+      yield text;
+      continue;
+    }
+    if (!(piece instanceof Uint8Array)) throw new PermanentError(`each piece must be a string or a Uint8Array, not a value of type ${typeName(piece)}`);
+    if (halfPair) yield halfPair;
+    halfPair = "";
     yield piece;
   }
+  if (halfPair) yield halfPair;
 }
 
 /** Returns the whole content, which stays in memory so that the upload can be repeated at another node. */

@@ -27,7 +27,8 @@ interface Save {
 }
 
 export function readSteps(cluster: Cluster, path: string, after: number, o: { waitMs?: number; patienceMs?: number; signal?: Signal } = {}): Promise<StepPage> {
-  return cluster.call("GET", `${path}/steps?after=${after}${o.waitMs ? `&wait=${o.waitMs}ms` : ""}`, o);
+  const query = [after && `after=${after}`, o.waitMs && `wait=${o.waitMs}ms`].filter(Boolean).join("&");
+  return cluster.call("GET", `${path}/steps${query && "?"}${query}`, o);
 }
 
 /** It exists from a handler's first durable operation, so other tasks pay nothing. */

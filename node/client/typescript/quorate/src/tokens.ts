@@ -1,6 +1,7 @@
 // Sends the text of a streamed step to the cluster as it is produced.
 
 import type { Attempt } from "./attempt.js";
+import { cutHalfPair } from "./files.js";
 import { describe } from "./outcome.js";
 import { Scope, settles } from "./timers.js";
 
@@ -26,9 +27,8 @@ export class TokenSender {
   }
 
   write(piece: string): void {
-    let text = this.halfPair + piece;
-    this.halfPair = /[\ud800-\udbff]$/.test(text) ? text.slice(-1) : ""; // a token can end inside a surrogate pair
-    if (this.halfPair) text = text.slice(0, -1);
+    const [text, halfPair] = cutHalfPair(this.halfPair + piece);
+    this.halfPair = halfPair;
     if (text === "") return;
     const size = this.size + Buffer.byteLength(text);
     if (size > this.buffer.length) this.buffer = Buffer.concat([this.buffer.subarray(0, this.size)], 2 * size);

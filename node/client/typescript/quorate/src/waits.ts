@@ -12,6 +12,8 @@ interface Waiter {
   readonly open: Set<string>;
   readonly need: Need;
   readonly frame: Frame;
+  /** It may end within holdMs. */
+  readonly near: boolean;
   wake(): void;
 }
 
@@ -22,6 +24,7 @@ export class Waits {
   private readonly byName = new Map<string, Waiter[]>();
   /** Requests in flight, and steps whose functions run and do not wait themselves. */
   private running = 0;
+  private near = 0;
   private closed = false;
   private polling = false;
   private listening = false;
@@ -34,7 +37,8 @@ export class Waits {
     await this.journal.ready();
     const open = new Set(names.filter((name) => this.journal.get(name)?.state === "open"));
     if (need === "all" ? open.size === 0 : open.size < new Set(names).size) return;
-    await new Promise<void>((wake) => this.add({ open, need, frame, wake }));
+    const near = ![...open].every((name) => this.isFarSleep(name));
+    await new Promise<void>((wake) => this.add({ open, need, frame, near, wake }));
     await this.journal.ready();
   }
 
@@ -67,6 +71,7 @@ export class Waits {
     this.listening = true;
     if (this.journal.fatal || this.journal.attempt.reason()) return waiter.wake();
     this.waiters.add(waiter);
+    this.near += Number(waiter.near);
     for (const name of waiter.open) this.byName.set(name, [...(this.byName.get(name) ?? []), waiter]);
     this.running -= waiter.frame.block(1);
     this.review();
@@ -74,6 +79,7 @@ export class Waits {
 
   private remove(waiter: Waiter): void {
     if (!this.waiters.delete(waiter)) return;
+    this.near -= Number(waiter.near);
     for (const name of waiter.open) this.byName.set(name, (this.byName.get(name) ?? []).filter((w) => w !== waiter));
     this.running += waiter.frame.block(-1);
     this.review();
@@ -102,19 +108,14 @@ export class Waits {
       if (idle) attempt.slotsChanged();
     }
     if (this.suspended || this.closed) return;
-    const atOnce = idle && !attempt.isEffect && this.onlyFarSleeps();
+    const atOnce = idle && !attempt.isEffect && this.near === 0;
     if (idle && !attempt.isEffect) this.timer = setTimeout(() => this.suspend(), atOnce ? 0 : holdMs);
     if (!atOnce) void this.poll(); // ending a poll costs its connection
   }
 
-  private onlyFarSleeps(): boolean {
-    for (const waiter of this.waiters) {
-      for (const name of waiter.open) {
-        const step = this.journal.get(name);
-        if (step?.kind !== "sleep" || Date.parse(step.due_at ?? "") <= Date.now() + holdMs) return false;
-      }
-    }
-    return true;
+  private isFarSleep(name: string): boolean {
+    const step = this.journal.get(name);
+    return step?.kind === "sleep" && Date.parse(step.due_at ?? "") > Date.now() + holdMs;
   }
 
   private suspend(): void {

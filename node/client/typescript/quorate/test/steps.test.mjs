@@ -1,0 +1,156 @@
+// Behaviour that only this SDK has, on a development cluster. The conformance suite covers what all SDKs share.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { EventEmitter, once } from "node:events";
+import { createInterface } from "node:readline";
+import { after, before, describe, test } from "node:test";
+import { App, currentContext, StepError } from "../dist/index.js";
+
+const binary = process.env.QUORATE_BINARY;
+let cluster, api;
+
+/** Runs `check` while a worker has the handlers that `declare` adds. It returns the declarations. */
+async function withWorker(declare, check) {
+  const app = new App({ api, patience: 0, logger: { warn() {} } });
+  const tasks = declare(app, randomUUID());
+  const stop = new AbortController();
+  const running = app.run({ slots: 64, drain: 0, signal: stop.signal });
+  try {
+    await Promise.race([check(tasks, app), running.then(() => new Promise(() => {}))]);
+  } finally {
+    stop.abort();
+    await running;
+  }
+}
+
+const run = async (task, input) => (await task.submit(input)).result();
+
+/** Resolves for all callers at once, when `count` have arrived. */
+function barrier(count) {
+  const events = new EventEmitter();
+  const all = once(events, "all");
+  return () => (--count === 0 && events.emit("all"), all);
+}
+
+describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, concurrency: 4 }, () => {
+  before(async () => {
+    cluster = spawn(binary, ["dev", "--api-port", "0"], { env: {}, stdio: ["ignore", "pipe", "inherit"] });
+    for await (const line of createInterface(cluster.stdout)) if ((api = /QUORATE_API=([^;]+)/.exec(line)?.[1])) break;
+    assert.ok(api, "quorate dev has exited");
+    cluster.stdout.resume();
+  });
+  after(() => (cluster.kill(), once(cluster, "exit")));
+
+  test("a rejected submission does not affect the others of its batch", () => withWorker((app, id) => app.task(`echo:${id}`, (_, n) => n), async (echo) => {
+    const key = randomUUID();
+    await echo.submit(0, { key });
+    const [good, conflict, invalid, last] = await Promise.allSettled([echo.submit(1), echo.submit(2, { key }), echo.submit(3, { priority: "soon" }), echo.submit(4)]);
+    assert.deepEqual([await good.value.result(), await last.value.result()], [1, 4]);
+    assert.deepEqual([conflict.reason.name, invalid.reason.name], ["QuorateError", "QuorateError"]);
+    assert.match(invalid.reason.message, /priority/);
+  }));
+
+  test("a rejected step affects neither other tasks nor the value that is saved with it", () => withWorker((app, id) => {
+    const together = barrier(3);
+    return app.task(`save:${id}`, async (t, n) => {
+      await together();
+      const value = t.step("value", () => n);
+      if (n === 2) await t.sleep("too long", "999d");
+      return value;
+    }, { lease: "10m" });
+  }, async (save) => {
+    const [one, two, three] = await Promise.all([1, 2, 3].map((n) => save.submit(n)));
+    assert.deepEqual([await one.result(), await three.result()], [1, 3]);
+    await assert.rejects(two.result(), /step "too long" was rejected/);
+    assert.deepEqual((await two.steps()).map((step) => step.value), [2]);
+  }));
+
+  test("a suspension runs neither catch nor finally, and a waiting step runs again", () => {
+    const [seen, events] = [[], new EventEmitter()];
+    return withWorker((app, id) => app.task(`wait:${id}`, (t) => t.step("tool", async () => {
+      const inner = await currentContext().step("inner", () => seen.push("inner"));
+      t.abortSignal.addEventListener("abort", () => events.emit("ended"));
+      try {
+        return [inner, await t.ask("ok", "Continue?")];
+      } finally {
+        seen.push("finally");
+      }
+    }), { lease: "10m" }), async (task) => {
+      const [handle] = await Promise.all([task.submit(), once(events, "ended")]);
+      await handle.answer("tool/ok", "yes");
+      assert.deepEqual(await handle.result(), [1, "yes"]);
+      assert.deepEqual(seen, ["inner", "finally"]);
+    });
+  });
+
+  test("an operation that fails before it is awaited does not end the process", () => withWorker((app, id) => app.task(`late:${id}`, async (t) => {
+    const failing = t.step("failing", () => Promise.reject(new Error("broken")), { retries: 0 });
+    await t.sleep("meanwhile", 100);
+    return failing.catch((e) => e instanceof StepError && e.step);
+  }), async (task) => assert.equal(await run(task), "failing")));
+
+  test("a handler cannot swallow a concurrent name", () => withWorker((app, id) => app.task(`twice:${id}`, async (t) => {
+    await Promise.allSettled([t.step("a", () => 1), t.step("a", () => 2)]);
+  }), (task) => assert.rejects(run(task), /concurrent operations are named "a"/)));
+
+  test("a function that may have returned early is not saved", () => {
+    const events = new EventEmitter();
+    return withWorker((app, id) => app.task(`early:${id}`, (t) => t.step("text", async () => {
+      events.emit("running");
+      await once(t.abortSignal, "abort");
+      return "half of the te";
+    }).finally(() => events.emit("ended")), { lease: "10m" }), async (task, app) => {
+      const [handle] = await Promise.all([task.submit(), once(events, "running")]);
+      await Promise.all([once(events, "ended"), app.stop()]);
+      assert.deepEqual(await handle.steps(), []);
+    });
+  });
+
+  test("a detached child outlives its parent, and the loser of a race can be awaited", () => withWorker((app, id) => {
+    const child = app.task(`child:${id}`, (t) => t.signal("go"));
+    return app.task(`parent:${id}`, async (t) => {
+      const signal = t.signal("late");
+      const { winner } = await t.first("race", { signal, now: t.sleep("now", 0) });
+      await t.step("send", () => app.handle(t.id).signal("late", "once", { key: "k" }));
+      return [winner, await signal, (await t.start("next", child, undefined, { detached: true })).id];
+    });
+  }, async (parent, app) => {
+    const [winner, late, id] = await run(parent);
+    await app.handle(id).signal("go", "alive");
+    assert.deepEqual([winner, late, await app.handle(id).result()], ["now", "once", "alive"]);
+  }));
+
+  test("streams and files keep characters that are split between pieces", () => withWorker((app, id) => app.task(`text:${id}`, async (t) => {
+    const bytes = [...Buffer.from("é😀")].map((byte) => Uint8Array.of(byte));
+    await t.file("é/a b.txt", "a😀".split(""));
+    return [await t.stream("pairs", () => "a😀".split("")), await t.stream("bytes", () => new Blob(bytes)), await t.stream("single bytes", () => bytes)];
+  }), async (task) => {
+    const handle = await task.submit();
+    const texts = {};
+    for await (const event of handle.stream()) {
+      if (event.type === "text") texts[event.step] = (texts[event.step] ?? "") + event.text;
+      if (event.type === "reset") delete texts[event.step];
+    }
+    assert.deepEqual(await handle.result(), ["a😀", "é😀", "é😀"]);
+    assert.deepEqual(texts, { pairs: "a😀", bytes: "é😀", "single bytes": "é😀" });
+    assert.equal(Buffer.from(await handle.file("é/a b.txt")).toString(), "a😀");
+  }));
+
+  test("a replay reads every page of kept steps", () => {
+    let calls = 0;
+    return withWorker((app, id) => app.task(`many:${id}`, async (t) => {
+      const values = await t.map("n", (n) => (calls++, n), Array(1500).keys(), { concurrency: 500 });
+      await t.sleep("replay", "1200ms");
+      return values.reduce((a, b) => a + b);
+    }, { lease: "10m" }), async (task) => assert.deepEqual([await run(task), calls], [(1500 * 1499) / 2, 1500]));
+  });
+});
+
+test("an effect whose form cannot be told from its parameters is rejected", () => {
+  const app = new App({ api: "http://127.0.0.1:1" }); // a declaration does not connect
+  assert.throws(() => app.effect("pay:rest", (...args) => args), /\(input\) => … or \(t, input\) => …/);
+  assert.throws(() => app.effect("pay:verify", (order) => order, { verify: async (...args) => args }), /declares no parameters/);
+  app.effect("pay:none", () => Math.max(...[1, 2]));
+});
