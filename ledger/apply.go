@@ -136,7 +136,7 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 		return 0, nil, t.refuse(e, StaleLease, c) // the ledger assigns this task's epochs and never issued this one
 	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
 		return 0, nil, t.refuse(e, BadState, c) // the task cannot be leased yet
-	case c.epoch <= e.epoch:
+	case c.epoch <= e.epoch, e.suspended():
 		return 0, nil, t.refuse(e, StaleLease, c)
 	case e.state.Terminal():
 		return 0, nil, t.refuse(e, BadState, c)
@@ -216,7 +216,7 @@ func (t *Tasks) expire(c *Expire) Outcome {
 		return Outcome{Code: NotFound, ID: c.ID}
 	case e.x != nil && e.logged():
 		return t.expireLogged(i, e, c)
-	case e.state.Terminal() || c.Epoch <= e.epoch:
+	case e.state.Terminal() || c.Epoch <= e.epoch || e.suspended():
 		return e.outcome(NotDue, false)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
@@ -278,7 +278,9 @@ func (t *Tasks) due(id TaskID) Outcome {
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: id}
-	case e.state != StateSubmitted || e.notBefore > t.now || e.x != nil && len(e.x.Waits) > 0:
+	case t.applyTimers(i, e):
+		return e.outcome(OK, false)
+	case e.state != StateSubmitted || e.suspended() || e.notBefore > t.now || e.x != nil && len(e.x.Waits) > 0:
 		return e.outcome(NotDue, false)
 	}
 	e.notBefore = 0
@@ -346,7 +348,8 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	return e.outcome(OK, false)
 }
 
-func (t *Tasks) retry(c *Retry) Outcome {
+// retry requeues a finished task. See retrySteps for fromStep.
+func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	if len(c.By) > maxNameBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is too long"}
 	}
@@ -386,6 +389,7 @@ func (t *Tasks) retry(c *Retry) Outcome {
 	to := t.waitingState(e)
 	t.rec = Record{Verb: VerbRetry, Actor: c.By}
 	t.move(i, e, to, false)
+	t.retrySteps(i, e, fromStep)
 	if e.x != nil {
 		for _, id := range slices.Clone(e.x.Waits) {
 			t.await(e, id)

@@ -50,8 +50,11 @@ func (t *Tasks) postponeTasks(step SkippedTime) {
 		if e.state.Terminal() {
 			continue
 		}
+		if e.steps != nil && e.steps.due != 0 {
+			t.postponeSteps(it.place, step)
+		}
 		byLedger := e.attempts > 0 || e.x != nil && !e.x.Of.IsZero() // a retry or a hook, rather than a submitted start time
-		delayed := e.state == StateSubmitted && e.notBefore > step.FromMillis && byLedger
+		delayed := e.state == StateSubmitted && e.notBefore > step.FromMillis && byLedger && !e.suspended()
 		if !delayed && (e.x == nil || max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) <= step.FromMillis) {
 			continue
 		}

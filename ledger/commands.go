@@ -52,6 +52,17 @@ var commands = [256]commandInfo{
 	kindUnpin:          onTxn[Unpin](Format3),
 	kindDeclareFormat3: onTxn[Declare](Format3),
 
+	// Steps
+	kindSaveSteps:    onTxn[SaveSteps](Format3),
+	kindSuspend:      onTxn[Suspend](Format3),
+	kindSignal:       onTxn[Signal](Format3),
+	kindAnswerStep:   onTxn[AnswerStep](Format3),
+	kindFilePart:     onTxn[FilePart](Format3),
+	kindRetryFrom:    onTxn[RetryFrom](Format3),
+	kindSpawn:        onTxn[Spawn](Format3),
+	kindChildReport:  onTxn[ChildReport](Format3),
+	kindChildRelease: onTxn[ChildRelease](Format3),
+
 	// Rules and gates
 	kindTighten:            onTxn[Tighten](Format3),
 	kindJudgedVerification: onTxn[JudgedVerification](Format3),

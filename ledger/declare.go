@@ -102,7 +102,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	return t.decideAuxiliary(c)
 }
 
-// decideAuxiliary applies gate, reservation, tombstone and message commands.
+// decideAuxiliary applies gate, reservation, tombstone, message and step commands.
 func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	switch c := c.(type) {
 	case *Judged:
@@ -125,6 +125,9 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.messageRead(c)
 	case *MessagesDue:
 		return t.messagesDue()
+	}
+	if o, ok := t.decideSteps(c); ok {
+		return o
 	}
 	return Outcome{Code: Invalid, Detail: "the shard cannot apply this command kind"}
 }
@@ -270,7 +273,7 @@ func (t *Tasks) replayDeclaration(id TaskID, c *Declare) Outcome {
 // waitingState returns the next state of a task without a lease: submitted, awaiting approval or ready.
 func (t *Tasks) waitingState(e *entry) State {
 	switch {
-	case e.x != nil && len(e.x.Waits) > 0:
+	case e.x != nil && len(e.x.Waits) > 0, e.suspended():
 		return StateSubmitted
 	case e.notBefore > t.now:
 		return StateSubmitted

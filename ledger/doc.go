@@ -67,6 +67,7 @@
 //
 //	apply.go                        task commands; start here
 //	declare.go, doubt.go, links.go  transactions
+//	step.go                         durable steps, child tasks and suspension
 //	reservations.go                 locks on files and names
 //	tasks.go, read.go               task state, transitions and queries
 //	control_apply.go                node and agent commands

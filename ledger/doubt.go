@@ -333,7 +333,13 @@ func (t *Tasks) notifyFinished(id TaskID) {
 	if e == nil || !e.state.Terminal() {
 		return // the same command reopened the task
 	}
+	if e.steps != nil {
+		t.stepsFinished(i, e)
+	}
 	x := e.x
+	if x == nil {
+		return
+	}
 	if watchers := x.Watchers; len(watchers) > 0 {
 		x.Watchers = nil
 		t.touch(i, e)

@@ -1,7 +1,7 @@
 package ledger
 
 // Erase deletes a finished task's payloads: input, context, description, result, error, hook
-// inputs, snapshots and task checkpoint. The audit log is unaffected, because it holds only their
+// inputs, snapshots, task checkpoint, step values and files. The audit log is unaffected, because it holds only their
 // digests. The request hash is kept, so the idempotency key still deduplicates. An erased task
 // cannot be retried.
 //
@@ -93,6 +93,7 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 	}
 	s.Input, s.Context, s.Description, s.Rollback, s.Verify = nil, nil, "", nil, nil
 	t.dropFields(e, t.payloads.noteErased)
+	t.eraseSteps(i, e)
 	t.slab.bytes -= len(e.spec)
 	e.spec, e.result, e.err, e.ended = s.Append(nil), nil, "", endErased
 	t.slab.bytes += len(e.spec)

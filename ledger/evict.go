@@ -82,6 +82,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) O
 		}
 		e.flags |= flagEvicted // hidden, but in memory until a checkpoint deletes its rows
 		t.dropFields(e, t.payloads.noteEvicted)
+		t.evictSteps(e)
 		t.payloads.freedBytes += int64(len(e.spec) + len(e.result) + deletedRowBytes)
 		t.slab.bytes -= len(e.spec)
 		e.result, e.spec, e.err, e.x = nil, nil, "", nil

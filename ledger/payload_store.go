@@ -198,16 +198,21 @@ func (p *payloadStore) set(key payloadKey, stored []byte) {
 
 // inMemory returns a payload's stored bytes, or nil if they must be fetched from the checkpoint.
 func (p *payloadStore) inMemory(owner TaskID, s slot, ref *payloadRef) []byte {
-	key := ref.key(owner, s)
+	stored, _ := p.lookup(ref.key(owner, s))
+	return stored
+}
+
+// lookup returns a row that the checkpoint may not have yet. If known is true, nil means that the row was deleted.
+func (p *payloadStore) lookup(key payloadKey) (stored []byte, known bool) {
 	if i, ok := p.open.index[key]; ok {
-		return p.open.rows[i].stored
+		return p.open.rows[i].stored, true
 	}
 	for _, b := range slices.Backward(p.frozen) {
 		if i, ok := b.index[key]; ok {
-			return b.rows[i].stored
+			return b.rows[i].stored, true
 		}
 	}
-	return nil
+	return nil, false
 }
 
 // freeze assigns the open batch to the checkpoint that is starting.

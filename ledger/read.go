@@ -248,19 +248,23 @@ func (q *Query) selects(e *entry) bool {
 		q.Ready != nil && e.state == StateReady && !q.Ready(&e.id) {
 		return false
 	}
-	if q.Session == "" {
+	if q.Session == "" && q.Parent.IsZero() {
 		return true
 	}
 	var v specView
 	r := newReader(e.spec)
 	v.read(&r)
-	return string(v.session) == q.Session
+	return q.selectsRelatives(&v)
+}
+
+func (q *Query) selectsRelatives(v *specView) bool {
+	return (q.Session == "" || q.Session == string(v.session)) && (q.Parent.IsZero() || q.Parent == v.parent)
 }
 
 func (q *Query) selectsRow(w *row) bool {
 	is := func(want string, have []byte) bool { return want == "" || want == string(have) }
 	return q.selectsState(w.e.state) && is(q.Fleet, w.v.fleet) && (q.Action == "" || ActionCovers(q.Action, string(w.v.action))) && is(q.Target, w.v.target) &&
-		is(q.Agent, w.agent) && is(q.Session, w.v.session)
+		is(q.Agent, w.agent) && q.selectsRelatives(&w.v)
 }
 
 func (q *Query) selectsState(s State) bool {
@@ -335,6 +339,9 @@ func (e *entry) hash(h uint64) uint64 {
 	h = mix(h^uint64(e.leaseMs), uint64(len(e.agent))^uint64(len(e.err))<<32)
 	if e.stored != nil {
 		h = e.stored.hash(h)
+	}
+	if e.steps != nil {
+		h = e.steps.hash(h)
 	}
 	return mix(h^uint64(len(e.result)), uint64(len(e.spec)))
 }

@@ -135,6 +135,11 @@ const (
 	VerbAgentPermit     = "agent_permit"
 	VerbAgentOpinion    = "agent_opinion"
 
+	VerbStep     = "step"      // a step finished; Detail names it, and ResultDigest is that of its value
+	VerbStepOpen = "step_open" // a child, sleep, signal or question is awaited
+	VerbSuspend  = "suspend"
+	VerbResume   = "resume"
+
 	VerbHandoffOffered   = "handoff_offered" // Agent is the sender; Detail has the handoff number and the receiver
 	VerbHandoffQueued    = "handoff_queued"
 	VerbHandoffAccepted  = "handoff_accepted" // Agent is the new holder

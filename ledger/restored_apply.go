@@ -13,6 +13,7 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	t.rec = Record{Verb: VerbClusterRestored, Detail: c.detail()}
 	t.recordShard()
 	t.booked.raise(c.EpochFloor)
+	t.noteRestore()
 	var affected []TaskID // handled after the loop, because new verify tasks would invalidate the cursor
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()

@@ -18,6 +18,8 @@ import (
 // and error (text), result and spec (byte strings). Version 2 appends the task's [Txn].
 // Version 3, since format 3, is for a task with fields in the payload store. It appends the Txn, which
 // may be empty, and one payloadRef each for the input, the context and the result.
+// Version 4, also since format 3, is for a task with a stepSet. It appends the Txn, a flag for the three
+// payloadRefs, those if the flag is set, and the stepSet.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -30,6 +32,7 @@ const (
 
 	rowVersionTxn    = 2 // followed by the transaction, a byte string
 	rowVersionStored = 3 // then also by the references to stored fields
+	rowVersionSteps  = 4 // then also by the step summary
 	rowKeySize       = 1 + 16
 	keyKeySize       = 1 + 4 + 16
 	// rowFixedBytes is an upper bound on a row's size, excluding its text and byte strings: 4 + 16
@@ -56,6 +59,9 @@ func (e *entry) rowSize() int {
 	if e.stored != nil {
 		n += 1 + len(e.stored)*payloadRefBytes
 	}
+	if e.steps != nil {
+		n += e.steps.rowSize()
+	}
 	if x := e.x; x != nil {
 		n += len(x.Saved.State) + len(x.Terms.Snapshot) + len(x.Terms.Verify.Input) + len(x.Terms.Rollback.Input) + 512
 		for i := range x.Handoffs {
@@ -67,9 +73,12 @@ func (e *entry) rowSize() int {
 
 func (e *entry) appendRow(dst []byte) []byte {
 	version := uint8(rowVersion)
-	if e.stored != nil {
+	switch {
+	case e.steps != nil:
+		version = rowVersionSteps
+	case e.stored != nil:
 		version = rowVersionStored
-	} else if e.x != nil {
+	case e.x != nil:
 		version = rowVersionTxn
 	}
 	dst = append(dst, version, uint8(e.state), uint8(e.ended))
@@ -95,11 +104,17 @@ func (e *entry) appendRow(dst []byte) []byte {
 	dst = appendBytes(appendBytes(dst, e.result), e.spec)
 	if e.x != nil {
 		dst = appendBytes(dst, e.x.append(nil))
-	} else if e.stored != nil {
+	} else if version > rowVersionTxn {
 		dst = appendBytes(dst, nil)
+	}
+	if e.steps != nil {
+		dst = appendBool(dst, e.stored != nil)
 	}
 	if e.stored != nil {
 		dst = e.stored.append(dst)
+	}
+	if e.steps != nil {
+		dst = e.steps.append(dst)
 	}
 	return dst
 }
@@ -114,7 +129,7 @@ type row struct {
 func (w *row) decode(id TaskID, b []byte) error {
 	r := newReader(b)
 	version := r.u8()
-	if r.err == nil && (version < rowVersion || version > rowVersionStored) {
+	if r.err == nil && (version < rowVersion || version > rowVersionSteps) {
 		r.fail(fmt.Sprintf("row version %d is not known", version))
 	}
 	e := &w.e
@@ -142,8 +157,11 @@ func (w *row) decode(id TaskID, b []byte) error {
 	if version >= rowVersionTxn {
 		txn = r.view()
 	}
-	if version == rowVersionStored {
+	if version == rowVersionStored || version == rowVersionSteps && r.bool() {
 		e.stored = readStoredFields(&r)
+	}
+	if version == rowVersionSteps {
+		e.steps = readStepSet(&r)
 	}
 	if e.state == 0 || e.state >= stateEnd || e.ended >= endingEnd {
 		r.fail("unknown task state")
@@ -190,7 +208,7 @@ func (e *entry) task(s Spec) Task {
 	s.DeadlineMillis = e.deadline
 	return Task{ID: e.id, Spec: s, RequestHash: e.request, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Agent: e.agent,
 		Result: e.result, Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
-		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy()}
+		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary()}
 }
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see format.go), shard, ledger

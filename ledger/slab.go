@@ -10,8 +10,9 @@ type entry struct {
 	result  []byte        // never modified in place
 	stored  *storedFields // nil if no field is in the payload store
 	err     string
-	agent   string // agent of the last attempt, or holder of the replicated lease
-	x       *Txn   // nil for a plain task
+	agent   string   // agent of the last attempt, or holder of the replicated lease
+	x       *Txn     // nil for a plain task
+	steps   *stepSet // nil unless the task has steps, or is a step of another task
 
 	epoch                               uint64
 	created, updated, completed         int64

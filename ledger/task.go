@@ -49,6 +49,7 @@ type Task struct {
 	NotBeforeMillis int64  // when a submitted task becomes ready
 	ReadyMillis     int64  // when it last became ready; 0: never
 	Txn             *Txn   // nil for a plain task
+	Steps           StepSummary
 
 	unloaded *unloadedFields // see Load
 }
@@ -72,6 +73,7 @@ type Brief struct {
 	Logged          bool   // its leases are replicated in the log
 	Self            bool   // performed by the declaring agent, so not scheduled
 	Approved        bool   // has at least one approval
+	HasSteps        bool   // its next holder must read its steps
 	Holder          string // holder of Epoch, if the task is running or unknown
 	LeasedMillis    int64  // when Holder was granted the lease
 	AttemptMillis   int64  // time limit of Holder's attempt; 0: none
@@ -97,6 +99,7 @@ type Event struct {
 type Query struct {
 	Fleet, Action, Target, Agent, Session string
 	States                                []State
+	Parent                                TaskID
 	After                                 TaskID             // exclusive
 	Before                                TaskID             // exclusive; zero: unbounded
 	Limit                                 int                // 0: no limit

@@ -65,6 +65,10 @@ type Tasks struct {
 	pending map[extra]pendingRow // tombstone rows that are not checkpointed yet
 	pins    pinTable
 
+	stepChanges   []TaskID // see StepChanges
+	stepChangesAt uint64   // index of the log entry that they belong to
+	restoredAt    int64    // ledger time of the latest restore from a backup; 0: none
+
 	payloads payloadStore
 	carried  [taskSlots]carriedField // the compressed fields of the current command
 	carries  bool                    // the current command is a Submit with compressed fields
@@ -104,6 +108,7 @@ func (t *Tasks) reset() {
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
+	t.stepChanges, t.restoredAt = nil, 0
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the
@@ -162,7 +167,7 @@ func (t *Tasks) decide(r *reader) Outcome {
 		var c Retry
 		c.read(r)
 		t.mustReadAll(r)
-		return t.retry(&c)
+		return t.retry(&c, 0)
 	case kindRefused:
 		var c Refused
 		c.read(r)
@@ -397,7 +402,10 @@ func (t *Tasks) setState(i uint32, e *entry, to State) (from State) {
 		t.coldMillis = max(t.coldMillis, e.id.Millis())
 	}
 	t.touch(i, e)
-	if e.x != nil && to.Terminal() {
+	if to != StateSubmitted && e.suspended() {
+		e.steps.stopWaiting()
+	}
+	if (e.x != nil || e.steps != nil) && to.Terminal() {
 		t.todo = append(t.todo, e.id)
 	}
 	return from
@@ -445,7 +453,7 @@ func (e *entry) describe(b *Brief) {
 	b.Epoch, b.LeaseMillis, b.NotBeforeMillis, b.DeadlineMillis = e.epoch, e.leaseMs, e.notBefore, e.deadline
 	b.CreatedMillis, b.ReadyMillis = e.created, e.ready
 	b.Self, b.Logged, b.Approved, b.Holder = false, false, false, ""
-	b.AttemptMillis, b.LeasedMillis = 0, 0
+	b.AttemptMillis, b.LeasedMillis, b.HasSteps = 0, 0, e.hasSteps()
 	e.describeAffinity(b)
 	if e.x != nil {
 		if e.x.Role != RoleNone { // a verify, rollback or check task must not prefer the agent that it examines

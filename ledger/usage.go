@@ -36,5 +36,5 @@ func (t *Task) DiskBytes() int64 {
 			n += int(ref.size)
 		}
 	}
-	return int64(n)
+	return int64(n) + t.Steps.Bytes + t.Steps.FileBytes + int64(t.Steps.Count)*deletedRowBytes
 }

@@ -21,6 +21,7 @@ var verbs = []string{
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
+	VerbStep, VerbStepOpen, VerbSuspend, VerbResume,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

@@ -249,6 +249,12 @@ const (
 	MailboxFull             // a mailbox, document or outlet limit was reached
 	NotJudged               // the result must pass the task's gate; see Judged
 	NotVerifier             // the task names another person as its verifier; Detail has the name
+	StepDiffers             // the task has a different step of that name
+	StepTooLarge            // a value or file exceeds a size limit
+	TooManySteps            // the task has the maximum number of steps or unread signals
+	TaskFinished            // a finished task receives no signal or answer
+	AlreadyAnswered         // the question was answered or has timed out
+	IsQuestion              // the signal's name is a question, which needs an AnswerStep
 
 	codeEnd
 )
@@ -260,7 +266,8 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 	"too_many_dependents", "upgrade_not_finished",
 	"duplicate", "handoff_over", "not_the_receiver",
 	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
-	"not_the_verifier"}
+	"not_the_verifier",
+	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question"}
 
 // String returns the stable name used in errors and records.
 func (c Code) String() string { return word(codeNames, uint8(c)) }

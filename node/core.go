@@ -42,6 +42,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/quota"
 	"github.com/quorate/quorate/node/internal/work/schedule"
+	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
 	"github.com/quorate/quorate/sched"
@@ -55,6 +56,7 @@ type core struct {
 	backups *backups.Service
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
+	steps   *steps.Service
 	rules   *rules.Rules
 	quality *quality.Quality
 
@@ -131,11 +133,13 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.rules = rules.New(n.Router, n.fleets, cfg.Policy, cfg.AutoApprove)
 	n.quality = quality.New(n.Router)
 	n.tasks = tasks.New(n.Router, n.rules, n.quality)
+	n.steps = steps.New(n.Router, n.tasks, n.quality)
 	n.meter = meter.New(n.Router, n.fleets)
 	n.tasks.Quotas = quota.New(n.Router, n.fleets, n.meter)
 	n.fleets.HasTasks = n.tasks.HasTasks
 	tenants := &ops.Tenants{Home: n.fleets.Home, FleetOfTask: n.tasks.FleetOf}
 	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, tenants, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
+	n.steps.DropLease = n.agents.Holds.Drop
 	n.quality.Checkers = n.trust.Checkers
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
@@ -166,13 +170,13 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.remote = remote.New(n.Router, n.fleets, n.webhooks, self)
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.fleets, n.audit, n.tasks, n.agents, n.handoffs, n.members)
-	n.health.Certificate = cfg.certificate
+	n.health.Certificate, n.health.Steps = cfg.certificate, n.steps
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(n.Router, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
 
 	// This lists every service, in start order. The node starts those that implement runner, adds those that
 	// implement health.Checker to its health report, and searches the list for operation handlers.
-	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
+	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.steps, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))

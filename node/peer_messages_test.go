@@ -32,6 +32,7 @@ var methodNames = map[route.Method]string{
 	route.MethodReservations: "reservations", route.MethodReservation: "reservation", route.MethodHolders: "holders", route.MethodReservationRule: "reservation_rule",
 	route.MethodTokens: "tokens", route.MethodTokenUses: "token_uses", route.MethodClusterKey: "cluster_key", route.MethodKeyring: "keyring", route.MethodIdentity: "identity",
 	route.MethodLanes: "lanes", route.MethodLastHolder: "last_holder", route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
+	route.MethodSteps: "steps", route.MethodQuestions: "questions",
 	route.MethodQuota: "quota", route.MethodFleetUsage: "fleet_usage", route.MethodKnownKeys: "known_keys",
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodScheduleCursors: "schedule_cursors",

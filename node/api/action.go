@@ -75,6 +75,10 @@ type TaskTxn struct {
 	InstanceID      string      `json:"instance_id,omitempty"`
 	Checkpoint      *Checkpoint `json:"checkpoint,omitempty"`
 	Handoffs        []Handoff   `json:"handoffs,omitempty" doc:"Handoffs of this task, oldest first"`
+
+	StepCount     int  `json:"step_count,omitempty" doc:"Number of durable steps; GET /v1/tasks/{id}/steps lists them"`
+	Suspended     bool `json:"suspended,omitempty" doc:"The task is submitted because it waits for steps. not_before is then the next due time among them"`
+	CreatedByStep bool `json:"created_by_step,omitempty" doc:"A step of the parent created this task, so the parent's submitter cannot approve it"`
 }
 
 // ActionRequest declares an intent, which the declaring agent then performs itself.

@@ -48,6 +48,7 @@ type Step struct {
 	DueAt       *time.Time      `json:"due_at,omitempty" doc:"When a sleep ends, or a signal or question times out"`
 	Unread      bool            `json:"unread,omitempty" doc:"A signal that no handler has waited for yet"`
 	Streamed    bool            `json:"streamed,omitempty" doc:"The value is the text of a token stream"`
+	Awaited     bool            `json:"awaited,omitempty" doc:"The task is suspended and waits for this step"`
 	Fingerprint string          `json:"fingerprint,omitempty" doc:"As given when the child was created"`
 	By          string          `json:"by,omitempty" doc:"The agent, sender or person that finished the step"`
 	OpenedAt    time.Time       `json:"opened_at" doc:"When the step was created; for a value, when its work began"`
@@ -83,6 +84,29 @@ type StepsRequest struct {
 	AgentID string        `json:"agent_id"`
 	Epoch   uint64        `json:"epoch"`
 	Steps   []StepRequest `json:"steps"`
+}
+
+// StepsBatch saves steps of several tasks.
+type StepsBatch struct {
+	Tasks []TaskSteps `json:"tasks"`
+}
+
+// TaskSteps is one entry of a [StepsBatch].
+type TaskSteps struct {
+	TaskID string `json:"task_id"`
+	StepsRequest
+}
+
+// StepsBatchResult has one verdict for each entry of a [StepsBatch].
+type StepsBatchResult struct {
+	Tasks []StepsVerdict `json:"tasks"`
+}
+
+// StepsVerdict is the steps of one task, or the reason why they were not saved.
+type StepsVerdict struct {
+	TaskID string `json:"task_id"`
+	StepPage
+	Error *Error `json:"error,omitempty"`
 }
 
 // StepPage is a list of steps. A listing is ordered by Seq, and the response to a [StepsRequest] like the request.

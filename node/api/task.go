@@ -30,7 +30,7 @@ type TaskSpec struct {
 	Gate           json.RawMessage `json:"gate,omitempty" schema:"Gate" doc:"The checks that the result must pass"`
 	SessionID      string          `json:"session_id,omitempty"`
 	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task; defaults to the request's traceparent header"`
-	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The parent task. Finishing or cancelling the parent does not affect this task; use cancel_tree to cancel a task with its descendants"`
+	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The parent task. Unless a step created this task, finishing or cancelling the parent does not affect it; use cancel_tree to cancel a task with its descendants"`
 	Snapshot       json.RawMessage `json:"snapshot,omitempty" doc:"The target's state before the effect, up to 64 KiB; passed to the rollback"`
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, regardless of lease renewals; default none"`
@@ -88,6 +88,7 @@ type TaskFilter struct {
 	Target         string    `query:"target"`
 	AgentID        string    `query:"agent_id"`
 	SessionID      string    `query:"session_id"`
+	ParentTaskID   string    `query:"parent_task_id"`
 	States         []string  `query:"state"`
 	RollbackFailed bool      `query:"rollback_failed"` // only tasks with an unresolved failed rollback
 	Limit          int       `query:"limit"`           // 1..[MaxPage], 0 = [DefaultPage]

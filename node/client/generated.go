@@ -9,6 +9,30 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// SaveSteps calls POST /v1/tasks/{id}/steps. Save values of a held task, or open children, sleeps, signals and questions. A step that exists is returned unchanged.
+func (c *Client) SaveSteps(ctx context.Context, id string, in api.StepsRequest) (out api.StepPage, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/steps", in, &out)
+	return out, err
+}
+
+// Suspend calls POST /v1/tasks/{id}/suspend. End a lease without using an attempt. The task is ready again when enough of the named steps have finished.
+func (c *Client) Suspend(ctx context.Context, id string, in api.SuspendRequest) (out api.SettleVerdict, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/suspend", in, &out)
+	return out, err
+}
+
+// Signal calls POST /v1/tasks/{id}/signals. Send a signal to a task, which needs the role submitter or agent, or answer its question of that name. The addressee of a question may answer with any role.
+func (c *Client) Signal(ctx context.Context, id string, in api.SignalRequest) (out api.Step, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/signals", in, &out)
+	return out, err
+}
+
+// Questions calls GET /v1/questions. List the open questions of unfinished tasks.
+func (c *Client) Questions(ctx context.Context, f api.QuestionFilter) (out api.QuestionPage, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/questions"+"?"+query("fleet_id", f.FleetID, "to", f.To, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor).Encode(), nil, &out)
+	return out, err
+}
+
 // PutSchedule calls PUT /v1/schedules/{name}. Create or replace a cron schedule. An identical request changes nothing. Only an admin may change a schedule that an admin wrote.
 func (c *Client) PutSchedule(ctx context.Context, in api.Schedule) (out api.Schedule, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/schedules/"+segment(in.Name), in, &out)

@@ -74,11 +74,14 @@ func Authorize(c *api.Caller, o *Operation) error {
 // Permit is like [Authorize], but also allows an unrestricted caller that has no token. The server lets such
 // a caller in only if authentication is off or the caller uses the admin socket.
 func Permit(c *api.Caller, o *Operation) error {
-	if c.Known != api.KnownToken && c.Fleet == "" {
+	if Unrestricted(c) {
 		return nil
 	}
 	return Authorize(c, o)
 }
+
+// Unrestricted reports whether a caller has no token and no fleet, and so needs no role.
+func Unrestricted(c *api.Caller) bool { return c.Known != api.KnownToken && c.Fleet == "" }
 
 // HasScope reports whether one of the caller's roles has the scope.
 func HasScope(c *api.Caller, s Scope) bool {

@@ -142,6 +142,8 @@ var refusals = map[ledger.Code]*entry{
 	ledger.TooManyDependents: tooManyDependents, ledger.UpgradeNotFinished: upgradeNotFinished,
 	ledger.InLine: inLine, ledger.Reserved: reserved, ledger.CircularWait: circularWait, ledger.ReservationsFull: tooManyReservations,
 	ledger.MailboxFull: mailboxFull, ledger.HandoffOpen: duplicate, ledger.HandoffOver: handoffOver, ledger.NotReceiver: notTheReceiver,
+	ledger.StepDiffers: stepDiffers, ledger.StepTooLarge: StepTooLarge, ledger.TooManySteps: TooManySteps, ledger.TaskFinished: taskFinished,
+	ledger.AlreadyAnswered: alreadyAnswered, ledger.IsQuestion: isQuestion,
 }
 
 // RefusedChange converts the ledger's rejection of a node, agent or rule pack command to an API

@@ -31,7 +31,8 @@ type Limits struct {
 	ToLedger func(time.Time) int64
 }
 
-func (l *Limits) millis(t time.Time) int64 {
+// LedgerTimeOf converts a time in a request to ledger time.
+func (l *Limits) LedgerTimeOf(t time.Time) int64 {
 	if l.ToLedger == nil {
 		return t.UnixMilli()
 	}
@@ -182,10 +183,10 @@ func (l *Limits) parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.E
 		spec.LeaseMillis = int64(s.LeaseSeconds * 1000)
 	}
 	if s.Deadline != nil {
-		spec.DeadlineMillis = max(l.millis(*s.Deadline), 1)
+		spec.DeadlineMillis = max(l.LedgerTimeOf(*s.Deadline), 1)
 	}
 	if s.NotBefore != nil {
-		spec.NotBeforeMillis = max(l.millis(*s.NotBefore), 0)
+		spec.NotBeforeMillis = max(l.LedgerTimeOf(*s.NotBefore), 0)
 		if spec.NotBeforeMillis > now+MaxDelay.Milliseconds() {
 			return problem.Invalid("not_before must be at most a year in the future")
 		}

@@ -11,11 +11,13 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Health reports the state of this node, the cluster and individual tasks.
 type Health struct {
+	Steps *steps.Service // set before the node starts
 	*route.Router
 	audit    *audit.Audit
 	tasks    *tasks.Tasks

@@ -34,6 +34,10 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	w := api.Why{TaskID: t.TaskID, State: t.State, Controls: n.tasks.Controls(ctx, id)}
 	switch t.State {
 	case "submitted":
+		if t.Suspended {
+			err = n.whySuspended(ctx, &w, id)
+			return w, err
+		}
 		if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {
 			n.whyChecked(ctx, &w, &t)
 			break

@@ -43,7 +43,7 @@ func classOf(c ledger.Command) class {
 		if len(c.Task) > 0 {
 			return classTask
 		}
-	case *ledger.Reserve, *ledger.MessageSend:
+	case *ledger.Reserve, *ledger.MessageSend, *ledger.SaveSteps, *ledger.FilePart, *ledger.Signal, *ledger.AnswerStep:
 		return classHelper
 	}
 	return classOther

@@ -377,6 +377,10 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case *ledger.Fail:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "fail"
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	default:
+		if claim, name := stepClaim(c); claim != nil {
+			id, agent, epoch, verb, v = claim.ID, claim.Agent, claim.Epoch, name, n.admitStep(d, shard, claim, name, nowMillis)
+		}
 	}
 	switch v {
 	case lease.ClaimNotLeader:

@@ -25,6 +25,7 @@ type TaskMachine struct {
 	Waits       prometheus.Observer // time that Apply waits for the lock
 	Reserved    Reserved
 	Inboxes     Inboxes
+	Steps       StepWatch
 	Time        ShardTime
 
 	MemoryBudget int64       // 0 if there is none
@@ -72,6 +73,7 @@ func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	defer m.updateMemoryUsage()
 	defer m.noteReserved(true)
 	defer m.noteInboxes()
+	defer m.Steps.restored()
 	err := m.Mu.Tasks.Restore(meta)
 	m.Time.loaded(m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
 	return err
@@ -104,7 +106,9 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	mail, reserved, told := m.hasOutbox(), m.noteReserved(false), m.noteInboxes()
 	m.updateMemoryUsage()
 	m.enablePins()
+	stepChanges := m.Mu.Tasks.StepChanges() // only this goroutine changes it
 	m.Mu.Unlock()
+	m.Steps.applied(stepChanges, events)
 	if reserved {
 		m.notifyReserved()
 	}

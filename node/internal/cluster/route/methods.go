@@ -110,6 +110,9 @@ const (
 	MethodBackup     Method = 217 // a shard's snapshot, from its leader (package transfer)
 	MethodInspectLog Method = 218 // verify a node's audit log, or read its heads (package transfer)
 
+	MethodSteps     Method = 248 // a task's steps
+	MethodQuestions Method = 249 // a shard's open questions
+
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes
 )
 

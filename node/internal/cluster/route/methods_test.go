@@ -55,6 +55,7 @@ var (
 		MethodTokens: 140, MethodTokenUses: 141, MethodClusterKey: 142, MethodKeyring: 143,
 		MethodReservations: 150, MethodReservation: 151, MethodHolders: 152, MethodReservationRule: 153,
 		MethodEvaluatePacks: 246, MethodEvaluateGate: 247,
+		MethodSteps: 248, MethodQuestions: 249,
 		MethodScheduleCursors: 210,
 		MethodLanes:           230, MethodLastHolder: 231,
 		MethodIdentity:     144,

@@ -140,6 +140,7 @@ func (s *site) newFixture(fleet string) *fixture {
 	epoch := s.Lease(agent).Epoch
 	own("", "POST /v1/tasks/"+held+"/logs", `{"agent_id":%q,"epoch":%d,"text":%q}`, agent, epoch, secret)
 	own("", "POST /v1/tasks/"+held+"/checkpoint", `{"agent_id":%q,"epoch":%d,"state":%q}`, agent, epoch, secret)
+	own("", "POST /v1/tasks/"+held+"/steps", `{"agent_id":%q,"epoch":%d,"steps":[{"name":"plan","value":%q},{"name":"ask","question":{"text":%[3]q}}]}`, agent, epoch, secret)
 	handoff := own("handoff_id", "POST /v1/handoff", `{"task_id":%q,"agent_id":%q,"epoch":%d,"to_agent":%q,"context":{"task_description":%q}}`, held, agent, epoch, peer, secret)
 	ready, waiting, cancelled := task(`"action":"charge"`), task(`"action":"pay","approval":{}`), task(`"action":"pay"`)
 	own("", "POST /v1/tasks/"+cancelled+"/cancel", `{}`)
@@ -168,7 +169,7 @@ func (s *site) newFixture(fleet string) *fixture {
 			"content":    "---\nid: " + name + "\nname: n\nmodel: m\nos: [linux]\n---\n",
 			// These only make a request valid.
 			"action": "pay", "target": "card", "do": "pay:card", "can": []string{"charge:*"}, "capabilities": []string{"charge:*"}, "url": s.mock,
-			"tool": "psql", "about": "psql", "error": "e", "trap": "e", "fix": "f", "cure": "f", "as": "completed", "evidence": "e", "tier": "trusted",
+			"steps": []any{object{"name": "step", "value": 1}}, "tool": "psql", "about": "psql", "error": "e", "trap": "e", "fix": "f", "cure": "f", "as": "completed", "evidence": "e", "tier": "trusted",
 			"public_key": publicKey, "new_public_key": strings.Repeat("7", 64), "rating": 3, "claims": object{}, "roles": []string{"viewer"},
 			"state": object{}, "text": "t", "summary": "s", "outcome": "done", "repo": "r", "paths": []string{"p"}, "os": "linux", "ram_gb": 8,
 			"origin": s.mock, "header": "X-Key: @-", "secret": "9876543210-9876543210", "allow": []string{"GET /**"}, "calls_per_minute": 1,

@@ -283,7 +283,7 @@ func (n *Agents) leaseRemote(hs []sched.Handle, agent string, node uint64, of ca
 		if d := n.LeaseTable(g.ID.Shard()); d != nil && g.Logged {
 			d.Unconfirm(g.ID, g.Epoch, node, n.NowMillis())
 		}
-		out = append(out, lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
+		out = append(out, lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged, HasSteps: g.HasSteps})
 	}
 	return out
 }

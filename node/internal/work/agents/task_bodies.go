@@ -2,6 +2,7 @@ package agents
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -10,12 +11,14 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
 )
 
 // Leased tasks are read from the local replica, or from the shard leader if the replica is missing
-// or lagging.
+// or lagging. A task with steps is always read from the leader: its holder would run a step again that a
+// replica has not applied yet.
 
 // replicaWait is how long to wait for a leased task to reach the local replica.
 const replicaWait = 100 * time.Millisecond
@@ -35,9 +38,9 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 		switch {
 		case err != nil:
 			n.Cfg.Logger.Warn("cannot read a leased task", "layer", "L5", "task", g.ID.String(), "error", err)
-		case !ok:
+		case !ok || t.Steps.Seq > 0:
 			places[g.ID.Shard()] = append(places[g.ID.Shard()], i)
-			far[g.ID.Shard()] = append(far[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
+			far[g.ID.Shard()] = append(far[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged, HasSteps: g.HasSteps || t.Steps.Seq > 0})
 		case leasable(&t, g):
 			out[i] = tasks.RenderLease(&t, g)
 		}
@@ -71,7 +74,7 @@ func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 			m.View(func(all *ledger.Tasks) {
 				for i, g := range got[:k] {
 					switch {
-					case !all.PeekOffer(&g.ID, &t) || g.Logged && t.Epoch < g.Epoch || !leasable(&t, g):
+					case g.HasSteps || !all.PeekOffer(&g.ID, &t) || t.Steps.Seq > 0 || g.Logged && t.Epoch < g.Epoch || !leasable(&t, g):
 					case t.Loaded() && len(t.Spec.Input)+len(t.Spec.Context) < ledger.CompressedPayloadBytes:
 						out[i] = tasks.RenderLease(&t, g)
 					default:
@@ -95,20 +98,33 @@ type largeOffer struct {
 	task ledger.Task
 }
 
-// bodiesHere converts leases to API form on behalf of a node that has no replica of their shard.
-func (n *Agents) bodiesHere(_ context.Context, list []lease.WireGrant) ([]api.Lease, error) {
+// keptStepsBytes is the size of the steps in one response after which further leases get an empty first page.
+const keptStepsBytes = 2 << 20
+
+// bodiesHere converts leases of one shard to API form on its leader.
+func (n *Agents) bodiesHere(ctx context.Context, list []lease.WireGrant) ([]api.Lease, error) {
 	if len(list) > lease.MaxLeases {
 		return nil, problem.ErrShort
 	}
-	out := make([]api.Lease, len(list))
+	if slices.ContainsFunc(list, func(g lease.WireGrant) bool { return g.HasSteps }) {
+		if err := n.Barrier(ctx, list[0].ID.Shard()); err != nil {
+			return nil, err
+		}
+	}
+	out, budget := make([]api.Lease, len(list)), keptStepsBytes
 	for i, g := range list {
 		m := n.TaskShard(g.ID.Shard())
 		if m == nil {
 			return nil, problem.ErrNotLeader
 		}
 		x := lease.Grant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged}
-		if t, ok, err := m.Task(g.ID); err == nil && ok && leasable(&t, x) {
+		t, ok, err := m.Task(g.ID)
+		if err != nil || !ok || !leasable(&t, x) {
+			continue
+		}
+		if kept, err := steps.Kept(m, &t, &budget); err == nil {
 			out[i] = tasks.RenderLease(&t, x)
+			out[i].KeptSteps = kept
 		}
 	}
 	return out, nil
@@ -127,11 +143,11 @@ func (n *Agents) unlease(shard uint32, id ledger.TaskID) {
 }
 
 // replicaTask reads a task from the local replica, waiting up to replicaWait for it. It returns
-// false on timeout or if there is no replica.
+// false on timeout, if there is no replica, or if the leader must be asked.
 func (n *Agents) replicaTask(g lease.Grant) (ledger.Task, bool, error) {
 	id := g.ID
 	m := n.TaskShard(id.Shard())
-	if m == nil {
+	if m == nil || g.HasSteps {
 		return ledger.Task{}, false, nil
 	}
 	arrived := func(t *ledger.Task, ok bool) bool { return ok && (!g.Logged || t.Epoch >= g.Epoch) }

@@ -10,8 +10,11 @@ import (
 
 // Nodes exchange leases in binary, because at saturation most leases cross nodes and JSON would
 // cost about 7% of the CPU. Each lease is encoded as its ID (16 bytes) and three uvarints: epoch,
-// attempt<<1 | logged, and duration in milliseconds. Steal details are omitted; MethodMove carries
-// them.
+// has steps<<33 | attempt<<1 | logged, and duration in milliseconds. Steal details are omitted;
+// MethodMove carries them.
+
+// grantHasSteps is set only since ledger format 3, because earlier releases reject it.
+const grantHasSteps = 1 << 33
 
 // maxGrantBytes is the maximum encoded size of MaxLeases leases.
 const maxGrantBytes = MaxLeases * (len(ledger.TaskID{}) + 3*binary.MaxVarintLen64)
@@ -28,6 +31,9 @@ func AppendGrants(dst []byte, list []WireGrant) []byte {
 		flags := uint64(g.Attempt) << 1
 		if g.Logged {
 			flags |= 1
+		}
+		if g.HasSteps {
+			flags |= grantHasSteps
 		}
 		dst = binary.AppendUvarint(append(dst, g.ID[:]...), g.Epoch)
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, flags), uint64(max(g.LeaseMillis, 0)))
@@ -56,10 +62,11 @@ func ReadGrants(b []byte) ([]WireGrant, error) {
 			}
 			v[i], b = n, b[w:]
 		}
-		if v[1]>>33 != 0 || v[2]>>63 != 0 {
+		if v[1]>>34 != 0 || v[2]>>63 != 0 {
 			return nil, problem.ErrShort
 		}
 		g.Epoch, g.Attempt, g.Logged, g.LeaseMillis = v[0], uint32(v[1]>>1), v[1]&1 != 0, int64(v[2])
+		g.HasSteps = v[1]&grantHasSteps != 0
 		list = append(list, g)
 	}
 	return list, nil

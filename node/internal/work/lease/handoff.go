@@ -5,7 +5,7 @@ import "github.com/quorate/quorate/ledger"
 // AdmitOffer validates a handoff offer before it is proposed. The offer moves the lease into the log. Until
 // the offer commits, nothing else may end or move the lease, or two agents could hold the task. During
 // recovery, leases from earlier terms are rejected, because another agent may hold a newer one.
-func (d *Table) AdmitOffer(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, v claimVerdict) {
+func (d *Table) AdmitOffer(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, v ClaimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened && epoch>>EpochTermShift < d.mu.term {

@@ -54,6 +54,7 @@ type WireGrant struct {
 	LeaseMillis int64         `json:"lease_ms"`
 	Attempt     uint32        `json:"attempt"`
 	Logged      bool          `json:"logged,omitempty"`
+	HasSteps    bool          `json:"has_steps,omitempty"`
 	Theft       *StealInfo    `json:"theft,omitempty"`
 }
 

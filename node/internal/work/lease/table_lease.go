@@ -18,6 +18,7 @@ type Grant struct {
 	// Action and Target are set once the task has been read. Target ends with the fleet's scope, if it has one.
 	Action, Target string
 	Logged         bool // the lease is in the log or, if Epoch is 0, must still be committed to it
+	HasSteps       bool // the task must be read from the leader, because a replica may lack its latest steps
 }
 
 // LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale
@@ -71,23 +72,23 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		d.linkHolder(i, agent)
 		d.mu.leased++
 		d.rearm(i)
-		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1})
+		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1, HasSteps: s.brief.HasSteps})
 	}
 	return out, requeue
 }
 
-// claimVerdict is the result of validating a claim to a lease.
-type claimVerdict uint8
+// ClaimVerdict is the result of validating a claim to a lease.
+type ClaimVerdict uint8
 
 const (
-	ClaimValid     claimVerdict = iota
+	ClaimValid     ClaimVerdict = iota
 	ClaimStale                  // the epoch has ended or been superseded
 	claimUnknown                // the table has no such lease; the ledger decides
 	ClaimNotLeader              // this node is not the leader
 )
 
 // claim validates a claim to a lease. Call with the lock held.
-func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, claimVerdict) {
+func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, ClaimVerdict) {
 	if d.mu.term == 0 {
 		return 0, ClaimNotLeader
 	}
@@ -119,7 +120,7 @@ type held struct {
 
 // Renew extends a lease. If the request q asks for it, Renew also marks the task as started and stores its
 // progress. A lease that was lost in a failover is restored unless the task has been leased again.
-func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
+func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, v := d.claim(q.ID, q.Agent, q.Epoch)
@@ -213,7 +214,7 @@ func (d *Table) takeBack(i uint32) Ready {
 // AdmitSettlement validates a completion or failure before it is proposed. For a valid claim, it returns
 // the attempt's timestamps and marks the lease as ending, so that an expiry cannot overtake the
 // result.
-func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, from string, v claimVerdict) {
+func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, from string, v ClaimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, v := d.claim(id, agent, epoch)

@@ -38,7 +38,7 @@ const scriptStart = 1_700_000_000_000
 func taskNamed(s string) ledger.TaskID { return ledger.NewTaskID(1, scriptStart, uint64(s[0])) }
 func name(id ledger.TaskID) string     { return string(rune(id[15])) }
 
-var verdictNames = map[claimVerdict]string{ClaimValid: "holds", ClaimStale: "stale", claimUnknown: "unknown", ClaimNotLeader: "not leader"}
+var verdictNames = map[ClaimVerdict]string{ClaimValid: "holds", ClaimStale: "stale", claimUnknown: "unknown", ClaimNotLeader: "not leader"}
 
 // scriptArgs are a script line's arguments; times are milliseconds after the
 // script's start.

@@ -127,9 +127,9 @@ func scopeList(ctx context.Context, t *ops.Table, f *api.TaskFilter) error {
 	return ops.ScopeFleet(ctx, &f.FleetID)
 }
 
-// visibleOrHeld checks that the caller may see a task, or runs the pool agent that holds it. Like a
+// VisibleOrHeld checks that the caller may see a task, or runs the pool agent that holds it. Like a
 // long poll, it also finds a task that retention has just deleted.
-func visibleOrHeld(ctx context.Context, t *ops.Table, in *ops.Wait) error {
+func VisibleOrHeld(ctx context.Context, t *ops.Table, in *ops.Wait) error {
 	if in.Wait > 0 {
 		ctx = spec.WithTombstones(ctx)
 	}

@@ -24,7 +24,8 @@ import (
 // compareRequest asks the leader whether a command is equivalent to a stored task.
 type compareRequest struct {
 	ID      ledger.TaskID `json:"id"`
-	Command []byte        `json:"command"` // a Submit or Declare
+	Command []byte        `json:"command"`         // a Submit or Declare
+	Child   bool          `json:"child,omitempty"` // ignore the parent and the session
 }
 
 type compareResponse struct {
@@ -57,6 +58,9 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	}
 	if asked := spec.DeclaredSpec(c); n.Cfg.Clock.Gap() > 0 { // both were converted to ledger time, with different gaps
 		t.Spec.DeadlineMillis, t.Spec.NotBeforeMillis = ifBothSet(t.Spec.DeadlineMillis, asked.DeadlineMillis), ifBothSet(t.Spec.NotBeforeMillis, asked.NotBeforeMillis)
+	}
+	if asked := spec.DeclaredSpec(c); q.Child {
+		t.Spec.Parent, t.Spec.Session = asked.Parent, asked.Session
 	}
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)

@@ -39,6 +39,12 @@ type ReasonBody struct {
 	By     string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
+// RetryBody is the body of a retry.
+type RetryBody struct {
+	ReasonBody
+	FromStep string `json:"from_step,omitempty" doc:"Also run this step and all later ones again. Effects and received signals are kept"`
+}
+
 // FollowInput requests a task. The request waits until the task differs from Seen.
 type FollowInput struct {
 	Seen api.Task
@@ -60,7 +66,7 @@ var (
 	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first.",
 		ops.View, ops.Checked(scopeList), (*Tasks).visibleTasks, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
-		ops.View, ops.Checked(visibleOrHeld), ops.WithWait((*Tasks).Task), ops.StaleReads)
+		ops.View, ops.Checked(VisibleOrHeld), ops.WithWait((*Tasks).Task), ops.StaleReads)
 	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
 		ops.View, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
 			return n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
@@ -73,8 +79,10 @@ var (
 		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.CancelSession))
 	EraseOp = ops.Declare(Ops, "erase", "POST /v1/tasks/{id}/erase", "Permanently erase a finished task's payloads. Their digests remain in the audit log.",
 		ops.Operate, ops.OfTask("ID"), withReason((*Tasks).Erase))
-	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task.",
-		ops.Submit, ops.OfTask("ID"), withReason(func(n *Tasks, ctx context.Context, id, _ string) (api.Task, error) { return n.Retry(ctx, id) }))
+	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task. Its failed steps run again, and its finished steps do not.",
+		ops.Submit, ops.OfTask("ID"), ops.WithID(func(n *Tasks, ctx context.Context, id string, b RetryBody) (api.Task, error) {
+			return n.RetryFrom(ops.As(ctx, b.By), id, b.FromStep)
+		}))
 	_ = ops.Declare(Ops, "task_log", "GET /v1/tasks/{id}/logs", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",
 		ops.View, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
 			return n.Log(ctx, in.ID, in.After, in.Wait)

@@ -140,6 +140,12 @@ func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 // command even if name validation or a rule rejects the task, because the idempotency key may match a stored
 // task.
 func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64) (ledger.Command, *ledger.Ruled, *api.Error) {
+	return n.taskCommand(c, s, by, now, keyless, serial, false)
+}
+
+// taskCommand implements submitCommand. The digest of a child omits its parent and session, so that several
+// parents can find it by its key.
+func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64, child bool) (ledger.Command, *ledger.Ruled, *api.Error) {
 	task := &c.Spec
 	if err := n.ParseSpecInto(task, s, now); err != nil {
 		return nil, nil, err
@@ -153,7 +159,12 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	if terms.Gate, err = n.quality.ParseTaskGate(s.Gate, s.Target); err != nil {
 		return nil, nil, err
 	}
-	hash := ledger.DeclareHash(task, &terms) // hash the request before rules modify it
+	hashed := task
+	if child && task.Key != "" {
+		hashed = new(*task)
+		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
+	}
+	hash := ledger.DeclareHash(hashed, &terms) // hash the request before rules modify it
 	if err = n.addClusterGates(&terms, task); err != nil {
 		return nil, nil, err
 	}

@@ -125,6 +125,11 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 
 // Retry requeues a task that finished without completing, and resets its attempts.
 func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
+	return n.RetryFrom(ctx, id, "")
+}
+
+// RetryFrom is like Retry. If step is not empty, that step and the later ones run again.
+func (n *Tasks) RetryFrom(ctx context.Context, id, step string) (api.Task, error) {
 	tid, by, err := n.taskAndCaller(ctx, id)
 	if err != nil {
 		return api.Task{}, err
@@ -132,7 +137,14 @@ func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
 	if err := n.mayRetry(ctx, tid); err != nil {
 		return api.Task{}, err
 	}
-	return n.withinQuota(ctx, tid, func() (api.Task, error) { return n.change(ctx, tid, &ledger.Retry{ID: tid, By: by}) })
+	var c ledger.Command = &ledger.Retry{ID: tid, By: by}
+	if step != "" {
+		if err := n.RequireFormat(ctx, ledger.Format3, "from_step"); err != nil {
+			return api.Task{}, err
+		}
+		c = &ledger.RetryFrom{Retry: ledger.Retry{ID: tid, By: by}, Step: step}
+	}
+	return n.withinQuota(ctx, tid, func() (api.Task, error) { return n.change(ctx, tid, c) })
 }
 
 // listRequest requests a page of tasks from a shard's leader.
@@ -211,6 +223,16 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 		}
 		f.States[i] = state.String()
 	}
+	if f.ParentTaskID != "" {
+		parent, err := ledger.ParseTaskID(f.ParentTaskID)
+		if err != nil {
+			return page, problem.BadParameter.Errorf("parent_task_id %.80q is not a task ID", f.ParentTaskID)
+		}
+		f.ParentTaskID = parent.String()
+		if err := n.RequireFormat(ctx, ledger.Format3, "the filter parent_task_id"); err != nil { // an older leader would ignore it
+			return page, err
+		}
+	}
 	if f.Last != 0 {
 		return n.newest(ctx, f, hidden)
 	}
@@ -246,6 +268,9 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 // assigned or running, so results must also pass [Matches].
 func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 	lq := ledger.Query{Peek: true, Fleet: f.FleetID, Action: f.Action, Target: f.Target, Session: f.SessionID}
+	if f.ParentTaskID != "" {
+		lq.Parent, _ = ledger.ParseTaskID(f.ParentTaskID) // list has validated it
+	}
 	for _, s := range f.States {
 		st, _ := ledger.ParseState(s)
 		if st == ledger.StateAssigned || st == ledger.StateRunning {
@@ -262,9 +287,10 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 	return lq
 }
 
-// Matches reports whether a rendered task passes the state, agent and time conditions of f.
+// Matches reports whether a rendered task passes the state, agent, parent and time conditions of f.
 func Matches(f *api.TaskFilter, t *api.Task) bool {
-	return (len(f.States) == 0 || slices.Contains(f.States, t.State)) && (f.AgentID == "" || t.AgentID == f.AgentID) && (f.Before.IsZero() || t.CreatedAt.Before(f.Before))
+	return (len(f.States) == 0 || slices.Contains(f.States, t.State)) && (f.AgentID == "" || t.AgentID == f.AgentID) &&
+		(f.ParentTaskID == "" || t.ParentTaskID == f.ParentTaskID) && (f.Before.IsZero() || t.CreatedAt.Before(f.Before))
 }
 
 // tasksHere lists one shard on its leader.

@@ -58,7 +58,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 	if !reject {
 		t, err := n.Task(ctx, id, 0)
 		if err == nil {
-			err = n.mayApproveHook(ctx, tid, t, j.By)
+			err = cmp.Or(n.mayApproveHook(ctx, tid, t, j.By), n.mayApproveChild(ctx, tid, t, j.By))
 		}
 		if err != nil {
 			return api.Task{}, err
@@ -319,6 +319,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 // adds those fields too.
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest = hex.EncodeToString(t.RequestHash[:])
+	out.StepCount, out.Suspended, out.CreatedByStep = int(t.Steps.Count), t.Steps.Need > 0, t.Steps.Owned
 	x := t.Txn
 	if x == nil {
 		return

@@ -186,6 +186,17 @@ var starts = []start{
 		return s.submit(spec) && s.approve()
 	}},
 	{name: "release", operations: []string{"release_task"}, create: requeued("release"), obtain: polled},
+	{name: "suspension", operations: []string{"suspend"}, obtain: polled, create: func(s *scene) bool {
+		return submitted(s) && polled(s) && s.accepted(s.Admin.Suspend(s.t.Context(), s.lease.TaskID, api.SuspendRequest{AgentID: s.worker, Epoch: s.lease.Epoch}))
+	}},
+	{name: "child", operations: []string{"save_steps", "save_steps_batch"}, obtain: polled, create: func(s *scene) bool {
+		if !s.prepare(func(parent *api.TaskSpec, _ json.RawMessage) { parent.IdempotencyKey = "" }) {
+			return false
+		}
+		r := api.StepsRequest{AgentID: s.helper, Epoch: s.lease.Epoch, Steps: []api.StepRequest{{Name: "child", Task: new(s.spec())}}}
+		page, err := s.Admin.SaveSteps(s.t.Context(), s.lease.TaskID, r)
+		return s.accepted(nil, err) && page.Steps[0].State == api.StepOpen
+	}},
 	{name: "retry", operations: []string{"fail", "retry"}, create: requeued("fail"), obtain: func(s *scene) bool {
 		return s.accepted(s.Admin.Retry(s.t.Context(), s.origin)) && polled(s)
 	}},

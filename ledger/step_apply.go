@@ -1,0 +1,452 @@
+package ledger
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// checkStepClaim is like checkClaim, and also rejects a lease that is older than one that has written a step.
+func (t *Tasks) checkStepClaim(c *Claim, verb string, as ending) (uint32, *entry, Outcome) {
+	by := claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as}
+	i, e, o := t.checkClaim(c.ID, by)
+	if e != nil && e.steps != nil && c.Epoch < e.steps.epoch {
+		return 0, nil, t.refuse(e, StaleLease, by)
+	}
+	return i, e, o
+}
+
+func (e *entry) rejectStep(code Code, format string, args ...any) Outcome {
+	o := e.outcome(code, false)
+	o.Detail = fmt.Sprintf(format, args...)
+	return o
+}
+
+// flaw returns why a step is invalid in any state, or "".
+func (s *NewStep) flaw() string {
+	switch {
+	case s.Name == "" || max(len(s.Name), len(s.Code), len(s.Fingerprint)) > maxNameBytes || len(s.Error) > maxErrorBytes:
+		return "its name is missing, or a text is too long"
+	case s.Kind == 0 || s.Kind >= StepFile || s.Millis < 0 || s.Millis > maxDelayMillis && (s.Relative || s.Kind == StepValue):
+		return "its kind or time is out of range"
+	case s.Kind == StepValue && (len(s.Value) == 0) == (s.Error == ""):
+		return "it needs either a value or an error"
+	case s.Kind == StepSleep && s.Millis == 0 && !s.Relative:
+		return "a sleep needs a due time"
+	case s.Kind == StepQuestion && (len(s.Value) == 0 || len(s.Value) > MaxQuestionBytes):
+		return "the question is missing or too long"
+	case s.Kind == StepChild && s.Error == "" && childID(s.Task, s.Child).IsZero():
+		return "the child is missing or invalid"
+	}
+	return ""
+}
+
+// checkRoom rejects an addition of steps and bytes that would exceed the task's limits.
+func (e *entry) checkRoom(steps int, bytes int64) Outcome {
+	var x stepSet
+	if e.steps != nil {
+		x = *e.steps
+	}
+	switch {
+	case int(x.count)+steps > MaxTaskSteps:
+		return e.rejectStep(TooManySteps, "a task has at most %d steps", MaxTaskSteps)
+	case bytes > 0 && x.bytes+bytes > MaxTaskStepBytes:
+		return e.rejectStep(StepTooLarge, "the values of a task's steps are limited to %d bytes in total", MaxTaskStepBytes)
+	}
+	return Outcome{}
+}
+
+// checkSteps validates a SaveSteps, and returns the existing step or nil for each of its steps.
+func (t *Tasks) checkSteps(e *entry, list []NewStep) ([]*Step, Outcome) {
+	found := make([]*Step, len(list))
+	var names map[string]bool
+	if len(list) > 1 {
+		names = make(map[string]bool, len(list))
+	}
+	steps, bytes := 0, int64(0)
+	for k := range list {
+		s := &list[k]
+		if flaw := s.flaw(); flaw != "" {
+			return nil, e.rejectStep(Invalid, "step %.80q: %s", s.Name, flaw)
+		}
+		if names[s.Name] {
+			return nil, e.rejectStep(Invalid, "two steps of the request have the name %.80q", s.Name)
+		}
+		if names != nil {
+			names[s.Name] = true
+		}
+		switch found[k] = t.stepNamed(e, s.Name); {
+		case found[k] == nil && len(s.Value) > MaxStepValueBytes:
+			return nil, e.rejectStep(StepTooLarge, "the value of step %.80q has %d bytes; the limit is %d", s.Name, len(s.Value), MaxStepValueBytes)
+		case found[k] == nil:
+			steps, bytes = steps+1, bytes+int64(len(s.Value)+len(s.Error))
+		case found[k].Kind != s.Kind:
+			return nil, e.rejectStep(StepDiffers, "step %.80q was saved as a %s and is now a %s", s.Name, found[k].Kind, s.Kind)
+		case found[k].request != s.Request:
+			return nil, e.rejectStep(StepDiffers, "step %.80q created a child with another capability, input or key", s.Name)
+		}
+	}
+	return found, e.checkRoom(steps, bytes)
+}
+
+func (t *Tasks) saveSteps(c *SaveSteps) Outcome {
+	i, e, o := t.checkStepClaim(&c.Claim, VerbStep, endNone)
+	if e == nil {
+		return o
+	}
+	found, o := t.checkSteps(e, c.Steps)
+	if o.Code != OK {
+		return o
+	}
+	x, added := e.stepSet(), 0
+	before := x.seq
+	for k, s := range found {
+		switch {
+		case s == nil:
+			added++
+			t.addStep(i, e, &c.Claim, &c.Steps[k])
+		case s.Unread:
+			s.Unread = false
+			x.unread--
+			t.writeStep(i, e, s)
+		}
+	}
+	if t.touch(i, e); added > 0 {
+		e.progressed(c.Epoch)
+	}
+	t.expireSteps(i, e)
+	o = e.outcome(OK, added == 0)
+	o.Detail = savedSteps{x.seq, added == len(found) && int(x.seq-before) == added, t.now}.encode()
+	return o
+}
+
+// progressed records that the holder of an epoch has added a step. That resets the count of failures, unless the
+// count is evidence that an effect may have happened.
+func (e *entry) progressed(epoch uint64) {
+	if e.steps.epoch = epoch; e.guarantee != ExactlyOnce && (e.x == nil || !e.x.Terms.Rollback.Declared() && !e.gated()) {
+		e.attempts = 0
+	}
+}
+
+// savedSteps is the Detail of an accepted SaveSteps.
+type savedSteps struct {
+	seq    uint32
+	allNew bool
+	millis int64
+}
+
+func (s savedSteps) encode() string {
+	b := strconv.AppendUint(make([]byte, 0, 32), uint64(s.seq), 10)
+	b = strconv.AppendInt(append(b, ' '), s.millis, 10)
+	if s.allNew {
+		b = append(b, " new"...)
+	}
+	return string(b)
+}
+
+// SavedSteps decodes the outcome of an accepted [SaveSteps]: the task's highest [Step].Seq and the ledger time.
+// If allNew is true, the command added all of its steps, and they have the last numbers in order.
+func SavedSteps(o Outcome) (seq uint32, millis int64, allNew bool) {
+	first, rest, _ := strings.Cut(o.Detail, " ")
+	rest, allNew = strings.CutSuffix(rest, " new")
+	n, _ := strconv.ParseUint(first, 10, 32)
+	millis, _ = strconv.ParseInt(rest, 10, 64)
+	return uint32(n), millis, allNew
+}
+
+// addStep creates a validated step.
+func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
+	s := &Step{Name: n.Name, Kind: n.Kind, OpenMillis: t.now, Streamed: n.Streamed, Detached: n.Detached, Effect: n.Effect,
+		Fingerprint: n.Fingerprint, request: n.Request}
+	t.rec = Record{Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch}
+	if n.Kind == StepValue {
+		s.OpenMillis, s.By = max(t.now-n.Millis, e.created), c.Agent
+	}
+	if n.Kind == StepValue || n.Error != "" {
+		s.Error, s.Code = n.Error, n.Code
+		t.finishStep(i, e, s, n.Value)
+		return
+	}
+	if s.DueMillis = n.Millis; n.Relative {
+		s.DueMillis += t.now
+	}
+	if n.Kind == StepQuestion {
+		s.Question = n.Value
+	}
+	t.openStep(i, e, s, n.Relative)
+	t.recordStep(e, VerbStepOpen, s, s.Question)
+	if n.Kind == StepChild {
+		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child})
+	}
+}
+
+// openStep stores a new step as open.
+func (t *Tasks) openStep(i uint32, e *entry, s *Step, relative bool) {
+	s.State = StepOpen
+	t.publishStep(i, e, s)
+	e.steps.bytes += s.size()
+	e.steps.addOpen(openStep{due: s.DueMillis, seq: s.Seq, kind: s.Kind, relative: relative})
+}
+
+// finishStep stores a new or open step as done, or as failed if it has an Error. The caller sets the actor in
+// t.rec, and calls resume afterwards.
+func (t *Tasks) finishStep(i uint32, e *entry, s *Step, value []byte) {
+	x := e.stepSet()
+	if o := x.removeOpen(s.Seq); o.awaited && x.need > 0 {
+		x.need--
+	}
+	if s.State, s.Value = StepDone, value; s.Error != "" {
+		s.State = StepFailed
+	}
+	if len(value) >= StoredPayloadBytes {
+		s.Value, s.stored = nil, t.storePayload(e, value)
+	}
+	x.bytes += int64(len(value) + len(s.Error))
+	t.publishStep(i, e, s)
+	t.recordStep(e, VerbStep, s, value)
+}
+
+// recordStep writes a step's audit record. The caller sets the actor in t.rec.
+func (t *Tasks) recordStep(e *entry, verb string, s *Step, value []byte) {
+	detail := s.Kind.String() + " " + s.Name
+	if s.State == StepFailed {
+		detail = "failed " + detail
+		value = []byte(s.Error)
+	}
+	t.rec.Verb, t.rec.Detail, t.rec.ResultDigest = verb, t.recordText(detail), digest(value)
+	t.record(e, e.state, e.state)
+}
+
+// expireSteps finishes the open steps whose due time has passed, and reports whether there were any.
+func (t *Tasks) expireSteps(i uint32, e *entry) bool {
+	x := e.steps
+	if x == nil || x.due == 0 || x.due > t.now || e.state.Terminal() {
+		return false
+	}
+	var due []uint32
+	for _, o := range x.open {
+		if o.due != 0 && o.due <= t.now {
+			due = append(due, o.seq)
+		}
+	}
+	x.due = 0 // computed once, after the loop
+	for _, seq := range due {
+		s, value := mustRead(t.stepAt(e, seq)), []byte("null")
+		if s.Kind != StepSleep {
+			s.Error, s.Code, value = "the "+s.Kind.String()+" timed out", StepTimedOut, nil
+		}
+		t.rec = Record{}
+		t.finishStep(i, e, s, value)
+	}
+	x.updateDue()
+	return true
+}
+
+// resume updates a task after its steps changed. It was suspended before the change if was is true.
+func (t *Tasks) resume(i uint32, e *entry, was bool) {
+	switch {
+	case !was:
+	case !e.suspended():
+		e.steps.stopWaiting()
+		e.notBefore = 0
+		t.rec = Record{Verb: VerbResume}
+		t.move(i, e, t.waitingState(e), false)
+	case e.notBefore != e.steps.due:
+		e.notBefore = e.steps.due
+		t.touch(i, e)
+		t.emitEvent(e, e.state, "", false)
+	}
+}
+
+// applyTimers finishes the due steps of a task that may be suspended, and reports whether there were any.
+func (t *Tasks) applyTimers(i uint32, e *entry) bool {
+	was := e.suspended()
+	expired := t.expireSteps(i, e)
+	t.resume(i, e, was)
+	return expired
+}
+
+func (t *Tasks) suspend(c *Suspend) Outcome {
+	i, e, o := t.checkStepClaim(&c.Claim, VerbSuspend, endReleased)
+	switch {
+	case e == nil:
+		return o
+	case e.guarantee == ExactlyOnce:
+		return e.rejectStep(Invalid, "an exactly_once task cannot be suspended, because its handler would run again")
+	case len(c.Names) > MaxTaskSteps:
+		return e.rejectStep(TooManySteps, "a task has at most %d steps", MaxTaskSteps)
+	}
+	awaited, o := t.checkAwaited(e, c)
+	if o.Code != OK {
+		return o
+	}
+	x := e.stepSet()
+	for _, seq := range awaited {
+		x.findOpen(seq).awaited = true
+	}
+	x.need = uint32(max(int(c.Need)-(len(c.Names)-len(awaited)), 0))
+	t.expireSteps(i, e)
+	if e.notBefore = x.due; x.need == 0 {
+		x.stopWaiting()
+		e.notBefore = 0
+	}
+	e.agent, e.epoch, e.ended, e.err = c.Agent, c.Epoch, endReleased, ""
+	t.rec = Record{Verb: VerbSuspend, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: fmt.Sprintf("for %d of %d steps", c.Need, len(c.Names))}
+	first := len(t.events)
+	t.failed(i, e, t.waitingState(e), true)
+	t.events[first].Said = SaidReleased
+	return e.outcome(OK, false)
+}
+
+// checkAwaited validates the steps that a Suspend names, and returns the Seq of the open ones.
+func (t *Tasks) checkAwaited(e *entry, c *Suspend) (open []uint32, o Outcome) {
+	if int(c.Need) > len(c.Names) || c.Need == 0 && len(c.Names) > 0 {
+		return nil, e.rejectStep(Invalid, "need is %d, but there are %d names", c.Need, len(c.Names))
+	}
+	seen := make(map[uint32]bool, len(c.Names))
+	for _, name := range c.Names {
+		seq := mustRead(t.readIndex(e, indexName, name))
+		if seq == 0 {
+			return nil, e.rejectStep(Invalid, "the task has no step %.80q; open it before suspending", name)
+		}
+		switch s := e.steps.findOpen(seq); {
+		case seen[seq]:
+			return nil, e.rejectStep(Invalid, "step %.80q is named twice", name)
+		case s != nil && s.kind == StepFile:
+			return nil, e.rejectStep(Invalid, "only the holder can finish file %.80q", name)
+		case s != nil:
+			open = append(open, seq)
+		}
+		seen[seq] = true
+	}
+	return open, Outcome{}
+}
+
+// findForDelivery validates a signal or answer and returns its task, whose timers it applies first.
+func (t *Tasks) findForDelivery(id TaskID, name, by string, value []byte) (uint32, *entry, Outcome) {
+	if name == "" || len(value) == 0 || max(len(name), len(by)) > maxNameBytes {
+		return 0, nil, Outcome{Code: Invalid, ID: id, Detail: "the name or the value is missing, or a name is too long"}
+	}
+	i, e := t.find(id)
+	switch {
+	case e == nil:
+		return 0, nil, Outcome{Code: NotFound, ID: id}
+	case len(value) > MaxStepValueBytes:
+		return 0, nil, e.rejectStep(StepTooLarge, "the value has %d bytes; the limit is %d", len(value), MaxStepValueBytes)
+	}
+	t.applyTimers(i, e)
+	return i, e, Outcome{}
+}
+
+// holdsValue reports whether a finished step has the given value.
+func (s *Step) holdsValue(value []byte) bool {
+	if ref := &s.stored.ref; ref.size > 0 {
+		return int(ref.size) == len(value) && ref.sum == checksum(value)
+	}
+	return string(s.Value) == string(value)
+}
+
+func signalKey(name, key string) string {
+	return string(binary.AppendUvarint(nil, uint64(len(name)))) + name + key
+}
+
+// signalName returns the name under which a signal step's signal is sent.
+func (s *Step) signalName() string { return s.Name[:max(strings.LastIndexByte(s.Name, '#'), 0)] }
+
+func (t *Tasks) signal(c *Signal) Outcome {
+	if c.Key == "" || len(c.Key) > maxKeyBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the signal's key is missing or too long"}
+	}
+	i, e, o := t.findForDelivery(c.ID, c.Name, c.By, c.Value)
+	if e == nil {
+		return o
+	}
+	if s := mustRead(t.stepByIndex(e, indexSignalKey, signalKey(c.Name, c.Key))); s != nil && e.ended != endErased {
+		if o = e.outcome(OK, true); !s.holdsValue(c.Value) {
+			o = e.outcome(KeyReused, false)
+		}
+		o.Detail = s.Name
+		return o
+	}
+	if s := t.stepNamed(e, c.Name); s != nil && s.Kind == StepQuestion {
+		return e.outcome(IsQuestion, false)
+	}
+	if e.state.Terminal() {
+		return e.outcome(TaskFinished, false)
+	}
+	s, n := t.nextSignal(e, c.Name)
+	added := 0
+	if s.Unread {
+		if added = 1; e.steps != nil && e.steps.unread >= MaxUnreadSignals {
+			return e.rejectStep(TooManySteps, "the task has %d signals that it has not read", MaxUnreadSignals)
+		}
+	}
+	if o = e.checkRoom(added, int64(len(c.Value))); o.Code != OK {
+		return o
+	}
+	was := e.suspended()
+	s.By, s.key, t.rec = c.By, c.Key, Record{Actor: c.By}
+	t.finishStep(i, e, s, c.Value)
+	e.steps.unread += uint32(added)
+	t.writeIndex(e, indexSignalKey, signalKey(c.Name, c.Key), s.Seq)
+	t.writeIndex(e, indexSignals, c.Name, n)
+	t.resume(i, e, was)
+	o = e.outcome(OK, false)
+	o.Detail = s.Name
+	return o
+}
+
+// nextSignal returns the open or new step for the next signal of a name, and its position among them.
+func (t *Tasks) nextSignal(e *entry, name string) (*Step, uint32) {
+	for n := mustRead(t.readIndex(e, indexSignals, name)) + 1; ; n++ {
+		full := name + "#" + strconv.FormatUint(uint64(n), 10)
+		switch s := t.stepNamed(e, full); {
+		case s == nil:
+			return &Step{Name: full, Kind: StepSignal, OpenMillis: t.now, Unread: true}, n
+		case s.Kind == StepSignal && s.State == StepOpen:
+			return s, n
+		}
+	}
+}
+
+func (t *Tasks) answerStep(c *AnswerStep) Outcome {
+	i, e, o := t.findForDelivery(c.ID, c.Name, c.By, c.Value)
+	if e == nil {
+		return o
+	}
+	s := t.stepNamed(e, c.Name)
+	switch {
+	case s == nil || s.Kind != StepQuestion || s.First != c.First:
+		return e.rejectStep(Invalid, "question %.80q was replaced by a retry of its task", c.Name)
+	case s.State == StepDone && s.By == c.By && s.holdsValue(c.Value):
+		return e.outcome(OK, true)
+	case s.State == StepDone:
+		return e.rejectStep(AlreadyAnswered, "question %.80q was answered by %s", c.Name, s.By)
+	case s.State == StepFailed:
+		return e.rejectStep(AlreadyAnswered, "question %.80q has timed out", c.Name)
+	case e.state.Terminal():
+		return e.outcome(TaskFinished, false)
+	}
+	if o = e.checkRoom(0, int64(len(c.Value))); o.Code != OK {
+		return o
+	}
+	was := e.suspended()
+	s.By, t.rec = c.By, Record{Actor: c.By}
+	t.finishStep(i, e, s, c.Value)
+	t.resume(i, e, was)
+	return e.outcome(OK, false)
+}
+
+// postponeSteps keeps the remaining duration of a task's sleeps and timeouts across a clock step.
+func (t *Tasks) postponeSteps(i uint32, step SkippedTime) {
+	e := t.entryForUpdate(i)
+	for k := range e.steps.open {
+		if o := &e.steps.open[k]; o.relative {
+			step.postpone(&o.due)
+		}
+	}
+	e.steps.updateDue()
+	t.touch(i, e)
+	t.resume(i, e, e.suspended())
+}

@@ -1,0 +1,247 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+)
+
+// A parent and its child exchange three messages: Spawn, ChildReport and ChildRelease. Within a shard they are
+// applied at once. Between shards they may be repeated and reordered, so a parent releases only a child that has
+// reported, and answers a late report with a release.
+
+// childID returns the ID that an encoded Submit or Declare proposes, or existing if there is no command. It
+// returns zero if the command is invalid for a child.
+func childID(task []byte, existing TaskID) TaskID {
+	if len(task) == 0 {
+		return existing
+	}
+	c, _ := DecodeCommand(task)
+	switch c := c.(type) {
+	case *Submit:
+		return c.ID
+	case *Declare:
+		if !c.Terms.Self {
+			return c.ID
+		}
+	}
+	return TaskID{}
+}
+
+// requestChild sends a Spawn for a step of e.
+func (t *Tasks) requestChild(e *entry, c *Spawn) {
+	c.Restored = e.steps.restored || e.created <= t.restoredAt
+	if shard := childID(c.Task, c.Child).Shard(); shard != t.shard {
+		t.sendToShard(shard, c)
+		return
+	}
+	t.spawn(c)
+}
+
+func (t *Tasks) spawn(c *Spawn) Outcome {
+	id := childID(c.Task, c.Child)
+	if id.IsZero() || id.Shard() != t.shard {
+		return Outcome{Code: Invalid, ID: id, Detail: "the child is invalid or belongs to another shard"}
+	}
+	created := false
+	if len(c.Task) > 0 {
+		r := reader{b: c.Task, alias: true, names: t.names}
+		o := t.decide(&r)
+		if o.Code != OK {
+			t.rejectChild(c, o.Code, o.Detail)
+			return o
+		}
+		id, created = o.ID, !o.Replayed
+	}
+	i, e := t.find(id)
+	if e == nil {
+		e = t.findTombstone(id)
+	}
+	switch {
+	case e == nil:
+		t.rejectChild(c, NotFound, "task "+id.String()+" no longer exists")
+	case id == c.Parent:
+		t.rejectChild(c, CircularWait, "a task cannot be its own child")
+	case e.state.Terminal():
+		t.sendReport(t.reportOf(e, c.StepRef))
+	case e.steps != nil && len(e.steps.parents) >= maxWatchers:
+		t.rejectChild(c, TooManyDependents, tooManyDependentsDetail(id))
+	default:
+		t.adopt(i, e, c, created)
+	}
+	return Outcome{ID: id}
+}
+
+// adopt subscribes a parent's step to an unfinished task.
+func (t *Tasks) adopt(i uint32, e *entry, c *Spawn, created bool) {
+	x := e.stepSet()
+	if k := x.parentIndex(c.StepRef); k < 0 {
+		x.parents = append(x.parents, parentStep{StepRef: c.StepRef})
+	}
+	if t.touch(i, e); created {
+		x.owned, x.restored = true, c.Restored
+	}
+	t.sendReport(&ChildReport{StepRef: c.StepRef, Child: e.id, State: StepOpen})
+	if created && c.Restored && e.guarantee == ExactlyOnce && !e.state.Terminal() {
+		t.mayHaveRun(i, e)
+		e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt // an agent of the old cluster began no later than the restore
+	}
+}
+
+func (x *stepSet) parentIndex(ref StepRef) int {
+	return slices.IndexFunc(x.parents, func(p parentStep) bool { return p.StepRef == ref })
+}
+
+func (t *Tasks) rejectChild(c *Spawn, code Code, detail string) {
+	if code == KeyReused {
+		detail = "its idempotency key belongs to another request"
+	}
+	t.sendReport(&ChildReport{StepRef: c.StepRef, State: StepFailed, Code: code.String(), Error: "the child was rejected: " + detail})
+}
+
+// reportOf returns the report of a finished task.
+func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
+	r := &ChildReport{StepRef: to, Child: e.id, State: StepDone, Agent: e.agent}
+	if e.state != StateCompleted {
+		r.State, r.Code, r.Error = StepFailed, e.state.String(), cut(e.err, maxErrorBytes)
+		if r.Error == "" {
+			r.Error = "the child task is " + r.Code
+		}
+	} else if r.Value = t.resultOf(e); len(r.Value) == 0 {
+		r.Value = []byte("null")
+	}
+	return r
+}
+
+func (t *Tasks) sendReport(c *ChildReport) {
+	if shard := c.Parent.Shard(); shard != t.shard {
+		t.sendToShard(shard, c)
+		return
+	}
+	t.childReport(c)
+}
+
+// childReport updates a parent's step, even if the parent has finished: a retry needs the outcome.
+func (t *Tasks) childReport(c *ChildReport) Outcome {
+	if c.State == 0 || c.State >= stepStateEnd || (c.State == StepFailed) != (c.Error != "") {
+		return Outcome{Code: Invalid, ID: c.Parent, Detail: "the report's state is unknown, or contradicts its error"}
+	}
+	i, e := t.find(c.Parent)
+	var s *Step
+	if e != nil {
+		s = t.stepNamed(e, c.Name)
+	}
+	if s == nil || s.Kind != StepChild || s.First != c.First {
+		if c.State == StepOpen {
+			t.sendRelease(&ChildRelease{c.StepRef, c.Child})
+		}
+		return Outcome{Code: NotDue, ID: c.Parent}
+	}
+	if s.State != StepOpen || c.State == StepOpen && !s.Child.IsZero() {
+		return e.outcome(OK, true)
+	}
+	if i == 0 {
+		i, e = t.keep(e)
+	}
+	if s.Child = c.Child; c.State != StepOpen {
+		t.childFinished(i, e, s, c)
+		return e.outcome(OK, false)
+	}
+	o := e.steps.removeOpen(s.Seq)
+	t.publishStep(i, e, s)
+	o.seq = s.Seq
+	if e.steps.addOpen(o); e.state.Terminal() && !s.Detached {
+		t.sendRelease(&ChildRelease{c.StepRef, c.Child})
+	}
+	return e.outcome(OK, false)
+}
+
+// childFinished finishes a child step. The result of an effect is exempt from the size limits, because a failed step
+// would claim that the effect did not happen.
+func (t *Tasks) childFinished(i uint32, e *entry, s *Step, c *ChildReport) {
+	value := c.Value
+	s.By, s.Error, s.Code = c.Agent, c.Error, c.Code
+	switch {
+	case e.ended == endErased && s.Error != "":
+		s.Error = c.Code
+	case e.ended == endErased:
+		value = nil
+	case !s.Effect && (len(value) > MaxStepValueBytes || e.checkRoom(0, int64(len(value))).Code != OK):
+		s.Code = StepTooLarge.String()
+		s.Error, value = fmt.Sprintf("task %s completed, but its result of %d bytes exceeds the size limits of steps", c.Child, len(value)), nil
+	}
+	was := e.suspended()
+	t.rec = Record{}
+	t.finishStep(i, e, s, value)
+	t.resume(i, e, was)
+}
+
+func (t *Tasks) sendRelease(c *ChildRelease) {
+	if shard := c.Child.Shard(); shard != t.shard {
+		t.sendToShard(shard, c)
+		return
+	}
+	t.childRelease(c)
+}
+
+func (t *Tasks) childRelease(c *ChildRelease) Outcome {
+	i, e := t.find(c.Child)
+	if e == nil || e.steps == nil || e.state.Terminal() {
+		return Outcome{Code: NotDue, ID: c.Child}
+	}
+	x := e.steps
+	k := x.parentIndex(c.StepRef)
+	if k < 0 || x.parents[k].released {
+		return e.outcome(OK, true)
+	}
+	x.parents[k].released = true
+	if t.touch(i, e); !x.owned || slices.ContainsFunc(x.parents, func(p parentStep) bool { return !p.released }) {
+		return e.outcome(OK, false)
+	}
+	reason := "its parent " + c.Parent.String() + " no longer needs it"
+	if e.state != StateUnknown {
+		return t.cancel(&Cancel{ID: e.id, By: "ledger", Reason: reason}, nil)
+	}
+	e.x.Cancel = true // it is still verified, but does not run again
+	t.rec = Record{Verb: VerbCancel, Actor: "ledger", Detail: reason}
+	t.record(e, e.state, e.state)
+	return e.outcome(OK, false)
+}
+
+// stepsFinished reports a finished task to its parents and releases its open children.
+func (t *Tasks) stepsFinished(i uint32, e *entry) {
+	x := e.steps
+	parents := x.parents
+	x.parents = nil
+	t.touch(i, e)
+	t.noteStepChange(e.id)
+	for _, p := range parents {
+		t.sendReport(t.reportOf(e, p.StepRef))
+	}
+	for _, o := range slices.Clone(x.open) {
+		if o.kind != StepChild {
+			continue
+		}
+		if s := mustRead(t.stepAt(e, o.seq)); s != nil && !s.Detached && !s.Child.IsZero() {
+			t.sendRelease(&ChildRelease{StepRef{e.id, s.Name, s.First}, s.Child})
+		}
+	}
+}
+
+// noteRestore remembers that the tasks that exist now may have created effects that the backup lacks.
+func (t *Tasks) noteRestore() {
+	if t.journal.rules >= Format3 {
+		t.restoredAt = t.now
+		t.payloads.set(payloadKey{prefixRestored}, appendInt(nil, t.now))
+	}
+}
+
+// loadRestoreTime reads the row that noteRestore wrote.
+func (t *Tasks) loadRestoreTime() error {
+	b, err := t.readRow(payloadKey{prefixRestored})
+	if b == nil || err != nil {
+		return err
+	}
+	r := newReader(b)
+	t.restoredAt = r.int()
+	return r.end()
+}

@@ -1,0 +1,82 @@
+package ledger
+
+// valid runs the checks that do not depend on the state of the file.
+func (c *FilePart) valid() bool {
+	last := len(c.Value) > 0
+	return c.Name != "" && len(c.Name) <= maxNameBytes && len(c.Value) < StoredPayloadBytes &&
+		(len(c.Data) == FilePartBytes || last && len(c.Data) < FilePartBytes)
+}
+
+func (t *Tasks) filePart(c *FilePart) Outcome {
+	if !c.valid() {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the file's name, description or part has an invalid size"}
+	}
+	i, e, o := t.checkStepClaim(&c.Claim, VerbStep, endNone)
+	if e == nil {
+		return o
+	}
+	s := t.stepNamed(e, c.Name)
+	restart := s == nil || s.upload != c.Upload
+	switch {
+	case s != nil && s.Kind != StepFile:
+		return e.rejectStep(StepDiffers, "step %.80q was saved as a %s and is now a file", c.Name, s.Kind)
+	case s != nil && (s.State != StepOpen || !restart && int(c.Index) < len(s.parts)):
+		return e.outcome(OK, true)
+	case restart && (c.Index > 0 || s != nil && c.Upload < s.upload && c.Epoch == e.steps.epoch && s.By == c.Agent), !restart && int(c.Index) > len(s.parts):
+		return e.rejectStep(InProgress, "another upload of file %.80q has replaced this one", c.Name)
+	}
+	if o = e.checkFileRoom(c, s, restart); o.Code != OK {
+		return o
+	}
+	if s == nil {
+		s = &Step{Name: c.Name, Kind: StepFile, OpenMillis: t.now}
+		t.openStep(i, e, s, false)
+	}
+	if restart {
+		t.dropParts(e, s, t.payloads.noteEvicted)
+		s.upload, s.By = c.Upload, c.Agent
+	}
+	if len(c.Data) > 0 {
+		s.parts = append(s.parts, t.storePayload(e, c.Data))
+		e.steps.fileBytes += int64(len(c.Data))
+	}
+	if e.steps.epoch = c.Epoch; len(c.Value) == 0 {
+		t.writeStep(i, e, s)
+		return e.outcome(OK, false)
+	}
+	t.rec = Record{Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch}
+	t.finishStep(i, e, s, c.Value)
+	e.progressed(c.Epoch)
+	return e.outcome(OK, false)
+}
+
+// checkFileRoom rejects a part that would exceed a limit. s is the unfinished file, or nil.
+func (e *entry) checkFileRoom(c *FilePart, s *Step, restart bool) Outcome {
+	total, added := int64(len(c.Data)), 1
+	if e.steps != nil {
+		total += e.steps.fileBytes
+	}
+	if s != nil {
+		if added = 0; restart {
+			total -= s.FileBytes()
+		}
+	}
+	switch {
+	case int64(c.Index)*FilePartBytes+int64(len(c.Data)) > MaxFileBytes:
+		return e.rejectStep(StepTooLarge, "file %.80q exceeds the limit of %d bytes", c.Name, MaxFileBytes)
+	case total > MaxTaskFileBytes:
+		return e.rejectStep(StepTooLarge, "the files of a task are limited to %d bytes in total", MaxTaskFileBytes)
+	}
+	return e.checkRoom(added, int64(len(c.Value)))
+}
+
+// dropParts deletes a file's content, and passes each part to note.
+func (t *Tasks) dropParts(e *entry, s *Step, note func(TaskID, slot, *payloadRef)) {
+	e.steps.fileBytes -= s.FileBytes()
+	for k := range s.parts {
+		p := &s.parts[k]
+		note(e.id, p.slot, &p.ref)
+		t.payloads.delete(e.id, p.slot, &p.ref)
+	}
+	s.parts = nil
+}

@@ -1,0 +1,276 @@
+package ledger
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+)
+
+func fullStepCommands(id, parent TaskID, spec Spec) []Command {
+	by, ref, task := Claim{ID: id, Agent: "w1", Epoch: 1 << 21, Node: "n1"}, StepRef{parent, "part/1", 300}, submitOf(id, spec).Append(nil)
+	return []Command{
+		&SaveSteps{by, []NewStep{{Name: "plan", Kind: StepValue, Value: []byte(`1`), Millis: 300, Streamed: true},
+			{Name: "pay", Kind: StepChild, Error: "e", Code: "c", Relative: true, Detached: true, Effect: true, Task: task, Child: parent, Request: [32]byte{1}, Fingerprint: "f"}}},
+		&Suspend{by, []string{"a", "b"}, 2},
+		&Signal{ID: id, Name: "go", Key: "k", By: "bob", Value: []byte(`1`)},
+		&AnswerStep{ID: id, Name: "angle", First: 300, By: "bob", Value: []byte(`1`)},
+		&FilePart{by, "all.csv", 1 << 40, 300, []byte("a,b"), []byte(`{}`)},
+		&RetryFrom{Retry{id, "bob"}, "plan"},
+		&Spawn{ref, task, id, true},
+		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1"},
+		&ChildRelease{ref, id},
+	}
+}
+
+// stepWorld is two shards whose cross-shard messages are delayed, repeated and reordered.
+type stepWorld struct {
+	t      *testing.T
+	r      *rand.Rand
+	shards [3]*Tasks // by shard number
+	colds  [3]*memCold
+	log    [][]byte // of shard 1
+	at     []At
+	got    []Outcome
+	now    int64
+	ids    []TaskID
+	mail   []Letter
+	saved  map[string]string // the outcome of each finished step, by task, name and First
+}
+
+func newStepWorld(t *testing.T, seed uint64) *stepWorld {
+	w := &stepWorld{t: t, r: rand.New(rand.NewPCG(seed, 0)), now: 1_000_000, saved: map[string]string{}}
+	for shard := uint32(1); shard <= 2; shard++ {
+		w.colds[shard] = newMemCold()
+		w.shards[shard], _ = newTestTasks(t, shard, w.colds[shard])
+		w.apply(shard, &AuditFormat{Version: AuditFormatNow})
+		w.apply(shard, &Format{Version: Format3})
+	}
+	return w
+}
+
+func (w *stepWorld) apply(shard uint32, c Command) Outcome {
+	at := At{Index: uint64(len(w.log) + 1), Term: 1, TimeMillis: w.now}
+	o, _ := w.shards[shard].Apply(at, c.Append(nil), nil)
+	if shard == 1 {
+		w.log, w.at, w.got = append(w.log, c.Append(nil)), append(w.at, at), append(w.got, o)
+	}
+	if letters := w.shards[shard].Outbox(1000); len(letters) > 0 {
+		ack := new(Ack)
+		for _, l := range letters {
+			w.mail, ack.Seqs = append(w.mail, l), append(ack.Seqs, l.Seq)
+		}
+		w.apply(shard, ack)
+	}
+	return o
+}
+
+func (w *stepWorld) deliver(repeat bool) {
+	k := w.r.IntN(len(w.mail))
+	l := w.mail[k]
+	if !repeat {
+		w.mail = append(w.mail[:k], w.mail[k+1:]...)
+	}
+	w.apply(l.Shard, must(DecodeCommand(l.Command)))
+}
+
+func (w *stepWorld) checkpoint(shard uint32) {
+	puts, deletes, _ := w.shards[shard].Freeze()
+	w.colds[shard].write(puts, deletes)
+	w.shards[shard].Thaw()
+}
+
+func (w *stepWorld) task(id TaskID) (Task, bool) {
+	x, ok, err := w.shards[id.Shard()].Task(id)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return x, ok
+}
+
+func (w *stepWorld) steps(id TaskID) (list []Step, sum StepSummary) {
+	for q := (StepQuery{ID: id}); ; {
+		p := must(w.shards[id.Shard()].Steps(q))
+		if list, q.After = append(list, p.Steps...), p.Next; p.Next >= p.Seq {
+			return list, p.StepSummary
+		}
+	}
+}
+
+func (w *stepWorld) value() []byte {
+	if w.r.IntN(8) == 0 {
+		return noise(w.r.Uint64(), 3000)
+	}
+	return fmt.Append(nil, w.r.IntN(1000))
+}
+
+func (w *stepWorld) newStep(parent TaskID) NewStep {
+	kind := StepKind(1 + w.r.IntN(5))
+	s := NewStep{Name: fmt.Sprintf("%s#%d", kind, 1+w.r.IntN(3)), Kind: kind}
+	switch kind {
+	case StepValue:
+		if s.Value = w.value(); w.r.IntN(5) == 0 {
+			s.Value, s.Error = nil, "broken"
+		}
+	case StepChild:
+		spec, id := testSpec(), NewTaskID(uint32(1+w.r.IntN(2)), w.now, w.r.Uint64())
+		if s.Detached = w.r.IntN(6) == 0; w.r.IntN(3) == 0 {
+			spec.Key = fmt.Sprint("k", w.r.IntN(len(w.ids)/4+1))
+		}
+		c := submitOf(id, spec)
+		c.Spec.Parent, w.ids = parent, append(w.ids, id)
+		if s.Task = c.Append(nil); spec.Key != "" && w.r.IntN(2) == 0 {
+			c.Spec.Guarantee, c.Spec.Key, s.Effect = ExactlyOnce, "effect "+spec.Key, true
+			s.Task = (&Declare{ID: id, Spec: c.Spec, Terms: Terms{Verifier: AnyVerifier}}).Append(nil)
+		}
+	default:
+		s.Value, s.Millis, s.Relative = []byte("?"), w.r.Int64N(5000), kind == StepSleep || w.r.IntN(2) == 0
+		if !s.Relative {
+			s.Millis = 0
+		}
+	}
+	return s
+}
+
+// command returns a random command for a task, usually under its newest lease.
+func (w *stepWorld) command(x Task) Command {
+	by := Claim{ID: x.ID, Agent: "w", Epoch: x.Epoch + uint64(min(w.r.IntN(10), 1))}
+	if x.State == StateRunning || x.State == StateUnknown {
+		by.Epoch = x.Epoch
+	}
+	list, _ := w.steps(x.ID)
+	some := Step{Name: "absent"}
+	if len(list) > 0 {
+		some = list[w.r.IntN(len(list))]
+	}
+	switch k := w.r.IntN(24); {
+	case x.Spec.Guarantee == ExactlyOnce && x.State == StateReady && k > 3:
+		return &Lease{ID: x.ID, Agent: "w"}
+	case k < 8:
+		return &SaveSteps{by, []NewStep{w.newStep(x.ID), w.newStep(x.ID)}[:1+w.r.IntN(2)]}
+	case k < 11:
+		c := &Suspend{Claim: by}
+		for _, s := range list[w.r.IntN(len(list)+1):] {
+			c.Names, c.Need = append(c.Names, s.Name), c.Need+uint32(max(1-len(c.Names), w.r.IntN(2)))
+		}
+		return c
+	case k < 13:
+		return &Signal{ID: x.ID, Name: "signal", Key: fmt.Sprint(w.r.IntN(9)), Value: w.value()}
+	default:
+		return []Command{
+			&AnswerStep{ID: x.ID, Name: some.Name, First: some.First, By: "ann", Value: w.value()},
+			&FilePart{by, "file", uint64(w.r.IntN(2)), uint32(w.r.IntN(2)), make([]byte, FilePartBytes), w.value()[:w.r.IntN(2)]},
+			&Due{x.ID}, &Complete{ID: x.ID, Agent: "w", Epoch: by.Epoch, Result: w.value()}, &Fail{ID: x.ID, Agent: "w", Epoch: by.Epoch, Retryable: w.r.IntN(2) == 0},
+			&Expire{ID: x.ID, Agent: "w", Epoch: by.Epoch}, &Cancel{ID: x.ID}, &Retry{ID: x.ID}, &RetryFrom{Retry{ID: x.ID}, some.Name}, &Erase{ID: x.ID},
+			&ClockStep{ToMillis: w.now + w.r.Int64N(2000)},
+		}[k-13]
+	}
+}
+
+// check compares a task's summary with its rows, and its finished steps with their earlier outcomes.
+func (w *stepWorld) check(id TaskID) {
+	x, _ := w.task(id)
+	list, sum := w.steps(id)
+	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Owned: sum.Owned}, uint32(0)
+	for _, s := range list {
+		if err := s.Load(); err != nil {
+			w.t.Fatal(err)
+		}
+		want.Bytes, want.FileBytes = want.Bytes+s.size(), want.FileBytes+s.FileBytes()
+		key, outcome := fmt.Sprint(id, s.Name, s.First), fmt.Sprint(s.State, s.Error, string(s.Value))
+		if was, ok := w.saved[key]; ok && was != outcome && s.size() > 0 {
+			w.t.Fatalf("step %s changed from %.40s to %.40s", key, was, outcome)
+		}
+		if s.State != StepOpen {
+			w.saved[key] = outcome
+		} else if want.DueMillis = earlier(want.DueMillis, s.DueMillis); s.Awaited {
+			awaited++
+		}
+	}
+	if sum != want || awaited < sum.Need || sum.Need == 0 && awaited > 0 || sum.Need > 0 && (x.State != StateSubmitted || x.NotBeforeMillis != sum.DueMillis) {
+		w.t.Fatalf("task %s is %s until %d, with %d awaited steps and %+v; its rows give %+v", id, x.State, x.NotBeforeMillis, awaited, sum, want)
+	}
+}
+
+func (w *stepWorld) run(commands int) {
+	for i := range commands {
+		if w.now += w.r.Int64N(100); i%40 == 0 {
+			w.ids = append(w.ids, NewTaskID(uint32(1+w.r.IntN(2)), w.now, w.r.Uint64()))
+			w.apply(w.ids[len(w.ids)-1].Shard(), submitOf(w.ids[len(w.ids)-1], testSpec()))
+		}
+		if x, ok := w.task(w.ids[max(0, len(w.ids)-1-w.r.IntN(25))]); ok {
+			w.apply(x.ID.Shard(), w.command(x))
+			w.check(x.ID)
+		}
+		if len(w.mail) > 0 && w.r.IntN(5) == 0 {
+			w.deliver(w.r.IntN(3) == 0)
+		}
+		if w.r.IntN(100) == 0 {
+			w.checkpoint(uint32(1 + w.r.IntN(2)))
+		}
+	}
+	for len(w.mail) > 0 {
+		w.deliver(false)
+	}
+}
+
+// Once all messages are delivered, every open child step has an unfinished child.
+func (w *stepWorld) checkChildren() (finished int) {
+	for _, id := range w.ids {
+		w.check(id)
+		list, _ := w.steps(id)
+		for _, s := range list {
+			if s.Kind != StepChild {
+				continue
+			} else if s.State != StepOpen {
+				finished++
+			} else if child, ok := w.task(s.Child); !ok || child.State.Terminal() {
+				w.t.Fatalf("step %s of %s is open, but its child %s is %q", s.Name, id, s.Child, child.State)
+			}
+		}
+	}
+	return finished
+}
+
+// replay applies the log of shard 1 to a replica that checkpoints and crashes at random.
+func (w *stepWorld) replay() {
+	p := newReplica(w.t)
+	for k := 0; k < len(w.log); k = p.disturb(w.t, w.r, k+1) {
+		if o, _ := p.s.Apply(w.at[k], w.log[k], nil); o != w.got[k] {
+			w.t.Fatalf("command %d, %T: %+v, want %+v", k, must(DecodeCommand(w.log[k])), o, w.got[k])
+		}
+		if k == len(w.log)-1 {
+			break
+		}
+	}
+	if p.s.Digest() != w.shards[1].Digest() {
+		w.t.Fatal("the replicas differ")
+	}
+}
+
+func TestStepsUnderRandomCommands(t *testing.T) {
+	for seed := range uint64(*seedsFlag) {
+		w := newStepWorld(t, seed)
+		w.run(*opsFlag)
+		if n := w.checkChildren(); n < 20 || len(w.saved) < 200 {
+			t.Errorf("seed %d finished only %d children and %d steps", seed, n, len(w.saved))
+		}
+		w.replay()
+		w.now++
+		for _, id := range w.ids {
+			w.apply(id.Shard(), &Cancel{ID: id})
+			w.apply(id.Shard(), &Resolve{ID: id, By: "ann", As: ResolveCompleted, Evidence: "e"})
+		}
+		for _, id := range w.ids {
+			w.apply(id.Shard(), &EvictSettled{BeforeMillis: 1 << 60, IDs: []TaskID{id}})
+		}
+		for shard := uint32(1); shard <= 2; shard++ {
+			w.checkpoint(shard)
+			for key := range w.colds[shard].rows {
+				if bytes.IndexByte([]byte{prefixStep, prefixStepIndex, prefixPayload}, key[0]) >= 0 {
+					t.Fatalf("seed %d: row %q outlives its task", seed, key)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package client
+
+import (
+	"context"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Steps returns a page of the steps of a task that changed after the given number, which is 0 or the Next of the
+// previous page. It waits up to wait (at most a minute) for one.
+func (c *Client) Steps(ctx context.Context, id string, after uint64, wait time.Duration) (api.StepPage, error) {
+	q := query("after", strconv.FormatUint(after, 10))
+	if wait = max(min(wait, time.Minute), 0); wait > 0 {
+		q.Set("wait", wait.String())
+	}
+	return get[api.StepPage](ctx, c, requestTimeout+wait, "/v1/tasks/"+url.PathEscape(id)+"/steps", q)
+}
+
+// RetryFrom is like [Client.Retry], but also runs the named step and all later ones again. Effects and received
+// signals are kept.
+func (c *Client) RetryFrom(ctx context.Context, id, step string) (api.Task, error) {
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]string{"from_step": step})
+}

@@ -1,0 +1,224 @@
+package steps
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// readRequest asks a replica for steps; see [ledger.StepQuery].
+type readRequest struct {
+	ID        ledger.TaskID `json:"id"`
+	After     uint32        `json:"after,omitempty"`
+	Names     []string      `json:"names,omitempty"`
+	Awaited   bool          `json:"awaited,omitempty"`
+	NoValues  bool          `json:"no_values,omitempty"`
+	Inherited bool          `json:"inherited,omitempty"` // also read the fields that a child inherits
+	MinSeq    uint32        `json:"min_seq,omitempty"`   // a replica that has this change needs no read barrier
+	// If the task's newest change is still Seen, the leader waits this long for the next.
+	Wait time.Duration `json:"wait,omitempty"`
+	Seen uint32        `json:"seen,omitempty"`
+}
+
+type readResponse struct {
+	api.StepPage
+	Seq         uint32   `json:"seq"`
+	Need        uint32   `json:"need,omitempty"`
+	First       []uint32 `json:"first,omitempty"` // for a read by name: each step's ledger.Step.First
+	DueMillis   int64    `json:"due_ms,omitempty"`
+	Finished    bool     `json:"finished,omitempty"`
+	Fleet       string   `json:"fleet"`
+	Session     string   `json:"session,omitempty"`
+	Traceparent string   `json:"traceparent,omitempty"`
+}
+
+// render converts a step to its API form.
+func render(s *ledger.Step) api.Step {
+	out := api.Step{Seq: uint64(s.Seq), Name: s.Name, Kind: s.Kind.String(), State: s.State.String(), Value: text.Within(s.Value), Error: s.Error,
+		ErrorCode: s.Code, DueAt: spec.TimePtr(s.DueMillis), Unread: s.Unread, Streamed: s.Streamed, Awaited: s.Awaited, Fingerprint: s.Fingerprint,
+		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
+	if !s.Child.IsZero() {
+		out.TaskID = s.Child.String()
+	}
+	return out
+}
+
+// maxRereads limits how often a read starts again because a step was erased or deleted meanwhile.
+const maxRereads = 3
+
+// readReplica reads steps from a replica as it is.
+func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err error) {
+	var p ledger.StepPage
+	for range maxRereads {
+		m.View(func(t *ledger.Tasks) {
+			p, err = t.Steps(ledger.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited})
+		})
+		for i := 0; i < len(p.Steps) && err == nil && !q.NoValues; i++ {
+			err = p.Steps[i].Load()
+		}
+		if !errors.Is(err, ledger.ErrPayloadGone) {
+			break
+		}
+	}
+	if err != nil {
+		return r, problem.Internal(err)
+	}
+	if p.State == 0 {
+		return r, problem.NoTask(q.ID.String())
+	}
+	r = readResponse{Seq: p.Seq, Need: p.Need, DueMillis: p.DueMillis, Finished: p.State.Terminal(), Fleet: p.Fleet,
+		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String()}}
+	for i := range p.Steps {
+		if q.NoValues {
+			p.Steps[i].Value = nil
+		}
+		if r.Steps[i] = render(&p.Steps[i]); len(q.Names) > 0 {
+			r.First = append(r.First, p.Steps[i].First)
+		}
+	}
+	if q.Inherited {
+		t, _, err := m.TaskWith(q.ID, ledger.PayloadContext)
+		if err != nil {
+			return r, problem.Internal(err)
+		}
+		r.Session = t.Spec.Session
+		r.Traceparent, _ = spec.Untraced(t.Spec.Context)
+	}
+	return r, nil
+}
+
+// Kept returns the first page of a task's steps for its lease, or nil if it has none. The replica must be current.
+// If budget, which Kept reduces by the page's size, is used up, the page is empty and its reader follows More.
+func Kept(m *route.TaskMachine, t *ledger.Task, budget *int) (*api.StepPage, error) {
+	switch {
+	case t.Steps.Seq == 0:
+		return nil, nil
+	case *budget <= 0:
+		return &api.StepPage{Steps: []api.Step{}, More: true}, nil
+	}
+	r, err := readReplica(m, &readRequest{ID: t.ID})
+	for i := range r.Steps {
+		*budget -= len(r.Steps[i].Value) + len(r.Steps[i].Error) + len(r.Steps[i].Name) + renderedStepBytes
+	}
+	r.State = ""
+	return &r.StepPage, err
+}
+
+// renderedStepBytes estimates the size of a step's JSON without its texts.
+const renderedStepBytes = 256
+
+// read returns steps. The read is linearizable, or at least as new as q.MinSeq if that is set, unless ctx allows
+// stale reads.
+func (s *Service) read(ctx context.Context, q readRequest) (readResponse, error) {
+	if m := s.TaskShard(q.ID.Shard()); m != nil && q.MinSeq > 0 {
+		if r, err := readReplica(m, &q); err == nil && r.Seq >= q.MinSeq {
+			return r, nil
+		}
+	}
+	if s.FormatOf(spec.ControlShard) < ledger.Format3 { // the leader may not know the method, and no task has steps
+		t, err := s.tasks.Task(ctx, q.ID.String(), 0)
+		return readResponse{StepPage: api.StepPage{Steps: []api.Step{}, State: t.State}, Finished: t.CompletedAt != nil, Fleet: t.FleetID}, err
+	}
+	return route.Read(ctx, s.Router, q.ID.Shard(), route.MethodSteps, q, s.readHere)
+}
+
+// readHere reads steps on the shard's leader.
+func (s *Service) readHere(ctx context.Context, q readRequest) (readResponse, error) {
+	m, err := s.CurrentShard(ctx, q.ID.Shard())
+	if err != nil {
+		return readResponse{}, err
+	}
+	changed, stop := m.Steps.Next(q.ID)
+	defer stop()
+	r, err := readReplica(m, &q)
+	if err != nil || q.Wait <= 0 || r.Seq != q.Seen || r.Finished {
+		return r, err
+	}
+	s.pause(ctx, changed, min(q.Wait, remoteWait))
+	return readReplica(m, &q)
+}
+
+// Intervals of a long poll.
+const (
+	remoteWait = time.Second           // one wait on the leader, for a node without a replica
+	localWait  = 5 * time.Second       // then the leader is asked, because the local replica may be cut off or removed
+	dueRetry   = 20 * time.Millisecond // the leader's clock may be behind
+)
+
+// pause waits for a change, and reports whether there was one.
+func (s *Service) pause(ctx context.Context, changed <-chan struct{}, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-changed:
+		return true
+	case <-t.C:
+	case <-ctx.Done():
+	case <-s.Leaving:
+	case <-s.Ctx.Done():
+	}
+	return false
+}
+
+// await repeats a read until enough accepts it, the task finishes or the wait ends. No timer watches the steps of a
+// task that is not suspended, so await also has the ledger finish those that become due.
+func (s *Service) await(ctx context.Context, q readRequest, wait time.Duration, enough func(*readResponse) bool) (readResponse, error) {
+	end, proposed := time.Now().Add(wait), false
+	for {
+		var changed <-chan struct{}
+		stop := func() {}
+		m := s.TaskShard(q.ID.Shard())
+		if m != nil {
+			changed, stop = m.Steps.Next(q.ID)
+		}
+		r, err := s.read(ctx, q)
+		untilDue := wait + time.Second
+		if r.DueMillis != 0 && !r.Finished && r.Need == 0 {
+			untilDue = time.Duration(r.DueMillis-s.LedgerMillis()) * time.Millisecond
+		}
+		left := time.Until(end)
+		q.MinSeq, q.Wait = 0, 0
+		switch {
+		case err == nil && untilDue <= 0 && !proposed:
+			s.Do(ctx, q.ID.Shard(), []ledger.Command{&ledger.Due{ID: q.ID}}) // the next read shows the outcome
+		case err != nil || r.Finished || enough(&r) || left <= 0 || ctx.Err() != nil || s.Closing():
+			stop()
+			return r, err
+		case m == nil && s.FormatOf(spec.ControlShard) >= ledger.Format3:
+			q.Wait, q.Seen = min(left, max(untilDue, dueRetry)), r.Seq
+		case s.pause(ctx, changed, min(left, max(untilDue, dueRetry), localWait)):
+			q.MinSeq = r.Seq + 1
+		case ctx.Err() != nil || s.Closing():
+			stop()
+			return r, nil
+		}
+		proposed = untilDue <= 0 && !proposed
+		stop()
+	}
+}
+
+// List returns a page of the steps that changed after the given number. It waits for one for at most the given
+// duration, unless the task has finished.
+func (s *Service) List(ctx context.Context, id string, after uint64, wait time.Duration) (api.StepPage, error) {
+	tid, err := s.TaskID(id)
+	if err != nil {
+		return api.StepPage{}, err
+	}
+	q := readRequest{ID: tid, After: uint32(min(after, 1<<32-1))}
+	r, err := s.await(ctx, q, min(wait, lease.MaxWait), func(r *readResponse) bool { return len(r.Steps) > 0 || r.More })
+	return r.StepPage, err
+}
+
+// Awaited returns the first steps that a suspended task waits for, and how many of all its awaited steps must finish.
+func (s *Service) Awaited(ctx context.Context, id ledger.TaskID) (list []api.Step, need int, err error) {
+	r, err := s.read(ctx, readRequest{ID: id, Awaited: true, NoValues: true})
+	return r.Steps, int(r.Need), err
+}

@@ -1,0 +1,162 @@
+package steps
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Limits of a request.
+const (
+	maxErrorBytes       = 4 << 10 // a longer error is truncated
+	maxFingerprintBytes = 64
+	maxQuestionText     = 16 << 10
+	maxQuestionSchema   = 16 << 10
+	maxRequestBytes     = 6 << 20 // values and inputs of one request; it must fit in one forwarded command
+)
+
+// kindOf returns the kind of step that a request asks for, or 0 if that is ambiguous.
+func kindOf(r *api.StepRequest) (kind ledger.StepKind) {
+	given := 0
+	for k, is := range [...]bool{len(r.Value) > 0, r.Error != "", r.Task != nil, r.Signal, r.Question != nil} {
+		if is {
+			given++
+			kind = [...]ledger.StepKind{ledger.StepValue, ledger.StepValue, ledger.StepChild, ledger.StepSignal, ledger.StepQuestion}[k]
+		}
+	}
+	switch {
+	case given == 0 && (r.DueAt != nil || r.DueInSeconds != nil):
+		return ledger.StepSleep
+	case given == 1:
+		return kind
+	}
+	return 0
+}
+
+// misplaced returns the name of a field that has no meaning for the kind, or "".
+func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
+	switch timed := r.DueAt != nil || r.DueInSeconds != nil; {
+	case timed && (kind == ledger.StepValue || kind == ledger.StepChild):
+		return "a due time"
+	case kind != ledger.StepValue && (r.Streamed || r.TookSeconds != 0):
+		return "streamed or took_seconds"
+	case kind != ledger.StepChild && (r.Detached || r.Fingerprint != ""):
+		return "detached or fingerprint"
+	}
+	return ""
+}
+
+// parseStep validates a request and converts it. A child still lacks its task.
+func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error) {
+	n = ledger.NewStep{Name: r.Name, Kind: kindOf(r), Streamed: r.Streamed, Detached: r.Detached, Fingerprint: r.Fingerprint}
+	limit := api.MaxStepNameBytes
+	if n.Kind == ledger.StepSignal {
+		limit += signalSuffixBytes
+	}
+	if e = checkName(r.Name, limit); e != nil {
+		return n, e
+	}
+	if n.Kind == 0 {
+		return n, invalid(r, "give exactly one of value, error, task, question and signal, or only a due time")
+	}
+	if field := misplaced(r, n.Kind); field != "" {
+		return n, invalid(r, "a %s cannot have %s", n.Kind, field)
+	}
+	switch n.Kind {
+	case ledger.StepValue:
+		if r.TookSeconds < 0 || r.TookSeconds > api.MaxStepWait.Seconds() {
+			return n, invalid(r, "took_seconds %g is out of range", r.TookSeconds)
+		}
+		n.Value, n.Error, n.Millis = r.Value, spec.SanitizeText(truncate(r.Error, maxErrorBytes)), int64(r.TookSeconds*1000)
+		return n, checkValue(r.Name, r.Value)
+	case ledger.StepChild:
+		if len(r.Fingerprint) > maxFingerprintBytes {
+			return n, invalid(r, "the fingerprint exceeds %d bytes", maxFingerprintBytes)
+		}
+		return n, childDigest(r, &n)
+	case ledger.StepSignal:
+		if n.Name = signalStep(r.Name); len(n.Name) > limit {
+			return n, checkName(n.Name, limit)
+		}
+	case ledger.StepQuestion:
+		if n.Value, e = s.encodeQuestion(r); e != nil {
+			return n, e
+		}
+	}
+	return n, s.parseDue(r, &n)
+}
+
+func invalid(r *api.StepRequest, format string, args ...any) *api.Error {
+	return problem.InvalidStep.Errorf("step %.80q: %s", r.Name, fmt.Sprintf(format, args...))
+}
+
+// truncate shortens s to about limit bytes. It may split a character, so the result must be sanitized.
+func truncate(s string, limit int) string {
+	if len(s) > limit {
+		return s[:limit] + "…"
+	}
+	return s
+}
+
+// checkValue checks the value of a step, signal or answer. An empty value passes.
+func checkValue(name string, value []byte) *api.Error {
+	if len(value) > api.MaxStepValueBytes {
+		return problem.StepTooLarge.Errorf("the value of %.80q has %d bytes; the limit is %d", name, len(value), api.MaxStepValueBytes)
+	}
+	if len(value) > 0 {
+		if f := text.JSON(value); f != nil {
+			return problem.InvalidStep.Errorf("the value of %.80q is not valid JSON: %v", name, f)
+		}
+	}
+	return nil
+}
+
+// signalStep returns the step of a wait for a signal. A name without a position waits for the first signal.
+func signalStep(name string) string {
+	digits := len(name) - len(bytes.TrimRight([]byte(name), "0123456789"))
+	if at := len(name) - digits - 1; digits > 0 && at > 0 && name[at] == '#' && name[at+1] != '0' {
+		return name
+	}
+	return name + "#1"
+}
+
+func (s *Service) parseDue(r *api.StepRequest, n *ledger.NewStep) *api.Error {
+	var wait time.Duration
+	switch {
+	case r.DueAt != nil && r.DueInSeconds != nil:
+		return invalid(r, "give due_at or due_in_seconds, not both")
+	case r.DueInSeconds != nil && (*r.DueInSeconds < 0 || *r.DueInSeconds > api.MaxStepWait.Seconds()):
+		return invalid(r, "due_in_seconds %g is not between 0 and a year", *r.DueInSeconds)
+	case r.DueInSeconds != nil:
+		n.Millis, n.Relative = int64(*r.DueInSeconds*1000+0.999), true
+	case r.DueAt != nil:
+		n.Millis = max(s.LedgerTimeOf(*r.DueAt), 1)
+		wait = time.Duration(min(n.Millis-s.LedgerMillis(), 2*api.MaxStepWait.Milliseconds())) * time.Millisecond
+	}
+	if wait > api.MaxStepWait {
+		return invalid(r, "due_at %s is more than a year ahead", r.DueAt.Format(time.RFC3339))
+	}
+	return nil
+}
+
+// childDigest sets the digest that tells whether a repeated step asks for the same child. It ignores the options,
+// so that new code may change them.
+func childDigest(r *api.StepRequest, n *ledger.NewStep) *api.Error {
+	t, input := r.Task, []byte("null")
+	if len(t.Input) > 0 {
+		if f := text.JSON(t.Input); f != nil {
+			return invalid(r, "the child's input is not valid JSON: %v", f)
+		}
+		input = t.Input
+	}
+	sum := text.Digest(input)
+	n.Request = sha256.Sum256(fmt.Appendf(sum[:], "%q %q %q", t.Action, t.Target, t.IdempotencyKey))
+	return nil
+}

@@ -1,0 +1,240 @@
+package steps
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Save saves or opens steps of a held task, and returns each as the ledger has it.
+func (s *Service) Save(ctx context.Context, id string, r api.StepsRequest) (api.StepPage, error) {
+	c, err := s.parse(ctx, id, &r)
+	if err != nil {
+		return api.StepPage{}, err
+	}
+	return s.save(ctx, c, &r)
+}
+
+func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsRequest) (api.StepPage, error) {
+	var o ledger.Outcome
+	var err error
+	if hasChildren(c) {
+		o, err = s.commitWithChildren(ctx, c, r.Steps)
+	} else {
+		o, err = s.commit(ctx, c.ID, c)
+	}
+	if err != nil {
+		return api.StepPage{}, err
+	}
+	return s.response(ctx, c, o)
+}
+
+func hasChildren(c *ledger.SaveSteps) bool {
+	return slices.ContainsFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind == ledger.StepChild })
+}
+
+// SaveMany is Save for several tasks. The values of one shard share a log entry.
+func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, error) {
+	if len(b.Tasks) > api.MaxBatch {
+		return api.StepsBatchResult{}, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(b.Tasks), api.MaxBatch)
+	}
+	out := make([]api.StepsVerdict, len(b.Tasks))
+	set := func(i int, p api.StepPage, err error) { out[i].StepPage, out[i].Error = p, problem.FromOrNil(err) }
+	cmds := make([]ledger.Command, len(b.Tasks))
+	var slow contain.Group
+	var mu sync.Mutex // orders slow.Go among the shards' goroutines
+	for i := range b.Tasks {
+		t := &b.Tasks[i]
+		out[i].TaskID = t.TaskID
+		if out[i].Error = problem.FromOrNil(b.denied[i]); out[i].Error != nil {
+			continue
+		}
+		switch c, err := s.parse(ctx, t.TaskID, &t.StepsRequest); {
+		case err != nil:
+			set(i, api.StepPage{}, err)
+		case hasChildren(c):
+			slow.Go(func() { p, err := s.save(ctx, c, &t.StepsRequest); set(i, p, err) })
+		default:
+			cmds[i] = c
+		}
+	}
+	saved := func(i int) *ledger.SaveSteps { return cmds[i].(*ledger.SaveSteps) }
+	s.Decide(ctx, cmds, func(i int) uint32 { return saved(i).ID.Shard() }, func(i int, a route.CommandResult) {
+		respond := func() { p, err := s.response(ctx, saved(i), a.Outcome); set(i, p, err) }
+		switch _, _, allNew := ledger.SavedSteps(a.Outcome); {
+		case a.Err != nil:
+			set(i, api.StepPage{}, a.Err)
+		case a.Outcome.Code != ledger.OK:
+			set(i, api.StepPage{}, problem.RefusedStep(a.Outcome, saved(i).ID))
+		case allNew && onlyValues(saved(i)):
+			respond()
+		default:
+			mu.Lock()
+			defer mu.Unlock()
+			slow.Go(respond)
+		}
+	})
+	slow.Wait()
+	for i := range out {
+		if out[i].Steps == nil {
+			out[i].Steps = []api.Step{}
+		}
+	}
+	return api.StepsBatchResult{Tasks: out}, nil
+}
+
+// parse validates a request and converts it to a command.
+func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*ledger.SaveSteps, error) {
+	claim, err := s.Claim(ctx, id, r.AgentID, r.Epoch)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(r.Steps) == 0:
+		return nil, problem.InvalidStep.Errorf("the request has no steps")
+	case len(r.Steps) > api.MaxStepBatch:
+		return nil, problem.TooManySteps.Errorf("the request has %d steps; the limit is %d", len(r.Steps), api.MaxStepBatch)
+	}
+	c, size := &ledger.SaveSteps{Claim: claim, Steps: make([]ledger.NewStep, len(r.Steps))}, 0
+	for i := range r.Steps {
+		var e *api.Error
+		if c.Steps[i], e = s.parseStep(&r.Steps[i]); e != nil {
+			return nil, e
+		}
+		if size += len(c.Steps[i].Value); r.Steps[i].Task != nil {
+			size += len(r.Steps[i].Task.Input) + len(r.Steps[i].Task.Context)
+		}
+	}
+	if size > maxRequestBytes && len(r.Steps) > 1 {
+		return nil, problem.StepTooLarge.Errorf("the steps of the request have %d bytes; the limit is %d", size, maxRequestBytes).WithHint("send fewer steps at once")
+	}
+	return c, nil
+}
+
+// commitWithChildren applies the cluster's policy to the new children of c, and commits it. If a child must wait, as for
+// a quota, the other steps are saved and the result is that child's error, so that a repeated request makes progress.
+func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) (o ledger.Outcome, err error) {
+	have, err := s.read(ctx, readRequest{ID: c.ID, Names: namesOf(c), NoValues: true, Inherited: true})
+	if err != nil {
+		return o, err
+	}
+	var specs []api.TaskSpec
+	var at []int
+	for i := range c.Steps {
+		n := &c.Steps[i]
+		if n.Kind != ledger.StepChild {
+			continue
+		}
+		if slices.ContainsFunc(have.Steps, func(x api.Step) bool { return x.Name == n.Name }) {
+			n.Child = c.ID // any ID: the ledger only compares the digests
+			continue
+		}
+		spec, e := childSpec(c.ID, &asked[i], &have)
+		if e != nil {
+			return o, e
+		}
+		specs, at = append(specs, spec), append(at, i)
+	}
+	var deferred *api.Error
+	bad, err := s.tasks.SubmitChildren(ctx, specs, func(children []tasks.Child) (err error) {
+		deferred = addChildren(c, at, children)
+		if len(c.Steps) > 0 {
+			o, err = s.commit(ctx, c.ID, c)
+		}
+		return err
+	})
+	if bad >= 0 {
+		e := *problem.From(err)
+		e.Detail = fmt.Sprintf("step %.80q: %s", c.Steps[at[bad]].Name, e.Detail)
+		return o, &e
+	}
+	if err == nil && deferred != nil {
+		return o, deferred
+	}
+	return o, err
+}
+
+// addChildren completes the steps of c at the given indexes. It removes those whose error may pass, and returns such an error.
+func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferred *api.Error) {
+	for k, child := range children {
+		n := &c.Steps[at[k]]
+		switch n.Child, n.Effect = child.Existing, child.Effect; {
+		case child.Command != nil:
+			n.Task = child.Command.Append(nil)
+		case child.Rejected():
+			n.Error, n.Code = "the child was rejected: "+truncate(child.Error.Detail, maxErrorBytes), child.Error.Code
+		case child.Error != nil:
+			n.Kind, deferred = 0, child.Error
+		}
+	}
+	c.Steps = slices.DeleteFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind == 0 })
+	return deferred
+}
+
+// childSpec returns a child's spec with the fields that it inherits.
+func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (api.TaskSpec, *api.Error) {
+	t := *r.Task
+	switch {
+	case t.FleetID != "" && t.FleetID != from.Fleet:
+		return t, invalid(r, "a child belongs to its parent's fleet %s, not to %.80q", from.Fleet, t.FleetID)
+	case t.ParentTaskID != "" && t.ParentTaskID != parent.String():
+		return t, invalid(r, "a child cannot name another parent")
+	}
+	t.FleetID, t.ParentTaskID = from.Fleet, parent.String()
+	t.SessionID, t.Traceparent = cmp.Or(t.SessionID, from.Session), cmp.Or(t.Traceparent, from.Traceparent)
+	if t.IdempotencyKey == "" && api.ExactlyOnce(t.Guarantee) {
+		name := sha256.Sum256([]byte(r.Name))
+		t.IdempotencyKey = fmt.Sprintf("%s-%x", parent, name[:12])
+	}
+	return t, nil
+}
+
+func namesOf(c *ledger.SaveSteps) []string {
+	names := make([]string, len(c.Steps))
+	for i := range c.Steps {
+		names[i] = c.Steps[i].Name
+	}
+	return names
+}
+
+func onlyValues(c *ledger.SaveSteps) bool {
+	return !slices.ContainsFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind != ledger.StepValue })
+}
+
+// childIDWait is how long a response waits for the IDs of children in other shards.
+const childIDWait = 2 * time.Second
+
+// response returns the steps of an applied command. New values need no read.
+func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Outcome) (api.StepPage, error) {
+	seq, millis, allNew := ledger.SavedSteps(o)
+	if allNew && onlyValues(c) {
+		page := api.StepPage{Steps: make([]api.Step, len(c.Steps)), State: o.State.String()}
+		for i, n := range c.Steps {
+			x := ledger.Step{Seq: seq - uint32(len(c.Steps)-1-i), Name: n.Name, Kind: n.Kind, State: ledger.StepDone, Value: n.Value, Error: n.Error,
+				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed}
+			if n.Error != "" {
+				x.State = ledger.StepFailed
+			}
+			page.Steps[i] = render(&x)
+		}
+		return page, nil
+	}
+	unnamed := func(r *readResponse) bool {
+		return slices.ContainsFunc(r.Steps, func(x api.Step) bool { return x.Kind == api.StepChild && x.State == api.StepOpen && x.TaskID == "" })
+	}
+	r, err := s.await(ctx, readRequest{ID: c.ID, Names: namesOf(c), MinSeq: seq}, childIDWait, func(r *readResponse) bool { return !unnamed(r) })
+	if err == nil && len(r.Steps) != len(c.Steps) { // a retry of the task has deleted some
+		err = problem.Stale(c.ID, c.Epoch)
+	}
+	return api.StepPage{Steps: r.Steps, State: r.State}, err
+}

@@ -1,0 +1,94 @@
+package steps
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Service implements the operations on steps.
+type Service struct {
+	*route.Router
+	tasks   *tasks.Tasks
+	quality *quality.Quality
+
+	// DropLease ends this node's record of a lease. Package agents provides it.
+	DropLease func(id ledger.TaskID, epoch uint64)
+}
+
+// New returns a Service that submits children through t and validates answers with q.
+func New(r *route.Router, t *tasks.Tasks, q *quality.Quality) *Service {
+	s := &Service{Router: r, tasks: t, quality: q}
+	route.Handle(r, route.MethodSteps, s.readHere)
+	route.Handle(r, route.MethodQuestions, s.questionsHere)
+	return s
+}
+
+// Claim validates a holder's identity for a step command, and notes that the agent is alive.
+func (s *Service) Claim(ctx context.Context, id, agent string, epoch uint64) (ledger.Claim, error) {
+	tid, err := s.tasks.ValidateClaim(id, agent, epoch)
+	if err == nil {
+		err = s.RequireFormat(ctx, ledger.Format3, "steps")
+	}
+	if err == nil {
+		s.tasks.MarkAgentAlive(agent)
+	}
+	return ledger.Claim{ID: tid, Agent: agent, Epoch: epoch, Node: s.ID.NodeID}, err
+}
+
+// commit applies a step command to a task.
+func (s *Service) commit(ctx context.Context, id ledger.TaskID, c ledger.Command) (ledger.Outcome, error) {
+	return s.Commit(ctx, id.Shard(), c, func(o ledger.Outcome) *api.Error { return problem.RefusedStep(o, id) })
+}
+
+// CheckName returns an error unless name is a valid name of a step, signal or file.
+func CheckName(name string) *api.Error { return checkName(name, api.MaxStepNameBytes) }
+
+// signalSuffixBytes is the room for "#n" after a signal's name.
+const signalSuffixBytes = 6
+
+func checkName(name string, limit int) *api.Error {
+	switch {
+	case name == "":
+		return problem.InvalidStep.Errorf("a step needs a name")
+	case len(name) > limit:
+		return problem.InvalidStep.Errorf("the name %.40q… has %d bytes; the limit is %d", name, len(name), limit)
+	}
+	if e := spec.CheckText("the step's name", name); e != nil {
+		return problem.InvalidStep.Errorf("%s", e.Detail)
+	}
+	return nil
+}
+
+// Suspend ends a lease without using an attempt. The task waits until enough of the named steps have finished.
+func (s *Service) Suspend(ctx context.Context, id string, r api.SuspendRequest) (api.SettleVerdict, error) {
+	claim, err := s.Claim(ctx, id, r.AgentID, r.Epoch)
+	if err != nil {
+		return api.SettleVerdict{}, err
+	}
+	if r.Need < 0 || r.Need > len(r.Names) {
+		return api.SettleVerdict{}, problem.InvalidStep.Errorf("need is %d, but there are %d names", r.Need, len(r.Names))
+	}
+	if len(r.Names) > api.MaxSteps {
+		return api.SettleVerdict{}, problem.TooManySteps.Errorf("the request has %d names; a task has at most %d steps", len(r.Names), api.MaxSteps)
+	}
+	for _, name := range r.Names {
+		if e := checkName(name, api.MaxStepNameBytes+signalSuffixBytes); e != nil {
+			return api.SettleVerdict{}, e
+		}
+	}
+	o, err := s.commit(ctx, claim.ID, &ledger.Suspend{Claim: claim, Names: r.Names, Need: uint32(max(r.Need, min(len(r.Names), 1)))})
+	if err != nil {
+		return api.SettleVerdict{}, err
+	}
+	if s.DropLease(claim.ID, claim.Epoch); !o.Replayed {
+		s.Counters.Settled.WithLabelValues(ledger.VerbSuspend).Inc()
+	}
+	return api.SettleVerdict{TaskID: claim.ID.String(), State: o.State.String(), Replayed: o.Replayed}, nil
+}

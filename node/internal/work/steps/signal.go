@@ -1,0 +1,104 @@
+package steps
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// maxKeyBytes limits a signal's idempotency key.
+const maxKeyBytes = 256
+
+// Signal sends a signal to a task, or answers its question of that name.
+func (s *Service) Signal(ctx context.Context, id string, r api.SignalRequest) (api.Step, error) {
+	tid, err := s.TaskID(id)
+	if err != nil {
+		return api.Step{}, err
+	}
+	if len(r.Value) == 0 {
+		r.Value = []byte("null")
+	}
+	if r.By = ops.Actor(ctx, r.By); len(r.Key) > maxKeyBytes {
+		return api.Step{}, problem.InvalidStep.Errorf("the signal's key exceeds %d bytes", maxKeyBytes)
+	}
+	for _, e := range []*api.Error{CheckName(r.Name), checkValue(r.Name, r.Value), spec.CheckBy(r.By)} {
+		if e != nil {
+			return api.Step{}, e
+		}
+	}
+	if err := s.RequireFormat(ctx, ledger.Format3, "signals"); err != nil {
+		return api.Step{}, err
+	}
+	if !hasRole(ctx, api.RoleSubmitter, api.RoleAgent) {
+		return s.answer(ctx, tid, &r)
+	}
+	key := "k" + r.Key
+	if r.Key == "" { // the router may repeat the command
+		key = "r" + strconv.FormatUint(s.Random(), 36)
+	}
+	o, err := s.commit(ctx, tid, &ledger.Signal{ID: tid, Name: r.Name, Key: key, By: r.By, Value: r.Value})
+	switch {
+	case o.Code == ledger.IsQuestion:
+		return s.answer(ctx, tid, &r)
+	case err != nil:
+		return api.Step{}, err
+	}
+	return s.delivered(ctx, tid, o.Detail, &r), nil
+}
+
+// hasRole reports whether the caller is an admin, has one of the roles, or needs none.
+func hasRole(ctx context.Context, roles ...string) bool {
+	c := api.CallerOf(ctx)
+	return ops.Unrestricted(&c) || slices.ContainsFunc(c.Roles, func(r string) bool { return r == api.RoleAdmin || slices.Contains(roles, r) })
+}
+
+// delivered returns the step that a signal or answer has finished. The value is committed, so a failed read must not
+// fail the request: the caller might send it again.
+func (s *Service) delivered(ctx context.Context, id ledger.TaskID, name string, r *api.SignalRequest) api.Step {
+	if found, err := s.read(ctx, readRequest{ID: id, Names: []string{name}}); err == nil && len(found.Steps) == 1 {
+		return found.Steps[0]
+	}
+	kind, now := api.StepSignal, spec.TimeOf(s.LedgerMillis())
+	if name == r.Name {
+		kind = api.StepQuestion
+	}
+	return api.Step{Name: name, Kind: kind, State: api.StepDone, Value: r.Value, By: r.By, OpenedAt: now, At: now}
+}
+
+// answer answers a question, if the caller may and the value matches its schema.
+func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalRequest) (api.Step, error) {
+	found, err := s.read(ctx, readRequest{ID: id, Names: []string{r.Name}, NoValues: true})
+	if err != nil {
+		return api.Step{}, err
+	}
+	if len(found.Steps) == 0 || found.Steps[0].Kind != api.StepQuestion {
+		return api.Step{}, problem.RoleMissing.Errorf("task %s has no question %.80q, and %s may not send signals", id, r.Name, r.By).
+			WithHint("list the open questions with `quorate task questions`; a signal needs the role submitter, agent or admin")
+	}
+	switch q := found.Steps[0].Question; {
+	case q == nil: // erased, so the ledger rejects the answer
+	case q.To != "" && !ledger.SameActor(q.To, r.By):
+		return api.Step{}, problem.NotAddressee.Errorf("question %.80q is addressed to %s, not to %s", r.Name, q.To, r.By)
+	case q.To == "" && !hasRole(ctx, api.RoleSubmitter, api.RoleApprover):
+		return api.Step{}, problem.RoleMissing.Errorf("%s may not answer a question that is addressed to nobody", r.By).
+			WithHint("use a token with one of these roles: submitter, approver, admin")
+	case len(q.Schema) > 0 && found.Steps[0].State == api.StepOpen && !found.Finished:
+		invalid, failures, e := s.quality.Validate(q.Schema, r.Value)
+		if e != nil {
+			return api.Step{}, e
+		}
+		if invalid+failures != "" {
+			return api.Step{}, problem.InvalidAnswer.Errorf("the answer to %.80q is invalid: %s", r.Name, invalid+failures)
+		}
+	}
+	if _, err = s.commit(ctx, id, &ledger.AnswerStep{ID: id, Name: r.Name, First: found.First[0], By: r.By, Value: r.Value}); err != nil {
+		return api.Step{}, err
+	}
+	return s.delivered(ctx, id, r.Name, r), nil
+}
