@@ -124,6 +124,11 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 	if _, err := n.Store.ReadIndex(ctx, spec.ControlShard); err != nil {
 		return nodesResponse{}, err
 	}
+	unplaced := false
+	n.Control.View(func(c *ledger.Control) { unplaced = c.Cluster().Name != "" && len(c.Members()) == 0 })
+	if unplaced { // a new or restored cluster is ready before the administrator's first pass
+		n.beginPlacement()
+	}
 	var cmd ledger.Command
 	switch q.Verb {
 	case "list":

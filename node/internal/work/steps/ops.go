@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -15,7 +16,7 @@ var Ops = &ops.Group{Tag: "Steps"}
 // ListInput requests the steps of a task that changed after a number.
 type ListInput struct {
 	ID    string        `path:"id"`
-	After uint64        `query:"after"`
+	After *uint64       `query:"after"`
 	Wait  time.Duration `query:"wait"`
 }
 
@@ -27,7 +28,7 @@ var (
 		ops.Work, ops.Checked(scopeBatch), (*Service).SaveMany, ops.Limit(ops.Many))
 	ListOp = ops.Declare(Ops, "list_steps", "GET /v1/tasks/{id}/steps", "List a task's steps that changed after the number in ?after=, waiting up to ?wait= for one.",
 		ops.View, ops.Checked(scopeList), func(s *Service, ctx context.Context, in ListInput) (api.StepPage, error) {
-			return s.List(ctx, in.ID, in.After, in.Wait)
+			return s.List(ctx, in.ID, *cmp.Or(in.After, new(uint64)), in.Wait)
 		})
 	_ = ops.Declare(Ops, "suspend", "POST /v1/tasks/{id}/suspend", "End a lease without using an attempt. The task is ready again when enough of the named steps have finished.",
 		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Service).Suspend), ops.Client("Suspend"), ops.Limit(ops.Many))
