@@ -63,7 +63,7 @@ func (c *ScheduleAdvance) read(r *reader) {
 
 func (c *ScheduleAdvance) validate() string {
 	switch {
-	case c.Fleet == "" || c.Name == "" || max(len(c.Fleet), len(c.Name)) > MaxResourceNameBytes:
+	case c.Fleet == "" || c.Name == "" || max(len(c.Fleet), len(c.Name)) > maxNameBytes:
 		return "the schedule's fleet or name is missing or too long"
 	case len(c.State) > MaxScheduleStateBytes || len(c.Skips) > maxScheduleSkips:
 		return fmt.Sprintf("the state exceeds %d bytes, or there are more than %d skips", MaxScheduleStateBytes, maxScheduleSkips)
@@ -140,7 +140,7 @@ func (t *Tasks) ScheduleCursors() []*ScheduleCursor {
 
 func (t *Tasks) scheduleAdvance(c *ScheduleAdvance) (o Outcome) {
 	if detail := c.validate(); detail != "" {
-		return invalid(detail)
+		return Outcome{Code: Invalid, Detail: detail}
 	}
 	if c.Term != t.term || c.Version != t.ScheduleCursor(c.Fleet, c.Name).Version {
 		return Outcome{Code: NotDue, Detail: "the schedule has advanced, or its shard has a new leader"}

@@ -35,7 +35,7 @@ const everything = `
 - {kind: credential, name: llm, fleet_id: web, origin: "https://LLM.example/", header: "x-key:@-", allow: ["GET /**"], secret_env: APPLY_TEST_SECRET}
 - {kind: gate, name: tests, fleet_id: web, schema: {type: object, required: [ok]}}
 - {kind: gate, name: pay-total, fleet_id: pay, expression: "result.total > 0"}
-- {kind: schedule, name: nightly, fleet_id: web, cron: "30  2 29 2 *", zone: Europe/Berlin, task: {action: export, target: all, input: {b: 1, a: 2}}}
+- {kind: schedule, name: nightly, fleet_id: web, cron: "30  2 29 2 0", zone: Europe/Berlin, task: {action: export, target: all, input: {b: 1, a: 2}}}
 - {kind: binding, fleet_id: web, packs: [own@1]}
 - {kind: autonomy, fleet_id: web, tier: reliable}
 - {kind: certification, fleet_id: pay, demands: [{capability: "pay:*", tier: ready}]}

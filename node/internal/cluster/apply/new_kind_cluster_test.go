@@ -79,8 +79,8 @@ func TestKindsNameTheirOperations(t *testing.T) {
 	table, seen := catalog.New(nil), map[string]bool{}
 	for _, kind := range table.Kinds() {
 		for _, name := range strings.Fields(kind.Put + " " + kind.Remove) {
-			if o := table.Named(name); o.Run == nil || o.Scope != ops.Operate {
-				t.Errorf("kind %s: %s must be a JSON operation for admins", kind.Name, name)
+			if o := table.Named(name); o.Run == nil || o.Scope != ops.Operate && o.Scope != ops.Submit {
+				t.Errorf("kind %s: %s must be a JSON operation for admins or submitters", kind.Name, name)
 			}
 		}
 		if seen[kind.Name] {

@@ -17,7 +17,7 @@ const maxConflicts = 16
 
 func authorOf(ctx context.Context) author {
 	c := api.CallerOf(ctx)
-	admin := ops.HasScope(&c, ops.Operate) || c.Known != api.KnownToken && c.Fleet == "" // see ops.Permit
+	admin := ops.HasScope(&c, ops.Operate) || ops.Unrestricted(&c)
 	return author{Name: c.Name, Known: c.Known, Fleet: c.Fleet, Admin: admin, Shared: !admin && c.Fleet == "" && slices.Contains(c.Roles, api.RoleAgent)}
 }
 
