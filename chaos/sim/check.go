@@ -31,6 +31,7 @@ type shardHistory struct {
 	reserved  reserved
 	now       int64            // ledger time: the maximum over all entries
 	messages  []pendingMessage // unread messages
+	steps     []savedStep      // in log order
 	led       led
 }
 
@@ -204,6 +205,7 @@ func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byt
 	case c.s.ledger:
 		c.reserved(w, e)
 		c.checkMessages(w, e, outcomes)
+		c.recordSteps(w, e, outcomes)
 	}
 }
 

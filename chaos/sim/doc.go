@@ -27,7 +27,8 @@
 //   - An offered task has one holder, and former holders cannot act on it.
 //   - A reservation has one holder, and a fleet's term one leader, for the full duration granted.
 //   - A message is kept until it is read or expires, and is not delivered after that.
-//   - After a checkpoint, a snapshot or a restart, a task has its input, result and affinity.
+//   - A step, signal or file keeps its first value.
+//   - After a checkpoint, a snapshot or a restart, a task has its input, result, affinity and steps.
 //   - Storage reopens after any crash.
 //
 // Once the faults stop, within a bounded time:

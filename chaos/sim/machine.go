@@ -201,11 +201,13 @@ func (s *sim) command(n int) []byte {
 		return s.electionCommand(n)
 	}
 	shard := uint32(s.shard)
-	switch s.rng.IntN(9) {
+	switch s.rng.IntN(12) {
 	case 0, 1, 2:
 		return s.reservation(n)
 	case 3:
 		return s.messageCommand(n)
+	case 4, 5, 6:
+		return s.stepCommand(n)
 	}
 	if len(s.ids) == 0 || s.rng.IntN(2) == 0 {
 		spec := ledger.Spec{Fleet: "f", Action: "sim", Target: "t", Description: fmt.Sprint(n), SubmittedBy: "sim", LeaseMillis: 1000,

@@ -154,6 +154,8 @@ func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
 		return doubleGrantMachine{m}
 	case PlantMailForgotten:
 		return lossyMailMachine{m}
+	case PlantStepForgotten:
+		return forgetfulStepsMachine{m}
 	}
 	return m
 }

@@ -94,6 +94,7 @@ func (c *checker) checkContent(w *checkedMachine) {
 	if w.reloaded = false; !ok {
 		return
 	}
+	c.checkSteps(w, w.applied)
 	live := map[ledger.TaskID]ledger.Brief{}
 	shard.Live(func(b ledger.Brief) bool {
 		live[b.ID] = b

@@ -31,6 +31,7 @@ const (
 	PlantTwoHolders       Plant = "two-holders"         // a reservation is granted to every requester
 	PlantLeaderHurried    Plant = "leader-hurried"      // a fleet's leader is replaced before its lease expires
 	PlantMailForgotten    Plant = "mail-forgotten"      // some messages are acknowledged but not stored
+	PlantStepForgotten    Plant = "step-forgotten"      // some steps are acknowledged without their values
 	PlantDamageIgnored    Plant = "damage-ignored"      // a corrupt log tail is treated as a torn write
 )
 
@@ -39,7 +40,7 @@ var Plants = []Plant{
 	PlantAckBeforeSync, PlantHardStateSkipped, PlantVoteForgotten, PlantAppliedTwice, PlantTruncateAhead, PlantJournalUnsynced,
 	PlantInstallHalf, PlantStaleContext, PlantReadAlone, PlantOldTermCommit, PlantTombForgotten, PlantApplyDiffers,
 	PlantVotesUnsaid, PlantLeaderUntold, PlantDamageIgnored, PlantReachForgotten, PlantTailTrusted, PlantTwoHolders,
-	PlantLeaderHurried, PlantMailForgotten,
+	PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten,
 }
 
 // plantOutgoing alters an outgoing message to simulate a planted bug.

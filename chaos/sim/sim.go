@@ -36,6 +36,7 @@ type Stats struct {
 	Changes                                                int // membership changes
 	Damages, Copies                                        int // damaged logs; disks replaced by older copies
 	Handoffs                                               int // accepted task handoffs
+	TaskSteps                                              int // saved values, signals and files
 	Leaderships, Letters                                   int // fleet leaderships; accepted messages
 	LargeInputs, LargeResults                              int // payloads that were read back and compared
 }
@@ -57,6 +58,7 @@ func (s *Stats) add(o Stats) {
 	s.Handoffs += o.Handoffs
 	s.Leaderships += o.Leaderships
 	s.Letters += o.Letters
+	s.TaskSteps += o.TaskSteps
 	s.LargeInputs += o.LargeInputs
 	s.LargeResults += o.LargeResults
 }
@@ -208,7 +210,7 @@ const diskStream = 17
 func newSim(cfg Config) *sim {
 	s := &sim{seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), diskRNG: mrand.New(mrand.NewPCG(cfg.Seed, diskStream)), ops: map[string]*op{}}
 	s.shards = 1 + s.rng.IntN(2)
-	s.ledger = s.chance(6) && cfg.Plant == PlantNone || slices.Contains([]Plant{PlantTwoHolders, PlantLeaderHurried, PlantMailForgotten}, cfg.Plant)
+	s.ledger = s.chance(6) && cfg.Plant == PlantNone || slices.Contains([]Plant{PlantTwoHolders, PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten}, cfg.Plant)
 	s.control = s.ledger && cfg.Plant == PlantNone && cfg.Seed%6 == 0 || cfg.Plant == PlantLeaderHurried
 	n := []int{1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5}[s.rng.IntN(11)]
 	s.retain, s.repair = 1+s.rng.Uint64N(10), 2+s.rng.IntN(200)

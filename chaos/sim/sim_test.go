@@ -44,8 +44,8 @@ func TestSim(t *testing.T) {
 	if total.Handoffs < *seeds/20 {
 		t.Errorf("%d seeds: %d tasks were handed off", *seeds, total.Handoffs)
 	}
-	if total.Leaderships < *seeds/10 || total.Letters < *seeds {
-		t.Errorf("%d seeds: %d fleet leaders, %d messages", *seeds, total.Leaderships, total.Letters)
+	if total.Leaderships < *seeds/10 || total.Letters < *seeds/2 || total.TaskSteps < *seeds/2 {
+		t.Errorf("%d seeds: %d fleet leaders, %d messages, %d steps", *seeds, total.Leaderships, total.Letters, total.TaskSteps)
 	}
 	if total.Damages < *seeds/10 || total.Copies < *seeds/20 {
 		t.Errorf("%d seeds: %d logs damaged, %d older copies restored", *seeds, total.Damages, total.Copies)

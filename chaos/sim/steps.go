@@ -1,0 +1,111 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// stepStore is a state machine that stores steps.
+type stepStore interface {
+	Steps(ledger.StepQuery) (ledger.StepPage, error)
+}
+
+// savedStep is a step whose value was acknowledged at a log index.
+type savedStep struct {
+	task  ledger.TaskID
+	name  string
+	value []byte
+	index uint64
+}
+
+// stepCommand generates a command for one of two tasks of the shard, or for a child of theirs. Epochs mostly
+// increase with n, so a delayed command is stale.
+func (s *sim) stepCommand(n int) []byte {
+	id, node := ledger.NewTaskID(uint32(s.shard), 1, s.rng.Uint64N(2)), fmt.Sprint("op", n)
+	by, name := ledger.Claim{ID: id, Agent: "a", Epoch: uint64(1 + n), Node: node}, fmt.Sprint(s.rng.IntN(4))
+	spec := ledger.Spec{Fleet: "f", Action: "sim", Target: "steps", SubmittedBy: node, Input: payloadOf(n), LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce}
+	child := ledger.NewTaskID(id.Shard(), 2, uint64(id[len(id)-1])<<8|uint64(name[0]))
+	save := func(x ledger.NewStep) ledger.Command { return &ledger.SaveSteps{Claim: by, Steps: []ledger.NewStep{x}} }
+	commands := []ledger.Command{
+		&ledger.Submit{ID: id, Spec: spec},
+		save(ledger.NewStep{Name: "value" + name, Kind: ledger.StepValue, Value: payloadOf(n)}),
+		save(ledger.NewStep{Name: "value" + name, Kind: ledger.StepValue, Value: payloadOf(n)}),
+		save(ledger.NewStep{Name: "child" + name, Kind: ledger.StepChild, Task: (&ledger.Submit{ID: child, Spec: spec}).Append(nil)}),
+		&ledger.Complete{ID: child, Agent: "a", Epoch: by.Epoch, Result: payloadOf(n), Node: node},
+		save(ledger.NewStep{Name: "go#" + name, Kind: ledger.StepSignal, Millis: 2000, Relative: true}),
+		&ledger.Signal{ID: id, Name: "go", Key: node, Value: payloadOf(n)},
+		&ledger.Suspend{Claim: by, Names: []string{"go#" + name}, Need: 1},
+		&ledger.FilePart{Claim: by, Name: "file" + name, Upload: uint64(n), Data: payloadOf(n), Value: fmt.Append(nil, n)},
+	}
+	if len(s.check.shards[uint32(s.shard)].steps) == 0 && s.chance(3) {
+		return commands[0].Append(nil)
+	}
+	return commands[s.rng.IntN(len(commands))].Append(nil)
+}
+
+// recordSteps records the values that an entry's commands acknowledged, and checks the steps of the replica that
+// applied it first.
+func (c *checker) recordSteps(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
+	t := c.shards[w.shard]
+	for i, b := range e.Commands {
+		o, err := ledger.DecodeOutcome(outcomes[i])
+		x, bad := ledger.DecodeCommand(b)
+		if err != nil || bad != nil || o.Code != ledger.OK {
+			continue
+		}
+		s := savedStep{task: o.ID, index: e.Index}
+		switch x := x.(type) {
+		case *ledger.SaveSteps:
+			s.name, s.value = x.Steps[0].Name, x.Steps[0].Value
+		case *ledger.Signal:
+			s.name, s.value = o.Detail, x.Value
+		case *ledger.FilePart:
+			s.name, s.value = x.Name, x.Value
+		}
+		if s.value == nil {
+			continue
+		}
+		switch known := slices.ContainsFunc(t.steps, func(y savedStep) bool { return y.task == s.task && y.name == s.name }); {
+		case known != o.Replayed:
+			c.s.failf("shard %d index %d: step %s of task %s existed: %v, but was reported as a duplicate: %v", w.shard, e.Index, s.name, s.task, known, o.Replayed)
+		case !known:
+			t.steps = append(t.steps, s)
+			c.s.stats.TaskSteps++
+		}
+		c.checkSteps(w, e.Index)
+	}
+}
+
+// checkSteps checks that a replica has the first value of every step that was saved up to an index.
+func (c *checker) checkSteps(w *checkedMachine, index uint64) {
+	store, ok := w.Machine.(stepStore)
+	for _, want := range c.shards[w.shard].steps {
+		if !ok || want.index > index {
+			break
+		}
+		p, err := store.Steps(ledger.StepQuery{ID: want.task, Names: []string{want.name}})
+		if err != nil || len(p.Steps) != 1 || p.Steps[0].Load() != nil || !bytes.Equal(p.Steps[0].Value, want.value) {
+			c.s.failf("node %d shard %d at index %d: step %s of task %s lacks its first value (%v)", w.n.id, w.shard, index, want.name, want.task, err)
+		}
+	}
+}
+
+// forgetfulStepsMachine implements PlantStepForgotten: it acknowledges some steps without storing their values.
+type forgetfulStepsMachine struct{ tasks }
+
+// Apply implements raftstore.Machine.
+func (m forgetfulStepsMachine) Apply(e raftstore.Entry) [][]byte {
+	e.Commands = slices.Clone(e.Commands)
+	for i, b := range e.Commands {
+		c, err := ledger.DecodeCommand(b)
+		if x, ok := c.(*ledger.SaveSteps); ok && err == nil && x.Steps[0].Name == "value3" {
+			x.Steps[0].Value = []byte("null")
+			e.Commands[i] = x.Append(nil)
+		}
+	}
+	return m.tasks.Apply(e)
+}
