@@ -93,12 +93,12 @@ func (t *Tasks) Around(x *Reservation, limit int) (bars, beside []Reservation) {
 }
 
 // raise makes future epochs greater than floor.
-func (s *reservations) raise(floor uint64) { s.epoch = max(s.epoch, floor) }
+func (s *reservations) raise(floor uint64) { s.epoch, s.raised = max(s.epoch, floor), true }
 
 // freezeBookings encodes the rows that changed.
 func (t *Tasks) freezeBookings() {
 	s := &t.booked
-	if len(s.dirty)+len(s.gone) == 0 {
+	if len(s.dirty)+len(s.gone) == 0 && !s.raised {
 		return
 	}
 	for _, id := range s.gone {
@@ -115,7 +115,7 @@ func (t *Tasks) freezeBookings() {
 	}
 	t.rows.puts = append(t.rows.puts, KV{appendRowKey(nil, prefixReservation, new([16]byte)), appendUint(appendUint(nil, s.epoch), s.place)})
 	clear(s.dirty)
-	s.dirty, s.gone = s.dirty[:0], s.gone[:0]
+	s.dirty, s.gone, s.raised = s.dirty[:0], s.gone[:0], false
 }
 
 // appendRow appends the request fields, Epoch, AskedMillis, HeldMillis, EndMillis and Place.

@@ -21,6 +21,7 @@ type reservations struct {
 	changes uint64     // see ReservationChanges
 	dirty   []*booking // changed since the last Freeze; may include released ones
 	gone    []TaskID   // released since the last Freeze; their rows must be deleted
+	raised  bool       // a restore raised epoch since the last Freeze
 }
 
 // booking is a reservation with its in-memory bookkeeping.
