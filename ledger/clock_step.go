@@ -11,6 +11,7 @@ func (t *Tasks) clockStep(x *ClockStep) Outcome {
 	t.postponeReservations(step)
 	t.postponeMessages(step)
 	t.postponeTasks(step)
+	t.postponeLimits(step)
 	t.rec = Record{Verb: VerbClockStep, Index: t.index, TimeMillis: t.now, Detail: step.detail()}
 	t.journal.write(&t.rec)
 	return Outcome{}

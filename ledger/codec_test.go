@@ -77,7 +77,7 @@ func fullCommands() []Command {
 	}
 	full = append(append(full, fullCompressedCommand(id)), fullTxnCommands(id, parent, spec)...)
 	full = append(full, fullReservationCommands(id, parent)...)
-	full = append(append(full, fullCollaborationCommands()...), fullStepCommands(id, parent, spec)...)
+	full = append(append(append(full, fullCollaborationCommands()...), fullStepCommands(id, parent, spec)...), fullLimitCommands(id)...)
 	full = append(append(full, fullCredentialCommands()...), fullReplicationCommands(node)...)
 	full = append(append(full, fullOutletCommands()...), fullResourceAndTallyCommands()...)
 	full = append(append(full, fullGateCommands(id, spec)...), fullCertificateCommands()...)

@@ -76,6 +76,14 @@ var commands = [256]commandInfo{
 	kindEvictEffects:     onTxn[EvictEffects](Format3),
 	kindExpireTombstones: onTxn[ExpireTombstones](Format3),
 
+	// Concurrency and rate limits
+	kindLimitPut:     onTxn[LimitPut](Format3),
+	kindLimitUse:     onTxn[LimitUse](Format3),
+	kindLimitGrant:   onTxn[LimitGrant](Format3),
+	kindLimitsDue:    onTxn[LimitsDue](Format3),
+	kindLimitRecount: onTxn[LimitRecount](Format3),
+	kindLimitHolders: onTxn[LimitHolders](Format3),
+
 	// Handoffs
 	kindHandoffOffer:  onTxn[HandoffOffer](Format2),
 	kindHandoffAccept: onTxn[HandoffAccept](Format2),

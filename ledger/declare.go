@@ -23,7 +23,7 @@ const EpochTermShift = 20
 // DeclareHash is like RequestHash but also covers the submitter's terms that the spec does not
 // imply.
 func DeclareHash(s *Spec, m *Terms) [32]byte {
-	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 && m.AttemptMillis == 0 {
+	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 && m.AttemptMillis == 0 && m.Limit == nil {
 		return RequestHash(s)
 	}
 	b := appendBool(appendBool(nil, m.Self), m.SkipDependents)
@@ -34,6 +34,9 @@ func DeclareHash(s *Spec, m *Terms) [32]byte {
 	}
 	if m.AttemptMillis != 0 {
 		b = appendInt(append(b, 0), m.AttemptMillis) // the zero cannot be a gate's length
+	}
+	if m.Limit != nil {
+		b = appendString(appendString(append(b, 0, 0), m.Limit.Name), m.Limit.Key) // the zeros cannot be an attempt's time limit
 	}
 	return s.hash(b)
 }
@@ -102,7 +105,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	return t.decideAuxiliary(c)
 }
 
-// decideAuxiliary applies gate, reservation, tombstone, message and step commands.
+// decideAuxiliary applies gate, reservation, limit, tombstone, message and step commands.
 func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	switch c := c.(type) {
 	case *Judged:
@@ -115,6 +118,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.decideReservation(c)
 	case *ScheduleAdvance:
 		return t.scheduleAdvance(c)
+	case *LimitPut, *LimitUse, *LimitGrant, *LimitsDue, *LimitRecount, *LimitHolders:
+		return t.decideLimit(c)
 	case *EvictEffects:
 		return t.evictEffects(c)
 	case *ExpireTombstones:
@@ -226,6 +231,8 @@ func (t *Tasks) validateTerms(c *Declare, v *specView) Outcome {
 		bad = "a hook's action or target is missing or too long, or its lease time is negative"
 	case long(m.Verifier) || m.AttemptMillis < 0 || m.AttemptMillis > maxDelayMillis:
 		bad = "the verifier's name is too long, or the attempt time limit is out of range"
+	case m.Limit.flawed(v.fleet) || m.Limit != nil && m.Self:
+		bad = "the limit's name is missing, a name or its key is too long, or the declaring agent performs the task"
 	case len(m.Snapshot) > MaxSnapshotBytes:
 		bad = "the snapshot is too large"
 	case len(m.Gate) > MaxGateBytes:
@@ -288,10 +295,10 @@ func (t *Tasks) waitingState(e *entry) State {
 
 // logged reports whether the task's leases are replicated in the log. Rollbacks and approvals need
 // to know which agent, if any, started the task. Handoffs transfer the lease, and check tasks
-// exclude the agent being checked.
+// exclude the agent being checked. A limit counts leases.
 func (e *entry) logged() bool {
 	m := &e.x.Terms
-	return m.Self || e.guarantee == ExactlyOnce || m.Approvers > 0 || m.AttemptMillis > 0 || m.Rollback.Declared() || len(e.x.Handoffs) > 0 || e.x.Role == RoleCheck
+	return m.Self || m.Limit != nil || e.guarantee == ExactlyOnce || m.Approvers > 0 || m.AttemptMillis > 0 || m.Rollback.Declared() || len(e.x.Handoffs) > 0 || e.x.Role == RoleCheck
 }
 
 // open reports whether the task has a replicated lease that has not ended. If so, e.agent holds it

@@ -69,6 +69,7 @@
 //	declare.go, doubt.go, links.go  transactions
 //	step.go                         durable steps, child tasks and suspension
 //	reservations.go                 locks on files and names
+//	limit_slot.go, limit_queue.go   concurrency and rate limits
 //	tasks.go, read.go               task state, transitions and queries
 //	control_apply.go                node and agent commands
 //	control_table.go                the generic table that holds the control state

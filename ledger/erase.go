@@ -1,7 +1,7 @@
 package ledger
 
 // Erase deletes a finished task's payloads: input, context, description, result, error, hook
-// inputs, snapshots, task checkpoint, step values and files. The audit log is unaffected, because it holds only their
+// inputs, snapshots, limit key, task checkpoint, step values and files. The audit log is unaffected, because it holds only their
 // digests. The request hash is kept, so the idempotency key still deduplicates. An erased task
 // cannot be retried.
 //
@@ -99,6 +99,7 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 	t.slab.bytes += len(e.spec)
 	if x := e.x; x != nil {
 		x.Terms.Verify.Input, x.Terms.Rollback.Input, x.Terms.Snapshot, x.Snapshot, x.Saved.State = nil, nil, nil, nil, nil
+		x.Terms.Limit = x.Terms.Limit.withoutKey()
 		for i := range x.Handoffs {
 			x.Handoffs[i].Pack, x.Handoffs[i].Reason = nil, ""
 		}

@@ -70,17 +70,24 @@ func (t *Tasks) sendToShard(shard uint32, c Command) {
 func (t *Tasks) ack(c *Ack) Outcome {
 	seqs := slices.Clone(c.Seqs)
 	slices.Sort(seqs)
-	left := t.outbox.letters[:0:0] // copy: readers may hold the old slice
-	for _, l := range t.outbox.letters {
-		if _, ok := slices.BinarySearch(seqs, l.Seq); ok {
-			t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(l.Seq)})
+	letters, end := t.outbox.letters, 0
+	for len(seqs) > 0 && end < len(letters) && letters[end].Seq <= seqs[len(seqs)-1] {
+		end++
+	}
+	first := end // the remaining letters move towards the end, so that the cost does not depend on the later ones
+	for i := end - 1; i >= 0; i-- {
+		if _, ok := slices.BinarySearch(seqs, letters[i].Seq); ok {
+			t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(letters[i].Seq)})
 			continue
 		}
-		left = append(left, l)
+		first--
+		letters[first] = letters[i]
 	}
-	replayed := len(left) == len(t.outbox.letters)
-	t.outbox.letters = left
-	return Outcome{Replayed: replayed}
+	clear(letters[:first])
+	if t.outbox.letters = letters[first:]; first == len(letters) {
+		t.outbox.letters = nil
+	}
+	return Outcome{Replayed: first == 0}
 }
 
 // setStuck adds a task to the list of failed rollbacks, or removes it.
@@ -128,6 +135,8 @@ func (t *Tasks) extraRow(x extra) []byte {
 		return t.pending[x].value
 	case x.prefix == prefixSchedule:
 		return t.schedules.row(x.name)
+	case x.prefix >= prefixLimit && x.prefix <= prefixLimitRequest:
+		return t.limits.row(x)
 	case x.prefix == prefixStuck:
 		if _, ok := slices.BinarySearchFunc(t.stuck, TaskID(x.name), TaskID.Compare); ok {
 			return []byte{1}
@@ -186,7 +195,7 @@ func (t *Tasks) restoreExtras() error {
 	if err != nil {
 		return err
 	}
-	if err = cmp.Or(scan(prefixPin, t.pins.restore), scan(prefixSchedule, t.schedules.restore)); err != nil {
+	if err = cmp.Or(scan(prefixPin, t.pins.restore), scan(prefixSchedule, t.schedules.restore), t.loadLimits(scan)); err != nil {
 		return err
 	}
 	if err = scan(prefixReservation, t.restoreBooking); err != nil {
@@ -207,5 +216,5 @@ func (t *Tasks) digestExtras(h uint64) uint64 {
 	for i := range t.stuck {
 		h = hashBytes(h, t.stuck[i][:])
 	}
-	return t.mail.digest(t.booked.digest(h + t.pins.sum))
+	return t.mail.digest(t.booked.digest(h + t.pins.sum + t.limits.sum))
 }

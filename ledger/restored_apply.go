@@ -14,6 +14,8 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	t.recordShard()
 	t.booked.raise(c.EpochFloor)
 	t.noteRestore()
+	t.resetLimitsAfterRestore(c.Shards)
+	t.askAgainAfterRestore()
 	var affected []TaskID // handled after the loop, because new verify tasks would invalidate the cursor
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()

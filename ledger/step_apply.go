@@ -293,6 +293,9 @@ func (t *Tasks) suspend(c *Suspend) Outcome {
 	}
 	e.agent, e.epoch, e.ended, e.err = c.Agent, c.Epoch, endReleased, ""
 	t.rec = Record{Verb: VerbSuspend, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: fmt.Sprintf("for %d of %d steps", c.Need, len(c.Names))}
+	if len(c.Names) > 0 {
+		e.resumeWithoutStart()
+	}
 	first := len(t.events)
 	t.failed(i, e, t.waitingState(e), true)
 	t.events[first].Said = SaidReleased

@@ -59,6 +59,7 @@ type Tasks struct {
 
 	booked reservations
 	mail   mail
+	limits limitTable
 
 	schedules scheduleTable
 
@@ -107,6 +108,7 @@ func (t *Tasks) reset() {
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
+	t.limits = limitTable{}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt = nil, 0
 }
@@ -373,6 +375,9 @@ func (t *Tasks) touch(i uint32, e *entry) {
 // move changes a task's state, writes the audit record and emits the event. The caller first sets
 // the verb-specific fields of t.rec and updates the entry's other fields.
 func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
+	if e.x != nil && e.x.Terms.Limit != nil {
+		to = t.withSlot(e, to)
+	}
 	from := t.setState(i, e, to)
 	t.record(e, from, to)
 	t.emitEvent(e, from, t.rec.Agent, settled)

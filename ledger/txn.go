@@ -47,6 +47,8 @@ type Terms struct {
 	Gate           []byte // quality gate for the result, as JSON; empty: none
 	Verifier       string // the person who resolves an unknown outcome; since format 3
 	AttemptMillis  int64  // time limit of one attempt, 0 for none; since format 3
+
+	Limit *LimitRef // the concurrency or rate limit; nil: none; since format 3
 }
 
 const (
@@ -55,6 +57,7 @@ const (
 	termsOnUnknown
 	termsOnFailure
 	termsOnFailureAll
+	termsLimit // a LimitRef follows
 	termsFlagsEnd
 )
 
@@ -68,10 +71,10 @@ const (
 // (count and text each), rule, pack (text), the two hooks (action, target:
 // text, input: byte string, max_retries, lease_ms), snapshot (byte string),
 // regulations (as allowed), classification (text), and in version 2 the gate
-// (byte string). Version 3 has the gate, the verifier (text) and attempt_ms.
+// (byte string). Version 3 has the gate, the verifier (text), attempt_ms and, if flagged, the limit.
 func (m *Terms) Append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll} {
+	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll, m.Limit != nil} {
 		if on {
 			flags |= 1 << i
 		}
@@ -88,6 +91,9 @@ func (m *Terms) Append(dst []byte) []byte {
 	}
 	if version >= termsVersion3 {
 		dst = appendInt(appendString(dst, m.Verifier), m.AttemptMillis)
+	}
+	if m.Limit != nil {
+		dst = m.Limit.append(dst)
 	}
 	return dst
 }
@@ -114,6 +120,9 @@ func (m *Terms) read(r *reader) {
 	}
 	if version >= termsVersion3 {
 		m.Verifier, m.AttemptMillis = r.string(), r.int()
+	}
+	if flags&termsLimit != 0 {
+		m.Limit = readLimitRef(r)
 	}
 	if r.err == nil && m.Format() != version {
 		r.fail("the terms lack the fields of their version")
@@ -172,6 +181,7 @@ type Txn struct {
 	Cancel    bool   // cancelled while running; do not retry if the effect did not happen
 	Undo      bool   // roll back on completion
 	Stuck     bool   // the rollback failed and awaits manual resolution
+	Slot      Slot   // zero unless Terms.Limit is set
 	Saved     Saved
 	Snapshot  []byte // attached by the holder; overrides Terms.Snapshot
 
@@ -191,7 +201,7 @@ const (
 	txnFlagsEnd
 )
 
-// append appends the row encoding: version u8, role u8, flags u8, terms, approvals (count, then
+// append appends the row encoding: version u8, role u8, flags u8, terms, the slot if they have a limit, approvals (count, then
 // name and time), waits and watchers (count, then 16 bytes each), node, instance, leased at, of,
 // verify, rollback and saga (16 bytes each), steps, next, rounds, saved (version, epoch, agent,
 // time, state), snapshot, and the inquiry if flagged. Version 2 adds the handoffs. Version 3 adds
@@ -211,6 +221,9 @@ func (x *Txn) append(dst []byte) []byte {
 		version = txnVersionCheck
 	}
 	dst = x.Terms.Append(append(dst, version, uint8(x.Role), flags))
+	if x.Terms.Limit != nil {
+		dst = x.Slot.append(dst)
+	}
 	dst = appendUint(dst, uint64(len(x.Approvals)))
 	for i := range x.Approvals {
 		dst = appendInt(appendString(dst, x.Approvals[i].By), x.Approvals[i].Millis)
@@ -250,7 +263,9 @@ func decodeTxn(b []byte) (*Txn, error) {
 		r.fail("unknown role or flags of a transaction")
 	}
 	x.Asked, x.Cancel, x.Undo, x.Stuck = flags&txnAsked != 0, flags&txnCancel != 0, flags&txnUndo != 0, flags&txnStuck != 0
-	x.Terms.read(&r)
+	if x.Terms.read(&r); x.Terms.Limit != nil {
+		x.Slot = readSlot(&r)
+	}
 	if n := r.count(2); n > 0 {
 		x.Approvals = make([]Approval, n)
 	}

@@ -40,6 +40,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/quota"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 	"github.com/quorate/quorate/node/internal/work/steps"
@@ -75,6 +76,7 @@ type core struct {
 	remote       *remote.Service
 	ids          *identity.Identities
 
+	limits       *limit.Service
 	handoffs     *handoff.Handoffs
 	reserve      *reserve.Reserve
 	registry     *registry.Registry
@@ -170,14 +172,15 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.remote = remote.New(n.Router, n.fleets, n.webhooks, self)
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.fleets, n.audit, n.tasks, n.agents, n.handoffs, n.members)
-	n.health.Certificate, n.health.Steps = cfg.certificate, n.steps
+	n.limits = limit.New(n.Router, n.resources, n.fleets)
+	n.health.Certificate, n.health.Steps, n.health.WhyLimited = cfg.certificate, n.steps, n.limits.Why
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(n.Router, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
 
 	// This lists every service, in start order. The node starts those that implement runner, adds those that
 	// implement health.Checker to its health report, and searches the list for operation handlers.
 	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.steps, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
-		n.remote, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
+		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
@@ -233,7 +236,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	m := &route.TaskMachine{Shard: shard, LeaseTable: d, Notify: n.taskEvents, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
-	m.MemoryBudget, m.MemoryFull = n.Cfg.MemoryBudgetBytes, n.MemoryFull
+	m.MemoryBudget, m.MemoryFull, m.Limits.Earlier = n.Cfg.MemoryBudgetBytes, n.MemoryFull, n.limits.Timer
 	m.Inboxes.Changed, m.Time.Clock = n.handoffs.Tell, n.Cfg.Clock
 	n.Replicas.Put(shard, route.TaskReplica{Machine: m, LeaseTable: d})
 	if wrapMachine != nil {
@@ -273,6 +276,7 @@ func (n *core) onLead(shard uint32, term uint64) {
 	})
 	n.AnnounceLeaderships()
 	n.reserve.Changed(shard)
+	route.Wake(n.limits.Timer)
 }
 
 func (n *core) onFollow(shard uint32, leader uint64) {

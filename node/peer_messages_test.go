@@ -20,6 +20,7 @@ var goldenFlag = flag.Bool("golden", false, "add new message fields to the golde
 // methodNames names the peer methods that have JSON bodies.
 var methodNames = map[route.Method]string{
 	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodStealUnstarted: "rob",
+	route.MethodLimitUsage:    "limit_usage",
 	route.MethodEvaluatePacks: "evaluate_packs", route.MethodEvaluateGate: "evaluate_gate",
 	route.MethodCatchUp: "catch_up", route.MethodAutoApprove: "auto_approve", route.MethodBarAgent: "bar_agent",
 	route.MethodMove: "transfer", route.MethodReturnLeases: "give_back", route.MethodAgentUsage: "elsewhere", route.MethodHolding: "holding",

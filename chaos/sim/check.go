@@ -11,6 +11,7 @@ import (
 
 // checker records the history of all replicas and checks the invariants against it.
 type checker struct {
+	limit  limitHistory
 	s      *sim
 	shards map[uint32]*shardHistory
 }
@@ -180,7 +181,7 @@ func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byt
 	}
 	t.committed[e.Index] = committedEntry{e.Term, sum, seen}
 	t.last = max(t.last, e.Index)
-	if c.s.ledger && !c.s.control {
+	if c.s.ledger && !c.s.control && !c.s.limits {
 		if err := c.checkHolders(t, e, outcomes); err != nil {
 			c.s.failf("shard %d index %d: %v", w.shard, e.Index, err)
 		}
@@ -202,6 +203,8 @@ func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byt
 	switch {
 	case c.s.control:
 		c.checkFleetLeaders(w, e)
+	case c.s.limits:
+		c.checkLimit(w, e, outcomes)
 	case c.s.ledger:
 		c.reserved(w, e)
 		c.checkMessages(w, e, outcomes)

@@ -37,7 +37,12 @@ func (s *sim) propose() {
 	for range 1 + s.rng.IntN(4) {
 		s.opNo++
 		o := &op{n: s.opNo, shard: s.shard, floor: s.check.shards[uint32(s.shard)].floor, node: r.n, incarnation: r.n.incarnation}
-		cmd := s.command(o.n)
+		var cmd []byte
+		if s.limits {
+			cmd = s.limitCommand(r, o.n)
+		} else {
+			cmd = s.command(o.n)
+		}
 		s.ops[string(cmd)] = o
 		ps = append(ps, raftstore.Proposal{Command: cmd, Done: func(res raftstore.Result) { s.onResult(r, o, res) }})
 	}

@@ -1,7 +1,7 @@
 // Package sim is a deterministic, single-threaded simulation of raftstore clusters.
 //
 // [Run] drives real [raftstore.Replica]s, real raft and a real state machine: the ledger for a
-// sixth of the seeds, and simple registers for the rest. [Search] runs many seeds. The environment
+// quarter of the seeds, and simple registers for the rest. [Search] runs many seeds. The environment
 // is simulated:
 //   - The network drops, delays, duplicates, splits and reorders messages, and cuts links in one or
 //     both directions.
@@ -26,6 +26,7 @@
 //   - Reads and writes are linearizable.
 //   - An offered task has one holder, and former holders cannot act on it.
 //   - A reservation has one holder, and a fleet's term one leader, for the full duration granted.
+//   - All shards together never exceed a concurrency or rate limit, and no slot outlives its task.
 //   - A message is kept until it is read or expires, and is not delivered after that.
 //   - A step, signal or file keeps its first value.
 //   - After a checkpoint, a snapshot or a restart, a task has its input, result, affinity and steps.

@@ -149,6 +149,9 @@ func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
 		return &control{Control: ledger.NewControl(rows, write), expiresEarly: plant == PlantLeaderHurried}
 	}
 	m := tasks{Tasks: ledger.NewTasks(shard, rows, write)}
+	if n.sim.limits {
+		return limitMachine{m, plant == PlantSlotFreedEarly}
+	}
 	switch plant {
 	case PlantTwoHolders:
 		return doubleGrantMachine{m}

@@ -32,6 +32,7 @@ const (
 	PlantLeaderHurried    Plant = "leader-hurried"      // a fleet's leader is replaced before its lease expires
 	PlantMailForgotten    Plant = "mail-forgotten"      // some messages are acknowledged but not stored
 	PlantStepForgotten    Plant = "step-forgotten"      // some steps are acknowledged without their values
+	PlantSlotFreedEarly   Plant = "slot-freed-early"    // a limit frees a slot when its task starts
 	PlantDamageIgnored    Plant = "damage-ignored"      // a corrupt log tail is treated as a torn write
 )
 
@@ -40,7 +41,7 @@ var Plants = []Plant{
 	PlantAckBeforeSync, PlantHardStateSkipped, PlantVoteForgotten, PlantAppliedTwice, PlantTruncateAhead, PlantJournalUnsynced,
 	PlantInstallHalf, PlantStaleContext, PlantReadAlone, PlantOldTermCommit, PlantTombForgotten, PlantApplyDiffers,
 	PlantVotesUnsaid, PlantLeaderUntold, PlantDamageIgnored, PlantReachForgotten, PlantTailTrusted, PlantTwoHolders,
-	PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten,
+	PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten, PlantSlotFreedEarly,
 }
 
 // plantOutgoing alters an outgoing message to simulate a planted bug.

@@ -38,6 +38,7 @@ type Stats struct {
 	Handoffs                                               int // accepted task handoffs
 	TaskSteps                                              int // saved values, signals and files
 	Leaderships, Letters                                   int // fleet leaderships; accepted messages
+	LimitedStarts                                          int // leases of tasks under a limit
 	LargeInputs, LargeResults                              int // payloads that were read back and compared
 }
 
@@ -59,6 +60,7 @@ func (s *Stats) add(o Stats) {
 	s.Leaderships += o.Leaderships
 	s.Letters += o.Letters
 	s.TaskSteps += o.TaskSteps
+	s.LimitedStarts += o.LimitedStarts
 	s.LargeInputs += o.LargeInputs
 	s.LargeResults += o.LargeResults
 }
@@ -102,6 +104,7 @@ type sim struct {
 	shards      int
 	ledger      bool
 	control     bool // when simulating the ledger, use the control shard instead of task shards
+	limits      bool // when simulating the ledger, run only tasks under a limit
 	nodes       []*node
 	net         *network
 	check       *checker
@@ -212,6 +215,9 @@ func newSim(cfg Config) *sim {
 	s.shards = 1 + s.rng.IntN(2)
 	s.ledger = s.chance(6) && cfg.Plant == PlantNone || slices.Contains([]Plant{PlantTwoHolders, PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten}, cfg.Plant)
 	s.control = s.ledger && cfg.Plant == PlantNone && cfg.Seed%6 == 0 || cfg.Plant == PlantLeaderHurried
+	if s.limits = !s.ledger && cfg.Plant == PlantNone && cfg.Seed%12 == 7 || cfg.Plant == PlantSlotFreedEarly; s.limits {
+		s.ledger = true
+	}
 	n := []int{1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5}[s.rng.IntN(11)]
 	s.retain, s.repair = 1+s.rng.Uint64N(10), 2+s.rng.IntN(200)
 	s.check = newChecker(s)
@@ -353,6 +359,9 @@ func (s *sim) settle() {
 	}
 	s.check.final()
 	s.checkAllResponded()
+	if s.limits {
+		s.checkSlotsAreFreed()
+	}
 }
 
 // standings describes the status of every replica, one per line.

@@ -41,6 +41,9 @@ func TestSim(t *testing.T) {
 			t.Errorf("%d seeds produced only %d %s", *seeds, n, what)
 		}
 	}
+	if total.LimitedStarts < *seeds/2 {
+		t.Errorf("%d seeds: %d tasks started under a limit", *seeds, total.LimitedStarts)
+	}
 	if total.Handoffs < *seeds/20 {
 		t.Errorf("%d seeds: %d tasks were handed off", *seeds, total.Handoffs)
 	}

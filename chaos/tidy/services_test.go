@@ -10,7 +10,7 @@ import (
 // one, an API package or package node.
 var services = []string{
 	"cluster/address", "cluster/clock", "problem", "spec", "ops", "work/lease", "cluster/route", "cluster/transfer",
-	"auth/keyring", "cluster/resource", "cluster/fleet", "cluster/meter", "work/quota", "egress/credential", "registry/identity", "registry/trust",
+	"auth/keyring", "cluster/resource", "cluster/fleet", "cluster/meter", "work/quota", "work/limit", "egress/credential", "registry/identity", "registry/trust",
 	"collab/pitfall", "collab/message", "collab/election",
 	"audit", "egress/telemetry",
 	"policy/rules", "policy/quality", "registry/blueprint",

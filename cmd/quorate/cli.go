@@ -24,6 +24,7 @@ type cli struct {
 
 	Submit submitCmd `cmd:"" help:"Submit tasks."`
 	Task   taskCmd   `cmd:"" help:"Inspect, approve, retry and cancel tasks."`
+	Limit  limitCmd  `cmd:"" help:"Limit the concurrency and rate of tasks."`
 	Action actionCmd `cmd:"" help:"Run a side effect without repeating it."`
 	Agent  agentCmd  `cmd:"" help:"Run and manage agents."`
 
@@ -43,7 +44,7 @@ type cli struct {
 	Fleet      fleetCmd      `cmd:"" help:"Manage tenants and their quotas."`
 	Token      tokenCmd      `cmd:"" help:"Manage API tokens."`
 	Credential credentialCmd `cmd:"" help:"Manage secrets for outbound calls."`
-	Budget     budgetCmd     `cmd:"" help:"Set spending and rate limits."`
+	Budget     budgetCmd     `cmd:"" help:"Limit the cost and rate of proxied calls."`
 	Webhook    webhookCmd    `cmd:"" help:"Manage webhooks."`
 	Local      localCmd      `cmd:"" help:"Run a local proxy to the cluster."`
 

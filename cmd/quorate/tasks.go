@@ -36,6 +36,7 @@ type submitCmd struct {
 	Fleet         string        `help:"Fleet (tenant) that owns the task."`
 	Session       string        `help:"Session ID."`
 	affinityFlags `embed:""`
+	limitFlags    `embed:""`
 	termFlags     `embed:""`
 	Skip          bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
 	File          string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. Other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
@@ -104,6 +105,9 @@ func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 		Affinity: c.Affinity, AffinityWaitSeconds: c.AffinityWait.Seconds(), ParentTaskID: c.Parent}
 	var err error
 	if spec.Input, err = readInput("--input", c.Input, in); err != nil {
+		return spec, err
+	}
+	if spec.Limit, err = c.taskLimit(); err != nil {
 		return spec, err
 	}
 	now := time.Now()
@@ -276,6 +280,9 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 	}
 	if t.Affinity != "" || t.AffinityWaitSeconds > 0 {
 		rows = append(rows, []string{"affinity", formatAffinity(&t.TaskSpec)})
+	}
+	if t.Limit != nil {
+		rows = append(rows, []string{"limit", formatTaskLimit(t.Limit)})
 	}
 	if n := len(t.Handoffs); n > 0 {
 		h := &t.Handoffs[n-1]

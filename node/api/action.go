@@ -62,6 +62,7 @@ type TaskTxn struct {
 	Rule            string      `json:"rule,omitempty" doc:"The rule that determined whether approval is required"`
 	RulePack        string      `json:"rule_pack,omitempty"`
 	WaitsFor        []string    `json:"waits_for,omitempty"`
+	WaitsForLimit   bool        `json:"waits_for_limit,omitempty" doc:"The task is submitted, and waits only for a slot of its limit"`
 	Role            string      `json:"role,omitempty" doc:"Set on tasks that the ledger created: verify, rollback, saga or check"`
 	AboutTaskID     string      `json:"about_task_id,omitempty" doc:"For a verify or rollback task, the original task"`
 	VerifyTaskID    string      `json:"verify_task_id,omitempty"`

@@ -38,6 +38,8 @@ type TaskSpec struct {
 
 	Affinity            string  `json:"affinity,omitempty" doc:"A key of up to 256 bytes, such as a conversation or repository. The task prefers the agent that last served this key in its fleet"`
 	AffinityWaitSeconds float64 `json:"affinity_wait_seconds,omitempty" doc:"How long the task waits for its preferred agent before any idle agent may take it; default 0, at most 3600. Requires affinity or parent_task_id"`
+
+	Limit *TaskLimit `json:"limit,omitempty" doc:"The concurrency or rate limit that the task counts against; not allowed for a declared action"`
 }
 
 // RetryPolicy controls the number and timing of retries after a failed attempt.

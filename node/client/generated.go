@@ -51,6 +51,18 @@ func (c *Client) ResumeSchedule(ctx context.Context, in api.ScheduleRef) (out ap
 	return out, err
 }
 
+// PutLimit calls PUT /v1/limits/{name}. Create or replace a concurrency and rate limit. It also applies to the tasks that already wait. Only an admin may change a limit that an admin wrote.
+func (c *Client) PutLimit(ctx context.Context, in api.Limit) (out api.Limit, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/limits/"+segment(in.Name), in, &out)
+	return out, err
+}
+
+// Limits calls GET /v1/limits. List limits with their usage, and the missing limits that tasks wait for.
+func (c *Client) Limits(ctx context.Context, f api.LimitFilter) (out api.LimitList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/limits"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
+	return out, err
+}
+
 // SetReplication calls PUT /v1/cluster/replication. Set the number of replicas of each shard. GET /v1/cluster shows the setting and the progress.
 func (c *Client) SetReplication(ctx context.Context, in api.Replication) (out api.Replication, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/cluster/replication", in, &out)

@@ -1275,6 +1275,7 @@ type TaskSpec struct {
 	AttemptTimeoutSeconds float64                `protobuf:"fixed64,26,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // time limit of one attempt
 	Affinity              string                 `protobuf:"bytes,27,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                            // prefer the agent that last served this key
 	AffinityWaitSeconds   float64                `protobuf:"fixed64,28,opt,name=affinity_wait_seconds,json=affinityWaitSeconds,proto3" json:"affinity_wait_seconds,omitempty"`       // how long to wait for the preferred agent
+	Limit                 *TaskLimit             `protobuf:"bytes,29,opt,name=limit,proto3" json:"limit,omitempty"`                                                                  // the concurrency or rate limit that the task counts against
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1505,6 +1506,65 @@ func (x *TaskSpec) GetAffinityWaitSeconds() float64 {
 	return 0
 }
 
+func (x *TaskSpec) GetLimit() *TaskLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+type TaskLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskLimit) Reset() {
+	*x = TaskLimit{}
+	mi := &file_work_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskLimit) ProtoMessage() {}
+
+func (x *TaskLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_work_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskLimit.ProtoReflect.Descriptor instead.
+func (*TaskLimit) Descriptor() ([]byte, []int) {
+	return file_work_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *TaskLimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TaskLimit) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type RetryPolicy struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	MaxRetries          *int32                 `protobuf:"varint,1,opt,name=max_retries,json=maxRetries,proto3,oneof" json:"max_retries,omitempty"`
@@ -1517,7 +1577,7 @@ type RetryPolicy struct {
 
 func (x *RetryPolicy) Reset() {
 	*x = RetryPolicy{}
-	mi := &file_work_proto_msgTypes[15]
+	mi := &file_work_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1589,7 @@ func (x *RetryPolicy) String() string {
 func (*RetryPolicy) ProtoMessage() {}
 
 func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_work_proto_msgTypes[15]
+	mi := &file_work_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1602,7 @@ func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryPolicy.ProtoReflect.Descriptor instead.
 func (*RetryPolicy) Descriptor() ([]byte, []int) {
-	return file_work_proto_rawDescGZIP(), []int{15}
+	return file_work_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RetryPolicy) GetMaxRetries() int32 {
@@ -1583,7 +1643,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_work_proto_msgTypes[16]
+	mi := &file_work_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1655,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_work_proto_msgTypes[16]
+	mi := &file_work_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1668,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_work_proto_rawDescGZIP(), []int{16}
+	return file_work_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SubmitResponse) GetSeq() uint64 {
@@ -1637,7 +1697,7 @@ type SubmitVerdict struct {
 
 func (x *SubmitVerdict) Reset() {
 	*x = SubmitVerdict{}
-	mi := &file_work_proto_msgTypes[17]
+	mi := &file_work_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1709,7 @@ func (x *SubmitVerdict) String() string {
 func (*SubmitVerdict) ProtoMessage() {}
 
 func (x *SubmitVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_work_proto_msgTypes[17]
+	mi := &file_work_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1722,7 @@ func (x *SubmitVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitVerdict.ProtoReflect.Descriptor instead.
 func (*SubmitVerdict) Descriptor() ([]byte, []int) {
-	return file_work_proto_rawDescGZIP(), []int{17}
+	return file_work_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SubmitVerdict) GetTaskId() string {
@@ -1712,7 +1772,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_work_proto_msgTypes[18]
+	mi := &file_work_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1784,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_work_proto_msgTypes[18]
+	mi := &file_work_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1797,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_work_proto_rawDescGZIP(), []int{18}
+	return file_work_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Problem) GetStatus() int32 {
@@ -1926,7 +1986,7 @@ const file_work_proto_rawDesc = "" +
 	"\rSubmitRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x14.quorate.v1.TaskSpecR\x05tasks\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\xd7\a\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\x84\b\n" +
 	"\bTaskSpec\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
@@ -1962,7 +2022,11 @@ const file_work_proto_rawDesc = "" +
 	"\x04gate\x18\x19 \x01(\fR\x04gate\x126\n" +
 	"\x17attempt_timeout_seconds\x18\x1a \x01(\x01R\x15attemptTimeoutSeconds\x12\x1a\n" +
 	"\baffinity\x18\x1b \x01(\tR\baffinity\x122\n" +
-	"\x15affinity_wait_seconds\x18\x1c \x01(\x01R\x13affinityWaitSeconds\"\xbd\x01\n" +
+	"\x15affinity_wait_seconds\x18\x1c \x01(\x01R\x13affinityWaitSeconds\x12+\n" +
+	"\x05limit\x18\x1d \x01(\v2\x15.quorate.v1.TaskLimitR\x05limit\"1\n" +
+	"\tTaskLimit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xbd\x01\n" +
 	"\vRetryPolicy\x12$\n" +
 	"\vmax_retries\x18\x01 \x01(\x05H\x00R\n" +
 	"maxRetries\x88\x01\x01\x12\x18\n" +
@@ -2004,7 +2068,7 @@ func file_work_proto_rawDescGZIP() []byte {
 	return file_work_proto_rawDescData
 }
 
-var file_work_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_work_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_work_proto_goTypes = []any{
 	(*SessionRequest)(nil),        // 0: quorate.v1.SessionRequest
 	(*Hello)(nil),                 // 1: quorate.v1.Hello
@@ -2021,11 +2085,12 @@ var file_work_proto_goTypes = []any{
 	(*Revoked)(nil),               // 12: quorate.v1.Revoked
 	(*SubmitRequest)(nil),         // 13: quorate.v1.SubmitRequest
 	(*TaskSpec)(nil),              // 14: quorate.v1.TaskSpec
-	(*RetryPolicy)(nil),           // 15: quorate.v1.RetryPolicy
-	(*SubmitResponse)(nil),        // 16: quorate.v1.SubmitResponse
-	(*SubmitVerdict)(nil),         // 17: quorate.v1.SubmitVerdict
-	(*Problem)(nil),               // 18: quorate.v1.Problem
-	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(*TaskLimit)(nil),             // 15: quorate.v1.TaskLimit
+	(*RetryPolicy)(nil),           // 16: quorate.v1.RetryPolicy
+	(*SubmitResponse)(nil),        // 17: quorate.v1.SubmitResponse
+	(*SubmitVerdict)(nil),         // 18: quorate.v1.SubmitVerdict
+	(*Problem)(nil),               // 19: quorate.v1.Problem
+	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
 }
 var file_work_proto_depIdxs = []int32{
 	1,  // 0: quorate.v1.SessionRequest.hello:type_name -> quorate.v1.Hello
@@ -2039,29 +2104,30 @@ var file_work_proto_depIdxs = []int32{
 	10, // 8: quorate.v1.SessionResponse.settled:type_name -> quorate.v1.Settled
 	12, // 9: quorate.v1.SessionResponse.revoked:type_name -> quorate.v1.Revoked
 	2,  // 10: quorate.v1.SessionResponse.recall:type_name -> quorate.v1.Claim
-	19, // 11: quorate.v1.Task.deadline:type_name -> google.protobuf.Timestamp
+	20, // 11: quorate.v1.Task.deadline:type_name -> google.protobuf.Timestamp
 	9,  // 12: quorate.v1.Task.checkpoint:type_name -> quorate.v1.Checkpoint
 	8,  // 13: quorate.v1.Task.handoff:type_name -> quorate.v1.Told
 	7,  // 14: quorate.v1.Task.pitfalls:type_name -> quorate.v1.Pitfall
-	19, // 15: quorate.v1.Told.written_at:type_name -> google.protobuf.Timestamp
-	19, // 16: quorate.v1.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
+	20, // 15: quorate.v1.Told.written_at:type_name -> google.protobuf.Timestamp
+	20, // 16: quorate.v1.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
 	11, // 17: quorate.v1.Settled.verdicts:type_name -> quorate.v1.SettleVerdict
-	18, // 18: quorate.v1.SettleVerdict.problem:type_name -> quorate.v1.Problem
+	19, // 18: quorate.v1.SettleVerdict.problem:type_name -> quorate.v1.Problem
 	14, // 19: quorate.v1.SubmitRequest.tasks:type_name -> quorate.v1.TaskSpec
-	19, // 20: quorate.v1.TaskSpec.deadline:type_name -> google.protobuf.Timestamp
-	19, // 21: quorate.v1.TaskSpec.not_before:type_name -> google.protobuf.Timestamp
-	15, // 22: quorate.v1.TaskSpec.retry_policy:type_name -> quorate.v1.RetryPolicy
-	17, // 23: quorate.v1.SubmitResponse.verdicts:type_name -> quorate.v1.SubmitVerdict
-	18, // 24: quorate.v1.SubmitVerdict.problem:type_name -> quorate.v1.Problem
-	0,  // 25: quorate.v1.Work.Session:input_type -> quorate.v1.SessionRequest
-	13, // 26: quorate.v1.Work.Submit:input_type -> quorate.v1.SubmitRequest
-	4,  // 27: quorate.v1.Work.Session:output_type -> quorate.v1.SessionResponse
-	16, // 28: quorate.v1.Work.Submit:output_type -> quorate.v1.SubmitResponse
-	27, // [27:29] is the sub-list for method output_type
-	25, // [25:27] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	20, // 20: quorate.v1.TaskSpec.deadline:type_name -> google.protobuf.Timestamp
+	20, // 21: quorate.v1.TaskSpec.not_before:type_name -> google.protobuf.Timestamp
+	16, // 22: quorate.v1.TaskSpec.retry_policy:type_name -> quorate.v1.RetryPolicy
+	15, // 23: quorate.v1.TaskSpec.limit:type_name -> quorate.v1.TaskLimit
+	18, // 24: quorate.v1.SubmitResponse.verdicts:type_name -> quorate.v1.SubmitVerdict
+	19, // 25: quorate.v1.SubmitVerdict.problem:type_name -> quorate.v1.Problem
+	0,  // 26: quorate.v1.Work.Session:input_type -> quorate.v1.SessionRequest
+	13, // 27: quorate.v1.Work.Submit:input_type -> quorate.v1.SubmitRequest
+	4,  // 28: quorate.v1.Work.Session:output_type -> quorate.v1.SessionResponse
+	17, // 29: quorate.v1.Work.Submit:output_type -> quorate.v1.SubmitResponse
+	28, // [28:30] is the sub-list for method output_type
+	26, // [26:28] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_work_proto_init() }
@@ -2069,14 +2135,14 @@ func file_work_proto_init() {
 	if File_work_proto != nil {
 		return
 	}
-	file_work_proto_msgTypes[15].OneofWrappers = []any{}
+	file_work_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_work_proto_rawDesc), len(file_work_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

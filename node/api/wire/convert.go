@@ -52,6 +52,9 @@ func specOf(t *pb.TaskSpec) api.TaskSpec {
 		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
 		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
 		Affinity: t.Affinity, AffinityWaitSeconds: t.AffinityWaitSeconds}
+	if l := t.Limit; l != nil {
+		s.Limit = &api.TaskLimit{Name: l.Name, Key: l.Key}
+	}
 	if r := t.RetryPolicy; r != nil {
 		s.RetryPolicy = &api.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {
@@ -69,6 +72,9 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
 		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds,
 		Affinity: s.Affinity, AffinityWaitSeconds: s.AffinityWaitSeconds}
+	if l := s.Limit; l != nil {
+		t.Limit = &pb.TaskLimit{Name: l.Name, Key: l.Key}
+	}
 	if r := s.RetryPolicy; r != nil {
 		t.RetryPolicy = &pb.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {

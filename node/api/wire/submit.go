@@ -39,7 +39,7 @@ func (m *SubmitRequest) append(dst []byte) ([]byte, error) {
 	for _, list := range m.Tasks {
 		for i := range list {
 			s := &list[i]
-			if s.Deadline == nil && s.NotBefore == nil && s.RetryPolicy == nil {
+			if s.Deadline == nil && s.NotBefore == nil && s.RetryPolicy == nil && s.Limit == nil {
 				at := w.open(2)
 				w.spec(s)
 				w.close(at)
@@ -56,7 +56,7 @@ func (m *SubmitRequest) append(dst []byte) ([]byte, error) {
 	return w.b, w.err()
 }
 
-// spec writes a task that has no timestamps or retry policy.
+// spec writes a task that has no timestamps, retry policy or limit.
 func (w *writer) spec(s *api.TaskSpec) {
 	w.text(1, s.Action)
 	w.text(2, s.Target)
@@ -135,7 +135,7 @@ func readSpec(s *api.TaskSpec, b []byte) error {
 			s.Description = f.text()
 		case 10<<3 | lengthDelimited:
 			s.Context = f.bytes()
-		case 11<<3 | lengthDelimited, 12<<3 | lengthDelimited, 14<<3 | lengthDelimited: // nested messages: timestamps and the retry policy
+		case 11<<3 | lengthDelimited, 12<<3 | lengthDelimited, 14<<3 | lengthDelimited, 29<<3 | lengthDelimited: // nested messages: timestamps, the retry policy and the limit
 			var t pb.TaskSpec
 			err := proto.Unmarshal(b, &t)
 			*s = specOf(&t)

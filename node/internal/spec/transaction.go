@@ -87,12 +87,15 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 			WithHint("store it elsewhere and attach a reference")
 	}
 	m.Snapshot = s.Snapshot
+	if m.Limit, e = l.parseLimit(s.Limit, spec.Fleet); e != nil {
+		return m, false, e
+	}
 	if spec.Guarantee == ledger.ExactlyOnce {
 		if e := CheckExactlyOnce(spec, &m); e != nil {
 			return m, false, e
 		}
 	}
-	has = spec.Guarantee == ledger.ExactlyOnce || len(s.After)+len(s.Verify)+len(s.Rollback)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot) > 0 || m.SkipDependents || m.AttemptMillis > 0
+	has = spec.Guarantee == ledger.ExactlyOnce || len(s.After)+len(s.Verify)+len(s.Rollback)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot) > 0 || m.SkipDependents || m.AttemptMillis > 0 || m.Limit != nil
 	return m, has, nil
 }
 

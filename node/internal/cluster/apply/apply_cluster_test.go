@@ -36,6 +36,7 @@ const everything = `
 - {kind: gate, name: tests, fleet_id: web, schema: {type: object, required: [ok]}}
 - {kind: gate, name: pay-total, fleet_id: pay, expression: "result.total > 0"}
 - {kind: schedule, name: nightly, fleet_id: web, cron: "30  2 29 2 0", zone: Europe/Berlin, task: {action: export, target: all, input: {b: 1, a: 2}}}
+- {kind: limit, name: "export:data", fleet_id: web, running_each: 2, starts: 10, per_seconds: 0.5}
 - {kind: binding, fleet_id: web, packs: [own@1]}
 - {kind: autonomy, fleet_id: web, tier: reliable}
 - {kind: certification, fleet_id: pay, demands: [{capability: "pay:*", tier: ready}]}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -32,6 +33,7 @@ type Health struct {
 	// These fields are set before the node starts.
 	Checkers    []Checker
 	Certificate *pki.Server // nil unless the API has certificate files
+	WhyLimited  func(context.Context, *api.Task) (summary string, details []string)
 }
 
 // Checker is a service that adds its own checks to the health report.

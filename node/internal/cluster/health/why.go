@@ -38,6 +38,10 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			err = n.whySuspended(ctx, &w, id)
 			return w, err
 		}
+		if t.WaitsForLimit {
+			w.Summary, w.Details = n.WhyLimited(ctx, &t)
+			break
+		}
 		if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {
 			n.whyChecked(ctx, &w, &t)
 			break

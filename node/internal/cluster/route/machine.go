@@ -26,6 +26,7 @@ type TaskMachine struct {
 	Reserved    Reserved
 	Inboxes     Inboxes
 	Steps       StepWatch
+	Limits      LimitTimer
 	Time        ShardTime
 
 	MemoryBudget int64       // 0 if there is none
@@ -50,12 +51,12 @@ type TaskMachine struct {
 // spec.
 const taskBytes = 1 << 10
 
-// updateMemoryUsage updates the memory estimate. The caller must hold Mu.
+// updateMemoryUsage updates the memory estimate and the limits' timer. The caller must hold Mu.
 func (m *TaskMachine) updateMemoryUsage() {
 	tasks, specs := m.Mu.Tasks.InMemory()
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
 	_, mail := m.Mu.Tasks.MessagesEnd()
-	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail))
+	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail) + m.noteLimits())
 	m.updateCheckpointNeed()
 	if now := int64(m.Mu.Tasks.UnwrittenPayloadBytes()); now < m.unwritten.Swap(now) {
 		m.written.Ring()

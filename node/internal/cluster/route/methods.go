@@ -101,6 +101,8 @@ const (
 	MethodKnownKeys  Method = 222 // which idempotency keys may be in use in a shard
 	MethodFleetStats Method = 205 // like MethodStats, for some fleets only
 
+	MethodLimitUsage Method = 25 // usage of the concurrency and rate limits in a home shard
+
 	MethodLanes      Method = 230 // tells a node that its agents have tasks in their lanes
 	MethodLastHolder Method = 231 // the agent that holds or last held a task
 

@@ -79,6 +79,7 @@ var (
 		MethodFleetUsage:  221,
 		MethodKnownKeys:   222,
 		MethodFleetStats:  205,
+		MethodLimitUsage:  25,
 		MethodCatchUp:     200,
 	}
 	notifyNumbers = map[uint8]uint8{

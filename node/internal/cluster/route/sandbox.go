@@ -49,6 +49,9 @@ func (n *Router) Sandbox(ctx context.Context, cfg *Settings, create func(*Router
 	return s, nil
 }
 
+// InSandbox reports whether the router was created by Sandbox.
+func (n *Router) InSandbox() bool { return n.sandbox != nil }
+
 // HasControlReplica reports whether the router has a local copy of the control shard.
 func (n *Router) HasControlReplica() bool {
 	return n.sandbox != nil || n.Store.Reader(spec.ControlShard) != nil

@@ -172,7 +172,7 @@ func (s *site) newFixture(fleet string) *fixture {
 			"steps": []any{object{"name": "step", "value": 1}}, "tool": "psql", "about": "psql", "error": "e", "trap": "e", "fix": "f", "cure": "f", "as": "completed", "evidence": "e", "tier": "trusted",
 			"public_key": publicKey, "new_public_key": strings.Repeat("7", 64), "rating": 3, "claims": object{}, "roles": []string{"viewer"},
 			"state": object{}, "text": "t", "summary": "s", "outcome": "done", "repo": "r", "paths": []string{"p"}, "os": "linux", "ram_gb": 8,
-			"origin": s.mock, "header": "X-Key: @-", "secret": "9876543210-9876543210", "allow": []string{"GET /**"}, "calls_per_minute": 1,
+			"origin": s.mock, "header": "X-Key: @-", "secret": "9876543210-9876543210", "allow": []string{"GET /**"}, "calls_per_minute": 1, "running": 1,
 			"expression": "true", "demands": []any{object{"capability": "a:b", "tier": "ready"}}, "regulation": "shared-pack", "packs": []string{},
 			"objects": []any{object{"object": object{"kind": "gate", "name": "applied", "expression": "true"}}}, "prune": true,
 			"cron": "0 0 29 2 *", "all": true, "last": 10, "shard": 1,
@@ -187,6 +187,7 @@ func (s *site) configure(own func(field, route, body string, args ...any) string
 	own("", "PUT /v1/credentials/"+name, `{"origin":%q,"header":"X-Key: @-","secret":"0123456789-0123456789","allow":["GET /**","PUT /%s"],"while":"registered"}`, s.mock, secret)
 	own("", "PUT /v1/budgets/"+name, `{"credential":%q,"calls_per_minute":600}`, name)
 	own("", "PUT /v1/schedules/"+name, `{"cron":"0 0 29 2 *","task":{"action":"pay","target":%q}}`, secret)
+	own("", "PUT /v1/limits/"+name, `{"running":7}`)
 	own("", "PUT /v1/gates/"+name, `{"capability":"%s:*","expression":"true"}`, secret)
 	const pack = "pack: shared-pack\nversion: \"1\"\nrules:\n  - id: r\n    trigger: {verbs: [\"never:*\"]}\n    validations: [{field: input.x, exists: true}]\n    message: all fleets see packs\n"
 	s.must(s.AdminToken, "", "POST /v1/compliance/packs", `{"text":%q}`, pack)

@@ -2,6 +2,7 @@ package a2a
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -71,6 +72,18 @@ func setAffinity(t *api.TaskSpec, metadata ...json.RawMessage) (e *api.Error) {
 	return e
 }
 
+// setLimit copies the name and the key of a concurrency or rate limit from the metadata to the task.
+func setLimit(t *api.TaskSpec, metadata ...json.RawMessage) (e *api.Error) {
+	var l api.TaskLimit
+	if l.Name, e = metadataString("limit", metadata...); e == nil {
+		l.Key, e = metadataString("limit_key", metadata...)
+	}
+	if l != (api.TaskLimit{}) {
+		t.Limit = &l
+	}
+	return e
+}
+
 // take submits a task for the message, or forwards the message to an existing task. If the message
 // names no skill, take returns a reply instead of a task.
 func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a2awire.Message, err error) {
@@ -117,7 +130,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a
 	if err := taskspec.Classify(&spec, class); err != nil {
 		return t, nil, err
 	}
-	if e := setAffinity(&spec, m.Metadata, in.Metadata); e != nil {
+	if e := cmp.Or(setAffinity(&spec, m.Metadata, in.Metadata), setLimit(&spec, m.Metadata, in.Metadata)); e != nil {
 		return t, nil, e
 	}
 	spec.FleetID = in.Tenant

@@ -24,7 +24,7 @@ var tools = slices.Concat(submitTools, workerTools, coordinationTools, pitfallTo
 // submitTools holds the tools for submitting tasks.
 var submitTools = []*tool{
 	row("submit_task", "Submit a task to the fleet; returns a task_id at once. Safe to retry with the same key. With verify or verify_by it runs exactly once, after approval.",
-		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},`+attemptProperties+`},"required":["do","key"]}`,
+		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
@@ -59,6 +59,8 @@ type submitArgs struct {
 	After        []string `json:"after"`
 	Affinity     string   `json:"affinity"`
 	AffinityWait float64  `json:"affinity_wait_seconds"`
+	Limit        string   `json:"limit"`
+	LimitKey     string   `json:"limit_key"`
 }
 
 // capability parses action:target.
@@ -78,6 +80,9 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 		return nil, problem.BadParameter.Errorf("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
 	}
 	spec.After, spec.Affinity, spec.AffinityWaitSeconds = in.After, in.Affinity, in.AffinityWait
+	if in.Limit != "" || in.LimitKey != "" {
+		spec.Limit = &api.TaskLimit{Name: in.Limit, Key: in.LimitKey}
+	}
 	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err

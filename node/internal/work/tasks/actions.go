@@ -125,6 +125,8 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 		return nil, nil, problem.AgentIDMissing("agent_id is required: it identifies the agent that performs the action")
 	case max(len(a.AgentID), len(a.InstanceID)) > spec.MaxNameBytes:
 		return nil, nil, problem.Invalid("agent_id or instance_id is too long")
+	case a.Limit != nil: // the cluster cannot tell whether the agent will come back for its slot
+		return nil, nil, problem.Invalid("a declared action cannot have a limit").WithHint("submit it as a task, or reserve a named resource before you declare it")
 	case !spec.Between(a.WaitSeconds, 0, lease.MaxWait):
 		return nil, nil, problem.BadWait(a.WaitSeconds, lease.MaxWait.Seconds())
 	}

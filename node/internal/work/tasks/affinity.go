@@ -16,15 +16,15 @@ type affinityFormat struct {
 	err     error
 }
 
-// requireAffinityFormat rejects a task with affinity until every node can decode it. Call it before
+// requireAffinityFormat rejects a task with affinity or a limit until every node can decode it. Call it before
 // building the task's command, because even a rejected command may be sent to the shard's leader for
 // comparison with a stored task.
 func (n *Tasks) requireAffinityFormat(ctx context.Context, f *affinityFormat, s *api.TaskSpec) *api.Error {
-	if !spec.HasAffinity(s) || n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+	if !spec.HasAffinity(s) && s.Limit == nil || n.FormatOf(spec.ControlShard) >= ledger.Format3 {
 		return nil
 	}
 	if !f.checked {
-		f.checked, f.err = true, n.RequireFormat(ctx, ledger.Format3, "task affinity")
+		f.checked, f.err = true, n.RequireFormat(ctx, ledger.Format3, "task affinity or a task limit")
 	}
 	if f.err != nil {
 		return problem.From(f.err)

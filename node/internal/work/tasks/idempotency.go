@@ -101,6 +101,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"retry_policy", had.Retry == asked.Retry},
 		{"lease_seconds", had.LeaseMillis == asked.LeaseMillis},
 		{"attempt_timeout_seconds", was.AttemptMillis == terms.AttemptMillis},
+		{"limit", was.Limit == terms.Limit || was.Limit != nil && terms.Limit != nil && *was.Limit == *terms.Limit},
 		{"deadline", sameTime(had.DeadlineMillis, t.CreatedMillis, asked.DeadlineMillis, now)},
 		{"not_before", sameTime(had.NotBeforeMillis, t.CreatedMillis, asked.NotBeforeMillis, now)},
 		{"after", sameTasks(had.After, asked.After)},

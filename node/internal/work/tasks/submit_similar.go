@@ -24,7 +24,7 @@ func alike(a, b *api.TaskSpec) bool {
 }
 
 func plainTask(s *api.TaskSpec) bool {
-	return s.Deadline == nil && s.NotBefore == nil && s.RetryPolicy == nil && s.ParentTaskID == "" && s.OnDependencyFailure == "" && s.AttemptTimeoutSeconds == 0 &&
+	return s.Deadline == nil && s.NotBefore == nil && s.RetryPolicy == nil && s.Limit == nil && s.ParentTaskID == "" && s.OnDependencyFailure == "" && s.AttemptTimeoutSeconds == 0 &&
 		!spec.HasAffinity(s) && len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
 }
 

@@ -331,6 +331,7 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 		return id.String()
 	}
 	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000
+	out.Limit, out.WaitsForLimit = spec.RenderLimit(x.Terms.Limit), x.Slot.State == ledger.SlotWaiting
 	out.Gate, out.CheckTaskID = x.Terms.Gate, name(x.Check)
 	out.ApproversNeeded, out.Rule, out.RulePack = int(x.Terms.Approvers), x.Terms.Rule, x.Terms.Pack
 	for _, a := range x.Consents() {

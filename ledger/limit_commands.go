@@ -1,0 +1,209 @@
+package ledger
+
+// The commands of concurrency and rate limits. Since format 3.
+const (
+	kindLimitPut kind = iota + 236
+	kindLimitUse
+	kindLimitGrant
+	kindLimitsDue
+	kindLimitRecount
+	kindLimitHolders
+)
+
+// Bounds of a limit.
+const (
+	MaxLimitNameBytes    = 128 // for the name and the fleet, as for any resource
+	MaxLimitKeyBytes     = 256
+	MaxLimitCount        = 1_000_000 // for each figure of a LimitRule
+	MaxLimitWindowMillis = 31 * 24 * 3600 * 1000
+)
+
+// LimitRule holds the figures of a limit. A zero figure restricts nothing, but the zero LimitRule
+// means that the limit does not exist, and admits no task.
+type LimitRule struct {
+	Running, RunningEach uint32 // tasks that hold a slot, in total and per key
+	Starts, StartsEach   uint32 // leases in any window, in total and per key
+	WindowMillis         int64  // 0 unless Starts or StartsEach is set
+}
+
+func (u LimitRule) valid() bool {
+	return max(u.Running, u.RunningEach, u.Starts, u.StartsEach) <= MaxLimitCount && u.WindowMillis >= 0 &&
+		u.WindowMillis <= MaxLimitWindowMillis && (u.WindowMillis == 0) == (u.Starts == 0 && u.StartsEach == 0)
+}
+
+// stricter reports whether u may refuse a task that old admitted.
+func (u LimitRule) stricter(old LimitRule) bool {
+	lower := func(now, was uint32) bool { return now != 0 && (was == 0 || now < was) }
+	return u == LimitRule{} || lower(u.Running, old.Running) || lower(u.RunningEach, old.RunningEach) ||
+		lower(u.Starts, old.Starts) || lower(u.StartsEach, old.StartsEach) || u.WindowMillis > old.WindowMillis
+}
+
+func (u LimitRule) append(dst []byte) []byte {
+	for _, n := range [...]uint32{u.Running, u.RunningEach, u.Starts, u.StartsEach} {
+		dst = appendUint(dst, uint64(n))
+	}
+	return appendInt(dst, u.WindowMillis)
+}
+
+func readLimitRule(r *reader) LimitRule {
+	return LimitRule{r.uint32(), r.uint32(), r.uint32(), r.uint32(), r.int()}
+}
+
+// LimitName identifies a limit.
+type LimitName struct{ Fleet, Name string }
+
+func (n LimitName) valid() bool {
+	return n.Fleet != "" && n.Name != "" && max(len(n.Fleet), len(n.Name)) <= MaxLimitNameBytes
+}
+
+func (n LimitName) append(dst []byte) []byte { return appendString(appendString(dst, n.Fleet), n.Name) }
+
+func readLimitName(r *reader) LimitName { return LimitName{r.string(), r.string()} }
+
+// LimitPut copies a limit's figures from the control shard to the limit's home shard. The outcome is
+// [NotDue] if the shard has already seen a later state of the control shard.
+type LimitPut struct {
+	LimitName
+	Rule LimitRule // zero: the limit does not exist
+	AsOf uint64    // number of audit records in the control shard when Rule was read
+}
+
+func (*LimitPut) kind() kind { return kindLimitPut }
+
+// Append implements Command.
+func (c *LimitPut) Append(dst []byte) []byte {
+	return appendUint(c.Rule.append(c.LimitName.append(appendHead(dst, kindLimitPut))), c.AsOf)
+}
+
+func (c *LimitPut) read(r *reader) { *c = LimitPut{readLimitName(r), readLimitRule(r), r.uint()} }
+
+// LimitPhase is the progress that a [LimitUse] reports.
+type LimitPhase uint8
+
+// The phases.
+const (
+	LimitAsk       LimitPhase = iota + 1 // the task needs a slot and a start
+	LimitAskResume                       // the task resumes after a suspension, and needs only a slot
+	LimitHold                            // the task kept its slot through a restore
+	LimitBegun                           // the task was leased
+	LimitOver                            // the task may have been leased, and no longer needs the slot
+	LimitUnused                          // the task was not leased, and no longer needs the slot
+	limitPhaseEnd
+)
+
+// LimitUse is a [Letter] from a task's shard to the home shard of its limit.
+type LimitUse struct {
+	ID    TaskID
+	Round uint32 // see Slot.Round
+	Phase LimitPhase
+
+	// The remaining fields are set only up to phase LimitHold.
+	LimitName
+	Key      string
+	Priority Priority
+}
+
+func (*LimitUse) kind() kind { return kindLimitUse }
+
+// Append implements Command.
+func (c *LimitUse) Append(dst []byte) []byte { return c.appendFields(appendHead(dst, kindLimitUse)) }
+
+func (c *LimitUse) appendFields(dst []byte) []byte {
+	dst = append(appendUint(append(dst, c.ID[:]...), uint64(c.Round)), uint8(c.Phase))
+	return append(appendString(c.LimitName.append(dst), c.Key), uint8(c.Priority))
+}
+
+func (c *LimitUse) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Round, c.Phase, c.LimitName, c.Key, c.Priority = r.uint32(), LimitPhase(r.u8()), readLimitName(r), r.text(), Priority(r.u8())
+}
+
+// LimitGrant is a [Letter] that gives a task its slot. If the task no longer needs the slot, its
+// shard answers with a [LimitUse] that frees it.
+type LimitGrant struct {
+	ID     TaskID
+	Round  uint32
+	Home   uint32 // the sending shard
+	Revoke bool   // the limit became stricter: a task that is not leased yet must ask again
+}
+
+func (*LimitGrant) kind() kind { return kindLimitGrant }
+
+// Append implements Command.
+func (c *LimitGrant) Append(dst []byte) []byte {
+	dst = appendUint(append(appendHead(dst, kindLimitGrant), c.ID[:]...), uint64(c.Round))
+	return appendBool(appendUint(dst, uint64(c.Home)), c.Revoke)
+}
+
+func (c *LimitGrant) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Round, c.Home, c.Revoke = r.uint32(), r.uint32(), r.bool()
+}
+
+// LimitsDue grants the slots that the passage of time has freed. See [Tasks.LimitsDueMillis].
+type LimitsDue struct{}
+
+func (*LimitsDue) kind() kind { return kindLimitsDue }
+
+// Append implements Command.
+func (*LimitsDue) Append(dst []byte) []byte { return appendHead(dst, kindLimitsDue) }
+
+func (*LimitsDue) read(*reader) {}
+
+// LimitRecount is a [Letter] in which a restored home shard asks a shard for its [LimitHolders].
+type LimitRecount struct{ Home uint32 }
+
+func (*LimitRecount) kind() kind { return kindLimitRecount }
+
+// Append implements Command.
+func (c *LimitRecount) Append(dst []byte) []byte {
+	return appendUint(appendHead(dst, kindLimitRecount), uint64(c.Home))
+}
+
+func (c *LimitRecount) read(r *reader) { c.Home = r.uint32() }
+
+// LimitHolders is the [Letter] that answers a [LimitRecount].
+type LimitHolders struct {
+	Shard uint32     // the sending shard
+	Holds []LimitUse // with phase LimitHold
+}
+
+func (*LimitHolders) kind() kind { return kindLimitHolders }
+
+// Append implements Command.
+func (c *LimitHolders) Append(dst []byte) []byte {
+	dst = appendUint(appendUint(appendHead(dst, kindLimitHolders), uint64(c.Shard)), uint64(len(c.Holds)))
+	for i := range c.Holds {
+		dst = c.Holds[i].appendFields(dst)
+	}
+	return dst
+}
+
+func (c *LimitHolders) read(r *reader) {
+	c.Shard = r.uint32()
+	if n := r.count(len(TaskID{})); n > 0 {
+		c.Holds = make([]LimitUse, n)
+	}
+	for i := range c.Holds {
+		c.Holds[i].read(r)
+	}
+}
+
+// decideLimit applies a limit command.
+func (t *Tasks) decideLimit(c Command) (o Outcome) {
+	switch c := c.(type) {
+	case *LimitPut:
+		o = t.limitPut(c)
+	case *LimitUse:
+		o = t.limitUse(c)
+	case *LimitGrant:
+		return t.limitGrant(c)
+	case *LimitRecount:
+		t.sendToShard(c.Home, &LimitHolders{Shard: t.shard, Holds: t.slotHolders(c.Home)})
+	case *LimitHolders:
+		t.limitHolders(c)
+	case *LimitsDue:
+		t.limitsDue()
+	}
+	return o
+}

@@ -1,0 +1,134 @@
+package limit
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// maxMissing is the most limits per shard that a list reports as missing.
+const maxMissing = 100
+
+// usageRequest asks a home shard's leader about one limit and key or, without a name, about all limits of a fleet.
+type usageRequest struct {
+	Shard uint32 `json:"shard"`
+	Fleet string `json:"fleet,omitempty"` // empty: all fleets
+	Name  string `json:"name,omitempty"`
+	Key   string `json:"key,omitempty"`
+}
+
+type usageResponse struct {
+	Limits []usage `json:"limits"`
+}
+
+type usage struct {
+	Name ledger.LimitName  `json:"name"`
+	Rule ledger.LimitRule  `json:"rule"`
+	All  ledger.LimitUsage `json:"all"`
+	Key  ledger.LimitUsage `json:"key,omitzero"`
+}
+
+func (u *usage) missing() bool { return u.Rule == ledger.LimitRule{} }
+
+func (u *usage) render() *api.LimitUsage {
+	return &api.LimitUsage{Running: u.All.Running, Waiting: u.All.Waiting, RecentStarts: u.All.Starts, Keys: u.All.Keys}
+}
+
+// usageIn returns the limits of a fleet, or of all fleets, in a local replica.
+func usageIn(m *route.TaskMachine, fleet string) (list []usage) {
+	m.View(func(t *ledger.Tasks) {
+		t.Limits(func(name ledger.LimitName, rule ledger.LimitRule, all ledger.LimitUsage) {
+			if fleet == "" || name.Fleet == fleet {
+				list = append(list, usage{Name: name, Rule: rule, All: all})
+			}
+		})
+	})
+	return list
+}
+
+func (s *Service) usageHere(ctx context.Context, q usageRequest) (usageResponse, error) {
+	m, err := s.r.CurrentShard(ctx, q.Shard)
+	if err != nil {
+		return usageResponse{}, err
+	}
+	if q.Name != "" {
+		u := usage{Name: ledger.LimitName{Fleet: q.Fleet, Name: q.Name}}
+		m.View(func(t *ledger.Tasks) { u.Rule, u.All, u.Key = t.Limit(u.Name, q.Key) })
+		return usageResponse{[]usage{u}}, nil
+	}
+	list, missing := usageIn(m, q.Fleet), 0
+	sorting.Func(list, func(a, b usage) int {
+		return cmp.Or(cmp.Compare(b.All.Waiting, a.All.Waiting), cmp.Compare(a.Name.Name, b.Name.Name))
+	})
+	return usageResponse{slices.DeleteFunc(list, func(u usage) bool {
+		if u.missing() {
+			missing++
+		}
+		return u.missing() && missing > maxMissing
+	})}, nil
+}
+
+func (s *Service) ask(ctx context.Context, q usageRequest) ([]usage, error) {
+	a, err := route.QueryLeader(ctx, s.r, q.Shard, route.MethodLimitUsage, q, s.usageHere)
+	return a.Limits, err
+}
+
+func (s *Service) usageOf(ctx context.Context, name ledger.LimitName, key string) (usage, error) {
+	list, err := s.ask(ctx, usageRequest{Shard: s.r.LimitShard(name), Fleet: name.Fleet, Name: name.Name, Key: key})
+	if len(list) == 0 {
+		return usage{}, err
+	}
+	return list[0], err
+}
+
+// Get returns a limit with its usage.
+func (s *Service) Get(ctx context.Context, in Named) (api.Limit, error) {
+	name, err := nameOf(in.FleetID, in.Name)
+	if err != nil {
+		return api.Limit{}, err
+	}
+	item, err := s.stored.Get(ctx, name.Fleet, name.Name)
+	if err != nil {
+		return api.Limit{}, err
+	}
+	u, err := s.usageOf(ctx, name, "")
+	out := render(item)
+	out.Usage = u.render()
+	return out, err
+}
+
+// List returns the limits with their usage, and the missing limits that tasks name.
+func (s *Service) List(ctx context.Context, f api.LimitFilter) (api.LimitList, error) {
+	list, err := s.records(ctx, f.FleetID)
+	if err != nil || s.r.FormatOf(spec.ControlShard) < ledger.Format3 { // older nodes have no limits, and cannot be asked
+		return api.LimitList{Limits: list}, err
+	}
+	place := map[ledger.LimitName]int{}
+	for i := range list {
+		list[i].Usage, place[ledger.LimitName{Fleet: list[i].FleetID, Name: list[i].Name}] = &api.LimitUsage{}, i
+	}
+	caller := api.CallerOf(ctx)
+	for shard := uint32(1); shard < s.r.Shards; shard++ {
+		found, err := s.ask(ctx, usageRequest{Shard: shard, Fleet: f.FleetID})
+		if err != nil {
+			return api.LimitList{}, err
+		}
+		for _, u := range found {
+			if i, ok := place[u.Name]; ok {
+				list[i].Usage = u.render()
+			} else if u.All.Waiting > 0 && caller.Sees(u.Name.Fleet) {
+				list = append(list, api.Limit{Name: u.Name.Name, FleetID: u.Name.Fleet, Missing: true, Usage: u.render()})
+			}
+		}
+	}
+	sorting.Func(list, func(a, b api.Limit) int {
+		return cmp.Or(cmp.Compare(a.FleetID, b.FleetID), cmp.Compare(a.Name, b.Name))
+	})
+	return api.LimitList{Limits: list}, nil
+}
