@@ -73,6 +73,7 @@ type Brief struct {
 	Logged          bool   // its leases are replicated in the log
 	Self            bool   // performed by the declaring agent, so not scheduled
 	Approved        bool   // has at least one approval
+	Suspended       bool   // it is submitted and waits for steps; NotBeforeMillis is their next due time
 	HasSteps        bool   // its next holder must read its steps
 	Holder          string // holder of Epoch, if the task is running or unknown
 	LeasedMillis    int64  // when Holder was granted the lease

@@ -458,7 +458,7 @@ func (e *entry) describe(b *Brief) {
 	b.Epoch, b.LeaseMillis, b.NotBeforeMillis, b.DeadlineMillis = e.epoch, e.leaseMs, e.notBefore, e.deadline
 	b.CreatedMillis, b.ReadyMillis = e.created, e.ready
 	b.Self, b.Logged, b.Approved, b.Holder = false, false, false, ""
-	b.AttemptMillis, b.LeasedMillis, b.HasSteps = 0, 0, e.hasSteps()
+	b.AttemptMillis, b.LeasedMillis, b.HasSteps, b.Suspended = 0, 0, e.hasSteps(), e.suspended()
 	e.describeAffinity(b)
 	if e.x != nil {
 		if e.x.Role != RoleNone { // a verify, rollback or check task must not prefer the agent that it examines

@@ -39,19 +39,20 @@ type Table struct {
 
 	mu struct {
 		sync.Mutex
-		term     uint64  // 0: this node does not lead the shard
-		fresh    bool    // tasks created in this term may be leased
-		opened   bool    // recovery is complete, so all tasks may be leased
-		slots    []*slot // pointers into chunks, so that growing the slice copies no slots
-		chunk    []slot  // unused part of the last chunk
-		free     []uint32
-		byID     idTable[uint32] // each task's slot index + 1
-		wheel    wheel
-		leased   int
-		queued   uint64 // sequence number of the last task queued
-		holders  holderIndex
-		actors   holderIndex              // holders of self-declared actions
-		lastSeen map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
+		term      uint64  // 0: this node does not lead the shard
+		fresh     bool    // tasks created in this term may be leased
+		opened    bool    // recovery is complete, so all tasks may be leased
+		slots     []*slot // pointers into chunks, so that growing the slice copies no slots
+		chunk     []slot  // unused part of the last chunk
+		free      []uint32
+		byID      idTable[uint32] // each task's slot index + 1
+		wheel     wheel
+		suspended suspended
+		leased    int
+		queued    uint64 // sequence number of the last task queued
+		holders   holderIndex
+		actors    holderIndex              // holders of self-declared actions
+		lastSeen  map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
 	}
 }
 
@@ -148,6 +149,10 @@ func (d *Table) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 	d.clear()
 	d.mu.term = term
 	live(func(b ledger.Brief) bool {
+		if b.Suspended {
+			d.mu.suspended.update(&b)
+			return true
+		}
 		i := d.put(&b)
 		d.mu.slots[i].old = true
 		if !d.watch(i) {
@@ -168,6 +173,7 @@ func (d *Table) clear() {
 	m := &d.mu
 	m.term, m.fresh, m.opened, m.leased = 0, false, false, 0
 	m.wheel.reset()
+	m.suspended = suspended{}
 	m.free = m.free[:0]
 	for i := range m.slots {
 		d.forgetAffinity(m.slots[i])
@@ -342,7 +348,7 @@ func (d *Table) slot() *slot {
 	return s
 }
 
-// drop removes a finished task.
+// drop removes a finished or suspended task.
 func (d *Table) drop(i uint32) {
 	m := &d.mu
 	s := m.slots[i]
@@ -370,7 +376,7 @@ func (d *Table) Applied(events []ledger.Event) {
 	out := d.out[:0]
 	for k := range events {
 		e := &events[k]
-		if e.State.Terminal() {
+		if d.mu.suspended.update(&e.Brief); e.State.Terminal() || e.Suspended {
 			if i, ok := d.find(e.ID); ok {
 				if s := d.mu.slots[i]; s.epoch > e.Epoch {
 					d.mu.lastSeen[e.ID] = s.epoch
@@ -431,49 +437,6 @@ func (d *Table) watch(i uint32) bool {
 	d.mu.leased++
 	d.rearm(i)
 	return true
-}
-
-// Unlease cancels a pending lease that the ledger rejected. The task is requeued after a delay,
-// because the same agent may be the next to request work.
-func (d *Table) Unlease(id ledger.TaskID, nowMillis int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].leasing {
-		s := d.mu.slots[i]
-		s.leasing, s.deferred, s.nextTry = false, true, nowMillis+ProposeAgainMs/4
-		s.refuse()
-		d.unlinkHolder(i)
-		s.gen++
-		d.rearm(i)
-	}
-}
-
-// Refused cancels a pending lease whose agent turned out to be ineligible. The caller must reassign or defer
-// the task. ok is false if no lease is pending.
-func (d *Table) Refused(id ledger.TaskID) (r Ready, ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	i, ok := d.find(id)
-	if !ok || !d.mu.slots[i].leasing {
-		return Ready{}, false
-	}
-	d.mu.slots[i].leasing = false
-	d.mu.slots[i].refuse()
-	d.unlinkHolder(i)
-	d.mu.slots[i].gen++
-	return d.ready(i), true
-}
-
-// Defer takes a ready task out of the queue until atMillis.
-func (d *Table) Defer(h sched.Handle, atMillis int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if i, ok := d.slotOf(h); ok && d.mu.slots[i].lease.Agent == "" {
-		s := d.mu.slots[i]
-		s.deferred, s.nextTry = true, atMillis
-		s.gen++
-		d.rearm(i)
-	}
 }
 
 // find returns the slot index of an open task. Call with the lock held.

@@ -69,6 +69,9 @@ func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*Ta
 func (d *Table) countRun(from int, include func(fleet string) bool, into map[string]*TableCounts) (more bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if from == 0 {
+		d.mu.suspended.count(include, into)
+	}
 	var c *TableCounts
 	last := ""
 	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {

@@ -104,6 +104,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		}
 		d.rearm(i)
 	})
+	cmds = d.mu.suspended.due(cmds, ledgerMillis)
 	d.mu.Unlock()
 	if len(back) > 0 {
 		d.push(back)

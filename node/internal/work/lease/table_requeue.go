@@ -1,0 +1,49 @@
+package lease
+
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/sched"
+)
+
+// Unlease cancels a pending lease that the ledger rejected. The task is requeued after a delay,
+// because the same agent may be the next to request work.
+func (d *Table) Unlease(id ledger.TaskID, nowMillis int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if i, ok := d.find(id); ok && d.mu.slots[i].leasing {
+		s := d.mu.slots[i]
+		s.leasing, s.deferred, s.nextTry = false, true, nowMillis+ProposeAgainMs/4
+		s.refuse()
+		d.unlinkHolder(i)
+		s.gen++
+		d.rearm(i)
+	}
+}
+
+// Refused cancels a pending lease whose agent turned out to be ineligible. The caller must reassign or defer
+// the task. ok is false if no lease is pending.
+func (d *Table) Refused(id ledger.TaskID) (r Ready, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.find(id)
+	if !ok || !d.mu.slots[i].leasing {
+		return Ready{}, false
+	}
+	d.mu.slots[i].leasing = false
+	d.mu.slots[i].refuse()
+	d.unlinkHolder(i)
+	d.mu.slots[i].gen++
+	return d.ready(i), true
+}
+
+// Defer takes a ready task out of the queue until atMillis.
+func (d *Table) Defer(h sched.Handle, atMillis int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if i, ok := d.slotOf(h); ok && d.mu.slots[i].lease.Agent == "" {
+		s := d.mu.slots[i]
+		s.deferred, s.nextTry = true, atMillis
+		s.gen++
+		d.rearm(i)
+	}
+}
