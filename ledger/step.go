@@ -10,6 +10,7 @@ import "fmt"
 //	step_children.go  child tasks, which may be in other shards
 //	step_files.go     files
 //	step_delete.go    retry, erase and eviction
+//	step_usage.go     each fleet's total size
 //	step_read.go      queries
 
 // Limits of a task's steps. They are part of format 3.

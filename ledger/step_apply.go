@@ -185,7 +185,7 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
 func (t *Tasks) openStep(i uint32, e *entry, s *Step, relative bool) {
 	s.State = StepOpen
 	t.publishStep(i, e, s)
-	e.steps.bytes += s.size()
+	t.countStepBytes(e, s.size(), 0)
 	e.steps.addOpen(openStep{due: s.DueMillis, seq: s.Seq, kind: s.Kind, relative: relative})
 }
 
@@ -202,7 +202,7 @@ func (t *Tasks) finishStep(i uint32, e *entry, s *Step, value []byte) {
 	if len(value) >= StoredPayloadBytes {
 		s.Value, s.stored = nil, t.storePayload(e, value)
 	}
-	x.bytes += int64(len(value) + len(s.Error))
+	t.countStepBytes(e, int64(len(value)+len(s.Error)), 0)
 	t.publishStep(i, e, s)
 	t.recordStep(e, VerbStep, s, value)
 }

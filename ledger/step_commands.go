@@ -170,7 +170,8 @@ func (c *AnswerStep) read(r *reader) {
 }
 
 // FilePart appends a part to a file of a held task. Part 0 with a higher epoch or Upload replaces an unfinished
-// file. The outcome is replayed if the part is stored already or the file is finished.
+// file. The outcome is replayed if the part is stored already or the file is finished. A part without Data and
+// Value deletes the unfinished file of its upload.
 type FilePart struct {
 	Claim
 	Name   string

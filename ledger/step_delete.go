@@ -14,7 +14,7 @@ func (t *Tasks) eachStep(e *entry, fn func(*Step)) {
 
 // clearStep removes the value, error, question and file content from s, and passes each stored payload to note.
 func (t *Tasks) clearStep(e *entry, s *Step, note func(TaskID, slot, *payloadRef)) {
-	e.steps.bytes -= s.size()
+	t.countStepBytes(e, -s.size(), 0)
 	if p := &s.stored; p.ref.size > 0 {
 		note(e.id, p.slot, &p.ref)
 		t.payloads.delete(e.id, p.slot, &p.ref)
@@ -75,6 +75,9 @@ func (t *Tasks) retryFrom(c *RetryFrom) Outcome {
 // when it finished and, unless from is 0, the steps that were created by that change or later. A signal that was sent
 // stays. So does an effect; if it had failed, its step is opened again, because the effect may have been retried since.
 func (t *Tasks) retrySteps(i uint32, e *entry, from uint32) {
+	if from > 0 {
+		e.steps.rewinds++
+	}
 	t.eachStep(e, func(s *Step) {
 		switch effect := s.Effect && (s.State == StepOpen || !s.Child.IsZero()); {
 		case s.Kind == StepSignal && s.State == StepDone, effect && s.State != StepFailed:

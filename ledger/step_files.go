@@ -4,8 +4,11 @@ package ledger
 func (c *FilePart) valid() bool {
 	last := len(c.Value) > 0
 	return c.Name != "" && len(c.Name) <= maxNameBytes && len(c.Value) < StoredPayloadBytes &&
-		(len(c.Data) == FilePartBytes || last && len(c.Data) < FilePartBytes)
+		(len(c.Data) == FilePartBytes || last && len(c.Data) < FilePartBytes || c.Discards())
 }
+
+// Discards reports whether c deletes the parts of its upload instead of adding one.
+func (c *FilePart) Discards() bool { return len(c.Data) == 0 && len(c.Value) == 0 }
 
 func (t *Tasks) filePart(c *FilePart) Outcome {
 	if !c.valid() {
@@ -18,6 +21,12 @@ func (t *Tasks) filePart(c *FilePart) Outcome {
 	s := t.stepNamed(e, c.Name)
 	restart := s == nil || s.upload != c.Upload
 	switch {
+	case c.Discards():
+		if !restart && s.Kind == StepFile && s.State == StepOpen {
+			t.deleteStep(e, s)
+			t.touch(i, e)
+		}
+		return e.outcome(OK, false)
 	case s != nil && s.Kind != StepFile:
 		return e.rejectStep(StepDiffers, "step %.80q was saved as a %s and is now a file", c.Name, s.Kind)
 	case s != nil && (s.State != StepOpen || !restart && int(c.Index) < len(s.parts)):
@@ -38,7 +47,7 @@ func (t *Tasks) filePart(c *FilePart) Outcome {
 	}
 	if len(c.Data) > 0 {
 		s.parts = append(s.parts, t.storePayload(e, c.Data))
-		e.steps.fileBytes += int64(len(c.Data))
+		t.countStepBytes(e, 0, int64(len(c.Data)))
 	}
 	if e.steps.epoch = c.Epoch; len(c.Value) == 0 {
 		t.writeStep(i, e, s)
@@ -72,7 +81,7 @@ func (e *entry) checkFileRoom(c *FilePart, s *Step, restart bool) Outcome {
 
 // dropParts deletes a file's content, and passes each part to note.
 func (t *Tasks) dropParts(e *entry, s *Step, note func(TaskID, slot, *payloadRef)) {
-	e.steps.fileBytes -= s.FileBytes()
+	t.countStepBytes(e, 0, -s.FileBytes())
 	for k := range s.parts {
 		p := &s.parts[k]
 		note(e.id, p.slot, &p.ref)

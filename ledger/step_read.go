@@ -7,6 +7,7 @@ type StepSummary struct {
 	Seq       uint32 // highest Step.Seq assigned; 0: the task never had a step
 	Count     uint32
 	Need      uint32 // how many awaited steps must still finish; 0: the task is not suspended
+	Rewinds   uint32 // how often a retry has deleted the steps from a given one on
 	Bytes     int64  // size of the values, errors and questions
 	FileBytes int64
 	DueMillis int64 // earliest due time of an open step; 0: none
@@ -17,7 +18,7 @@ func (x *stepSet) summary() StepSummary {
 	if x == nil {
 		return StepSummary{}
 	}
-	return StepSummary{Seq: x.seq, Count: x.count, Need: x.need, Bytes: x.bytes, FileBytes: x.fileBytes, DueMillis: x.due, Owned: x.owned}
+	return StepSummary{Seq: x.seq, Count: x.count, Need: x.need, Rewinds: x.rewinds, Bytes: x.bytes, FileBytes: x.fileBytes, DueMillis: x.due, Owned: x.owned}
 }
 
 // StepQuery selects steps of one task.
@@ -31,10 +32,11 @@ type StepQuery struct {
 // StepPage is one page of a task's steps.
 type StepPage struct {
 	StepSummary
-	Fleet string
-	State State // the task's; 0: it does not exist
-	Steps []Step
-	Next  uint32 // the value of After for the next page
+	Fleet  string
+	State  State // the task's; 0: it does not exist
+	Erased bool
+	Steps  []Step
+	Next   uint32 // the value of After for the next page
 }
 
 // A page of steps ends at one of these limits, which bound how long the read blocks Apply.
@@ -73,7 +75,7 @@ func (t *Tasks) Steps(q StepQuery) (p StepPage, err error) {
 	if e == nil || err != nil {
 		return p, wrapCold(t.shard, err)
 	}
-	p = StepPage{StepSummary: e.steps.summary(), Fleet: e.class.fleet, State: e.state, Next: q.After}
+	p = StepPage{StepSummary: e.steps.summary(), Fleet: e.class.fleet, State: e.state, Erased: e.ended == endErased, Next: q.After}
 	size := 0
 	add := func(s *Step, failure error) {
 		if err = failure; s != nil {
@@ -142,6 +144,9 @@ func (s *Step) Load() (err error) {
 
 // Parts returns the number of a file's parts. Each has [FilePartBytes], except the last.
 func (s *Step) Parts() int { return len(s.parts) }
+
+// Upload returns the [FilePart].Upload that stored a file's parts.
+func (s *Step) Upload() uint64 { return s.upload }
 
 // Part reads one part of a file, like [Step.Load].
 func (s *Step) Part(index int) ([]byte, error) { return s.source.read(&s.parts[index]) }

@@ -15,6 +15,7 @@ import (
 //	'A' task ID, Step.Seq u32, 8 zeros  a step; see Step.appendRow
 //	'B' task ID, 12 bytes of a hash     an index entry: one number
 //	'C' 28 zeros                        the ledger time of the latest restore from a backup
+//	'F' 28 bytes of a hash              the bytes that a fleet's steps take; see step_usage.go
 const (
 	prefixStep      = 'A'
 	prefixStepIndex = 'B'
@@ -34,6 +35,7 @@ type stepSet struct {
 	count     uint32
 	unread    uint32 // signals that the holder has not waited for
 	slots     uint32 // payload slots assigned
+	rewinds   uint32 // retries from a step
 	need      uint32 // awaited steps that must still finish; 0: the task is not suspended
 	owned     bool   // a parent's step created this task
 	restored  bool   // see Spawn.Restored
@@ -140,17 +142,17 @@ func (x *stepSet) hash(h uint64) uint64 {
 }
 
 func (x *stepSet) rowSize() int {
-	n := 80 + 17*len(x.open)
+	n := 85 + 17*len(x.open)
 	for i := range x.parents {
 		n += 25 + len(x.parents[i].Name)
 	}
 	return n
 }
 
-// append appends: seq, count, unread, slots, need, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
+// append appends: seq, count, unread, slots, need, rewinds, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each) and the parents (count, then a StepRef and a flag each).
 func (x *stepSet) append(dst []byte) []byte {
-	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need} {
+	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds} {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendInt(appendInt(append(dst, packFlags(x.owned, x.restored)), x.bytes), x.fileBytes)
@@ -166,7 +168,7 @@ func (x *stepSet) append(dst []byte) []byte {
 }
 
 func readStepSet(r *reader) *stepSet {
-	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32()}
+	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32()}
 	x.owned, x.restored = readTwoFlags(r)
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
 	for range r.count(4) {

@@ -80,6 +80,8 @@ func TestNginxDefaults(t *testing.T) {
 	a2a := f.stream("POST", "/a2a", `{"jsonrpc":"2.0","id":1,"method":"SubscribeToTask","params":{"id":"`+waiting.TaskID+`"}}`)
 	a2a.await("TASK_STATE_SUBMITTED")
 	f.stream("POST", "/mcp", `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`).await("tools")
+	tokens := f.stream("GET", "/v1/tasks/"+waiting.TaskID+"/stream", "")
+	tokens.await(": alive")
 	agent := f.work(cl)
 	time.Sleep(time.Until(began.Add(readTimeout + 2*time.Second))) // being idle is the test
 	if _, err := cl.Cancel(t.Context(), waiting.TaskID, "enough"); err != nil {
@@ -87,6 +89,7 @@ func TestNginxDefaults(t *testing.T) {
 	}
 	a2a.await("TASK_STATE_CANCELED")
 	console.await("event: changed")
+	tokens.await("event: end")
 	events.await(waiting.TaskID)
 	f.finishes(cl, api.TaskSpec{Action: "sh", Target: "x"})
 	if log := string(proc.LogTail(agent.Log, 1<<20)); strings.Contains(log, "reconnecting") {

@@ -36,6 +36,7 @@ type fleetPutCmd struct {
 	MaxWaitingTasks  int64    `env:"-" help:"Quota on waiting tasks; 0 is no limit."`
 	MaxWaitingBytes  int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the size of waiting tasks, such as 64MiB; 0 is no limit."`
 	SubmitsPerSecond float64  `env:"-" help:"Quota on the submit rate; 0 is no limit."`
+	MaxStepBytes     int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the step values and files of all stored tasks, such as 10GiB; 0 is no limit."`
 	JSON             bool     `name:"json" help:"Print JSON."`
 }
 
@@ -59,6 +60,7 @@ func (c *fleetPutCmd) Run(ctx context.Context, con console, cl *client.Client, k
 		"pin":                func() { f.PinnedPacks = items(c.Pin) },
 		"max-waiting-tasks":  func() { f.Quota.MaxWaitingTasks = c.MaxWaitingTasks },
 		"max-waiting-bytes":  func() { f.Quota.MaxWaitingBytes = c.MaxWaitingBytes },
+		"max-step-bytes":     func() { f.Quota.MaxStepBytes = c.MaxStepBytes },
 		"submits-per-second": func() { f.Quota.SubmitsPerSecond = c.SubmitsPerSecond },
 	}
 	for _, p := range k.Path {
@@ -104,6 +106,9 @@ func quotaOf(q *api.FleetQuota) string {
 	if q.SubmitsPerSecond > 0 {
 		limits = append(limits, fmt.Sprintf("%g submits/s", q.SubmitsPerSecond))
 	}
+	if q.MaxStepBytes > 0 {
+		limits = append(limits, fmt.Sprintf("%d step bytes", q.MaxStepBytes))
+	}
 	return strings.Join(limits, ", ")
 }
 
@@ -125,6 +130,9 @@ func printFleet(con console, f *api.Fleet) error {
 	usage := ""
 	if u := f.Usage; u != nil {
 		usage = fmt.Sprintf("%d waiting tasks, %d waiting bytes", u.WaitingTasks, u.WaitingBytes)
+		if u.StepBytes > 0 {
+			usage += fmt.Sprintf(", %d step bytes", u.StepBytes)
+		}
 	}
 	err := say(con.out, "fleet %s is %s, with weight %d\n", f.FleetID, accessOf(f), cmp.Or(f.Weight, 1))
 	for _, row := range [][2]string{{"description", f.Description}, {"pools", strings.Join(f.Pools, ", ")}, {"auto-approve", strings.Join(f.AutoApprove, ", ")},

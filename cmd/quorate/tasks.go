@@ -134,6 +134,9 @@ type taskCmd struct {
 	Watch    taskWatchCmd    `cmd:"" help:"Follow a task until it finishes."`
 	Why      taskWhyCmd      `cmd:"" help:"Explain a task's state and what it is waiting for."`
 	Logs     taskLogsCmd     `cmd:"" help:"Show the tail of a task's standard error."`
+	Stream   taskStreamCmd   `cmd:"" help:"Print the text that a task's steps stream, until the task finishes."`
+	File     taskFileCmd     `cmd:"" help:"Download a file that a task has stored."`
+	Ticket   taskTicketCmd   `cmd:"" help:"Create an expiring URL for a task's stream and files."`
 	Complete taskCompleteCmd `cmd:"" help:"Mark a held task as completed."`
 	Fail     taskFailCmd     `cmd:"" help:"Mark a running task's current attempt as failed."`
 	Release  taskReleaseCmd  `cmd:"" help:"Return a held task to the queue without using an attempt."`

@@ -22,17 +22,19 @@ type Fleet struct {
 	Usage            *FleetUsage `json:"usage,omitempty" doc:"Read-only"`
 }
 
-// FleetQuota limits a fleet's submissions. A zero field sets no limit.
+// FleetQuota limits a fleet's submissions and storage. A zero field sets no limit.
 type FleetQuota struct {
 	MaxWaitingTasks  int64   `json:"max_waiting_tasks,omitempty"`
 	MaxWaitingBytes  int64   `json:"max_waiting_bytes,omitempty"`
 	SubmitsPerSecond float64 `json:"submits_per_second,omitempty"`
+	MaxStepBytes     int64   `json:"max_step_bytes,omitempty" doc:"Step values and files of all stored tasks, finished or not"`
 }
 
 // FleetUsage is the part of its quota that a fleet uses.
 type FleetUsage struct {
 	WaitingTasks int64 `json:"waiting_tasks"`
 	WaitingBytes int64 `json:"waiting_bytes"`
+	StepBytes    int64 `json:"step_bytes,omitempty"`
 }
 
 // FleetList is the response to GET /v1/fleets.

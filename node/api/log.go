@@ -12,6 +12,10 @@ type LogPiece struct {
 	Text    string `json:"text" doc:"Up to 64 KiB"`
 	More    bool   `json:"more_before,omitempty" doc:"True if the agent still has output from before the offset; a node that is missing it responds with the offset to resend from"`
 	Last    bool   `json:"last,omitempty" doc:"True if this is the attempt's final chunk"`
+	// With a Step, the text goes to the task's stream instead of its log. Offset then counts the text of one Run of
+	// that step, and a chunk may be as large as a step's value.
+	Step string `json:"step,omitempty"`
+	Run  int    `json:"run,omitempty"`
 }
 
 // LogKept is the response to a [LogPiece].

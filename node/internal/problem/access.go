@@ -19,6 +19,11 @@ var (
 		meaning: "The token is revoked, expired, malformed or from another cluster.",
 		hint:    "ask a cluster administrator for a new token",
 	})
+	TicketRefused = declare(entry{
+		code: "ticket_refused", status: 401, layer: 2, retry: api.RetryNo,
+		meaning: "The ticket has expired, was altered, is for another task, or its creator's token was revoked.",
+		hint:    "create a new ticket with `quorate task ticket` or POST /v1/tasks/{id}/tickets",
+	})
 	issuerSilent = declare(entry{
 		code: "issuer_silent", status: 503, layer: 2, retry: api.RetryLater,
 		meaning: "Single sign-on is unavailable: the OIDC issuer is not responding, or the node cannot read the client secret.",

@@ -53,6 +53,11 @@ var (
 		meaning: "The manifest digest in the session's hello message does not match the agent's registered manifest.",
 		hint:    "include the manifest in the hello message, or omit the digest",
 	})
+	TooManyOpenStreams = declare(entry{
+		code: "too_many_open_streams", status: 409, layer: 1, retry: api.RetryNo,
+		meaning: "Too many unfinished steps of one attempt have sent text to the task's stream.",
+		hint:    "stream fewer steps at once, or use child tasks; readers still get a step's text when its value is saved",
+	})
 	LogPieceTooLarge = declare(entry{
 		code: "log_piece_too_large", status: 413, layer: 1, retry: api.RetryNo,
 		meaning: "The chunk of command output is larger than the node's log buffer for a task.",

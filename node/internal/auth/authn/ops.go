@@ -16,7 +16,7 @@ type inviter interface {
 	EnrolNode(ctx context.Context) (api.Enrolment, error)
 }
 
-// Operations on tokens and invitations.
+// Operations on tokens, tickets and invitations.
 var (
 	CreateOp = ops.Declare(Ops, "create_token", "POST /v1/tokens", "Create a token. The secret is returned only once.",
 		ops.Operate, ops.InFleet("FleetID"), (*Service).Create)
@@ -24,6 +24,8 @@ var (
 		ops.Operate, ops.ByHandler, ops.NoInput((*Service).List))
 	_ = ops.Declare(Ops, "revoke_token", "DELETE /v1/tokens/{id}", "Revoke a token on all nodes and close the connections that use it.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Service).Revoke))
+	TicketOp = ops.Declare(Ops, "create_ticket", "POST /v1/tasks/{id}/tickets", "Create an expiring URL with which a browser reads a task's stream and files, without a token.",
+		ops.View, ops.OfTask("ID"), createTicket, ops.Custom[ops.ByID[api.TicketRequest], api.Ticket])
 	_ = ops.Declare(Ops, "invite_node", "POST /v1/nodes/{id}/invite", "Create a single-use token with which an admitted node fetches the cluster key.",
 		ops.Operate, ops.ClusterWide, func(n inviter, ctx context.Context, id string) (api.Invitation, error) {
 			return n.InviteNode(ctx, id, "")

@@ -34,6 +34,7 @@ type Service struct {
 type token struct {
 	ledger.Token
 	caller api.Caller
+	issuer issuer
 	ctx    context.Context
 	end    context.CancelCauseFunc
 	used   atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
@@ -72,7 +73,7 @@ func (n *Service) Changed() {
 	for _, x := range list {
 		t := old[x.Hash]
 		if t == nil {
-			t = &token{Token: x, caller: n.callerOf(&x)}
+			t = &token{Token: x, caller: n.callerOf(&x), issuer: issuerOf(x.Hash)}
 			t.ctx, t.end = context.WithCancelCause(n.Ctx)
 		}
 		next[x.Hash] = t

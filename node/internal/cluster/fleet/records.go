@@ -45,7 +45,7 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 	switch {
 	case f.Weight < 0 || f.Weight > sched.MaxFleetWeight:
 		return problem.InvalidFleet.Errorf("weight %d must be between 1 and %d", f.Weight, sched.MaxFleetWeight)
-	case q.MaxWaitingTasks < 0 || q.MaxWaitingBytes < 0 || !(q.SubmitsPerSecond >= 0):
+	case q.MaxWaitingTasks < 0 || q.MaxWaitingBytes < 0 || q.MaxStepBytes < 0 || !(q.SubmitsPerSecond >= 0):
 		return problem.InvalidFleet.Errorf("a quota is negative; use 0 for no limit")
 	case max(len(f.Pools), len(f.AutoApprove), len(f.PinnedPacks)) > MaxListEntries:
 		return problem.InvalidFleet.Errorf("pools, auto_approve and pinned_packs may each have at most %d entries", MaxListEntries)

@@ -16,6 +16,7 @@ import (
 const (
 	WaitingTasks = "waiting_tasks"
 	WaitingBytes = "waiting_bytes"
+	StepBytes    = "step_bytes"
 	SubmitRate   = "submit_rate"
 )
 

@@ -128,7 +128,7 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 		for code, n := range byCode {
 			counter(descDenied, n, code)
 		}
-		for _, quota := range []string{WaitingTasks, WaitingBytes, SubmitRate} {
+		for _, quota := range []string{WaitingTasks, WaitingBytes, SubmitRate, StepBytes} {
 			counter(descRefused, byQuota[quota], quota)
 		}
 	}

@@ -43,7 +43,11 @@ func classOf(c ledger.Command) class {
 		if len(c.Task) > 0 {
 			return classTask
 		}
-	case *ledger.Reserve, *ledger.MessageSend, *ledger.SaveSteps, *ledger.FilePart, *ledger.Signal, *ledger.AnswerStep:
+	case *ledger.FilePart:
+		if !c.Discards() {
+			return classHelper
+		}
+	case *ledger.Reserve, *ledger.MessageSend, *ledger.SaveSteps, *ledger.Signal, *ledger.AnswerStep:
 		return classHelper
 	}
 	return classOther

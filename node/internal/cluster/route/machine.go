@@ -25,7 +25,7 @@ type TaskMachine struct {
 	Waits       prometheus.Observer // time that Apply waits for the lock
 	Reserved    Reserved
 	Inboxes     Inboxes
-	Steps       StepWatch
+	Steps       TaskWatch // woken when a task's steps change or it finishes
 	Limits      LimitTimer
 	Time        ShardTime
 
@@ -109,7 +109,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	m.enablePins()
 	stepChanges := m.Mu.Tasks.StepChanges() // only this goroutine changes it
 	m.Mu.Unlock()
-	m.Steps.applied(stepChanges, events)
+	m.Steps.Applied(stepChanges, events)
 	if reserved {
 		m.notifyReserved()
 	}

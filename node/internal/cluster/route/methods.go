@@ -51,6 +51,11 @@ const (
 	MethodOutput  Method = 125 // store or delete a copy of a task's output
 	MethodOutputs Method = 126 // read stored task output
 
+	MethodStreamAppend Method = 127 // add text to a step's stream, on the shard's leader
+	MethodStreamCopy   Method = 128 // exchange the text of streams between replicas
+	MethodStreamRead   Method = 129 // the next events of a stream, for a node without a replica
+	MethodFileRead     Method = 133 // a file's description and one of its parts
+
 	MethodFormats      Method = 130 // a node's newest supported ledger format, and those of the shards it leads (format.go)
 	MethodMatchesKey   Method = 131 // check that a request matches the task that has its idempotency key
 	MethodRelatedTasks Method = 135 // unfinished tasks of a session or parent
@@ -135,6 +140,8 @@ const (
 	NotifyBusy             uint8 = 184 // a credential's upstream service asked callers to back off
 	NotifyDisconnect       uint8 = 146 // disconnect an agent
 	NotifyInbox            uint8 = 160 // changed inboxes and handoffs
+
+	NotifyOutput uint8 = 125 // a task's log has grown
 
 	NotifyKeyOwners uint8 = 230 // the agents that last served affinity keys
 

@@ -55,6 +55,7 @@ var (
 		MethodTokens: 140, MethodTokenUses: 141, MethodClusterKey: 142, MethodKeyring: 143,
 		MethodReservations: 150, MethodReservation: 151, MethodHolders: 152, MethodReservationRule: 153,
 		MethodEvaluatePacks: 246, MethodEvaluateGate: 247,
+		MethodStreamAppend: 127, MethodStreamCopy: 128, MethodStreamRead: 129, MethodFileRead: 133,
 		MethodSteps: 248, MethodQuestions: 249,
 		MethodScheduleCursors: 210,
 		MethodLanes:           230, MethodLastHolder: 231,
@@ -84,6 +85,7 @@ var (
 	}
 	notifyNumbers = map[uint8]uint8{
 		NotifyQuotaUsed: 220, NotifyKeyOwners: 230,
+		NotifyOutput:           125,
 		NotifyThrottled:        187,
 		NotifyDepths:           1,
 		NotifyConfirm:          3,

@@ -30,13 +30,15 @@ import (
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 	"github.com/quorate/quorate/node/internal/work/steps"
+	"github.com/quorate/quorate/node/internal/work/streams"
+	"github.com/quorate/quorate/node/internal/work/taskfile"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // New returns the table of all operations; see [ops.NewTable]. find may be nil if the table is only
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
-	return ops.NewTable(find, tasks.Ops, steps.Ops, agents.Ops, remote.Ops, handoff.Ops, schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
+	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, remote.Ops, handoff.Ops, schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
 		apply.Ops, backups.Ops)
 }

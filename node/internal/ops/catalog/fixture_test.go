@@ -139,6 +139,8 @@ func (s *site) newFixture(fleet string) *fixture {
 	held := task(`"action":"charge"`)
 	epoch := s.Lease(agent).Epoch
 	own("", "POST /v1/tasks/"+held+"/logs", `{"agent_id":%q,"epoch":%d,"text":%q}`, agent, epoch, secret)
+	own("", "POST /v1/tasks/"+held+"/logs", `{"agent_id":%q,"epoch":%d,"step":"draft","text":%q}`, agent, epoch, secret)
+	own("", fmt.Sprintf("PUT /v1/tasks/%s/files/%[1]s?agent_id=%s&epoch=%d", held, agent, epoch), secret) // requests give both path parameters one value
 	own("", "POST /v1/tasks/"+held+"/checkpoint", `{"agent_id":%q,"epoch":%d,"state":%q}`, agent, epoch, secret)
 	own("", "POST /v1/tasks/"+held+"/steps", `{"agent_id":%q,"epoch":%d,"steps":[{"name":"plan","value":%q},{"name":"ask","question":{"text":%[3]q}}]}`, agent, epoch, secret)
 	handoff := own("handoff_id", "POST /v1/handoff", `{"task_id":%q,"agent_id":%q,"epoch":%d,"to_agent":%q,"context":{"task_description":%q}}`, held, agent, epoch, peer, secret)

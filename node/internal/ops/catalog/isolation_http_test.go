@@ -53,6 +53,8 @@ func (f *fixture) requests(o *ops.Operation, agent string) (all []request) {
 	switch o.Name {
 	case "events":
 		queries = []string{"?from=start", "?from=start&fleet_id=" + f.fleet, "?from=start&agent_id=" + f.agent}
+	case "put_file":
+		queries = []string{fmt.Sprintf("?agent_id=%s&epoch=%d", f.agent, f.values["epoch"]), fmt.Sprintf("?agent_id=%s&epoch=%d", agent, f.values["epoch"])}
 	case "audit_proof":
 		for seq := 1; seq <= 40; seq++ {
 			queries = append(queries, fmt.Sprintf("?shard=%d&seq=%d", seq%2, seq))

@@ -6,6 +6,8 @@
 // browser requests cannot make changes. Slow request bodies and slow readers time out, and a long
 // poll or session ends when its client disconnects.
 //
+// A ticket in the URL replaces the token for one task's stream and files. Only those responses have CORS headers.
+//
 // Streams tell a reverse proxy not to buffer them, and idle event streams get comment lines.
 //
 // A gateway (a process without replicas) forwards every /v1 request to a member, over TLS if

@@ -7,6 +7,7 @@ import (
 	"net/http/httputil"
 
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -17,8 +18,12 @@ func newGateway(s *server) *httputil.ReverseProxy {
 	relay.SetDial(s.cfg.Dial)
 	return &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
-			p.SetXForwarded()
-			p.Out.Header.Del("Origin") // the gateway has checked Origin, and it would not match the member's host
+			if p.SetXForwarded(); pki.Encrypted(p.In) { // net/http does not recognize the listener's TLS
+				p.Out.Header.Set("X-Forwarded-Proto", "https")
+			}
+			if !hasTicket(p.In) { // the member checks a ticket's origin
+				p.Out.Header.Del("Origin") // the gateway has checked Origin, and it would not match the member's host
+			}
 			if p.Out.Header.Get("X-Quorate-Actor") == "" {
 				p.Out.Header.Set("X-Quorate-Actor", actor(p.In)) // otherwise the member would record the gateway's address
 			}

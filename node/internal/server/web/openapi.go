@@ -48,6 +48,9 @@ func openAPI(list []operation) []byte {
 			}
 			op["requestBody"] = map[string]any{"content": content, "required": needsBody(o.In)}
 		}
+		if o.Name == uploadOperation {
+			op["requestBody"] = map[string]any{"content": map[string]any{"*/*": map[string]any{"schema": map[string]any{"type": "string", "format": "binary"}}}}
+		}
 		if params := parametersOf(o, op); params != nil {
 			op["parameters"] = params
 		}

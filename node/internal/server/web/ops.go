@@ -24,6 +24,7 @@ type operation struct {
 var customHandlers = map[string]func(*server, http.ResponseWriter, *http.Request) error{
 	"submit": (*server).submit, "declare_action": (*server).declare, "session": (*server).session, "events": (*server).events, "backup": (*server).backup,
 	"export_records": (*server).export, "audit_checkpoint": (*server).checkpoint, "audit_keys": (*server).auditKeys,
+	"task_stream": (*server).taskStream, "create_ticket": (*server).createTicket, "put_file": (*server).putFile, "get_file": (*server).getFile,
 }
 
 func (s *server) operations() (list []operation) {

@@ -36,6 +36,7 @@ var successResponses = map[string][]successResponse{
 var media = map[string]string{
 	"session": "application/x-ndjson", "export_records": "application/x-ndjson", "events": "text/event-stream",
 	"audit_checkpoint": "text/plain", "audit_keys": "text/plain", "audit_proof": "application/json", "backup": "application/octet-stream",
+	"task_stream": "text/event-stream", "get_file": "application/octet-stream",
 }
 
 // responsesOf returns the OpenAPI responses of an operation.

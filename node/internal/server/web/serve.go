@@ -64,7 +64,7 @@ func (s *server) handler(o operation) http.Handler {
 	if o.Size != ops.One {
 		limit = int64(s.cfg.MaxBatchBytes)
 	}
-	h := s.requireAuth(&o.Operation, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.parameters(r); err != nil {
 			s.fail(w, err)
 			return
@@ -79,18 +79,24 @@ func (s *server) handler(o operation) http.Handler {
 		if trace := r.Header["Traceparent"]; len(trace) == 1 && r.Method == http.MethodPost {
 			r = r.WithContext(api.WithTraceparent(r.Context(), trace[0]))
 		}
-		stream := o.Size == ops.Lines && isLines(r)
+		stream := o.Size == ops.Lines && isLines(r) || o.Name == uploadOperation
 		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: stream}
 		r.Body = b
-		b.meter = s.cfg.Bytes.Meter()
-		defer func() { s.cfg.Bytes.Give(b.meter.Done()) }()
+		if o.Name != uploadOperation { // an upload retains one part at a time
+			b.meter = s.cfg.Bytes.Meter()
+			defer func() { s.cfg.Bytes.Give(b.meter.Done()) }()
+		}
 		if !stream { // streams are limited per line, not in total
 			r.Body = http.MaxBytesReader(w, b, limit)
 		}
 		if err := o.handleWithTimeout(s, w, r); err != nil {
 			s.failRequest(r.Context(), w, ops.Denied(r.Context(), o.Name, err))
 		}
-	}))
+	})
+	h := s.requireAuth(&o.Operation, serve)
+	if o.takesTicket() {
+		return s.withTicket(o, serve, h)
+	}
 	if o.Ends {
 		return withCutoff(h)
 	}
@@ -102,7 +108,7 @@ func (s *server) handler(o operation) http.Handler {
 func (o *operation) handleWithTimeout(s *server, w http.ResponseWriter, r *http.Request) error {
 	wait, ok := strings.CutPrefix(r.Header.Get("Prefer"), "wait=")
 	n, err := strconv.ParseUint(wait, 10, 16)
-	if !ok || err != nil || o.Size == ops.Lines && isLines(r) || media[o.Name] != "" {
+	if !ok || err != nil || o.Size == ops.Lines && isLines(r) || media[o.Name] != "" || o.Name == uploadOperation {
 		return o.handle(s, w, r)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), time.Duration(n)*time.Second)

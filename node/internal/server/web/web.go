@@ -116,6 +116,9 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	mux := http.NewServeMux()
 	for _, o := range list {
 		mux.Handle(o.Method+" "+o.Path, s.handler(o))
+		if o.takesTicket() {
+			mux.HandleFunc("OPTIONS "+o.Path, s.preflight(o))
+		}
 	}
 	if cfg.MCP != nil {
 		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(cfg.MCP)))))

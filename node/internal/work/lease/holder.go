@@ -46,3 +46,13 @@ func (d *Table) Held(most int) (ids []ledger.TaskID, ok bool) {
 	}
 	return ids, true
 }
+
+// MayHold reports whether a claim names a task's lease, or one that a renewal would restore. The result leads is
+// false if this node is not the leader.
+func (d *Table) MayHold(id ledger.TaskID, agent string, epoch uint64) (ok, leads bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, found := d.find(id)
+	_, v := d.claim(id, agent, epoch)
+	return v == ClaimValid || v == claimUnknown && found, v != ClaimNotLeader
+}

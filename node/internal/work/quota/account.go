@@ -51,6 +51,7 @@ type account struct {
 func add(u *api.FleetUsage, x api.FleetUsage, sign int64) {
 	u.WaitingTasks += sign * x.WaitingTasks
 	u.WaitingBytes += sign * x.WaitingBytes
+	u.StepBytes += sign * x.StepBytes
 }
 
 // exceeded returns the waiting quota that has no room for a task, or "".

@@ -23,6 +23,8 @@ type request struct {
 	Tasks []Task         `json:"tasks"`
 	// Repeats is the number of tasks, at the end of Tasks, that are probably repeated requests.
 	Repeats int `json:"repeats,omitempty"`
+	// Steps selects the account of step values and files.
+	Steps bool `json:"steps,omitempty"`
 }
 
 type response struct {
@@ -35,6 +37,7 @@ type response struct {
 // report tells the arbiter that the tasks of a grant were proposed.
 type report struct {
 	Fleet       string `json:"fleet"`
+	Steps       bool   `json:"steps,omitempty"`
 	Grant       uint64 `json:"grant"`
 	Unused      int    `json:"unused,omitempty"`      // admitted tasks that were repeats or were rejected
 	Unknown     bool   `json:"unknown,omitempty"`     // a task has an unknown outcome
@@ -88,7 +91,7 @@ func (s *Service) admitHere(ctx context.Context, q request) (response, error) {
 	if id, _ := s.r.Leaders.Of(spec.ControlShard); id != s.r.ID.RaftID {
 		return response{}, problem.ErrNotLeader
 	}
-	a := s.accounts.of(q.Fleet, s.term.Load(), s.r.Cfg.Now(), grantLifetime(s.r))
+	a := s.accounts.of(accountName(q.Fleet, q.Steps), s.term.Load(), s.r.Cfg.Now(), grantLifetime(s.r))
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
@@ -106,6 +109,9 @@ func (s *Service) admitHere(ctx context.Context, q request) (response, error) {
 		if _, err := s.r.Store.ReadIndex(ctx, spec.ControlShard); err != nil { // a deposed arbiter must stop admitting
 			return response{}, err
 		}
+		if q.Steps {
+			u = api.FleetUsage{WaitingBytes: u.StepBytes}
+		}
 		a.update(u, began, included)
 	}
 	if err := ctx.Err(); err != nil { // the node has given up and would never report
@@ -118,7 +124,7 @@ func (s *Service) admitHere(ctx context.Context, q request) (response, error) {
 
 func (s *Service) reportHere(_ uint64, r report) {
 	s.accounts.mu.Lock()
-	a := s.accounts.byFleet[r.Fleet]
+	a := s.accounts.byFleet[accountName(r.Fleet, r.Steps)]
 	s.accounts.mu.Unlock()
 	if a != nil {
 		a.finish(&r, s.r.Cfg.Now())
@@ -132,7 +138,7 @@ type shardRequest struct {
 	Keys  []string `json:"keys,omitempty"`
 }
 
-// Usage returns a fleet's waiting tasks and bytes in the whole cluster.
+// Usage returns a fleet's usage in the whole cluster.
 func (s *Service) Usage(ctx context.Context, fleet string) (sum api.FleetUsage, _ error) {
 	parts, errs := make([]api.FleetUsage, s.r.Shards), make([]error, s.r.Shards)
 	var wait contain.Group
@@ -149,11 +155,16 @@ func (s *Service) Usage(ctx context.Context, fleet string) (sum api.FleetUsage, 
 }
 
 func (s *Service) usageHere(ctx context.Context, q shardRequest) (api.FleetUsage, error) {
-	if _, err := s.r.CurrentShard(ctx, q.Shard); err != nil {
+	m, err := s.r.CurrentShard(ctx, q.Shard)
+	if err != nil {
 		return api.FleetUsage{}, err
 	}
+	var stored int64
+	if m.View(func(t *ledger.Tasks) { stored, err = t.StepBytes(q.Fleet) }); err != nil {
+		return api.FleetUsage{}, problem.Internal(err)
+	}
 	w := meter.Waiting(s.r, q.Shard, q.Fleet)[q.Fleet]
-	return api.FleetUsage{WaitingTasks: w.Tasks, WaitingBytes: w.Bytes}, nil
+	return api.FleetUsage{WaitingTasks: w.Tasks, WaitingBytes: w.Bytes, StepBytes: stored}, nil
 }
 
 // keysHere reports for each idempotency key whether a task may have it.

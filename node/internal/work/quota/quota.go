@@ -24,6 +24,7 @@ type Service struct {
 	r        *route.Router
 	fleets   *fleet.Service
 	inUse    atomic.Bool   // some fleet has a quota
+	forSteps atomic.Bool   // some fleet has a quota on step values and files
 	term     atomic.Uint64 // the last term in which this node led the control shard
 	accounts accounts
 }
@@ -36,6 +37,7 @@ func New(r *route.Router, fleets *fleet.Service, m *meter.Meter) *Service {
 	s := &Service{Meter: m, r: r, fleets: fleets, accounts: accounts{byFleet: map[string]*account{}}}
 	fleets.Watch(func() {
 		s.inUse.Store(slices.ContainsFunc(fleets.All(), func(f *api.Fleet) bool { return f.Quota != api.FleetQuota{} }))
+		s.forSteps.Store(slices.ContainsFunc(fleets.All(), func(f *api.Fleet) bool { return f.Quota.MaxStepBytes > 0 }))
 	})
 	fleets.UsageOf = func(ctx context.Context, name string) *api.FleetUsage {
 		if name == ledger.EveryFleet {
@@ -58,8 +60,11 @@ func New(r *route.Router, fleets *fleet.Service, m *meter.Meter) *Service {
 // InUse reports whether any fleet has a quota. It costs one atomic load.
 func (s *Service) InUse() bool { return s.inUse.Load() }
 
-// Limits reports whether a quota applies to a fleet.
-func (s *Service) Limits(name string) bool { return s.of(name) != api.FleetQuota{} }
+// Limits reports whether a quota applies to a fleet's submissions.
+func (s *Service) Limits(name string) bool {
+	q := s.of(name)
+	return q != api.FleetQuota{MaxStepBytes: q.MaxStepBytes}
+}
 
 // of returns a fleet's own quota, or the default quota if it sets none.
 func (s *Service) of(name string) api.FleetQuota {
@@ -183,7 +188,7 @@ func (a *Admission) Finish(ctx context.Context, operation string, result func(i 
 	if a.Arbiter == 0 {
 		return
 	}
-	r, admitted := report{Fleet: a.Fleet, Grant: a.Grant}, false
+	r, admitted := report{Fleet: a.Fleet, Steps: a.Steps, Grant: a.Grant}, false
 	for i, t := range a.Tasks {
 		replayed, e := result(i)
 		if a.errs[i] != nil {

@@ -40,8 +40,8 @@ type readResponse struct {
 	Traceparent string   `json:"traceparent,omitempty"`
 }
 
-// render converts a step to its API form.
-func render(s *ledger.Step) api.Step {
+// Render converts a step to its API form.
+func Render(s *ledger.Step) api.Step {
 	out := api.Step{Seq: uint64(s.Seq), Name: s.Name, Kind: s.Kind.String(), State: s.State.String(), Value: text.Within(s.Value), Error: s.Error,
 		ErrorCode: s.Code, DueAt: spec.TimePtr(s.DueMillis), Unread: s.Unread, Streamed: s.Streamed, Awaited: s.Awaited, Fingerprint: s.Fingerprint,
 		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
@@ -80,7 +80,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		if q.NoValues {
 			p.Steps[i].Value = nil
 		}
-		if r.Steps[i] = render(&p.Steps[i]); len(q.Names) > 0 {
+		if r.Steps[i] = Render(&p.Steps[i]); len(q.Names) > 0 {
 			r.First = append(r.First, p.Steps[i].First)
 		}
 	}

@@ -63,7 +63,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 		switch c, err := s.parse(ctx, t.TaskID, &t.StepsRequest); {
 		case err != nil:
 			set(i, api.StepPage{}, err)
-		case hasChildren(c):
+		case hasChildren(c) || s.tasks.Quotas.LimitsSteps():
 			slow.Go(func() { p, err := s.save(ctx, c, &t.StepsRequest); set(i, p, err) })
 		default:
 			cmds[i] = c
@@ -225,7 +225,7 @@ func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Ou
 			if n.Error != "" {
 				x.State = ledger.StepFailed
 			}
-			page.Steps[i] = render(&x)
+			page.Steps[i] = Render(&x)
 		}
 		return page, nil
 	}

@@ -43,8 +43,12 @@ func (s *Service) Claim(ctx context.Context, id, agent string, epoch uint64) (le
 }
 
 // commit applies a step command to a task.
-func (s *Service) commit(ctx context.Context, id ledger.TaskID, c ledger.Command) (ledger.Outcome, error) {
-	return s.Commit(ctx, id.Shard(), c, func(o ledger.Outcome) *api.Error { return problem.RefusedStep(o, id) })
+func (s *Service) commit(ctx context.Context, id ledger.TaskID, c ledger.Command) (o ledger.Outcome, _ error) {
+	err := s.commitWithinQuota(ctx, id, c, func() (err error) {
+		o, err = s.Commit(ctx, id.Shard(), c, func(o ledger.Outcome) *api.Error { return problem.RefusedStep(o, id) })
+		return err
+	})
+	return o, err
 }
 
 // CheckName returns an error unless name is a valid name of a step, signal or file.

@@ -87,7 +87,7 @@ var (
 		ops.View, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
 			return n.Log(ctx, in.ID, in.After, in.Wait)
 		})
-	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output. Give the offset to make the request safe to retry.",
+	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output. Give the offset to make the request safe to retry. With step, the text goes to the task's stream.",
 		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Tasks).postLog))
 )
 

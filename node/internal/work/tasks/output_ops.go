@@ -22,7 +22,7 @@ import (
 
 // Intervals and timeouts for task logs.
 const (
-	logPollInterval = 500 * time.Millisecond // poll interval while following a log
+	logPollInterval = 500 * time.Millisecond // for a lost notification, and for peers of a release that sends none
 	logGracePeriod  = 3 * time.Second        // how long to wait for the last chunk after the task finishes
 
 	forgetWithin = 10 * time.Second // how long to retry deleting a log on a peer
@@ -44,9 +44,24 @@ type outputFrom struct {
 func (n *Tasks) outputHere(_ context.Context, p outputChunk) (api.LogKept, error) {
 	if p.Piece == nil {
 		n.outputs.forget(p.ID)
+		n.ForgetStreams(p.ID)
 		return api.LogKept{}, nil
 	}
 	return api.LogKept{Next: n.outputs.add(p.ID, p.Piece)}, nil
+}
+
+// announceOutput wakes the readers of a task's log on every node.
+func (n *Tasks) announceOutput(id ledger.TaskID) {
+	n.followers.Wake(id)
+	for _, v := range n.Others() {
+		_ = n.Peers.Notify(v.RaftID, route.NotifyOutput, id[:]) // readers also poll
+	}
+}
+
+func (n *Tasks) outputGrew(_ uint64, body []byte) {
+	if len(body) == len(ledger.TaskID{}) {
+		n.followers.Wake(ledger.TaskID(body))
+	}
 }
 
 func (n *Tasks) outputsHere(_ context.Context, q outputFrom) ([]api.AttemptLog, error) {
@@ -57,14 +72,16 @@ func (n *Tasks) outputsHere(_ context.Context, q outputFrom) ([]api.AttemptLog, 
 type logPiece struct {
 	AgentID string `json:"agent_id"`
 	Epoch   uint64 `json:"epoch"`
-	Offset  *int64 `json:"offset,omitempty" doc:"Byte offset of text in this attempt's output; default its end"`
-	Text    string `json:"text" doc:"Up to 64 KiB"`
+	Offset  *int64 `json:"offset,omitempty" doc:"Byte offset of text in this attempt's output, or in this run of the step; default its end"`
+	Text    string `json:"text" doc:"Up to 64 KiB; with step, up to 1 MiB for the whole run"`
 	More    bool   `json:"more_before,omitempty" doc:"True if the agent still has output from before the offset; a node that is missing it responds with the offset to resend from"`
 	Last    bool   `json:"last,omitempty" doc:"True if this is the attempt's final chunk"`
+	Step    string `json:"step,omitempty" doc:"Sends the text to the task's stream as output of this step. If the response's next is below what was sent, resend from there"`
+	Run     int    `json:"run,omitempty" doc:"With step: counts up from 0 when the same attempt runs the step again"`
 }
 
 func (n *Tasks) postLog(ctx context.Context, id string, b logPiece) (api.LogKept, error) {
-	p := api.LogPiece{AgentID: b.AgentID, Epoch: b.Epoch, Text: b.Text, Last: b.Last}
+	p := api.LogPiece{AgentID: b.AgentID, Epoch: b.Epoch, Text: b.Text, Last: b.Last, Step: b.Step, Run: b.Run}
 	if b.Offset != nil {
 		p.Offset, p.More = *b.Offset, b.More
 	}
@@ -77,6 +94,11 @@ func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.L
 }
 
 func (n *Tasks) storeLog(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error) {
+	if p.Step != "" {
+		return n.AppendStream(ctx, id, p, atEnd)
+	} else if p.Run != 0 {
+		return api.LogKept{}, problem.BadParameter.Errorf("run %d needs a step", p.Run).WithHint("name the step, or omit run")
+	}
 	tid, err := n.TaskID(id)
 	if err != nil {
 		return api.LogKept{}, err
@@ -104,6 +126,7 @@ func (n *Tasks) storeLog(ctx context.Context, id string, p api.LogPiece, atEnd b
 	default:
 		next = n.outputs.add(tid, &p)
 	}
+	n.announceOutput(tid)
 	n.copyOutput(ctx, tid, p)
 	return api.LogKept{Next: next}, nil
 }
@@ -154,7 +177,12 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 		return api.TaskLog{}, err
 	}
 	from.ID = tid
+	stop := func() {}
+	defer func() { stop() }()
 	for until := time.Now().Add(min(wait, lease.MaxWait)); ; {
+		var changed <-chan struct{}
+		stop()
+		changed, stop = n.followers.Next(tid)
 		t, err := n.readTask(ctx, tid)
 		if err != nil {
 			return api.TaskLog{}, err
@@ -175,6 +203,7 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 		}
 		look := time.NewTimer(logPollInterval)
 		select {
+		case <-changed:
 		case <-look.C:
 		case <-ctx.Done():
 			return out, ctx.Err()
@@ -242,6 +271,7 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 // forgetWithin. A stopped node has already lost its copy.
 func (n *Tasks) forgetOutput(id ledger.TaskID) {
 	n.outputs.forget(id)
+	n.ForgetStreams(id)
 	for _, v := range n.Others() {
 		n.Background(func() {
 			var err error

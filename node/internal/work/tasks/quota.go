@@ -138,3 +138,15 @@ func (n *Tasks) withinQuota(ctx context.Context, id ledger.TaskID, retry func() 
 	}
 	return t, err
 }
+
+// WithinStepQuota calls store if the quota of the task's fleet has room for more bytes of step values or files.
+func (n *Tasks) WithinStepQuota(ctx context.Context, id ledger.TaskID, operation string, bytes int64, store func() error) error {
+	if !n.Quotas.LimitsSteps() || bytes <= 0 {
+		return store()
+	}
+	fleet, err := n.FleetOf(ctx, id.String())
+	if err != nil {
+		return err
+	}
+	return n.Quotas.StoreSteps(ctx, fleet, operation, bytes, store)
+}

@@ -19,6 +19,7 @@ type Tasks struct {
 	quality   *quality.Quality
 	waiters   *waiters
 	outputs   *outputs
+	followers route.TaskWatch // readers of logs
 	nextShard atomic.Uint64
 
 	Quotas *quota.Service // set before the node starts
@@ -27,6 +28,10 @@ type Tasks struct {
 	// RenewActionLease renews the lease of an action.
 	MarkAgentAlive   func(agent string)
 	RenewActionLease func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
+	// Package streams provides these callbacks. AppendStream stores a log chunk that names a step, and
+	// ForgetStreams deletes this node's streamed text of a task.
+	AppendStream  func(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error)
+	ForgetStreams func(ledger.TaskID)
 	// AutonomyOf returns the minimum trust tier that a fleet's agents need to receive unapproved
 	// tasks, or "" if there is no minimum.
 	AutonomyOf func(fleet string) string
@@ -50,4 +55,5 @@ func (n *Tasks) Run() {
 func (n *Tasks) Changed(shard uint32, events []ledger.Event) {
 	n.watchRollbacks(shard, events)
 	n.waiters.applied(events)
+	n.followers.Applied(nil, events)
 }

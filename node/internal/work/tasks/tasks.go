@@ -430,6 +430,7 @@ func (n *Tasks) registerHandlers() {
 	route.Handle(n.Router, route.MethodNewest, n.newestHere)
 	route.Handle(n.Router, route.MethodOutput, n.outputHere)
 	route.Handle(n.Router, route.MethodOutputs, n.outputsHere)
+	n.OnNotice(route.NotifyOutput, n.outputGrew)
 	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
 	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
 	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)

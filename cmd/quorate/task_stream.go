@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/client"
+)
+
+type taskStreamCmd struct {
+	oneTask `embed:""`
+	Step    string `env:"-" placeholder:"NAME" help:"Print only this step's text."`
+	After   string `env:"-" placeholder:"EVENT" help:"Resume after the event with this ID, as printed by --json."`
+}
+
+// Run prints text to standard output, and all else to standard error. It fails unless the task completes.
+func (c *taskStreamCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	p := streamPrinter{con: con, terminal: isTerminal(con.out)}
+	var end *api.StreamEnd
+	err := cl.Stream(ctx, c.ID, c.After, func(e api.StreamEvent) error {
+		if end = e.End; c.Step != "" && e.Name != c.Step && end == nil {
+			return nil
+		} else if c.JSON {
+			return json.NewEncoder(con.out).Encode(e)
+		}
+		return p.print(e)
+	})
+	if err != nil || end == nil || end.State == "completed" {
+		return err
+	}
+	return fmt.Errorf("task %s is %s", c.ID, strings.TrimSuffix(end.State+": "+text.Shown(end.Error), ": "))
+}
+
+// streamPrinter prints the events of a stream for people.
+type streamPrinter struct {
+	con      console
+	terminal bool
+	step     string // whose text was printed last
+	midLine  bool
+}
+
+func (p *streamPrinter) print(e api.StreamEvent) error {
+	switch e.Type {
+	case api.StreamEventText:
+		if e.Name != p.step {
+			if err := p.note("%s:\n", text.Shown(e.Name)); err != nil {
+				return err
+			}
+		}
+		p.step, p.midLine = e.Name, !strings.HasSuffix(e.Text, "\n")
+		if p.terminal { // a model's output must not control the terminal
+			e.Text = strings.Map(printable, e.Text)
+		}
+		_, err := io.WriteString(p.con.out, e.Text)
+		return err
+	case api.StreamEventReset:
+		p.step = ""
+		return p.note("(discard the text of %s)\n", text.Shown(e.Name))
+	case api.StreamEventQuestion:
+		return p.note("question %s: %s\n", text.Shown(e.Name), text.Shown(e.Step.Question.Text))
+	case api.StreamEventStep:
+		if e.Step.State == api.StepFailed {
+			return p.note("step %s failed: %s\n", text.Shown(e.Name), text.Shown(e.Step.Error))
+		}
+	case api.StreamEventEnd:
+		return p.note("")
+	}
+	return nil
+}
+
+// note ends the current line of text, and prints to standard error.
+func (p *streamPrinter) note(format string, args ...any) error {
+	if p.midLine {
+		if p.midLine = false; say(p.con.out, "\n") != nil {
+			return io.ErrClosedPipe
+		}
+	}
+	say(p.con.err, format, args...)
+	return nil
+}
+
+// printable drops control characters other than line feeds and tabs.
+func printable(c rune) rune {
+	if unicode.IsControl(c) && c != '\n' && c != '\t' {
+		return -1
+	}
+	return c
+}
+
+type taskTicketCmd struct {
+	oneTask `embed:""`
+	TTL     time.Duration `name:"ttl" env:"-" default:"15m" help:"Lifetime of the ticket, at most 24h."`
+	Origin  string        `env:"-" placeholder:"URL" help:"Web origin whose pages may use the ticket, such as https://app.example.com."`
+}
+
+// Run prints the URL of the task's stream.
+func (c *taskTicketCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.TTL <= 0 {
+		return usageError{fmt.Errorf("--ttl %v is not positive", c.TTL)}
+	}
+	t, err := cl.Ticket(ctx, c.ID, api.TicketRequest{TTLSeconds: c.TTL.Seconds(), Origin: c.Origin})
+	if err != nil || c.JSON {
+		return asJSON(con, t, err)
+	}
+	say(con.err, "Until %s, anyone with this URL can read the task's stream and files:\n", t.ExpiresAt.Local().Format(time.DateTime))
+	return say(con.out, "%s\n", t.URL)
+}

@@ -1,0 +1,55 @@
+package streams
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Streams"}
+
+type followQuery struct {
+	After  string `query:"after"`
+	Ticket string `query:"ticket"`
+}
+
+// FollowOp reads a task's stream.
+var FollowOp = ops.Declare(Ops, "task_stream", "GET /v1/tasks/{id}/stream", "Follow a task as server-sent events: text, reset, step, question and end. Last-Event-ID or ?after= resumes at any node; after the end, the response is 204.",
+	ops.View, ops.OfTask("ID"), ops.NoOutput((*Service).Follow), ops.Custom[followQuery, ops.None])
+
+// Service implements streams on one node.
+type Service struct {
+	*route.Router
+	tasks   *tasks.Tasks
+	buffers *buffers
+	readers route.TaskWatch // woken by new text
+	polls   chan struct{}   // one element for each long poll that this node has sent
+}
+
+// New returns the service, and makes t pass it the log chunks that name a step.
+func New(r *route.Router, t *tasks.Tasks) *Service {
+	s := &Service{Router: r, tasks: t, buffers: newBuffers(r.Cfg.MemoryBudgetBytes, r.Cfg.Now), polls: make(chan struct{}, maxPolls)}
+	t.AppendStream, t.ForgetStreams = s.append, s.buffers.forget
+	route.Handle(r, route.MethodStreamAppend, s.appendHere)
+	route.Handle(r, route.MethodStreamCopy, s.copyHere)
+	route.Handle(r, route.MethodStreamRead, s.pollHere)
+	return s
+}
+
+// Run starts the deletion of old text.
+func (s *Service) Run() {
+	s.Loop(func() { s.Every(time.Minute, s.buffers.expire) })
+}
+
+// Changed handles the events of a local replica.
+func (s *Service) Changed(events []ledger.Event) {
+	for i := range events {
+		if e := &events[i]; e.From.Terminal() && !e.State.Terminal() { // a retry may have deleted the texts' steps
+			s.buffers.forget(e.ID)
+		}
+	}
+}
