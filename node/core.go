@@ -61,6 +61,7 @@ type core struct {
 	tasks   *tasks.Tasks
 	steps   *steps.Service
 	streams *streams.Service
+	files   *taskfile.Service
 	rules   *rules.Rules
 	quality *quality.Quality
 
@@ -139,7 +140,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.quality = quality.New(n.Router)
 	n.tasks = tasks.New(n.Router, n.rules, n.quality)
 	n.steps = steps.New(n.Router, n.tasks, n.quality)
-	n.streams = streams.New(n.Router, n.tasks)
+	n.streams, n.files = streams.New(n.Router, n.tasks), taskfile.New(n.Router, n.tasks)
 	n.meter = meter.New(n.Router, n.fleets)
 	n.tasks.Quotas = quota.New(n.Router, n.fleets, n.meter)
 	n.fleets.HasTasks = n.tasks.HasTasks
@@ -186,7 +187,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.steps, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
-	n.services = append(n.services, n.streams, taskfile.New(n.Router, n.tasks), prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
+	n.services = append(n.services, n.streams, n.files, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	n.services = append(n.services, buildChecks(n)...)

@@ -32,6 +32,7 @@ var mayImport = []struct {
 	{"node", []string{"node", "ledger", "raftstore", "sched", "gossip"}},
 	{"bench", []string{"bench", "chaos", "docs", "node", "ledger", "raftstore", "sched", "gossip"}},
 	{"chaos", []string{"chaos", "node", "ledger", "raftstore", "sched", "gossip"}},
+	{"docs/examples", []string{"node/api", "node/client"}},
 	{"docs", nil},
 	{"cmd", []string{"cmd", "docs", "ledger/proof", "node", "bench", "chaos"}},
 }

@@ -25,6 +25,7 @@ type cli struct {
 	Submit submitCmd `cmd:"" help:"Submit tasks."`
 	Task   taskCmd   `cmd:"" help:"Inspect, approve, retry and cancel tasks."`
 	Limit  limitCmd  `cmd:"" help:"Limit the concurrency and rate of tasks."`
+	Step   stepCmd   `cmd:"" help:"Run a command once in a task's script, and save its output."`
 	Action actionCmd `cmd:"" help:"Run a side effect without repeating it."`
 	Agent  agentCmd  `cmd:"" help:"Run and manage agents."`
 

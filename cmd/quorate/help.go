@@ -28,7 +28,7 @@ var commandGroups = []struct {
 	{"Work", []string{"submit", "task", "action", "agent", "schedule", "limit"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "blueprint", "compliance", "ledger"}},
-	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook", "local"}},
+	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},
 	{"Operations", []string{"start", "status", "doctor", "apply", "node", "keygen", "cluster", "backup", "restore"}},
 }
 
@@ -52,7 +52,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 
 // writeOverview writes the top-level help: one line per command, without subcommands.
 func writeOverview(b *strings.Builder, app *kong.Node) {
-	say(b, "Usage: quorate <command> [flags]\n%s\n\n", app.Help)
+	say(b, "Usage: quorate <command> [flags]\n%s\n", app.Help)
 	others := slices.DeleteFunc(slices.Clone(app.Children), func(c *kong.Node) bool { return c.Hidden })
 	for _, group := range commandGroups {
 		say(b, "%s\n", group.title)

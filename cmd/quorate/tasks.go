@@ -127,23 +127,27 @@ func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 }
 
 type taskCmd struct {
-	Get      taskGetCmd      `cmd:"" help:"Show a task."`
-	List     taskListCmd     `cmd:"" help:"List tasks."`
-	Cancel   cancelCmd       `cmd:"" help:"Cancel a task, a task tree or a session."`
-	Retry    taskRetryCmd    `cmd:"" help:"Requeue a failed, cancelled or timed-out task."`
-	Watch    taskWatchCmd    `cmd:"" help:"Follow a task until it finishes."`
-	Why      taskWhyCmd      `cmd:"" help:"Explain a task's state and what it is waiting for."`
-	Logs     taskLogsCmd     `cmd:"" help:"Show the tail of a task's standard error."`
-	Stream   taskStreamCmd   `cmd:"" help:"Print the text that a task's steps stream, until the task finishes."`
-	File     taskFileCmd     `cmd:"" help:"Download a file that a task has stored."`
-	Ticket   taskTicketCmd   `cmd:"" help:"Create an expiring URL for a task's stream and files."`
-	Complete taskCompleteCmd `cmd:"" help:"Mark a held task as completed."`
-	Fail     taskFailCmd     `cmd:"" help:"Mark a running task's current attempt as failed."`
-	Release  taskReleaseCmd  `cmd:"" help:"Return a held task to the queue without using an attempt."`
-	Approve  taskApproveCmd  `cmd:"" help:"Approve a task that awaits approval."`
-	Reject   taskRejectCmd   `cmd:"" help:"Reject a task that awaits approval."`
-	Resolve  taskResolveCmd  `cmd:"" help:"Record the outcome of an unknown task or a failed rollback."`
-	Rollback taskRollbackCmd `cmd:"" help:"Undo the effects of a task or a session."`
+	Get       taskGetCmd       `cmd:"" help:"Show a task."`
+	List      taskListCmd      `cmd:"" help:"List tasks."`
+	Cancel    cancelCmd        `cmd:"" help:"Cancel a task, a task tree or a session."`
+	Retry     taskRetryCmd     `cmd:"" help:"Requeue a failed, cancelled or timed-out task."`
+	Watch     taskWatchCmd     `cmd:"" help:"Follow a task until it finishes."`
+	Why       taskWhyCmd       `cmd:"" help:"Explain a task's state and what it is waiting for."`
+	Logs      taskLogsCmd      `cmd:"" help:"Show the tail of a task's standard error."`
+	Steps     taskStepsCmd     `cmd:"" help:"List a task's steps."`
+	Signal    taskSignalCmd    `cmd:"" help:"Send a signal to a task."`
+	Questions taskQuestionsCmd `cmd:"" help:"List the questions that await an answer."`
+	Answer    taskAnswerCmd    `cmd:"" help:"Answer a task's question."`
+	Stream    taskStreamCmd    `cmd:"" help:"Print the text that a task's steps stream, until the task finishes."`
+	File      taskFileCmd      `cmd:"" help:"Download a file that a task has stored."`
+	Ticket    taskTicketCmd    `cmd:"" help:"Create an expiring URL for a task's stream and files."`
+	Complete  taskCompleteCmd  `cmd:"" help:"Mark a held task as completed."`
+	Fail      taskFailCmd      `cmd:"" help:"Mark a running task's current attempt as failed."`
+	Release   taskReleaseCmd   `cmd:"" help:"Return a held task to the queue without using an attempt."`
+	Approve   taskApproveCmd   `cmd:"" help:"Approve a task that awaits approval."`
+	Reject    taskRejectCmd    `cmd:"" help:"Reject a task that awaits approval."`
+	Resolve   taskResolveCmd   `cmd:"" help:"Record the outcome of an unknown task or a failed rollback."`
+	Rollback  taskRollbackCmd  `cmd:"" help:"Undo the effects of a task or a session."`
 }
 
 // oneTask holds the flags of commands that operate on one task.
@@ -164,11 +168,19 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 }
 
 type taskRetryCmd struct {
-	oneTask `embed:""`
+	oneTask  `embed:""`
+	FromStep *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again, except effects. By default only failed steps run again."`
 }
 
 func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	t, err := cl.Retry(ctx, c.ID)
+	if c.FromStep == nil {
+		t, err := cl.Retry(ctx, c.ID)
+		return showTask(con, t, err, c.JSON)
+	}
+	if *c.FromStep == "" {
+		return usageError{errors.New("--from-step is empty; check for an unset shell variable")}
+	}
+	t, err := cl.RetryFrom(ctx, c.ID, *c.FromStep)
 	return showTask(con, t, err, c.JSON)
 }
 
@@ -236,6 +248,7 @@ type taskListCmd struct {
 	Target   string   `env:"-" help:"Filter by target."`
 	Agent    string   `help:"Filter by agent."`
 	Session  string   `help:"Filter by session."`
+	Parent   string   `env:"-" placeholder:"ID" help:"List only the children of this task."`
 	Failed   bool     `name:"rollback-failed" help:"List only tasks with an unresolved rollback failure."`
 	onePage  `embed:""`
 	Last     int `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
@@ -243,7 +256,7 @@ type taskListCmd struct {
 
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.TaskFilter{States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent,
-		SessionID: c.Session, RollbackFailed: c.Failed, Limit: c.Limit, Cursor: c.Cursor}
+		SessionID: c.Session, ParentTaskID: c.Parent, RollbackFailed: c.Failed, Limit: c.Limit, Cursor: c.Cursor}
 	if c.Last != 0 {
 		f.Last, f.Limit = c.Last, 0
 	}
@@ -291,7 +304,7 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 		h := &t.Handoffs[n-1]
 		rows = append(rows, []string{"handoff", fmt.Sprintf("%s, %s to %s", h.State, h.From, h.To)})
 	}
-	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}} {
+	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"steps", formatSteps(&t)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}} {
 		if f.value != "" {
 			rows = append(rows, []string{f.name, short(f.value, 200)})
 		}

@@ -25,10 +25,11 @@ type Attempt struct {
 // RunAttempt confirms the lease, calls a.Perform while renewing it, and reports the
 // outcome, even after ctx has ended or Perform has panicked. Cancelling ctx is an orderly
 // stop that uses no attempt. It returns the settlement, which is zero if Perform was not
-// called, and the state that the cluster gave the task.
+// called, and the state that the cluster gave the task, which is empty after a suspension.
 func (c *Client) RunAttempt(ctx context.Context, a Attempt) (s api.Settlement, state string, err error) {
 	k := new(leaseClock)
 	k.init(ctx, time.Now(), seconds(a.Lease.LeaseSeconds), a.Grace)
+	k.owner = ownAttempt{&a, c}
 	defer k.cancel(nil)
 	detached, end := context.WithCancel(context.WithoutCancel(ctx))
 	var renewing sync.WaitGroup
@@ -55,9 +56,11 @@ func (c *Client) RunAttempt(ctx context.Context, a Attempt) (s api.Settlement, s
 		if errors.Is(ctx.Err(), context.Canceled) { // whatever cause the caller gave
 			cause = ErrStopped
 		}
-		k.cancel(nil)
 		interrupt(&s, cause)
-		state, err = c.report(detached, a, s)
+		report := k.finishExtension(&s)
+		if k.cancel(nil); report {
+			state, err = c.report(detached, a, s)
+		}
 	}()
 	return a.Perform(k), "", nil
 }

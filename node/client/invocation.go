@@ -139,6 +139,7 @@ func (w *worker) invoke(v *invocation) (hasSlot bool) {
 		return w.finish(v, list)
 	}
 	t := &v.tasks[0]
+	v.owner = t
 	s := w.cfg.Perform(ctx, t)
 	s.TaskID, s.Epoch, returned = t.TaskID, t.Epoch, true
 	return w.finish(v, []api.Settlement{s})
@@ -146,16 +147,32 @@ func (w *worker) invoke(v *invocation) (hasSlot bool) {
 
 // finish settles the tasks of a handler that has ended, and reports whether it still has its slot.
 func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
-	if cause := v.cause(); cause != nil {
+	cause := v.cause()
+	if cause != nil {
 		for i := range list {
 			interrupt(&list[i], cause)
 		}
+	}
+	if v.owner != nil && !v.finishExtension(&list[0]) {
+		w.forget(v.tasks[0].held)
+		list = nil
+	}
+	if cause != nil {
 		w.reportLate(v, list)
 	}
 	v.cancel(nil)
 	hasSlot = v.timeout == 0 || w.endTimeLimit(v)
 	w.settle(list)
 	return hasSlot
+}
+
+// forget drops a task whose lease has ended without a settlement.
+func (w *worker) forget(h *holding) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.holds(h) {
+		w.drop(h)
+	}
 }
 
 // reportLate sends the outcome of revoked exactly_once tasks. The cluster may be waiting to

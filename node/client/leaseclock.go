@@ -43,6 +43,9 @@ type leaseClock struct {
 
 	renewed  atomic.Int64 // when the last acknowledged renewal was sent
 	observed atomic.Bool  // the handler has used Done or Err
+
+	owner     leaseOwner // nil for a batch. Set before the handler starts
+	extension atomic.Pointer[Extension]
 }
 
 func (k *leaseClock) init(parent context.Context, origin time.Time, lease, grace time.Duration) {

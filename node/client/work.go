@@ -52,6 +52,8 @@ func (t *Task) Progress(v any) error {
 // An error fails the attempt; see [Permanent], [NotDone], [InDoubt] and [Release]. A result
 // that is too large or not JSON fails the task permanently, except that an exactly_once
 // task completes with a placeholder result, because its effect has happened.
+//
+// With ctx, a handler can use the steps and waits of package durable.
 type Handler func(ctx context.Context, t *Task) (result any, err error)
 
 // WorkConfig configures an agent. Zero fields take the default.
@@ -135,6 +137,7 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	if err != nil {
 		return err
 	}
+	w.cluster = c
 	l := c.lane()
 	defer l.close()
 	h := fnv.New32a()

@@ -23,6 +23,7 @@ const (
 type worker struct {
 	cfg      WorkConfig
 	manifest []byte
+	cluster  Renewer       // see [Holder]
 	wake     chan struct{} // capacity 1: there is something to send
 	starts   *time.Timer   // fires when the starts in mu.young are due; set with the lock held
 	calls    sync.WaitGroup
@@ -91,7 +92,7 @@ func newWorker(cfg WorkConfig) (*worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: manifest: %w", err)
 	}
-	w := &worker{cfg: cfg, manifest: manifest, wake: make(chan struct{}, 1), starts: time.NewTimer(startedAfter)}
+	w := &worker{cfg: cfg, manifest: manifest, cluster: cfg.Renewer, wake: make(chan struct{}, 1), starts: time.NewTimer(startedAfter)}
 	w.starts.Stop()
 	w.running, w.stop = context.WithCancelCause(context.Background())
 	w.origin, w.renewSlots = time.Now(), make(chan struct{}, maxRenewals)

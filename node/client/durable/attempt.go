@@ -78,6 +78,16 @@ func (a *Attempt) countWait(change int32) {
 	a.slotsChanged()
 }
 
+// freeSlotAfter counts the handler as waiting from d on, until the returned function is called.
+func (a *Attempt) freeSlotAfter(d time.Duration) (done func()) {
+	timer := time.AfterFunc(d, func() { a.countWait(1) })
+	return func() {
+		if !timer.Stop() {
+			a.countWait(-1)
+		}
+	}
+}
+
 // Logf appends a line to the task's log. It does not wait for the upload.
 func (a *Attempt) Logf(format string, args ...any) { a.log.write(fmt.Sprintf(format, args...) + "\n") }
 

@@ -16,31 +16,45 @@ import (
 type Declared[In, Out any] struct {
 	app         *App
 	base        api.TaskSpec
+	use         use
 	defaults    []Option
 	verifyAfter time.Duration
+	limit       *declaredLimit // nil if there is none
 }
 
 // Remote declares a capability whose handler runs in another program. Like [Task] and [Effect], it
 // panics if the capability or an option is invalid.
 func Remote[In, Out any](app *App, capability string, defaults ...Option) *Declared[In, Out] {
-	return declare[In, Out](app, capability, api.TaskSpec{}, defaults)
+	return declare[In, Out](app, capability, api.TaskSpec{}, forRemote, defaults)
 }
 
-func declare[In, Out any](app *App, capability string, base api.TaskSpec, defaults []Option) *Declared[In, Out] {
+func declare[In, Out any](app *App, capability string, base api.TaskSpec, u use, defaults []Option) *Declared[In, Out] {
 	var err error
 	if base.Action, base.Target, err = api.SplitCapability(capability); err != nil {
 		panic("durable: " + err.Error())
 	}
-	s := settings{spec: base, declaring: true}
-	if err := s.set(defaults); err != nil {
+	s := settings{spec: base}
+	if err := s.set(u, defaults); err != nil {
 		panic(err.Error())
 	}
-	return &Declared[In, Out]{app, base, defaults, s.verifyAfter}
+	d := &Declared[In, Out]{app, base, u, defaults, s.verifyAfter, s.limit}
+	if d.limit != nil {
+		app.onStart(func(ctx context.Context) error { return d.putLimit(ctx, app.fleet) })
+	}
+	if s.schedule.Cron != "" {
+		if s.keyOf != nil || s.limit != nil && (s.limit.Key != "" || s.limit.KeyFunc != nil) || s.spec.Deadline != nil || s.spec.NotBefore != nil {
+			panic("durable: " + capability + ": a scheduled task has no input and no time of submission, so it can have no key, Deadline or Delay")
+		}
+		app.onStart(d.putSchedule)
+	} else if s.schedule.Overlap != "" || s.schedule.Missed != "" {
+		panic("durable: " + capability + ": the options Overlap and Missed need the option Cron")
+	}
+	return d
 }
 
 // Task declares the handler of "action:target". It may run more than once for a task.
 func Task[In, Out any](app *App, capability string, handler func(context.Context, In) (Out, error), defaults ...Option) *Declared[In, Out] {
-	d := Remote[In, Out](app, capability, defaults...)
+	d := declare[In, Out](app, capability, api.TaskSpec{}, forHandler, defaults)
 	app.add(capability, func(ctx context.Context, a *Attempt) (any, error) { return call(ctx, a.lease.Input, handler) })
 	return d
 }
@@ -51,7 +65,7 @@ func Task[In, Out any](app *App, capability string, handler func(context.Context
 // the same input and key, or waits for a person if verify is nil.
 func Effect[In, Out any](app *App, capability string, handler func(context.Context, In) (Out, error),
 	verify func(context.Context, In) (result Out, happened bool, err error), defaults ...Option) *Declared[In, Out] {
-	d := declare[In, Out](app, capability, api.TaskSpec{Guarantee: "exactly_once"}, defaults)
+	d := declare[In, Out](app, capability, api.TaskSpec{Guarantee: "exactly_once"}, forHandler, defaults)
 	app.add(capability, func(ctx context.Context, a *Attempt) (any, error) {
 		if !a.isEffect() {
 			return nil, unfit(errors.New("this capability is an effect; submit it with the guarantee exactly_once"))
@@ -114,27 +128,49 @@ func verifier[In, Out any](verify func(context.Context, In) (Out, bool, error)) 
 // Submit returns once a quorum has stored the task. After an error that wraps [client.ErrNoAnswer],
 // the task may exist: submit again with the same [Key].
 func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option) (*Handle[Out], error) {
-	s := settings{spec: d.base, declaring: true}
-	if s.spec.Action == "*" || s.spec.Target == "*" {
-		return nil, fmt.Errorf("durable: cannot submit to the wildcard %s:%s; use Remote with a full capability", s.spec.Action, s.spec.Target)
-	}
-	s.spec.FleetID = d.app.fleet
-	if a := Current(ctx); a != nil {
-		s.spec.FleetID = cmp.Or(d.app.fleet, a.Fleet)
-	}
-	err := s.set(d.defaults)
-	s.declaring = false
-	if err = errors.Join(err, s.set(options)); err != nil {
+	s, err := d.settings(in, forSubmit, options)
+	if err != nil {
 		return nil, err
 	}
-	if s.spec.Input, err = json.Marshal(in); err != nil {
-		return nil, fmt.Errorf("durable: the input is not JSON: %w", err)
+	s.spec.FleetID = cmp.Or(s.spec.FleetID, d.fleet(ctx))
+	if err := d.putLimit(d.app.traced(ctx), s.spec.FleetID); err != nil {
+		return nil, err
 	}
 	v, err := d.app.client.Submit(d.app.traced(ctx), s.spec)
 	if err != nil {
 		return nil, err
 	}
 	return d.Handle(v.TaskID), nil
+}
+
+// fleet returns the fleet of a task that is submitted with ctx.
+func (d *Declared[In, Out]) fleet(ctx context.Context) string {
+	if a := Current(ctx); a != nil {
+		return cmp.Or(d.app.fleet, a.Fleet)
+	}
+	return d.app.fleet
+}
+
+// settings applies the declaration's defaults and then options to a task with the given input.
+func (d *Declared[In, Out]) settings(in In, u use, options []Option) (s settings, err error) {
+	if s.spec = d.base; s.spec.Action == "*" || s.spec.Target == "*" {
+		return s, fmt.Errorf("durable: cannot submit to the wildcard %s:%s; use Remote with a full capability", s.spec.Action, s.spec.Target)
+	}
+	if err = errors.Join(s.set(d.use, d.defaults), s.set(u, options)); err != nil {
+		return s, err
+	}
+	if s.spec.Input, err = json.Marshal(in); err != nil {
+		return s, fmt.Errorf("durable: the input is not JSON: %w", err)
+	}
+	if s.keyOf != nil && s.spec.IdempotencyKey == "" {
+		if s.spec.IdempotencyKey = s.keyOf(in); s.spec.IdempotencyKey == "" {
+			return s, fmt.Errorf("durable: the function of KeyBy must take a %T and return a non-empty key", in)
+		}
+	}
+	if d.limit != nil {
+		s.spec.Limit, err = d.limit.of(in, s.spec.Input)
+	}
+	return s, err
 }
 
 // Handle returns the handle of a task that was submitted earlier.

@@ -30,7 +30,7 @@ const (
 
 // RunConfig configures a worker. Zero fields take the default.
 type RunConfig struct {
-	// Slots is how many handlers run at once; default 8. One that waits in [Handle.Result] does not count.
+	// Slots is how many handlers run at once; default 8. One that only waits does not count.
 	Slots int
 	// AgentID is a fixed ID, which only one process may use; default Name and a random suffix.
 	AgentID string
@@ -58,7 +58,7 @@ type worker struct {
 func randomName() string { return strings.ToLower(rand.Text()[:12]) }
 
 // Run performs tasks until ctx ends, and then stops in good order. It returns an error if the cluster
-// rejects the agent.
+// rejects the agent, or a [Limit] or [Cron] schedule as malformed.
 func (app *App) Run(ctx context.Context, cfg RunConfig) error {
 	cfg.Slots, cfg.Drain = cmp.Or(cfg.Slots, defaultSlots), cmp.Or(cfg.Drain, defaultDrain)
 	host, _ := os.Hostname() // the suffix alone is unique
@@ -66,6 +66,7 @@ func (app *App) Run(ctx context.Context, cfg RunConfig) error {
 	w.mu.held, w.mu.unsettled = map[*Attempt]struct{}{}, map[api.Held]bool{}
 	app.mu.Lock()
 	w.performers = maps.Clone(app.mu.performers)
+	setup := append(slices.Clone(app.mu.setup), w.register)
 	app.mu.running++
 	app.mu.Unlock()
 	defer func() {
@@ -81,10 +82,12 @@ func (app *App) Run(ctx context.Context, cfg RunConfig) error {
 	case cfg.AgentID != "" && cfg.Name != "":
 		return errors.New("durable: set either AgentID or Name")
 	}
-	if err := w.register(ctx); ctx.Err() != nil {
-		return nil
-	} else if err != nil {
-		return err
+	for _, do := range setup {
+		if _, err := persist(ctx, app, func(ctx context.Context) (any, error) { return nil, do(ctx) }); ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return err
+		}
 	}
 	return w.run(ctx)
 }
@@ -153,7 +156,7 @@ func (w *worker) held() []*Attempt {
 func (w *worker) freeSlots() int {
 	held, free := w.held(), w.cfg.Slots
 	for _, a := range held {
-		if a.waits.Load() == 0 && !a.abandoned.Load() {
+		if a.waits.Load() <= 0 && !a.abandoned.Load() {
 			free--
 		}
 	}

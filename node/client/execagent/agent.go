@@ -38,6 +38,7 @@ type Agent struct {
 	effect bool
 	stdin  []byte // the command's input; nil: the lease
 
+	steps   *stepServer    // set by Run; nil if commands cannot use steps
 	uploads sync.WaitGroup // goroutines that upload task logs
 }
 
@@ -80,7 +81,13 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer stop()
 	defer context.AfterFunc(a.abort, stop)()
 	a.draining = ctx.Done()
-	err := a.cfg.Client.WorkWith(ctx, client.WorkConfig{Manifest: a.cfg.Manifest, Concurrency: a.cfg.Max, Credit: a.cfg.Max, Perform: a.perform,
+	var err error
+	if a.steps, err = listenForSteps(); err != nil {
+		a.cfg.Logger.Warn("cannot create a socket, so commands cannot use `quorate step`", "layer", "L1", "error", err)
+	} else {
+		defer a.steps.stop()
+	}
+	err = a.cfg.Client.WorkWith(ctx, client.WorkConfig{Manifest: a.cfg.Manifest, Concurrency: a.cfg.Max, Credit: a.cfg.Max, Perform: a.perform,
 		Drain: a.cfg.Drain, Abort: a.abort.Done(), Grace: a.cfg.Grace, Logger: a.cfg.Logger})
 	a.uploads.Wait()
 	var e *api.Error

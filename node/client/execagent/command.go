@@ -51,7 +51,9 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		"QUORATE_AFFINITY="+t.Affinity)
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
 	defer os.Remove(outcomeFile)
-	cmd.Env = append(cmd.Env, OutcomeFileEnv+"="+outcomeFile)
+	socket, revoke := a.steps.admit(a.cfg.Client, a.cfg.Manifest.AgentID, &t)
+	defer revoke()
+	cmd.Env = append(cmd.Env, OutcomeFileEnv+"="+outcomeFile, stepSocketEnv+"="+socket, stepParentEnv+"=")
 	if t.Traceparent != "" {
 		cmd.Env = append(cmd.Env, "TRACEPARENT="+t.Traceparent)
 	}

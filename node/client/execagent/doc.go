@@ -39,10 +39,17 @@
 // that creates its own session or group (setsid) survives, so it must not perform the
 // task's effect. PID 1 inherits such processes and should call [ReapOrphans].
 //
+// # Steps
+//
+// A command calls [RunStep] (quorate step) to save the output of another command as a step of its
+// task. It reaches the agent through a Unix socket, with a secret that is valid for this run only.
+// The agent numbers repeated names and talks to the cluster, so the command needs no token.
+//
 // # Goroutines
 //
 //	name            owner    exits when
 //	the client's    Run      Run returns
+//	step server     Run      Run returns
 //	renewer         Perform  the command exits
 //	waiter, copies  command  the process exits and its output pipes are closed
 package execagent

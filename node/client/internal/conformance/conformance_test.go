@@ -16,6 +16,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
+var goAgent = flag.String("go-agent", "", "absolute path of a build of the Go interpreter; default a new build")
+
 var binary = flag.String("quorate", "", "absolute path of the quorate binary; default a new build")
 
 // A cluster is secure and has three nodes.
@@ -56,6 +58,8 @@ type fixture struct {
 	target  string
 	calls   chan *call // of every worker
 	client  *call
+
+	programs programs
 }
 
 func newFixture(t *testing.T, c cluster, s sdk) *fixture {
@@ -84,6 +88,9 @@ func TestConformance(t *testing.T) {
 		for name, scenario := range scenarios {
 			running.Go(func() { t.Run(name+"/"+s.name, func(t *testing.T) { scenario(newFixture(t, c, s)) }) })
 		}
+	}
+	if len(sdks) > 0 {
+		running.Go(func() { t.Run("relay", func(t *testing.T) { relay(t, c, sdks) }) })
 	}
 	running.Wait()
 	t.Run("key rotation and node kill", func(t *testing.T) { clusterFaults(t, c, sdks) })

@@ -2,5 +2,7 @@
 //
 // Each SDK is installed outside the checkout and runs the small interpreter in testdata, as a worker
 // or as a client. An interpreter asks the test for its next instruction over HTTP, so the scenarios
-// are written once and wait only for events. They share a secure cluster of three processes.
+// are written once and wait only for events. To test steps, each run of the handler "flow" gets a whole
+// program, and the functions of its steps ask for instructions.
+// They share a secure cluster of three processes.
 package conformance

@@ -51,7 +51,10 @@ var installers = map[string]func(t *testing.T, dir string) sdk{
 		return sdk{argv: []string{"node", filepath.Join(dir, "agent.js")}}
 	},
 	"go": func(t *testing.T, dir string) sdk {
-		run(t, ".", "go", "build", "-o", filepath.Join(dir, "agent"), "testdata/agent.go")
+		if *goAgent != "" {
+			return sdk{argv: []string{*goAgent}}
+		}
+		run(t, ".", "go", "build", "-o", filepath.Join(dir, "agent"), "testdata/agent.go", "testdata/flow.go")
 		return sdk{argv: []string{filepath.Join(dir, "agent")}}
 	},
 }

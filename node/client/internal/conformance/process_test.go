@@ -66,7 +66,9 @@ func (f *fixture) start(role string, calls chan<- *call, env []string) *process 
 		c := v.(*call)
 		if known {
 			c.values <- body
-		} else if json.Unmarshal(body, c) == nil {
+		} else if err := json.Unmarshal(body, c); err == nil && c.Kind == "flow" {
+			c.send("run", f.programs.run(c.Item))
+		} else if err == nil {
 			calls <- c
 		}
 		select {

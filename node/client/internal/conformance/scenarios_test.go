@@ -25,6 +25,18 @@ var scenarios = map[string]func(*fixture){
 	"lost responses": lostResponses,
 	"nginx":          behindNginx,
 	"untrusted":      untrustedServers,
+
+	"steps":               inTurn(nil, repeatedNames, stepRetries, changedCode, badValues, concurrentNames),
+	"step crashes":        stepsSurvive,
+	"lost step responses": lostStepResponses,
+	"children":            inTurn(nil, fanOut, cancelledChildren, effectsAsChildren),
+	"waits":               inTurn([]string{"SLOTS=1"}, sleeps, signals, questions, races),
+	"streams and files":   inTurn(nil, streams, files),
+	"limits":              inTurn([]string{"LIMIT=1000/m"}, limits),
+	"schedules": func(f *fixture) {
+		schedules(f)
+		malformedDeclarations(f)
+	},
 }
 
 var job = submission{Kind: "task", Item: "Größe"}

@@ -3,6 +3,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -12,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -81,15 +83,19 @@ func interpret(ctx context.Context, run string, value any) (_ any, err error) {
 	return nil, err
 }
 
+func hello(ctx context.Context, kind string, o order) map[string]any {
+	t, checkpoint := durable.Current(ctx), ""
+	must(0, t.Checkpoint(&checkpoint))
+	hello := map[string]any{"kind": kind, "id": t.ID, "key": t.Key, "agent": t.AgentID, "item": o.Item, "checkpoint": checkpoint}
+	if t.Handoff != nil {
+		hello["handoff"] = must(t.Handoff.Pack()).Description
+	}
+	return hello
+}
+
 func handler(kind string) func(context.Context, order) (any, error) {
 	return func(ctx context.Context, o order) (any, error) {
-		t, checkpoint := durable.Current(ctx), ""
-		must(0, t.Checkpoint(&checkpoint))
-		hello := map[string]any{"kind": kind, "id": t.ID, "key": t.Key, "agent": t.AgentID, "item": o.Item, "checkpoint": checkpoint}
-		if t.Handoff != nil {
-			hello["handoff"] = must(t.Handoff.Pack()).Description
-		}
-		return interpret(ctx, rand.Text(), hello)
+		return interpret(ctx, rand.Text(), hello(ctx, kind, o))
 	}
 }
 
@@ -132,6 +138,8 @@ func request(op, id string, raw json.RawMessage) (value any) {
 		value, err = h.Cancel(ctx, "")
 	case "logs":
 		value, err = h.Logs(ctx)
+	default:
+		value, err = stepRequest(ctx, op, id, raw)
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return "error " + e.Code
@@ -150,10 +158,11 @@ func main() {
 	tasks["task"] = durable.Task(app, "job:"+target, handler("task"), quickly)
 	tasks["effect"] = durable.Effect(app, "pay:"+target, handler("effect"), verify, quickly)
 	tasks["unverified"] = durable.Effect(app, "wire:"+target, handler("effect"), nil, durable.Approvers(1))
+	declareFlows(app)
 	if role == "worker" {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 		defer stop()
-		must(0, app.Run(ctx, durable.RunConfig{Slots: 2, Drain: 50 * time.Millisecond}))
+		must(0, app.Run(ctx, durable.RunConfig{Slots: must(strconv.Atoi(cmp.Or(os.Getenv("SLOTS"), "2"))), Drain: 50 * time.Millisecond}))
 		return
 	}
 	for value := any(map[string]string{"kind": "client"}); ; {

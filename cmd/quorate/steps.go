@@ -1,0 +1,197 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/execagent"
+)
+
+type stepCmd struct {
+	Name    string   `arg:"" help:"Name of the step. A name that the script uses again becomes NAME~2, NAME~3 and so on."`
+	Command []string `arg:"" passthrough:"" help:"Command to run, after --."`
+}
+
+func (*stepCmd) Help() string {
+	return `Use it in a script that "agent run" starts. The command's standard output is saved with the task and then printed. When the task runs again, on any agent, the saved output is printed and the command does not run.
+
+A command that fails is not saved, and its exit code is passed on. The exit code is 65 if the output exceeds 1 MiB or another step with this name is running.`
+}
+
+func (c *stepCmd) Run(ctx context.Context, con console) error {
+	err := execagent.RunStep(ctx, execagent.StepConfig{Name: c.Name, Command: withoutDashes(c.Command), Stdin: con.in, Stdout: con.out, Stderr: con.err})
+	if e, ok := errors.AsType[*execagent.StepExit](err); ok {
+		return exitError{e, e.Code}
+	}
+	return err
+}
+
+type taskStepsCmd struct {
+	oneTask `embed:""`
+}
+
+func (c *taskStepsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	steps, err := cl.AllSteps(ctx, c.ID)
+	if err != nil || c.JSON {
+		return asJSON(con, map[string][]api.Step{"steps": append([]api.Step{}, steps...)}, err)
+	}
+	return printList(con.out, "STEP KIND STATE BY AGE CHILD DETAIL", steps, func(s api.Step) []string {
+		return []string{s.Name, s.Kind, s.State, dash(s.By), ago(&s.At), dash(s.TaskID), dash(short(stepDetail(s), 80))}
+	})
+}
+
+// stepDetail returns a step's outcome, or what it waits for.
+func stepDetail(s api.Step) string {
+	switch {
+	case s.State == api.StepFailed && s.ErrorCode != "":
+		return strings.TrimSuffix(s.ErrorCode+": "+s.Error, ": ")
+	case s.State == api.StepFailed:
+		return s.Error
+	case s.Unread:
+		return "unread: " + string(s.Value)
+	case s.State == api.StepDone:
+		return string(s.Value)
+	case s.Question != nil:
+		return s.Question.Text
+	case s.DueAt != nil:
+		return "until " + s.DueAt.Format(time.RFC3339)
+	}
+	return ""
+}
+
+// formatSteps formats the number of a task's steps, if it has any.
+func formatSteps(t *api.Task) string {
+	switch {
+	case t.StepCount == 0:
+		return ""
+	case t.Suspended:
+		return fmt.Sprintf("%d, suspended; see `quorate task why %s`", t.StepCount, t.TaskID)
+	}
+	return fmt.Sprintf("%d; see `quorate task steps %s`", t.StepCount, t.TaskID)
+}
+
+type taskSignalCmd struct {
+	oneTask `embed:""`
+	Name    string  `arg:"" help:"Name of the signal."`
+	Value   *string `arg:"" optional:"" help:"JSON, plain text, @FILE, or - for standard input. Default: null."`
+	Key     keyFlag `env:"-" placeholder:"KEY" help:"Idempotency key. Signals with the same name and key are delivered once."`
+	byFlag  `embed:""`
+}
+
+func (c *taskSignalCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
+	in := api.SignalRequest{Name: c.Name, Key: string(c.Key), By: c.name()}
+	if c.Value != nil {
+		if in.Value, err = readValue(*c.Value, con.in); err != nil {
+			return usageError{err}
+		}
+	}
+	return sendSignal(ctx, con, cl, &c.oneTask, in)
+}
+
+func sendSignal(ctx context.Context, con console, cl *client.Client, to *oneTask, in api.SignalRequest) error {
+	in.Key = cmp.Or(in.Key, "auto-"+rand.Text()) // a retry after a lost response must not deliver it again
+	s, err := cl.Signal(ctx, to.ID, in)
+	switch {
+	case err != nil || to.JSON:
+		return asJSON(con, s, err)
+	case s.Kind == api.StepQuestion:
+		return say(con.out, "answered %s\n", s.Name)
+	case s.Unread:
+		return say(con.out, "queued %s\n", s.Name)
+	}
+	return say(con.out, "delivered %s\n", s.Name)
+}
+
+// readValue is like readInput, but an argument that does not begin like a JSON object, array or string may be plain text.
+func readValue(arg string, in io.Reader) (json.RawMessage, error) {
+	if arg == "-" || strings.IndexAny(strings.TrimSpace(arg), `@{["`) == 0 || json.Valid([]byte(arg)) {
+		return readInput("the value", arg, in)
+	}
+	if !utf8.ValidString(arg) {
+		return nil, errors.New("the value is not UTF-8")
+	}
+	return json.Marshal(arg)
+}
+
+type taskAnswerCmd struct {
+	oneTask `embed:""`
+	Words   []string `arg:"" name:"[name] value" help:"The question's name, unless the task has only one open question, and the answer: JSON, plain text, @FILE, or - for standard input."`
+	byFlag  `embed:""`
+}
+
+func (c *taskAnswerCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if len(c.Words) > 2 {
+		return usageError{fmt.Errorf("got %d arguments after the task ID; give the answer, or a name and the answer, and quote an answer that has spaces", len(c.Words))}
+	}
+	value, err := readValue(c.Words[len(c.Words)-1], con.in)
+	if err != nil {
+		return usageError{err}
+	}
+	name, err := c.question(ctx, cl)
+	if err != nil {
+		return err
+	}
+	return sendSignal(ctx, con, cl, &c.oneTask, api.SignalRequest{Name: name, Value: value, By: c.name()})
+}
+
+// question returns the name of the question to answer. Under any other name, the answer would be queued as a signal.
+func (c *taskAnswerCmd) question(ctx context.Context, cl *client.Client) (string, error) {
+	steps, err := cl.AllSteps(ctx, c.ID)
+	if err != nil {
+		return "", err
+	}
+	var open []string
+	for _, s := range steps {
+		switch {
+		case s.Kind != api.StepQuestion:
+		case len(c.Words) == 2 && s.Name == c.Words[0]:
+			return s.Name, nil
+		case s.State == api.StepOpen:
+			open = append(open, s.Name)
+		}
+	}
+	switch {
+	case len(open) == 0:
+		return "", fmt.Errorf("task %s has no open question; `quorate task questions` lists those of all tasks", c.ID)
+	case len(c.Words) == 2:
+		return "", fmt.Errorf("task %s has no question %q; its open questions are %q", c.ID, c.Words[0], open)
+	case len(open) > 1:
+		return "", usageError{fmt.Errorf("task %s has the open questions %q; give a name before the answer", c.ID, open)}
+	}
+	return open[0], nil
+}
+
+type taskQuestionsCmd struct {
+	apiFlags `embed:""`
+	To       string `env:"-" placeholder:"NAME" help:"List only the questions that are addressed to this name or to nobody."`
+	Fleet    string `help:"Filter by fleet."`
+	onePage  `embed:""`
+}
+
+func (c *taskQuestionsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	page, err := cl.Questions(ctx, api.QuestionFilter{FleetID: c.Fleet, To: c.To, Limit: c.Limit, Cursor: c.Cursor})
+	if err != nil || c.JSON {
+		return asJSON(con, page, err)
+	}
+	defer printNextCursor(con, page.NextCursor)
+	return printList(con.out, "TASK NAME CAPABILITY TO AGE DUE QUESTION", page.Questions, func(q api.OpenQuestion) []string {
+		due, question := "-", q.Text // not shortened: a person must see what they answer
+		if q.DueAt != nil {
+			due = q.DueAt.Format(time.RFC3339)
+		}
+		if len(q.Schema) > 0 {
+			question += "  (schema: " + short(string(q.Schema), 200) + ")"
+		}
+		return []string{q.TaskID, q.Name, q.Action + ":" + q.Target, dash(q.To), ago(&q.AskedAt), due, question}
+	})
+}

@@ -1,0 +1,90 @@
+package durable
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"path"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+var errFileTooLarge = client.Permanent(fmt.Errorf("the file is too large: the limit is %d bytes; split it into several files", api.MaxFileBytes))
+
+// File is a [Step] that stores what write writes, up to 64 MiB. It returns a description, which a
+// handler can return as its result; [Handle.File] reads the content. The content is kept in memory
+// until it is stored, so that a failed upload does not call write again.
+func File[In any](ctx context.Context, name string, write func(context.Context, In, io.Writer) error, in In, options ...Option) (api.File, error) {
+	set, err := stepSettings(name, forFile, options)
+	if err != nil {
+		return api.File{}, err
+	}
+	s, err := begin(ctx, name)
+	if err != nil {
+		return api.File{}, err
+	}
+	defer s.end()
+	r := s.run
+	if _, kept := r.step(s.name); kept {
+		return outcome[api.File](r, s.name, api.StepFile)
+	}
+	began, content := time.Now(), new(fileContent)
+	failure, err := s.try(ctx, &set, func(ctx context.Context) error {
+		content = new(fileContent)
+		err := write(ctx, in, content)
+		return cmp.Or(content.err, err, ctx.Err()) // a source that was cut off may look finished
+	})
+	if err == nil && failure == nil {
+		var file api.File
+		file, err = r.upload(s.name, cmp.Or(set.contentType, mime.TypeByExtension(path.Ext(name))), content.bytes)
+		if _, large := errors.AsType[tooLarge](err); !large {
+			return file, err
+		}
+		failure, err = err, nil
+	}
+	if err == nil {
+		err = r.saveOutcome(api.StepRequest{Name: s.name, TookSeconds: time.Since(began).Seconds()}, failure)
+	}
+	if err != nil {
+		return api.File{}, err
+	}
+	return outcome[api.File](r, s.name, api.StepFile)
+}
+
+func (r *run) upload(name, contentType string, content []byte) (api.File, error) {
+	r.mu.Lock()
+	if r.mu.finished {
+		r.mu.Unlock()
+		return api.File{}, errFinished
+	}
+	r.writers.Add(1)
+	r.mu.Unlock()
+	defer r.writers.Done()
+	file, err := persist(r.requests, r, func(ctx context.Context) (api.File, error) {
+		return r.store.PutFile(ctx, r.Lease.TaskID, name, api.FileUpload{AgentID: r.AgentID, Epoch: r.Lease.Epoch, ContentType: contentType}, bytes.NewReader(content))
+	})
+	if err != nil {
+		return file, r.refused(name, err)
+	}
+	return file, nil
+}
+
+type fileContent struct {
+	bytes []byte
+	err   error // it is too large
+}
+
+func (f *fileContent) Write(p []byte) (int, error) {
+	if f.err != nil || len(f.bytes)+len(p) > api.MaxFileBytes {
+		f.err = errFileTooLarge
+		return 0, f.err
+	}
+	f.bytes = append(f.bytes, p...)
+	return len(p), nil
+}

@@ -1,0 +1,77 @@
+package durable
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Signal sends the task a signal, which is queued until its handler waits for it. Its only option is [Key].
+func (h *Handle[Out]) Signal(ctx context.Context, name string, value any, options ...Option) error {
+	set, err := stepSettings(name, forSend, options)
+	if err != nil {
+		return err
+	}
+	in := api.SignalRequest{Name: name, Key: set.spec.IdempotencyKey}
+	if in.Key == "" {
+		in.Key = "auto-" + randomName() // a retry after a lost response must not deliver it again
+	}
+	if in.Value, err = json.Marshal(value); err != nil {
+		return fmt.Errorf("durable: the value for %q is not JSON: %w", name, err)
+	}
+	_, err = h.app.client.Signal(h.app.traced(ctx), h.ID, in)
+	return err
+}
+
+// Answer answers the task's question with this name.
+func (h *Handle[Out]) Answer(ctx context.Context, name string, value any) error {
+	steps, err := h.Steps(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range steps {
+		if s.Name == name && s.Kind == api.StepQuestion {
+			return h.Signal(ctx, name, value)
+		}
+	}
+	return fmt.Errorf("durable: task %s has not asked the question %q; Steps lists its questions", h.ID, name) // it would be queued as a signal
+}
+
+// Steps returns the task's steps, in the order of their last change.
+func (h *Handle[Out]) Steps(ctx context.Context) ([]api.Step, error) {
+	return h.app.client.AllSteps(h.app.traced(ctx), h.ID)
+}
+
+// Stream yields the task's events from the beginning until it ends, through any outage. After an event
+// of the type [api.StreamEventReset], discard the text of that step. An error is the last element.
+func (h *Handle[Out]) Stream(ctx context.Context) iter.Seq2[api.StreamEvent, error] {
+	return func(yield func(api.StreamEvent, error) bool) {
+		after, left := "", false
+		_, err := persist(ctx, h.app, func(ctx context.Context) (any, error) {
+			err := h.app.client.Stream(ctx, h.ID, after, func(e api.StreamEvent) error {
+				if after, left = e.ID, !yield(e, nil); left {
+					return errors.New("the reader has left")
+				}
+				return nil
+			})
+			if left {
+				err = nil
+			}
+			return nil, err
+		})
+		if err != nil {
+			yield(api.StreamEvent{}, err)
+		}
+	}
+}
+
+// File opens a file that the task has stored. The caller must close it.
+func (h *Handle[Out]) File(ctx context.Context, name string) (io.ReadCloser, error) {
+	_, content, err := h.app.client.OpenFile(h.app.traced(ctx), h.ID, name)
+	return content, err
+}

@@ -1,0 +1,176 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// lastSave is how long finished steps can still be saved after their handler was stopped.
+const lastSave = 8 * time.Second
+
+// stepStore is the part of a cluster that steps need. A client and an embedded node implement it.
+type stepStore interface {
+	SaveSteps(ctx context.Context, id string, in api.StepsRequest) (api.StepPage, error)
+	Steps(ctx context.Context, id string, after uint64, wait time.Duration) (api.StepPage, error)
+	Suspend(ctx context.Context, id string, in api.SuspendRequest) (api.SettleVerdict, error)
+	AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error)
+	PutFile(ctx context.Context, id, name string, in api.FileUpload, content io.Reader) (api.File, error)
+}
+
+// run is the state of the steps in one call of a handler. A handler that uses none has no run.
+type run struct {
+	client.Holder
+	*reporter
+	store   stepStore // nil if the worker has no connection that could save steps
+	attempt *Attempt  // nil under client.Work
+
+	// requests outlasts the handler's context, so that a finished step is saved during a stop.
+	requests    context.Context
+	endRequests context.CancelFunc
+	loading     atomic.Bool    // an operation has begun to read the kept steps
+	loaded      chan struct{}  // closed when they are read, or the handler is stopped
+	writers     sync.WaitGroup // the saver and the suspension
+	poller      sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		steps map[string]api.Step
+		next  uint64 // the listing has been read up to here
+
+		root    scope
+		used    map[string]bool // full names
+		signals map[string]int  // how many of each name were consumed
+		streams map[string]int  // how often each step has begun to stream
+
+		queue  []*save
+		saving bool
+
+		busy       int // operations that neither wait nor have an operation inside them
+		waits      map[*wait]struct{}
+		awaited    map[string]*wait
+		polling    bool
+		idle       *time.Timer   // set while the handler only waits
+		suspending chan struct{} // set once the suspension is decided; closed if it is refused
+		keepLease  bool          // the task cannot be suspended
+
+		fatal    error // fails the task, whatever the handler returns
+		finished bool
+	}
+}
+
+// runOf returns the run of a handler's context, with its kept steps loaded.
+func runOf(ctx context.Context) (*run, error) {
+	e, err := client.Extend(ctx, func(h client.Holder) client.Extension { return newRun(h, Current(ctx)) })
+	if err != nil {
+		return nil, fmt.Errorf("durable: steps run only in a handler: %w", err)
+	}
+	r, ok := e.(*run)
+	if !ok || r.store == nil {
+		return nil, errors.New("durable: this worker cannot save steps; use App.Run, Client.Work or Node.Work")
+	}
+	if !r.loading.Swap(true) {
+		context.AfterFunc(r.Context, r.limitRequests)
+		if err := r.readKept(); err != nil {
+			r.Stop(err) // without its kept steps, the handler could only repeat work
+		}
+		close(r.loaded)
+	}
+	<-r.loaded
+	return r, nil
+}
+
+func newRun(h client.Holder, a *Attempt) *run {
+	r := &run{Holder: h, attempt: a, loaded: make(chan struct{})}
+	if r.store, _ = h.Cluster.(stepStore); a != nil {
+		r.reporter = a.app.reporter
+	} else {
+		r.reporter = newReporter(cmp.Or(h.Logger, slog.Default()))
+	}
+	r.requests, r.endRequests = context.WithCancel(context.WithoutCancel(h.Context))
+	r.mu.steps, r.mu.used, r.mu.signals, r.mu.streams = map[string]api.Step{}, map[string]bool{}, map[string]int{}, map[string]int{}
+	r.mu.waits, r.mu.awaited = map[*wait]struct{}{}, map[string]*wait{}
+	r.mu.root.run, r.mu.keepLease = r, api.ExactlyOnce(h.Lease.Guarantee)
+	return r
+}
+
+// limitRequests ends the requests of a run whose handler's context has ended.
+func (r *run) limitRequests() {
+	if !errors.Is(context.Cause(r.Context), client.ErrRevoked) {
+		pause(r.requests, lastSave)
+	}
+	r.endRequests()
+}
+
+// stopped returns why an operation with ctx must not continue, or nil.
+func (r *run) stopped(ctx context.Context) error {
+	for _, c := range []context.Context{ctx, r.Context} {
+		if err := c.Err(); err != nil {
+			return stopError(c)
+		}
+	}
+	return nil
+}
+
+// stopError returns an error that wraps both the error and the cause of an ended context.
+func stopError(ctx context.Context) error { return interrupted{context.Cause(ctx), ctx.Err()} }
+
+type interrupted struct{ cause, err error }
+
+func (e interrupted) Error() string   { return e.cause.Error() }
+func (e interrupted) Unwrap() []error { return []error{e.cause, e.err} }
+
+// failLocked stops the handler and fails its task permanently, even if the handler ignores the error.
+func (r *run) failLocked(err error) error {
+	err = client.Permanent(fmt.Errorf("durable: %w", err))
+	if r.mu.fatal == nil && r.Context.Err() == nil {
+		r.mu.fatal = err
+		r.Stop(err)
+	}
+	return err
+}
+
+func (r *run) fail(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failLocked(err)
+}
+
+// differs fails a task whose code no longer matches a kept step.
+func (r *run) differs(name, format string, args ...any) error {
+	return r.fail(fmt.Errorf("step_differs: step %q %s; give the changed step a new name, or run `quorate task retry %s --from-step NAME`",
+		name, fmt.Sprintf(format, args...), r.Lease.TaskID))
+}
+
+// Finish implements [client.Extension].
+func (r *run) Finish(s *api.Settlement) (report bool) {
+	r.mu.Lock()
+	r.mu.finished = true
+	r.reconsider()
+	r.mu.Unlock()
+	late := time.AfterFunc(lastSave, r.endRequests)
+	r.writers.Wait()
+	late.Stop()
+	r.endRequests()
+	r.poller.Wait()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.fatal != nil {
+		r.log.Warn("the task failed permanently", "layer", "L1", "task", r.Lease.TaskID, "error", r.mu.fatal)
+		s.Result, s.Error, s.NoRetry, s.NotDone = nil, r.mu.fatal.Error(), true, false
+		if s.Verdict = api.VerdictUnknown; !api.ExactlyOnce(r.Lease.Guarantee) {
+			s.Verdict, s.RetryAfterSeconds = api.VerdictFail, 0
+		}
+	}
+	return r.mu.suspending == nil
+}

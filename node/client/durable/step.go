@@ -1,0 +1,208 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const (
+	defaultStepRetries = 2
+	defaultStepDelay   = 200 * time.Millisecond // doubles with each try
+	maxStepDelay       = 30 * time.Second
+	maxErrorBytes      = 4 << 10
+)
+
+// StepError is the saved failure of a step. Every replay returns the same one. A handler that returns
+// it fails its task permanently.
+type StepError struct {
+	Name string // the step's full name
+	// Code is empty for a function's error. It is "timed_out" for a signal or question, the final state
+	// or the rejection's code for a child, and "invalid_value" for a value of the wrong type.
+	Code    string
+	Message string
+	TaskID  string // the child, if there is one
+}
+
+func (e *StepError) Error() string {
+	if e.Code == "" {
+		return fmt.Sprintf("step %q failed: %s", e.Name, e.Message)
+	}
+	return strings.TrimSuffix(fmt.Sprintf("step %q failed (%s): %s", e.Name, e.Code, e.Message), ": ")
+}
+
+var errPermanent = client.Permanent(nil)
+
+// Unwrap marks the error as permanent.
+func (e *StepError) Unwrap() error { return errPermanent }
+
+// Step calls fn and saves its result on a quorum, unless an earlier attempt has done so. It returns
+// the saved value, decoded from JSON. A name that the handler uses again becomes name~2, name~3 and so on.
+//
+// A failing fn is tried three times (see [Retries] and [RetryDelay]), or once if its error is
+// [client.Permanent]. Its error is then saved and returned as a [*StepError]. Any other error means
+// that the handler must return: its context has ended, or fn has returned [client.Release]. If fn has
+// used its context and that was cancelled, its result is not saved, because it may be incomplete.
+//
+// In the handler of an [Effect], fn is tried once by default, and [client.NotDone] is not saved.
+func Step[In, Out any](ctx context.Context, name string, fn func(context.Context, In) (Out, error), in In, options ...Option) (Out, error) {
+	return Do(ctx, name, func(ctx context.Context) (Out, error) { return fn(ctx, in) }, options...)
+}
+
+// Do is like [Step], for a function without an input.
+func Do[Out any](ctx context.Context, name string, fn func(context.Context) (Out, error), options ...Option) (out Out, err error) {
+	set, err := stepSettings(name, forStep, options)
+	if err != nil {
+		return out, err
+	}
+	return do(ctx, name, &set, fn)
+}
+
+func do[Out any](ctx context.Context, name string, set *settings, fn func(context.Context) (Out, error)) (out Out, err error) {
+	s, err := begin(ctx, name)
+	if err != nil {
+		return out, err
+	}
+	defer s.end()
+	return compute(ctx, s, set, false, fn)
+}
+
+// compute returns the value of the step s, and calls fn if there is none yet.
+func compute[Out any](ctx context.Context, s *scope, set *settings, streamed bool, fn func(context.Context) (Out, error)) (out Out, err error) {
+	r := s.run
+	if _, kept := r.step(s.name); !kept {
+		began := time.Now()
+		var value Out
+		failure, err := s.try(ctx, set, func(ctx context.Context) (err error) {
+			value, err = fn(ctx)
+			return err
+		})
+		if err != nil {
+			return out, err
+		}
+		q := api.StepRequest{Name: s.name, Streamed: streamed, TookSeconds: time.Since(began).Seconds()}
+		if failure == nil {
+			q.Value, failure = encodeValue(value)
+		}
+		if err := r.saveOutcome(q, failure); err != nil {
+			return out, err
+		}
+	}
+	return outcome[Out](r, s.name, api.StepValue)
+}
+
+func encodeValue(v any) (json.RawMessage, error) {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return nil, fmt.Errorf("its value is not JSON: %w", err)
+	}
+	if len(b) > api.MaxStepValueBytes {
+		return nil, errValueTooLarge
+	}
+	return b, nil
+}
+
+var errValueTooLarge = fmt.Errorf("its value is too large: the limit is %d bytes of JSON; store it with File", api.MaxStepValueBytes)
+
+// try calls fn until it succeeds or has no tries left. It returns the failure to save, or an error
+// if nothing must be saved.
+func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context) error) (failure, err error) {
+	r, effect := s.run, api.ExactlyOnce(s.run.Lease.Guarantee)
+	retries, delay := set.stepRetries(effect)
+	inside, cancel := context.WithCancelCause(s.context(ctx))
+	defer cancel(nil)
+	defer context.AfterFunc(r.Context, func() { cancel(context.Cause(r.Context)) })() // ctx may be detached from the handler's
+	for tries := 0; ; tries++ {
+		watched := &handlerContext{Context: inside, lease: r.Context}
+		if failure = fn(watched); failure == nil {
+			if watched.observed.Load() { // it may have returned early
+				return nil, r.cancelled(ctx)
+			}
+			return nil, nil
+		}
+		marks := client.Failure(failure, nil)
+		if marks.Verdict == api.VerdictRelease || effect && marks.NotDone { // these are about the task
+			return nil, failure
+		}
+		again := tries < retries && !marks.NoRetry && pause(inside, delay)
+		if err := r.cancelled(ctx); err != nil {
+			return nil, err
+		}
+		if !again {
+			return failure, nil
+		}
+		s.restart()
+		delay = max(min(2*delay, maxStepDelay), delay)
+	}
+}
+
+// cancelled is like stopped, except for the caller's own deadline, which is part of a step's outcome.
+func (r *run) cancelled(ctx context.Context) error {
+	if r.Context.Err() == nil && !errors.Is(ctx.Err(), context.Canceled) {
+		return nil
+	}
+	return r.stopped(ctx)
+}
+
+// saveOutcome saves q's value, or the failure if there is one. A value that is rejected for its size
+// becomes the step's failure, so that the function does not run again.
+func (r *run) saveOutcome(q api.StepRequest, failure error) error {
+	if failure == nil {
+		err := r.post(q)
+		if _, large := errors.AsType[tooLarge](err); !large {
+			return err
+		}
+		failure = err
+	}
+	text := cmp.Or(failure.Error(), "the function failed")
+	q.Value, q.Streamed, q.Error = nil, false, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD")
+	return r.open(q)
+}
+
+// open is like post for requests that have no smaller form.
+func (r *run) open(requests ...api.StepRequest) error {
+	err := r.post(requests...)
+	if _, large := errors.AsType[tooLarge](err); large {
+		return r.fail(fmt.Errorf("step %q: %w", requests[0].Name, err))
+	}
+	return err
+}
+
+// checkKind fails the task if a kept step has another kind than the code expects.
+func (r *run) checkKind(s api.Step, kind string) error {
+	failedFile := kind == api.StepFile && s.Kind == api.StepValue && s.State == api.StepFailed
+	if s.Kind != kind && !failedFile {
+		return r.differs(s.Name, "was saved as a %s, but is now a %s", s.Kind, kind)
+	}
+	return nil
+}
+
+// outcome returns the value or the error of a finished step.
+func outcome[Out any](r *run, name, kind string) (out Out, err error) {
+	s, _ := r.step(name)
+	if err := r.checkKind(s, kind); err != nil {
+		return out, err
+	}
+	if s.State == api.StepFailed {
+		return out, &StepError{Name: name, Code: s.ErrorCode, Message: s.Error, TaskID: s.TaskID}
+	}
+	if len(s.Value) == 0 {
+		return out, nil
+	}
+	var decoded Out
+	switch err := json.Unmarshal(s.Value, &decoded); {
+	case err == nil:
+		return decoded, nil
+	case kind == api.StepValue:
+		return out, r.differs(name, "has a saved value of another type (%v)", err)
+	default: // the sender's mistake, which the handler may want to survive
+		return out, &StepError{Name: name, Code: "invalid_value", Message: err.Error(), TaskID: s.TaskID}
+	}
+}

@@ -1,0 +1,196 @@
+package durable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const (
+	suspendAfter = time.Second
+	// suspendSoon replaces suspendAfter if only a distant time is awaited. It lets goroutines that the
+	// handler has just started reach their steps.
+	suspendSoon = 100 * time.Millisecond
+)
+
+// wait is an operation that waits until enough of its steps have finished.
+type wait struct {
+	names []string
+	need  int // how many more
+	over  chan struct{}
+	timed bool // its context has a deadline, which a suspension would lose
+}
+
+// lockUnlessSuspended takes the run's lock. Once a suspension is decided, the handler makes no
+// progress unless the cluster refuses it.
+func (r *run) lockUnlessSuspended(ctx context.Context) error {
+	for {
+		err := r.stopped(ctx)
+		r.mu.Lock()
+		refused, finished := r.mu.suspending, r.mu.finished
+		if err == nil && refused == nil && !finished {
+			return nil
+		}
+		switch r.mu.Unlock(); {
+		case refused != nil && errors.Is(err, client.ErrRevoked): // the end of the lease may be noticed before the response
+			return interrupted{client.ErrSuspended, context.Canceled}
+		case err != nil:
+			return err
+		case finished:
+			return errFinished
+		}
+		select {
+		case <-refused:
+		case <-r.Context.Done():
+		}
+	}
+}
+
+// await blocks the current operation until need of the named steps have finished.
+func (r *run) await(ctx context.Context, need int, names ...string) error {
+	w := &wait{need: need, over: make(chan struct{})}
+	_, w.timed = ctx.Deadline()
+	if err := r.lockUnlessSuspended(ctx); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if r.mu.steps[name].State == api.StepOpen {
+			w.names = append(w.names, name)
+		} else {
+			w.need--
+		}
+	}
+	if w.need <= 0 {
+		r.mu.Unlock()
+		return nil
+	}
+	for _, name := range w.names {
+		r.mu.awaited[name] = w
+	}
+	r.mu.waits[w] = struct{}{}
+	r.mu.busy--
+	if r.reconsider(); !r.mu.polling {
+		r.mu.polling = true
+		r.poller.Go(r.poll)
+	}
+	r.mu.Unlock()
+	select {
+	case <-w.over:
+	case <-ctx.Done():
+	case <-r.Context.Done():
+	}
+	r.mu.Lock()
+	r.endWait(w)
+	r.mu.Unlock()
+	if err := r.lockUnlessSuspended(ctx); err != nil {
+		return err
+	}
+	r.mu.Unlock()
+	return nil
+}
+
+// endWait ends w unless it has ended. Call with the lock held.
+func (r *run) endWait(w *wait) {
+	if _, open := r.mu.waits[w]; !open {
+		return
+	}
+	for _, name := range w.names {
+		delete(r.mu.awaited, name)
+	}
+	delete(r.mu.waits, w)
+	close(w.over)
+	r.mu.busy++
+	r.reconsider()
+}
+
+// poll follows the task's steps while an operation waits.
+func (r *run) poll() {
+	for {
+		r.mu.Lock()
+		after, polling := r.mu.next, len(r.mu.waits) > 0 && r.requests.Err() == nil
+		r.mu.polling = polling
+		if r.mu.Unlock(); !polling {
+			return
+		}
+		page, err := persist(r.requests, r, func(ctx context.Context) (api.StepPage, error) {
+			return r.store.Steps(ctx, r.Lease.TaskID, after, longPoll)
+		})
+		if rejection(err) != nil {
+			r.Stop(fmt.Errorf("durable: cannot read the task's steps: %w", err))
+		}
+		if r.notePage(page); len(page.Steps) == 0 { // a finished task responds at once
+			pause(r.requests, retryPause)
+		}
+	}
+}
+
+// reconsider frees the handler's slot and schedules its suspension while it only waits, and undoes
+// both otherwise. Call with the lock held, after a change of busy or waits.
+func (r *run) reconsider() {
+	idle := r.mu.busy == 0 && len(r.mu.waits) > 0 && !r.mu.finished
+	if idle == (r.mu.idle != nil) {
+		return
+	}
+	change := int32(1)
+	if idle {
+		var timer *time.Timer
+		timer = time.AfterFunc(r.patience(), func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if r.mu.idle == timer && !r.mu.keepLease && r.mu.suspending == nil && r.Context.Err() == nil {
+				r.suspend()
+			}
+		})
+		r.mu.idle = timer
+	} else {
+		r.mu.idle.Stop()
+		r.mu.idle, change = nil, -1
+	}
+	if r.attempt != nil {
+		r.attempt.countWait(change)
+	}
+}
+
+// patience returns how long the handler waits before it is suspended. Call with the lock held.
+func (r *run) patience() time.Duration {
+	for name := range r.mu.awaited {
+		if s := r.mu.steps[name]; s.Kind != api.StepSleep || s.DueAt == nil || time.Until(*s.DueAt) <= suspendAfter {
+			return suspendAfter
+		}
+	}
+	return suspendSoon
+}
+
+// suspend ends the lease until enough steps have finished that some wait can be over, unless a wait
+// has a deadline. Call with the lock held.
+func (r *run) suspend() {
+	in := api.SuspendRequest{AgentID: r.AgentID, Epoch: r.Lease.Epoch, Names: slices.Sorted(maps.Keys(r.mu.awaited)), Need: len(r.mu.awaited)}
+	for w := range r.mu.waits {
+		if w.timed {
+			return
+		}
+		in.Need = min(in.Need, w.need)
+	}
+	r.mu.suspending = make(chan struct{})
+	r.writers.Go(func() {
+		_, err := persist(r.requests, r, func(ctx context.Context) (api.SettleVerdict, error) { return r.store.Suspend(ctx, r.Lease.TaskID, in) })
+		switch e := rejection(err); {
+		case e == nil: // without a response, the task may be suspended too
+			r.Stop(client.ErrSuspended)
+		case leaseLost(e):
+			r.Stop(fmt.Errorf("%w: %v", client.ErrRevoked, err))
+		default:
+			r.log.Warn("the task cannot be suspended, so its handler keeps waiting", "layer", "L5", "task", r.Lease.TaskID, "error", err)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			close(r.mu.suspending)
+			r.mu.suspending, r.mu.keepLease = nil, true
+		}
+	})
+}
