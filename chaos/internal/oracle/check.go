@@ -26,6 +26,7 @@ const (
 	RuleRestoreKey    = "restore_key"
 	RuleEventID       = "event_id"
 	RuleSchedule      = "schedule"
+	RuleStep          = "step"
 	RuleOperation     = "operation"
 	RuleCoverage      = "coverage"
 )
@@ -47,6 +48,8 @@ func Guarantee(rule string) string {
 		return "restore is safe"
 	case RuleSchedule:
 		return "a scheduled time fires at most once"
+	case RuleStep:
+		return "a saved step keeps its value and does not run again"
 	case RuleOperation:
 		return "valid requests succeed"
 	case RuleCoverage:

@@ -74,6 +74,7 @@ type Workload struct {
 	log                               *oracle.Log
 	admin, submitter, approver, agent *client.Client
 	agentToken                        string
+	hasSteps                          bool // the cluster supports steps, limits and schedules
 	targetURL                         string
 	modes                             map[string][]mode // task modes of each pool
 	serial                            atomic.Int64
@@ -122,7 +123,7 @@ func Start(ctx context.Context, cfg Config) (*Workload, error) {
 	}
 	setup, cancel := context.WithTimeout(ctx, cfg.Drain+time.Minute)
 	defer cancel()
-	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSchedule} {
+	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSteps} {
 		if err := step(setup); err != nil {
 			w.Close()
 			return nil, fmt.Errorf("start workload: %w", err)
@@ -208,7 +209,10 @@ func (w *Workload) httpClient(timeout time.Duration) *http.Client {
 
 // Required returns the kinds of work that a full-length run must exercise at least once.
 func (w *Workload) Required() []string {
-	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent, countFiring}
+	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent}
+	if w.hasSteps {
+		kinds = append(kinds, countSteps, countFiring)
+	}
 	for pool, modes := range w.modes {
 		for _, m := range modes {
 			if m != modePerson { // older releases reject this mode
