@@ -181,9 +181,13 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.health.Certificate, n.health.Steps, n.health.WhyLimited = cfg.certificate, n.steps, n.limits.Why
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(n.Router, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
+	listServices(n, cfg, tenants)
+	return nil
+}
 
-	// This lists every service, in start order. The node starts those that implement runner, adds those that
-	// implement health.Checker to its health report, and searches the list for operation handlers.
+// listServices lists every service, in start order. The node starts those that implement runner, adds those that
+// implement health.Checker to its health report, and searches the list for operation handlers.
+func listServices(n *core, cfg Config, tenants *ops.Tenants) {
 	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.steps, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
@@ -199,7 +203,6 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 			n.health.Checkers = append(n.health.Checkers, s)
 		}
 	}
-	return nil
 }
 
 // runner is a service with background loops.

@@ -185,6 +185,11 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return restartWithSpace(ctx, &cfg, err)
 	}
+	var releaser sync.WaitGroup
+	defer releaser.Wait()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	releaser.Go(func() { releaseMemoryAfterBursts(running) })
 	select {
 	case <-ctx.Done():
 		cfg.Logger.Info("stopping", "layer", "L1", "node", n.NodeID(), "reason", context.Cause(ctx).Error())

@@ -49,13 +49,10 @@ func (w *Workload) startSteps(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("create limit: %w", err)
 	}
-	app, err := durable.New(durable.Config{Settings: client.Settings{URLs: w.cfg.Client(clientHost).URLs, Token: w.agentToken}}) // it only declares the child
-	if err != nil {
-		return err
-	}
-	w.closers, w.hasSteps = append(w.closers, app.Close), true
+	w.hasSteps = true
+	// A child is created through its parent's worker, so its declaration needs no connection.
 	j := &stepJobs{Workload: w, saved: map[string]savedNonce{},
-		part: durable.Remote[string, string](app, action+":"+poolPart, durable.Retries(maxRetries), durable.Lease(effectLease))}
+		part: durable.Remote[string, string](new(durable.App), action+":"+poolPart, durable.Retries(maxRetries), durable.Lease(effectLease))}
 	echo := func(_ context.Context, t *client.Task) (any, error) { return t.Input, nil }
 	for i, x := range []struct {
 		pool    string
