@@ -91,6 +91,7 @@ type TaskFilter struct {
 	AgentID        string    `query:"agent_id"`
 	SessionID      string    `query:"session_id"`
 	ParentTaskID   string    `query:"parent_task_id"`
+	IdempotencyKey string    `query:"idempotency_key"` // the task with this key in FleetID, which then defaults to [DefaultFleet]
 	States         []string  `query:"state"`
 	RollbackFailed bool      `query:"rollback_failed"` // only tasks with an unresolved failed rollback
 	Limit          int       `query:"limit"`           // 1..[MaxPage], 0 = [DefaultPage]

@@ -63,7 +63,7 @@ var (
 		ops.Submit, ops.Checked(scopeBatch), func(n *Tasks, ctx context.Context, in Batch[api.TaskSpec]) ([]api.SubmitVerdict, error) {
 			return n.Submit(ops.As(ctx, in.By), in.Items)
 		}, ops.Custom[api.TaskSpec, SubmitAnswer], ops.Limit(ops.Lines))
-	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first.",
+	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first. With idempotency_key, find the task that has this key in one fleet.",
 		ops.View, ops.Checked(scopeList), (*Tasks).visibleTasks, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
 		ops.View, ops.Checked(VisibleOrHeld), ops.WithWait((*Tasks).Task), ops.StaleReads)

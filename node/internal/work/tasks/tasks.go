@@ -233,6 +233,9 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 			return page, err
 		}
 	}
+	if f.IdempotencyKey != "" {
+		return n.listByKey(ctx, f, hidden)
+	}
 	if f.Last != 0 {
 		return n.newest(ctx, f, hidden)
 	}
@@ -298,6 +301,9 @@ func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, err
 	m, err := n.CurrentShard(ctx, q.Shard)
 	if err != nil {
 		return listResponse{}, err
+	}
+	if q.Filter.IdempotencyKey != "" {
+		return n.keyedHere(m, &q)
 	}
 	if q.Filter.RollbackFailed {
 		return n.stuckHere(m, &q)
