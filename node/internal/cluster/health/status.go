@@ -90,7 +90,8 @@ func (s *stats) setTasks(states *stateCounts, leases map[string]*lease.TableCoun
 		}
 	}
 	for c, q := range leases {
-		s.Queue[c] = queueStats{Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
+		declared := q.Queued - q.Offered // these actions wait for their own agent to declare them again, and need no worker
+		s.Queue[c] = queueStats{Queued: q.Offered, Leased: q.Leased, Delayed: q.Delayed + declared}
 	}
 }
 
