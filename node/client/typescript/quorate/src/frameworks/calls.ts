@@ -1,0 +1,279 @@
+// Model and tool calls as steps, for the adapters of agent frameworks.
+//
+// They differ from t.step in how they fail. A framework retries a model call itself, and a task's next attempt should
+// call the model again, so a failure is not saved at once and a retry gets the same name. The failure is saved only when
+// the handler continues with another model call, because a replay must then take the same path.
+
+import { createHash } from "node:crypto";
+import { ReleaseError } from "../errors.js";
+import { current, Frame, frameOf } from "../frame.js";
+import { failure } from "../outcome.js";
+import { saveValue } from "../steps.js";
+import { TokenSender } from "../tokens.js";
+import type { Context } from "../types.js";
+import { pack, unpack } from "./values.js";
+
+const partBytes = 384 << 10; // a larger value is split, because a step holds at most 1 MiB and a proxy may pass less
+const maxResultBytes = 16 << 20;
+
+/** The value of a call's step. A failure is a value too, because a task's retry deletes failed steps, and later calls depend on it. */
+type Saved = { result: unknown } | { error: unknown } | { parts: string[] };
+
+/** Identifies a model call, to recognize its retry. */
+export interface ModelRequest {
+  model: object;
+  content: unknown;
+  signal?: AbortSignal;
+}
+
+/** A call that has failed. It still holds its name. */
+interface Failed {
+  name: string;
+  step: string;
+  error: unknown;
+  request?: { model: object; digest: string };
+}
+
+const failures = new WeakMap<Frame, Failed[]>();
+
+function digest(data: string | Buffer): string {
+  return createHash("sha256").update(data).digest("hex").slice(0, 32);
+}
+
+/** Returns the root frame of the calling handler. */
+export function rootOf(t: Context): Frame {
+  let frame = current.getStore();
+  while (frame?.parent) frame = frame.parent;
+  if (!frame || frame.attempt.context !== t) throw new TypeError("call the adapter inside a handler, and pass it that handler's first argument");
+  return frame;
+}
+
+/** Returns the outcome that is saved under the name, if any. */
+function kept(frame: Frame, name: string): { result: unknown } | { error: unknown } | undefined {
+  const step = frame.journal.kept(name, "value");
+  if (!step) return undefined;
+  let saved = Object(step.value) as Saved;
+  if ("parts" in saved) {
+    const parts = saved.parts.map((part) => Buffer.from(frame.journal.get(part)?.value as string, "base64"));
+    saved = JSON.parse(Buffer.concat(parts).toString()) as Saved;
+  }
+  if ("result" in saved) return { result: unpack(saved.result) };
+  if ("error" in saved) return { error: unpack(saved.error) };
+  throw frame.journal.fail(`step_differs: step "${name}" was not saved by a framework adapter; rename the handler's own step, or give the changed code a new target`);
+}
+
+/** A value that cannot be stored is saved as an error, so that the call does not run again. */
+async function save(frame: Frame, name: string, field: "result" | "error", value: unknown, took: number): Promise<void> {
+  let saved: object;
+  let bytes: Buffer;
+  try {
+    saved = { [field]: pack(value) };
+    bytes = Buffer.from(JSON.stringify(saved));
+    if (bytes.length > maxResultBytes) throw new RangeError(`it exceeds ${maxResultBytes >> 20} MiB; store it with t.file`);
+  } catch (e) {
+    return save(frame, name, "error", new TypeError(`the ${field} of step "${name}" cannot be stored: ${(e as Error).message}`), took);
+  }
+  if (bytes.length > partBytes) {
+    const parts = [];
+    for (let at = 0; at < bytes.length; at += partBytes) {
+      const part = bytes.subarray(at, at + partBytes);
+      parts.push(`part/${digest(part)}`); // by content, because an earlier attempt may have saved parts of another value
+      await saveValue(frame, parts[parts.length - 1], part.toString("base64"), 0);
+    }
+    saved = { parts };
+  }
+  await saveValue(frame, name, saved, took);
+}
+
+/** Returns the saved result, or throws the saved error. It first runs the call, unless its step is kept. */
+async function perform(frame: Frame, step: string, saveError: boolean, call: () => PromiseLike<unknown>): Promise<unknown> {
+  const { journal, attempt } = frame;
+  await journal.ready();
+  if (!journal.kept(step, "value")) {
+    const started = performance.now();
+    const inner = new Frame(attempt, frame, `${step}/`);
+    journal.waits.busy(1);
+    try {
+      const [outcome] = await Promise.allSettled([current.run(inner, async () => call())]);
+      inner.close();
+      // A stop is not the call's outcome, even if the tool or its framework has caught it and returned a text.
+      if (outcome.status === "rejected" || attempt.signalRead || inner.nested) await journal.ready();
+      if (outcome.status === "rejected" && (!saveError || outcome.reason instanceof ReleaseError)) throw outcome.reason;
+      const took = Math.round(performance.now() - started) / 1000;
+      await (outcome.status === "rejected" ? save(frame, step, "error", outcome.reason, took) : save(frame, step, "result", outcome.value, took));
+    } finally {
+      journal.waits.busy(-1);
+    }
+  }
+  const outcome = kept(frame, step) ?? { result: undefined };
+  if ("error" in outcome) throw outcome.error;
+  return outcome.result;
+}
+
+function toolStep(callId: string): string {
+  return `tool/${/^[!-~]{1,64}$/.test(callId) ? callId : digest(String(callId))}`; // some providers put a long signature into the ID
+}
+
+/** Runs a tool whose errors the framework hands to the model. An error that is about the task must not reach it,
+ * so the attempt then ends and the promise stays pending, as it does in a suspension. */
+export async function callCaughtTool(root: Frame, callId: string, call: () => PromiseLike<unknown>): Promise<unknown> {
+  const frame = frameOf(root);
+  const { journal, attempt } = frame;
+  const name = toolStep(callId);
+  try {
+    return await perform(frame, frame.claim(name), true, call);
+  } catch (e) {
+    if (!journal.fatal && !attempt.reason() && !(e instanceof ReleaseError)) throw e;
+    journal.waits.close();
+    await journal.settled();
+    attempt.suspend(failure(attempt, journal.fatal ?? (attempt.reason() ? attempt.stopping.reason : e)));
+    return await new Promise(() => {});
+  } finally {
+    frame.release(name);
+  }
+}
+
+/** Runs a tool whose errors end the framework's run. */
+export async function callTool(root: Frame, callId: string, call: () => PromiseLike<unknown>): Promise<unknown> {
+  const frame = frameOf(root);
+  const name = toolStep(callId);
+  const step = frame.claim(name);
+  try {
+    return await perform(frame, step, false, call);
+  } catch (error) {
+    failures.set(frame, [...(failures.get(frame) ?? []), { name, step, error }]);
+    throw error;
+  } finally {
+    frame.release(name);
+  }
+}
+
+/** Runs a model call. It is aborted when the lease is lost, because nobody could use its response. */
+async function modelStep<T>(frame: Frame, request: ModelRequest, run: (step: string, signal: AbortSignal) => Promise<T>): Promise<T> {
+  const identify = (): Failed["request"] => ({ model: request.model, digest: digest(JSON.stringify(pack(request.content))) });
+  const failed = failures.get(frame) ?? [];
+  failures.delete(frame);
+  const previous = failed.find((f) => f.request);
+  const retry = previous?.request?.model === request.model && previous.request.digest === identify()?.digest;
+  if (previous && !retry) frame.release(previous.name);
+  const step = retry ? previous.step : frame.claim("model");
+  try {
+    await frame.journal.ready();
+    for (const f of failed) {
+      if (f.step === step || frame.journal.get(f.step)) continue;
+      await save(frame, f.step, "error", f.error, 0);
+      if (frame.attempt.streamRuns?.has(`${f.step}/text`)) await saveValue(frame, `${f.step}/text`, "", 0, true); // readers discard the partial text
+    }
+    const result = await run(step, AbortSignal.any([frame.attempt.held.signal, ...(request.signal ? [request.signal] : [])]));
+    frame.release("model");
+    return result;
+  } catch (error) {
+    failures.set(frame, [...(failures.get(frame) ?? []), { name: "model", step, error, request: identify() }]);
+    throw error;
+  }
+}
+
+/** Rejects as soon as the signal aborts, because a framework may then start its next call without waiting for this one. */
+function abortable<T>(signal: AbortSignal, run: () => PromiseLike<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener("abort", abort);
+    void Promise.resolve(run()).then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
+
+/** Runs a model call as the step `model`. */
+export function callModel<T>(root: Frame, request: ModelRequest, call: (signal: AbortSignal) => PromiseLike<T>): Promise<T> {
+  const frame = frameOf(root);
+  return modelStep(frame, request, async (step, signal) => {
+    const saved = await perform(frame, step, false, () => abortable(signal, async () => ({ response: await call(signal) })));
+    return fieldOf(frame, step, saved, "response") as T;
+  });
+}
+
+function fieldOf(frame: Frame, step: string, saved: unknown, field: "response" | "stream"): unknown {
+  if (field in Object(saved)) return (saved as Record<string, unknown>)[field];
+  throw frame.journal.fail(`step_differs: step "${step}" is saved as a model call that was ${field === "stream" ? "not " : ""}streamed; give the changed code a new target`);
+}
+
+/** How a framework streams a response. */
+export interface StreamFormat<Part> {
+  /** Returns the text that the part adds to the answer. */
+  text(part: Part): string;
+  /** Whether the framework acts on the part. It and all later parts are passed on only when the response is saved. */
+  decisive(part: Part): boolean;
+  /** Adds the part to those that are saved, in a compact form. It throws if the part reports an error. */
+  record(saved: Part[], part: Part): void;
+}
+
+/** Runs a streamed model call as the step `model`, and streams its text as the step `model/text`. It resolves when the response has started. */
+export function streamModel<Head, Part>(
+  root: Frame, request: ModelRequest, format: StreamFormat<Part>, call: (signal: AbortSignal) => PromiseLike<{ head: Head; parts: AsyncIterable<Part> }>,
+): Promise<{ head: Head; parts: AsyncIterable<Part> }> {
+  const frame = frameOf(root);
+  const output = new Output<Part>();
+  const signal = AbortSignal.any([output.left.signal, ...(request.signal ? [request.signal] : [])]);
+  return new Promise((start, reject) => {
+    const done = modelStep(frame, { ...request, signal }, async (step, signal) => {
+      let withheld: Part[] | undefined;
+      const saved = await perform(frame, step, false, () => abortable(signal, async () => {
+        const sender = new TokenSender(frame.attempt, `${step}/text`);
+        const [recorded, rest]: Part[][] = [[], []];
+        try {
+          const { head, parts } = await call(signal);
+          start({ head, parts: output.read(done) });
+          for await (const part of parts) {
+            signal.throwIfAborted();
+            format.record(recorded, part);
+            sender.write(format.text(part));
+            if (rest.length > 0 || format.decisive(part)) rest.push(part);
+            else output.write(part);
+          }
+          if (rest.length === 0) throw new Error("the model's stream ended before its response was complete");
+          await sender.finish();
+          withheld = rest;
+          return { stream: { head, parts: recorded } };
+        } finally {
+          sender.close();
+        }
+      }));
+      const { head, parts } = fieldOf(frame, step, saved, "stream") as { head: Head; parts: Part[] };
+      // The text is saved second, so that it always belongs to the saved response.
+      if (!frame.journal.get(`${step}/text`)) await saveValue(frame, `${step}/text`, Buffer.from(parts.map(format.text).join("")).toString(), 0, true);
+      return { head, rest: withheld ?? parts };
+    });
+    done.then(({ head }) => start({ head, parts: output.read(done) }), reject);
+  });
+}
+
+/** Passes parts from a running call to the framework, whose code must not run in the call's frame. */
+class Output<Part> {
+  /** Aborts when the framework stops reading. */
+  readonly left = new AbortController();
+  private parts: Part[] = [];
+  private wake = (): void => {};
+
+  write(part: Part): void {
+    this.parts.push(part);
+    this.wake();
+  }
+
+  async *read(done: Promise<{ rest: Part[] }>): AsyncGenerator<Part> {
+    let ended = false;
+    const settled = Promise.allSettled([done]).then(() => {
+      ended = true;
+      this.wake();
+    });
+    try {
+      while (!ended || this.parts.length > 0) {
+        if (this.parts.length === 0) await new Promise<void>((wake) => (this.wake = wake));
+        yield* this.parts.splice(0);
+      }
+      yield* (await done).rest;
+    } finally {
+      if (!ended) this.left.abort();
+      await settled;
+    }
+  }
+}

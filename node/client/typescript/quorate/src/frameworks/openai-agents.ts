@@ -1,0 +1,122 @@
+// Makes the model and tool calls of the OpenAI Agents SDK durable steps. `quorate help frameworks` is the manual.
+//
+//   const result = await durableRunner(t).run(agent, input);
+
+import {
+  type Agent, type FunctionTool, Handoff, invokeFunctionTool, type Model, type ModelRequest, type RunConfig, Runner, RunState,
+  type StreamEvent, type Tool, Usage,
+} from "@openai/agents";
+import { getFunctionToolApprovalInput, hasDynamicFunctionToolApprovalPolicy, prepareFunctionToolInput } from "@openai/agents-core/utils/internal";
+import { PermanentError } from "../errors.js";
+import type { Frame } from "../frame.js";
+import type { Context } from "../types.js";
+import { callModel, callTool, rootOf, type StreamFormat, streamModel } from "./calls.js";
+
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- the SDK's own bound for agents of any context and output
+type AnyAgent = Agent<any, any>;
+
+/** For each attempt, the durable copy of each agent, tool and model. A copy is its own copy. */
+const copies = new WeakMap<Frame, WeakMap<object, object>>();
+
+/** Returns a runner whose model calls are the steps `model`, `model~2`…, and whose function and MCP tool calls are the steps `tool/CALL_ID`.
+ * This covers every agent that a run reaches through handoffs. */
+export function durableRunner(t: Context, config: Partial<RunConfig> = {}): Runner {
+  const root = rootOf(t);
+  const { modelProvider } = new Runner(config).config;
+  const runner = new Runner({
+    ...config,
+    model: typeof config.model === "object" ? modelOf(root, config.model) : config.model,
+    modelProvider: { getModel: async (name) => modelOf(root, await modelProvider.getModel(name)) },
+  });
+  const run = runner.run.bind(runner) as (agent: AnyAgent, input: unknown, options: unknown) => Promise<unknown>;
+  runner.run = (async (agent: AnyAgent, input: unknown, options: unknown) => {
+    if (input instanceof RunState && agentOf(root, input._currentAgent) !== input._currentAgent) {
+      throw new PermanentError("the run state refers to agents that are not durable; restore it with RunState.fromString(durableAgent(t, agent), text)");
+    }
+    return run(agentOf(root, agent), input, options);
+  }) as Runner["run"];
+  return runner;
+}
+
+/** Returns the copy of an agent that a durable runner uses. Call `asTool` on it to make the calls of a nested agent steps too. */
+export function durableAgent<A extends AnyAgent>(t: Context, agent: A): A {
+  return agentOf(rootOf(t), agent);
+}
+
+/** `finish` runs after the copy is registered, because handoffs may form a cycle. */
+function copyOf<T extends object>(root: Frame, original: T, make: () => T, finish?: (copy: T) => void): T {
+  const known = copies.get(root) ?? new WeakMap<object, object>();
+  copies.set(root, known);
+  if (!known.has(original)) {
+    const copy = make();
+    known.set(original, copy).set(copy, copy);
+    finish?.(copy);
+  }
+  return known.get(original) as T;
+}
+
+/** The copy is not made with `clone`, which drops event listeners and a subclass's methods. */
+function agentOf<A extends AnyAgent>(root: Frame, agent: A): A {
+  if ("capabilities" in agent) throw new PermanentError(`${agent.name} is a sandbox agent, whose commands a replay would repeat; run it inside one t.step`);
+  return copyOf<A>(root, agent, () => Object.assign(Object.create(Object.getPrototypeOf(agent)), agent, {
+    model: typeof agent.model === "object" ? modelOf(root, agent.model) : agent.model,
+    tools: agent.tools.map((tool) => toolOf(root, tool)),
+    getMcpTools: async (...args: Parameters<A["getMcpTools"]>) => (await Reflect.apply(agent.getMcpTools, agent, args) as Tool[]).map((tool) => toolOf(root, tool)),
+  }), (copy) => {
+    copy.handoffs = agent.handoffs.map((target) => (target instanceof Handoff
+      ? target.clone({ agent: agentOf(root, target.agent), agentName: target.agentName, onInvokeHandoff: async (...args) => agentOf(root, await target.onInvokeHandoff(...args)) })
+      : agentOf(root, target)));
+  });
+}
+
+function toolOf(root: Frame, tool: Tool): Tool {
+  if (tool.type === "computer" || tool.type === "apply_patch" || (tool.type === "shell" && tool.shell)) {
+    throw new PermanentError(`a replay would repeat the actions of the ${tool.type} tool "${tool.name}"; use a function tool, or run the agent inside one t.step`);
+  }
+  if (tool.type !== "function") return tool; // the provider runs it as part of a model call
+  return copyOf<typeof tool>(root, tool, () => ({
+    ...tool,
+    timeoutMs: undefined, // it is enforced inside the step, so that a replay sees the same timeout
+    needsApproval: approvalOf(tool),
+    invoke: (runContext, input, details) => callTool(root, details?.toolCall?.callId ?? tool.name, () => invokeFunctionTool({ tool, runContext, input, details })),
+  }));
+}
+
+/** The SDK parses the arguments for an approval policy only if `invoke` is the original, and a policy must see what the tool will get. */
+function approvalOf(tool: Extract<Tool, { type: "function" }>): FunctionTool["needsApproval"] {
+  if (!hasDynamicFunctionToolApprovalPolicy(tool)) return tool.needsApproval;
+  return async (context, input, callId) => {
+    const parsed = prepareFunctionToolInput(tool, JSON.stringify(input))?.result ?? { success: true, value: input };
+    return !parsed.success || tool.needsApproval(context, getFunctionToolApprovalInput(parsed.value), callId);
+  };
+}
+
+function modelOf(root: Frame, model: Model): Model {
+  const identify = (r: ModelRequest) => ({ model, content: [r.systemInstructions, r.input, r.tools, r.outputType], signal: r.signal });
+  return copyOf<Model>(root, model, () => ({
+    supportsPromptModelSelection: model.supportsPromptModelSelection,
+    getRetryAdvice: model.getRetryAdvice?.bind(model),
+    async getResponse(request) {
+      const response = await callModel(root, identify(request), (signal) => model.getResponse({ ...request, signal }));
+      return { ...response, usage: new Usage(response.usage) };
+    },
+    async *getStreamedResponse(request) {
+      const { parts } = await streamModel(root, identify(request), format, async (signal) => ({ head: null, parts: model.getStreamedResponse({ ...request, signal }) }));
+      yield* parts;
+    },
+  }));
+}
+
+/** The provider's raw events are passed on but not saved. */
+const format: StreamFormat<StreamEvent> = {
+  text: (event) => (event.type === "output_text_delta" ? event.delta : ""),
+  decisive: (event) => event.type === "response_done",
+  record(saved, event) {
+    const last = saved.at(-1);
+    if (event.type === "response_done") saved.push(event);
+    else if (event.type === "response_started") saved.push({ type: event.type });
+    else if (event.type !== "output_text_delta") return;
+    else if (last?.type === event.type && last.itemId === event.itemId) last.delta += event.delta;
+    else saved.push({ type: event.type, itemId: event.itemId, delta: event.delta });
+  },
+};
