@@ -159,7 +159,7 @@ func (w *stepWorld) command(x Task) Command {
 	default:
 		return []Command{
 			&AnswerStep{ID: x.ID, Name: some.Name, First: some.First, By: "ann", Value: w.value()},
-			&FilePart{by, "file", uint64(w.r.IntN(2)), uint32(w.r.IntN(2)), make([]byte, FilePartBytes), w.value()[:w.r.IntN(2)]},
+			&FilePart{by, "file", uint64(w.r.IntN(2)), uint32(w.r.IntN(2)), make([]byte, FilePartBytes*min(w.r.IntN(4), 1)), w.value()[:w.r.IntN(2)]},
 			&Due{x.ID}, &Complete{ID: x.ID, Agent: "w", Epoch: by.Epoch, Result: w.value()}, &Fail{ID: x.ID, Agent: "w", Epoch: by.Epoch, Retryable: w.r.IntN(2) == 0},
 			&Expire{ID: x.ID, Agent: "w", Epoch: by.Epoch}, &Cancel{ID: x.ID}, &Retry{ID: x.ID}, &RetryFrom{Retry{ID: x.ID}, some.Name}, &Erase{ID: x.ID},
 			&ClockStep{ToMillis: w.now + w.r.Int64N(2000)},
@@ -171,7 +171,7 @@ func (w *stepWorld) command(x Task) Command {
 func (w *stepWorld) check(id TaskID) {
 	x, _ := w.task(id)
 	list, sum := w.steps(id)
-	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Owned: sum.Owned}, uint32(0)
+	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Rewinds: sum.Rewinds, Owned: sum.Owned}, uint32(0)
 	for _, s := range list {
 		if err := s.Load(); err != nil {
 			w.t.Fatal(err)
@@ -232,6 +232,20 @@ func (w *stepWorld) checkChildren() (finished int) {
 	return finished
 }
 
+// The fleet's total in each shard is the sum of its tasks.
+func (w *stepWorld) checkFleetBytes() {
+	var want [3]int64
+	for _, id := range w.ids {
+		_, sum := w.steps(id)
+		want[id.Shard()] += sum.Bytes + sum.FileBytes
+	}
+	for shard := 1; shard <= 2; shard++ {
+		if got := must(w.shards[shard].StepBytes(testSpec().Fleet)); got != want[shard] || got == 0 {
+			w.t.Fatalf("shard %d counts %d bytes, want %d", shard, got, want[shard])
+		}
+	}
+}
+
 // replay applies the log of shard 1 to a replica that checkpoints and crashes at random.
 func (w *stepWorld) replay() {
 	p := newReplica(w.t)
@@ -255,6 +269,7 @@ func TestStepsUnderRandomCommands(t *testing.T) {
 		if n := w.checkChildren(); n < 20 || len(w.saved) < 200 {
 			t.Errorf("seed %d finished only %d children and %d steps", seed, n, len(w.saved))
 		}
+		w.checkFleetBytes()
 		w.replay()
 		w.now++
 		for _, id := range w.ids {
@@ -267,7 +282,7 @@ func TestStepsUnderRandomCommands(t *testing.T) {
 		for shard := uint32(1); shard <= 2; shard++ {
 			w.checkpoint(shard)
 			for key := range w.colds[shard].rows {
-				if bytes.IndexByte([]byte{prefixStep, prefixStepIndex, prefixPayload}, key[0]) >= 0 {
+				if bytes.IndexByte([]byte{prefixStep, prefixStepIndex, prefixStepBytes, prefixPayload}, key[0]) >= 0 {
 					t.Fatalf("seed %d: row %q outlives its task", seed, key)
 				}
 			}
