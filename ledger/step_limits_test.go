@@ -31,7 +31,8 @@ func TestStepCountLimitAndCost(t *testing.T) {
 	p.checkpoint()
 	before := p.cold.gets.Load()
 	p.must(saveValue(by, "last", []byte(`1`)))
-	if reads, written := p.cold.gets.Load()-before, p.checkpoint(); reads > 1 || written > 300 || p.retained() > 100 {
+	// It reads the index of names and, as the first step since a checkpoint, the fleet's total.
+	if reads, written := p.cold.gets.Load()-before, p.checkpoint(); reads > 2 || written > 300 || p.retained() > 100 {
 		t.Errorf("the last step took %d reads and wrote %d bytes; %d bytes stay in memory", reads, written, p.retained())
 	}
 	p.expect(TooManySteps, saveValue(by, "more", []byte(`1`)))
