@@ -13,7 +13,7 @@ import type { Logger } from "./types.js";
 export const longPollMs = 20_000; // well below the read timeout of common proxies
 const responseMs = 15_000; // in addition to a long poll's wait
 const idleMs = 30_000; // shorter than the keep-alive timeouts of nodes and common proxies
-const maxIdle = 256; // each wait for a result has a connection
+const maxIdle = 1024; // each wait for a result or a step has its own connection
 const maxNodes = 64;
 const skipMs = 10_000; // an unreachable node is tried last for this long
 const logMs = 30_000; // between repeated warnings about one node

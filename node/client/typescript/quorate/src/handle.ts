@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { type Cluster, longPollMs } from "./cluster.js";
-import { OutcomeUnknownError, QuorateError, TaskFailedError, WaitTimeoutError } from "./errors.js";
+import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { events } from "./events.js";
 import { filePath, transferMs } from "./files.js";
 import { current } from "./frame.js";
@@ -48,28 +48,41 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
       return events(cluster, path, options.after ?? "", options.signal);
     },
     signal: (name, value, options = {}) => send(cluster, path, name, value, options),
-    answer: (name, value, options = {}) => send(cluster, path, name, value, options),
-    async steps() {
-      const steps = new Map<string, Step>();
-      for (let next = 0, more = true; more;) {
-        const page = await readSteps(cluster, path, next);
-        for (const step of page.steps ?? []) {
-          steps.delete(step.name); // it finished between two pages
-          steps.set(step.name, step);
-        }
-        [next, more] = [page.next, page.more === true];
-      }
-      return [...steps.values()];
+    async answer(name, value, options = {}) {
+      // The route would queue an early answer as a signal, which no question ever reads.
+      const asked = (await allSteps(cluster, path)).some((step) => step.name === name && step.kind === "question");
+      if (!asked && !(await status()).completed_at) throw new RangeError(`task ${id} has not asked "${name}"; wait for its question event, or see handle.steps()`);
+      await send(cluster, path, name, value, options);
     },
+    steps: () => allSteps(cluster, path),
     file: (name) => cluster.call("GET", filePath(path, name), { bytes: true, waitMs: transferMs }),
   };
+}
+
+async function allSteps(cluster: Cluster, path: string): Promise<Step[]> {
+  const steps = new Map<string, Step>();
+  for (let next = 0, more = true; more;) {
+    const page = await readSteps(cluster, path, next);
+    for (const step of page.steps ?? []) {
+      steps.delete(step.name); // it finished between two pages
+      steps.set(step.name, step);
+    }
+    [next, more] = [page.next, page.more === true];
+  }
+  return [...steps.values()];
 }
 
 /** The generated key makes a retry safe. */
 async function send(cluster: Cluster, path: string, name: string, value: unknown, options: { key?: string; by?: string }): Promise<void> {
   requireKnown(options, ["key", "by"]);
   if (options.key === "") throw new TypeError("the key is empty, which would not prevent a duplicate; pass a non-empty key or omit it");
-  await cluster.call("POST", `${path}/signals`, { body: { name, value: toJSON(value), key: options.key ?? `auto-${randomUUID()}`, by: options.by } });
+  const key = options.key ?? `auto-${randomUUID()}`;
+  try {
+    await cluster.call("POST", `${path}/signals`, { body: { name, value: toJSON(value), key, by: options.by } });
+  } catch (e) {
+    if (e instanceof UnavailableError) e.key = key;
+    throw e;
+  }
 }
 
 /** Returns the last state that was read. In a handler, it frees the slot, which the awaited task may need. */

@@ -162,7 +162,7 @@ export interface Handle<Out> {
   stream(options?: { after?: string; signal?: AbortSignal }): AsyncGenerator<StreamEvent, void>;
   /** Sends a signal, which is queued until the handler waits for it. A repeated key is delivered once. */
   signal(name: string, value?: unknown, options?: { key?: string; by?: string }): Promise<void>;
-  /** Answers the task's open question. `by` names the person on a cluster without authentication. */
+  /** Answers the task's open question, and throws if it has not been asked. `by` names the person on a cluster without authentication. */
   answer(name: string, value: unknown, options?: { by?: string }): Promise<void>;
   /** Returns the task's steps, in the order of their last change. */
   steps(): Promise<Step[]>;

@@ -79,6 +79,7 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
       }
     }), { lease: "10m" }), async (task) => {
       const [handle] = await Promise.all([task.submit(), once(events, "ended")]);
+      await assert.rejects(handle.answer("ok", "no"), /has not asked "ok"/);
       await handle.answer("tool/ok", "yes");
       assert.deepEqual(await handle.result(), [1, "yes"]);
       assert.deepEqual(seen, ["inner", "finally"]);
