@@ -128,6 +128,8 @@ bench: build
 # bin/bench-peers -compare OLD.json NEW.json separates real changes from noise.
 # WORKLOAD: lifecycle, fleet (one-slot agents), embedded (load and leader in one process),
 # raftstore, sched, or baseline (another build; add ARGS="-baseline PATH").
+# durable, durable-replicated and durable-waiting compare steps with DBOS and Restate;
+# they need Node.js 24, PostgreSQL and the npm registry.
 # DURATION: measured period per metric and round; use 30s for sustained load.
 # Peers that are not installed, such as redis-server, are skipped with a notice.
 #   make bench-peers WORKLOAD=raftstore PEERS=dragonboat,etcd JSON=1 DURATION=30s
@@ -136,6 +138,7 @@ PEERS    ?=
 JSON     ?=
 DURATION ?= 10s
 bench-peers: build
+	@$(if $(findstring durable,$(WORKLOAD)),bench/durable/install.sh >&2)
 	@cd bench/peers && $(GO) build -mod=mod $(VCS) -o ../../bin/bench-peers .
 	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(ARGS)
 

@@ -1,0 +1,6 @@
+#!/bin/sh
+# Type-checks the benchmark, without Restate's server. node/client/typescript/lint.sh runs ESLint on it.
+set -eu
+cd "$(dirname "$0")"
+./install.sh --omit=optional --loglevel=error
+node_modules/.bin/tsc
