@@ -69,6 +69,7 @@ async function sample(measure: (i: number) => Promise<number>): Promise<number[]
 
 /** A closed loop, from the submission of each task to its result. */
 export async function throughput(system: System, probe: Recorder, warmUpMs: number, durationMs: number): Promise<Value> {
+  await system.steps(); // the warm-up does not include the start of the worker
   let running = true;
   const loops = Promise.all(Array.from({ length: openTasks }, async () => {
     while (running) assert.equal(await system.steps(), stepsPerTask * value.length);
