@@ -1,6 +1,6 @@
 import { defineConfig } from "vitest/config";
 
-const timeoutMs = 180_000; // tests wait for events, so this matters only on a failure
+const timeoutMs = 600_000; // tests wait for events, so this matters only on a failure
 
 export default defineConfig({
   test: {

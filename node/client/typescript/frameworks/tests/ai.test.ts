@@ -163,8 +163,8 @@ test.concurrent("a generated file of 3 MiB", async (c) => {
 });
 
 test.concurrent("a broken stream is not saved, and readers discard its text", async (c) => {
-  const { calls, model } = await openai(c, [{ text: "one half", cut: "close" }, { text: "another half", cut: "close" }, { text: "the whole" }]);
-  const handle = await perform(c, async (t) => (await streamed({ ...durable(t, { model }), prompt: "go", maxRetries: 0, streamRetries: t.attempt - 1 })).text, { retries: 1 });
+  const { calls, model } = await openai(c, [{ text: "one half", cut: "close" }, { text: "another half", cut: "error" }, { text: "the whole" }]);
+  const handle = await perform(c, async (t) => streamText({ ...durable(t, { model }), prompt: "go", maxRetries: 0, streamRetries: t.attempt - 1, onError() {} }).text, { retries: 1 });
   const reader = follow(handle);
   expect(await handle.result()).toBe("the whole");
   expect(await reader.ended).toEqual({ "model/text": "the whole" });

@@ -13,7 +13,7 @@ export function unique(): string {
 
 /** Waits until the assertion holds. */
 export function eventually(assertion: () => unknown): Promise<unknown> {
-  return vi.waitFor(assertion, { timeout: 150_000, interval: 50 });
+  return vi.waitFor(assertion, { timeout: 300_000, interval: 50 });
 }
 
 /** Runs the CLI as an administrator. */

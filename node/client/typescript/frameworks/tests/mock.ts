@@ -12,8 +12,8 @@ export interface Reply {
   calls?: [id: string, tool: string, args: object][];
   /** Responds with this HTTP error. */
   status?: number;
-  /** After the text of a stream, keeps the connection open or closes it. */
-  cut?: "hang" | "close";
+  /** After the text of a stream, keeps the connection open, closes it or reports an error. */
+  cut?: "hang" | "close" | "error";
 }
 
 export interface ModelCall {
@@ -67,6 +67,7 @@ function respond(http: ServerResponse, n: number, stream: boolean, { text, calls
     send("response.output_item.added", { output_index: index, item });
     for (const delta of item === message ? text!.split(/(?= )/) : []) send("response.output_text.delta", { item_id: item.id, output_index: index, content_index: 0, delta });
     if (cut === "close") http.socket?.end();
+    if (cut === "error") send("error", { sequence_number: 9, error: { type: "server_error", code: "server_error", message: "mock error", param: null } });
     if (cut) return;
     send("response.output_item.done", { output_index: index, item });
   }

@@ -34,11 +34,16 @@ function middleware(root: Frame, original: object): LanguageModelMiddleware {
       return { ...result, request: undefined, response: withoutCookies(result.response) };
     }),
     async wrapStream({ model, params }) {
-      const { head, parts } = await streamModel(root, requestOf(params), format, async (abortSignal) => {
+      const reported = new Set<unknown>();
+      const record = (saved: Part[], part: Part): void => {
+        if (part.type === "error") reported.add(part.error);
+        format.record(saved, part);
+      };
+      const { head, parts } = await streamModel(root, requestOf(params), { ...format, record }, async (abortSignal) => {
         const { response, stream } = await model.doStream({ ...params, abortSignal });
         return { head: { response: withoutCookies(response) }, parts: stream };
       });
-      return { ...head, stream: streamOf(parts, params.abortSignal) };
+      return { ...head, stream: streamOf(parts, reported) };
     },
   };
 }
@@ -62,8 +67,8 @@ const format: StreamFormat<Part> = {
   },
 };
 
-/** A failure becomes an error part, to which the SDK applies its retry settings. */
-function streamOf(parts: AsyncIterable<Part>, signal?: AbortSignal): ReadableStream<Part> {
+/** Only an error that the provider `reported` as a part is one again, because the SDK returns the partial text after such a part. */
+function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>): ReadableStream<Part> {
   const iterator = parts[Symbol.asyncIterator]();
   return new ReadableStream({
     async pull(controller) {
@@ -72,7 +77,7 @@ function streamOf(parts: AsyncIterable<Part>, signal?: AbortSignal): ReadableStr
         if (next.done) controller.close();
         else controller.enqueue(next.value);
       } catch (error) {
-        if (signal?.aborted) throw error;
+        if (!reported.has(error)) throw error;
         controller.enqueue({ type: "error", error });
       }
     },
