@@ -65,7 +65,7 @@ export function encode(value: unknown, maxBytes: number): string {
       throw new UnfinishedError(`it contains a ${type}; run or await it first`);
     }
     if (typeof v === "number" && !Number.isFinite(v)) throw new TypeError(`${v} is not a JSON number`);
-    if (/^(Map|Set|Symbol|Response|ReadableStream|Blob|ArrayBuffer)$/.test(type)) throw new TypeError(`a ${type} is not JSON`);
+    if (/^(Map|Set|Symbol|Response|ReadableStream|Blob|ArrayBuffer)$/.test(type) || ArrayBuffer.isView(v)) throw new TypeError(`a ${type} is not JSON`);
     return v;
   });
   const size = Buffer.byteLength(text);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EventParser } from "../dist/events.js";
+import { encode } from "../dist/options.js";
 import { limitFields, limitKey, parseRate } from "../dist/limits.js";
 
 /** Returns a function that yields integers below its argument. */
@@ -57,4 +58,8 @@ test("a limit's options take effect or are rejected", () => {
   }
   assert.equal(limitKey({ key: "c" }, { c: 7 }), "7");
   assert.throws(() => limitKey({ key: "c" }, {}), /field "c"/);
+});
+
+test("bytes are rejected instead of becoming an object of indexes", () => {
+  assert.throws(() => encode({ image: Uint8Array.of(1) }, 100), /a Uint8Array is not JSON/);
 });
