@@ -230,7 +230,7 @@ func documents(tr *tree) (found []finding) {
 		}
 	}
 	for _, d := range dirs {
-		if !has[d] && !within(d, "cmd") && !strings.HasSuffix(d, "/clustertest") {
+		if !has[d] && !within(d, "cmd") && !within(d, "docs/examples") && !strings.HasSuffix(d, "/clustertest") {
 			found = append(found, finding{text: d + " has no doc.go with a package comment"})
 		}
 	}

@@ -4,9 +4,11 @@ import (
 	"crypto/rand"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +68,9 @@ func newFixture(t *testing.T, c cluster, s sdk) *fixture {
 	return &fixture{T: t, cluster: c, sdk: s, target: rand.Text(), calls: make(chan *call, 64)}
 }
 
+// maxScenarios run at once. With more, the starting interpreters starve the nodes on a small machine.
+const maxScenarios = 12
+
 func TestConformance(t *testing.T) {
 	var mu sync.Mutex
 	var sdks []sdk
@@ -84,13 +89,21 @@ func TestConformance(t *testing.T) {
 	}
 	c := startCluster(t)
 	running.Wait()
-	for _, s := range sdks {
-		for name, scenario := range scenarios {
-			running.Go(func() { t.Run(name+"/"+s.name, func(t *testing.T) { scenario(newFixture(t, c, s)) }) })
-		}
+	turns := make(chan struct{}, maxScenarios)
+	start := func(name string, test func(*testing.T)) {
+		turns <- struct{}{}
+		running.Go(func() {
+			defer func() { <-turns }()
+			t.Run(name, test)
+		})
 	}
 	if len(sdks) > 0 {
-		running.Go(func() { t.Run("relay", func(t *testing.T) { relay(t, c, sdks) }) })
+		start("relay", func(t *testing.T) { relay(t, c, sdks) })
+	}
+	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+		for _, s := range sdks {
+			start(name+"/"+s.name, func(t *testing.T) { scenarios[name](newFixture(t, c, s)) })
+		}
 	}
 	running.Wait()
 	t.Run("key rotation and node kill", func(t *testing.T) { clusterFaults(t, c, sdks) })
@@ -152,7 +165,7 @@ func (f *fixture) begin(s submission) *call {
 	if strings.HasPrefix(id, "error") {
 		f.Fatal(id)
 	}
-	c := f.next(s.Kind)
+	c := f.next(strings.Replace(s.Kind, "limited", "task", 1)) // they share a handler
 	f.equal("task", c.ID, id)
 	f.equal("input", c.Item, s.Item)
 	return c

@@ -82,7 +82,7 @@ func (f *fixture) start(role string, calls chan<- *call, env []string) *process 
 	must(f.T, err)
 	defer output.Close()
 	p.cmd = exec.Command(f.sdk.argv[0], slices.Concat(f.sdk.argv[1:], []string{role, control.URL, f.target})...)
-	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = slices.Concat([]string{"HOME=" + f.TempDir()}, f.sdk.env, env), output, output
+	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = slices.Concat([]string{"HOME=" + f.TempDir(), "QUORATE_PATIENCE=180s"}, f.sdk.env, env), output, output
 	must(f.T, p.cmd.Start())
 	go func() {
 		_ = p.cmd.Wait() // scenarios read ProcessState
