@@ -38,7 +38,7 @@ export async function start({ servers, replicas, probe }: Setup): Promise<System
   }, { name: "sleep" });
   DBOS.setConfig({
     name: "bench", systemDatabaseUrl: await startPostgres(servers, replicas), logLevel: "error", enableOTLP: false, tracingEnabled: false,
-    systemDatabasePoolSize: 32, // the default of 10 commits fewer steps with each fsync
+    systemDatabasePoolSize: 32, // more commits can share an fsync than with the default of 10
     notificationCoalesceMs: 1, // the minimum; the default adds up to 10 ms to each token
   });
   await DBOS.launch();
