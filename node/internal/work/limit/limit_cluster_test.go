@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,7 +20,7 @@ import (
 const name = "export:data"
 
 func limited(key string) api.TaskSpec {
-	return api.TaskSpec{Action: "export", Target: "data", Description: key, Limit: &api.TaskLimit{Name: name, Key: key}}
+	return api.TaskSpec{Action: "export", Target: "data", Limit: &api.TaskLimit{Name: name, Key: key}}
 }
 
 func put(c *nodetest.Cluster, l api.Limit) {
@@ -52,29 +51,10 @@ func awaitWhy(c *nodetest.Cluster, id, want string) {
 	})
 }
 
-// observer is a handler that records, by key and for all keys (""), when it starts and how many calls overlap.
-type observer struct {
-	sync.Mutex
-	running, most map[string]int
-	starts        map[string][]time.Time
-}
-
 // startWorkers starts two workers with more slots than any test's limit.
-func startWorkers(c *nodetest.Cluster, work time.Duration) *observer {
-	o := &observer{running: map[string]int{}, most: map[string]int{}, starts: map[string][]time.Time{}}
-	count := func(key string, change int) {
-		o.Lock()
-		defer o.Unlock()
-		for _, k := range []string{"", key} {
-			if o.running[k] += change; change > 0 {
-				o.most[k], o.starts[k] = max(o.most[k], o.running[k]), append(o.starts[k], time.Now())
-			}
-		}
-	}
+func startWorkers(c *nodetest.Cluster, work time.Duration) {
 	for _, agent := range []string{"w1", "w2"} {
-		c.StartWorker(c.Client(client.Config{}), client.WorkConfig{Manifest: nodetest.Manifest(agent, 8, name), Handler: func(ctx context.Context, t *client.Task) (any, error) {
-			count(t.Description, 1)
-			defer count(t.Description, -1)
+		c.StartWorker(c.Client(client.Config{}), client.WorkConfig{Manifest: nodetest.Manifest(agent, 8, name), Handler: func(ctx context.Context, _ *client.Task) (any, error) {
 			select {
 			case <-time.After(work):
 			case <-ctx.Done():
@@ -82,7 +62,50 @@ func startWorkers(c *nodetest.Cluster, work time.Duration) *observer {
 			return nil, ctx.Err()
 		}})
 	}
-	return o
+}
+
+// attempt is a lease, as the audit log records it.
+type attempt struct{ from, to time.Time }
+
+// awaitAttempts waits for tasks to complete, and returns their attempts in order, by key and for all keys ("").
+func awaitAttempts(c *nodetest.Cluster, ids []string) map[string][]attempt {
+	keys, began, attempts := map[string]string{}, map[string]time.Time{}, map[string][]attempt{}
+	for _, id := range ids {
+		keys[id] = c.AwaitState(id, "completed").Limit.Key
+	}
+	c.VerifyLedgers() // an export reads one node's replicas, which must have caught up
+	c.ExpectCode("", c.Admin.Export(c.T().Context(), api.AuditFilter{Shard: -1}, func(r api.Record) error {
+		switch {
+		case r.From != "running" && r.To == "running":
+			began[r.TaskID] = r.Time
+		case r.From == "running" && r.To != "running":
+			for _, key := range []string{"", keys[r.TaskID]} {
+				attempts[key] = append(attempts[key], attempt{began[r.TaskID], r.Time})
+			}
+		}
+		return nil
+	}))
+	for _, list := range attempts {
+		slices.SortFunc(list, func(a, b attempt) int { return a.from.Compare(b.from) })
+	}
+	return attempts
+}
+
+// clockSlack allows for the difference between two nodes' estimates of ledger time.
+const clockSlack = 50 * time.Millisecond
+
+// mostAtOnce returns the largest number of attempts that overlap for longer than clockSlack.
+func mostAtOnce(list []attempt) (most int) {
+	for i, a := range list {
+		count := 1
+		for _, earlier := range list[:i] {
+			if min(earlier.to.Sub(a.from), a.to.Sub(a.from)) > clockSlack {
+				count++
+			}
+		}
+		most = max(most, count)
+	}
+	return most
 }
 
 func TestLimitHoldsThroughNodeKills(t *testing.T) {
@@ -91,11 +114,11 @@ func TestLimitHoldsThroughNodeKills(t *testing.T) {
 		var ids []string
 		for i := range 45 {
 			spec := limited(fmt.Sprint("customer", i%3))
-			spec.IdempotencyKey = fmt.Sprint(i) // spreads each key's tasks over the shards
+			spec.IdempotencyKey, spec.LeaseSeconds = fmt.Sprint(i), 5 // the keys spread the tasks over the shards
 			ids = append(ids, c.Submit(spec))
 		}
 		c.Advance(10 * time.Second) // the workers are late, and must not find a burst
-		o := startWorkers(c, 700*time.Millisecond)
+		startWorkers(c, 700*time.Millisecond)
 		for shard := range uint32(4) {
 			c.Advance(time.Second)
 			n := c.Leader(shard)
@@ -103,23 +126,22 @@ func TestLimitHoldsThroughNodeKills(t *testing.T) {
 			c.Leader(shard)
 			n.Restart()
 		}
-		for _, id := range ids {
-			c.AwaitState(id, "completed")
+		attempts := awaitAttempts(c, ids)
+		if most := mostAtOnce(attempts[""]); most != 4 {
+			t.Errorf("up to %d tasks ran at once, want 4", most)
 		}
-		awaitUsage(c, api.LimitUsage{})
-		c.VerifyLedgers()
-		o.Lock()
-		defer o.Unlock()
-		for key, times := range o.starts {
-			if most := o.most[key]; key == "" && most != 4 || key != "" && most > 2 {
-				t.Errorf("key %q: up to %d ran at once", key, most)
+		delete(attempts, "")
+		for key, list := range attempts {
+			if most := mostAtOnce(list); most > 2 {
+				t.Errorf("key %s: %d tasks ran at once", key, most)
 			}
-			for i := 3; key != "" && i < len(times); i++ {
-				if gap := times[i].Sub(times[i-3]); gap < 1900*time.Millisecond { // a handler starts shortly after its lease
-					t.Errorf("key %q: 4 starts within %v", key, gap)
+			for i := 3; i < len(list); i++ {
+				if gap := list[i].from.Sub(list[i-3].from); gap < 2*time.Second-clockSlack {
+					t.Errorf("key %s: 4 starts within %v", key, gap)
 				}
 			}
 		}
+		awaitUsage(c, api.LimitUsage{})
 	})
 }
 
@@ -196,7 +218,7 @@ func TestScheduledTaskHasItsLimit(t *testing.T) {
 
 func TestLimitHoldsThroughARestore(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		put(c, api.Limit{Running: 2, Starts: 100, PerSeconds: 20})
+		put(c, api.Limit{Running: 2, Starts: 100, PerSeconds: 40})
 		var ids []string
 		for range 6 {
 			ids = append(ids, c.Submit(limited("acme")))
@@ -205,14 +227,9 @@ func TestLimitHoldsThroughARestore(t *testing.T) {
 		c.Lease("old")
 		c.Restore(node.RestoreConfig{Backup: c.Backup()})
 		awaitWhy(c, ids[5], "the cluster was restored and its latest starts are unknown")
-		o := startWorkers(c, time.Second)
-		for _, id := range ids {
-			c.AwaitState(id, "completed")
-		}
-		o.Lock()
-		defer o.Unlock()
-		if o.most[""] != 2 {
-			t.Errorf("at most %d ran at once, want 2", o.most[""])
+		startWorkers(c, time.Second)
+		if most := mostAtOnce(awaitAttempts(c, ids)[""]); most != 2 {
+			t.Errorf("up to %d tasks ran at once, want 2", most)
 		}
 	})
 }
@@ -281,7 +298,7 @@ func TestInvalidLimitsAndTasks(t *testing.T) {
 		}
 		spec.Limit.Key = "other"
 		c.ExpectCode("idempotency_key_reused", nodetest.Err(c.Admin.Submit(ctx, spec)))
-		plain := api.TaskSpec{Action: "export", Target: "data", Description: "k"}
+		plain := api.TaskSpec{Action: "export", Target: "data"}
 		verdicts, err := c.Admin.SubmitBatch(ctx, []api.TaskSpec{plain, plain, limited("k"), plain})
 		if err != nil || slices.IndexFunc(verdicts, func(v api.SubmitVerdict) bool { return v.State == "submitted" }) != 2 {
 			t.Errorf("a batch of similar tasks: %+v, %v", verdicts, err)

@@ -47,8 +47,10 @@ func (f figures) check() *api.Error {
 		}
 	}
 	switch rate := f.Starts+f.StartsEach > 0; {
+	case rate && f.PerSeconds == 0:
+		return problem.InvalidLimit.Errorf("starts and starts_each require per_seconds (--per), the length of the window")
 	case rate && !spec.Between(f.PerSeconds, minWindow, maxWindow):
-		return problem.InvalidLimit.Errorf("per_seconds is %g; with starts or starts_each it must be between %g and %.0f", f.PerSeconds, minWindow.Seconds(), maxWindow.Seconds())
+		return problem.InvalidLimit.Errorf("per_seconds is %g; it must be between %g and %.0f", f.PerSeconds, minWindow.Seconds(), maxWindow.Seconds())
 	case !rate && f.PerSeconds != 0:
 		return problem.InvalidLimit.Errorf("per_seconds requires starts or starts_each")
 	case f == figures{}:
