@@ -59,7 +59,8 @@ class Endpoint:
 
     def close(self) -> None:
         while self._idle:
-            self._idle.pop()[1][1].transport.abort()
+            _, (_, writer) = self._idle.pop()
+            writer.transport.abort()
 
     async def _connect(self) -> Streams:
         while self._idle:

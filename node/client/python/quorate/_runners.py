@@ -9,7 +9,7 @@ import concurrent.futures
 import contextvars
 import inspect
 import threading
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, cast
 
@@ -145,6 +145,9 @@ class AsyncRunner:
         if any(future.done() for future in futures):
             return await asyncio.sleep(0)
         self.check()
+        await self._await(asyncio.sleep(timeout) if timeout is not None else self._any_done(futures))
+
+    async def _any_done(self, futures: Sequence[Future]) -> None:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()
 
         def wake(_: object) -> None:
@@ -153,7 +156,7 @@ class AsyncRunner:
 
         for future in futures:
             future.add_done_callback(wake)
-        await self._await(woken.wait() if timeout is None else asyncio.sleep(timeout))
+        await woken.wait()
 
     async def call(self, work: Callable[[], Any], blocks: bool, accept: Callable[[Any], T]) -> T:
         def work_and_accept() -> Any:  # a thread cannot be cancelled, so it saves its own value
@@ -162,7 +165,7 @@ class AsyncRunner:
 
         if blocks:
             future = self._store.track_thread(on_thread(work_and_accept))
-            await self.wait(future)
+            await self._await(self._any_done([future]))  # check would mark the function as interrupted
             if not inspect.isawaitable(value := future.result()):
                 return cast(T, value)
         else:

@@ -223,7 +223,7 @@ class StepStore:
 
     async def _read(self, wait: float) -> Json | None:
         """Returns None if the attempt must stop."""
-        path = f"{self._path}/steps?after={self._cursor}&wait={wait}s"
+        path = f"{self._path}/steps?wait={wait}s" + (f"&after={self._cursor}" if self._cursor else "")
         try:
             page: Json = await self._attempt.cluster.call("GET", path, wait=wait, patience=math.inf)
         except QuorateError as error:

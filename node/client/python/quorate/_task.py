@@ -131,7 +131,7 @@ class Handle(Generic[Out]):
         steps: dict[str, Step] = {}
         page: dict[str, Any] = {"more": True, "next": 0}
         while page.get("more"):
-            page = await self._read(f"/steps?after={page['next']}")
+            page = await self._read(f"/steps?after={page['next']}" if page["next"] else "/steps")
             for step in page["steps"] or ():
                 steps.pop(step["name"], None)  # it has finished between two pages
                 steps[step["name"]] = Step.from_json(step)
