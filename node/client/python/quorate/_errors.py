@@ -110,6 +110,10 @@ class Suspended(Cancelled):
     """A plain handler ends because its task waits for a step. It runs again from the top when the step has finished."""
 
 
+class RestartError(Exception):
+    """Passes through steps without being saved, and fails the attempt. Part of a step's output was already used."""
+
+
 def describe(error: BaseException) -> str:
     try:
         return f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS].encode(errors="replace").decode()

@@ -19,7 +19,17 @@ from . import _codec
 from ._attempt import Attempt
 from ._config import log
 from ._content import MAX_STEP_BYTES, FileContent, TextStream, feed
-from ._errors import Cancelled, NotDoneError, PermanentError, QuorateError, ReleaseError, StepError, StepTimeoutError, describe
+from ._errors import (
+    Cancelled,
+    NotDoneError,
+    PermanentError,
+    QuorateError,
+    ReleaseError,
+    RestartError,
+    StepError,
+    StepTimeoutError,
+    describe,
+)
 from ._frames import Branch, Frame, Names, enclosing, racing
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._records import File
@@ -131,7 +141,7 @@ class Steps:
             except Exception as error:
                 self._check()
                 final = isinstance(error, PermanentError)
-                if isinstance(error, ReleaseError | NotDoneError) or not (final or retry.repeatable):
+                if isinstance(error, ReleaseError | NotDoneError | RestartError) or not (final or retry.repeatable):
                     raise
                 text = describe(error)
                 message = "step %r of task %s failed in try %d: %s"
