@@ -1,0 +1,140 @@
+"""Tests with the real packages pydantic and openai-agents. chaos/applications runs them against a cluster."""
+
+import asyncio
+import json
+import os
+import subprocess
+import sys
+import threading
+import uuid
+from collections import Counter
+from datetime import date
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import agents
+import pydantic
+import test_steps
+from test_steps import TIMEOUT
+
+from quorate import openai_agents
+
+# The mock model's text and tool calls, by the number of tool results in its input.
+TURNS = {
+    0: ("Looking. ", [("lookup", name) for name in "abcde"]),
+    5: ("", [("transfer_to_clerk", "")]),
+    6: ("", [("confirm", "x")]),
+    7: ("", [("confirm", "y")]),
+}
+
+
+class Mock(BaseHTTPRequestHandler):
+    """A chat completions API, and the service behind the tool lookup."""
+
+    def do_GET(self):
+        name = self.path.rpartition("/")[2]
+        self.server.calls[name] += 1
+        if name == "e" and not self.server.killed.is_set():
+            self.server.killed.wait(TIMEOUT)
+            return
+        self.respond("text/plain", name.upper())
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        results = [message["content"] for message in request["messages"] if message["role"] == "tool"]
+        self.server.calls[len(results)] += 1
+        text, tools = TURNS.get(len(results), (" ".join(results[:5] + results[6:]), []))
+        message = {"role": "assistant", "content": text, "tool_calls": []}
+        for index, (tool, name) in enumerate(tools):
+            function = {"name": tool, "arguments": json.dumps({"name": name} if name else {})}
+            message["tool_calls"].append({"index": index, "id": f"call_{name}", "type": "function", "function": function})
+        usage = {"prompt_tokens": 3, "completion_tokens": 2, "total_tokens": 5}
+        choice = {"index": 0, "finish_reason": "stop", "delta" if request.get("stream") else "message": message}
+        body = json.dumps(
+            {"id": "c", "created": 1, "model": "mock", "object": "chat.completion", "choices": [choice], "usage": usage}
+        )
+        if request.get("stream"):
+            self.respond("text/event-stream", f"data: {body}\n\ndata: [DONE]\n\n")
+        else:
+            self.respond("application/json", body)
+
+    def respond(self, content_type, text):
+        self.send_response(200)
+        self.send_header("Content-Type", content_type)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def log_message(self, *_):
+        pass
+
+
+class Frameworks(test_steps.Case):
+    async def test_pydantic_models_return_on_replay(self):
+        class Day(pydantic.BaseModel):
+            on: date
+
+        class Trip(pydantic.BaseModel):
+            days: list[Day]
+
+        trip, seen = Trip(days=[Day(on=date(2030, 1, 2))]), []
+
+        def plan() -> list[Trip]:
+            self.calls["plan"] += 1
+            return [trip]
+
+        async def handler(t) -> Trip:
+            seen.append(await t.step("plan", plan))
+            return await t.ask("trip", "Which trip?", returns=Trip)
+
+        handle = await self.submit(self.task(handler))
+        await self.suspended(handle)
+        with self.assertRaisesRegex(Exception, "invalid_answer"):
+            await handle.answer_async("trip", {"days": [{}]})
+        await handle.answer_async("trip", trip)
+        self.assertEqual(await handle.result_async(TIMEOUT), trip)
+        self.assertEqual((seen, self.calls), ([[trip], [trip]], {"plan": 1}))
+
+    async def test_a_local_shell_tool_is_refused(self):
+        async def handler(t):
+            agent = agents.Agent(name="shell", tools=[agents.ShellTool(executor=lambda _: "")])
+            await openai_agents.run(t, agent, "list files", run_config=agents.RunConfig(tracing_disabled=True))
+
+        await self.assert_fails(handler, "would repeat")
+
+    async def test_an_agent_survives_a_kill_and_two_waits(self):
+        for streamed, prefix, start in (False, "", ""), (True, "reply/", "Looking. "):
+            with self.subTest(streamed=streamed):
+                handle = await self.run_agent(streamed, prefix)
+                self.assertEqual(await handle.result_async(TIMEOUT), f"{start}A B C D E yes to x yes to y")
+                self.assertEqual(self.mock.calls, Counter([0, 5, 6, 7, 8, *"abcdee"]))
+                names = {step.name.removeprefix(prefix) for step in await handle.steps_async()}
+                self.assertLessEqual({"model", "model~5", "tool/call_a", "tool/call_y/ok"}, names)
+
+    async def run_agent(self, streamed, prefix):
+        mock = self.mock = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Mock))
+        mock.calls, mock.killed = Counter(), threading.Event()
+        threading.Thread(target=mock.serve_forever, daemon=True).start()
+        self.addCleanup(mock.shutdown)
+        target = uuid.uuid4().hex
+
+        def start_worker():
+            argv = [sys.executable, "agents_worker.py", target, f"http://127.0.0.1:{mock.server_port}"]
+            worker = self.enterContext(subprocess.Popen(argv, env=os.environ | {"OPENAI_AGENTS_DISABLE_TRACING": "1"}))
+            self.addCleanup(worker.kill)
+            return worker
+
+        async def four_tools_are_saved():
+            return mock.calls["e"] and sum("tool/" in step.name for step in await handle.steps_async()) == 4
+
+        worker = start_worker()
+        handle = await self.app.remote(f"agent:{target}").submit_async(streamed)
+        await self.until(four_tools_are_saved)
+        worker.kill()
+        await asyncio.to_thread(worker.wait)
+        mock.killed.set()
+        start_worker()
+        async with asyncio.timeout(TIMEOUT):
+            async for event in handle.stream_async():
+                if event.type == "question":
+                    await self.suspended(handle)
+                    await handle.answer_async(event.step, f"yes to {event.step.removeprefix(f'{prefix}tool/call_')[0]}")
+        return handle

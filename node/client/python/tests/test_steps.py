@@ -1,0 +1,328 @@
+"""Tests of what only the Python SDK has. chaos/applications runs them against a cluster; the conformance suite has the rest."""
+
+import asyncio
+import contextlib
+import enum
+import io
+import json
+import logging
+import random
+import tempfile
+import threading
+import unittest
+import unittest.mock
+import uuid
+from collections import Counter
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+import quorate
+from quorate._events import EventParser
+
+TIMEOUT = 240
+
+
+class Size(enum.Enum):
+    SMALL = "small"
+
+
+@dataclass
+class Item:
+    size: Size
+    tags: tuple[str, ...] = ()
+
+
+class Case(unittest.IsolatedAsyncioTestCase):
+    """Each test has an app of its own, whose worker runs on a thread."""
+
+    def setUp(self):
+        self.app, self.calls, self.worker = quorate.App(), Counter(), None
+        logging.getLogger("quorate").setLevel(logging.ERROR)
+        logging.getLogger("asyncio").setLevel(logging.ERROR)
+
+    def task(self, function, **options):
+        return self.app.task(f"test:{uuid.uuid4().hex}", **{"retry_delay": 0.01, **options})(function)
+
+    async def submit(self, task, input=None, **options):
+        if not self.worker:
+            self.worker = threading.Thread(target=lambda: self.app.run(drain=0), daemon=True)
+            self.worker.start()
+            self.addCleanup(self.app.stop)
+        return await task.submit_async(input, **options)
+
+    async def result(self, handler):
+        return await (await self.submit(self.task(handler))).result_async(TIMEOUT)
+
+    async def until(self, condition):
+        async with asyncio.timeout(TIMEOUT):
+            while not await condition():
+                await asyncio.sleep(0.02)
+
+    async def suspended(self, handle):
+        async def condition():
+            return (await handle.status_async())["state"] == "submitted" and await handle.steps_async()
+
+        await self.until(condition)
+
+    async def assert_fails(self, handler, text):
+        handle = await self.submit(self.task(handler))
+        with self.assertRaisesRegex(quorate.TaskFailedError, text):
+            await handle.result_async(TIMEOUT)
+        self.assertEqual((await handle.status_async())["attempts"], 1)
+
+
+class Values(Case):
+    async def test_annotated_types_return_on_replay(self):
+        seen = []
+
+        def load() -> list[Item]:
+            self.calls["load"] += 1
+            return [Item(Size.SMALL, ("a",))]
+
+        async def load_async(size: Size) -> Item:
+            self.calls["load_async"] += 1
+            return Item(size)
+
+        def plain(t):
+            seen.append(
+                (t.step("a", load), t.step("b", load_async, Size.SMALL), t.step("c", lambda: {"size": "small"}, returns=Item))
+            )
+            if t.attempt == 1:
+                raise KeyError("replay")
+
+        async def coroutine(t):
+            steps = (
+                t.step("a", load),
+                t.step("b", load_async, Size.SMALL),
+                t.step("c", lambda: load_async(Size.SMALL), returns=Item),
+            )
+            seen.append(tuple(await asyncio.gather(*steps)))
+            if t.attempt == 1:
+                raise KeyError("replay")
+
+        for task in self.task(plain), self.task(coroutine):
+            await (await self.submit(task)).result_async(TIMEOUT)
+        self.assertEqual(seen, [([Item(Size.SMALL, ("a",))], Item(Size.SMALL), Item(Size.SMALL))] * 4)
+        self.assertEqual(self.calls, {"load": 2, "load_async": 3})
+
+    async def test_an_answer_must_match_its_type(self):
+        async def handler(t) -> Item:
+            return await t.ask("item", "Which?", returns=Item)
+
+        handle = await self.submit(self.task(handler))
+        with self.assertRaises(LookupError):
+            await handle.answer_async("other", 1)
+        async for event in handle.stream_async():
+            if event.type == "question":
+                with self.assertRaisesRegex(quorate.QuorateError, "invalid_answer"):
+                    await handle.answer_async(event.step, {"size": "huge"})
+                await handle.answer_async(event.step, Item(Size.SMALL))
+        self.assertEqual(await handle.result_async(TIMEOUT), Item(Size.SMALL))
+        self.assertEqual([e async for e in handle.stream_async(after=event.id)], [])
+
+    async def test_every_kind_of_content(self):
+        path = Path(self.enterContext(tempfile.TemporaryDirectory()), "source")
+        path.write_text("é1")
+
+        async def pieces():
+            yield "é"
+            yield b"1"
+
+        async def later():
+            return iter(["é", "1"])
+
+        async def handler(t):
+            sources = ["é1", "é1".encode(), path, io.BytesIO("é1".encode()), pieces(), pieces, later]
+            return [(await t.file("dir/ü x.txt", source)).name for source in sources]
+
+        handle = await self.submit(self.task(handler))
+        contents = [await handle.file_async(name) for name in await handle.result_async(TIMEOUT)]
+        self.assertEqual(contents, ["é1".encode()] * 7)
+
+    async def test_a_failing_iterator_fails_only_the_attempt(self):
+        def rows(attempt):
+            yield "row"
+            if attempt == 1:
+                raise KeyError("broken")
+
+        self.assertEqual(await self.result(lambda t: t.file("f", rows(t.attempt)).size), 3)
+
+    async def test_a_file_over_the_limit(self):
+        await self.assert_fails(lambda t: t.file("big", iter(lambda: bytes(1 << 20), None)), "big.*too large")
+
+    async def test_a_result_in_place_of_a_function(self):
+        async def handler(t):
+            await t.step("call", asyncio.sleep(0))
+
+        await self.assert_fails(handler, "'call' needs a function")
+
+    async def test_more_steps_than_one_page(self):
+        async def double(n: int) -> int:
+            self.calls[n] += 1
+            return 2 * n
+
+        async def handler(t):
+            values = await t.map("double", double, range(1200), concurrency=64)
+            if t.attempt == 1:
+                raise KeyError("replay")
+            return sum(values)
+
+        self.assertEqual(await self.result(handler), 1199 * 1200)
+        self.assertEqual(set(self.calls.values()), {1})
+
+
+class Concurrency(Case):
+    async def test_plain_functions_run_on_threads(self):
+        both = threading.Barrier(2, timeout=TIMEOUT)
+
+        async def handler(t):
+            async with asyncio.TaskGroup() as group:
+                tasks = [group.create_task(t.step(name, both.wait)) for name in "ab"]
+            return sorted(task.result() for task in tasks)
+
+        self.assertEqual(await self.result(handler), [0, 1])
+
+    async def test_a_step_error_in_a_task_group_is_permanent(self):
+        async def handler(t):
+            async with asyncio.TaskGroup() as group:
+                group.create_task(t.step("divide", lambda: 1 / 0, retries=0))
+                group.create_task(t.signal("never"))
+
+        await self.assert_fails(handler, "divide.*ZeroDivisionError")
+
+    async def test_a_caught_name_conflict_still_fails(self):
+        async def handler(t):
+            await asyncio.gather(t.step("a", int), t.step("a", int), return_exceptions=True)
+
+        await self.assert_fails(handler, "concurrent")
+
+    async def test_a_long_sleep_does_not_delay_another_branch(self):
+        async def branch(t):
+            await t.step("a", int)
+            await t.sleep("until", datetime.now(UTC))
+            return await t.step("b", str, 7)
+
+        async def handler(t):
+            sleep = asyncio.create_task(t.sleep("long", "1d"))
+            try:
+                return await branch(t)
+            finally:
+                sleep.cancel()
+
+        self.assertEqual(await self.result(handler), "7")
+
+    async def test_a_detached_child_outlives_its_parent(self):
+        child = self.task(lambda t: t.signal("go"))
+        handle = await self.submit(self.task(lambda t: t.start("next", child, detached=True)))
+        await handle.result_async(TIMEOUT)
+        started = self.app.handle((await handle.steps_async())[0].task_id)
+        await started.signal_async("go", 5)
+        self.assertEqual(await started.result_async(TIMEOUT), 5)
+
+
+class Stops(Case):
+    async def test_a_swallowed_suspension_cannot_complete_the_task(self):
+        def plain(t):
+            try:
+                return t.signal("go")
+            except BaseException as error:
+                self.calls[type(error)] += 1
+            with contextlib.suppress(BaseException):
+                t.step("after", self.calls.update, ["after"])
+            return "wrong"
+
+        async def coroutine(t):
+            try:
+                return await t.signal("go")
+            except BaseException as error:
+                self.calls[type(error)] += 1
+                return "wrong"
+
+        for handle in [await self.submit(task) for task in (self.task(plain), self.task(coroutine))]:
+            await self.suspended(handle)
+            await handle.signal_async("go", "right")
+            self.assertEqual(await handle.result_async(TIMEOUT), "right")
+        self.assertEqual(set(self.calls), {quorate.Suspended, asyncio.CancelledError})
+
+    async def stop_during(self, function):
+        """Stops the worker while the function runs as a step of an async handler, and returns the saved steps."""
+        running, cancelled = threading.Event(), threading.Event()
+
+        def work(t):
+            running.set()
+            return function(t, cancelled)
+
+        async def handler(t):
+            try:
+                await t.step("work", work, t)
+            finally:
+                cancelled.set()
+
+        handle = await self.submit(self.task(handler))
+        self.assertTrue(await asyncio.to_thread(running.wait, TIMEOUT))
+        self.app.stop()
+        await asyncio.to_thread(self.worker.join, TIMEOUT)
+        return [(step.name, step.state) for step in await handle.steps_async()]
+
+    async def test_a_thread_saves_its_value_during_a_stop(self):
+        self.enterContext(unittest.mock.patch("quorate._worker.STOP_SECONDS", TIMEOUT))  # the machine may be slow
+        self.assertEqual(await self.stop_during(lambda t, cancelled: cancelled.wait()), [("work", "done")])
+
+    async def test_a_function_that_saw_the_stop_is_not_saved(self):
+        self.assertEqual(await self.stop_during(lambda t, cancelled: cancelled.wait() and t.cancelled), [])
+
+    async def test_an_error_during_a_stop_is_not_saved(self):
+        self.assertEqual(await self.stop_during(lambda t, cancelled: cancelled.wait() / 0), [])
+
+
+class Declarations(Case):
+    async def test_an_effect_without_a_context(self):
+        class Bank:
+            def refund(self, item: Item, currency: str = "EUR") -> str:
+                raise TimeoutError(item.size.value + currency)
+
+            async def find(self, item: Item) -> quorate.Verdict:
+                return quorate.Verdict(True, item.size.value)
+
+        pay = self.app.effect(f"pay:{uuid.uuid4().hex}", Bank().refund, verify=Bank().find)
+        self.assertEqual(await self.result(lambda t: t.call("pay", pay, Item(Size.SMALL))), "small")
+
+    def test_bad_limits_and_schedules(self):
+        for fields in [
+            {},
+            {"each": 1},
+            {"running": 0},
+            {"rate": "10"},
+            {"rate": "1/0s"},
+            {"rate": "1/..s"},
+            {"key": "k", "rate": "1/s", "total_rate": "1/m"},
+        ]:
+            with self.subTest(fields), self.assertRaises(ValueError):
+                quorate.Limit(**fields)
+        with self.assertRaisesRegex(ValueError, "zone has no effect"):
+            self.task(lambda t: None, zone="UTC")
+        with self.assertRaisesRegex(ValueError, "'customer'"):
+            self.task(lambda t: None, limit=quorate.Limit(key="customer", each=1)).submit({})
+
+
+class Parser(unittest.TestCase):
+    def test_any_split_gives_the_same_events(self):
+        texts = ["é\n\ndata: x", " ", "\u2028\r"]
+        events = "".join(
+            f": ping\n\nid: {i}\r\nevent: text\ndata: {json.dumps({'text': s}, ensure_ascii=False)}\n\n"
+            for i, s in enumerate(texts)
+        )
+        data, numbers = f"event: new\ndata: ?\n\n{events}id: 9\nevent: end\n".encode(), random.Random(1)
+        for _ in range(500):
+            parser, cuts = EventParser(""), sorted(numbers.choices(range(len(data)), k=20))
+            found = [e for a, b in zip([0, *cuts], [*cuts, None], strict=True) for e in parser.parse(data[a:b])]
+            self.assertEqual([(e.id, e.text) for e in found], [(str(i), s) for i, s in enumerate(texts)])
+
+    def test_random_input_raises_only_value_error(self):
+        pieces, numbers = [b"event: text\n", b"data: ", b"{}", b"[]", b"\n", b"\n\n", b"\xff", b"id", b":"], random.Random(1)
+        events = 0
+        for _ in range(5000):
+            with contextlib.suppress(ValueError):
+                events += len(EventParser("").parse(b"".join(numbers.choices(pieces, k=8))))
+        self.assertGreater(events, 0)
