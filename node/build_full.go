@@ -18,6 +18,7 @@ import (
 func (n *Node) addOptionalServers(wc *web.Config, table *ops.Table, d *apiAuthenticator) {
 	wc.MCP = mcp.New(table, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
 	wc.Console = console.New(table, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Company: n.cfg.oidcConfig()})
+	wc.Aliases = console.Aliases
 	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
 }
 

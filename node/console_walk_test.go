@@ -143,13 +143,18 @@ func (b *browser) walk(at string, paths []string) {
 					continue
 				}
 				b.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": theme}}})
-				b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": screen[0], "height": screen[1], "deviceScaleFactor": 1, "mobile": j == 0})
+				resize := func(height int) {
+					b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": screen[0], "height": height, "deviceScaleFactor": 1, "mobile": j == 0})
+				}
+				resize(screen[1])
 				where := fmt.Sprintf("%s-%d-%s", strings.Trim(strings.NewReplacer("/", "_", "?", "_", "=", "_", "&", "_").Replace(path), "_"), screen[0], theme)
 				if wide := b.eval("document.documentElement.scrollWidth"); wide != fmt.Sprint(screen[0]) {
 					b.t.Errorf("%s is %s wide", where, wide)
 				}
 				if axe != "" && j < 2 && (*shots != "" || j == i/2%2) {
+					resize(4000) // otherwise the result depends on which control the bottom navigation happens to cover
 					b.accessible(where)
+					resize(screen[1])
 				}
 				b.keep(where + ".png")
 			}

@@ -33,6 +33,8 @@ var others = map[string]action{
 	"sessions/{id}/rollback":    {"rollback_session", []string{"by", "reason", "fleet_id", "skip_irreversible"}},
 	"reservations/{id}/release": {"release", []string{"reason"}},
 	"nodes/{id}/drain":          {"drain_node", nil},
+	"schedules/{id}/pause":      {"pause_schedule", []string{"fleet_id"}},
+	"schedules/{id}/resume":     {"resume_schedule", []string{"fleet_id"}},
 	"nodes/{id}/promote":        {"promote_node", nil},
 }
 
@@ -43,7 +45,7 @@ func (v *visit) act(a action) (*page, error) {
 		v.notice = problem.From(err)
 		return v.task()
 	}
-	v.redirect(refererPath(v.r))
+	v.redirectBack(link("tasks/" + v.r.PathValue("id")))
 	return nil, nil
 }
 
@@ -80,9 +82,14 @@ func (v *visit) do(a action, id string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer v.shared.forget()
-	defer v.frames.forget()
+	defer v.forgetPages()
 	return v.table.Named(a.uses).Run(v.signed(), &ops.Request{Path: func(string) string { return id }, Query: query, Body: func() ([]byte, error) { return b, nil }})
+}
+
+// forgetPages clears the caches after a change.
+func (v *visit) forgetPages() {
+	v.frames.forget()
+	v.shared.forget()
 }
 
 // signed returns the request's context. If the caller is not authenticated, the context uses the form's "by"

@@ -66,6 +66,11 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		"reservations": {"list_reservations", (*visit).reservations},
 		"cluster":      {"cluster", (*visit).cluster},
 		"bulk":         {"list_tasks", (*visit).bulk},
+
+		"tasks/{id}/steps/{seq}": {"list_steps", (*visit).step},
+		"submit":                 {"submit", (*visit).submitForm},
+		"schedules":              {"list_schedules", (*visit).schedules},
+		"schedules/{id}":         {"get_schedule", (*visit).schedule},
 	} {
 		mux.Handle("GET "+Prefix+path, s.pageHandler(p.uses, p.show))
 	}
@@ -75,6 +80,9 @@ func New(table *ops.Table, cfg Config) http.Handler {
 	for path, a := range others {
 		mux.Handle("POST "+Prefix+path, s.formHandler(a.uses, func(v *visit) (*page, error) { return v.actOnResource(a) }))
 	}
+	mux.Handle("POST "+Prefix+"tasks/{id}/answer", s.formHandler("signal", (*visit).answer))
+	mux.Handle("POST "+Prefix+"tasks/{id}/signal", s.formHandler("signal", (*visit).signal))
+	mux.Handle("POST "+Prefix+"submit", s.formHandler("submit", (*visit).submit))
 	mux.Handle("POST "+Prefix+"bulk", s.formHandler("list_tasks", (*visit).doBulk))
 	mux.Handle("POST "+Prefix+"retry", s.formHandler("retry", (*visit).retryMany))
 	mux.HandleFunc("GET "+Prefix+"events", s.events)
@@ -194,12 +202,12 @@ func (v *visit) may(name string) error {
 
 // load loads one section of a page from an operation.
 func load[In, Out any](v *visit, o *ops.Op[In, Out], in In) (Out, *api.Error) {
-	return part(v, o.Name, func(ctx context.Context) (Out, error) { return o.Call(ctx, v.table, in) })
+	return part(v, &o.Operation, func(ctx context.Context) (Out, error) { return o.Call(ctx, v.table, in) })
 }
 
 // part loads one section of a page, with an authorization check and a timeout.
-func part[T any](v *visit, name string, read func(ctx context.Context) (T, error)) (out T, e *api.Error) {
-	if err := v.may(name); err != nil {
+func part[T any](v *visit, o *ops.Operation, read func(ctx context.Context) (T, error)) (out T, e *api.Error) {
+	if err := ops.Permit(&v.who, o); err != nil {
 		return out, problem.From(err)
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, partLimit)
@@ -287,6 +295,9 @@ func (v *visit) Asked() string {
 	}
 	return refererPath(v.r)
 }
+
+// Posted returns a field of the form that the request posted, so that a rejected form keeps the user's input.
+func (v *visit) Posted(name string) string { return v.r.PostForm.Get(name) }
 
 // May reports whether the caller may run the named operation.
 func (v *visit) May(name string) bool { return v.may(name) == nil }

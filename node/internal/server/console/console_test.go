@@ -29,6 +29,7 @@ type fake struct {
 	state string
 	down  bool
 	did   []string
+	many  int // numbered steps, in addition to one of each kind
 }
 
 func (f *fake) one() api.Task {
@@ -36,7 +37,7 @@ func (f *fake) one() api.Task {
 	in, _ := json.Marshal(map[string]string{evil: evil + strings.Repeat("x", 10_000)})
 	return api.Task{TaskID: id, State: f.state, AgentID: evil, LastError: evil, StolenFrom: evil, CreatedAt: now, UpdatedAt: now, StartedAt: &now, AssignedAt: &now, Attempts: 2,
 		TaskSpec: api.TaskSpec{Action: evil, Target: evil, Description: strings.Repeat("W", 10_000), Input: in, SessionID: evil, FleetID: evil, IdempotencyKey: evil, Guarantee: "exactly_once"},
-		TaskTxn:  api.TaskTxn{SubmittedBy: evil, RequestDigest: "d1", ApproversNeeded: 2, Rule: evil, ApprovedBy: []api.Consent{{By: evil, At: now}}}}
+		TaskTxn:  api.TaskTxn{StepCount: len(f.steps()), SubmittedBy: evil, RequestDigest: "d1", ApproversNeeded: 2, Rule: evil, ApprovedBy: []api.Consent{{By: evil, At: now}}}}
 }
 
 var errDown = problem.RequestTimeout(3)
@@ -167,7 +168,8 @@ func open(f *fake, d ops.Authenticator) http.Handler {
 }
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",
-	"bulk?do=cancel", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a"}
+	"bulk?do=cancel", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
+	"submit", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
 
 var (
 	elements  = regexp.MustCompile(`(?i)<(script|img|iframe|object|embed|style|base)\b[^>]*>`)
@@ -209,6 +211,7 @@ func TestUserInputIsEscaped(t *testing.T) {
 func TestUnavailableIsNotShownAsEmpty(t *testing.T) {
 	h := open(&fake{state: "ready", down: true}, nil)
 	for path, want := range map[string]string{"": "Tasks awaiting approval could not be loaded", "tasks": "The list of tasks could not be loaded", "agents": "The list of agents could not be loaded",
+		"schedules": "Limits could not be loaded", "tasks/" + id + "?show=open": "The steps could not be loaded",
 		"reservations": "Handoffs could not be loaded", "cluster": "Cluster status could not be loaded", "tasks/" + id: "The records could not be loaded"} {
 		page := ask(h, "GET", Prefix+path, nil).Body.String()
 		if !strings.Contains(page, want) {

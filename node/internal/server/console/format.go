@@ -24,9 +24,10 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		b, _ := files.ReadFile("ui/" + name + ".html") // embedded
 		return template.Must(t.Parse(between.ReplaceAllString(string(b), "$1")))
 	}
-	read(read(base, "frame"), "parts")
+	read(read(read(base, "frame"), "parts"), "steps")
 	out := map[string]*template.Template{}
-	for _, name := range []string{"home", "tasks", "task", "agents", "agent", "reservations", "cluster", "problem", "signin", "again", "bulk"} {
+	for _, name := range []string{"home", "tasks", "task", "agents", "agent", "reservations", "cluster", "problem", "signin", "again", "bulk",
+		"step", "submit", "schedules", "schedule"} {
 		out[name] = read(template.Must(base.Clone()), name)
 	}
 	return out
@@ -75,12 +76,21 @@ var templateFuncs = template.FuncMap{
 		a, t, _ := strings.Cut(can, ":")
 		return api.Capability{Action: a, Target: t}
 	},
-	"verifier": verifierOf,
-	"path":     url.PathEscape,
-	"since":    since,
-	"len64":    func(b json.RawMessage) int64 { return int64(len(b)) },
-	"more":     func(n, shown int) int { return n - shown },
-	"queue":    func(n int) int { return min(n, queueDots) * 5 },
+	"file":         fileLink,
+	"scheduleLink": scheduleLink,
+	"allowance":    allowance,
+	"firing":       func(outcome string) string { return firingStrokes[outcome] },
+	"skipped":      func(reason string) string { return skipReasons[reason] },
+	"moment":       func(t time.Time) string { return t.UTC().Format("2 Jan 15:04:05") },
+	"zoned":        func(t time.Time) string { return t.Format("Mon 2 Jan 2006 15:04:05 MST") },
+	"priorities":   func() []string { return []string{"low", "normal", "high", "critical"} },
+	"text":         func(s string) string { return plain(strings.ReplaceAll(s, "\r\n", "\n")) },
+	"verifier":     verifierOf,
+	"path":         url.PathEscape,
+	"since":        since,
+	"len64":        func(b json.RawMessage) int64 { return int64(len(b)) },
+	"more":         func(n, shown int) int { return n - shown },
+	"queue":        func(n int) int { return min(n, queueDots) * 5 },
 	"dots": func(n int) (x []int) {
 		for i := range min(n, queueDots) {
 			x = append(x, i*5)

@@ -15,27 +15,33 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/schedule"
+	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // frame is the data shared by all pages: cluster statistics and the items that need attention.
 type frame struct {
-	At         time.Time
-	Cluster    api.Cluster
-	ClusterErr *api.Error
-	Doctor     api.Doctor
-	DoctorErr  *api.Error
-	Work       map[string][]api.Task // leased tasks by agent
-	WorkErr    *api.Error
-	Held       int // number of reservations
-	HeldMore   bool
-	HeldErr    *api.Error
-	Needs      needs
+	At           time.Time
+	Cluster      api.Cluster
+	ClusterErr   *api.Error
+	Doctor       api.Doctor
+	DoctorErr    *api.Error
+	Work         map[string][]api.Task // leased tasks by agent
+	WorkErr      *api.Error
+	Held         int // number of reservations
+	HeldMore     bool
+	HeldErr      *api.Error
+	Schedules    int
+	SchedulesErr *api.Error
+	Needs        needs
 }
 
 // needs lists the items that need a person's attention.
 type needs struct {
 	Approve, Doubt, Undo []api.Task
+	Questions            []api.OpenQuestion
+	MoreQuestions        bool
 	Stuck                []api.QueueStatus
 	Failed               []failure
 	Silent               []api.Agent
@@ -123,7 +129,7 @@ func (s *slot) load(v *visit) *frame {
 	} else {
 		s.checked = time.Now()
 		all.Go(func() {
-			f.Doctor, f.DoctorErr = part(v, "doctor", func(ctx context.Context) (api.Doctor, error) {
+			f.Doctor, f.DoctorErr = part(v, &health.DoctorOp.Operation, func(ctx context.Context) (api.Doctor, error) {
 				return health.DoctorOp.Call(api.WithStale(ctx), v.table, ops.None{})
 			})
 		})
@@ -152,6 +158,8 @@ func (s *slot) load(v *visit) *frame {
 		n.Silent = p.Agents
 		miss("Unresponsive agents", e)
 	})
+	all.Go(func() { miss("Open questions", n.loadQuestions(v)) })
+	all.Go(func() { f.Schedules, f.SchedulesErr = load(v, schedule.CountOp, ops.None{}) })
 	all.Go(func() {
 		p, e := load(v, reserve.ListOp, api.ReservationFilter{FleetID: v.who.Fleet, State: api.ReservationHeld})
 		f.Held, f.HeldMore, f.HeldErr = len(p.Reservations), p.NextCursor != "", e
@@ -176,6 +184,13 @@ func (s *slot) load(v *visit) *frame {
 	}
 	f.sum()
 	return f
+}
+
+func (n *needs) loadQuestions(v *visit) *api.Error {
+	p, e := load(v, steps.QuestionsOp, api.QuestionFilter{FleetID: v.who.Fleet, Limit: needShown})
+	slices.SortStableFunc(p.Questions, func(a, b api.OpenQuestion) int { return a.AskedAt.Compare(b.AskedAt) })
+	n.Questions, n.MoreQuestions = p.Questions, p.NextCursor != ""
+	return e
 }
 
 // failures groups the tasks that recently failed permanently.
@@ -215,7 +230,10 @@ func (f *frame) sum() {
 		}
 	}
 	more := func(list []api.Task, state string) int { return max(len(list), f.Cluster.Tasks[state]) }
-	n.Count = more(n.Approve, "awaiting_approval") + more(n.Doubt, "unknown") + len(n.Undo) + len(n.Stuck) + len(n.Failed) + len(n.Silent) + len(n.Checks)
+	n.Count = more(n.Approve, "awaiting_approval") + more(n.Doubt, "unknown") + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Failed) + len(n.Silent) + len(n.Checks)
+	if len(n.Questions) > 0 {
+		n.Oldest = n.Questions[0].AskedAt
+	}
 	for _, list := range [][]api.Task{n.Approve, n.Doubt, n.Undo} {
 		slices.SortStableFunc(list, func(a, b api.Task) int { return since(a).Compare(since(b)) })
 		if len(list) > 0 && (n.Oldest.IsZero() || since(list[0]).Before(n.Oldest)) {

@@ -16,6 +16,8 @@ type thread struct {
 	Ticks  []tick
 	Steps  bool // draw all phases with equal width
 	Height int
+
+	position func(time.Time) float64 // converts a time to an x coordinate
 }
 
 // stretch is a bar in a lane.
@@ -73,8 +75,8 @@ func (t thread) Below() int { return t.Height - 3 }
 // maxLanes limits the lanes in a timeline. Further holders share the last lane.
 const maxLanes = 12
 
-// threadOf builds a timeline from a task and its audit records.
-func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool) thread {
+// threadOf builds a timeline from a task and its audit records. Its scale also covers the further times.
+func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool, further ...time.Time) thread {
 	d := drawing{thread: thread{Lanes: []string{""}, Steps: steps}, at: t.CreatedAt, kind: "wait"}
 	if t.ApproversNeeded > 0 {
 		d.kind = "ask"
@@ -92,10 +94,14 @@ func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool) thre
 	case t.State == "awaiting_approval":
 		d.kind = "ask"
 		d.until(end)
+	case t.Suspended && d.kind != "back": // the caller may not read the records
+		d.until(t.UpdatedAt)
+		d.to(0, "back", "give")
+		d.until(end)
 	case slices.Contains(openStates, t.State):
 		d.until(end)
 	}
-	d.place()
+	d.place(further)
 	return d.thread
 }
 
@@ -162,7 +168,11 @@ func (d *drawing) take(r api.Record) {
 	if !r.AssignedAt.IsZero() && r.AgentID != "" {
 		d.held(r.AgentID, r.AssignedAt, &r.StartedAt, r.Time, r.StolenFrom)
 	}
-	if r.To == "" || r.Verb == "refused" {
+	if (isStepRecord(r) || r.Verb == "suspend") && r.AgentID != "" && d.lane != d.laneOf(r.AgentID) { // the first trace of a lease
+		d.until(r.Time)
+		d.to(d.laneOf(r.AgentID), "run", "give")
+	}
+	if r.To == "" || r.Verb == "refused" || isStepRecord(r) {
 		return
 	}
 	d.until(r.Time)
@@ -173,6 +183,10 @@ func (d *drawing) take(r api.Record) {
 		if r.Verb == "fail" || r.Verb == "expire" {
 			d.Parts = append(d.Parts, stretch{bar: bar{Kind: "bad"}, Lane: d.lane, from: r.Time, to: r.Time})
 			d.to(0, "back", "fell")
+			return
+		}
+		if r.Verb == "suspend" && r.To == "submitted" {
+			d.to(0, "back", "give")
 			return
 		}
 		d.to(0, "wait", "give")
@@ -205,14 +219,14 @@ var labels = map[string]string{"ask": "approval", "held": "assigned", "run": "ru
 const charWidth = .6
 
 // place converts times into x coordinates.
-func (d *drawing) place() {
-	var times []time.Time
+func (d *drawing) place(times []time.Time) {
 	for _, p := range d.Parts {
 		times = append(times, p.from, p.to)
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	times = slices.CompactFunc(times, time.Time.Equal)
 	d.Height = len(d.Lanes)*laneHeight + 20
+	d.position = func(time.Time) float64 { return 0 }
 	if len(times) < 2 {
 		return
 	}
@@ -224,6 +238,7 @@ func (d *drawing) place() {
 			return min(float64(i)/float64(len(times)-1)*100, 100)
 		}
 	}
+	d.position = at
 	free := map[int]float64{} // earliest position of each lane's next label
 	for i := range d.Parts {
 		p := &d.Parts[i]

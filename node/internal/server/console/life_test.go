@@ -43,7 +43,7 @@ func TestTimelineOmitsIdleTime(t *testing.T) {
 			t.Errorf("%s for %s", p.Kind, p.to.Sub(p.from))
 		}
 	}
-	if list := steps(&api.Task{State: "cancelled", CreatedAt: at(0), UpdatedAt: at(9)}, at(10)); len(list) != 1 || list[0].Kind != "wait" {
+	if list := phases(&api.Task{State: "cancelled", CreatedAt: at(0), UpdatedAt: at(9)}, at(10)); len(list) != 1 || list[0].Kind != "wait" {
 		t.Errorf("%+v", list)
 	}
 }

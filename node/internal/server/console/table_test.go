@@ -32,6 +32,7 @@ func (f *fake) table() *ops.Table {
 	audit.ListOp.Override(t, f.Audit)
 	certification.VerifyOp.Override(t, f.Certification)
 	authn.CreateOp.Override(t, f.CreateToken)
+	f.overrideSteps(t)
 	tasks.GetOp.Override(t, func(ctx context.Context, in ops.Wait) (api.Task, error) { return f.Task(ctx, in.ID, in.Wait) })
 	members.ListOp.Override(t, func(ctx context.Context, in ops.None) (api.NodeList, error) { return f.Nodes(ctx) })
 	tasks.ApproveOp.Override(t, func(ctx context.Context, in ops.ByID[api.Judgement]) (api.Task, error) {

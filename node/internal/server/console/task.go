@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -26,7 +26,8 @@ type taskPage struct {
 	Thread     thread
 	Changes    *changes
 	May        map[string]bool // allowed actions by name
-	Children   []api.Task
+	Steps      *stepList       // nil if the task has none
+	Abridged   bool            // Records omits some
 	Cost       cost
 }
 
@@ -42,11 +43,21 @@ func (v *visit) task() (*page, error) {
 		x.May[name] = v.may(a.uses) == nil
 	}
 	x.Why, x.WhyErr = load(v, health.WhyOp, id)
-	p, e := load(v, audit.ListOp, api.AuditFilter{TaskID: id, FleetID: t.FleetID, Shard: -1, Limit: api.MaxPage})
+	var loading contain.Group
+	if t.StepCount > 0 {
+		loading.Go(func() { x.Steps = v.stepsOf(&t) })
+	}
+	records, e := v.recordsOf(&t)
+	loading.Wait()
 	x.RecordsErr = e
-	x.Thread = threadOf(&t, p.Records, v.now, v.r.URL.Query().Get("scale") == "steps")
+	x.Thread = threadOf(&t, records, v.now, v.r.URL.Query().Get("scale") == "steps", x.Steps.times()...)
+	x.Steps.draw(x.Thread.position)
+	if x.Abridged = t.StepCount > stepRecordsUpTo; x.Abridged {
+		records = slices.DeleteFunc(records, isStepRecord)
+		records = records[max(len(records)-historyShown, 0):]
+	}
 	failed := false
-	for _, r := range slices.Backward(p.Records) {
+	for _, r := range slices.Backward(records) {
 		s := describeRecord(r)
 		if !failed && strings.HasPrefix(r.Detail, digested) { // the record has only a hash, but the task has the text of its latest error
 			failed, s.Quote = true, t.LastError
@@ -81,6 +92,9 @@ func heading(t *api.Task) string {
 	case "assigned":
 		return agent + " is assigned but has not started: " + what + "."
 	case "ready", "submitted":
+		if t.Suspended {
+			return "Suspended: " + what + "."
+		}
 		return "Waiting: " + what + "."
 	case "completed":
 		return "Done: " + what + "."
@@ -95,6 +109,9 @@ func heading(t *api.Task) string {
 
 // Open reports whether the task is unfinished.
 func (x taskPage) Open() bool { return slices.Contains(openStates, x.State) }
+
+// Follows reports whether the page opens the task's stream by itself.
+func (x taskPage) Follows() bool { return x.StepCount <= followedSteps }
 
 // Missing returns the number of approvals that are still needed.
 func (x taskPage) Missing() int { return x.ApproversNeeded - len(x.ApprovedBy) }
@@ -128,6 +145,7 @@ var sentences = map[string][2]string{
 	"checkpoint": {"saved a checkpoint", "run"}, "snapshot": {"saved a snapshot before the effect", "run"}, "verified": {"verified the outcome", "run"},
 	"rollback": {"requested a rollback", "undo"}, "rolled_back": {"rolled it back", "undo"}, "dependency": {"A dependency finished", "wait"},
 	"compliance": {"Compliance rules were evaluated", "ask"}, "refused": {"was refused", ""}, "erase": {"erased its payload", "off"},
+	"step": {"finished a step", "run"}, "step_open": {"began to wait", "held"}, "suspend": {"suspended it", "back"}, "resume": {"Its wait ended", "wait"},
 	"saga": {"requested a rollback of the session", "undo"}, "handoff_offered": {"offered a handoff", "turn"}, "handoff_queued": {"queued the handoff", "turn"}, "handoff_accepted": {"accepted the handoff", "turn"},
 	"handoff_refused": {"declined the handoff", "turn"}, "handoff_withdrawn": {"withdrew the handoff", "turn"}, "handoff_ended": {"The handoff offer ended", "turn"},
 }
@@ -166,6 +184,9 @@ func describeRecord(r api.Record) sentence {
 	}
 	if r.Verb == "refused" {
 		t.What, t.Quote = "was refused: "+strings.ReplaceAll(r.Code, "_", " "), ""
+	}
+	if r.Verb == "step" && t.Who == "" {
+		t.What = "A step finished"
 	}
 	if r.Verb == "resolve" {
 		t.What += " as " + stateWord(r.To)

@@ -104,7 +104,7 @@ var groups = []group{
 }
 
 // filters lists the query parameters that select tasks. Users type them as name:value.
-var filters = []string{"can", "agent", "session", "fleet"}
+var filters = []string{"can", "agent", "session", "fleet", "parent"}
 
 func (v *visit) tasks() (*page, error) {
 	q := v.r.URL.Query()
@@ -171,7 +171,7 @@ func kept(q url.Values, without, state string) []string {
 
 // taskFilter converts query parameters into a task filter.
 func taskFilter(q url.Values) api.TaskFilter {
-	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), Cursor: q.Get("cursor")}
+	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), ParentTaskID: q.Get("parent"), Cursor: q.Get("cursor")}
 	if can := q.Get("can"); can != "" {
 		f.Action, f.Target, _ = strings.Cut(can, ":")
 		if f.Target == "*" {

@@ -58,19 +58,19 @@ func (a axis) at(t time.Time) float64 {
 	return min(max(float64(t.Sub(a.From))/float64(a.To.Sub(a.From))*100, 0), 100)
 }
 
-// step is one phase of a task.
-type step struct {
+// phase is one period of a task.
+type phase struct {
 	Kind, Says string
 	From, To   time.Time
 }
 
-// steps derives a task's phases without reading its audit records. Only those records have the start times of
+// phases derives a task's phases without reading its audit records. Only those records have the start times of
 // finished attempts, so each finished attempt is merged with the wait before it.
-func steps(t *api.Task, now time.Time) (list []step) {
+func phases(t *api.Task, now time.Time) (list []phase) {
 	at := t.CreatedAt
 	add := func(kind, says string, to time.Time) {
 		if to.After(at) {
-			list = append(list, step{kind, says, at, to})
+			list = append(list, phase{kind, says, at, to})
 			at = to
 		}
 	}
@@ -96,7 +96,10 @@ func steps(t *api.Task, now time.Time) (list []step) {
 		add("run", "waited and ran", t.UpdatedAt)
 		add("undo", "rolling back", now)
 	case "submitted", "ready":
-		if t.Attempts > 0 {
+		if t.Suspended {
+			add("run", "waited and ran", t.UpdatedAt)
+			add("back", "suspended", now)
+		} else if t.Attempts > 0 {
 			add("run", "waited and ran", t.UpdatedAt)
 			add("back", "waiting for a retry", now)
 		}
@@ -118,10 +121,10 @@ func steps(t *api.Task, now time.Time) (list []step) {
 func lifeOf(t *api.Task, a axis) life {
 	var says []string
 	var l life
-	for _, s := range steps(t, a.To) {
+	for _, s := range phases(t, a.To) {
 		says = append(says, s.Says+" "+span(s.To.Sub(s.From)))
 		if x := a.at(s.From); s.To.After(a.From) && (s.Kind != "held" || a.at(s.To)-x > .5) {
-			if s.Kind == "back" { // mark the failed attempt
+			if s.Kind == "back" && !t.Suspended { // mark the failed attempt
 				l.Bars = append(l.Bars, bar{"bad", x, 0})
 			}
 			l.Bars = append(l.Bars, bar{s.Kind, x, max(a.at(s.To)-x, .4)})
@@ -149,7 +152,9 @@ func courseOf(t api.Task) course {
 	c := course{Word: stateWord(t.State), Stroke: stroke(t.State)}
 	switch t.State {
 	case "submitted", "ready":
-		if t.Attempts > 0 {
+		if t.Suspended {
+			c.Word, c.Stroke = "suspended", "back"
+		} else if t.Attempts > 0 {
 			c.Word, c.Stroke = "retrying", "back"
 		}
 	case "assigned", "running":

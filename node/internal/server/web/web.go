@@ -70,6 +70,8 @@ type Config struct {
 	A2A http.Handler
 	// Console, if not nil, serves the paths under /ui/, and / redirects to it.
 	Console http.Handler
+	// Aliases maps further route patterns to functions that convert their requests to requests of the API.
+	Aliases map[string]func(*http.Request) *http.Request
 	// Omitted maps route patterns to the names of the servers that this build omits.
 	Omitted map[string]string
 	// Streams, if not nil, serves the paths under StreamPrefix.
@@ -130,6 +132,9 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	if cfg.Console != nil {
 		mux.Handle("/ui/", s.withCallerAndLimit(formLimit, cfg.Console))
 		mux.Handle("GET /{$}", http.RedirectHandler("/ui/", http.StatusSeeOther))
+	}
+	for pattern, convert := range cfg.Aliases {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { mux.ServeHTTP(w, convert(r)) })
 	}
 	if cfg.ExtraOps != nil {
 		s.registerCompatAPI(mux)

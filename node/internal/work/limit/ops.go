@@ -19,7 +19,7 @@ var (
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Put, ops.Client("PutLimit"))
 	_ = ops.Declare(Ops, "get_limit", "GET /v1/limits/{name}", "Get a limit with the numbers of running and waiting tasks.",
 		ops.View, ops.IntoFleet("FleetID"), (*Service).Get)
-	_ = ops.Declare(Ops, "list_limits", "GET /v1/limits", "List limits with their usage, and the missing limits that tasks wait for.",
+	ListOp = ops.Declare(Ops, "list_limits", "GET /v1/limits", "List limits with their usage, and the missing limits that tasks wait for.",
 		ops.View, ops.InFleet("FleetID"), (*Service).List, ops.Client("Limits"))
 	_ = ops.Declare(Ops, "remove_limit", "DELETE /v1/limits/{name}", "Delete a limit. The tasks that name it wait until it exists again.",
 		ops.Submit, ops.IntoFleet("FleetID"), ops.NoOutput((*Service).Remove))

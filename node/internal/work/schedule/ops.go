@@ -10,7 +10,8 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Schedules"}
 
-type byName struct {
+// Named identifies a schedule in a request.
+type Named struct {
 	Name    string `path:"name"`
 	FleetID string `query:"fleet_id"`
 }
@@ -19,9 +20,11 @@ type byName struct {
 var (
 	_ = ops.Declare(Ops, "put_schedule", "PUT /v1/schedules/{name}", "Create or replace a cron schedule. An identical request changes nothing. Only an admin may change a schedule that an admin wrote.",
 		ops.Submit, ops.InFleet("FleetID"), (*Service).Put, ops.Client("PutSchedule"))
-	_ = ops.Declare(Ops, "get_schedule", "GET /v1/schedules/{name}", "Get a schedule with its next and recent firings.",
+	GetOp = ops.Declare(Ops, "get_schedule", "GET /v1/schedules/{name}", "Get a schedule with its next and recent firings.",
 		ops.View, ops.IntoFleet("FleetID"), (*Service).Get, ops.StaleReads)
-	_ = ops.Declare(Ops, "list_schedules", "GET /v1/schedules", "List schedules with their next and recent firings.",
+	CountOp = ops.Declare(Ops, "count_schedules", "", "Count the schedules that the caller may see.",
+		ops.View, ops.ByHandler, ops.NoInput((*Service).count))
+	ListOp = ops.Declare(Ops, "list_schedules", "GET /v1/schedules", "List schedules with their next and recent firings.",
 		ops.View, ops.InFleet("FleetID"), (*Service).List, ops.StaleReads)
 	_ = ops.Declare(Ops, "pause_schedule", "POST /v1/schedules/{name}/pause", "Pause a schedule. Its unfinished tasks continue.",
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Pause, ops.Client("PauseSchedule"))

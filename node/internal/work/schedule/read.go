@@ -26,7 +26,7 @@ const (
 )
 
 // Get returns a schedule with its next and recent firings.
-func (s *Service) Get(ctx context.Context, in byName) (api.Schedule, error) {
+func (s *Service) Get(ctx context.Context, in Named) (api.Schedule, error) {
 	if err := s.catchUp(ctx); err != nil {
 		return api.Schedule{}, err
 	}
@@ -80,6 +80,17 @@ func (s *Service) List(ctx context.Context, f api.ScheduleFilter) (page api.Sche
 	}
 	page.Schedules = s.describe(ctx, found)
 	return page, nil
+}
+
+// count reads the local replica, which may be a moment behind.
+func (s *Service) count(ctx context.Context) (n int, _ error) {
+	caller := api.CallerOf(ctx)
+	for _, x := range s.stored() {
+		if caller.Sees(x.Fleet) {
+			n++
+		}
+	}
+	return n, nil
 }
 
 // describe joins definitions with their progress. If a shard does not respond, its schedules have a warning instead.

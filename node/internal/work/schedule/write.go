@@ -153,7 +153,7 @@ func retryConflicts(write func() error) (err error) {
 }
 
 // Remove deletes a schedule. Its tasks are kept, and its shard's leader deletes its cursor.
-func (s *Service) Remove(ctx context.Context, in byName) error {
+func (s *Service) Remove(ctx context.Context, in Named) error {
 	x := idOf(in.FleetID, in.Name)
 	return retryConflicts(func() error {
 		item, err := s.definitions.Get(ctx, x.Fleet, x.Name)

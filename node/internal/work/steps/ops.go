@@ -30,6 +30,8 @@ var (
 		ops.View, ops.Checked(scopeList), func(s *Service, ctx context.Context, in ListInput) (api.StepPage, error) {
 			return s.List(ctx, in.ID, *cmp.Or(in.After, new(uint64)), in.Wait)
 		})
+	OutlineOp = ops.Declare(Ops, "outline_steps", "", "List all steps of a task, without their large values.",
+		ops.View, ops.OfTask(""), (*Service).Outline)
 	_ = ops.Declare(Ops, "suspend", "POST /v1/tasks/{id}/suspend", "End a lease without using an attempt. The task is ready again when enough of the named steps have finished.",
 		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Service).Suspend), ops.Client("Suspend"), ops.Limit(ops.Many))
 	SignalOp = ops.Declare(Ops, "signal", "POST /v1/tasks/{id}/signals", "Send a signal to a task, which needs the role submitter or agent, or answer its question of that name. The addressee of a question may answer with any role.",

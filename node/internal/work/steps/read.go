@@ -16,13 +16,14 @@ import (
 
 // readRequest asks a replica for steps; see [ledger.StepQuery].
 type readRequest struct {
-	ID        ledger.TaskID `json:"id"`
-	After     uint32        `json:"after,omitempty"`
-	Names     []string      `json:"names,omitempty"`
-	Awaited   bool          `json:"awaited,omitempty"`
-	NoValues  bool          `json:"no_values,omitempty"`
-	Inherited bool          `json:"inherited,omitempty"` // also read the fields that a child inherits
-	MinSeq    uint32        `json:"min_seq,omitempty"`   // a replica that has this change needs no read barrier
+	ID          ledger.TaskID `json:"id"`
+	After       uint32        `json:"after,omitempty"`
+	Names       []string      `json:"names,omitempty"`
+	Awaited     bool          `json:"awaited,omitempty"`
+	NoValues    bool          `json:"no_values,omitempty"`
+	SmallValues bool          `json:"small_values,omitempty"` // omit the values that exceed maxOutlineValue
+	Inherited   bool          `json:"inherited,omitempty"`    // also read the fields that a child inherits
+	MinSeq      uint32        `json:"min_seq,omitempty"`      // a replica that has this change needs no read barrier
 	// If the task's newest change is still Seen, the leader waits this long for the next.
 	Wait time.Duration `json:"wait,omitempty"`
 	Seen uint32        `json:"seen,omitempty"`
@@ -61,7 +62,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		m.View(func(t *ledger.Tasks) {
 			p, err = t.Steps(ledger.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited})
 		})
-		for i := 0; i < len(p.Steps) && err == nil && !q.NoValues; i++ {
+		for i := 0; i < len(p.Steps) && err == nil && !q.NoValues && !q.SmallValues; i++ {
 			err = p.Steps[i].Load()
 		}
 		if !errors.Is(err, ledger.ErrPayloadGone) {
@@ -77,7 +78,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 	r = readResponse{Seq: p.Seq, Need: p.Need, DueMillis: p.DueMillis, Finished: p.State.Terminal(), Fleet: p.Fleet,
 		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String()}}
 	for i := range p.Steps {
-		if q.NoValues {
+		if q.NoValues || q.SmallValues && len(p.Steps[i].Value) > maxOutlineValue {
 			p.Steps[i].Value = nil
 		}
 		if r.Steps[i] = Render(&p.Steps[i]); len(q.Names) > 0 {

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -71,6 +72,18 @@ func (s *Service) delivered(ctx context.Context, id ledger.TaskID, name string, 
 	return api.Step{Name: name, Kind: kind, State: api.StepDone, Value: r.Value, By: r.By, OpenedAt: now, At: now}
 }
 
+// MayAnswer returns an error unless the caller, who signs as by, may answer the named question with the addressee to.
+func MayAnswer(ctx context.Context, name, to, by string) *api.Error {
+	switch {
+	case to != "" && !ledger.SameActor(to, by):
+		return problem.NotAddressee.Errorf("question %.80q is addressed to %s, not to %s", name, to, by)
+	case to == "" && !hasRole(ctx, api.RoleSubmitter, api.RoleApprover):
+		return problem.RoleMissing.Errorf("%s may not answer a question that is addressed to nobody", by).
+			WithHint("use a token with one of these roles: submitter, approver, admin")
+	}
+	return nil
+}
+
 // answer answers a question, if the caller may and the value matches its schema.
 func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalRequest) (api.Step, error) {
 	found, err := s.read(ctx, readRequest{ID: id, Names: []string{r.Name}, NoValues: true})
@@ -81,14 +94,11 @@ func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 		return api.Step{}, problem.RoleMissing.Errorf("task %s has no question %.80q, and %s may not send signals", id, r.Name, r.By).
 			WithHint("list the open questions with `quorate task questions`; a signal needs the role submitter, agent or admin")
 	}
-	switch q := found.Steps[0].Question; {
-	case q == nil: // erased, so the ledger rejects the answer
-	case q.To != "" && !ledger.SameActor(q.To, r.By):
-		return api.Step{}, problem.NotAddressee.Errorf("question %.80q is addressed to %s, not to %s", r.Name, q.To, r.By)
-	case q.To == "" && !hasRole(ctx, api.RoleSubmitter, api.RoleApprover):
-		return api.Step{}, problem.RoleMissing.Errorf("%s may not answer a question that is addressed to nobody", r.By).
-			WithHint("use a token with one of these roles: submitter, approver, admin")
-	case len(q.Schema) > 0 && found.Steps[0].State == api.StepOpen && !found.Finished:
+	q := cmp.Or(found.Steps[0].Question, &api.Question{To: r.By}) // nil if erased, and the ledger then rejects the answer
+	if e := MayAnswer(ctx, r.Name, q.To, r.By); e != nil {
+		return api.Step{}, e
+	}
+	if len(q.Schema) > 0 && found.Steps[0].State == api.StepOpen && !found.Finished {
 		invalid, failures, e := s.quality.Validate(q.Schema, r.Value)
 		if e != nil {
 			return api.Step{}, e

@@ -1,4 +1,4 @@
-// Quorate console. Every page works without this script. It adds live updates,
+// Quorate console. Every page works without this script. It adds live updates, live output,
 // keyboard shortcuts, copy buttons, proof verification and a persistent theme.
 // It loads synchronously in the head so that the theme applies before the first paint.
 (() => {
@@ -41,9 +41,9 @@
   };
 
   // ── Live updates: on a change event, the page fetches itself and replaces its
-  // data-live regions. A region is skipped while it has a focused input, an open
+  // data-live regions. A region is skipped while it has a focused input, an edited form, an open
   // details element or selected text. ──
-  const busy = e => e.contains(doc.activeElement) && typing(doc.activeElement) || one('details[open]', e)
+  const busy = e => e.contains(doc.activeElement) && typing(doc.activeElement) || one('details[open], :not(details) > form[data-edited]', e)
     || !getSelection().isCollapsed && e.contains(getSelection().anchorNode);
   // Remember the name of a user without a token, and fill it into every form.
   const named = () => {
@@ -84,6 +84,57 @@
     if (!doc.hidden) open();
   };
   const hold = () => { held = !held; say(held ? 'paused at' : '', held ? 'Press . to resume' : 'Live'); if (!held) { tick(); refresh(); } };
+
+  // ── Live output: the text of the task's streamed steps. The stream starts from the
+  // beginning and resumes by itself, so it replaces the text that the server rendered. ──
+  const maxSteps = 12, maxText = 256 << 10;
+  const plain = s => s.replace(/[^\P{Cc}\n\t]|[\u202a-\u202e\u2066-\u2069]/gu, c => c === '\r' ? '' : '\ufffd'); // like plain in format.go
+  const follow = box => {
+    const list = one('div', box), status = one('[role="status"]', box), shown = new Map();
+    let events, last, ended, frame;
+    const paint = () => { // once per frame, however many tokens arrive
+      frame = undefined;
+      for (const s of shown.values()) {
+        if (!s.more) continue;
+        const atEnd = s.pre.scrollHeight - s.pre.scrollTop - s.pre.clientHeight < 24;
+        s.text.appendData(s.more); s.more = '';
+        if (s.text.length > maxText) s.text.replaceData(0, s.text.length - maxText, '…');
+        if (atEnd) s.pre.scrollTop = s.pre.scrollHeight;
+      }
+    };
+    const drop = step => { shown.get(step)?.pre.parentNode.remove(); shown.delete(step); };
+    const add = (step, text) => {
+      if (!shown.size) list.replaceChildren();
+      if (!shown.has(step)) {
+        const part = list.appendChild(doc.createElement('section'));
+        part.appendChild(doc.createElement('h3')).textContent = plain(step);
+        const pre = Object.assign(part.appendChild(doc.createElement('pre')), { tabIndex: 0, dir: 'auto' });
+        shown.set(step, { pre, text: pre.appendChild(doc.createTextNode('')), more: '' });
+        if (shown.size > maxSteps) drop(shown.keys().next().value);
+      }
+      shown.get(step).more += plain(text);
+      box.hidden = false;
+      frame ??= requestAnimationFrame(paint);
+    };
+    const handlers = {
+      text: d => add(d.step, d.text ?? ''), reset: d => drop(d.step), step: () => {}, question: () => {},
+      end: () => { ended = true; events.close(); status.textContent = ''; refresh(); },
+    };
+    const open = () => {
+      events?.close();
+      if (ended || doc.hidden) return; // see listen
+      events = new EventSource(box.dataset.stream + (last ? `?after=${encodeURIComponent(last)}` : ''));
+      for (const [type, handle] of Object.entries(handlers)) events.addEventListener(type, e => { last = e.lastEventId; handle(JSON.parse(e.data)); });
+      events.onopen = () => { status.textContent = 'live'; };
+      events.onerror = () => {
+        status.textContent = 'not live; reconnecting';
+        if (events.readyState === EventSource.CLOSED) setTimeout(open, 5000); // a browser gives up after an error status
+      };
+    };
+    doc.addEventListener('visibilitychange', open);
+    addEventListener('pagehide', () => events?.close());
+    open();
+  };
 
   // ── Copy: with a fallback for pages without TLS, which lack the Clipboard API ──
   const copy = async from => {
@@ -161,7 +212,7 @@
   const act = () => {
     const at = row() ?? one('main'), summary = one('summary.main', at) ?? one('.act > summary, .menu > summary', at);
     if (!summary) return;
-    summary.click(); one('input:not([type="hidden"]), button:enabled', summary.nextElementSibling)?.focus();
+    summary.click(); one('input:not([type="hidden"]), textarea, select, button:enabled', summary.nextElementSibling)?.focus();
   };
   const keys = {
     j: () => move(1), k: () => move(-1), a: act, t: turn, '.': hold,
@@ -178,7 +229,10 @@
     doc.addEventListener('submit', e => {
       try { localStorage.by = new FormData(e.target).get('by') ?? localStorage.by ?? ''; } catch { /* for this form only */ }
     });
+    doc.addEventListener('input', e => { if (e.target.form?.method === 'post') e.target.form.dataset.edited = ''; });
     if (doc.body.dataset.events) listen(doc.body.dataset.events);
+    const output = one('[data-stream]'), ask = one('[data-follow]');
+    if (ask) ask.onclick = () => { ask.remove(); follow(output); }; else if (output) follow(output);
 
     doc.addEventListener('keydown', e => {
       if (e.ctrlKey || e.metaKey || e.altKey) return;
@@ -186,7 +240,7 @@
         const open = one('details[name="act"][open]');
         if (open) { open.open = false; (open.closest('[tabindex]') ?? one('summary', open)).focus(); } else doc.activeElement.blur();
       } else if (!typing(e.target)) {
-        const view = /^[1-5]$/.test(e.key) && all('.views a')[e.key - 1];
+        const view = /^[1-6]$/.test(e.key) && all('.views a')[e.key - 1];
         const fn = view ? () => view.click() : keys[e.key];
         if (fn && !(e.key === 'Enter' && e.target !== row())) { e.preventDefault(); fn(); }
       }
