@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"slices"
+	"sort"
 	"strings"
 )
 
@@ -103,11 +104,8 @@ func (t tableMethods[T, P]) values() []T {
 // withPrefix returns the objects whose keys start with prefix. The result aliases the table.
 func (t tableMethods[T, P]) withPrefix(prefix string) []*T {
 	from, _ := t.search(prefix)
-	to := from
-	for to < len(t.rows) && strings.HasPrefix(P(t.rows[to]).key(), prefix) {
-		to++
-	}
-	return t.rows[from:to]
+	rest := t.rows[from:]
+	return rest[:sort.Search(len(rest), func(i int) bool { return !strings.HasPrefix(P(rest[i]).key(), prefix) })]
 }
 
 // full reports whether the table has reached its limit.

@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -111,21 +111,25 @@ func (c *scheduleGetCmd) Run(ctx context.Context, con console, cl *client.Client
 }
 
 func printSchedule(con console, s *api.Schedule) error {
-	out := fmt.Sprintf("schedule %s in fleet %s submits %s:%s at %q (%s)\n  overlap: %s, missed: %s, author: %s\n",
-		s.Name, s.FleetID, s.Task.Action, s.Task.Target, s.Cron, s.Zone, s.Overlap, s.Missed, dash(s.Author))
+	lines := []string{fmt.Sprintf("overlap: %s, missed: %s, author: %s", s.Overlap, s.Missed, dash(s.Author))}
 	if isPaused(s) {
-		out += "  paused\n"
+		lines = append(lines, "paused")
 	}
-	for i, t := range s.Upcoming {
-		out += fmt.Sprintf("  %s %s\n", map[bool]string{true: "next:", false: "then:"}[i == 0], t.Format("Mon "+time.RFC3339))
+	label := "next: "
+	for _, t := range s.Upcoming {
+		lines, label = append(lines, label+t.Format("Mon "+time.RFC3339)), "then: "
 	}
 	if n := s.Counts; n != nil {
-		out += fmt.Sprintf("  %d fired, %d skipped, %d rejected\n", n.Fired, n.Skipped, n.Rejected)
+		lines = append(lines, fmt.Sprintf("%d fired, %d skipped, %d rejected", n.Fired, n.Skipped, n.Rejected))
 	}
 	if s.Warning != "" {
-		out += "  warning: " + text.Shown(s.Warning) + "\n"
+		lines = append(lines, "warning: "+s.Warning)
 	}
-	if err := say(con.out, "%s", out); err != nil || len(s.Recent) == 0 {
+	err := say(con.out, "schedule %s in fleet %s submits %s:%s at %q (%s)\n", s.Name, s.FleetID, s.Task.Action, s.Task.Target, s.Cron, s.Zone)
+	for _, line := range lines {
+		err = cmp.Or(err, say(con.out, "  %s\n", line))
+	}
+	if err != nil || len(s.Recent) == 0 {
 		return err
 	}
 	return printList(con.out, "TIME OUTCOME TASK DETAIL", s.Recent, func(f api.Firing) []string {

@@ -15,7 +15,9 @@ const (
 	// retryPause is the wait after a failure, and between looks at a task that blocks a catch-up.
 	retryPause = 250 * time.Millisecond
 	// reloadPause coalesces changes of the definitions, because each reload visits all of them.
-	reloadPause = 50 * time.Millisecond
+	// It grows by reloadPauseEach for each schedule, so that reloads take a small share of the time.
+	reloadPause     = 20 * time.Millisecond
+	reloadPauseEach = 50 * time.Microsecond
 	// maxBatch is the number of schedules that advance in one commit.
 	maxBatch = 512
 )
@@ -50,8 +52,8 @@ func (r *runner) run() {
 			r.jobs, r.term = nil, 0
 		} else {
 			changed = r.changed.Next()
-			if sleep, ok := r.round(); ok {
-				alarm = time.After(sleep)
+			if d, ok := r.round(); ok {
+				alarm = time.After(d)
 			}
 		}
 		select {
@@ -59,7 +61,11 @@ func (r *runner) run() {
 		case <-elected:
 		case <-alarm:
 		case <-changed:
-			route.Sleep(r.Ctx, reloadPause)
+			select {
+			case <-r.Ctx.Done():
+			case <-alarm:
+			case <-time.After(reloadPause + time.Duration(len(r.jobs))*reloadPauseEach):
+			}
 		}
 	}
 }
