@@ -237,10 +237,10 @@ func (t *Tasks) endAttempt(e *entry, agent string, epoch uint64, as ending) {
 func (t *Tasks) afterFailure(e *entry, retryable bool) State {
 	p := e.retryPolicy()
 	e.notBefore = 0
-	if !retryable || e.guarantee == BestEffort || e.attempts > p.MaxRetries {
+	if !retryable || e.guarantee == BestEffort || e.failures() > p.MaxRetries {
 		return StateFailed
 	}
-	if delay := p.delayMillis(e.attempts); delay > 0 {
+	if delay := p.delayMillis(e.failures()); delay > 0 {
 		e.notBefore = t.now + delay
 		return StateSubmitted
 	}

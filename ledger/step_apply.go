@@ -121,12 +121,20 @@ func (t *Tasks) saveSteps(c *SaveSteps) Outcome {
 	return o
 }
 
-// progressed records that the holder of an epoch has added a step. That resets the count of failures, unless the
-// count is evidence that an effect may have happened.
+// progressed records that the holder of an epoch has added a step. Earlier attempts then no longer count against
+// the retry policy, unless that policy also bounds the tries of an effect or of a gate.
 func (e *entry) progressed(epoch uint64) {
-	if e.steps.epoch = epoch; e.guarantee != ExactlyOnce && (e.x == nil || !e.x.Terms.Rollback.Declared() && !e.gated()) {
-		e.attempts = 0
+	if e.steps.epoch = epoch; e.guarantee != ExactlyOnce && !e.gated() {
+		e.steps.forgiven = e.attempts
 	}
+}
+
+// failures returns the number of attempts that count against the retry policy.
+func (e *entry) failures() uint32 {
+	if e.steps == nil {
+		return e.attempts
+	}
+	return e.attempts - e.steps.forgiven
 }
 
 // savedSteps is the Detail of an accepted SaveSteps.

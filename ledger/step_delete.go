@@ -75,6 +75,9 @@ func (t *Tasks) retryFrom(c *RetryFrom) Outcome {
 // when it finished and, unless from is 0, the steps that were created by that change or later. A signal that was sent
 // stays. So does an effect; if it had failed, its step is opened again, because the effect may have been retried since.
 func (t *Tasks) retrySteps(i uint32, e *entry, from uint32) {
+	if e.steps != nil {
+		e.steps.forgiven = 0 // the retry has reset the attempts
+	}
 	if from > 0 {
 		e.steps.rewinds++
 	}

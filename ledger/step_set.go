@@ -37,6 +37,7 @@ type stepSet struct {
 	slots     uint32 // payload slots assigned
 	rewinds   uint32 // retries from a step
 	need      uint32 // awaited steps that must still finish; 0: the task is not suspended
+	forgiven  uint32 // attempts that ended before the newest step
 	owned     bool   // a parent's step created this task
 	restored  bool   // see Spawn.Restored
 	bytes     int64  // see Step.size
@@ -149,10 +150,10 @@ func (x *stepSet) rowSize() int {
 	return n
 }
 
-// append appends: seq, count, unread, slots, need, rewinds, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
+// append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each) and the parents (count, then a StepRef and a flag each).
 func (x *stepSet) append(dst []byte) []byte {
-	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds} {
+	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendInt(appendInt(append(dst, packFlags(x.owned, x.restored)), x.bytes), x.fileBytes)
@@ -168,7 +169,7 @@ func (x *stepSet) append(dst []byte) []byte {
 }
 
 func readStepSet(r *reader) *stepSet {
-	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32()}
+	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
 	x.owned, x.restored = readTwoFlags(r)
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
 	for range r.count(4) {

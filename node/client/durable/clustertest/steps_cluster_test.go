@@ -263,7 +263,7 @@ func TestPanicInAMapEndsOnlyTheAttempt(t *testing.T) {
 			}
 			return results[0].Value, nil
 		}))
-		expect(t, c.AwaitState(c.Submit(job), "completed"), "4", 1) // a new step resets the count
+		expect(t, c.AwaitState(c.Submit(job), "completed"), "4", 2)
 	})
 }
 
