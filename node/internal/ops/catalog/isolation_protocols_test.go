@@ -144,7 +144,7 @@ var consoleLink = regexp.MustCompile(`(href|method="post" action)="(/ui/[^"#]*)`
 // crawlConsole returns the pages that the fleet's admin can reach in the console, and their forms.
 func (f *fixture) crawlConsole() (pages, forms []request) {
 	fields := url.Values{"id": f.names[:5], "as": {"completed"}, "evidence": {"e"}, "fleet_id": {f.fleet}, "skip_irreversible": {"on"},
-		"name": {"go"}, "can": {"pay:card"}, "question": {"go"}, "text:": {"yes"}}
+		"name": {"go"}, "can": {"pay:card"}, "question": {"ask"}, "text:": {"yes"}}
 	header := []string{"Content-Type", "application/x-www-form-urlencoded"}
 	pages = []request{{method: "GET", path: "/ui/"}}
 	seen := map[string]bool{"/ui/": true, "/ui/signout": true}
