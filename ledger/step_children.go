@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 )
@@ -27,9 +28,18 @@ func childID(task []byte, existing TaskID) TaskID {
 	return TaskID{}
 }
 
+// ChildPath returns the [StepSummary].Path of the child that a task's step creates.
+func ChildPath(parent TaskID, of StepSummary, step string) [16]byte {
+	if !of.Owned {
+		of.Path = parent
+	}
+	sum := sha256.Sum256(append(of.Path[:], step...))
+	return [16]byte(sum[:])
+}
+
 // requestChild sends a Spawn for a step of e.
 func (t *Tasks) requestChild(e *entry, c *Spawn) {
-	c.Restored = e.steps.restored || e.created <= t.restoredAt
+	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), c.Name), e.steps.restored || e.created <= t.restoredAt
 	if shard := childID(c.Task, c.Child).Shard(); shard != t.shard {
 		t.sendToShard(shard, c)
 		return
@@ -78,7 +88,7 @@ func (t *Tasks) adopt(i uint32, e *entry, c *Spawn, created bool) {
 		x.parents = append(x.parents, parentStep{StepRef: c.StepRef})
 	}
 	if t.touch(i, e); created {
-		x.owned, x.restored = true, c.Restored
+		x.path, x.restored = new(c.Path), c.Restored
 	}
 	t.sendReport(&ChildReport{StepRef: c.StepRef, Child: e.id, State: StepOpen})
 	if created && c.Restored && e.guarantee == ExactlyOnce && !e.state.Terminal() {
@@ -194,7 +204,7 @@ func (t *Tasks) childRelease(c *ChildRelease) Outcome {
 		return e.outcome(OK, true)
 	}
 	x.parents[k].released = true
-	if t.touch(i, e); !x.owned || slices.ContainsFunc(x.parents, func(p parentStep) bool { return !p.released }) {
+	if t.touch(i, e); x.path == nil || slices.ContainsFunc(x.parents, func(p parentStep) bool { return !p.released }) {
 		return e.outcome(OK, false)
 	}
 	reason := "its parent " + c.Parent.String() + " no longer needs it"

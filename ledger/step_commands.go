@@ -234,20 +234,23 @@ type Spawn struct {
 	StepRef
 	Task     []byte // as in NewStep
 	Child    TaskID
-	Restored bool // the parent may have created this child after a restored backup was taken
+	Path     [16]byte // see StepSummary.Path
+	Restored bool     // the parent may have created this child after a restored backup was taken
 }
 
 func (*Spawn) kind() kind { return kindSpawn }
 
 // Append implements Command.
 func (c *Spawn) Append(dst []byte) []byte {
-	return appendBool(append(appendBytes(c.appendFields(appendHead(dst, kindSpawn)), c.Task), c.Child[:]...), c.Restored)
+	dst = append(appendBytes(c.appendFields(appendHead(dst, kindSpawn)), c.Task), c.Child[:]...)
+	return appendBool(append(dst, c.Path[:]...), c.Restored)
 }
 
 func (c *Spawn) read(r *reader) {
 	c.readFields(r)
 	c.Task = r.bytes()
 	r.fixed(c.Child[:])
+	r.fixed(c.Path[:])
 	c.Restored = r.bool()
 }
 

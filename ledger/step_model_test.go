@@ -17,7 +17,7 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&AnswerStep{ID: id, Name: "angle", First: 300, By: "bob", Value: []byte(`1`)},
 		&FilePart{by, "all.csv", 1 << 40, 300, []byte("a,b"), []byte(`{}`)},
 		&RetryFrom{Retry{id, "bob"}, "plan"},
-		&Spawn{ref, task, id, true},
+		&Spawn{ref, task, id, parent, true},
 		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1"},
 		&ChildRelease{ref, id},
 	}
@@ -171,7 +171,7 @@ func (w *stepWorld) command(x Task) Command {
 func (w *stepWorld) check(id TaskID) {
 	x, _ := w.task(id)
 	list, sum := w.steps(id)
-	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Rewinds: sum.Rewinds, Owned: sum.Owned}, uint32(0)
+	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Rewinds: sum.Rewinds, Owned: sum.Owned, Path: sum.Path}, uint32(0)
 	for _, s := range list {
 		if err := s.Load(); err != nil {
 			w.t.Fatal(err)

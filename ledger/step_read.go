@@ -12,13 +12,20 @@ type StepSummary struct {
 	FileBytes int64
 	DueMillis int64 // earliest due time of an open step; 0: none
 	Owned     bool  // a step of the task's parent created it
+	// Path is set if Owned. It identifies the task by its topmost ancestor and the names of the steps that lead to it, so it
+	// is the same for the task that replaces this one after a retry of an ancestor.
+	Path [16]byte
 }
 
 func (x *stepSet) summary() StepSummary {
 	if x == nil {
 		return StepSummary{}
 	}
-	return StepSummary{Seq: x.seq, Count: x.count, Need: x.need, Rewinds: x.rewinds, Bytes: x.bytes, FileBytes: x.fileBytes, DueMillis: x.due, Owned: x.owned}
+	s := StepSummary{Seq: x.seq, Count: x.count, Need: x.need, Rewinds: x.rewinds, Bytes: x.bytes, FileBytes: x.fileBytes, DueMillis: x.due, Owned: x.path != nil}
+	if s.Owned {
+		s.Path = *x.path
+	}
+	return s
 }
 
 // StepQuery selects steps of one task.

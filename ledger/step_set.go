@@ -38,12 +38,12 @@ type stepSet struct {
 	rewinds   uint32 // retries from a step
 	need      uint32 // awaited steps that must still finish; 0: the task is not suspended
 	forgiven  uint32 // attempts that ended before the newest step
-	owned     bool   // a parent's step created this task
 	restored  bool   // see Spawn.Restored
 	bytes     int64  // see Step.size
 	fileBytes int64
-	epoch     uint64 // highest epoch that wrote a step
-	sum       uint64 // hash of all row changes
+	epoch     uint64    // highest epoch that wrote a step
+	sum       uint64    // hash of all row changes
+	path      *[16]byte // see StepSummary.Path; set if a parent's step created this task
 	open      []openStep
 	parents   []parentStep
 
@@ -143,7 +143,7 @@ func (x *stepSet) hash(h uint64) uint64 {
 }
 
 func (x *stepSet) rowSize() int {
-	n := 85 + 17*len(x.open)
+	n := 109 + 17*len(x.open)
 	for i := range x.parents {
 		n += 25 + len(x.parents[i].Name)
 	}
@@ -151,12 +151,12 @@ func (x *stepSet) rowSize() int {
 }
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
-// then seq, kind u8, flags u8 and due time each) and the parents (count, then a StepRef and a flag each).
+// then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
-	dst = appendInt(appendInt(append(dst, packFlags(x.owned, x.restored)), x.bytes), x.fileBytes)
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative)), o.due)
@@ -165,12 +165,15 @@ func (x *stepSet) append(dst []byte) []byte {
 	for i := range x.parents {
 		dst = appendBool(x.parents[i].appendFields(dst), x.parents[i].released)
 	}
+	if x.path != nil {
+		dst = append(dst, x.path[:]...)
+	}
 	return dst
 }
 
 func readStepSet(r *reader) *stepSet {
 	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
-	x.owned, x.restored = readTwoFlags(r)
+	owned, restored := readTwoFlags(r)
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
 	for range r.count(4) {
 		o := openStep{seq: r.uint32(), kind: StepKind(r.u8())}
@@ -183,6 +186,10 @@ func readStepSet(r *reader) *stepSet {
 		p.readFields(r)
 		p.released = r.bool()
 		x.parents = append(x.parents, p)
+	}
+	if x.restored = restored; owned {
+		x.path = new([16]byte)
+		r.fixed(x.path[:])
 	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}

@@ -273,5 +273,8 @@ func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client
 	if err != nil {
 		return err
 	}
+	if t.StepCount > 0 {
+		return say(con.out, "%s: input, context, result, error, step values and files are erased\n", t.TaskID)
+	}
 	return say(con.out, "%s: input, context, result and error are erased\n", t.TaskID)
 }

@@ -88,6 +88,9 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		if t.LastError != "" {
 			w.Summary += ": " + t.LastError
 		}
+		if t.State == "failed" && t.StepCount > 0 {
+			w.Details = append(w.Details, "every attempt reuses the saved steps; quorate task retry "+t.TaskID+" --from-step NAME computes them again")
+		}
 	}
 	return w, nil
 }

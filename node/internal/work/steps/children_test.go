@@ -95,6 +95,24 @@ func TestEffectIsNotRepeated(t *testing.T) {
 	})
 }
 
+func TestRetryOfAnAncestorFindsTheEffect(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		pay := func(order string) string {
+			h.save(child(order, "1"))
+			part := take(c, "b", "run:part")
+			defer part.fail("after the payment")
+			return part.save(payment("pay", ""))[0].TaskID
+		}
+		first := pay("order")
+		h.fail("the order failed")
+		must(h.cl.Retry(t.Context(), h.TaskID))(t)
+		h.Lease = c.Lease("a")
+		expect(t, "the payment of the order's second task", pay("order"), first)
+		expect(t, "whether another order has the same payment", pay("other order") == first, false)
+	})
+}
+
 // The backup has the parent but not the payment that it made later.
 func TestEffectOfRestoredParentIsVerifiedFirst(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {

@@ -37,6 +37,8 @@ type readResponse struct {
 	DueMillis   int64    `json:"due_ms,omitempty"`
 	Finished    bool     `json:"finished,omitempty"`
 	Fleet       string   `json:"fleet"`
+	Owned       bool     `json:"owned,omitempty"` // with Path: see ledger.StepSummary
+	Path        []byte   `json:"path,omitempty"`
 	Session     string   `json:"session,omitempty"`
 	Traceparent string   `json:"traceparent,omitempty"`
 }
@@ -90,7 +92,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		if err != nil {
 			return r, problem.Internal(err)
 		}
-		r.Session = t.Spec.Session
+		r.Session, r.Owned, r.Path = t.Spec.Session, p.Owned, p.Path[:]
 		r.Traceparent, _ = spec.Untraced(t.Spec.Context)
 	}
 	return r, nil

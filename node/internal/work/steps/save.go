@@ -3,7 +3,6 @@ package steps
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"sync"
@@ -189,12 +188,15 @@ func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (ap
 		return t, invalid(r, "a child belongs to its parent's fleet %s, not to %.80q", from.Fleet, t.FleetID)
 	case t.ParentTaskID != "" && t.ParentTaskID != parent.String():
 		return t, invalid(r, "a child cannot name another parent")
+	case !r.Detached && slices.Contains(t.After, parent.String()):
+		return t, invalid(r, "a child that runs after its parent must be detached")
 	}
 	t.FleetID, t.ParentTaskID = from.Fleet, parent.String()
 	t.SessionID, t.Traceparent = cmp.Or(t.SessionID, from.Session), cmp.Or(t.Traceparent, from.Traceparent)
 	if t.IdempotencyKey == "" && api.ExactlyOnce(t.Guarantee) {
-		name := sha256.Sum256([]byte(r.Name))
-		t.IdempotencyKey = fmt.Sprintf("%s-%x", parent, name[:12])
+		of := ledger.StepSummary{Owned: from.Owned}
+		copy(of.Path[:], from.Path)
+		t.IdempotencyKey = fmt.Sprintf("step-%x", ledger.ChildPath(parent, of, r.Name)) // a retry of any ancestor finds the same effect
 	}
 	return t, nil
 }

@@ -70,6 +70,7 @@ func TestBadStepsChangeNothing(t *testing.T) {
 			"invalid_task":   {{Name: "x", Task: &api.TaskSpec{Action: "run"}}},
 			"invalid_step": {value("good", "2"), value("", "1"), value(strings.Repeat("n", 257), "1"), {Name: "x"}, {Name: "x", Value: []byte("1"), Error: "both"},
 				{Name: "x", DueInSeconds: new(-1.0)}, {Name: "x", DueAt: new(time.Now().AddDate(2, 0, 0))}, {Name: "x", Value: []byte("1"), Detached: true},
+				{Name: "x", Task: &api.TaskSpec{Action: "a", Target: "b", After: []string{h.TaskID}}},
 				{Name: "x", Question: &api.Question{Text: "?", Schema: []byte(`{"type":7}`)}}, {Name: "x", Task: &api.TaskSpec{FleetID: "other", Action: "a", Target: "b"}}},
 		} {
 			for _, bad := range list {
@@ -114,8 +115,10 @@ func TestRetryAndErase(t *testing.T) {
 		must(h.cl.RetryFrom(t.Context(), h.TaskID, "c"))(t)
 		h.Lease = c.Lease("a")
 		expect(t, "the steps before c, and the signal", h.KeptSteps.Steps[0].Name+" "+h.KeptSteps.Steps[1].Name+fmt.Sprint(len(h.KeptSteps.Steps)), "a go#12")
-		h.complete("1")
+		h.fail("for the last time")
 		must(h.cl.Erase(t.Context(), h.TaskID, ""))(t)
+		_, err := h.cl.Retry(t.Context(), h.TaskID)
+		expect(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "erased"), true)
 		for name, s := range h.steps() {
 			expect(t, "the erased value of "+name, string(s.Value), "")
 		}

@@ -144,7 +144,12 @@ func (n *Tasks) RetryFrom(ctx context.Context, id, step string) (api.Task, error
 		}
 		c = &ledger.RetryFrom{Retry: ledger.Retry{ID: tid, By: by}, Step: step}
 	}
-	return n.withinQuota(ctx, tid, func() (api.Task, error) { return n.change(ctx, tid, c) })
+	t, err := n.withinQuota(ctx, tid, func() (api.Task, error) { return n.change(ctx, tid, c) })
+	if e := problem.FromOrNil(err); e != nil && e.Code == "bad_state" && slices.Contains([]string{"failed", "cancelled", "timed_out"}, e.State) {
+		e.Detail += ": it was erased, its rollback failed, or it belongs to a rollback or check that is over"
+		return t, e.WithHint("submit a new task, or resolve a failed rollback with `quorate task resolve`")
+	}
+	return t, err
 }
 
 // listRequest requests a page of tasks from a shard's leader.

@@ -61,11 +61,17 @@ var item = regexp.MustCompile(`^(\*|\?|(\d{1,2}|[a-z]{3})(-(\d{1,2}|[a-z]{3}))?)
 
 var fieldNames = [...]string{"second", "minute", "hour", "day of month", "month", "day of week"}
 
+var fieldSpans = [...]int{60, 60, 24, 31, 12, 7}
+
 func checkFields(fields []string) error {
 	for i, field := range fields {
 		for x := range strings.SplitSeq(field, ",") {
 			if !item.MatchString(x) {
 				return fmt.Errorf("%s %q: want *, a value, a range such as 1-5 or a step such as */15", fieldNames[len(fieldNames)-len(fields)+i], x)
+			}
+			_, step, _ := strings.Cut(x, "/")
+			if n, _ := strconv.Atoi(step); n > fieldSpans[len(fieldSpans)-len(fields)+i] {
+				return fmt.Errorf("%s %q: the step exceeds the field's range; use @every for a longer interval", fieldNames[len(fieldNames)-len(fields)+i], x)
 			}
 		}
 	}
