@@ -14,7 +14,7 @@ import { connect } from "@restatedev/restate-sdk-clients";
 import { fetchOK, freePorts, ready } from "./servers.ts";
 import { children, type Probe, type Setup, stepsPerTask, type System, value } from "./system.ts";
 
-const partitions = 24; // the default
+const partitions = 1; // on two cores, this gives 1.6 times the steps of the default, 24
 
 /** Returns the first node's ingress and admin URLs. */
 async function startNodes({ servers, replicas }: Setup): Promise<[ingress: string, admin: string]> {

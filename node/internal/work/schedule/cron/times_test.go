@@ -56,7 +56,7 @@ func TestInvalid(t *testing.T) {
 	for expression, want := range map[string]string{
 		"": "empty", "* * * *": "4 fields", "* * * * * * *": "7 fields", "61 * * * *": `minute "61"`, "* 24 * * *": `hour "24"`, "* * 0 * *": "day of month",
 		"* * * foo *": "month", "* * * * 8": "day of week", "* * * * foo-7": "day of week", "*/0 * * * *": "minute", "5-1 * * * *": "minute", "*-5 * * * *": "minute",
-		", * * * *": "minute", "0 0 L * *": "day of month", "0 0 30 2 *": "never", "0 0 31 4,6 *": "never", "@reboot": "@yearly", "@daily x": "@yearly",
+		", * * * *": "minute", "*/90 * * * *": "@every", "0 0 L * *": "day of month", "0 0 30 2 *": "never", "0 0 31 4,6 *": "never", "@reboot": "@yearly", "@daily x": "@yearly",
 		"@every": "whole seconds", "@every 500ms": "whole seconds", "@every -1h": "whole seconds", "@every 9000h": "whole seconds", "TZ=UTC": "zone",
 	} {
 		if _, err := Parse(expression, time.UTC, 0); err == nil || !strings.Contains(err.Error(), want) {
