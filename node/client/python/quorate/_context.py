@@ -14,7 +14,7 @@ from . import _codec
 from ._attempt import HANDED_OFF, Attempt, block, bridge
 from ._cluster import LONG_POLL_SECONDS
 from ._config import log
-from ._errors import QuorateError, UnavailableError, WaitTimeoutError
+from ._errors import PermanentError, QuorateError, UnavailableError, WaitTimeoutError
 from ._frames import enclosing
 from ._options import Duration, seconds
 from ._step_methods import AsyncSteps, BlockingSteps
@@ -37,6 +37,13 @@ class Handoff:
 
     written_by: str
     context: dict[str, Any]
+
+
+def _seconds(duration: Duration) -> float:
+    try:
+        return seconds(duration)
+    except ValueError as error:  # another attempt would pass it again
+        raise PermanentError(str(error)) from None
 
 
 class _BaseContext:
@@ -99,7 +106,7 @@ class _BaseContext:
     async def _reserve(
         self, name: str, repository: str, paths: Sequence[str], shared: bool, timeout: Duration | None
     ) -> Reservation:
-        until = time.monotonic() + (math.inf if timeout is None else seconds(timeout))
+        until = time.monotonic() + (math.inf if timeout is None else _seconds(timeout))
         body = {"agent_id": self.agent_id, "task_id": self.id, "fleet_id": self.fleet, "ttl_seconds": RESERVATION_SECONDS}
         body |= {"name": name, "repository": repository, "paths": paths, "mode": "shared" if shared else "exclusive"}
         state = await self._call("POST", "/v1/reservations", body)
@@ -125,10 +132,15 @@ class _BaseContext:
 
     async def _hand_off(self, context: Any, agent: str, person: str, capability: str, timeout: Duration | None) -> bool:
         attempt = self._attempt
+        if attempt.is_effect:
+            raise PermanentError(
+                "an exactly_once task cannot be handed off, because the receiver would repeat its effect; "
+                "hand off the task that calls the effect"
+            )
         offer = {**attempt.claim, "task_id": self.id, "key": uuid.uuid4().hex, "context": context}
         offer |= {"to_agent": agent, "to_person": person, "to_capability": capability}
         if timeout is not None:
-            offer["answer_within_seconds"] = seconds(timeout)
+            offer["answer_within_seconds"] = _seconds(timeout)
         attempt.offering = True
         try:
             state = await self._offer(offer)
@@ -169,7 +181,7 @@ class Context(_BaseContext, BlockingSteps):
 
     def pause(self, duration: Duration) -> None:
         """Like time.sleep, but raises Cancelled as soon as the handler must stop. The task keeps its slot."""
-        concurrent.futures.wait([self._attempt.stopped], seconds(duration))
+        concurrent.futures.wait([self._attempt.stopped], _seconds(duration))
         self.check()
 
     def save(self, state: object) -> None:
@@ -202,7 +214,10 @@ class Context(_BaseContext, BlockingSteps):
         capability: str = "",
         timeout: Duration | None = None,
     ) -> bool:
-        """Offers the task and waits. After True, another holder has the task and the handler must return."""
+        """Offers the task and waits. After True, another holder has the task and the handler must return.
+
+        In an effect's handler, it raises PermanentError.
+        """
         return self._after_handoff(block(self._hand_off(_codec.encode(context or {}), agent, person, capability, timeout)))
 
 

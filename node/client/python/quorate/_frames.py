@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+from ._lineage import Point
+
 
 def promise() -> concurrent.futures.Future[Any]:
     """Returns a future that no waiter can cancel."""
@@ -24,6 +26,7 @@ class Names:
     def __init__(self, prefix: str = "") -> None:
         self.prefix = prefix
         self.active: set[str] = set()  # names, as the handler wrote them, of the operations in progress
+        self.last_use: dict[str, Point] = {}  # by the same names
         self.signals: Counter[str] = Counter()
         self._counts: Counter[str] = Counter()
         self._used: set[str] = set()
@@ -55,6 +58,7 @@ class Frame:
         self.parent, self.names, self.written, self.branch = parent, names, written, branch
         self.name = names.prefix + name
         self.inner = names  # names the operations inside this one
+        self.point: Point | None = None  # None for an item of a map
         self.has_inner = False
         self.signal = ""  # the signal whose number it has taken
         self.ended = False

@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from ._attempt import Attempt, running_loop
-from ._errors import Cancelled
+from ._errors import Cancelled, PermanentError
 from ._frames import promise, racing
 from ._store import Future, StepStore
 
@@ -98,7 +98,7 @@ class BlockingRunner:
 
     async def enter(self, branch: Callable[[], Any] | Awaitable[Any]) -> Any:
         if not callable(branch):
-            raise TypeError('in a plain handler, each branch of first is a function, as in late=lambda: t.sleep("late", "1h")')
+            raise PermanentError('in a plain handler, each branch of first is a function: late=lambda: t.sleep("late", "1h")')
         return branch()
 
 

@@ -9,6 +9,7 @@ from typing import Any, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
 
 from ._attempt import Attempt
 from ._errors import StepError
+from ._lineage import track_tasks
 from ._options import CallOptions, Duration, MapOptions, StepOptions
 from ._records import File
 from ._runners import drive
@@ -158,6 +159,7 @@ class BlockingSteps(_HasSteps):
 class AsyncSteps(_HasSteps):
     def __init__(self, attempt: Attempt) -> None:
         super().__init__(attempt, asyncio.current_task(), blocking=False)
+        track_tasks(attempt.stopped)
 
     @overload
     async def step(

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from . import _codec
+from . import _codec, _lineage
 from ._attempt import Attempt
 from ._config import log
 from ._content import MAX_STEP_BYTES, FileContent, TextStream, feed
@@ -58,7 +58,7 @@ class Steps:
         attempt.close_steps = self._store.close
 
     async def step(self, name: str, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, options: StepOptions) -> Any:
-        retry = self._retry(options)
+        retry = self._retry(name, options)
         if not callable(function):
             _discard(function)
             raise self._store.fatal(f"step {name!r} needs a function, as in t.step(name, function, argument), not its result")
@@ -74,7 +74,7 @@ class Steps:
         return self._value(frame.name, hint)
 
     async def stream(self, name: str, source: Any, args: tuple[Any, ...], options: StepOptions) -> str:
-        retry, runs = self._retry(options, callable(source)), list[TextStream]()
+        retry, runs = self._retry(name, options, callable(source)), list[TextStream]()
 
         def work() -> Any:
             if runs:
@@ -95,9 +95,9 @@ class Steps:
             return str(self._value(frame.name, str))
 
     async def file(self, name: str, source: Any, content_type: str | None, options: StepOptions) -> File:
-        retry, contents = self._retry(options, callable(source)), list[FileContent]()
-        media_type = content_type or mimetypes.guess_type(name)[0] or "application/octet-stream"
-        if not (media_type.isascii() and media_type.isprintable()):
+        retry, contents = self._retry(name, options, callable(source)), list[FileContent]()
+        media_type = content_type or mimetypes.guess_type(self._valid(name))[0] or "application/octet-stream"
+        if not (isinstance(media_type, str) and media_type.isascii() and media_type.isprintable()):
             raise self._store.fatal(f"the content type {media_type!r} of file {name!r} is not printable ASCII")
 
         def work() -> Any:
@@ -112,12 +112,25 @@ class Steps:
             file: File = self._value(frame.name, File)
             return file
 
-    def _retry(self, options: StepOptions, repeatable: bool = True) -> _Retry:
-        check_options(options, StepOptions)
-        retries = options.get("retries", 0 if self._attempt.is_effect else 2)  # another try could repeat the effect
-        if not isinstance(retries, int) or retries < 0:
-            raise ValueError(f"retries is {retries!r}; it must be an integer of at least 0")
-        return _Retry(retries, seconds(options.get("retry_delay", 0.2)), repeatable)
+    @contextmanager
+    def _arguments(self, name: str) -> Iterator[None]:
+        """Fails the task if an argument is invalid, because another attempt would pass it again."""
+        try:
+            yield
+        except (TypeError, ValueError, OverflowError, RecursionError) as error:
+            raise self._store.fatal(f"step {name!r} has an invalid argument: {error}") from error
+
+    def _retry(self, name: str, options: StepOptions, repeatable: bool = True) -> _Retry:
+        with self._arguments(name):
+            check_options(options, StepOptions)
+            retries = options.get("retries", 0 if self._attempt.is_effect else 2)  # another try could repeat the effect
+            if not isinstance(retries, int) or retries < 0:
+                raise ValueError(f"retries is {retries!r}; it must be an integer of at least 0")
+            return _Retry(retries, seconds(options.get("retry_delay", 0.2)), repeatable)
+
+    def _timeout(self, name: str, timeout: Duration | None) -> Json:
+        with self._arguments(name):
+            return {} if timeout is None else {"due_in_seconds": seconds(timeout)}
 
     async def _perform(
         self, frame: Frame, work: Callable[[], Any], blocks: bool, save: Callable[[Any, float], Future], retry: _Retry
@@ -164,6 +177,10 @@ class Steps:
             return self._value(frame.name, task._result_type())
 
     async def map(self, name: str, target: Any, items: Iterable[Any], options: MapOptions) -> list[Any]:
+        if not (isinstance(target, Task) or callable(target)):
+            raise self._store.fatal(f"map {name!r} needs a task or a function, not {type(target).__name__}")
+        if not (isinstance(items, Iterable) or hasattr(items, "__getitem__")):
+            raise self._store.fatal(f"map {name!r} needs an iterable of items, not {type(items).__name__}")
         items = list(itertools.islice(items, MAX_STEPS + 1))
         if len(items) > MAX_STEPS:
             raise self._store.fatal(f"map {name!r} has more than {MAX_STEPS} items; map over batches in child tasks")
@@ -175,6 +192,8 @@ class Steps:
             full_names = [self._valid(frame.names.prefix + name) for name in names]
             if isinstance(target, Task):
                 hint, key = target._result_type(), rest.pop("key", None)
+                if key is not None and not callable(key):
+                    raise self._store.fatal(f"the key of map {name!r} is {key!r}; use a function of the item")
                 requests = [
                     self._child(name, target, item, rest | ({"key": key(item)} if key else {}))
                     for name, item in zip(full_names, items, strict=True)
@@ -191,8 +210,8 @@ class Steps:
     ) -> None:
         concurrency = options.pop("concurrency", 8)
         if not isinstance(concurrency, int) or not 1 <= concurrency <= MAX_CONCURRENCY:
-            raise ValueError(f"concurrency is {concurrency!r}; it must be between 1 and {MAX_CONCURRENCY}")
-        retry = self._retry(options)
+            raise self._store.fatal(f"the concurrency of map {parent.name!r} is {concurrency!r}; use 1 to {MAX_CONCURRENCY}")
+        retry = self._retry(parent.name, options)
 
         async def lane() -> None:
             while not parent.ended:
@@ -211,11 +230,12 @@ class Steps:
                 await self._join(done)
 
     def _child(self, name: str, task: Task[Any, Any], input: object, options: CallOptions) -> Json:
-        check_options(options, CallOptions)
         rest: Any = {option: value for option, value in options.items() if option != "detached"}
         try:
+            check_options(options, CallOptions)
             spec = task._spec(input, rest)
-        except (TypeError, ValueError, RecursionError) as error:
+            _codec.dump({**spec, "input": options.get("detached")})  # the options must be JSON too
+        except (TypeError, ValueError, OverflowError, RecursionError) as error:
             raise self._store.fatal(f"step {name!r} cannot call {task.capability}: {error}") from error
         identity = [task.capability, spec.get("idempotency_key", ""), spec.get("input")]
         fingerprint = hashlib.sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()[:32]
@@ -235,7 +255,8 @@ class Steps:
     async def sleep(self, name: str, until: Duration | datetime) -> None:
         if isinstance(until, datetime) and until.utcoffset() is None:
             raise self._store.fatal(f"the end of sleep {name!r} has no time zone")
-        due: Json = {"due_at": until.isoformat()} if isinstance(until, datetime) else {"due_in_seconds": seconds(until)}
+        with self._arguments(name):
+            due: Json = {"due_at": until.isoformat()} if isinstance(until, datetime) else {"due_in_seconds": seconds(until)}
         with self._operation(name) as frame:
             if not await self._kept(frame.name, "sleep"):
                 await self._save([{"name": frame.name, **due}])
@@ -246,7 +267,7 @@ class Steps:
             self._value(frame.name, Any)
 
     async def signal(self, name: str, hint: Any, timeout: Duration | None) -> Any:
-        due = _timeout(timeout)
+        due = self._timeout(name, timeout)
         with self._operation(name, is_signal=True) as frame:
             kept = await self._kept(frame.name, "signal")
             if not kept or kept.get("unread"):
@@ -255,8 +276,10 @@ class Steps:
             return self._value(frame.name, hint or Any)
 
     async def ask(self, name: str, question: Json, hint: Any, timeout: Duration | None) -> Any:
-        due = _timeout(timeout)
-        question["schema"] = question["schema"] or _codec.schema(hint)  # so that the cluster rejects an unusable answer
+        due = self._timeout(name, timeout)
+        with self._arguments(name):
+            question["schema"] = question["schema"] or _codec.schema(hint)  # so that the cluster rejects an unusable answer
+            _codec.dump(question)
         with self._operation(name) as frame:
             if not await self._kept(frame.name, "question"):
                 await self._save([{"name": frame.name, "question": {k: v for k, v in question.items() if v}, **due}])
@@ -318,6 +341,12 @@ class Steps:
         with self._store.lock:
             if written in names.active:
                 raise self._store.fatal(f"two concurrent steps are named {name!r}; give each its own name, or use t.map")
+            point = _lineage.advance(self._attempt.stopped)
+            if written in names.last_use and not point.follows(names.last_use[written]):
+                raise self._store.fatal(
+                    f"two concurrent branches use the step name {name!r}, so a replay could swap their results; "
+                    "give each its own name, or use t.map"
+                )
             if is_signal and names.prefix:
                 raise self._store.fatal(f"step {names.prefix[:-1]!r} waits for the signal {name!r}; wait outside the step")
             if is_signal:
@@ -326,6 +355,7 @@ class Steps:
             frame.signal = name if is_signal else ""
             self._valid(frame.name)
             names.active.add(written)
+            names.last_use[written] = frame.point = point
             if branch and (parent is None or parent.branch is not branch):
                 branch.frames.append(frame)
                 if not branch.started.done():
@@ -337,7 +367,7 @@ class Steps:
 
     @contextmanager
     def _inside(self, frame: Frame) -> Iterator[None]:
-        token = None
+        token, lineage = None, _lineage.latest.set(_lineage.latest.get())
         try:
             with self._store.lock:
                 if not frame.ended:
@@ -347,8 +377,9 @@ class Steps:
             yield
         finally:
             self._store.end(frame)
-            if token:
-                with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in another context
+            with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in another context
+                _lineage.latest.reset(lineage)  # a replay skips the inner operations
+                if token:
                     enclosing.reset(token)
 
     def _valid(self, name: str) -> str:
@@ -415,10 +446,6 @@ def _step_value(value: object) -> Any:
     if len(text) > MAX_STEP_BYTES:
         raise PermanentError(f"the value is too large: {len(text)} bytes exceed {MAX_STEP_BYTES}; store it with t.file")
     return json.loads(text)
-
-
-def _timeout(timeout: Duration | None) -> Json:
-    return {} if timeout is None else {"due_in_seconds": seconds(timeout)}
 
 
 def _blocks(source: Any) -> bool:

@@ -15,7 +15,9 @@ from ._attempt import STOPPED, SUSPENDED, Attempt
 from ._cluster import LONG_POLL_SECONDS
 from ._errors import PermanentError, QuorateError
 from ._frames import Frame, Names, promise
+from ._lineage import clock
 from ._link import start
+from ._timeouts import has_pending_timeout
 
 MAX_BATCH = 256
 BATCH_BYTES = 900 << 10  # below the request limit of nginx; a larger step is sent alone
@@ -90,6 +92,8 @@ class StepStore:
         with self.lock:
             if not frame.ended:
                 frame.ended = True
+                if frame.point:
+                    frame.point.ended = next(clock)
                 frame.names.active.discard(frame.written)
                 self._unwatch(frame)
                 self._busy.discard(frame)
@@ -292,7 +296,15 @@ class StepStore:
         if idle and loop and not self._attempt.is_effect:  # an effect's lease must not end while it may happen
             delay = 0 if all(wait.is_long_sleep for wait in self._waits.values()) else IDLE_SECONDS
             with suppress(RuntimeError):  # the worker has stopped
-                loop.call_soon_threadsafe(loop.call_later, delay, loop.call_later, SETTLE_SECONDS, self._suspend, self._changes)
+                loop.call_soon_threadsafe(loop.call_later, delay, self._prepare_suspension, loop, self._changes)
+
+    def _prepare_suspension(self, loop: asyncio.AbstractEventLoop, changes: int) -> None:
+        if changes != self._changes or self._attempt.reason():
+            return
+        if has_pending_timeout(self._attempt, loop):
+            loop.call_later(IDLE_SECONDS, self._prepare_suspension, loop, changes)
+        else:
+            loop.call_later(SETTLE_SECONDS, self._suspend, changes)
 
     def _suspend(self, changes: int) -> None:
         with self.lock:

@@ -13,6 +13,7 @@ import unittest
 import unittest.mock
 import uuid
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -66,7 +67,10 @@ class Case(unittest.IsolatedAsyncioTestCase):
         await self.until(condition)
 
     async def assert_fails(self, handler, text):
-        handle = await self.submit(self.task(handler))
+        await self.assert_task_fails(self.task(handler), text)
+
+    async def assert_task_fails(self, task, text):
+        handle = await self.submit(task)
         with self.assertRaisesRegex(quorate.TaskFailedError, text):
             await handle.result_async(TIMEOUT)
         self.assertEqual((await handle.status_async())["attempts"], 1)
@@ -157,6 +161,27 @@ class Values(Case):
 
         await self.assert_fails(handler, "'call' needs a function")
 
+    async def test_an_invalid_argument_uses_one_attempt(self):
+        child = self.task(lambda t: None)
+        cases = [
+            (lambda t: t.sleep("s", "soon"), "'s'.*not a duration"),
+            (lambda t: t.signal("s", timeout=-1), "not a duration"),
+            (lambda t: t.pause("soon"), "not a duration"),
+            (lambda t: t.ask("s", object()), "not JSON"),
+            (lambda t: t.step("s", int, retries=-1), "retries is -1"),
+            (lambda t: t.call("s", child, colour=1), "unknown option"),
+            (lambda t: t.call("s", child, session=object()), "not JSON"),
+            (lambda t: t.map("s", str, [1], concurrency=0), "concurrency"),
+            (lambda t: t.map("s", str, 1), "iterable"),
+            (lambda t: t.map("s", None, [1]), "a task or a function"),
+            (lambda t: t.map("s", child, [1], key="id"), "function of the item"),
+            (lambda t: t.file("s", "", content_type=1), "content type"),
+            (lambda t: t.first("s", a=1), "is a function"),
+        ]
+        for task, text in [(self.task(handler), text) for handler, text in cases]:
+            with self.subTest(text):
+                await self.assert_task_fails(task, text)
+
     async def test_more_steps_than_one_page(self):
         async def double(n: int) -> int:
             self.calls[n] += 1
@@ -196,6 +221,90 @@ class Concurrency(Case):
             await asyncio.gather(t.step("a", int), t.step("a", int), return_exceptions=True)
 
         await self.assert_fails(handler, "concurrent")
+
+    async def test_two_branches_cannot_share_a_name(self):
+        async def coroutine(t, nested):
+            done = asyncio.Event()
+
+            async def late():
+                slow = t.step("slow", done.wait)
+                await (asyncio.gather(slow) if nested else slow)
+                await asyncio.gather(t.step("fmt", str, "late"))
+
+            async def early():
+                await t.step("fmt", str, "early")
+                done.set()
+
+            await asyncio.gather(late(), early())
+
+        def plain(t):
+            both = threading.Barrier(2, timeout=TIMEOUT)
+
+            def late():
+                t.step("slow", lambda: (both.wait(), both.wait()))
+                t.step("fmt", str, "late")
+
+            with ThreadPoolExecutor(1) as pool:
+                other = pool.submit(late)
+                both.wait()
+                t.step("fmt", str, "early")
+                both.wait()
+                other.result()
+
+        for task, nested in (self.task(coroutine), False), (self.task(coroutine), True), (self.task(plain), None):
+            with self.assertRaisesRegex(quorate.TaskFailedError, "two concurrent branches use the step name 'fmt'"):
+                await (await self.submit(task, nested)).result_async(TIMEOUT)
+
+    async def test_a_name_can_be_reused_after_a_join(self):
+        async def coroutine(t):
+            async def branch(name, i):
+                await t.step(f"before {name}", t.step, "inner", int)
+                return await t.step(name, int, i)
+
+            values = []
+            for i in range(3):
+                values += await asyncio.gather(branch("a", i), branch("b", i))
+                values += [await branch("a", i), await asyncio.wait_for(branch("b", i), TIMEOUT)]
+            if t.attempt == 1:
+                raise KeyError("replay")
+            return values
+
+        def plain(t):
+            with ThreadPoolExecutor(3) as pool:
+                values = [v for i in range(3) for _ in "12" for v in pool.map(lambda name, i=i: t.step(name, int, i), "ab")]
+            if t.attempt == 1:
+                raise KeyError("replay")
+            return values
+
+        for task in self.task(coroutine), self.task(plain):
+            self.assertEqual(await (await self.submit(task)).result_async(TIMEOUT), [0] * 4 + [1] * 4 + [2] * 4)
+
+    async def test_an_asyncio_timeout_keeps_the_lease(self):
+        async def with_wait_for(t):
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(t.signal("never"), 2)
+            return "timed out"
+
+        async def with_timeout(t):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(2):
+                    await t.sleep("long", "1d")
+            return "timed out"
+
+        for handle in [await self.submit(task) for task in (self.task(with_wait_for), self.task(with_timeout))]:
+            self.assertEqual(await handle.result_async(TIMEOUT), "timed out")
+
+    async def test_other_timeouts_do_not_prevent_a_suspension(self):
+        async def other(t):
+            await asyncio.wait_for(t.signal("never"), 3600)
+
+        async def handler(t):
+            await asyncio.wait_for(t.step("a", int), 3600)
+            await t.signal("never")
+
+        first, second = self.task(other), self.task(handler)
+        await self.until((await self.submit(first)).steps_async)
+        await self.suspended(await self.submit(second))
 
     async def test_a_long_sleep_does_not_delay_another_branch(self):
         async def branch(t):
@@ -287,6 +396,22 @@ class Declarations(Case):
 
         pay = self.app.effect(f"pay:{uuid.uuid4().hex}", Bank().refund, verify=Bank().find)
         self.assertEqual(await self.result(lambda t: t.call("pay", pay, Item(Size.SMALL))), "small")
+
+    async def test_an_effect_cannot_be_handed_off(self):
+        errors = []
+
+        def refund(t):
+            self.calls["refund"] += 1
+            try:
+                t.hand_off({"task_description": "the rest"})
+            except quorate.PermanentError as error:
+                errors.append(str(error))
+                raise
+
+        pay = self.app.effect(f"pay:{uuid.uuid4().hex}", refund, verify=lambda t: quorate.Verdict(True, "verified"))
+        self.assertEqual(await (await self.submit(pay)).result_async(TIMEOUT), "verified")
+        self.assertEqual(self.calls, {"refund": 1})
+        self.assertRegex(errors[0], "exactly_once task cannot be handed off")
 
     def test_bad_limits_and_schedules(self):
         for fields in [
