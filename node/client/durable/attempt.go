@@ -21,7 +21,10 @@ const (
 	handoffLayer   = 4                // its retryable errors mean that there is no receiver
 )
 
-var errHandedOff = fmt.Errorf("%w: it was handed off", client.ErrRevoked)
+var (
+	errHandedOff     = fmt.Errorf("%w: it was handed off", client.ErrRevoked)
+	errEffectHandoff = client.Permanent(errors.New("durable: an exactly_once task cannot be handed off, because the receiver would repeat its effect; hand off the task that calls it"))
+)
 
 // Attempt is one attempt at a task. Its methods are safe for concurrent use.
 type Attempt struct {
@@ -149,8 +152,12 @@ func (a *Attempt) release(ctx context.Context, id string) {
 }
 
 // HandOff offers the task and waits. After true, another holder has the task and the handler must
-// return. It sets the offer's task, agent, epoch and key.
+// return. It sets the offer's task, agent, epoch and key. For an exactly_once task, it returns a
+// permanent error, because the receiver would repeat the effect.
 func (a *Attempt) HandOff(ctx context.Context, o api.Offer) (accepted bool, err error) {
+	if a.isEffect() {
+		return false, errEffectHandoff
+	}
 	c := a.app.client
 	o.TaskID, o.AgentID, o.Epoch, o.Key = a.ID, a.AgentID, a.Epoch, randomName()
 	patience := min(cmp.Or(time.Duration(o.AnswerWithin*float64(time.Second)), receiverWait), receiverWait)

@@ -45,6 +45,8 @@ func (e *StepError) Unwrap() error { return errPermanent }
 
 // Step calls fn and saves its result on a quorum, unless an earlier attempt has done so. It returns
 // the saved value, decoded from JSON. A name that the handler uses again becomes name~2, name~3 and so on.
+// Concurrent goroutines must use different names, even at different times: a replay can reach the names
+// in another order, and would then swap their values.
 //
 // A failing fn is tried three times (see [Retries] and [RetryDelay]), or once if its error is
 // [client.Permanent]. Its error is then saved and returned as a [*StepError]. Any other error means

@@ -161,6 +161,9 @@ func (r *run) ensure(ctx context.Context, names []string, waits []Wait) error {
 				continue
 			}
 		}
+		if _, err := json.Marshal(w.request); err != nil { // otherwise it would be retried like an outage
+			return r.fail(fmt.Errorf("step %q has an invalid argument: %w", names[i], err))
+		}
 		if w.prepare != nil {
 			if _, err := persist(ctx, r, func(ctx context.Context) (any, error) { return nil, w.prepare(ctx, r.Lease.FleetID) }); err != nil {
 				return err

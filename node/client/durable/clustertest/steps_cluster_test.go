@@ -175,6 +175,9 @@ func TestFatalErrorsCannotBeIgnored(t *testing.T) {
 			_, _ = durable.Map(ctx, "m", durable.Func(calls.echo), make([]int, api.MaxSteps+1))
 		},
 		"invalid_step": func(ctx context.Context) { _ = durable.Sleep(ctx, "s", 2*api.MaxStepWait) },
+		"invalid argument": func(ctx context.Context) {
+			_ = durable.SleepUntil(ctx, "s", time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC))
+		},
 		"outside the step": func(ctx context.Context) {
 			_, _ = durable.Do(ctx, "outer", func(ctx context.Context) (int, error) { return durable.Signal[int](ctx, "go") })
 		},

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { format } from "node:util";
 import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
-import { QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
+import { PermanentError, QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
 import { ask, call as callTask, first, mapTask, signal as waitForSignal, sleep, start } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
@@ -112,12 +112,21 @@ async function call<T>(attempt: Attempt, method: string, path: string, body?: un
   }
 }
 
+/** Returns what `read` returns. Its error is permanent, because another attempt would pass the same argument. */
+function checked<T>(method: string, read: () => T): T {
+  try {
+    return read();
+  } catch (e) {
+    throw new PermanentError(`t.${method}: ${e instanceof Error ? e.message : describe(e)}`, { cause: e });
+  }
+}
+
 async function reserve(attempt: Attempt, resource: Resource): Promise<Reservation> {
   const request: { name?: string; paths?: readonly string[]; shared?: boolean; timeout?: Duration } =
     typeof resource === "string" ? { name: resource } : resource;
-  requireKnown(request, ["name", "repository", "paths", "shared", "timeout"]);
+  checked("reserve", () => requireKnown(request, ["name", "repository", "paths", "shared", "timeout"]));
   const { shared, timeout, ...what } = request;
-  const until = performance.now() + (timeout === undefined ? Infinity : milliseconds(timeout));
+  const until = performance.now() + (timeout === undefined ? Infinity : checked("reserve", () => milliseconds(timeout)));
   let state = await call<ReservationState>(attempt, "POST", "/v1/reservations", {
     ...what, mode: shared ? "shared" : "exclusive", ttl_seconds: reservationSeconds,
     agent_id: attempt.claim.agent_id, task_id: attempt.lease.task_id, fleet_id: attempt.lease.fleet_id,
@@ -154,11 +163,17 @@ async function offer(attempt: Attempt, patienceMs: number, body: object): Promis
 }
 
 async function handOff(attempt: Attempt, context: unknown, o: HandoffOptions): Promise<boolean> {
-  requireKnown(o, ["agent", "person", "capability", "timeout"]);
+  if (attempt.isEffect) {
+    throw new PermanentError("an exactly_once task cannot be handed off, because the receiver would repeat its effect; hand off the task that calls it");
+  }
+  const [patienceMs, notes] = checked("handOff", () => {
+    requireKnown(o, ["agent", "person", "capability", "timeout"]);
+    return [Math.min(milliseconds(o.timeout ?? receiverMs), receiverMs), toJSON(context)] as const;
+  });
   attempt.offering = true;
   try {
-    let state = await offer(attempt, Math.min(milliseconds(o.timeout ?? receiverMs), receiverMs), {
-      ...attempt.claim, task_id: attempt.lease.task_id, key: randomUUID(), context: toJSON(context),
+    let state = await offer(attempt, patienceMs, {
+      ...attempt.claim, task_id: attempt.lease.task_id, key: randomUUID(), context: notes,
       to_agent: o.agent, to_person: o.person, to_capability: o.capability, answer_within_seconds: seconds(o.timeout),
     });
     while (state.state === "offered" || state.state === "queued") {

@@ -3,6 +3,7 @@
 import type { Attempt } from "./attempt.js";
 import { type Cluster, longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError } from "./errors.js";
+import { Order } from "./order.js";
 import type { Step } from "./step-types.js";
 import type { Signal } from "./timers.js";
 import { Waits } from "./waits.js";
@@ -44,6 +45,10 @@ export class Journal {
   private queue: Save[] = [];
   private readonly opening = new Set<Promise<unknown>>();
   private saving?: Promise<void>;
+  private sending: Save[] = [];
+  /** A poll has returned a step before the request that saves it. */
+  private overtaken = false;
+  readonly order = new Order((seq) => this.overtaken || (seq > this.cursor && this.waits.expecting));
 
   constructor(readonly attempt: Attempt) {
     this.waits = new Waits(this);
@@ -86,10 +91,21 @@ export class Journal {
     throw this.fail(`step_differs: step "${name}" is saved as a ${step.kind}, but the handler now uses it as a ${kind}; rename the step, or give the changed code a new target`);
   }
 
+  /** Resolves when it is the step's turn to return to the handler; see Order. Until then, the task is not suspended. */
+  async turn(step: Step, opened = false): Promise<Step> {
+    this.waits.busy(1);
+    await this.order.turn(step, opened);
+    this.waits.busy(-1);
+    return step;
+  }
+
   /** Waits for changes and reads them. */
   async poll(): Promise<void> {
     const page = await this.list(longPollMs);
+    const saving = new Set(this.sending.map((save) => save.name));
+    this.overtaken ||= (page.steps ?? []).some((step) => saving.has(step.name));
     this.read(page);
+    this.order.resume();
     if (!page.more && ["completed", "failed", "cancelled", "timed_out", "rolled_back"].includes(page.state ?? "")) this.attempt.stop(`the task is ${page.state}`);
   }
 
@@ -161,7 +177,11 @@ export class Journal {
   private async flush(): Promise<void> {
     this.waits.busy(1);
     await new Promise(setImmediate);
-    while (this.queue.length > 0) await this.send(this.take());
+    while (this.queue.length > 0) {
+      await this.send((this.sending = this.take()));
+      [this.sending, this.overtaken] = [[], false];
+      this.order.resume();
+    }
     this.saving = undefined;
     this.waits.busy(-1);
   }

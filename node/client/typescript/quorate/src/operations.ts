@@ -45,7 +45,7 @@ class OpenWait<T> implements Wait<T> {
     try {
       await this.opened;
       await journal.waits.until(this.frame, [this.step], "one");
-      return valueOf(journal.get(this.step) as Step);
+      return valueOf(await journal.turn(journal.get(this.step) as Step));
     } finally {
       this.leave(false);
     }
@@ -147,7 +147,7 @@ export function call<Out>(frame: Frame, name: string, task: unknown, input: unkn
 export function start<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions = {}): Promise<Handle<Out>> {
   const started = named(frame, name, async (full) => {
     await openChildren(frame, task as Declaration<unknown, unknown>, [childOf(frame, full, task, input, options)]);
-    const step = frame.journal.get(full) as Step;
+    const step = await frame.journal.turn(frame.journal.get(full) as Step, true);
     if (!step.task_id) throw outcomeOf(step); // policy has rejected it
     return (task as Declaration<unknown, Out>).handle(step.task_id);
   });
@@ -165,7 +165,9 @@ export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknow
     const names = frame.claimItems(full, list.length);
     await openChildren(frame, task, names.map((step, i) => childOf(frame, step, task, list[i], { ...options, key: keys[i] })));
     await frame.journal.waits.until(frame, names, "all");
-    return names.map((step) => outcomeOf(frame.journal.get(step) as Step));
+    const children = names.map((step) => frame.journal.get(step) as Step);
+    if (children.length > 0) await frame.journal.turn(children.reduce((a, b) => (b.seq > a.seq ? b : a)));
+    return children.map(outcomeOf);
   });
 }
 
@@ -186,6 +188,7 @@ export function first(frame: Frame, name: string, waits: Readonly<Record<string,
       const finished = names.map((step) => journal.get(step) as Step).filter((step) => step.state !== "open");
       race = await saveValue(frame, full, finished.reduce((a, b) => (b.seq < a.seq ? b : a)).name, 0);
     }
+    await journal.turn(race);
     const won = entries.find(([, wait]) => wait.step === race.value);
     if (!won) throw journal.fail(`step_differs: the race "${full}" was won by ${JSON.stringify(race.value)}, which is not among ${names.join(", ")}; rename the race`);
     for (const [, wait] of entries) wait.leave(wait !== won[1]);

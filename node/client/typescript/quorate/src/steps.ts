@@ -61,6 +61,11 @@ function requireFunction(run: unknown): void {
   if (typeof run !== "function") throw new TypeError(`pass a function, such as () => work(), not a value of type ${typeName(run)}`);
 }
 
+function requireContentType(type: unknown): void {
+  if (type === undefined || (typeof type === "string" && /^[ -~]*$/.test(type))) return;
+  throw new TypeError(`contentType is ${JSON.stringify(type)}; it must be a media type in ASCII, such as "text/csv"`);
+}
+
 function requireCount(option: string, value: number, least: number): number {
   if (!Number.isInteger(value) || value < least) throw new RangeError(`${option} is ${value}; it must be an integer of at least ${least}`);
   return value;
@@ -81,10 +86,13 @@ function triesOf(frame: Frame, o: StepOptions, ...more: string[]): Tries {
 
 /** Returns the finished step, which it computes and saves unless it is kept. */
 async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
-  const { journal, attempt } = frame;
+  const { journal } = frame;
   await journal.ready();
-  const kept = journal.kept(name, work.kind);
-  if (kept) return kept;
+  return journal.turn(journal.kept(name, work.kind) ?? await execute(frame, name, tries, work));
+}
+
+async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
+  const { journal, attempt } = frame;
   const started = performance.now();
   const took = (): number => Math.round(performance.now() - started) / 1000;
   journal.waits.busy(1);
@@ -203,7 +211,7 @@ async function relay(frame: Frame, name: string, run: () => Chunks | PromiseLike
 export function file(frame: Frame, name: string, content: unknown, options: FileOptions = {}): Promise<StoredFile> {
   if (content instanceof Promise) content.catch(() => {}); // a replay does not await it
   return named(frame, name, async (full) => {
-    const tries = argument(frame, full, () => triesOf(frame, options, "contentType"));
+    const tries = argument(frame, full, () => (requireContentType(options.contentType), triesOf(frame, options, "contentType")));
     const restartable = typeof content === "function"; // an iterator would continue after the part that it has returned
     return valueOf(await perform(frame, full, restartable ? tries : { ...tries, once: true }, {
       kind: "file",

@@ -218,6 +218,6 @@ export interface Context extends Steps {
   save(state: unknown): Promise<void>;
   /** Waits for a resource, and holds it while `use` runs. */
   reserve<T>(resource: Resource, use: (reservation: Reservation) => T | PromiseLike<T>): Promise<T>;
-  /** Offers the task and waits. After true, another holder has the task and the handler must return. */
+  /** Offers the task and waits. After true, another holder has the task and the handler must return. In an effect, it throws PermanentError. */
   handOff(context?: Readonly<Record<string, unknown>>, options?: HandoffOptions): Promise<boolean>;
 }

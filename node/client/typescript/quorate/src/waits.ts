@@ -32,6 +32,11 @@ export class Waits {
 
   constructor(private readonly journal: Journal) {}
 
+  /** Whether a poll is under way that can end a wait. */
+  get expecting(): boolean {
+    return this.polling && this.waiters.size > 0;
+  }
+
   /** Resolves when enough of the steps, which must exist, have finished. */
   async until(frame: Frame, names: readonly string[], need: Need): Promise<void> {
     await this.journal.ready();
@@ -95,6 +100,7 @@ export class Waits {
       // the attempt was stopped, which woke the waiters
     } finally {
       this.polling = false;
+      this.journal.order.resume();
     }
   }
 

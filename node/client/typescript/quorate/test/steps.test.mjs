@@ -139,6 +139,62 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     assert.equal(Buffer.from(await handle.file("é/a b.txt")).toString(), "a😀");
   }));
 
+  // Branch A continues only after B has finished, which a replay must reproduce without running a function.
+  const operations = {
+    step: (t, name) => t.step(name, () => 0),
+    sleep: (t, name) => t.sleep(name, 0),
+    call: (t, name, child) => t.call(name, child),
+    start: (t, name, child) => t.start(name, child),
+    map: (t, name, child) => t.map(name, child, [1, 2]),
+  };
+  for (const [kind, operation] of Object.entries(operations)) for (const count of [1, 4]) {
+    test(`a replay gives a repeated name to the same branch after ${count} × ${kind}`, () => withWorker((app, id) => {
+      const child = app.task(`child:${id}`, () => 0);
+      return app.task(`branches:${id}`, async (t) => {
+        const finished = barrier(2);
+        const values = await Promise.all([
+          t.step("slow", finished).then(() => t.step("fmt", () => "A")),
+          (async () => {
+            for (let i = 0; i < count; i++) await operation(t, `fast${i}`, child);
+            return t.step("fmt", () => "B").finally(() => void finished());
+          })(),
+        ]);
+        if (t.attempt === 1) throw new Error("replay");
+        return values;
+      }, { lease: "10m", retryDelay: 1 });
+    }, async (task) => assert.deepEqual(await run(task), ["A", "B"])));
+  }
+
+  test("a long sleep does not suspend a branch that is still replaying", () => withWorker((app, id) => app.task(`beside:${id}`, async (t) => {
+    t.sleep("late", "1d").catch(() => {}); // this starts the wait
+    await t.map("n", (n) => n, Array(1000).keys(), { concurrency: t.attempt === 1 ? 500 : 1 });
+    if (t.attempt === 1) throw new Error("replay");
+    return "done";
+  }, { lease: "10m", retryDelay: 1 }), async (task) => assert.equal(await run(task), "done")));
+
+  test("an effect cannot be handed off", () => withWorker((app, id) => app.effect(`pay:${id}`, (t, timeout) => t.handOff({}, { timeout }).catch(String), { approvers: 1 }), async (pay, app) => {
+    const handle = await pay.submit(100, { key: randomUUID() });
+    await app.request("POST", `/v1/tasks/${handle.id}/approve`, { by: "test" });
+    assert.match(String(await handle.result()), /PermanentError: an exactly_once task cannot be handed off/);
+  }));
+
+  for (const [name, operation] of Object.entries({
+    sleep: (t) => t.sleep("s", "soon"),
+    signal: (t) => t.signal("s", { timeout: "soon" }),
+    step: (t) => t.step("s", () => 0, { retryDelay: "soon" }),
+    file: (t) => t.file("s", "text", { contentType: "soon\n" }),
+    reserve: (t) => t.reserve({ name: "s", timeout: "soon" }, () => 0),
+    handOff: (t) => t.handOff({}, { timeout: "soon" }),
+  })) {
+    test(`an invalid argument of ${name} fails the task at once`, () => {
+      let calls = 0;
+      return withWorker((app, id) => app.task(`invalid:${id}`, (t) => (calls++, operation(t)), { lease: "10m" }), async (task) => {
+        await assert.rejects(run(task), /"soon/);
+        assert.equal(calls, 1);
+      });
+    });
+  }
+
   test("a replay reads every page of kept steps", () => {
     let calls = 0;
     return withWorker((app, id) => app.task(`many:${id}`, async (t) => {

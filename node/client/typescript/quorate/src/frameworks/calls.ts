@@ -8,6 +8,7 @@ import { createHash } from "node:crypto";
 import { ReleaseError } from "../errors.js";
 import { current, Frame, frameOf } from "../frame.js";
 import { failure } from "../outcome.js";
+import type { Step } from "../step-types.js";
 import { saveValue } from "../steps.js";
 import { TokenSender } from "../tokens.js";
 import type { Context } from "../types.js";
@@ -105,6 +106,7 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
       journal.waits.busy(-1);
     }
   }
+  await journal.turn(journal.get(step) as Step);
   const outcome = kept(frame, step) ?? { result: undefined };
   if ("error" in outcome) throw outcome.error;
   return outcome.result;
