@@ -32,7 +32,7 @@ func (c *Client) PutFile(ctx context.Context, id, name string, u api.FileUpload,
 		return f, fmt.Errorf("client: read file %q: %w", name, err)
 	}
 	if all.Size() > api.MaxFileBytes {
-		return f, api.Errorf(http.StatusRequestEntityTooLarge, 1, "payload_too_large", api.RetryNo, "file %q exceeds %d bytes", name, api.MaxFileBytes).
+		return f, api.Errorf(http.StatusRequestEntityTooLarge, 2, "payload_too_large", api.RetryNo, "file %q exceeds %d bytes", name, api.MaxFileBytes).
 			WithHint("split it into several files, or store it elsewhere and save a reference")
 	}
 	path := filePath(id, name) + "?" + query("agent_id", u.AgentID, "epoch", strconv.FormatUint(u.Epoch, 10)).Encode()
