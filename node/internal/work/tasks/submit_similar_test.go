@@ -32,6 +32,8 @@ func TestAlike(t *testing.T) {
 			f.Set(reflect.ValueOf(new(time.Now())))
 		case *api.RetryPolicy:
 			f.Set(reflect.ValueOf(&api.RetryPolicy{}))
+		case *api.TaskLimit:
+			f.Set(reflect.ValueOf(&api.TaskLimit{}))
 		default:
 			t.Fatalf("%s is a %s: say here how it is set", typ.Field(i).Name, f.Type())
 		}
