@@ -38,7 +38,8 @@ func TestTwoAgentsInShell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	scripts := shellCode.FindAllStringSubmatch(string(page), -1)
+	section, _, _ := strings.Cut(string(page), "\n## Any command")
+	scripts := shellCode.FindAllStringSubmatch(section, -1)
 	if len(scripts) != 2 {
 		t.Fatalf("docs/agents.md has %d scripts", len(scripts))
 	}

@@ -293,7 +293,7 @@ func TestInvalidLimitsAndTasks(t *testing.T) {
 		}
 		spec := limited("k")
 		spec.IdempotencyKey = "once"
-		if c.Submit(spec) != c.Submit(spec) {
+		if first := c.Submit(spec); c.Submit(spec) != first {
 			t.Error("the same request created two tasks")
 		}
 		spec.Limit.Key = "other"
