@@ -176,6 +176,9 @@ func sizeOf(t *api.TaskSpec) int {
 	if t.RetryPolicy != nil {
 		n += len(t.RetryPolicy.Backoff)
 	}
+	if t.Limit != nil {
+		n += len(t.Limit.Name) + len(t.Limit.Key)
+	}
 	return n
 }
 
