@@ -20,9 +20,10 @@ const MinTaskRetention = ledger.MinRetentionMillis * time.Millisecond
 // Limits of retentionLoop.
 const (
 	retentionInterval  = 15 * time.Second
-	retentionPage      = 512 // tasks deleted per command
-	retentionIdlePages = 32  // consecutive pages without a deletion that end a round
-	retentionSessions  = 64  // once a round has looked up this many sessions, it ends after the current page
+	retentionPage      = 512  // tasks deleted per command
+	retentionSteps     = 8192 // a page ends at the task that reaches this many steps, because deleting them blocks the shard
+	retentionIdlePages = 32   // consecutive pages without a deletion that end a round
+	retentionSessions  = 64   // once a round has looked up this many sessions, it ends after the current page
 )
 
 var finishedStates = []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}
@@ -127,6 +128,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 			n.Cfg.Logger.Warn("cannot scan for expired tasks", "layer", "L7", "shard", shard, "error", err)
 			return ledger.TaskID{}
 		}
+		limitSteps(&page)
 		cmds := s.of(page.Tasks)
 		if barren++; len(cmds) > 0 {
 			barren = 0
@@ -143,6 +145,16 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		}
 	}
 	return q.After
+}
+
+// limitSteps shortens a page whose tasks have many steps.
+func limitSteps(page *ledger.Page) {
+	steps := uint32(0)
+	for i := 0; i < len(page.Tasks)-1; i++ {
+		if steps += page.Tasks[i].Steps.Seq; steps >= retentionSteps {
+			page.Tasks, page.Next, page.More = page.Tasks[:i+1], page.Tasks[i].ID, true
+		}
+	}
 }
 
 // evictions selects the tasks to delete in one round.
