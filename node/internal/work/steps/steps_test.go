@@ -18,7 +18,10 @@ func TestStepsSurviveHoldersAndLeaders(t *testing.T) {
 		var last holder
 		for round := range 4 { // more crashes than retries: each new step resets the count
 			h := take(c, fmt.Sprint("agent", round), "run:job")
-			if expect(t, "the attempt", h.Attempt, round+1); round > 0 {
+			if h.Attempt < round || h.Attempt > round+1 { // a lease that only the killed leader knew uses no attempt
+				t.Errorf("round %d has attempt %d", round, h.Attempt)
+			}
+			if round > 0 {
 				expect(t, "the number of kept steps", len(h.KeptSteps.Steps), round+1)
 				expect(t, "the large value", string(h.KeptSteps.Steps[0].Value), large)
 				c.ExpectCode("stale_lease", nodetest.Err(last.try(value("late", "1"))))
