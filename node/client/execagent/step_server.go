@@ -103,7 +103,7 @@ func (s *stepServer) accept() {
 		if conn, err := s.listener.Accept(); err == nil {
 			s.serving.Go(func() { s.serve(conn) })
 		} else if !errors.Is(err, net.ErrClosed) {
-			time.Sleep(acceptPause) // such as a lack of file descriptors
+			time.Sleep(acceptPause) // back off after a temporary error, such as a lack of file descriptors
 		}
 	}
 }

@@ -77,7 +77,7 @@ func (h holder) steps() map[string]api.Step {
 // await waits until a step has finished.
 func (h holder) await(name string) api.Step {
 	h.c.T().Helper()
-	for page, end := (api.StepPage{}), time.Now().Add(5*time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) { // virtual time must pass if the task has finished
+	for page, end := (api.StepPage{}), time.Now().Add(5*time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) { // the poll of a finished task returns at once, and would stop virtual time
 		page = must(h.cl.Steps(h.c.T().Context(), h.TaskID, page.Next, time.Minute))(h.c.T())
 		for _, s := range page.Steps {
 			if s.Name == name && s.State != api.StepOpen {

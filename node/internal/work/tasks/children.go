@@ -21,8 +21,8 @@ type Child struct {
 	Effect   bool // it is exactly_once
 }
 
-// Rejected reports whether the child was refused for good, by a rule or because its key belongs to another request.
-// Any other error is the request's own, or may pass.
+// Rejected reports whether the child was permanently rejected, by a rule or because its key belongs to another request.
+// Any other error is a malformed request, or is temporary.
 func (c *Child) Rejected() bool {
 	e := c.Error
 	return e != nil && e.Retry == api.RetryNo && (e.Status == http.StatusForbidden || e.Code == ledger.KeyReused.String() || e.Code == ledger.ComplianceRefused.String())

@@ -143,9 +143,9 @@ func TestResetWhenAStepRunsAgain(t *testing.T) {
 			t.Fatal(body)
 		}
 		h.nextAttempt()
-		h.send("draft", "anew")
-		h.follow(c.Admin, r.last.ID).expect("reset draft", "text draft anew")
-		h.follow(c.Admin, "").expect("text draft anew")
+		h.send("draft", "redo")
+		h.follow(c.Admin, r.last.ID).expect("reset draft", "text draft redo")
+		h.follow(c.Admin, "").expect("text draft redo")
 	})
 }
 
