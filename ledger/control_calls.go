@@ -21,6 +21,12 @@ type Call struct {
 	Status       uint32 // HTTP status returned to the caller
 	In, Out      uint64 // token counts from the response
 	Nano         uint64 // cost, in billionths of a currency unit
+
+	// Since Format3.
+	Model     string
+	Root      TaskID // the topmost ancestor of Task; zero if Task has no parent
+	Estimated bool   // the origin did not report the usage completely
+	Unpriced  bool   // the model has no price, so Nano comes from the fallback price
 }
 
 // MaxCalls is the maximum number of calls in one command.

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -94,24 +92,19 @@ type budgetHold struct {
 // urgencies maps task priorities to queue priorities.
 var urgencies = map[string]int{"low": 0, "": 1, "normal": 1, "high": 2, "critical": 3}
 
-// admit waits until any backoff that the origin requested is over. It then reserves the call's estimated
-// usage from each applicable budget, or rejects the call. The caller must settle the returned reservations.
-func (n *Proxy) admit(ctx context.Context, x *credential.Parsed, who worker) (list []budgetHold, err error) {
-	budgets := n.secrets.Budgets()
-	l := n.budgetShares.line(x.Name)
-	if len(budgets) == 0 && l.open(n.LedgerMillis()) { // fast path
+// admit reserves the call's estimated usage from each applicable budget, or rejects the call. The caller
+// must settle the returned reservations.
+func (n *Proxy) admit(ctx context.Context, c *call) (list []budgetHold, err error) {
+	budgets, x, who := n.secrets.Budgets(), c.of, c.who
+	if len(budgets) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	urgency := urgencies[who.Priority]
-	if !l.open(n.LedgerMillis()) {
-		if until := l.held(); until > n.LedgerMillis()+maxWait.Milliseconds() || !l.wait(ctx, urgency, l.place(), n.LedgerMillis) {
-			return nil, problem.UpstreamBusy(x.Origin, l.held()-n.LedgerMillis())
-		}
-	}
 	usual := n.budgetShares.usualOf(x.Name)
-	needs := [ledger.NumMeters]int64{ledger.MeterCalls: 1, ledger.MeterTokens: max(usual.tokens.Load(), 1), ledger.MeterNano: max(usual.nano.Load(), 1), ledger.MeterOpen: 1}
+	needs := [ledger.NumMeters]int64{ledger.MeterCalls: 1, ledger.MeterTokens: max(usual.tokens.Load(), int64(c.quote.Tokens()), 1),
+		ledger.MeterNano: max(usual.nano.Load(), int64(c.quote.Nano), 1), ledger.MeterOpen: 1}
 	for _, b := range budgets {
 		if !budgetApplies(b, x.Name, who) {
 			continue
@@ -165,8 +158,21 @@ func (n *Proxy) reserve(ctx context.Context, p *budgetShare, need int64, urgency
 	}
 }
 
+// account settles a call's budgets and queues its audit record.
+func (n *Proxy) account(c *call, r *http.Request, charge metering.Charge) {
+	n.settle(c.taken, &charge)
+	if usual := n.budgetShares.usualOf(c.name); charge.Tokens() > 0 {
+		usual.note(&usual.tokens, int64(charge.Tokens()))
+		usual.note(&usual.nano, int64(charge.Nano))
+	}
+	task, _ := ledger.ParseTaskID(c.who.Task) // zero if the agent holds no task
+	n.calls.add(ledger.Call{Millis: n.LedgerMillis() - n.Cfg.Now().Sub(c.began).Milliseconds(), Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Agent: c.who.Agent,
+		Fleet: c.who.Fleet, Task: task, Method: r.Method, Path: c.place.escaped, Status: uint32(c.status), In: charge.In, Out: charge.Out, Nano: charge.Nano,
+		Model: charge.Model, Estimated: charge.Estimated, Unpriced: charge.Unpriced})
+}
+
 // settle replaces a call's reservations with its actual usage. u is nil if the call was not made.
-func (n *Proxy) settle(list []budgetHold, u *usage) {
+func (n *Proxy) settle(list []budgetHold, u *metering.Charge) {
 	for _, t := range list {
 		took := int64(0)
 		switch {
@@ -174,46 +180,13 @@ func (n *Proxy) settle(list []budgetHold, u *usage) {
 		case t.meter == ledger.MeterCalls:
 			took = 1
 		case t.meter == ledger.MeterTokens:
-			took = int64(u.tokens())
+			took = int64(u.Tokens())
 		case t.meter == ledger.MeterNano:
-			took = int64(u.nano)
+			took = int64(u.Nano)
 		}
 		if t.settle(t.need, took, t.began); t.meter == ledger.MeterOpen {
 			t.line.free(n.LedgerMillis())
 		}
-	}
-}
-
-// busy is the message that tells other nodes that an origin has asked clients to back off.
-type busy struct {
-	Credential string `json:"credential"`
-	Until      int64  `json:"until"`
-}
-
-// backOffIfBusy pauses the credential's calls on all nodes after a 429 response, or a 5xx response with
-// Retry-After.
-func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
-	after := r.Header.Get("Retry-After")
-	if r.StatusCode != http.StatusTooManyRequests && (after == "" || r.StatusCode < 500) {
-		return
-	}
-	wait := defaultBackoff
-	if s, err := strconv.ParseFloat(after, 64); err == nil && s >= 0 {
-		wait = time.Duration(min(s, maxBackoff.Seconds()) * float64(time.Second))
-	} else if at, err := http.ParseTime(after); err == nil {
-		wait = min(at.Sub(n.Cfg.Clock.Now()), maxBackoff)
-	}
-	b := busy{c.name, n.LedgerMillis() + wait.Milliseconds()}
-	n.budgetShares.line(c.name).hold(b.Until)
-	n.NotifyPeers(route.NotifyBusy, b)
-	if r.StatusCode == http.StatusTooManyRequests && wait > defaultBackoff { // defer tasks only if the origin gave a reset time, or they could retry forever
-		n.throttle(c, b.Until, c.origin.Host+" is rate limiting calls")
-	}
-}
-
-func (n *Proxy) onBusy(_ uint64, b busy) {
-	if _, known := n.secrets.Known(b.Credential); known && b.Until < n.LedgerMillis()+2*maxBackoff.Milliseconds() {
-		n.budgetShares.line(b.Credential).hold(b.Until)
 	}
 }
 

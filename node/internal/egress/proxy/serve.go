@@ -6,14 +6,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/http/httputil"
 	"net/url"
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -24,6 +23,7 @@ type call struct {
 	tasks  heldTasksRequest // selects the tasks that the call may belong to
 	name   string           // credential name
 	of     *credential.Parsed
+	quote  metering.Quote
 	taken  []budgetHold // budget reservations
 	place  proxyPath
 	origin *url.URL
@@ -128,7 +128,10 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 		return nil, problem.Internal(err)
 	}
 	c.tasks = callerTasks(r, c)
-	if c.taken, err = n.admit(r.Context(), x, c.who); err != nil {
+	if err = n.awaitOrigin(r.Context(), c); err == nil {
+		c.taken, err = n.admit(r.Context(), c)
+	}
+	if err != nil {
 		n.refused(c, err)
 		return nil, err
 	}
@@ -137,38 +140,14 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
-// rewrite builds the upstream request. ReverseProxy has already removed the hop-by-hop headers.
-func rewrite(p *httputil.ProxyRequest) {
-	c, out := callOf(p.In.Context()), p.Out
-	clean(out.Header, c.token)
-	out.URL.Scheme, out.URL.Host, out.Host, out.URL.User = c.origin.Scheme, c.origin.Host, c.origin.Host, nil
-	out.URL.Path, out.URL.RawPath = "/"+strings.Join(c.place.parts, "/"), c.place.escaped
-	if strings.Contains(out.URL.RawQuery, c.token) {
-		out.URL.RawQuery = ""
-	}
-	out.Trailer = nil
-	if out.GetBody != nil { // undo ReverseProxy's wrapping of the buffered body
-		out.Body, _ = out.GetBody()
-	}
-	if out.Header.Get("User-Agent") == "" {
-		out.Header.Set("User-Agent", "quorate")
-	}
-	out.Header.Set("Accept-Encoding", "identity") // a compressed response could not be scanned for the secret
-	out.Header.Set(c.header, c.value)
-}
-
 // modifyResponse checks and sanitizes the response headers, and wraps the body to redact the secret.
 func (n *Proxy) modifyResponse(r *http.Response) error {
 	c := callOf(r.Request.Context())
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
 	}
-	if to := r.Header.Get("Location"); to != "" {
-		within, host := c.rewriteRedirect(r.Request.URL, to)
-		if within == "" {
-			return problem.UpstreamRedirectRefused.Errorf("%s redirected to a different origin, %.256q", c.origin.Host, host)
-		}
-		r.Header.Set("Location", within)
+	if err := c.rewriteLinks(r); err != nil {
+		return err
 	}
 	n.backOffIfBusy(c, r)
 	cleanResponse(r.Header, c.secret)
@@ -195,23 +174,6 @@ func bufferResponse(r *http.Response) error {
 	_ = r.Body.Close() // fully read
 	r.Body = io.NopCloser(bytes.NewReader(b))
 	return nil
-}
-
-// rewriteRedirect rewrites a same-origin redirect to a proxy path. For any other redirect it returns "" and
-// the target host.
-func (c *call) rewriteRedirect(from *url.URL, to string) (path, host string) {
-	u, err := from.Parse(to)
-	if err != nil {
-		return "", "an invalid URL"
-	}
-	if u.Scheme != c.origin.Scheme || !strings.EqualFold(u.Host, c.origin.Host) || u.User != nil {
-		return "", u.Host
-	}
-	path = strings.TrimSuffix(Prefix, "/") + "/" + c.name + u.EscapedPath()
-	if u.RawQuery != "" {
-		path += "?" + u.RawQuery
-	}
-	return path, ""
 }
 
 // failed is the reverse proxy's error handler. It stores the error for Serve to return.
@@ -284,18 +246,11 @@ func (d *download) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// ended settles a call's budgets and queues its audit record, whether or not it succeeded.
+// ended determines the charge of a call, whether or not it succeeded.
 func (n *Proxy) ended(c *call, r *http.Request) {
 	u := &c.read.usage
 	if u.nano == 0 {
 		u.nano = c.of.Cost(u.model, u.in, u.out, u.cached, u.written)
 	}
-	n.settle(c.taken, u)
-	if usual := n.budgetShares.usualOf(c.name); u.tokens() > 0 {
-		usual.note(&usual.tokens, int64(u.tokens()))
-		usual.note(&usual.nano, int64(u.nano))
-	}
-	task, _ := ledger.ParseTaskID(c.who.Task) // zero if the agent holds no task
-	n.calls.add(ledger.Call{Millis: n.LedgerMillis() - n.Cfg.Now().Sub(c.began).Milliseconds(), Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Agent: c.who.Agent,
-		Fleet: c.who.Fleet, Task: task, Method: r.Method, Path: c.place.escaped, Status: uint32(c.status), In: u.in + u.cached + u.written, Out: u.out, Nano: u.nano})
+	n.account(c, r, metering.Charge{Model: u.model, In: u.in + u.cached + u.written, Out: u.out, Nano: u.nano})
 }

@@ -1,0 +1,20 @@
+package api
+
+// TaskVerdict is a judgment of a completed task's result. It counts towards the evidence of the
+// agent that produced the result.
+type TaskVerdict struct {
+	Correct bool   `json:"correct" doc:"False counts the attempt as a failure of the agent. The task stays completed"`
+	Reason  string `json:"reason,omitempty"`
+	EvalSet string `json:"eval_set,omitempty" doc:"Digest of the eval set that the task belongs to"`
+	By      string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
+}
+
+// Evidence is the record of one version of an agent for one capability. Old outcomes have less
+// weight, so the counts are fractional.
+type Evidence struct {
+	AgentID    string  `json:"agent_id"`
+	Capability string  `json:"capability"`
+	Version    string  `json:"version"`
+	Good       float64 `json:"good" doc:"Weight of completed attempts that were not judged wrong"`
+	Bad        float64 `json:"bad" doc:"Weight of failed attempts, lost leases and wrong answers"`
+}
