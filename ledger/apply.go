@@ -127,11 +127,15 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 		return 0, nil, Outcome{Code: NotFound, ID: id}
 	case e.open() && e.epoch == c.epoch && e.agent == c.agent && !e.x.Inquiry.Restored:
 		return i, e, Outcome{}
-	case c.as != endNone && e.epoch == c.epoch && e.agent == c.agent && (e.ended == c.as || e.ended == endFailed && c.as == endCompleted && e.gated()):
+	case c.as != endNone && e.epoch == c.epoch && e.agent == c.agent && (e.ended == c.as || e.ended == endFailed && c.as == endCompleted && (e.gated() || t.lacksVerdict(e, c.result))):
 		if e.x != nil && c.as == endCompleted && !bytes.Equal(t.resultOf(e), c.result) {
 			return 0, nil, t.refuse(e, ResultDiffers, c)
 		}
-		return 0, nil, e.outcome(OK, true)
+		o := e.outcome(OK, true)
+		if e.ended != c.as && t.journal.rules >= Format3 {
+			o.Detail = e.err // the reason that the result was refused, in case the first response was lost
+		}
+		return 0, nil, o
 	case e.x != nil && e.logged() && c.epoch > e.epoch:
 		return 0, nil, t.refuse(e, StaleLease, c) // the ledger assigns this task's epochs and never issued this one
 	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
@@ -158,6 +162,9 @@ func (t *Tasks) complete(c *Complete) Outcome {
 	}
 	if e.x != nil && (e.gated() || t.reportsGated(e, c.Result)) {
 		return e.outcome(NotJudged, false)
+	}
+	if e.x != nil && t.lacksVerdict(e, c.Result) {
+		return t.checkBroken(i, e, c)
 	}
 	return t.completed(i, e, c)
 }

@@ -182,6 +182,7 @@ var commands = [256]commandInfo{
 	kindFirstTokenPut:  onControl(Format3, (*Control).firstTokenPut),
 
 	kindAgentOwner:     onControl(Format3, (*Control).agentOwner),
+	kindReportIssued:   onControl(Format3, (*Control).reportIssued),
 	kindBackupReport:   onControl(Format3, (*Control).backupReport),
 	kindResourcePut:    onControl(Format3, (*Control).resourcePut),
 	kindResourceDelete: onControl(Format3, (*Control).resourceDelete),

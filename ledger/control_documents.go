@@ -122,7 +122,11 @@ func (c *Control) documentRemove(x *DocumentRemove) Outcome {
 }
 
 func (c *Control) recordDocument(x *Document, verb, by string, text []byte) {
-	c.record(Record{Verb: verb, Actor: by, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes), ResultDigest: digest(text)})
+	r := Record{Verb: verb, Actor: by, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes), ResultDigest: digest(text)}
+	if x.class() == ClassGate && c.journal.rules >= Format3 {
+		r.Fleet, r.Capability = gateScope(x.Text)
+	}
+	c.record(r)
 }
 
 func (x *Document) key() string { return x.Name }

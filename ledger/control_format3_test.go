@@ -14,6 +14,7 @@ func fullResourceAndTallyCommands() []Command {
 	return []Command{
 		&ResourcePut{id, 7, 8, []byte(`{}`), true, "sha256:01", []byte{1}, "ann"},
 		&ResourceDelete{id, AnyRevision, "ann"},
+		&ReportIssued{[32]byte{1}, "eu", "ann", "n1"},
 		&BackupReport{"succeeded/n1", 7, []byte(`{}`), "ann", true, "a.qbk"},
 		&TalliesImport{tallies, 1_790_000_000_000, []uint64{0, 9}},
 		&TalliesAdd{1, 9, 12, tallies},

@@ -207,6 +207,6 @@ func (c *Control) resourceDelete(x *ResourceDelete) Outcome {
 }
 
 func (c *Control) recordResource(verb string, x *Resource, by, note string) {
-	c.record(Record{Verb: verb, Actor: by, Fleet: x.Fleet, Epoch: x.Revision, ResultDigest: digest(x.JSON),
+	c.record(Record{Verb: verb, Actor: by, Fleet: x.Fleet, Epoch: x.Revision, ResultDigest: digest(x.JSON), Pack: pinnedPacks(x),
 		Detail: cut(c.journal.recordText(x.Kind+"/"+x.Name+note), maxDetailBytes)})
 }

@@ -120,6 +120,8 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		return e.outcome(BadState, false)
 	case c.Passed && t.reportsGated(e, c.Result):
 		return e.outcome(NotJudged, false)
+	case c.Passed && t.lacksVerdict(e, c.Result):
+		return t.checkBroken(i, e, &c.Complete)
 	case e.state == StateUnknown && !t.checking(e).IsZero():
 		if bytes.Equal(t.resultOf(e), c.Result) {
 			return e.outcome(OK, true)
@@ -219,12 +221,17 @@ func (t *Tasks) checkFinished(v *entry) {
 	t.rec = Record{Verb: VerbChecked, Agent: e.agent, Actor: v.agent, Epoch: e.epoch, ResultDigest: digest(t.resultOf(e))}
 	if v.state != StateCompleted {
 		e.err = "its check " + v.id.String() + " is " + v.state.String()
-		t.rec.Detail = e.err
+		if t.rec.Detail = e.err; v.err != "" && t.journal.rules >= Format3 {
+			e.err = cut(e.err+": "+v.err, maxErrorBytes)
+		}
 		t.touch(i, e)
 		t.record(e, e.state, e.state)
 		return
 	}
 	passed, reason := parseCheckResult(t.resultOf(v))
+	if t.journal.rules >= Format3 {
+		passed, reason, _ = ReadVerdict(t.resultOf(v)) // a check task completes only with a verdict
+	}
 	e.x.Waits = nil
 	if passed {
 		t.annotateEvent(v.id, SaidYes)
@@ -263,14 +270,14 @@ func (t *Tasks) dropCheck(x *Txn) {
 	t.move(i, v, StateCancelled, false)
 }
 
-// parseCheckResult parses a check task's result. It passes if it is true, or an object whose "passed"
+// parseCheckResult parses a check task's result before format 3. It passes if it is true, or an object whose "passed"
 // member is true. The optional "reason" member explains a failure.
 func parseCheckResult(result []byte) (passed bool, reason string) {
 	b := skipSpace(result)
 	if len(b) == 0 || b[0] != '{' {
-		return parseVerdictLiteral(b) == verdictYes, "the check refused it"
+		return parseVerdictLiteral(b) == verdictYes, defaultRefusal
 	}
-	reason = "the check refused it"
+	reason = defaultRefusal
 	eachMember(b, func(name string, value []byte) {
 		switch name {
 		case `"passed"`:

@@ -189,6 +189,7 @@ const (
 	VerbAgentOwner        = "agent_owner"  // Fleet became the owner of the agent ID, unless Detail is "removed"
 	VerbResourcePut       = "resource_put" // Detail is KIND/NAME; Epoch is the revision; ResultDigest is that of the JSON
 	VerbResourceDelete    = "resource_delete"
+	VerbReport            = "report"        // ResultDigest is that of a compliance report; Detail is the node that generated it
 	VerbBackup            = "backup"        // Detail is the file and its size
 	VerbBackupFailed      = "backup_failed" // Detail is the error
 	VerbScheduleSkip      = "schedule_skip" // Detail names the schedule, the times that created no task, and the reason

@@ -3,6 +3,8 @@ package node
 import (
 	"io"
 
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/policy/compliance/report"
 	"github.com/quorate/quorate/node/internal/policy/quality"
@@ -52,6 +54,20 @@ type RankingReplay = agents.Replay
 // NewRankingReplay returns a replay with the given weights; see [Config.RankSuccess].
 func NewRankingReplay(success, load, trust float64) (*RankingReplay, error) {
 	return agents.NewReplay(success, load, trust)
+}
+
+// GateCheck is the compiled schema and expression of a quality gate.
+type GateCheck = quality.Check
+
+// CompileGate compiles a gate's schema and expression, to evaluate results exactly as a cluster does. The
+// expression can use the given variables besides input and result.
+func CompileGate(g api.Gate, variables ...string) (*GateCheck, error) {
+	return quality.Compile(g, variables...)
+}
+
+// ReadVerdict parses the result of a gate's check task, as a cluster does. ok is false if it is no verdict.
+func ReadVerdict(result []byte) (passed bool, reason string, ok bool) {
+	return ledger.ReadVerdict(result)
 }
 
 // GateReplay evaluates past results against a quality gate.

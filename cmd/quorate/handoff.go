@@ -342,6 +342,9 @@ func (c *taskEndCmd) end(ctx context.Context, con console, cl *client.Client, s 
 	if v[0].Error != nil {
 		return v[0].Error
 	}
+	if v[0].Reason != "" {
+		say(con.err, "the result was rejected: %s\n", v[0].Reason)
+	}
 	t, err := cl.Task(ctx, c.ID, 0)
 	return showTask(con, t, err, c.JSON)
 }

@@ -242,8 +242,8 @@ func (s *polledSession) settle(seq uint64, list []api.Settlement) {
 	m := &wire.SessionResponse{}
 	m.Settled = &pb.Settled{Seq: seq, Count: uint32(len(list))}
 	for i, v := range s.verdicts(list) {
-		if v.Error != nil {
-			m.Settled.Verdicts = append(m.Settled.Verdicts, &pb.SettleVerdict{Index: uint32(i), Problem: wire.ProblemOf(v.Error)})
+		if v.Error != nil || v.Reason != "" {
+			m.Settled.Verdicts = append(m.Settled.Verdicts, &pb.SettleVerdict{Index: uint32(i), Problem: wire.ProblemOf(v.Error), Reason: v.Reason})
 		}
 	}
 	s.deliver(m)

@@ -98,6 +98,16 @@ func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 	}
 }
 
+// logRejection logs why a quality gate rejected the result at an index of a batch.
+func (w *worker) logRejection(seq uint64, index uint32, reason string) {
+	w.mu.Lock()
+	list := w.mu.flight[seq]
+	w.mu.Unlock()
+	if int(index) < len(list) {
+		w.cfg.Logger.Warn("the result was rejected", "layer", "L6", "task", list[index].TaskID, "reason", reason)
+	}
+}
+
 // postponed is a settlement that will be resent at the given time.
 type postponed struct {
 	api.Settlement

@@ -201,6 +201,9 @@ func (w *worker) read(st Link, m *wire.SessionResponse) error {
 		if s := m.Settled; s != nil {
 			var refused map[uint32]*api.Error
 			for _, v := range s.Verdicts {
+				if v.Reason != "" {
+					w.logRejection(s.Seq, v.Index, v.Reason)
+				}
 				if v.Problem != nil {
 					if refused == nil {
 						refused = map[uint32]*api.Error{}

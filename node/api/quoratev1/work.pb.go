@@ -1063,6 +1063,7 @@ type SettleVerdict struct {
 	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Replayed      bool                   `protobuf:"varint,3,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	Problem       *Problem               `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"` // why a quality gate rejected the result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1123,6 +1124,13 @@ func (x *SettleVerdict) GetProblem() *Problem {
 		return x.Problem
 	}
 	return nil
+}
+
+func (x *SettleVerdict) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 type Revoked struct {
@@ -1973,12 +1981,13 @@ const file_work_proto_rawDesc = "" +
 	"\aSettled\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x125\n" +
-	"\bverdicts\x18\x03 \x03(\v2\x19.quorate.v1.SettleVerdictR\bverdicts\"\x86\x01\n" +
+	"\bverdicts\x18\x03 \x03(\v2\x19.quorate.v1.SettleVerdictR\bverdicts\"\x9e\x01\n" +
 	"\rSettleVerdict\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
 	"\breplayed\x18\x03 \x01(\bR\breplayed\x12-\n" +
-	"\aproblem\x18\x04 \x01(\v2\x13.quorate.v1.ProblemR\aproblem\"P\n" +
+	"\aproblem\x18\x04 \x01(\v2\x13.quorate.v1.ProblemR\aproblem\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"P\n" +
 	"\aRevoked\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +

@@ -63,6 +63,8 @@ func (a *Attempt) settle(ctx context.Context, s api.Settlement) error {
 		verdicts, err := a.app.client.Settle(ctx, a.AgentID, []api.Settlement{s})
 		if err == nil && verdicts[0].Error != nil {
 			err = verdicts[0].Error
+		} else if err == nil && verdicts[0].Reason != "" {
+			a.app.log.Warn("the result was rejected", "layer", "L6", "task", a.ID, "reason", verdicts[0].Reason)
 		}
 		return struct{}{}, err
 	})

@@ -82,6 +82,11 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 		s.Verdict, s.Error = api.VerdictUnknown, fmt.Sprintf("%s; the cluster rejected the report: %v", cmp.Or(s.Error, "exit status 0"), err)
 	}
 	v.State, v.Result = state, s.Result
+	if s.Verdict == api.VerdictComplete && slices.Contains(notAccepted, state) {
+		if t, err := cfg.Declare.Task(ctx, v.TaskID, 0); err == nil { // on error, omit the reason
+			s.Error = t.LastError
+		}
+	}
 	return conclude(v, s, api.ExactlyOnce(lease.Guarantee))
 }
 
@@ -95,7 +100,11 @@ func conclude(v api.ActionVerdict, s api.Settlement, once bool) (api.ActionVerdi
 	switch {
 	case s.Verdict == api.VerdictComplete && slices.Contains(notAccepted, v.State):
 		v.Decision = api.DecisionUnknown
-		return v, api.Errorf(409, 7, "unknown_verify_first", api.RetryNo, "the command succeeded, but task %s is %s: its quality gate rejected the result or is still checking it", v.TaskID, v.State).
+		why := " or is still checking it"
+		if s.Error != "" {
+			why = ": " + s.Error
+		}
+		return v, api.Errorf(409, 7, "unknown_verify_first", api.RetryNo, "the command succeeded, but task %s is %s: its quality gate rejected the result%s", v.TaskID, v.State, why).
 			WithHint("run `quorate task why %s`", v.TaskID)
 	case s.Verdict == api.VerdictComplete:
 		v.Decision, v.State = api.DecisionDone, "completed"

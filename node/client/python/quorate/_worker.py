@@ -217,7 +217,9 @@ class Worker:
         verb = body.pop("verdict")
         if verb == "unknown":
             verb, body["in_doubt"] = "fail", True
-        await self._cluster.call("POST", f"/v1/tasks/{lease['task_id']}/{verb}", body, patience=math.inf)
+        verdict = await self._cluster.call("POST", f"/v1/tasks/{lease['task_id']}/{verb}", body, patience=math.inf)
+        if verdict and verdict.get("reason"):
+            log.warning("the result of task %s was rejected: %s", lease["task_id"], verdict["reason"])
 
     async def _keep_session(self) -> None:
         """Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire."""

@@ -305,6 +305,9 @@ export class Worker {
 
   private hear(m: SessionResponse, arrived: number): void {
     for (const r of m.revoked) this.revoke(this.find(r.taskId, r.epoch), `revoked: ${r.reason}`);
+    for (const v of m.settled?.verdicts ?? []) {
+      if (v.reason) this.o.log(`the result of ${this.flight.get(m.settled?.seq ?? 0n)?.[v.index]?.taskId} was rejected: ${v.reason}`);
+    }
     if (m.settled) this.answered(m.settled.seq, new Map(m.settled.verdicts.map((v) => [v.index, v.problem])));
     for (const t of m.tasks) {
       const old = this.held.get(t.taskId);

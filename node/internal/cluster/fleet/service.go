@@ -45,7 +45,7 @@ type snapshot struct {
 
 // New returns the fleet service of r's node.
 func New(r *route.Router, store *resource.Store) *Service {
-	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, "fleet"), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
+	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, ledger.FleetResource), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
 		imposed: resource.NewKind[struct{}](store, "imposed_setting"), UsageOf: func(context.Context, string) *api.FleetUsage { return nil }}
 	s.current.Store(&snapshot{})
 	s.records.Watch(s.reload)

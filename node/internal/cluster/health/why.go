@@ -110,6 +110,9 @@ func (n *Health) whyUnchecked(ctx context.Context, w *api.Why, t *api.Task) {
 	if err == nil && slices.Contains([]string{"cancelled", "failed", "timed_out"}, check.State) {
 		w.Details = append(w.Details, "the check is "+check.State+"; quorate task retry "+t.CheckTaskID+" runs it again")
 	}
+	if err == nil && check.State != "completed" && check.LastError != "" {
+		w.Details = append(w.Details, fmt.Sprintf("attempt %d of the check: %s", check.Attempts, check.LastError))
+	}
 }
 
 // whyUnjudged explains a task whose effect happened, but whose result has not passed its quality

@@ -1,11 +1,14 @@
 package compliance
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/node/internal/policy/expr"
 	"github.com/quorate/quorate/node/internal/slim"
 )
 
@@ -214,7 +217,8 @@ func equal(a, b any) bool {
 	x, xok := number(a)
 	y, yok := number(b)
 	if xok || yok {
-		return xok && yok && x == y
+		const exact = 1 << 53 // above it, different integers share a float64
+		return xok && yok && x == y && (math.Abs(x) < exact || math.IsInf(x, 0) || expr.Rat(a).Cmp(expr.Rat(b)) == 0)
 	}
 	switch a.(type) {
 	case string, bool:
@@ -227,6 +231,9 @@ func number(v any) (float64, bool) {
 	switch n := v.(type) {
 	case float64:
 		return n, true
+	case json.Number:
+		f, _ := n.Float64() // infinite if it is out of range
+		return f, true
 	case int:
 		return float64(n), true
 	case int64:

@@ -170,7 +170,7 @@ func TestMistakes(t *testing.T) {
 		{rule(ok + "validations: [{cel: 'nothing.verb == 1'}]"), "undeclared reference"},
 		{rule(ok + "validations: [{cel: 'true', field: verb}]"), "cannot be combined"},
 		{rule(ok + "validations: [{cel: '" + strings.Repeat("x", expr.MaxBytes+1) + "'}]"), "the expression has"},
-		{rule(ok + "validations: [{cel: '" + costly(4) + "'}]"), "on the smallest inputs"},
+		{rule(ok + "validations: [{cel: '" + costly(7) + "'}]"), "on the smallest inputs"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\non_violation: explode"), "on_violation"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\nseverity: fatal"), "severity"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\nseverity: warning\non_violation: refuse"), "a warning has no effect"},

@@ -1,11 +1,12 @@
 package compliance
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
 // finding is the result of one validation.
@@ -27,7 +28,7 @@ const duplicateKeys = "duplicate_keys"
 
 // decodeDocument parses JSON and reports whether an object in it repeats a key.
 func decodeDocument(raw []byte) (v any, duplicates bool, err error) {
-	if err := json.Unmarshal(raw, &v); err != nil {
+	if v, err = expr.Decode(raw); err != nil {
 		return nil, false, err
 	}
 	written, quoted := 0, false // every member has one colon outside of strings

@@ -5,16 +5,26 @@ package expr
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 
 	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/cost"
+	"cel.dev/cel-go/common/functions"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/ext"
+	"cel.dev/cel-go/interpreter"
 )
 
 // Env declares the variables available to expressions. It is built on first use, because that takes
 // milliseconds.
-type Env struct{ make func() (*cel.Env, error) }
+type Env struct{ make func() (*environment, error) }
+
+type environment struct {
+	*cel.Env
+	builtins map[string]*functions.Overload // by function name
+}
 
 // ForTask returns the Env of rules. Its only variable is task.
 func ForTask() *Env {
@@ -22,23 +32,42 @@ func ForTask() *Env {
 		cel.EnableErrorOnBadPresenceTest(true)) // has() on a string or a list is a violation, not false
 }
 
-// ForResult returns the Env of quality gates, with the variables input and result.
-func ForResult() *Env {
-	return newEnv(cel.Variable("input", cel.DynType), cel.Variable("result", cel.DynType))
+// ForResult returns the Env of quality gates, with the variables input and result, and any further ones.
+func ForResult(more ...string) *Env {
+	var variables []cel.EnvOption
+	for _, name := range append([]string{"input", "result"}, more...) {
+		variables = append(variables, cel.Variable(name, cel.DynType))
+	}
+	return newEnv(variables...)
 }
 
 func newEnv(options ...cel.EnvOption) *Env {
-	return &Env{sync.OnceValues(func() (*cel.Env, error) {
-		return cel.NewEnv(append(options, cel.ParserExpressionSizeLimit(MaxBytes))...)
+	return &Env{sync.OnceValues(func() (*environment, error) {
+		env, err := cel.NewEnv(slices.Concat(options, numberDeclarations, []cel.EnvOption{cel.ParserExpressionSizeLimit(MaxBytes),
+			cel.CustomTypeAdapter(adapter{}), ext.Strings(ext.StringsValidateFormatCalls(false))})...)
+		if err != nil {
+			return nil, err
+		}
+		e := &environment{env, map[string]*functions.Overload{}}
+		for name, f := range env.Functions() {
+			bindings, err := f.Bindings()
+			if err != nil {
+				return nil, err
+			}
+			if i := slices.IndexFunc(bindings, func(o *functions.Overload) bool { return o.Operator == name }); i >= 0 {
+				e.builtins[name] = bindings[i]
+			}
+		}
+		return e, nil
 	})}
 }
 
-// Program is a compiled expression.
+// Program is a compiled expression. It is safe for concurrent use.
 type Program struct {
-	env  *Env
-	text string
-	run  cel.Program
-	uses []Use
+	text    string
+	run     cel.Program
+	partial func() (cel.Program, error)
+	uses    []Use
 }
 
 // Text returns the expression's source.
@@ -47,59 +76,76 @@ func (p *Program) Text() string { return p.text }
 // Compile compiles a boolean expression.
 func (e *Env) Compile(text string) (*Program, error) {
 	env, err := e.make()
+	if err == nil {
+		err = env.check(text)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cel: %w", err)
 	}
-	if len(text) > MaxBytes {
-		return nil, fmt.Errorf("cel: the expression has %d bytes; the limit is %d", len(text), MaxBytes)
+	ast, _ := env.Parse(text) // check has parsed it too, and changed its copy
+	p := &Program{text: text, uses: usesOf(ast.NativeRep().Expr())}
+	rewrite(ast, forRunning)
+	plan := func(mode cel.EvalOption) (cel.Program, error) {
+		return env.Program(ast, cel.CustomDecoratorV2(env.decorate), cel.CostTracking(amounts{}), cel.CostLimit(MaxCost), cel.EvalOptions(mode))
 	}
-	ast, issues := env.Compile(text)
+	if p.run, err = plan(cel.OptOptimize); err != nil {
+		return nil, fmt.Errorf("cel: %w", err)
+	}
+	p.partial = sync.OnceValues(func() (cel.Program, error) { return plan(cel.OptPartialEval) })
+	return p, nil
+}
+
+// check checks an expression's size, syntax, types and least cost.
+func (e *environment) check(text string) error {
+	if len(text) > MaxBytes {
+		return fmt.Errorf("the expression has %d bytes; the limit is %d", len(text), MaxBytes)
+	}
+	ast, issues := e.Parse(text)
+	if issues.Err() == nil {
+		rewrite(ast, forChecking)
+		ast, issues = e.Check(ast)
+	}
 	if issues.Err() != nil {
-		return nil, fmt.Errorf("cel: %s", FirstLines(issues.Err().Error(), 4))
+		first, rest, _ := strings.Cut(FirstLines(issues.Err().Error(), 4), "\n")
+		if call, args, found := strings.Cut(first, " applied to "); found {
+			first = call + " applied to " + strings.ReplaceAll(args, "double", "number")
+		}
+		return errors.New(strings.TrimSpace(first + "\n" + rest))
 	}
 	if t := ast.OutputType(); !t.IsExactType(cel.BoolType) && !t.IsExactType(cel.DynType) {
-		return nil, fmt.Errorf("cel: the expression has type %s; want bool", t)
+		return fmt.Errorf("the expression has type %s; want bool", strings.ReplaceAll(t.String(), "double", "number"))
 	}
-	expected, err := env.EstimateCost(ast, sizes{})
-	if err != nil {
-		return nil, fmt.Errorf("cel: cost: %w", err)
+	expected, err := e.EstimateCost(ast, smallest{})
+	if err == nil && expected.Max > MaxCost && expected.Max < unbounded {
+		err = fmt.Errorf("the expression may cost %d even on the smallest inputs, and the limit is %d; simplify or split it", expected.Max, MaxCost)
 	}
-	if expected.Max > MaxCost {
-		return nil, fmt.Errorf("cel: the expression may cost %d even on the smallest inputs, and the limit is %d; simplify or split it", expected.Max, MaxCost)
-	}
-	run, err := env.Program(ast, cel.CostLimit(MaxCost), cel.EvalOptions(cel.OptOptimize))
-	if err != nil {
-		return nil, fmt.Errorf("cel: %w", err)
-	}
-	return &Program{e, text, run, usesOf(ast.NativeRep().Expr())}, nil
+	return err
 }
 
-// sizes is a cost estimator that assumes that every variable has one element or byte. The cost limit at run
-// time catches larger inputs.
-type sizes struct{}
+// unbounded is the least estimate that means that CEL knows no size for a function's result.
+const unbounded = 1 << 62
 
-func (sizes) EstimateSize(cost.AstNode) *cost.SizeEstimate {
-	return &cost.SizeEstimate{Min: 0, Max: 1}
+// activation returns the variables of one evaluation.
+func activation(variables map[string]any) map[string]any {
+	all := map[string]any{patternsVariable: patterns{}}
+	maps.Copy(all, variables)
+	return all
 }
-
-func (sizes) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *cost.CallEstimate {
-	return nil
-}
-
-var errNotBool = errors.New("the result is not a boolean")
 
 // Holds evaluates the expression. If the result is false, Holds also returns the reason. An evaluation error
-// counts as false.
+// counts as false. Values must have the types that [Decode] returns.
 func (p *Program) Holds(variables map[string]any) (bool, string) {
-	out, _, err := p.run.Eval(variables)
-	if err != nil {
-		return false, fmt.Sprintf("%s: %s", p.text, FirstLines(err.Error(), 1))
+	out, _, err := p.run.Eval(activation(variables))
+	if _, aborted := errors.AsType[interpreter.EvalCancelledError](err); aborted {
+		return false, fmt.Sprintf("%s: the evaluation exceeds the cost limit of %d operations", p.text, MaxCost)
+	} else if err != nil {
+		return false, fmt.Sprintf("%s: %.500s", p.text, FirstLines(err.Error(), 1))
 	}
-	ok, isBool := out.Value().(bool)
+	ok, isBool := out.(types.Bool)
 	if !isBool {
-		return false, fmt.Sprintf("%s: %v", p.text, errNotBool)
+		return false, p.text + ": the result is not a boolean"
 	}
-	return ok, p.text + " is false"
+	return bool(ok), p.text + " is false"
 }
 
 // HoldsPartly evaluates the expression, treating the given fields of the variable task as unknown. The result
@@ -109,19 +155,11 @@ func (p *Program) HoldsPartly(variables map[string]any, unknown ...string) (ok, 
 	for _, f := range unknown {
 		open = append(open, cel.AttributePattern("task").QualString(f))
 	}
-	env, err := p.env.make()
+	run, err := p.partial()
 	if err != nil {
 		return false, false
 	}
-	ast, issues := env.Compile(p.text)
-	if issues.Err() != nil {
-		return false, false
-	}
-	run, err := env.Program(ast, cel.CostLimit(MaxCost), cel.EvalOptions(cel.OptPartialEval))
-	if err != nil {
-		return false, false
-	}
-	some, err := cel.PartialVars(variables, open...)
+	some, err := cel.PartialVars(activation(variables), open...)
 	if err != nil {
 		return false, false
 	}
@@ -129,9 +167,5 @@ func (p *Program) HoldsPartly(variables map[string]any, unknown ...string) (ok, 
 	if err != nil {
 		return false, true // an error counts as false, as in Holds
 	}
-	if types.IsUnknown(out) {
-		return false, false
-	}
-	ok, _ = out.Value().(bool)
-	return ok, true
+	return out == types.True, !types.IsUnknown(out)
 }

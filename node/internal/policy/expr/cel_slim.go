@@ -17,7 +17,7 @@ type Env struct{}
 func ForTask() *Env { return &Env{} }
 
 // ForResult returns the Env of quality gates.
-func ForResult() *Env { return &Env{} }
+func ForResult(...string) *Env { return &Env{} }
 
 // Compile returns an error that wraps [slim.ErrOmitted].
 func (*Env) Compile(string) (*Program, error) { return nil, errNoCEL }

@@ -2,12 +2,12 @@ package expr
 
 import "strings"
 
-// Limits of an expression. One unit of cost is about one simple operation. Compile rejects an
-// expression that may exceed MaxCost even on the smallest inputs. An evaluation that exceeds it is
+// Limits of an expression. One unit of cost is about one simple operation, or 100 ns. Compile rejects
+// an expression that may exceed MaxCost even on the smallest inputs. An evaluation that exceeds it is
 // aborted.
 const (
 	MaxBytes = 4096
-	MaxCost  = 10_000
+	MaxCost  = 1_000_000
 )
 
 // Use describes how an expression uses one field. CEL treats values of different types as unequal and an

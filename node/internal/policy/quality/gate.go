@@ -1,10 +1,8 @@
 package quality
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -14,8 +12,8 @@ import (
 // expressions is the CEL environment for gates, with the variables input and result.
 var expressions = expr.ForResult()
 
-// maxSteps limits how many times subschemas are applied while validating one result, to about 0.2 s
-// of work. Without it, a small recursive schema could take exponential time.
+// maxSteps limits the work of validating one result to about 0.2 s. One step applies one subschema to one
+// value; schema_steps.go has the prices of other work. Without it, a small recursive schema could take exponential time.
 const maxSteps = 1 << 20
 
 // errTooManySteps must be in a file that sorts before ops.go. Otherwise Go would initialize put_gate,
@@ -26,13 +24,17 @@ var errTooManySteps = fmt.Errorf("validating this result against the schema take
 type compiledGate struct {
 	schema     *schema
 	expression *expr.Program
-	input      bool // the expression uses the CEL variable input
+	input      bool     // the expression uses the CEL variable input
+	more       []string // the expression's further variables
 	names      string
 }
 
 // compile compiles a gate's schema and expression.
-func compile(g *api.Gate) (*compiledGate, error) {
-	j := &compiledGate{}
+func compile(g *api.Gate, more ...string) (*compiledGate, error) {
+	j, env := &compiledGate{more: more}, expressions
+	if len(more) > 0 {
+		env = expr.ForResult(more...)
+	}
 	var err error
 	var names []string
 	if len(g.Schema) > 0 {
@@ -42,7 +44,7 @@ func compile(g *api.Gate) (*compiledGate, error) {
 		names = append(names, "schema")
 	}
 	if g.Expression != "" {
-		if j.expression, err = expressions.Compile(g.Expression); err != nil {
+		if j.expression, err = env.Compile(g.Expression); err != nil {
 			return nil, fmt.Errorf("expression: %w", err)
 		}
 		j.input = strings.Contains(g.Expression, "input")
@@ -54,7 +56,7 @@ func compile(g *api.Gate) (*compiledGate, error) {
 
 // failures returns the reasons why a result fails the gate, or "" if it passes. input and result are
 // JSON or empty.
-func (j *compiledGate) failures(input, result json.RawMessage) string {
+func (j *compiledGate) failures(input, result json.RawMessage, more ...json.RawMessage) string {
 	if j.schema == nil && j.expression == nil {
 		return ""
 	}
@@ -75,6 +77,13 @@ func (j *compiledGate) failures(input, result json.RawMessage) string {
 				return "cannot parse the input: " + err.Error()
 			}
 		}
+		for i, name := range j.more {
+			if variables[name] = nil; i < len(more) {
+				if variables[name], err = value(more[i]); err != nil {
+					return "cannot parse " + name + ": " + err.Error()
+				}
+			}
+		}
 		if ok, w := j.expression.Holds(variables); !ok {
 			wrong = append(wrong, w)
 		}
@@ -83,37 +92,9 @@ func (j *compiledGate) failures(input, result json.RawMessage) string {
 }
 
 // value decodes JSON for evaluation. Empty input decodes to nil.
-func value(raw json.RawMessage) (v any, err error) {
+func value(raw json.RawMessage) (any, error) {
 	if len(raw) == 0 {
 		return nil, nil
 	}
-	d := json.NewDecoder(bytes.NewReader(raw))
-	d.UseNumber()
-	err = d.Decode(&v)
-	return plainNumbers(v), err
-}
-
-// plainNumbers converts each json.Number to int64 if possible, and to float64 otherwise. CEL needs
-// integers for expressions such as 2 * input.pages.
-func plainNumbers(v any) any {
-	switch v := v.(type) {
-	case json.Number:
-		if i, err := v.Int64(); err == nil {
-			return i
-		}
-		f, err := v.Float64()
-		if err != nil { // out of range
-			f = math.Copysign(math.MaxFloat64, f)
-		}
-		return f
-	case []any:
-		for i := range v {
-			v[i] = plainNumbers(v[i])
-		}
-	case map[string]any:
-		for k, x := range v {
-			v[k] = plainNumbers(x)
-		}
-	}
-	return v
+	return expr.Decode(raw)
 }

@@ -17,8 +17,12 @@ import (
 type schema struct {
 	mu     sync.Mutex
 	of     *jsonschema.Schema
-	steps  int
-	errors int // see step
+	ticks  int // work of the current validation
+	errors int // potential errors of the current validation
+	key    []byte
+
+	instructions  int  // of all patterns
+	tracksMembers bool // it has unevaluatedProperties or unevaluatedItems
 }
 
 // noExternalLoader is a schema loader that rejects all external references.
@@ -40,13 +44,23 @@ func compileSchema(raw []byte) (*schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.UseLoader(noExternalLoader{})
-	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "quorate:steps", Compile: s.newStep})
+	c.UseRegexpEngine(s.compilePattern)
+	var all []*jsonschema.Schema
+	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "quorate:steps", Compile: func(c *jsonschema.CompilerContext, _ map[string]any) (jsonschema.SchemaExt, error) {
+		sub := c.Enqueue(nil) // the subschema that is being compiled
+		all, s.tracksMembers = append(all, sub), s.tracksMembers || sub.UnevaluatedProperties != nil || sub.UnevaluatedItems != nil
+		return nil, nil
+	}})
 	c.AssertVocabs()
 	if err := c.AddResource(schemaName, doc); err != nil {
 		return nil, err
 	}
 	if s.of, err = c.Compile(schemaName); err != nil {
 		return nil, errors.New(plain(err))
+	}
+	for _, sub := range all {
+		s.meter(sub)
+		s.takeKeywords(sub)
 	}
 	return s, nil
 }
@@ -69,6 +83,7 @@ func (s *schema) validate(result any) (wrong string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() {
+		s.key = nil
 		if e := recover(); e == errTooManySteps {
 			wrong = errTooManySteps.Error()
 		} else if e != nil {
@@ -78,7 +93,7 @@ func (s *schema) validate(result any) (wrong string) {
 	if pathUnits(result, 0) > maxErrors {
 		return errTooManySteps.Error()
 	}
-	s.steps, s.errors = 0, 0
+	s.ticks, s.errors = 0, 0
 	if err := s.of.Validate(result); err != nil {
 		if e := new(jsonschema.ValidationError); errors.As(err, &e) && prune(e, maxCauses) < 0 {
 			return plain(e) + "; and more"

@@ -1,6 +1,39 @@
 package quality
 
-import "github.com/quorate/quorate/node/api"
+import (
+	"encoding/json"
+	"errors"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Check is the compiled schema and expression of a gate, for use without a cluster. It is safe for concurrent use.
+type Check struct{ gate *compiledGate }
+
+// Compile compiles a gate's schema and expression, within the limits that a cluster applies. The expression
+// can use the given variables besides input and result.
+func Compile(g api.Gate, variables ...string) (*Check, error) {
+	if g.Check != nil || len(g.Gates) > 0 {
+		return nil, errors.New("only a schema and an expression can be evaluated without a cluster")
+	}
+	if err := checkSchemaCost(g.Schema); err != nil {
+		return nil, err
+	}
+	if _, e := encode(&g); e != nil {
+		return nil, errors.New(e.Detail)
+	}
+	j, err := compile(&g, variables...)
+	if err != nil {
+		return nil, err
+	}
+	return &Check{j}, nil
+}
+
+// Failures returns the reasons why a result fails, or "" if it passes. values has the JSON of the variables
+// that were given to Compile, in order. Empty JSON is null.
+func (c *Check) Failures(input, result json.RawMessage, values ...json.RawMessage) string {
+	return c.gate.failures(input, result, values...)
+}
 
 // Validate checks a JSON value against a JSON Schema, within the limits of a gate. invalid says why the schema does not
 // compile, and failures why the value violates it. A nil value only compiles the schema.

@@ -49,6 +49,9 @@ func statusOf(t *api.Task) a2awire.Status {
 			s.State = a2awire.StateInput
 		}
 	}
+	if len(t.Gate) > 0 && t.LastError != "" && t.CompletedAt == nil && s.State != a2awire.StateInput { // such as the gate's reason
+		say = strings.TrimSpace("The last attempt was not accepted: " + t.LastError + "\n" + say)
+	}
 	if say != "" {
 		s.Message = &a2awire.Message{MessageID: t.TaskID + "-" + t.State, ContextID: a2awire.ContextOf(t), TaskID: t.TaskID, Role: a2awire.RoleAgent, Parts: []a2awire.Part{a2awire.TextPart(say)}}
 	}

@@ -298,7 +298,7 @@ func (x *session) settled(m *wire.SessionRequest) {
 			a.Verdicts = append(a.Verdicts, &pb.SettleVerdict{Index: uint32(i), Problem: wire.ProblemOf(problem.From(err))})
 		case verdicts[i].Error != nil || verdicts[i].Replayed || verdicts[i].State != "completed":
 			v := &verdicts[i]
-			a.Verdicts = append(a.Verdicts, &pb.SettleVerdict{Index: uint32(i), State: v.State, Replayed: v.Replayed, Problem: wire.ProblemOf(v.Error)})
+			a.Verdicts = append(a.Verdicts, &pb.SettleVerdict{Index: uint32(i), State: v.State, Replayed: v.Replayed, Problem: wire.ProblemOf(v.Error), Reason: v.Reason})
 		}
 	}
 	answer := &wire.SessionResponse{}

@@ -125,7 +125,7 @@ func (f *adapter) handoffStatus(ctx context.Context, _ *ops.Request, in handoffR
 	case h.State != api.HandoffAccepted:
 		status = h.State
 	default:
-		status = taskStatus(t.State)
+		status, h.Reason = taskStatus(t.State), cmp.Or(t.LastError, h.Reason) // such as a gate's reason
 	}
 	return object{"handoff_id": h.HandoffID, "status": status, "reason": h.Reason, "progress": t.Progress, "results": t.Result, "receiver": party{h.To}}, err
 }

@@ -28,6 +28,9 @@ export interface WorkerOptions {
 
 const nameOf = (lease: Lease): string => `${lease.task_id}/${lease.epoch}`;
 
+/** The response to a settlement. It has a reason if a quality gate rejected the result. */
+type Verdict = { reason?: string } | undefined;
+
 export class Worker {
   private readonly held = new Map<Attempt, Promise<void>>();
   private readonly unsettled = new Set<string>(); // leases of effects whose outcome was not accepted
@@ -35,7 +38,7 @@ export class Worker {
   private readonly hurry = new Scope();
   private readonly ended = new Scope();
   private readonly path: string;
-  private readonly completions: Batcher<unknown>;
+  private readonly completions: Batcher<Verdict>;
   private slotsChanged = (): void => {};
 
   constructor(private readonly cluster: Cluster, private readonly performers: ReadonlyMap<string, Performer>, private readonly o: WorkerOptions) {
@@ -193,13 +196,17 @@ export class Worker {
   }
 
   private async settle(lease: Lease, { verdict, ...fields }: Settlement): Promise<void> {
-    const alone = (): Promise<unknown> => {
+    const alone = (): Promise<Verdict> => {
       const body = { agent_id: this.o.agentId, epoch: lease.epoch, ...fields, in_doubt: verdict === "unknown" || undefined };
       const path = `/v1/tasks/${lease.task_id}/${verdict === "unknown" ? "fail" : verdict}`;
-      return this.cluster.call("POST", path, { body, patienceMs: Infinity, signal: this.ended });
+      return this.cluster.call<Verdict>("POST", path, { body, patienceMs: Infinity, signal: this.ended });
     };
-    if (verdict !== "complete") await alone();
-    else await this.completions.add({ json: JSON.stringify({ task_id: lease.task_id, epoch: lease.epoch, verdict, ...fields }), weight: 1, alone });
+    if (verdict !== "complete") {
+      await alone();
+      return;
+    }
+    const answer = await this.completions.add({ json: JSON.stringify({ task_id: lease.task_id, epoch: lease.epoch, verdict, ...fields }), weight: 1, alone });
+    if (answer?.reason) this.cluster.warn(`the result of task ${lease.task_id} was rejected: ${answer.reason}`);
   }
 
   /** Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire. */
