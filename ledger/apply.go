@@ -64,7 +64,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 
 // replay returns the outcome of a submit whose idempotency key or ID already exists.
 func replay(e *entry, request *[32]byte) Outcome {
-	if e.request != *request {
+	if !e.hasRequest(request) {
 		return e.outcome(KeyReused, false)
 	}
 	return e.outcome(OK, true)
@@ -337,7 +337,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 		return e.outcome(BadState, false)
 	case e.state == StateRunning && e.guarantee == ExactlyOnce:
 		e.x.Cancel = true
-		t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.recordText(c.Reason)}
+		t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.cancelReason(e, c)}
 		t.mayStillAct(e)
 		return t.markUnknown(i, e, "cancelled while it ran")
 	}
@@ -346,7 +346,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	if c.Reason != "" {
 		e.err = c.Reason
 	}
-	t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: agent, Epoch: epoch, Detail: t.recordText(c.Reason)}
+	t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: agent, Epoch: epoch, Detail: t.cancelReason(e, c)}
 	if e.x != nil && e.x.Undo && e.mayHaveEffect() {
 		t.rollBackStarted(i, e, false)
 		return e.outcome(OK, false)

@@ -22,6 +22,7 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 	}
 	t.freezeExtras()
 	t.payloads.freeze()
+	t.notes.cold = t.notes.last > 0
 	if len(t.frozen) == 0 {
 		t.frozen, t.dirty = t.dirty, t.frozen
 	} else { // the previous Freeze was never thawed
@@ -218,7 +219,7 @@ func (t *Tasks) restore(meta []byte) error {
 			return fmt.Errorf("%d tasks are %s, but the metadata counts %d: %w", n, State(s), t.counts[s], ErrMalformed)
 		}
 	}
-	if err := cmp.Or(t.restoreKeys(), t.loadRestoreTime()); err != nil {
+	if err := cmp.Or(t.restoreKeys(), t.loadRestoreTime(), t.loadNoteCount()); err != nil {
 		return err
 	}
 	return t.restoreExtras()

@@ -102,6 +102,7 @@ var commands = [256]commandInfo{
 	kindMessageSend: onTxn[MessageSend](Format2),
 	kindMessageRead: onTxn[MessageRead](Format2),
 	kindMessagesDue: onTxn[MessagesDue](Format2),
+	kindEraseCopies: onTxn[EraseCopies](Format3),
 
 	kindMessageSendInFleet: onTxn[MessageSend](Format3),
 	kindMessageReadInFleet: onTxn[MessageRead](Format3),

@@ -52,7 +52,7 @@ func (t *Tasks) consent(c *Consent) Outcome {
 	e.x.Approvals = append(e.x.Approvals, Approval{By: c.By, Millis: t.now})
 	e.updated = t.now
 	t.touch(i, e)
-	t.rec = Record{Verb: VerbApprove, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.recordText(c.Reason)}
+	t.rec = Record{Verb: VerbApprove, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.reason(e, c.Reason)}
 	t.record(e, e.state, e.state)
 	t.emitEvent(e, e.state, "", false)
 	t.events[len(t.events)-1].Consent = true

@@ -44,6 +44,9 @@ func fillRandom(r *rand.Rand, v reflect.Value, field string) {
 		}
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
+			if v.Type() == reflect.TypeFor[Call]() && v.Type().Field(i).Name == "Model" {
+				break // the remaining fields exist since format 3
+			}
 			fillRandom(r, v.Field(i), v.Type().Field(i).Name)
 		}
 	}

@@ -105,38 +105,6 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	return t.decideAuxiliary(c)
 }
 
-// decideAuxiliary applies gate, reservation, limit, tombstone, message and step commands.
-func (t *Tasks) decideAuxiliary(c Command) Outcome {
-	switch c := c.(type) {
-	case *Judged:
-		return t.judged(c)
-	case *JudgedVerification:
-		return t.judgedVerification(c)
-	case *Tighten:
-		return t.tighten(c)
-	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:
-		return t.decideReservation(c)
-	case *ScheduleAdvance:
-		return t.scheduleAdvance(c)
-	case *LimitPut, *LimitUse, *LimitGrant, *LimitsDue, *LimitRecount, *LimitHolders:
-		return t.decideLimit(c)
-	case *EvictEffects:
-		return t.evictEffects(c)
-	case *ExpireTombstones:
-		return t.expireTombstones(c)
-	case *MessageSend:
-		return t.messageSend(c)
-	case *MessageRead:
-		return t.messageRead(c)
-	case *MessagesDue:
-		return t.messagesDue()
-	}
-	if o, ok := t.decideSteps(c); ok {
-		return o
-	}
-	return Outcome{Code: Invalid, Detail: "the shard cannot apply this command kind"}
-}
-
 func (t *Tasks) declare(r *reader) Outcome {
 	var c Declare
 	var v specView
@@ -265,7 +233,7 @@ func (t *Tasks) replayDeclaration(id TaskID, c *Declare) Outcome {
 	switch {
 	case e == nil:
 		return replay(t.findTombstone(id), &c.RequestHash)
-	case e.request != c.RequestHash:
+	case !e.hasRequest(&c.RequestHash):
 		return e.outcome(KeyReused, false)
 	case e.x == nil || !e.x.Terms.Self:
 		return e.outcome(OK, true)
@@ -411,7 +379,7 @@ func (t *Tasks) applyDecision(c *Decide) Outcome {
 	case !c.Reject && t.approvedBy(e, c.By):
 		return t.recordRejection(e, AlreadyApproved)
 	}
-	t.rec = Record{Verb: verb, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.recordText(c.Reason)}
+	t.rec = Record{Verb: verb, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.reason(e, c.Reason)}
 	if c.Reject {
 		e.err = "rejected by " + c.By
 		if c.Reason != "" {

@@ -68,6 +68,7 @@
 //	apply.go                        task commands; start here
 //	declare.go, doubt.go, links.go  transactions
 //	step.go                         durable steps, child tasks and suspension
+//	erase.go, notes.go, salt.go     erasure, and the record fields that it can revoke
 //	reservations.go                 locks on files and names
 //	limit_slot.go, limit_queue.go   concurrency and rate limits
 //	tasks.go, read.go               task state, transitions and queries

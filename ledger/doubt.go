@@ -171,6 +171,9 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 		return t.recordRejection(e, BadState)
 	}
 	t.rec = Record{Verb: VerbResolve, Actor: c.By, Approver: c.By, Agent: e.agent, Epoch: e.epoch, Detail: c.As.String(), Evidence: c.Evidence}
+	if t.journal.rules >= Format3 {
+		t.rec.Evidence = t.note(e, cut(Redact(c.Evidence), maxEvidenceBytes))
+	}
 	if t.journal.format == recordVersion1 {
 		t.rec.Detail = cut(c.As.String()+": "+c.Evidence, maxDetailBytes)
 	}
@@ -224,7 +227,7 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 	if i == 0 {
 		i, e = t.keep(e)
 	}
-	t.undo(i, e, c.By, c.Reason)
+	t.undo(i, e, c.By, t.reason(e, c.Reason))
 	return e.outcome(OK, false)
 }
 
@@ -271,7 +274,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	}
 	fresh := entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
 		request: RequestHash(&s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
-		x: &Txn{Role: role, Of: e.id}, flags: flagRelated}
+		x: &Txn{Role: role, Of: e.id, Terms: Terms{Salt: x.Terms.Salt}}, flags: flagRelated}
 	switch role { // link to the previous hook task of this role
 	case RoleVerify:
 		fresh.x.Verify = x.Verify

@@ -1,12 +1,13 @@
 package ledger
 
-// Erase deletes a finished task's payloads: input, context, description, result, error, hook
-// inputs, snapshots, limit key, task checkpoint, step values and files. The audit log is unaffected, because it holds only their
-// digests. The request hash is kept, so the idempotency key still deduplicates. An erased task
-// cannot be retried.
+import "math"
+
+// Erase deletes a finished task's payloads: input, context, description, result, error, hook inputs, snapshots,
+// limit key, task checkpoint, handoff contexts, step values and files. Since format 3 it also deletes its gate,
+// affinity key, notes and salt. Audit records are unaffected, because they hold only digests. The idempotency key
+// still deduplicates. An erased task cannot be retried.
 //
-// The payloads remain in the raft log until it is truncated after later state checkpoints. They
-// also remain in existing backups. See [Tasks.Reclaimable] for the state's own files.
+// [Tasks.Purgeable] tells the storage engine which files to replace. Existing backups keep the payloads.
 type Erase struct {
 	ID     TaskID
 	By     string
@@ -63,8 +64,10 @@ func (t *Tasks) erase(c *Erase) Outcome {
 	}
 	switch {
 	case e == nil:
-		return Outcome{Code: NotFound, ID: c.ID}
-	case e.ended == endErased:
+		return t.eraseEvicted(c)
+	case e.ended == endErased && (t.journal.rules < Format3 || !e.gated()): // format 2 kept the gate
+		t.purge(c.ID) // an earlier release may have erased it
+		t.eraseNotes(c.ID)
 		return e.outcome(OK, true)
 	case !e.state.Terminal():
 		return e.outcome(BadState, false)
@@ -76,10 +79,48 @@ func (t *Tasks) erase(c *Erase) Outcome {
 	for _, h := range hooks { // hook contexts contain copies of the input and result
 		if k, v := t.find(h); v != nil && v.ended != endErased {
 			t.erasePayload(k, v, c)
+		} else {
+			t.purge(h)
 		}
 	}
 	e = t.erasePayload(i, e, c)
 	return e.outcome(OK, false)
+}
+
+// eraseEvicted erases what is left of a task that retention has deleted.
+func (t *Tasks) eraseEvicted(c *Erase) Outcome {
+	t.purge(c.ID)
+	fleet, found := t.eraseNotes(c.ID)
+	if !found {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	t.journal.write(&Record{Verb: VerbErase, Index: t.index, TimeMillis: t.now, Task: c.ID, Fleet: fleet, Actor: c.By, Detail: t.recordText(c.Reason)})
+	return Outcome{ID: c.ID}
+}
+
+// purge asks for the older versions of a task's rows to be removed from the disk. That includes the whole payload
+// store, because the keys of payloads that the task replaced earlier are unknown.
+func (t *Tasks) purge(id TaskID) {
+	p := &t.payloads
+	p.notePurged(prefixRange(prefixPayload))
+	for _, prefix := range []byte{prefixOpen, prefixEnded, prefixTombstone} {
+		key := appendRowKey(nil, prefix, (*[16]byte)(&id))
+		p.notePurged(key, key)
+	}
+	first, last := stepKey(id, 0), stepKey(id, math.MaxUint32)
+	p.notePurged(first[:], last[:])
+}
+
+// eraseTerms deletes the gate and the salt.
+func (e *entry) eraseTerms() {
+	x := e.x
+	if x == nil {
+		return
+	}
+	if x.Terms.Salt != ([16]byte{}) {
+		e.request = shortRequest(&e.request)
+	}
+	x.Terms.Gate, x.Terms.Salt, x.Checks = nil, [16]byte{}, nil
 }
 
 // erasePayload clears one finished task's payloads and writes an audit record.
@@ -92,6 +133,12 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 		panic("ledger: invariant: task " + e.id.String() + " in memory: " + err.Error())
 	}
 	s.Input, s.Context, s.Description, s.Rollback, s.Verify = nil, nil, "", nil, nil
+	if t.journal.rules >= Format3 {
+		s.Affinity, s.AffinityWaitMillis = "", 0
+		t.eraseNotes(e.id)
+		e.eraseTerms()
+	}
+	t.purge(e.id)
 	t.dropFields(e, t.payloads.noteErased)
 	t.eraseSteps(i, e)
 	t.slab.bytes -= len(e.spec)

@@ -157,7 +157,7 @@ func (t *Tasks) answer(c *HandoffAnswer) Outcome {
 	}
 	h.Reason, h.ChangedMillis = c.Reason, t.now
 	t.rec = Record{Verb: handoffVerbs[c.As], Agent: c.By, Actor: c.Node, Detail: fmt.Sprintf("%d", h.Number)}
-	if reason := t.recordText(c.Reason); reason != "" {
+	if reason := t.reason(e, c.Reason); reason != "" {
 		t.rec.Detail += ": " + reason
 	}
 	if c.Next != "" && h.Capability != "" && c.Next != h.From && !slices.Contains(h.Asked, c.Next) && len(h.Asked) < maxHandoffAsked && c.As != HandoffQueued && c.As != HandoffWithdrawn {

@@ -11,7 +11,7 @@ func (m *Terms) Verifiable() bool { return m.Verify.Declared() || m.Verifier != 
 // Format returns the oldest ledger format that supports the terms.
 func (m *Terms) Format() uint8 {
 	switch {
-	case m.Verifier != "" || m.AttemptMillis != 0 || m.Limit != nil:
+	case m.Verifier != "" || m.AttemptMillis != 0 || m.Limit != nil || m.Salt != [16]byte{}:
 		return Format3
 	case len(m.Gate) > 0:
 		return Format2

@@ -158,6 +158,9 @@ func (t *Tasks) saga(c *Saga) Outcome {
 	}
 	i, e := t.keep(&fresh)
 	t.rec = Record{Verb: VerbSaga, Actor: c.By, RequestDigest: e.request, Detail: t.recordText(fmt.Sprintf("%d steps: %s", len(c.Steps), c.Reason))}
+	if t.journal.rules >= Format3 {
+		t.rec.Detail = fmt.Sprintf("%d steps: %s", len(c.Steps), t.reason(e, c.Reason))
+	}
 	t.move(i, e, StateRollingBack, false)
 	t.advance(i, e)
 	return e.outcome(OK, false)

@@ -109,8 +109,8 @@ type payloadStore struct {
 	bytes  int            // total size of the payloads in all batches
 
 	// These fields are local hints for the storage engine, not replicated state.
-	emptied      []KeyRange // see Tasks.Reclaimable
-	evicted      KeyRange   // covers the payloads evicted since the last addition to emptied
+	purged       []KeyRange // see Tasks.Purgeable
+	evicted      KeyRange   // covers the payloads evicted since Tasks.Reclaimable last returned it
 	evictedBytes int
 	freedBytes   int64 // see Unsaved
 }
@@ -118,11 +118,8 @@ type payloadStore struct {
 // KeyRange is the checkpoint keys from First through Last. It is a type alias, like [KV].
 type KeyRange = struct{ First, Last []byte }
 
-// Limits of the ranges that [Tasks.Reclaimable] returns.
-const (
-	reclaimBytes     = 16 << 20 // evicted payloads that justify a compaction
-	maxEmptiedRanges = 1 << 16
-)
+// reclaimBytes is the size of evicted payloads that justifies a compaction.
+const reclaimBytes = 16 << 20
 
 // payloadBatch holds the changes for one checkpoint.
 type payloadBatch struct {
@@ -143,11 +140,8 @@ func (p *payloadStore) put(owner TaskID, s slot, ref *payloadRef, stored []byte)
 // delete removes a payload. The next checkpoint deletes its row.
 func (p *payloadStore) delete(owner TaskID, s slot, ref *payloadRef) { p.set(ref.key(owner, s), nil) }
 
-// noteErased asks for a deleted payload to be removed from the disk at once.
-func (p *payloadStore) noteErased(owner TaskID, s slot, ref *payloadRef) {
-	key := ref.key(owner, s)
-	p.noteEmptied(KeyRange{key[:], key[:]})
-}
+// noteErased counts an erased payload. The purge of the whole store removes it from the disk.
+func (p *payloadStore) noteErased(_ TaskID, _ slot, ref *payloadRef) { p.freedBytes += int64(ref.size) }
 
 // noteEvicted asks for a deleted payload to be removed from the disk together with its neighbors.
 func (p *payloadStore) noteEvicted(owner TaskID, s slot, ref *payloadRef) {
@@ -162,23 +156,27 @@ func (p *payloadStore) noteEvicted(owner TaskID, s slot, ref *payloadRef) {
 	p.freedBytes += int64(ref.size)
 }
 
-func (p *payloadStore) noteEmptied(r KeyRange) {
-	if len(p.emptied) < maxEmptiedRanges {
-		p.emptied = append(p.emptied, r)
-	}
-}
-
-// Reclaimable returns the key ranges that are worth compacting once the checkpoint that was just begun
-// is written: each erased payload, and the evicted ones if they are large together. It returns each range
-// once, and requires exclusive access.
+// Reclaimable returns the key range of the evicted payloads, if they are worth compacting once the checkpoint
+// that was just begun is written. It returns each range once, and requires exclusive access.
 func (t *Tasks) Reclaimable() []KeyRange {
 	p := &t.payloads
-	if p.evictedBytes >= reclaimBytes {
-		p.noteEmptied(p.evicted)
-		p.evicted, p.evictedBytes = KeyRange{}, 0
+	if p.evictedBytes < reclaimBytes {
+		return nil
 	}
-	ranges := p.emptied
-	p.emptied = nil
+	ranges := []KeyRange{p.evicted}
+	p.evicted, p.evictedBytes = KeyRange{}, 0
+	return ranges
+}
+
+func (p *payloadStore) notePurged(first, last []byte) {
+	p.purged = append(p.purged, KeyRange{first, last})
+}
+
+// Purgeable returns the key ranges whose older versions may hold erased text, once the checkpoint that was
+// just begun is written. It returns each range once, and requires exclusive access.
+func (t *Tasks) Purgeable() []KeyRange {
+	ranges := t.payloads.purged
+	t.payloads.purged = nil
 	return ranges
 }
 

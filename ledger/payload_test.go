@@ -181,8 +181,12 @@ func TestEraseAndEvictDeletePayloads(t *testing.T) {
 	p.checkpoint()
 	peeked, _, _ := p.s.Peek(ids[0])
 	p.must(&Erase{ID: ids[0]})
-	if ranges := p.s.Reclaimable(); len(ranges) != 3 || p.cold.rows[string(ranges[0].First)] == nil {
-		t.Errorf("erasing three payloads empties %x", ranges)
+	purged := p.s.Purgeable()
+	for key, row := range p.cold.rows {
+		covered := slices.ContainsFunc(purged, func(r KeyRange) bool { return string(r.First) <= key && key <= string(r.Last) })
+		if strings.Contains(key, string(ids[0][:])) && len(row) > len(ids[0]) && !covered {
+			t.Errorf("row %x of the erased task is not purged", key)
+		}
 	}
 	p.checkpoint()
 	if x := p.task(ids[0]); p.payloadRows() != 9 || len(x.Spec.Input)+len(x.Spec.Context)+len(x.Result) > 0 {

@@ -192,6 +192,7 @@ const (
 	VerbReport            = "report"        // ResultDigest is that of a compliance report; Detail is the node that generated it
 	VerbBackup            = "backup"        // Detail is the file and its size
 	VerbBackupFailed      = "backup_failed" // Detail is the error
+	VerbNote              = "note"          // Evidence is the text of an old note; see notes.go
 	VerbScheduleSkip      = "schedule_skip" // Detail names the schedule, the times that created no task, and the reason
 )
 

@@ -15,6 +15,7 @@ func fullCollaborationCommands() []Command {
 		&MessageSend{ID: "m1", To: "w2", From: "w1", Envelope: []byte(`{}`), Millis: 1000, Fleet: "fleet"},
 		&MessageRead{To: "w2", IDs: []string{"m1"}, Fleet: "fleet"},
 		&MessagesDue{},
+		&EraseCopies{Tasks: []TaskID{NewTaskID(1, 2, 3)}},
 		&LeaderStand{Fleet: "fleet", Agent: "w1", Trust: 818, Millis: 120_000},
 		&LeaderResign{Fleet: "fleet", Agent: "w1"},
 		&LeaderResignAsOf{Fleet: "fleet", Agent: "w1", AsOf: 300},

@@ -52,11 +52,9 @@ func (t *Tasks) eraseSteps(i uint32, e *entry) {
 	}
 	t.eachStep(e, func(s *Step) {
 		t.clearStep(e, s, t.payloads.noteErased)
-		s.Fingerprint = ""
+		s.Fingerprint, s.request = "", [32]byte{}
 		t.writeStep(i, e, s)
 	})
-	first, last := stepKey(e.id, 1), stepKey(e.id, e.steps.seq)
-	t.payloads.noteEmptied(KeyRange{first[:], last[:]})
 }
 
 func (t *Tasks) retryFrom(c *RetryFrom) Outcome {

@@ -277,7 +277,7 @@ func (t *Tasks) stepByIndex(e *entry, kind byte, name string) (*Step, error) {
 // mustRead returns v. It panics if the read failed, because Apply cannot continue then.
 func mustRead[T any](v T, err error) T {
 	if err != nil {
-		panic(fmt.Sprintf("ledger: reading a step from the checkpoint: %v", err))
+		panic(fmt.Sprintf("ledger: reading a row from the checkpoint: %v", err))
 	}
 	return v
 }

@@ -50,6 +50,7 @@ type Task struct {
 	ReadyMillis     int64  // when it last became ready; 0: never
 	Txn             *Txn   // nil for a plain task
 	Steps           StepSummary
+	Erased          bool
 
 	unloaded *unloadedFields // see Load
 }

@@ -68,6 +68,7 @@ type Tasks struct {
 
 	stepChanges   []TaskID // see StepChanges
 	stepChangesAt uint64   // index of the log entry that they belong to
+	notes         noteCount
 	restoredAt    int64    // ledger time of the latest restore from a backup; 0: none
 
 	payloads payloadStore
@@ -110,7 +111,7 @@ func (t *Tasks) reset() {
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.limits = limitTable{}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
-	t.stepChanges, t.restoredAt = nil, 0
+	t.stepChanges, t.restoredAt, t.notes = nil, 0, noteCount{}
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the
@@ -436,6 +437,9 @@ func (t *Tasks) record(e *entry, from, to State) {
 	r.Fleet, r.Capability = e.class.fleet, e.class.capability
 	if t.journal.format != recordVersion1 {
 		t.relate(e, r)
+	}
+	if e.x != nil && e.x.Terms.Salt != ([16]byte{}) {
+		r = r.salted(e.x.Terms.Salt)
 	}
 	t.journal.write(r)
 }

@@ -121,7 +121,7 @@ func StripPayloads(s *Spec, m *Terms) {
 	s.Input, s.Context, s.Rollback, s.Verify, s.Approval, s.Compliance = nil, nil, nil, nil, nil, nil
 	s.Key, s.Description, s.SubmittedBy = "", "", ""
 	m.Verify, m.Rollback, m.Snapshot, m.Gate, m.Allowed, m.Verifier = Hook{}, Hook{}, nil, nil, nil, ""
-	m.Limit = m.Limit.withoutKey()
+	m.Limit, m.Salt = m.Limit.withoutKey(), [16]byte{}
 }
 
 // ExpiredTombstones returns the tombstones of tasks that finished before a time, up to the limit of

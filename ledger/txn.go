@@ -49,6 +49,7 @@ type Terms struct {
 	AttemptMillis  int64  // time limit of one attempt, 0 for none; since format 3
 
 	Limit *LimitRef // the concurrency or rate limit; nil: none; since format 3
+	Salt  [16]byte  // random; makes the digests in the task's records unguessable; zero: none; since format 3
 }
 
 const (
@@ -58,6 +59,7 @@ const (
 	termsOnFailure
 	termsOnFailureAll
 	termsLimit // a LimitRef follows
+	termsSalt  // the salt follows
 	termsFlagsEnd
 )
 
@@ -71,10 +73,10 @@ const (
 // (count and text each), rule, pack (text), the two hooks (action, target:
 // text, input: byte string, max_retries, lease_ms), snapshot (byte string),
 // regulations (as allowed), classification (text), and in version 2 the gate
-// (byte string). Version 3 has the gate, the verifier (text), attempt_ms and, if flagged, the limit.
+// (byte string). Version 3 has the gate, the verifier (text), attempt_ms and, if flagged, the limit and the salt.
 func (m *Terms) Append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll, m.Limit != nil} {
+	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll, m.Limit != nil, m.Salt != [16]byte{}} {
 		if on {
 			flags |= 1 << i
 		}
@@ -94,6 +96,9 @@ func (m *Terms) Append(dst []byte) []byte {
 	}
 	if m.Limit != nil {
 		dst = m.Limit.append(dst)
+	}
+	if flags&termsSalt != 0 {
+		dst = append(dst, m.Salt[:]...)
 	}
 	return dst
 }
@@ -123,6 +128,11 @@ func (m *Terms) read(r *reader) {
 	}
 	if flags&termsLimit != 0 {
 		m.Limit = readLimitRef(r)
+	}
+	if flags&termsSalt != 0 {
+		if r.fixed(m.Salt[:]); r.err == nil && m.Salt == ([16]byte{}) {
+			r.fail("the salt is empty")
+		}
 	}
 	if r.err == nil && m.Format() != version {
 		r.fail("the terms lack the fields of their version")

@@ -12,12 +12,12 @@ const deletedRowBytes = 192
 type Unsaved struct {
 	Tasks      int   // changed tasks, which all stay in memory
 	FreedBytes int64 // approximate size of the evicted tasks and expired tombstones, before compression
-	Erased     bool  // stored payloads were erased
+	Erased     bool  // a task was erased; see [Tasks.Purgeable]
 }
 
 // Unsaved returns the changes that the next checkpoint will write.
 func (t *Tasks) Unsaved() Unsaved {
-	return Unsaved{len(t.dirty), t.payloads.freedBytes, len(t.payloads.emptied) > 0}
+	return Unsaved{len(t.dirty), t.payloads.freedBytes, len(t.payloads.purged) > 0}
 }
 
 // HasReservation reports whether a request repeats a held or queued reservation, and so adds none.

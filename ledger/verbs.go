@@ -9,7 +9,7 @@ var verbs = []string{
 	VerbCheckpoint, VerbSnapshot, VerbVerified, VerbRollback, VerbRolledBack, VerbSaga, VerbDependency,
 	VerbRefused, VerbClusterInit, VerbNodeUp, VerbNodeRemove, VerbPlacementInit, VerbNodeAdmit,
 	VerbNodeUninvite, VerbNodeJoin, VerbNodeState, VerbNodeRetire, VerbAgentRegister, VerbAgentState,
-	VerbNodeReplace, VerbReplicationSet, VerbScheduleSkip, VerbReport,
+	VerbNodeReplace, VerbReplicationSet, VerbScheduleSkip, VerbReport, VerbNote,
 	VerbAgentDeregister, VerbClusterRestored, VerbAuditFormat, VerbFormat, VerbClockStep, VerbNodeKey, VerbErase, VerbEvict,
 	VerbFleetRetention, VerbCompliance, VerbPackPut, VerbPackRemove, VerbFleetBind, VerbTokenPut,
 	VerbTokenRemove, VerbClusterRekey, VerbIdentityPut, VerbIdentityRotate, VerbIdentityState, VerbAgentPermit,

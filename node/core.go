@@ -171,6 +171,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	if n.audit, err = audit.New(n.Router); err != nil {
 		return err
 	}
+	n.tasks.Submission = n.audit.Submission
 	n.webhooks = webhook.New(n.Router, n.fleets, n.audit, n.tasks, cfg.ring)
 	n.webhooks.RenderPush = a2a.Notification
 	n.secrets.AllowsPrivate = n.webhooks.AllowsPrivate

@@ -28,6 +28,7 @@ var methodNames = map[route.Method]string{
 	route.MethodPacks: "packs", route.MethodRetention: "retention", route.MethodWhy: "why", route.MethodBodies: "bodies", route.MethodRecords: "records",
 	route.MethodShard: "shard", route.MethodChange: "change", route.MethodHosts: "hosts", route.MethodCreate: "create", route.MethodDrop: "drop",
 	route.MethodRetired: "retired", route.MethodNodes: "nodes", route.MethodCosign: "cosign", route.MethodHead: "head", route.MethodLinks: "links",
+	route.MethodNote: "note", route.MethodDerived: "derived",
 	route.MethodLeaf: "leaf", route.MethodFind: "find", route.MethodNewest: "newest", route.MethodOutput: "output", route.MethodOutputs: "outputs",
 	route.MethodFormats: "formats", route.MethodMatchesKey: "means", route.MethodRelatedTasks: "kin", route.MethodAgentPage: "agent_page",
 	route.MethodReservations: "reservations", route.MethodReservation: "reservation", route.MethodHolders: "holders", route.MethodReservationRule: "reservation_rule",

@@ -27,6 +27,7 @@ type disk struct {
 	logDB   *wal.Log
 	state   *stateDB
 	marks   *marks
+	purges  *purgeQueue
 	present []uint32 // shards with a local replica, ascending
 	known   bool     // the directory holds or once held shards
 	accept  bool     // see acceptFile
@@ -68,6 +69,9 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	}
 	d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), SegmentBytes: cfg.LogSegmentBytes, Salvage: true})
 	if err != nil {
+		return d, err
+	}
+	if d.purges, err = openPurgeQueue(d.logDB); err != nil {
 		return d, err
 	}
 	db, opts, err := openPebble("state", d.path("state"), cfg.FS, cache, stateOptions, cfg.Logger, fatal)

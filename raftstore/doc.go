@@ -52,15 +52,15 @@
 //	one tagged membership change runs at a time              Replica.proposeChange, Replica.assignChange
 //	no membership change may block the group                 Replica.validateChange
 //	a re-created replica honors its earlier votes and acks   disk.dropReplica, disk.create, Replica.excludedFromElections
+//	erased data leaves all files, also after a crash         purgeQueue.after, Store.purge
 //	every Done is called exactly once                        mailbox.close, Replica.Stop
 //
 // # Goroutines
 //
 //	name                owner   exits
 //	engine.run          Store   on Close, after the final checkpoints; immediately on a fatal error
-//	sync waiter         engine  with the engine
-//	installer           engine  when the snapshot is installed; the engine waits for it
-//	tick, marks, space  Store   on Close; so does reclaimLoop
+//	sync waiter         engine  with the engine; so does the installer, or earlier once the snapshot is installed
+//	tick, marks, space  Store   on Close; so do reclaimLoop and purgeLoop
 //	checkpoint          shard   when the checkpoint is written; Close waits for it
 //	reclaim             shard   when the emptied key ranges are compacted or Close cancels it; Close waits for it
 //	sender              shard   when the snapshot is sent or Close cancels it; Close waits for it

@@ -21,6 +21,7 @@ import (
 //	'l' shard u32 't'  last truncated entry: index, term u64
 //	'l' shard u32 'q'  term u64 of recovery mode; see doubt.go
 //	'l' shard u32 'd'  tombstone of a dropped replica: term, vote, last index u64
+//	'e'                unfinished purges; see purge_queue.go
 //	'p'                list of local shards; see present_shards.go
 //	'r'                applied positions of peers; see peer_reach.go
 //

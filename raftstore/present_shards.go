@@ -108,11 +108,13 @@ func (d *disk) dropReplica(l *shardLog) error {
 	}
 	b.Set(logKey(l.shard, 'd'), u64s(l.hard.GetTerm(), l.hard.GetVote(), max(l.last, l.silentUntil)))
 	b.Set(presentKey, presentValue(present))
-	if err := d.logDB.Apply(&b); err != nil {
-		return err
-	}
-	d.present = present
-	return d.clearState(l.shard)
+	return d.purges.after(l.shard, 0, nil, func() error { // later erasures do not reach this node
+		if err := d.logDB.Apply(&b); err != nil {
+			return err
+		}
+		d.present = present
+		return d.clearState(l.shard)
+	})
 }
 
 // clearState deletes an absent shard's state and moves its journal to removed/.

@@ -66,6 +66,9 @@ type Changes struct {
 	// Reclaim lists ranges of deleted rows whose disk space is freed soon after the changes are
 	// written. A restart before then leaves them to ordinary compactions.
 	Reclaim []KeyRange
+	// Purge lists rows whose older versions must leave the disk. If it is not empty, so must all log entries up
+	// to this checkpoint. The store begins after 15 seconds, and resumes after a restart.
+	Purge []KeyRange
 	// FreedBytes estimates the size of the old rows that these changes delete. The store compacts the state
 	// once they add up; see [Store.Reclaim].
 	FreedBytes int64

@@ -23,6 +23,7 @@ type shardEnv struct {
 	fs      vfs.FS
 	watch   *diskWatch
 	state   *stateDB
+	purges  *purgeQueue
 	log     *slog.Logger
 	fatal   func(error)
 	ctx     context.Context // cancelled when the store closes
@@ -347,10 +348,18 @@ const freezeWarning = 20 * time.Millisecond
 // writeCheckpoint runs in the background. It syncs the journal, then ingests the state and applied
 // index atomically, possibly together with other shards' checkpoints.
 func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
-	err := s.env.group.put(&stateWrite{name: name, shard: s.id, changes: changes, frees: changes.FreedBytes > 0, c: c, prepare: func(w *stateWrite) error {
-		w.gathered(s.env.group.pace)
-		return s.journal.sync()
-	}})
+	write := func() error {
+		return s.env.group.put(&stateWrite{name: name, shard: s.id, changes: changes, frees: changes.FreedBytes > 0, c: c, prepare: func(w *stateWrite) error {
+			w.gathered(s.env.group.pace)
+			return s.journal.sync()
+		}})
+	}
+	var err error
+	if len(changes.Purge) > 0 {
+		err = s.env.purges.after(s.id, c.index, changes.Purge, write)
+	} else {
+		err = write()
+	}
 	if err != nil {
 		s.env.fatal(fmt.Errorf("shard %d: state checkpoint: %w", s.id, err))
 		return

@@ -363,6 +363,12 @@ func (s *shard) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	if g == nil || g.checkpoint.index != sn.GetMetadata().GetIndex() || g.checkpoint.term != sn.GetMetadata().GetTerm() {
 		return fmt.Errorf("raft installs a snapshot at %d that is not staged", sn.GetMetadata().GetIndex())
 	}
+	// The snapshot may include erasures that this replica never applied.
+	return s.env.purges.after(s.id, 0, nil, func() error { return s.replaceWith(g, hs) })
+}
+
+// replaceWith replaces the shard's journal, state and log with a staged snapshot.
+func (s *shard) replaceWith(g *stagedSnapshot, hs *pb.HardState) error {
 	c := g.checkpoint
 	if raft.IsEmptyHardState(hs) {
 		hs = &s.log.hard

@@ -54,7 +54,7 @@ func Open(cfg Config) (*Store, error) {
 		}
 		s.life.Lock() // Pebble may already report a background failure
 		s.env = shardEnv{
-			cfg: &d.cfg, fs: d.fs, watch: &s.watch, state: d.state, log: cfg.Logger, fatal: s.fatal, ctx: ctx, work: &s.work,
+			cfg: &d.cfg, fs: d.fs, watch: &s.watch, state: d.state, purges: d.purges, log: cfg.Logger, fatal: s.fatal, ctx: ctx, work: &s.work,
 			group: newStateGroup(newPacer(d.cfg.CheckpointInterval/2), d.state.write), senders: make(chan struct{}, maxSenders),
 			limit: &limiter{perSecond: cfg.SnapshotBytesPerSecond},
 		}
@@ -191,6 +191,7 @@ func (s *Store) Start() {
 	s.loops.Go(s.marksLoop)
 	s.loops.Go(s.spaceLoop)
 	s.work.Go(s.reclaimLoop)
+	s.work.Go(s.purgeLoop)
 }
 
 // ticker returns a ticker aligned with Beat.

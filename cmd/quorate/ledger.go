@@ -22,7 +22,7 @@ type ledgerCmd struct {
 	Export     ledgerExportCmd     `cmd:"" help:"Export audit records as JSON Lines, including the hashed bytes."`
 	Prove      ledgerProveCmd      `cmd:"" help:"Print an audit record with its inclusion proof."`
 	Checkpoint ledgerCheckpointCmd `cmd:"" help:"Create a signed audit checkpoint."`
-	Erase      ledgerEraseCmd      `cmd:"" help:"Permanently erase a finished task's payload. The audit log keeps its digests."`
+	Erase      ledgerEraseCmd      `cmd:"" help:"Erase a finished task's text from every node. See quorate help erasure."`
 	Retention  retentionCmd        `cmd:"" help:"Show or set retention for finished tasks, idempotency keys and audit records."`
 	Archive    ledgerArchiveCmd    `cmd:"" help:"Archive expired audit records and list the archives."`
 	Keys       ledgerKeysCmd       `cmd:"" help:"Print the public keys that verify checkpoints."`

@@ -265,7 +265,7 @@ func printAuditText(ctx context.Context, con console, cl *client.Client, path st
 type ledgerEraseCmd struct {
 	apiFlags `embed:""`
 	ID       string `arg:"" help:"Task ID."`
-	Reason   string `required:"" help:"Reason to record in the audit log."`
+	Reason   string `required:"" help:"Reason to record in the audit log. It cannot be erased, so name no person."`
 }
 
 func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -273,8 +273,9 @@ func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client
 	if err != nil {
 		return err
 	}
+	what := "input, context, result and error"
 	if t.StepCount > 0 {
-		return say(con.out, "%s: input, context, result, error, step values and files are erased\n", t.TaskID)
+		what = "input, context, result, error, step values and files"
 	}
-	return say(con.out, "%s: input, context, result and error are erased\n", t.TaskID)
+	return say(con.out, "%s: %s are erased\nRunning nodes remove the text from their files within ten minutes. Earlier backups still have it.\n", t.TaskID, what)
 }

@@ -57,6 +57,8 @@ type Consent struct {
 type TaskTxn struct {
 	SubmittedBy     string      `json:"submitted_by,omitempty" doc:"The submitter, who cannot approve the task"`
 	RequestDigest   string      `json:"request_digest,omitempty" doc:"SHA-256 of the whole request; approvals are bound to this digest"`
+	DigestSalt      string      `json:"digest_salt,omitempty" doc:"Set if the task has a sensitive data class. Its audit records then hold the SHA-256 of these bytes followed by each digest. Hexadecimal; deleted by erasure"`
+	Erased          bool        `json:"erased,omitempty" doc:"True if the task's payloads were erased"`
 	ApproversNeeded int         `json:"approvers_needed,omitempty"`
 	ApprovedBy      []Consent   `json:"approved_by,omitempty"`
 	Rule            string      `json:"rule,omitempty" doc:"The rule that determined whether approval is required"`

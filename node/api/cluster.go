@@ -202,6 +202,7 @@ type Record struct {
 	RegulationRefs []string `json:"regulation_refs,omitempty"`
 	RulePack       string   `json:"rule_pack,omitempty" doc:"id@version"`
 	Evidence       string   `json:"evidence,omitempty"`
+	NoteSalt       string   `json:"note_salt,omitempty" doc:"Set if detail or evidence includes a caller's reason. The canonical bytes hold the SHA-256 of this salt followed by the reason. Hexadecimal"`
 	StolenFromLoad uint32   `json:"stolen_from_load_thousandths,omitempty"`
 	StolenToLoad   uint32   `json:"stolen_to_load_thousandths,omitempty"`
 

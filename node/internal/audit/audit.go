@@ -111,7 +111,9 @@ func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.
 		}
 		bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, at position) bool {
 			if x := renderRecord(r, body); selects(&f, &x) {
-				fnErr = fn(x, problem.Cursor{Kind: "audit", Shard: shard, Seq: at.head.Seq, Offset: at.offset, After: at.head.Hash[:]})
+				if fnErr = n.fillNote(ctx, &x); fnErr == nil {
+					fnErr = fn(x, problem.Cursor{Kind: "audit", Shard: shard, Seq: at.head.Seq, Offset: at.offset, After: at.head.Hash[:]})
+				}
 			}
 			return fnErr == nil
 		})

@@ -89,7 +89,9 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]positi
 		some = true
 		if x := renderRecord(r, body); selects(f, &x) && mayRead(&caller, shard, r.Verb, r.Fleet) {
 			x.Bytes = nil
-			fnErr = fn(api.Event{ID: n.eventID(at), Record: x})
+			if fnErr = n.fillNote(ctx, &x); fnErr == nil {
+				fnErr = fn(api.Event{ID: n.eventID(at), Record: x})
+			}
 		}
 		count++
 		return fnErr == nil && count < eventBatch

@@ -242,7 +242,7 @@ func (s *finder) take(shard uint32, seq uint64, b []byte) {
 	}
 	if s.err = s.check(shard, seq, body); s.err == nil {
 		x = renderRecord(r, body)
-		x.Bytes = nil
+		x.Bytes, s.err = nil, s.n.fillNote(s.ctx, &x)
 		s.page.Records = append(s.page.Records, x)
 		s.last.Seq = seq
 	}

@@ -29,6 +29,7 @@ func (n *Audit) registerHandlers() {
 	route.Handle(n.Router, route.MethodLinks, n.consistencyLocal)
 	route.Handle(n.Router, route.MethodLeaf, n.LeafHere)
 	route.Handle(n.Router, route.MethodFind, n.findHere)
+	route.Handle(n.Router, route.MethodNote, n.noteHere)
 	route.Handle(n.Router, route.MethodRecords, n.recordsHere)
 }
 

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/quorate/quorate/ledger"
@@ -35,13 +36,14 @@ func (n *Audit) After(ctx context.Context, shard uint32, from Position, fn func(
 	if from.Offset < start.offset || from.Seq == 0 {
 		lost, at = start.Records-min(from.Seq, start.Records), start.position
 	}
+	var noteErr error
 	bad, err := n.walkShard(ctx, shard, at, func(r *ledger.Record, body []byte, next position) bool {
 		x := renderRecord(r, body)
-		x.Bytes = nil
-		return fn(&x, exportPosition(next))
+		x.Bytes, noteErr = nil, n.fillNote(ctx, &x)
+		return noteErr == nil && fn(&x, exportPosition(next))
 	})
 	if bad != nil {
 		err = n.errCorrupt(bad)
 	}
-	return lost, err
+	return lost, cmp.Or(err, noteErr)
 }

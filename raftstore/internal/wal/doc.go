@@ -30,7 +30,7 @@
 // written shard are moved to the end of the log (reclaim.go). Released files are
 // recycled, because overwriting halves both the fsync cost (see aheadBytes) and the
 // kernel's page cache cost. At most sixteen spare files are kept, and unused ones
-// are deleted. [Log.Shrink] deletes all of them.
+// are deleted. [Log.Shrink] deletes all of them, and [Log.Purge] replaces every file.
 //
 // # Why not Pebble
 //

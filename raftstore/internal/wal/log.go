@@ -61,7 +61,10 @@ type Log struct {
 	file    *segment // newest file; owned by the writer
 	spares  []string // files to recycle; owned by the writer
 	surplus []string // files to delete; owned by the writer
-	last    uint32   // checksum of the last record written; owned by the writer
+	// purgeBefore is the position of the latest Purge. Files that start earlier take no more records and are
+	// not recycled. It changes only under mu while there is no writer.
+	purgeBefore int64
+	last        uint32 // checksum of the last record written; owned by the writer
 }
 
 // record is a batch queued for writing.
@@ -102,7 +105,7 @@ func (l *Log) appendLocked(b *Batch, sum uint32) (int64, error) {
 		return 0, l.mu.err
 	}
 	seg := l.mu.segments[len(l.mu.segments)-1]
-	if used := l.mu.end - seg.start; used > 0 && used+int64(len(b.buf)) > l.cfg.SegmentBytes {
+	if used := l.mu.end - seg.start; used > 0 && (used+int64(len(b.buf)) > l.cfg.SegmentBytes || seg.start < l.purgeBefore) {
 		seg = &segment{start: l.mu.end}
 		l.mu.segments = append(l.mu.segments, seg)
 	}

@@ -49,7 +49,7 @@ func (l *Log) recycle(dead []*segment) error {
 		if err := l.cfg.FS.Rename(l.path(s.start), spare); err != nil {
 			return err
 		}
-		if len(l.spares) == maxSpares || s.filled > 2*l.cfg.SegmentBytes {
+		if len(l.spares) == maxSpares || s.filled > 2*l.cfg.SegmentBytes || s.start < l.purgeBefore {
 			l.surplus = append(l.surplus, spare)
 		} else {
 			l.spares = append(l.spares, spare)
@@ -88,9 +88,7 @@ func (l *Log) Shrink() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for range shrinkTurns {
-		for l.mu.writing {
-			l.mu.turn.Wait()
-		}
+		l.awaitTurnLocked()
 		dead := len(l.mu.segments) > 1 && l.mu.segments[0].live == 0
 		if l.mu.err != nil || len(l.spares)+len(l.surplus) == 0 && !dead && !l.oversizedLocked(1) {
 			break
@@ -101,11 +99,11 @@ func (l *Log) Shrink() error {
 	return l.mu.err
 }
 
-// rewriteLocked re-appends live entries of the oldest file if the log is too large. Only the writer
-// may call it.
+// rewriteLocked re-appends live entries of the oldest file if the log is too large or is being purged.
+// Only the writer may call it.
 func (l *Log) rewriteLocked(spare int64) {
 	oldest := l.mu.segments[0]
-	if l.mu.err != nil || !l.oversizedLocked(spare) {
+	if l.mu.err != nil || !l.oversizedLocked(spare) && oldest.start >= l.purgeBefore {
 		return
 	}
 	type left struct {

@@ -198,9 +198,7 @@ func (l *Log) syncDir(dir string) error {
 // Close writes pending records and closes the files.
 func (l *Log) Close() error {
 	l.mu.Lock()
-	for l.mu.writing {
-		l.mu.turn.Wait()
-	}
+	l.awaitTurnLocked()
 	if errors.Is(l.mu.err, ErrClosed) {
 		l.mu.Unlock()
 		return nil

@@ -18,8 +18,23 @@ const (
 
 const pruneHint = "start the nodes with --disk-policy prune to delete the oldest finished tasks and audit records as needed, or raise --disk-budget"
 
-// Check reports whether this node will run out of disk space.
+// erasureLimit is the time within which a node removes erased text from its files.
+const erasureLimit = 10 * time.Minute
+
+// checkErasure reports erased text that may still be in this node's files.
+func (s *Service) checkErasure(add route.AddCheck) {
+	switch age, pending := s.r.Store.PurgePending(); {
+	case age > erasureLimit:
+		add(7, "erasure", "warn", "let the running backup or snapshot transfer finish, or free disk space; the node's log has any error",
+			"erased text may still be in this node's files after %s", age.Round(time.Second))
+	case pending:
+		add(7, "erasure", "ok", "", "this node is removing erased or replaced data from its files")
+	}
+}
+
+// Check reports whether this node will run out of disk space, and whether an erasure is overdue.
 func (s *Service) Check(_ context.Context, add route.AddCheck) {
+	s.checkErasure(add)
 	space, disk := s.r.Store.Space(), s.r.Store.DiskHealth()
 	switch {
 	case s.r.Cfg.PruneDisk:

@@ -203,7 +203,7 @@ func (m *TaskMachine) Freeze() raftstore.Changes {
 	m.lent = nil // do not reuse the buffers of an unfinished checkpoint, which may still be in use
 	defer m.updateCheckpointNeed()
 	freed := m.Mu.Tasks.Unsaved().FreedBytes
-	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), FreedBytes: freed, More: m.freezeSome, Durable: m.thawSome}
+	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), Purge: m.Mu.Tasks.Purgeable(), FreedBytes: freed, More: m.freezeSome, Durable: m.thawSome}
 }
 
 func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {

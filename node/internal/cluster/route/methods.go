@@ -46,6 +46,7 @@ const (
 	MethodLinks Method = 121
 	MethodLeaf  Method = 122
 	MethodFind  Method = 123
+	MethodNote  Method = 46
 
 	MethodNewest  Method = 124 // list tasks, newest first
 	MethodOutput  Method = 125 // store or delete a copy of a task's output
@@ -57,6 +58,7 @@ const (
 	MethodFileRead     Method = 133 // a file's description and one of its parts
 
 	MethodFormats      Method = 130 // a node's newest supported ledger format, and those of the shards it leads (format.go)
+	MethodDerived      Method = 45  // list the tasks that were created from a task
 	MethodMatchesKey   Method = 131 // check that a request matches the task that has its idempotency key
 	MethodRelatedTasks Method = 135 // unfinished tasks of a session or parent
 

@@ -47,6 +47,8 @@ var (
 		MethodHead:           120,
 		MethodLinks:          121,
 		MethodLeaf:           122,
+		MethodNote:           46,
+		MethodDerived:        45,
 		MethodFind:           123,
 		MethodNewest:         124,
 		MethodOutput:         125,

@@ -2,7 +2,7 @@ package metering
 
 // Quote is the likely maximum usage of a call, computed from its request.
 type Quote struct {
-	Model   string // as requested; empty if the request names none
+	Model   string // empty if the request names none
 	In, Out uint64 // tokens
 	Nano    uint64 // cost, in billionths of a currency unit
 
@@ -20,7 +20,7 @@ func (q Quote) Tokens() uint64 { return q.In + q.Out }
 
 // Charge is the usage of a call that has ended.
 type Charge struct {
-	Model   string // as reported by the response, otherwise as requested
+	Model   string // as reported by the response, otherwise by the request
 	In, Out uint64 // tokens; In includes cache reads and writes
 	Nano    uint64 // cost, in billionths of a currency unit
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
@@ -26,6 +27,9 @@ const Absent = "none"
 // malformedField is recorded in place of a digest if the field was ambiguous or had the wrong type.
 const malformedField = "malformed"
 
+// withheldField is recorded in place of a digest that could identify a person. The value is not empty.
+const withheldField = "present"
+
 // maxSeenBytes limits the size of the field digests in one record.
 const maxSeenBytes = 1 << 10
 
@@ -34,7 +38,7 @@ func Seen(fields map[string]string) string {
 	var b strings.Builder
 	for _, f := range slices.Sorted(maps.Keys(fields)) {
 		s := f + " sha256:" + fields[f]
-		if fields[f] == Absent || fields[f] == malformedField {
+		if fields[f] == Absent || fields[f] == malformedField || fields[f] == withheldField {
 			s = f + " " + fields[f]
 		}
 		if b.Len()+len(s) >= maxSeenBytes {
@@ -73,32 +77,58 @@ func (in *Past) approvers() (n int, known bool) {
 	return 0, in.Unasked
 }
 
-// recordFields records the digests of the task fields that the rule reads.
+// recordFields records the task fields that the rule reads. Anyone can test a guess against a digest, so a value
+// gets one only if it identifies nobody, or if the rule declares it as evidence and the task's class is not sensitive.
 func (r *Rule) recordFields(task map[string]any, into map[string]string) {
-	note := func(path string) {
-		if into[path] != "" {
+	class, _ := task["data_classification"].(string)
+	note := func(path string, public func(value any) bool) {
+		if into[path] != "" && into[path] != withheldField {
 			return
 		}
-		if value, ok := lookup(task, path); ok {
-			into[path] = digestOf(value)
-		} else {
+		switch value, ok := lookup(task, path); {
+		case !ok:
 			into[path] = Absent
+		case path == approvers || isTrivial(value) || public(value):
+			into[path] = digestOf(value)
+		default:
+			into[path] = withheldField
 		}
 	}
 	for i := range r.Validations {
 		v := &r.Validations[i]
 		for _, path := range slices.Concat([]string{v.Field}, v.paths, v.reads) {
 			if strings.HasPrefix(path, "input.") || strings.HasPrefix(path, "context.") || path == approvers {
-				note(path)
+				note(path, v.hasOperand)
 			}
 		}
 		if strings.Contains(v.Expression, "task."+approvers) {
-			note(approvers)
+			note(approvers, nil)
 		}
 	}
 	for _, path := range r.Evidence {
-		note(path)
+		note(path, func(any) bool { return !ledger.Sensitive(class) })
 	}
+}
+
+// isTrivial reports whether a value is null, a boolean or empty.
+func isTrivial(value any) bool {
+	switch x := value.(type) {
+	case nil, bool:
+		return true
+	case string:
+		return x == ""
+	case []any:
+		return len(x) == 0
+	case map[string]any:
+		return len(x) == 0
+	}
+	return false
+}
+
+// hasOperand reports whether the value is one of the validation's operands, which the pack already discloses.
+func (v *Validation) hasOperand(value any) bool {
+	digest := digestOf(value)
+	return slices.ContainsFunc(slices.Concat(v.In, v.NotIn, []any{v.Equals}), func(x any) bool { return digestOf(x) == digest })
 }
 
 // markMalformed replaces the digests of the validation's fields, because a digest does not show what was wrong.
@@ -232,6 +262,8 @@ func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
 		})
 	}
 	switch {
+	case digest == withheldField && v.Exists == nil:
+		return false, path
 	case v.Exists != nil:
 		return *v.Exists && !among([]any{"", []any{}, map[string]any{}}), ""
 	case v.In != nil:

@@ -179,7 +179,9 @@ func (x *result) of(t *api.Task) bool {
 	if len(t.Result) == 0 || x.digest == "" {
 		return len(t.Result) == 0 && x.digest == "" && t.Epoch == x.epoch
 	}
-	sum := sha256.Sum256(t.Result)
+	var salt [16]byte
+	_, _ = hex.Decode(salt[:], []byte(t.DigestSalt[:min(len(t.DigestSalt), 2*len(salt))])) // an invalid salt matches no digest
+	sum := ledger.SaltedDigest(salt, sha256.Sum256(t.Result))
 	return hex.EncodeToString(sum[:]) == x.digest || x.became == counted && t.State == counted
 }
 

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"crypto/rand"
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
@@ -34,6 +35,9 @@ func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
 // record is nil if no pack rule applies.
 func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.Terms, agent string) (*ledger.Ruled, *api.Error) {
 	n.classify(s, m)
+	if ledger.Sensitive(m.Classification) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		_, _ = rand.Read(m.Salt[:]) // never fails
+	}
 	r, record, err := n.ruleNew(id, hash, intentOf(s, m, agent), m)
 	if err != nil {
 		return record, err
@@ -68,6 +72,7 @@ func (n *Rules) ruleNew(id ledger.TaskID, hash [32]byte, in policy.Intent, m *le
 	if e != nil {
 		return r, nil, e
 	}
+	hash = ledger.SaltedDigest(m.Salt, hash)
 	d, e := n.decide(in, packs)
 	if e != nil {
 		return r, nil, e

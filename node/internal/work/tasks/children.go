@@ -98,10 +98,7 @@ func (n *Tasks) existingChild(ctx context.Context, c ledger.Command, a route.Com
 // approve their own request by having a handler make it.
 func (n *Tasks) mayApproveChild(ctx context.Context, id ledger.TaskID, t api.Task, by string) (err error) {
 	for t.CreatedByStep {
-		if t, err = n.Task(ctx, t.ParentTaskID, 0); err != nil {
-			if problem.From(err).Code == "task_not_found" { // retention deleted the parent of a detached child
-				return nil
-			}
+		if t, err = n.parentOf(ctx, id, t); err != nil {
 			return err
 		}
 		if ledger.SameActor(t.SubmittedBy, by) {
@@ -111,4 +108,25 @@ func (n *Tasks) mayApproveChild(ctx context.Context, id ledger.TaskID, t api.Tas
 		}
 	}
 	return nil
+}
+
+// parentOf returns the parent of t, an ancestor of task id. If retention has deleted the parent, the result has only
+// the fields that its audit record shows.
+func (n *Tasks) parentOf(ctx context.Context, id ledger.TaskID, t api.Task) (api.Task, error) {
+	parent, err := n.Task(ctx, t.ParentTaskID, 0)
+	if !isNotFound(err) {
+		return parent, err
+	}
+	r, err := n.Submission(ctx, t.ParentTaskID)
+	if err != nil {
+		return parent, err
+	}
+	if r == nil {
+		e := problem.Refused(ledger.Outcome{Code: ledger.SelfApproval}, id)
+		e.Detail = "task " + id.String() + " cannot be approved, because the submitter of its parent " + t.ParentTaskID + " is no longer known"
+		return parent, e.WithHint("reject the task and submit it again")
+	}
+	parent = api.Task{TaskID: r.TaskID}
+	parent.SubmittedBy, parent.ParentTaskID, parent.CreatedByStep = r.Actor, r.ParentTaskID, r.ParentTaskID != ""
+	return parent, nil
 }

@@ -111,7 +111,7 @@ func (n *Tasks) storeLog(ctx context.Context, id string, p api.LogPiece, atEnd b
 		if err != nil {
 			return api.LogKept{}, err
 		}
-		if t.AgentID != p.AgentID || t.Epoch != p.Epoch {
+		if t.AgentID != p.AgentID || t.Epoch != p.Epoch || t.Erased {
 			return api.LogKept{}, problem.Stale(tid, t.Epoch)
 		}
 	}
@@ -188,6 +188,10 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 			return api.TaskLog{}, err
 		}
 		out := api.TaskLog{TaskID: id, Attempts: []api.AttemptLog{}, Next: after}
+		if t.Erased {
+			out.Ended = true
+			return out, nil
+		}
 		last := false
 		for _, a := range n.gatherOutput(ctx, from) {
 			last = a.Last && a.Epoch == t.Epoch
@@ -267,24 +271,23 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 	return out
 }
 
-// forgetOutput deletes a task's output on every node. It retries unresponsive nodes for
-// forgetWithin. A stopped node has already lost its copy.
-func (n *Tasks) forgetOutput(id ledger.TaskID) {
-	n.outputs.forget(id)
-	n.ForgetStreams(id)
+// forgetOutput deletes the tasks' output on every node. It retries unresponsive nodes for forgetWithin. A node
+// that misses the request keeps its copy in memory, but [Tasks.Log] no longer returns it.
+func (n *Tasks) forgetOutput(ids []ledger.TaskID) {
+	for _, id := range ids {
+		n.outputs.forget(id)
+		n.ForgetStreams(id)
+	}
 	for _, v := range n.Others() {
 		n.Background(func() {
-			var err error
-			for until := time.Now().Add(forgetWithin); time.Now().Before(until); {
+			for left, until := ids, time.Now().Add(forgetWithin); len(left) > 0; {
 				var refused *peer.RemoteError // older releases reject the call and store no output
-				if _, err = route.CallPeer[outputChunk, api.LogKept](n.Ctx, n.Router, v.RaftID, route.MethodOutput, outputChunk{ID: id}); err == nil || errors.As(err, &refused) {
-					return
-				}
-				if !n.Pause(n.Ctx, nil) {
+				if _, err := route.CallPeer[outputChunk, api.LogKept](n.Ctx, n.Router, v.RaftID, route.MethodOutput, outputChunk{ID: left[0]}); err == nil || errors.As(err, &refused) {
+					left, until = left[1:], time.Now().Add(forgetWithin)
+				} else if time.Now().After(until) || !n.Pause(n.Ctx, nil) {
 					return
 				}
 			}
-			n.Cfg.Logger.Warn("cannot delete an erased task's log on a peer; it may remain for a day or until the peer stops", "layer", "L7", "task", id.String(), "peer", v.NodeID, "error", err)
 		})
 	}
 }

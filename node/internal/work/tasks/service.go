@@ -22,7 +22,9 @@ type Tasks struct {
 	followers route.TaskWatch // readers of logs
 	nextShard atomic.Uint64
 
-	Quotas *quota.Service // set before the node starts
+	// These fields are set before the node starts. Submission returns the audit record that created a task, or nil.
+	Quotas     *quota.Service
+	Submission func(ctx context.Context, id string) (*api.Record, error)
 
 	// Package agents provides these callbacks. MarkAgentAlive records that an agent is alive, and
 	// RenewActionLease renews the lease of an action.

@@ -110,19 +110,6 @@ func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error)
 	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }
 
-// Erase deletes the payloads and output of a finished task. Their digests remain.
-func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) {
-	tid, by, err := n.taskAndCaller(ctx, id)
-	if err != nil {
-		return api.Task{}, err
-	}
-	t, err := n.change(ctx, tid, &ledger.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
-	if err == nil {
-		n.forgetOutput(tid)
-	}
-	return t, err
-}
-
 // Retry requeues a task that finished without completing, and resets its attempts.
 func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
 	return n.RetryFrom(ctx, id, "")
@@ -442,6 +429,7 @@ func (n *Tasks) registerHandlers() {
 	route.Handle(n.Router, route.MethodOutput, n.outputHere)
 	route.Handle(n.Router, route.MethodOutputs, n.outputsHere)
 	n.OnNotice(route.NotifyOutput, n.outputGrew)
+	route.Handle(n.Router, route.MethodDerived, n.derivedHere)
 	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
 	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
 	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)

@@ -318,7 +318,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 // renderTxn adds the request digest to a task's API form. If the task has transactional options (terms), it
 // adds those fields too.
 func renderTxn(out *api.Task, t *ledger.Task) {
-	out.RequestDigest = hex.EncodeToString(t.RequestHash[:])
+	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
 	out.StepCount, out.Suspended, out.CreatedByStep = int(t.Steps.Count), t.Steps.Need > 0, t.Steps.Owned
 	x := t.Txn
 	if x == nil {
@@ -329,6 +329,12 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 			return ""
 		}
 		return id.String()
+	}
+	if x.Terms.Salt != ([16]byte{}) {
+		out.DigestSalt = hex.EncodeToString(x.Terms.Salt[:])
+	}
+	if t.Erased && ledger.Sensitive(x.Terms.Classification) {
+		out.RequestDigest = ""
 	}
 	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000
 	out.Limit, out.WaitsForLimit = spec.RenderLimit(x.Terms.Limit), x.Slot.State == ledger.SlotWaiting

@@ -136,6 +136,7 @@ func TestErasedPayloadsAreNotInBackups(t *testing.T) {
 		if after := size(); before < 96<<10 || after > 16<<10 {
 			t.Errorf("the backup had %d bytes and now has %d", before, after)
 		}
+		c.Advance(time.Minute)
 		c.Eventually("the state's files to shrink", func() error {
 			names, err := n.FS.List(nodetest.DataDir + "/state")
 			for _, name := range names {
