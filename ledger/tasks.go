@@ -69,7 +69,7 @@ type Tasks struct {
 	stepChanges   []TaskID // see StepChanges
 	stepChangesAt uint64   // index of the log entry that they belong to
 	notes         noteCount
-	restoredAt    int64    // ledger time of the latest restore from a backup; 0: none
+	restoredAt    int64 // ledger time of the latest restore from a backup; 0: none
 
 	payloads payloadStore
 	carried  [taskSlots]carriedField // the compressed fields of the current command
