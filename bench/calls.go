@@ -43,6 +43,7 @@ type CallsReport struct {
 	StreamsMiB          float64 `json:"streams_rss_mib"` // growth of the node's RSS
 	Made                int64   `json:"calls_made"`
 	Recorded            uint64  `json:"calls_recorded"` // calls found in the audit log
+	Money               float64 `json:"money_recorded"` // their cost
 }
 
 // calls is the state of one run.
@@ -73,7 +74,7 @@ func Calls(ctx context.Context, cfg CallsConfig) (CallsReport, error) {
 	})
 }
 
-// run starts the mock service, creates a credential and an agent token, and measures.
+// run starts the mock service, creates a credential with built-in prices, a money budget and an agent token, and measures.
 func (m *calls) run(ctx context.Context, r *CallsReport) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,7 +93,10 @@ func (m *calls) run(ctx context.Context, r *CallsReport) error {
 		return err
 	}
 	defer admin.Close()
-	if _, err := admin.PutCredential(ctx, api.NewCredential{Name: "models", Origin: m.direct, Header: "x-api-key: @-", Secret: "bench-has-no-secret", Allow: []string{"POST /v1/**"}, While: api.WhileRegistered}); err != nil {
+	if _, err := admin.PutCredential(ctx, api.NewCredential{Name: "models", Origin: m.direct, Header: "x-api-key: @-", Secret: "bench-has-no-secret", Allow: []string{"POST /v1/**"}, While: api.WhileRegistered, Preset: "anthropic"}); err != nil {
+		return err
+	}
+	if _, err := admin.PutBudget(ctx, api.Budget{Name: "models", Credential: "models", Money: 1e6}); err != nil {
 		return err
 	}
 	t, err := admin.CreateToken(ctx, api.NewToken{Name: "bench", Roles: []string{api.RoleAgent}, Agents: []string{"bench*"}})
@@ -109,14 +113,23 @@ func (m *calls) run(ctx context.Context, r *CallsReport) error {
 	r.Made = m.completed.Load()
 	for end := time.Now().Add(time.Minute); ; harness.Sleep(ctx, time.Second/2) { // calls reach the audit log in batches
 		costs, err := admin.Costs(ctx, api.CostFilter{})
-		if r.Recorded = costs.Total.Calls; err != nil || r.Recorded >= uint64(r.Made) || time.Now().After(end) {
+		if r.Recorded, r.Money = costs.Total.Calls, costs.Total.Money; err != nil || r.Recorded >= uint64(r.Made) || time.Now().After(end) {
 			return err
 		}
 	}
 }
 
-// mockResponse is the mock service's response body.
-const mockResponse = `{"model":"none","content":[{"type":"text","text":"There is nothing to say."}],"usage":{"input_tokens":1000,"output_tokens":100}}`
+// The bodies of a call: a short conversation of about 4 KB with a tool, and a response of about 1 KB.
+var (
+	mockText    = strings.Repeat(`The test \"retries\" fails on the second attempt.\n`, 12)
+	mockRequest = `{"max_tokens":1024,"system":"` + mockText + `","tools":[{"name":"run","description":"Run a command.","input_schema":{"type":"object",` +
+		`"properties":{"command":{"type":"string"}},"required":["command"]}}],"messages":[` +
+		strings.Repeat(`{"role":"user","content":[{"type":"text","text":"`+mockText+`"}]},{"role":"assistant","content":"`+mockText+`"},`, 2) +
+		`{"role":"user","content":"` + mockText + `"}],"model":"claude-haiku-4-5"}`
+	mockResponse = `{"id":"msg_01","type":"message","role":"assistant","model":"claude-haiku-4-5-20251001","content":[{"type":"text","text":"` + mockText + `"}],` +
+		`"stop_reason":"end_turn","stop_sequence":null,"usage":{"input_tokens":700,"cache_creation_input_tokens":0,"cache_read_input_tokens":300,` +
+		`"cache_creation":{"ephemeral_5m_input_tokens":0,"ephemeral_1h_input_tokens":0},"output_tokens":150,"service_tier":"standard"}}`
+)
 
 func mockService() http.Handler {
 	mux := http.NewServeMux()
@@ -136,8 +149,6 @@ func mockService() http.Handler {
 	})
 	return mux
 }
-
-const mockRequest = `{"model":"none","messages":[{"role":"user","content":"Is there anything to say?"}]}`
 
 // send makes a call and returns the response. The caller must close the body.
 func (m *calls) send(ctx context.Context, url string) (*http.Response, error) {
@@ -250,8 +261,9 @@ func (m *calls) measureThroughput(ctx context.Context, r *CallsReport) error {
 
 func (r CallsReport) print(out io.Writer) {
 	fmt.Fprintf(out, "credential proxy on one node; the caller and the service share a process, and the caller uses TLS\n")
+	fmt.Fprintf(out, "  model calls under a money budget, with %d bytes in the request and %d in the response\n", len(mockRequest), len(mockResponse))
 	fmt.Fprintf(out, "  %.0f calls/s over %d connections; node %.0f, caller and service %.0f core-µs each\n", r.PerSecond, r.Connections, r.NodeCoreMicros, r.GeneratorCoreMicros)
 	fmt.Fprintf(out, "  sequential calls, p50: %.2f ms direct, %.2f ms through the node: %.2f ms added\n", r.DirectMillis, r.ThroughMillis, r.AddedMillis)
 	fmt.Fprintf(out, "  %d open streams take %.1f MiB of the node's memory\n", r.Streams, r.StreamsMiB)
-	fmt.Fprintf(out, "  the audit log has %d of %d calls\n", r.Recorded, r.Made)
+	fmt.Fprintf(out, "  the audit log has %d of %d calls, which cost %.2f\n", r.Recorded, r.Made, r.Money)
 }

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -35,6 +36,10 @@ type Credential struct {
 	Sealed     []byte
 	By         string // author of the last update
 	Millis     int64  // time of the last update
+
+	// Since Format3. Only [CredentialUpdate] stores these.
+	Preset     string // model provider whose built-in prices apply
+	PriceTable string // further prices, one per line
 }
 
 // CredentialPut creates or replaces a credential. The ledger sets Millis.
@@ -44,10 +49,10 @@ func (*CredentialPut) kind() kind { return kindCredentialPut }
 
 // Append implements Command.
 func (c *CredentialPut) Append(dst []byte) []byte {
-	return c.Credential.append(appendHead(dst, kindCredentialPut))
+	return c.appendBase(appendHead(dst, kindCredentialPut))
 }
 
-func (c *CredentialPut) read(r *reader) { c.Credential.read(r) }
+func (c *CredentialPut) read(r *reader) { c.readBase(r) }
 
 // CredentialUpdate is a [CredentialPut] with compare-and-swap. It is rejected with [Exists] unless
 // the stored credential has the expected digest.
@@ -60,12 +65,13 @@ func (*CredentialUpdate) kind() kind { return kindCredentialUpdate }
 
 // Append implements Command.
 func (c *CredentialUpdate) Append(dst []byte) []byte {
-	return append(c.Credential.append(appendHead(dst, kindCredentialUpdate)), c.Expect[:]...)
+	return c.appendPricing(append(c.appendBase(appendHead(dst, kindCredentialUpdate)), c.Expect[:]...))
 }
 
 func (c *CredentialUpdate) read(r *reader) {
-	c.Credential.read(r)
+	c.readBase(r)
 	r.fixed(c.Expect[:])
+	c.readPricing(r)
 }
 
 // CredentialRemove deletes a credential.
@@ -129,7 +135,7 @@ func (c *Control) putCredential(x *Credential, stale bool, manager string) Outco
 // storeCredential stores x unless it is stale, which means that it was derived from a credential
 // that has since changed. A retry of a command that was already applied succeeds even if stale.
 func (c *Control) storeCredential(x *Credential, stale bool) Outcome {
-	if detail := x.bad(); detail != "" {
+	if detail := cmp.Or(x.bad(), c.badPricing(x)); detail != "" {
 		return invalid(detail)
 	}
 	if c.keyRetired(x.Key) {
@@ -171,14 +177,21 @@ func (c *Control) credentialRemove(x *CredentialRemove) Outcome {
 
 func (x *Credential) key() string { return x.Name }
 
-func (x *Credential) append(dst []byte) []byte {
+func (x *Credential) append(dst []byte) []byte { return x.appendPricing(x.appendBase(dst)) }
+
+func (x *Credential) read(r *reader) {
+	x.readBase(r)
+	x.readPricing(r)
+}
+
+func (x *Credential) appendBase(dst []byte) []byte {
 	dst = appendString(appendString(appendString(dst, x.Name), x.Origin), x.Header)
 	dst = appendStrings(appendString(appendStrings(dst, x.Allow), x.Fleet), x.Agents)
 	dst = appendString(appendStrings(appendBool(dst, x.Registered), x.Prices), x.CA)
 	return appendInt(appendString(appendBytes(appendString(dst, x.Key), x.Sealed), x.By), x.Millis)
 }
 
-func (x *Credential) read(r *reader) {
+func (x *Credential) readBase(r *reader) {
 	x.Name, x.Origin, x.Header = r.string(), r.string(), r.string()
 	x.Allow, x.Fleet, x.Agents = readStrings(r), r.string(), readStrings(r)
 	x.Registered, x.Prices, x.CA = r.bool(), readStrings(r), r.string()

@@ -1,6 +1,10 @@
 package ledger
 
-import "testing"
+import (
+	"strconv"
+	"strings"
+	"testing"
+)
 
 func TestCredentialCompareAndSwap(t *testing.T) {
 	update := func(expect [32]byte, allow string) *CredentialUpdate {
@@ -21,4 +25,25 @@ func TestCredentialCompareAndSwap(t *testing.T) {
 	narrow := CredentialDigest(f.Credentials()[0])
 	f.want(OK, &CredentialRemove{Name: "k"})
 	f.want(Exists, update(narrow, "narrow"))
+}
+
+func TestCredentialPriceTables(t *testing.T) {
+	put := func(name, table string) Command {
+		x := Credential{Name: name, Origin: "o", Header: "h", Key: "key", Sealed: []byte{1}, Preset: "openai", PriceTable: table}
+		c, err := DecodeCommand((&CredentialUpdate{Credential: x}).Append(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	f, largest := newControlFixture(t, Format3), strings.Repeat("x", MaxPriceTableBytes)
+	f.want(Invalid, put("k", largest+"x"))
+	for i := range MaxPriceTableTotalBytes / MaxPriceTableBytes {
+		f.want(OK, put(strconv.Itoa(i), largest))
+	}
+	f.want(Invalid, put("k", "m=1/2"))
+	f.restart()
+	if x := f.Credentials()[0]; x.Preset != "openai" || x.PriceTable != largest {
+		t.Errorf("after a restart: preset %q and a table of %d bytes", x.Preset, len(x.PriceTable))
+	}
 }

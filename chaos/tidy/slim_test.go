@@ -9,7 +9,7 @@ import (
 // includes its subpackages.
 var slimOmits = []string{
 	"cel.dev", "github.com/antlr4-go", "github.com/santhosh-tekuri", "github.com/google/jsonschema-go", "github.com/modelcontextprotocol",
-	"github.com/coreos/go-oidc", "github.com/go-jose", "golang.org/x/oauth2", "go.yaml.in", "github.com/alecthomas/kong",
+	"github.com/coreos/go-oidc", "github.com/go-jose", "golang.org/x/oauth2", "go.yaml.in", "github.com/andybalholm/brotli", "github.com/alecthomas/kong",
 	"github.com/quorate/quorate/node/internal/server/console", "github.com/quorate/quorate/node/internal/server/mcp",
 	"github.com/quorate/quorate/node/internal/server/wwa",
 }

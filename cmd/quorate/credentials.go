@@ -18,13 +18,14 @@ type credentialCmd struct {
 	Put    credentialPutCmd    `cmd:"" help:"Store or replace a secret. An existing credential keeps the settings that you omit."`
 	List   credentialListCmd   `cmd:"" help:"List credentials, without their secrets."`
 	Get    credentialGetCmd    `cmd:"" help:"Show a credential's settings, without its secret."`
+	Price  credentialPriceCmd  `cmd:"" help:"Show the price that applies to a model."`
 	Remove credentialRemoveCmd `cmd:"" help:"Delete credentials."`
 }
 
 type credentialPutCmd struct {
 	apiFlags `embed:""`
 	Name     string   `arg:"" help:"Credential name. Agents use http://NODE/v1/proxy/NAME as their base URL."`
-	Preset   string   `enum:",anthropic,openai,google" default:"" help:"Model provider preset: anthropic, openai or google. Sets the origin, header, rules and --while registered. Use --origin for a compatible service."`
+	Preset   string   `enum:",anthropic,openai,google" default:"" help:"Model provider preset: anthropic, openai or google. Sets the origin, header, rules, built-in prices and --while registered. Use --origin for a compatible service."`
 	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com."`
 	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
 	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest."`
@@ -32,6 +33,7 @@ type credentialPutCmd struct {
 	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; * is a wildcard. Default: all."`
 	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require."`
 	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain * wildcards."`
+	Prices   string   `placeholder:"FILE" help:"Model prices in the format of LiteLLM's model_prices_and_context_window.json. --price wins over them, and they win over the preset's."`
 	CA       string   `name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the origin. Default: the nodes' system roots."`
 	Keep     bool     `help:"Keep the stored secret. The origin and header must not change."`
 	Replace  bool     `help:"Reset the settings that you omit to their defaults. This can widen access."`
@@ -41,7 +43,7 @@ type credentialPutCmd struct {
 }
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Replace: c.Replace, FleetManaged: c.FleetManaged}
+	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, Replace: c.Replace, FleetManaged: c.FleetManaged}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
@@ -58,13 +60,19 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Clie
 		}
 		in.CA = string(b)
 	}
+	if c.Prices != "" {
+		var err error
+		if in.PriceTable, err = readPriceTable(con, c.Prices); err != nil {
+			return err
+		}
+	}
 	if !c.Keep {
 		var err error
 		if in.Secret, err = readSecret(con); err != nil {
 			return err
 		}
 	}
-	v, err := cl.PutCredential(ctx, in)
+	v, err := putCredential(ctx, cl, in)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -100,7 +108,7 @@ func (c *credentialListCmd) Run(ctx context.Context, con console, cl *client.Cli
 		return asJSON(con, v, err)
 	}
 	return printList(con.out, "NAME ORIGIN WHILE FLEET AGENTS PUT-AT PUT-BY STATE", v.Credentials, func(x api.Credential) []string {
-		return []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, "ok")}
+		return []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, x.PriceWarning, "ok")}
 	})
 }
 
@@ -117,6 +125,9 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Clie
 	rows := [][]string{{"origin", v.Origin}, {"header", v.Header}, {"allow", strings.Join(v.Allow, ", ")}, {"while", v.While},
 		{"fleet", dash(v.FleetID)}, {"agents", dash(strings.Join(v.Agents, ", "))}, {"put", fmt.Sprintf("%s by %s", v.PutAt.Format(time.RFC3339), dash(v.PutBy))},
 		{"managed by", managedBy(v.FleetManaged)}}
+	if rows = append(rows, priceRows(v)...); v.PriceWarning != "" {
+		rows = append(rows, []string{"warning", v.PriceWarning})
+	}
 	if v.Problem != "" {
 		rows = append(rows, []string{"problem", v.Problem})
 	}
@@ -135,10 +146,11 @@ func (c *credentialRemoveCmd) Run(ctx context.Context, con console, cl *client.C
 // presets are credential templates for model providers. An agent may use these credentials as long as it is
 // registered, even without a task, because it has to call its model before it can take a task.
 var presets = map[string]api.NewCredential{
-	"anthropic": {Origin: "https://api.anthropic.com", Header: "x-api-key: @-", Allow: []string{"POST /v1/messages/**", "GET /v1/models/**"}, While: api.WhileRegistered},
+	"anthropic": {Origin: "https://api.anthropic.com", Header: "x-api-key: @-", Allow: []string{"POST /v1/messages/**", "GET /v1/messages/batches/**", "GET /v1/models/**"}, While: api.WhileRegistered},
 	"openai": {Origin: "https://api.openai.com", Header: "Authorization: Bearer @-", While: api.WhileRegistered,
 		Allow: []string{"POST /v1/responses/**", "GET /v1/responses/**", "POST /v1/chat/completions", "POST /v1/embeddings", "GET /v1/models/**"}},
-	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**"}, While: api.WhileRegistered},
+	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", While: api.WhileRegistered,
+		Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**", "POST /v1beta/interactions", "POST /v1beta/interactions/*/cancel", "GET /v1beta/interactions/*", "GET /v1beta/batches/**", "POST /v1beta/batches/*:cancel"}},
 }
 
 // preset fills unset fields of in from the selected preset.

@@ -171,6 +171,7 @@ var examples = map[string][]string{
 	},
 	"credential list":   {"quorate credential list"},
 	"credential get":    {"quorate credential get github"},
+	"credential price":  {"quorate credential price openai gpt-5-2025-08-07"},
 	"credential remove": {"quorate credential remove github"},
 	"limit set":         {"quorate limit set export --running 20 --running-each 2 --starts-each 10 --per 1m"},
 	"limit get":         {"quorate limit get export"},

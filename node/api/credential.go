@@ -22,12 +22,15 @@ type NewCredential struct {
 	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
 	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, which may contain * wildcards; default all agents"`
 	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered"`
-	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional"`
+	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional. The first match wins. docs/prices.md lists further options"`
 	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
 	Replace bool     `json:"replace,omitempty" doc:"Reset omitted settings to their defaults. Otherwise an existing credential keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"Let the fleet's administrators change and delete it. Always true if one of them makes the request. An update that keeps the secret and the fleet also keeps this setting"`
+
+	Preset     string   `json:"preset,omitempty" enum:"anthropic,openai,google" doc:"Model provider whose built-in prices apply; defaults to the provider of the origin. It sets no other field"`
+	PriceTable []string `json:"price_table,omitempty" doc:"Prices by exact model name, in the syntax of prices. They apply if none of prices matches, and win over the built-in prices"`
 }
 
 // Credential is a stored credential without its secret.
@@ -46,6 +49,12 @@ type Credential struct {
 	Problem string    `json:"problem,omitempty" doc:"Reason that the responding node cannot use the credential"`
 
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
+
+	Preset         string   `json:"preset,omitempty"`
+	PriceTable     []string `json:"price_table,omitempty"`
+	BuiltInPrices  string   `json:"built_in_prices,omitempty" doc:"Date and origin of the preset's prices"`
+	UnpricedModels []string `json:"unpriced_models,omitempty" doc:"Models that were called today or yesterday and have no price"`
+	PriceWarning   string   `json:"price_warning,omitempty" doc:"Describes the unpriced models and the remedy"`
 }
 
 // CredentialList is the response to GET /v1/credentials.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/url"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -20,6 +21,11 @@ func (c *Client) Credentials(ctx context.Context) (api.CredentialList, error) {
 // Credential returns one credential without its secret.
 func (c *Client) Credential(ctx context.Context, name string) (api.Credential, error) {
 	return get[api.Credential](ctx, c, requestTimeout, "/v1/credentials/"+segment(name), nil)
+}
+
+// ModelPrice returns the price that applies to a model when it is called with a credential.
+func (c *Client) ModelPrice(ctx context.Context, credential, model string) (api.ModelPrice, error) {
+	return get[api.ModelPrice](ctx, c, requestTimeout, "/v1/credentials/"+segment(credential)+"/price", url.Values{"model": {model}})
 }
 
 // RemoveCredential deletes a credential.

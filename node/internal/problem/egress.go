@@ -76,6 +76,21 @@ var (
 		meaning: "The body of the proxied call exceeds the size limit.",
 		hint:    "send it in parts; see docs/limits.md for the limit",
 	})
+	CallIncomplete = declare(entry{
+		code: "call_incomplete", status: 400, layer: 2, retry: api.RetryLater,
+		meaning: "The body of a model call ended early or stalled. Nothing was sent to the origin.",
+		hint:    "send the request again",
+	})
+	CallNotBuffered = declare(entry{
+		code: "call_not_buffered", status: 503, layer: 2, retry: api.RetryLater,
+		meaning: "The node has no space to hold a large model request while it determines the cost. Nothing was sent to the origin.",
+		hint:    "retry later or through another node, or free disk space in the node's data directory",
+	})
+	UpstreamUnreadable = declare(entry{
+		code: "upstream_unreadable", status: 502, layer: 2, retry: api.RetryNo,
+		meaning: "The origin's response has a content encoding that the proxy cannot decode, so it could contain the secret. The origin has processed the call.",
+		hint:    "make the origin honor Accept-Encoding: identity, or use gzip, deflate, zstd or br",
+	})
 	CallsFull = declare(entry{
 		code: "calls_full", status: 503, layer: 2, retry: api.RetryLater,
 		meaning: "The node cannot write audit records for proxied calls, so it rejects new calls.",

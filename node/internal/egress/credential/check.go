@@ -50,10 +50,8 @@ func check(in *api.NewCredential) error {
 			return problem.InvalidCredential.Errorf("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**", a)
 		}
 	}
-	for _, p := range in.Prices {
-		if _, ok := parsePrice(p); !ok || len(in.Prices) > maxRules {
-			return problem.InvalidCredential.Errorf("price %.64q must have the form MODEL=IN/OUT (cost per million tokens); at most %d prices are allowed", p, maxRules)
-		}
+	if err := checkPrices(in); err != nil {
+		return err
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -17,22 +18,17 @@ import (
 type Parsed struct {
 	*ledger.Credential
 	FleetManaged bool
+	Pricing      *metering.Prices
 
 	rules  []rule
-	prices []price
 	secret atomic.Pointer[string] // nil until first decrypted
 }
 
 func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
-	o := &Parsed{Credential: x, FleetManaged: fleetManaged}
+	o := &Parsed{Credential: x, FleetManaged: fleetManaged, Pricing: pricingOf(x)}
 	for _, a := range x.Allow {
 		if r, ok := parseRule(a); ok { // the rule was validated when it was stored
 			o.rules = append(o.rules, r)
-		}
-	}
-	for _, s := range x.Prices {
-		if p, ok := parsePrice(s); ok {
-			o.prices = append(o.prices, p)
 		}
 	}
 	return o

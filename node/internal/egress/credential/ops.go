@@ -20,6 +20,8 @@ var (
 		ops.Operate, ops.ByHandler, ops.NoInput((*Credentials).List))
 	_ = ops.Declare(Ops, "get_credential", "GET /v1/credentials/{name}", "Get a credential, without its secret.",
 		ops.Operate, ops.ByHandler, (*Credentials).Get)
+	_ = ops.Declare(Ops, "get_model_price", "GET /v1/credentials/{name}/price", "Get the price that applies to a model when it is called with a credential.",
+		ops.Operate, ops.ByHandler, (*Credentials).Price)
 	_ = ops.Declare(Ops, "remove_credential", "DELETE /v1/credentials/{name}", "Delete a credential.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).Remove))
 	_ = ops.Declare(Ops, "put_budget", "PUT /v1/budgets/{name}", "Create or update a budget, which sets rate, daily and concurrency limits on proxied calls. Changing a limit does not reset its usage.",
@@ -41,6 +43,10 @@ func decodeSecret(b []byte, into *api.NewCredential) error {
 		PutBy      string    `json:"put_by"`
 		PutAt      time.Time `json:"put_at"`
 		Problem    string    `json:"problem"`
+
+		BuiltInPrices  string   `json:"built_in_prices"`
+		UnpricedModels []string `json:"unpriced_models"`
+		PriceWarning   string   `json:"price_warning"`
 	}
 	if err := text.Decode(b, &body); err != nil {
 		return problem.MalformedCredential.Errorf("the body is not valid JSON, or has an unknown field or a field of the wrong type")

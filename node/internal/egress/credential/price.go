@@ -1,50 +1,147 @@
 package credential
 
 import (
-	"strconv"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/node/internal/pattern"
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/metering"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// price is a model's cost per token, in billionths of a currency unit.
-type price struct {
-	model                    string // pattern
-	in, out, cached, written uint64
+// builtInPrices describes the price table of the presets.
+const builtInPrices = "US dollars as of " + metering.BuiltInDate + ", from " + metering.BuiltInSource
+
+// FallbackPrice describes the price of a model that has none.
+var FallbackPrice = "the fallback price of " + strings.TrimPrefix(metering.FallbackRule, "*=") + " per million tokens"
+
+// PriceRemedy says how to give a credential's models a price.
+func PriceRemedy(name string) string {
+	return fmt.Sprintf("run quorate credential put %s --keep with --price MODEL=IN/OUT for each model, or with --prices FILE", name)
 }
 
-// maxPrice is the highest accepted price per million tokens.
-const maxPrice = 1e5
-
-// parsePrice parses MODEL=IN/OUT[/CACHE_READ[/CACHE_WRITE]]. Prices are per million tokens. The
-// cache prices default to IN.
-func parsePrice(s string) (p price, ok bool) {
-	model, list, ok := strings.Cut(s, "=")
-	parts := strings.Split(list, "/")
-	if !ok || model == "" || len(parts) < 2 || len(parts) > 4 {
-		return p, false
-	}
-	var of [4]uint64
-	for i, part := range parts {
-		f, err := strconv.ParseFloat(part, 64)
-		if err != nil || !(f >= 0 && f <= maxPrice) {
-			return p, false
-		}
-		of[i] = uint64(f*1000 + 0.5)
-	}
-	for i := len(parts); i < len(of); i++ {
-		of[i] = of[0]
-	}
-	return price{model, of[0], of[1], of[2], of[3]}, true
+// presetMarks identify the credentials of each preset, which earlier releases stored without its name.
+var presetMarks = map[string]struct {
+	origin, header string
+	allow          []string
+}{
+	"anthropic": {"https://api.anthropic.com", "X-Api-Key: @-", []string{"POST /v1/messages/**", "GET /v1/models/**"}},
+	"openai":    {"https://api.openai.com", "Authorization: Bearer @-", []string{"POST /v1/responses/**", "GET /v1/models/**"}},
+	"google":    {"https://generativelanguage.googleapis.com", "X-Goog-Api-Key: @-", []string{"POST /v1beta/models/**", "GET /v1beta/models/**"}},
 }
 
-// Cost returns the cost of the tokens in billionths of a currency unit, using the first price that
-// matches model.
-func (o *Parsed) Cost(model string, in, out, cached, written uint64) uint64 {
-	for _, p := range o.prices {
-		if pattern.Match(p.model, model) {
-			return in*p.in + out*p.out + cached*p.cached + written*p.written
+// presetOf returns a credential's preset: the stored one, or the one that has its origin, or its header and rules.
+func presetOf(x *ledger.Credential) string {
+	if x.Preset != "" {
+		return x.Preset
+	}
+	found := ""
+	for name, p := range presetMarks {
+		if x.Origin == p.origin {
+			return name
+		}
+		if x.Header == p.header && slices.Contains(x.Allow, p.allow[0]) && slices.Contains(x.Allow, p.allow[1]) {
+			found = name
 		}
 	}
-	return 0
+	return found
+}
+
+func pricingOf(x *ledger.Credential) *metering.Prices {
+	s := metering.Settings{Rules: x.Prices, Table: x.PriceTable, Preset: presetOf(x)}
+	if u, err := url.Parse(x.Origin); err == nil {
+		s.Host = u.Hostname()
+	}
+	return metering.NewPrices(s)
+}
+
+func checkPrices(in *api.NewCredential) error {
+	if _, ok := presetMarks[in.Preset]; !ok && in.Preset != "" {
+		return problem.InvalidCredential.Errorf("preset is %.64q; must be anthropic, openai or google", in.Preset)
+	}
+	if len(in.Prices) > maxRules {
+		return problem.InvalidCredential.Errorf("the credential has %d prices; the limit is %d, so put further ones in a price table", len(in.Prices), maxRules)
+	}
+	for _, rule := range in.Prices {
+		if _, err := metering.ParsePrice(rule); err != nil {
+			return problem.InvalidCredential.Errorf("price %.64q is invalid: %v", rule, err)
+		}
+	}
+	size := 0
+	for _, rule := range in.PriceTable {
+		if _, err := metering.ParsePrice(rule); err != nil {
+			return problem.InvalidCredential.Errorf("entry %.64q of the price table is invalid: %v", rule, err)
+		}
+		if strings.ContainsAny(rule, "\r\n") || rule[0] == '#' {
+			return problem.InvalidCredential.Errorf("entry %.64q of the price table must be one line that starts with a model's name", rule)
+		}
+		size += len(rule) + 1
+	}
+	if size > ledger.MaxPriceTableBytes {
+		return problem.InvalidCredential.Errorf("the price table has %d bytes; the limit is %d, so keep only the models that you use", size, ledger.MaxPriceTableBytes)
+	}
+	if e := spec.CheckText("price_table", in.PriceTable...); e != nil {
+		return e
+	}
+	return nil
+}
+
+// setPricing copies the price settings to x. It omits a preset that x implies, so that a preset needs no format 3.
+func setPricing(x *ledger.Credential, in *api.NewCredential) {
+	if x.Prices, x.PriceTable = in.Prices, strings.Join(in.PriceTable, "\n"); in.Preset != presetOf(x) {
+		x.Preset = in.Preset
+	}
+}
+
+// requirePricingFormat returns an error if nodes of an earlier release would ignore the price settings of x.
+func (n *Credentials) requirePricingFormat(ctx context.Context, x *ledger.Credential) error {
+	if n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		return nil
+	}
+	if x.PriceTable != "" || slices.ContainsFunc(x.Prices, func(rule string) bool { return !metering.Basic(rule) }) {
+		return n.RequireFormat(ctx, ledger.Format3, "price tables and price options")
+	}
+	x.Preset = "" // earlier releases accept it with other rules; the credential is then reported to have no prices
+	return nil
+}
+
+// PriceInput selects a model of a credential.
+type PriceInput struct {
+	Name  string `path:"name"`
+	Model string `query:"model"`
+}
+
+var priceSources = [...]string{metering.FromRule: api.PriceFromRule, metering.FromTable: api.PriceFromTable,
+	metering.FromBuiltIn: api.PriceFromBuiltIn, metering.FromFallback: api.PriceFromFallback}
+
+// Price returns the price that applies to a model now.
+func (n *Credentials) Price(ctx context.Context, in PriceInput) (api.ModelPrice, error) {
+	if e := spec.CheckNames("model", in.Model); e != nil {
+		return api.ModelPrice{}, e
+	}
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return api.ModelPrice{}, problem.From(err)
+	}
+	x, ok := n.Known(in.Name)
+	if c := api.CallerOf(ctx); !ok || !visible(&c, x.Fleet) {
+		return api.ModelPrice{}, problem.NoCredential(in.Name)
+	}
+	p := x.Pricing.Resolve(in.Model, n.LedgerMillis())
+	v := api.ModelPrice{Credential: x.Name, Model: in.Model, Source: priceSources[p.Source], Rule: p.Rule}
+	for _, r := range p.Rates {
+		v.Rates = append(v.Rates, api.TokenRates{ServiceTier: r.Tier, AboveTokens: r.Above, Input: r.In.Money(), Output: r.Out.Money(),
+			CacheRead: r.CacheRead.Money(), CacheWrite: r.CacheWrite.Money(), CacheWrite1h: r.CacheWrite1h.Money()})
+	}
+	switch p.Source {
+	case metering.FromBuiltIn:
+		v.BuiltIn = builtInPrices
+	case metering.FromFallback:
+		v.Warning = fmt.Sprintf("model %q has no price and is charged %s; %s", in.Model, FallbackPrice, PriceRemedy(x.Name))
+	}
+	return v, nil
 }

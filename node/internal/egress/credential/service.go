@@ -167,6 +167,12 @@ func credentialToAPI(x *ledger.Credential, fleetManaged bool) api.Credential {
 	if x.Registered {
 		v.While = api.WhileRegistered
 	}
+	if v.Preset = presetOf(x); v.Preset != "" {
+		v.BuiltInPrices = builtInPrices
+	}
+	if x.PriceTable != "" {
+		v.PriceTable = strings.Split(x.PriceTable, "\n")
+	}
 	return v
 }
 

@@ -51,6 +51,9 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	if err := n.admit(ctx, x.Fleet); err != nil {
 		return api.Credential{}, err
 	}
+	if err := n.requirePricingFormat(ctx, &x); err != nil {
+		return api.Credential{}, err
+	}
 	update := &ledger.CredentialUpdate{Credential: x}
 	if old != nil {
 		update.Expect = ledger.CredentialDigest(old.Credential)
@@ -96,7 +99,8 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Creden
 		}
 	}
 	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
-		Agents: in.Agents, Registered: in.While == api.WhileRegistered, Prices: in.Prices, CA: in.CA, By: in.By}
+		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, By: in.By}
+	setPricing(&x, in)
 	if in.Secret == "" {
 		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
 			return x, problem.InvalidCredential.Errorf("the secret is required, unless you update a credential without changing its origin, CA or header")
@@ -127,4 +131,8 @@ func inherit(in *api.NewCredential, old api.Credential) {
 	if in.Prices == nil {
 		in.Prices = old.Prices
 	}
+	if in.PriceTable == nil {
+		in.PriceTable = old.PriceTable
+	}
+	in.Preset = cmp.Or(in.Preset, old.Preset)
 }

@@ -98,6 +98,7 @@ func (n *Proxy) record(ctx context.Context, list []ledger.Call) bool {
 func (n *Proxy) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
+	n.awaitFollowed(ctx)
 	for list := n.calls.takeBatch(); len(list) > 0 && n.record(ctx, list); list = n.calls.takeBatch() {
 	}
 }

@@ -1,6 +1,9 @@
 package proxy
 
-import "bytes"
+import (
+	"bytes"
+	"io"
+)
 
 // minRedactBytes is the minimum length of a secret to redact. Redacting shorter ones would corrupt unrelated
 // text.
@@ -55,10 +58,11 @@ func (v *redactor) read(p []byte, next func([]byte) (int, error)) (int, error) {
 		v.held = v.held[:0]
 		if err != nil {
 			b := p[:had+n]
-			if out := v.redact(b); out < len(b) { // the body has ended, so the held-back bytes cannot be the start of the secret
-				v.held = v.held[:0]
+			out := v.redact(b)
+			if v.held = v.held[:0]; err == io.EOF { // the held-back bytes are not the secret; in a cut body they may be most of it
+				out = len(b)
 			}
-			return len(b), err
+			return out, err
 		}
 		if n == 0 && had > 0 {
 			v.held = append(v.held, p[:had]...)

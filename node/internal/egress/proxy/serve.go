@@ -1,13 +1,12 @@
 package proxy
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -32,14 +31,18 @@ type call struct {
 	secret string
 	token  string // the caller's token
 
-	began   time.Time
-	timer   *time.Timer
-	status  int
-	err     error // error that the client gets instead of the origin's response
-	sent    int64
-	got     int64
-	read    usageScanner
-	reading bool // the response may report token usage
+	began  time.Time
+	timer  *time.Timer
+	status int
+	err    error // error that the client gets instead of the origin's response
+	sent   int64
+	got    int64
+
+	meter      *metering.Meter
+	held       heldRequest   // has no spool if the body is streamed
+	wrote      atomic.Bool   // the origin may have received the request; set by the transport
+	askedUsage bool          // the proxy added stream_options to the request
+	outgoing   *http.Request // as sent; nil until the origin responds
 }
 
 type callKey struct{}
@@ -50,7 +53,7 @@ var errOriginTimeout = errors.New("the origin timed out")
 // Serve proxies a call. The request's context must carry an authenticated caller. If Serve returns
 // an error, it has written no response, and the error is meant for the client.
 func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
-	c, err := n.begin(r)
+	c, err := n.begin(w, r)
 	if err != nil {
 		return err
 	}
@@ -60,34 +63,16 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	c.timer = time.AfterFunc(n.cfg.ResponseTimeout, func() { cancel(errOriginTimeout) })
 	defer c.timer.Stop()
 	_ = http.NewResponseController(w).EnableFullDuplex() // unnecessary for HTTP/2, unsupported by test recorders
-	r = r.WithContext(ctx)
-	if r.Body != nil && r.Body != http.NoBody {
-		r.Body = &upload{r.Body, c}
-	}
-	if r.ContentLength > 0 && r.ContentLength <= chunkBytes {
-		if err := bufferRequest(r); err != nil {
-			failed(w, r, err)
-			return c.err
-		}
+	if r, err = c.prepareBody(ctx, r); err != nil {
+		failed(w, r, err)
+		return c.err
 	}
 	n.relay.ServeHTTP(w, r)
 	return c.err
 }
 
-// bufferRequest buffers a small request body so that it is sent together with the headers. The request can
-// then be retried if the origin has closed the pooled connection.
-func bufferRequest(r *http.Request) error {
-	b := make([]byte, r.ContentLength)
-	if _, err := io.ReadFull(r.Body, b); err != nil {
-		return err
-	}
-	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b)), nil }
-	r.Body, _ = r.GetBody()
-	return nil
-}
-
-// begin authorizes a call, decrypts the secret and reserves budget.
-func (n *Proxy) begin(r *http.Request) (*call, error) {
+// begin authorizes a call, decrypts the secret, quotes the request and reserves budget.
+func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	p, err := parsePath(r.URL.EscapedPath())
 	if err != nil {
 		return nil, err
@@ -128,10 +113,16 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 		return nil, problem.Internal(err)
 	}
 	c.tasks = callerTasks(r, c)
+	if err = n.readQuote(c, r); err != nil {
+		c.held.close()
+		return nil, err
+	}
 	if err = n.awaitOrigin(r.Context(), c); err == nil {
 		c.taken, err = n.admit(r.Context(), c)
 	}
 	if err != nil {
+		c.held.close()
+		c.reportUnpriced(w.Header())
 		n.refused(c, err)
 		return nil, err
 	}
@@ -143,6 +134,8 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // modifyResponse checks and sanitizes the response headers, and wraps the body to redact the secret.
 func (n *Proxy) modifyResponse(r *http.Response) error {
 	c := callOf(r.Request.Context())
+	c.outgoing = r.Request
+	c.meter.Respond(r.StatusCode, r.Header.Get("Content-Type"))
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
 	}
@@ -151,29 +144,10 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 	}
 	n.backOffIfBusy(c, r)
 	cleanResponse(r.Header, c.secret)
-	kind := r.Header.Get("Content-Type")
-	c.read.stream = strings.HasPrefix(kind, "text/event-stream")
-	c.reading = c.read.stream || strings.Contains(kind, "json")
 	c.status = r.StatusCode
 	c.timer.Reset(n.cfg.ChunkTimeout)
 	r.Trailer = nil
-	r.Body = &download{ReadCloser: r.Body, c: c, veil: redactor{secret: []byte(c.secret)}}
-	if r.ContentLength > 0 && r.ContentLength <= chunkBytes && r.Request.Method != http.MethodHead && !c.read.stream {
-		return bufferResponse(r)
-	}
-	return nil
-}
-
-// bufferResponse buffers a small response before forwarding it, so that a read failure can be reported to
-// the caller as an error.
-func bufferResponse(r *http.Response) error {
-	b := make([]byte, r.ContentLength)
-	if _, err := io.ReadFull(r.Body, b); err != nil {
-		return err
-	}
-	_ = r.Body.Close() // fully read
-	r.Body = io.NopCloser(bytes.NewReader(b))
-	return nil
+	return c.relayBody(r)
 }
 
 // failed is the reverse proxy's error handler. It stores the error for Serve to return.
@@ -207,50 +181,13 @@ func redactError(err error, secret string) error {
 	return err
 }
 
-// upload wraps a request body to enforce the size limit and reset the timeout.
-type upload struct {
-	io.ReadCloser
-	c *call
-}
-
-func (u *upload) Read(p []byte) (int, error) {
-	n, err := u.ReadCloser.Read(p)
-	c := u.c
-	c.timer.Reset(c.n.cfg.ResponseTimeout)
-	if c.sent += int64(n); c.sent > c.n.cfg.MaxCallBytes {
-		return n, problem.CallTooLarge(c.n.cfg.MaxCallBytes)
-	}
-	return n, err
-}
-
-// errResponseTooLarge aborts a response that exceeds the size limit.
-var errResponseTooLarge = errors.New("the response is too large")
-
-// download wraps a response body to redact the secret, extract usage and enforce limits.
-type download struct {
-	io.ReadCloser
-	c    *call
-	veil redactor
-}
-
-func (d *download) Read(p []byte) (int, error) {
-	n, err := d.veil.read(p, d.ReadCloser.Read)
-	c := d.c
-	c.timer.Reset(c.n.cfg.ChunkTimeout)
-	if c.reading {
-		c.read.feed(p[:n])
-	}
-	if c.got += int64(n); c.got > c.n.cfg.MaxCallBytes {
-		return 0, errResponseTooLarge
-	}
-	return n, err
-}
-
 // ended determines the charge of a call, whether or not it succeeded.
 func (n *Proxy) ended(c *call, r *http.Request) {
-	u := &c.read.usage
-	if u.nano == 0 {
-		u.nano = c.of.Cost(u.model, u.in, u.out, u.cached, u.written)
+	c.held.close()
+	finish := func(charge metering.Charge) {
+		n.account(c, r, charge)
 	}
-	n.account(c, r, metering.Charge{Model: u.model, In: u.in + u.cached + u.written, Out: u.out, Nano: u.nano})
+	if charge := c.meter.Charge(c.outgoing != nil || c.wrote.Load()); !n.follow(c, charge, finish) {
+		finish(charge)
+	}
 }

@@ -54,6 +54,9 @@ type Proxy struct {
 	calls        calls
 	budgetShares shareTable
 	relay        *httputil.ReverseProxy
+
+	spools   spools
+	followed chan struct{} // has an element for each background response that is being followed
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
@@ -75,9 +78,11 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t}
 	n.calls.batchReady = make(chan struct{}, 1)
 	n.budgetShares.list, n.budgetShares.lines, n.budgetShares.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
+	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
+	n.followed = make(chan struct{}, maxFollowed)
 	n.relay = &httputil.ReverseProxy{
 		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{}, FlushInterval: flushAfter,
-		Transport: newOrigins(&cfg),
+		Transport: usageAsker{newOrigins(&cfg)},
 		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 	}
 	route.Handle(r, route.MethodHeldTasks, n.workingHere)

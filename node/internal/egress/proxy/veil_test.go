@@ -26,3 +26,17 @@ func TestSecretRedaction(t *testing.T) {
 		}
 	}
 }
+
+func TestCutBodyRevealsNoPartOfTheSecret(t *testing.T) {
+	v, p := redactor{secret: []byte("the-secret")}, make([]byte, 64)
+	body := io.MultiReader(strings.NewReader("key: the-secre"), iotest.ErrReader(io.ErrUnexpectedEOF))
+	got := ""
+	for err := error(nil); err == nil; {
+		var n int
+		n, err = v.read(p, body.Read)
+		got += string(p[:n])
+	}
+	if got != "key: " {
+		t.Errorf("%q", got)
+	}
+}

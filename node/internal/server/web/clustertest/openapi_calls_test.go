@@ -330,6 +330,7 @@ func (d *openAPIChecker) egress() {
 	d.call(204, "deregister_agent", "DELETE /v1/agents/elsewhere", "")
 	d.call(204, "forbid_host", "DELETE /v1/webhook_hosts/"+e.Host.IP(), "")
 	d.call(200, "list_credentials", "GET /v1/credentials", "")
+	d.call(404, "get_model_price", "GET /v1/credentials/none/price?model=gpt-5", "")
 	d.call(200, "set_autonomy", "PUT /v1/fleets/f/autonomy", `{"tier":"trusted"}`)
 	d.call(200, "get_autonomy", "GET /v1/fleets/f/autonomy", "")
 	d.call(204, "remove_autonomy", "DELETE /v1/fleets/f/autonomy", "")

@@ -1,0 +1,79 @@
+package metering
+
+import (
+	"slices"
+	"strings"
+)
+
+// endpoint is the billing class of a method and path.
+type endpoint uint8
+
+const (
+	unknown    endpoint = iota // charged if the response reports usage, or if the request names a model
+	free                       // also if the response repeats the usage of an earlier call
+	chat                       // OpenAI's chat and legacy completions, whose streams omit usage by default
+	generation                 // other text generation
+	stored                     // generation that can run in the background and be retrieved by ID
+	embedding                  // has no output tokens
+	media                      // images, audio and video
+	batch
+)
+
+// collections hold objects that an earlier call has paid for.
+var collections = []string{"responses", "interactions", "completions", "batches", "operations", "runs", "models", "cachedContents"}
+
+// classify returns the endpoint of a call, and the model if the path names one. It looks at the end of
+// the path, because compatible services add their own prefixes.
+func classify(method string, path []string) (e endpoint, model string) {
+	if n := len(path); n > 0 && path[n-1] == "" {
+		path = path[:n-1]
+	}
+	back := func(i int) string {
+		if i >= len(path) {
+			return ""
+		}
+		return path[len(path)-1-i]
+	}
+	if method != "POST" {
+		if slices.ContainsFunc(path, func(s string) bool { return slices.Contains(collections, s) }) {
+			return free, ""
+		}
+		return unknown, ""
+	}
+	if i := strings.LastIndexByte(back(0), ':'); i > 0 {
+		if e = googleMethods[back(0)[i+1:]]; back(1) == "models" || back(1) == "tunedModels" || e == free {
+			return e, back(0)[:i]
+		}
+		return unknown, ""
+	}
+	if i := slices.Index(path, "deployments"); i > 0 && path[i-1] == "openai" && i+2 < len(path) { // Azure
+		model = path[i+1]
+	}
+	if e, ok := endpoints[back(1)+"/"+back(0)]; ok {
+		return e, model
+	}
+	if back(1) == "completions" || back(0) == "cancel" && slices.Contains(collections, back(2)) { // changes a stored object
+		return free, ""
+	}
+	return endpoints[back(0)], model
+}
+
+// endpoints classifies POST requests by their last one or two path segments.
+var endpoints = map[string]endpoint{
+	"completions": chat, "messages": generation, "v1/complete": generation, "responses/compact": generation,
+	"responses": stored, "interactions": stored,
+	"embeddings": embedding, "rerank": embedding,
+	"images/generations": media, "images/edits": media, "images/variations": media,
+	"audio/speech": media, "audio/transcriptions": media, "audio/translations": media, "v1/videos": media,
+	"messages/batches": batch, "v1/batches": batch,
+	"messages/count_tokens": free, "responses/input_tokens": free, "v1/moderations": free, "v1/files": free, "tokenize": free,
+}
+
+// googleMethods classifies the custom methods in paths of the form models/NAME:METHOD.
+var googleMethods = map[string]endpoint{
+	"generateContent": generation, "streamGenerateContent": generation, "rawPredict": generation, "streamRawPredict": generation,
+	"embedContent": embedding, "batchEmbedContents": embedding, "asyncBatchEmbedContent": embedding,
+	"predict": media, "predictLongRunning": media,
+	"batchGenerateContent": batch,
+	"countTokens":          free, "computeTokens": free, "cancel": free,
+}

@@ -1,0 +1,198 @@
+package metering
+
+import (
+	"cmp"
+	"io"
+	"mime"
+	"mime/multipart"
+	"strings"
+)
+
+// Assumptions about output that is not known, in tokens per choice.
+const (
+	unlimitedOut = 1 << 14 // quoted if neither the request nor the price has a limit
+	unseenOut    = 1 << 12 // charged if the response did not arrive
+)
+
+// Meter determines the quote and the charge of one call. It is not safe for concurrent use.
+type Meter struct {
+	prices   *Prices
+	now      int64
+	endpoint endpoint
+	billable bool // the call is known to be one for a model
+
+	prompt     prompt
+	quote      Quote
+	quoted     amount
+	batch      Charge // estimate of all requests in a batch
+	batchCost  amount
+	edit       Edit
+	background bool
+
+	status   int
+	response *response // nil unless the body is read
+}
+
+// New returns the meter for a call at a time in Unix milliseconds. path holds the decoded segments.
+func New(prices *Prices, method string, path []string, now int64) *Meter {
+	m := &Meter{prices: prices, now: now}
+	m.endpoint, m.prompt.model = classify(method, path)
+	m.prompt.model = cleanModel(m.prompt.model)
+	if m.endpoint == free {
+		m.quote = Quote{Model: m.prompt.model, Free: true, Bounded: true}
+	}
+	return m
+}
+
+// WantsRequest reports whether the quote depends on the request body. If so, call [Meter.ReadRequest].
+func (m *Meter) WantsRequest(contentType string) bool {
+	if m.endpoint == unknown {
+		return m.prices.Any() && strings.HasPrefix(contentType, "application/json")
+	}
+	return m.endpoint != free
+}
+
+// ReadRequest computes the quote from a decoded body. size is its length as sent. A body that cannot be
+// read or parsed gets an unbounded quote; whether it is valid is for the origin to decide.
+func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
+	r := &request{}
+	if m.quote.Bounded = true; m.endpoint == batch {
+		r.item = m.addToBatch
+	}
+	if boundary := formBoundary(contentType); boundary != "" {
+		r.model = formModel(multipart.NewReader(body, boundary))
+		r.mediaTokens = max(uint64(size)/mediaBytesPerToken, minMediaTokens)
+	} else if _, err := io.Copy(r, body); err != nil || !r.complete {
+		r.bytes, r.unbounded = uint64(max(r.offset, size))-r.mediaBytes, true
+	}
+	if m.batch.Estimated {
+		m.billable, m.prompt.model = true, m.quote.Model
+		return
+	}
+	inPath := m.prompt.model
+	if m.prompt = r.prompt; inPath != "" && (m.endpoint != chat || r.model == "") {
+		m.prompt.model = inPath
+	}
+	// Other APIs also have paths such as /messages, so the path alone does not make a model call.
+	if m.billable = m.prompt.model != "" || m.endpoint != unknown && m.prices.Any(); !m.billable {
+		m.quote = Quote{}
+		return
+	}
+	if m.background = r.background && m.endpoint == stored; m.endpoint == batch { // its requests are in a file
+		m.prompt.referred = true
+		m.addToBatch(&m.prompt)
+		return
+	}
+	if m.addToQuote(&m.prompt); m.endpoint == chat && r.complete && r.stream && !r.usageIsOn {
+		m.edit = r.askUsage
+	}
+}
+
+// formBoundary returns the boundary of a multipart form, or "" for another content type.
+func formBoundary(contentType string) string {
+	if !strings.HasPrefix(contentType, "multipart/") {
+		return ""
+	}
+	_, params, _ := mime.ParseMediaType(contentType) // nil if invalid
+	return params["boundary"]
+}
+
+// formModel returns the field "model" of a form, or "".
+func formModel(form *multipart.Reader) string {
+	for {
+		part, err := form.NextRawPart()
+		if err != nil {
+			return ""
+		}
+		if part.FormName() == "model" {
+			b, _ := io.ReadAll(io.LimitReader(part, maxModelBytes)) // the origin rejects a truncated form
+			return cleanModel(string(b))
+		}
+	}
+}
+
+// addToQuote adds the most that a prompt is likely to use.
+func (m *Meter) addToQuote(p *prompt) {
+	price := m.prices.Resolve(p.model, m.now)
+	in, limit := p.bytes+p.mediaTokens, cmp.Or(p.limit, price.maxOut)
+	if p.tools {
+		in += toolTokens
+	}
+	if p.referred {
+		in += referredTokens
+	}
+	out := m.output(p, cmp.Or(limit, unlimitedOut))
+	tier := p.tier
+	if tier == tierFlex { // the origin may ignore the request
+		tier = ""
+	}
+	r := price.ratesFor(tier, in)
+	inRate := max(r.In, r.CacheWrite)
+	if p.longCache {
+		inRate = max(inRate, r.CacheWrite1h)
+	}
+	m.quoted.add(in, inRate)
+	m.quoted.add(out, max(r.Out, price.reasoning, price.media[image].out))
+
+	q := &m.quote
+	if unpriced := price.Source == FromFallback; q.Model == "" || unpriced && !q.Unpriced {
+		q.Model, q.Unpriced = p.model, unpriced
+	}
+	q.In, q.Out, q.Nano = min(q.In+in, maxTokens), min(q.Out+out, maxTokens), m.quoted.nano()
+	q.Bounded = q.Bounded && !p.referred && !p.unbounded && p.mediaTokens == 0 && price.Source != FromFallback &&
+		(m.endpoint == embedding || limit > 0 && m.endpoint != media && m.endpoint != unknown)
+}
+
+// output returns the output tokens of a prompt whose choices each have the given number.
+func (m *Meter) output(p *prompt, each uint64) uint64 {
+	if m.endpoint == embedding {
+		return 0
+	}
+	return min(each*max(p.choices, 1), maxTokens)
+}
+
+// likelyInput estimates the input tokens of a prompt.
+func (p *prompt) likelyInput() uint64 {
+	in := (p.bytes+bytesPerToken-1)/bytesPerToken + p.mediaTokens
+	if p.referred {
+		in += referredTokens / bytesPerToken
+	}
+	return max(in, 1)
+}
+
+// addToBatch adds one request of a batch to the quote and to the estimate. The results arrive hours later,
+// or are never read, so the estimate assumes that each request uses its output limit.
+func (m *Meter) addToBatch(p *prompt) {
+	p.model, p.tier = cmp.Or(m.prompt.model, p.model), tierBatch
+	m.addToQuote(p)
+	u := usage{in: p.likelyInput(), out: m.output(p, cmp.Or(p.limit, unseenOut))}
+	m.prices.Resolve(p.model, m.now).addCost(&m.batchCost, &u, tierBatch)
+	m.batch = Charge{Model: m.quote.Model, In: min(m.batch.In+u.in, maxTokens), Out: min(m.batch.Out+u.out, maxTokens),
+		Nano: m.batchCost.nano(), Estimated: true, Unpriced: m.quote.Unpriced}
+}
+
+// Quote returns the likely maximum usage of the call.
+func (m *Meter) Quote() Quote { return m.quote }
+
+// Billable reports whether the request is one for a model, and so costs something once it is sent.
+func (m *Meter) Billable() bool { return m.billable }
+
+// UsageEdit returns the change to the decoded request body that makes a stream report its usage, if it needs
+// one. The response to the changed request must pass through [HideUsage].
+func (m *Meter) UsageEdit() (Edit, bool) { return m.edit, m.edit.Text != "" }
+
+// Respond begins the response. Pass its decoded body to [Meter.Feed].
+func (m *Meter) Respond(status int, contentType string) {
+	m.status = status
+	if m.billable || m.endpoint != free && (strings.Contains(contentType, "json") || strings.HasPrefix(contentType, "text/event-stream")) {
+		m.response = &response{arrays: m.billable}
+	}
+}
+
+// Feed reads the next part of the response body. end is true if the body is complete with it.
+func (m *Meter) Feed(b []byte, end bool) {
+	if r := m.response; r != nil {
+		r.feed(b)
+		r.ended = r.ended || end
+	}
+}

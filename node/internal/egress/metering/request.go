@@ -1,0 +1,207 @@
+package metering
+
+import "bytes"
+
+// Assumptions about input whose tokens cannot be counted.
+const (
+	bytesPerToken      = 4       // of typical text; the upper bound is one byte per token
+	mediaBytesPerToken = 256     // of an inline image, sound or document in base64
+	minMediaTokens     = 1600    // of one such item
+	toolTokens         = 1024    // the provider's own instructions for tool use
+	referredTokens     = 1 << 15 // of input that the request only refers to
+	maxChoices         = 1 << 10
+)
+
+// prompt describes one request for a model. A batch has many.
+type prompt struct {
+	model       string
+	tier        string // requested service tier
+	bytes       uint64 // size without inline media
+	mediaTokens uint64
+	limit       uint64 // output tokens per choice; zero if the request sets none
+	choices     uint64
+	tools       bool
+	longCache   bool // it may write to the one-hour cache
+	referred    bool // it refers to input, or lets the provider fetch some
+	unbounded   bool // its size and limit do not bound its usage for another reason
+}
+
+// Edit replaces the bytes from From up to To of a request body with Text.
+type Edit struct {
+	From, To int64
+	Text     string
+}
+
+// request reads a request body. It implements visitor.
+type request struct {
+	scanner
+	prompt
+	item func(*prompt) // receives each request of a batch; nil for other calls
+
+	base       int   // depth of the current prompt's object; zero outside one
+	from       int64 // offset of that object
+	mediaBytes uint64
+	complete   bool // the top-level object has ended
+	stream     bool
+	background bool
+
+	askUsage  Edit // turns stream_options.include_usage on
+	usageIsOn bool
+}
+
+func (r *request) Write(b []byte) (int, error) {
+	r.write(b, r)
+	return len(b), nil
+}
+
+func (r *request) open(s *scanner, object bool) {
+	if r.base == 0 {
+		if object && (r.item == nil && s.depth == 0 && !r.complete || r.item != nil && (s.key.is("params") || s.key.is("request"))) {
+			r.base, r.from = s.depth+1, s.offset
+		}
+		return
+	}
+	if s.depth == r.base+2 && s.keyAt(r.base+1).is("tools") { // Gemini names a tool by its key
+		switch string(s.key.text()) {
+		case "googleSearch", "google_search", "googleSearchRetrieval", "googleMaps", "urlContext", "url_context", "codeExecution", "code_execution", "fileSearch", "file_search", "retrieval":
+			r.referred = true
+		}
+	}
+	if s.depth == r.base+1 && s.keyAt(s.depth).is("stream_options") {
+		r.streamOption(s)
+	}
+	if s.depth != r.base {
+		return
+	}
+	switch string(s.key.text()) {
+	case "tools", "functions":
+		r.tools = true
+	case "prompt": // a stored prompt, or several prompts
+		r.referred, r.unbounded = r.referred || object, true
+	case "conversation", "mcp_servers", "web_search_options", "container", "thread":
+		r.referred = true
+	case "context_management", "compaction", "fallbacks", "prediction", "audio":
+		r.unbounded = true
+	case "stream_options":
+		r.usageIsOn, r.askUsage = false, Edit{s.offset + 1, s.offset + 1, `"include_usage":true`}
+	}
+}
+
+func (r *request) close(s *scanner) {
+	if s.depth != r.base {
+		return
+	}
+	r.bytes = uint64(s.offset+1-r.from) - r.mediaBytes
+	if r.base = 0; r.item != nil {
+		r.item(&r.prompt)
+		r.prompt, r.mediaBytes = prompt{}, 0
+		return
+	}
+	if r.complete = true; r.askUsage.Text == "" {
+		r.askUsage = Edit{s.offset, s.offset, `,"stream_options":{"include_usage":true}`}
+	}
+}
+
+func (r *request) value(s *scanner) {
+	if r.base == 0 {
+		return
+	}
+	switch parent := s.keyAt(r.base + 1); {
+	case s.depth == r.base:
+		r.parameter(s)
+	case s.depth == r.base+1 && (parent.is("generationConfig") || parent.is("generation_config")):
+		r.outputLimit(s)
+	case s.depth == r.base+1 && parent.is("stream_options"):
+		r.streamOption(s)
+	case s.depth == r.base+2 && parent.is("tools") && s.key.is("type"):
+		r.referred = r.referred || !s.token.is("function") && !s.token.is("custom")
+	case s.token.quoted:
+		r.content(s)
+	}
+}
+
+// parameter reads a top-level value of a prompt. If a key is repeated, the last value wins, as in the
+// providers' parsers.
+func (r *request) parameter(s *scanner) {
+	t := &s.token
+	switch string(s.key.text()) {
+	case "model":
+		if t.quoted {
+			r.model = cleanModel(string(t.text()))
+		}
+	case "stream":
+		r.stream = t.is("true")
+	case "background":
+		r.background = t.is("true")
+	case "stream_options":
+		if t.null() {
+			r.usageIsOn, r.askUsage = false, Edit{t.from, t.to, `{"include_usage":true}`}
+		}
+	case "service_tier", "speed":
+		if tier := tierOf(t); tier != "" && tier != tierBatch {
+			r.tier = tier
+		}
+	case "previous_response_id", "previous_interaction_id", "conversation", "cachedContent", "cached_content", "container", "agent":
+		r.referred = r.referred || !t.null()
+	default:
+		r.outputLimit(s)
+	}
+}
+
+func (r *request) outputLimit(s *scanner) {
+	switch string(s.key.text()) {
+	case "max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens", "max_tokens_to_sample":
+		n, ok := s.token.number(1, maxTokens)
+		r.limit, r.unbounded = max(r.limit, n), r.unbounded || !ok && !s.token.null()
+	case "n", "best_of", "candidateCount", "candidate_count":
+		n, ok := s.token.number(1, maxChoices)
+		r.choices, r.unbounded = max(r.choices, n), r.unbounded || !ok && !s.token.null()
+	}
+}
+
+// streamOption reads a member of stream_options.
+func (r *request) streamOption(s *scanner) {
+	switch {
+	case s.key.is("include_usage") && s.state != between:
+		r.usageIsOn, r.askUsage = s.token.is("true"), Edit{s.token.from, s.token.to, "true"}
+	case r.askUsage.From == r.askUsage.To:
+		r.askUsage.Text = `"include_usage":true,`
+	}
+}
+
+// content reads a string inside the messages.
+func (r *request) content(s *scanner) {
+	parent, inline := s.keyAt(s.depth), false
+	switch string(s.key.text()) {
+	case "file_id", "file_url", "fileUri", "file_uri", "uri":
+		r.referred = true
+	case "type":
+		r.referred = r.referred || s.token.is("item_reference")
+	case "ttl":
+		r.longCache = r.longCache || !s.token.is("5m")
+	case "url", "image_url":
+		if s.key.is("image_url") || parent.is("image_url") || parent.is("source") {
+			inline = bytes.HasPrefix(s.token.raw, []byte("data:"))
+			r.referred = r.referred || !inline
+		}
+	case "file_data":
+		inline = true
+	case "data":
+		inline = len(s.token.raw) == maxTokenBytes && bytes.IndexByte(s.token.raw, ' ') < 0 ||
+			parent.is("inlineData") || parent.is("inline_data") || parent.is("input_audio")
+	}
+	if inline {
+		r.mediaBytes += s.token.size()
+		r.mediaTokens += max(s.token.size()/mediaBytesPerToken, minMediaTokens)
+	}
+}
+
+// tierOf returns the service tier that a token names, or "" for the standard tier.
+func tierOf(t *token) string {
+	for _, tier := range []string{tierBatch, tierFlex, tierPriority, tierFast} {
+		if t.is(tier) {
+			return tier
+		}
+	}
+	return ""
+}

@@ -1,0 +1,191 @@
+package metering
+
+import "bytes"
+
+type framing uint8
+
+const (
+	undecided framing = iota
+	plainJSON         // one value, or one per line
+	events            // server-sent events
+)
+
+// response reads a response body. It implements visitor. A chunk is one JSON document of the body: all of
+// it, an event, or an element of Gemini's array.
+type response struct {
+	scanner
+	usage usageReader
+
+	framing framing
+	arrays  bool // a top-level array is a stream of chunks
+	outer   int  // 1 inside such an array
+	column  int  // position in the current line of an event stream, up to the length of dataField
+	skip    bool // the current line is not data
+	afterCR bool
+
+	model, id string
+	pending   bool // the status says that generation continues
+	size      uint64
+	textBytes uint64 // of generated text
+	textParts uint64 // each has at least one token
+	searches  uint64 // OpenAI's web searches in the current chunk
+
+	reported bool // a usage object that may be the last one has ended
+	certain  bool // it is the last one
+	stopped  bool // a finish reason has arrived
+	ended    bool // the body has ended without an error
+}
+
+// final reports whether the usage covers the whole call.
+func (r *response) final() bool {
+	return r.reported && !r.pending && (r.certain || r.stopped || r.ended && r.depth == 0)
+}
+
+// streamed reports whether the body arrives while it is generated.
+func (r *response) streamed() bool { return r.framing == events || r.outer > 0 }
+
+func (r *response) feed(b []byte) {
+	r.size += uint64(len(b))
+	if r.framing == undecided {
+		if b = bytes.TrimLeft(b, " \t\r\n"); len(b) > 0 && b[0] >= 0x80 { // a byte-order mark
+			for len(b) > 0 && (b[0] >= 0x80 || b[0] <= ' ') {
+				b = b[1:]
+			}
+		}
+		if len(b) == 0 {
+			return
+		}
+		if r.framing = events; b[0] == '{' || b[0] == '[' {
+			r.framing = plainJSON
+		}
+	}
+	if r.framing == plainJSON {
+		r.write(b, r)
+		return
+	}
+	for len(b) > 0 {
+		b = b[r.feedLine(b):]
+	}
+}
+
+const dataField = "data:"
+
+// feedLine consumes a part of one line of an event stream, and returns its length.
+func (r *response) feedLine(b []byte) int {
+	c, afterCR := b[0], r.afterCR
+	r.afterCR = c == '\r'
+	switch {
+	case c == '\n' && afterCR:
+		return 1
+	case c == '\n' || c == '\r':
+		if r.column == 0 || r.state == inString { // the event has ended, or is not JSON
+			r.reset()
+			r.usage.depth = 0
+		}
+		r.column, r.skip = 0, false
+		return 1
+	case r.column < len(dataField):
+		r.skip = r.skip || c != dataField[r.column]
+		r.column++
+		return 1
+	}
+	if i := bytes.IndexByte(b, '\n'); i >= 0 {
+		b = b[:i]
+	}
+	if i := bytes.IndexByte(b, '\r'); i >= 0 {
+		b = b[:i]
+	}
+	if !r.skip {
+		r.write(b, r)
+	}
+	return len(b)
+}
+
+// atResult reports whether the scanner is directly inside a chunk, or inside the result that an event wraps.
+func (r *response) atResult() bool {
+	k := r.keyAt(r.depth)
+	return r.depth == r.outer+1 || r.depth == r.outer+2 && (k.is("message") || k.is("response") || k.is("interaction"))
+}
+
+func (r *response) open(s *scanner, object bool) {
+	switch {
+	case r.usage.depth > 0:
+		r.usage.open(s)
+	case s.depth == 0 && !object && r.arrays && r.framing == plainJSON:
+		r.outer = 1
+	case s.depth == r.outer:
+		r.searches = 0
+	case object && (s.key.is("usage") || s.key.is("usageMetadata")) && r.atResult():
+		r.usage.depth = s.depth + 1
+	}
+}
+
+func (r *response) close(s *scanner) {
+	switch {
+	case r.usage.depth == 0:
+	case s.depth > r.usage.depth:
+		r.usage.close(s)
+	default:
+		r.usage.depth = 0
+		wrapper := s.keyAt(s.depth - 1)
+		if wrapper.is("message") && r.streamed() { // Anthropic's message_start
+			return
+		}
+		r.reported = true
+		r.certain = r.certain || !r.streamed() || wrapper.is("response") || wrapper.is("interaction")
+	}
+}
+
+func (r *response) value(s *scanner) {
+	t := &s.token
+	if r.usage.depth > 0 {
+		r.usage.value(s)
+		return
+	}
+	if !t.quoted || t.size() == 0 {
+		r.stopped = r.stopped || s.depth == 1 && s.key.size == 0 && t.is("DONE")
+		return
+	}
+	switch string(s.key.text()) {
+	case "content", "text", "delta", "arguments", "partial_json", "thinking", "reasoning", "reasoning_content", "refusal", "completion":
+		if r.generated(s) {
+			r.textBytes += t.size()
+			r.textParts++
+		}
+	case "finish_reason", "finishReason", "stop_reason":
+		r.stopped = true
+	case "type":
+		if r.stopped = r.stopped || t.is("message_stop"); t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {
+			r.searches++
+			r.usage.counts[searches] = max(r.usage.counts[searches], r.searches)
+		}
+	default:
+		if r.atResult() {
+			r.describe(s)
+		}
+	}
+}
+
+// generated reports whether a text is new output. The events of the Responses API repeat it when it is complete.
+func (r *response) generated(s *scanner) bool {
+	top := s.keyAt(r.outer + 2)
+	return r.framing != events || s.key.is("delta") || s.key.is("completion") || top.is("delta") || top.is("choices") || top.is("candidates")
+}
+
+// describe reads a string that is a member of the result.
+func (r *response) describe(s *scanner) {
+	switch t := &s.token; string(s.key.text()) {
+	case "model", "modelVersion":
+		if !t.is(r.model) {
+			r.model = cleanModel(string(t.text()))
+		}
+	case "id":
+		if r.id == "" && len(t.raw) < maxTokenBytes {
+			r.id = string(t.text())
+		}
+	case "status":
+		r.pending = t.is("queued") || t.is("in_progress")
+	case "service_tier":
+		r.usage.tier = tierOf(t)
+	}
+}

@@ -1,0 +1,76 @@
+package metering
+
+import (
+	"cmp"
+	_ "embed" // for the built-in table
+	"slices"
+	"strings"
+	"sync"
+)
+
+// The origin of the built-in table.
+const (
+	BuiltInDate   = "2026-10-15"
+	BuiltInSource = "Pydantic's genai-prices 0.1.13"
+)
+
+//go:embed prices.txt
+var builtInText string
+
+var builtIn = sync.OnceValue(func() *table { return newTable(builtInText, nil) })
+
+// table holds prices by model name. Its names are lowercase and have no wildcards.
+type table struct {
+	exact map[string][]*Price // newest first; a name has several prices only if they take effect on different days
+	// other maps a name without its provider prefix or its date to a key of exact.
+	other map[string]string
+}
+
+// newTable parses one rule per line. An entry "PROVIDER/NAME" replaces "NAME" if own accepts the provider.
+func newTable(text string, own func(provider string) bool) *table {
+	t := &table{exact: map[string][]*Price{}, other: map[string]string{}}
+	for line := range strings.SplitSeq(text, "\n") {
+		if p, err := ParsePrice(line); err == nil && line[0] != '#' { // a stored table was validated
+			name := strings.ToLower(p.Model)
+			t.exact[name] = append(t.exact[name], p)
+		}
+	}
+	names := make([]string, 0, len(t.exact))
+	for name, list := range t.exact {
+		slices.SortStableFunc(list, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
+		names = append(names, name)
+	}
+	// Later names win. If a name is ambiguous, the highest price is the safe choice.
+	weight := func(name string) Rate { r := t.exact[name][0].Rates[0]; return r.In + r.Out }
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(weight(a), weight(b)), strings.Compare(a, b)) })
+	for _, name := range names {
+		if provider, rest, ok := strings.Cut(name, "/"); ok {
+			if t.other[rest] = name; own != nil && own(provider) {
+				t.exact[rest] = t.exact[name]
+			}
+		}
+	}
+	for _, name := range names {
+		if short := undated(name); short != name {
+			t.other[short] = name
+		}
+	}
+	return t
+}
+
+// find returns the price of the first name that has one, or nil. Exact entries come before all others.
+func (t *table) find(names []string, now int64) *Price {
+	for _, indirect := range []bool{false, true} {
+		for _, name := range names {
+			if indirect {
+				name = t.other[name]
+			}
+			for _, p := range t.exact[name] {
+				if p.from <= now {
+					return p
+				}
+			}
+		}
+	}
+	return nil
+}
