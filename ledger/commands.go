@@ -191,6 +191,10 @@ var commands = [256]commandInfo{
 	kindTalliesAdd:     onControl(Format3, (*Control).talliesAdd),
 	kindScoresPut:      onControl(Format3, (*Control).scoresPut),
 
+	kindBudgetPutExtended: onControl(Format3, (*Control).budgetPutExtended),
+	kindSpending:          onControl(Format3, (*Control).spending),
+	kindAccountsDelete:    onControl(Format3, (*Control).accountsDelete),
+
 	kindCredentialUpdate: onControl(Format3, (*Control).credentialUpdate),
 	kindFleetManaged:     onControl(Format3, (*Control).fleetManaged),
 }

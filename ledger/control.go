@@ -71,6 +71,7 @@ type Control struct {
 	spends      controlTable[Spend, *Spend]
 	budgets     controlTable[Budget, *Budget]
 	shares      controlTable[Share, *Share]
+	accounts    controlTable[Account, *Account]
 	outlets     controlTable[Outlet, *Outlet]
 	managers    controlTable[manager, *manager]
 	documents   controlTable[Document, *Document]

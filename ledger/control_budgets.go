@@ -7,64 +7,19 @@ import (
 	"strings"
 )
 
-// Budgets limit the calls that agents make with credentials. Each node holds a share of a budget
-// and draws another when that share runs out, so individual calls need no log entry. The share of a
-// failed node counts as spent.
+// Budgets limit the calls that agents make with credentials. Each node holds a share of a budget, so
+// individual calls need no log entry. Before Format3, nodes take shares with [BudgetDraw], and a share
+// counts as spent until it is returned. Since Format3, they use accounts; see control_accounts.go.
 
 // Budget limits.
 const (
 	MaxBudgets        = 1 << 8
 	maxShares         = 1 << 13 // one share per budget, agent and meter
 	openShareMillis   = 60_000  // lifetime of a node's MeterOpen share unless it draws again
-	minuteMillis      = 60_000
-	budgetWarnPercent = 80 // warning threshold, in percent
+	budgetWarnPercent = 80      // warning threshold, in percent
 	maxDrawnNodes     = 1 << 7
 	minNodeDrawBytes  = 5
-	nano              = 1_000_000_000 // MeterNano units per currency unit
 )
-
-// Meter is a quantity that a budget limits. The values are part of the encoding.
-type Meter uint8
-
-// The meters.
-const (
-	MeterCalls  Meter = iota + 1 // calls per minute
-	MeterTokens                  // tokens per day
-	MeterNano                    // cost per day, in billionths of a currency unit
-	MeterOpen                    // concurrent calls
-	meterEnd
-)
-
-// NumMeters bounds arrays indexed by Meter; index 0 is unused.
-const NumMeters = int(meterEnd)
-
-func (m Meter) String() string {
-	return word([]string{"", "calls a minute", "tokens a day", "money a day", "calls at a time"}, uint8(m))
-}
-
-// Amount formats n with the meter's unit. For MeterNano, n is in billionths.
-func (m Meter) Amount(n uint64) string {
-	s := fmt.Sprint(n)
-	if m == MeterNano {
-		s = strings.TrimRight(strings.TrimRight(fmt.Sprintf("%d.%09d", n/nano, n%nano), "0"), ".")
-	}
-	return s + " " + m.String()
-}
-
-// Window returns the number of the minute or day that contains a ledger time. It is always 0 for
-// MeterOpen.
-func (m Meter) Window(millis int64) int64 { return millis / m.Period() }
-
-// Period returns the window length in milliseconds.
-func (m Meter) Period() int64 {
-	switch m {
-	case MeterCalls:
-		return minuteMillis
-	case MeterOpen:
-		return 1 << 62
-	}
-	return dayMillis
-}
 
 // Budget limits the calls that match its credential, fleet and agent.
 type Budget struct {
@@ -76,17 +31,61 @@ type Budget struct {
 	Limits     [NumMeters]uint64
 	By         string
 	Millis     int64 // time of the last update
+
+	Extension BudgetExtension
 }
 
-// BudgetPut creates or replaces a budget. The ledger sets Millis.
+// BudgetExtension holds the settings of a budget that need Format3.
+type BudgetExtension struct {
+	Task   TaskID // only calls for this task and its descendants match; zero: any
+	Limits [LastMeter + 1 - meterEnd]uint64
+}
+
+// Limit returns the budget's limit for a meter, or 0 if it has none.
+func (x *Budget) Limit(m Meter) uint64 {
+	if m < meterEnd {
+		return x.Limits[m]
+	} else if m <= LastMeter {
+		return x.Extension.Limits[m-meterEnd]
+	}
+	return 0
+}
+
+// SetLimit sets the budget's limit for a valid meter.
+func (x *Budget) SetLimit(m Meter, limit uint64) {
+	if m < meterEnd {
+		x.Limits[m] = limit
+	} else {
+		x.Extension.Limits[m-meterEnd] = limit
+	}
+}
+
+const kindBudgetPutExtended kind = 30
+
+// BudgetPutExtended is a [BudgetPut] that includes the budget's Extension.
+type BudgetPutExtended struct{ Budget }
+
+func (*BudgetPutExtended) kind() kind { return kindBudgetPutExtended }
+
+// Append implements Command.
+func (c *BudgetPutExtended) Append(dst []byte) []byte {
+	return c.Extension.append(c.appendBase(appendHead(dst, kindBudgetPutExtended)))
+}
+
+func (c *BudgetPutExtended) read(r *reader) {
+	c.readBase(r)
+	c.Extension.read(r)
+}
+
+// BudgetPut creates or replaces a budget without an Extension. The ledger sets Millis.
 type BudgetPut struct{ Budget }
 
 func (*BudgetPut) kind() kind { return kindBudgetPut }
 
 // Append implements Command.
-func (c *BudgetPut) Append(dst []byte) []byte { return c.Budget.append(appendHead(dst, kindBudgetPut)) }
+func (c *BudgetPut) Append(dst []byte) []byte { return c.appendBase(appendHead(dst, kindBudgetPut)) }
 
-func (c *BudgetPut) read(r *reader) { c.Budget.read(r) }
+func (c *BudgetPut) read(r *reader) { c.readBase(r) }
 
 // BudgetRemove deletes a budget.
 type BudgetRemove struct{ Name, By string }
@@ -146,20 +145,26 @@ type NodeDraw struct {
 // Budgets returns the budgets, sorted by name. Callers must not modify them.
 func (c *Control) Budgets() []*Budget { return slices.Clone(c.budgets.rows) }
 
+// Budget returns the budget with the given name, or nil. Callers must not modify it.
+func (c *Control) Budget(name string) *Budget { return c.budgets.get(name) }
+
 // Shares returns the amounts that nodes have drawn. Callers must not modify them.
 func (c *Control) Shares() []*Share { return slices.Clone(c.shares.rows) }
 
-func (c *Control) budgetPut(x *BudgetPut) Outcome { return c.putBudget(x, "") }
+func (c *Control) budgetPut(x *BudgetPut) Outcome { return c.putBudget(&x.Budget, "") }
 
-func (c *Control) putBudget(x *BudgetPut, manager string) Outcome {
+func (c *Control) budgetPutExtended(x *BudgetPutExtended) Outcome { return c.putBudget(&x.Budget, "") }
+
+func (c *Control) putBudget(x *Budget, manager string) Outcome {
 	return c.delegate(c.storeBudget(x), TableBudgets, x.Name, manager, Record{Verb: VerbBudgetPut, Actor: x.By, Fleet: x.Fleet})
 }
 
-func (c *Control) storeBudget(x *BudgetPut) Outcome {
-	if x.Name == "" || strings.Contains(x.Name, "\x00") || max(len(x.Name), len(x.Credential), len(x.Fleet), len(x.Agent), len(x.By)) > maxNameBytes || x.Limits == [NumMeters]uint64{} {
+func (c *Control) storeBudget(x *Budget) Outcome {
+	if x.Name == "" || strings.Contains(x.Name, "\x00") || max(len(x.Name), len(x.Credential), len(x.Fleet), len(x.Agent), len(x.By)) > maxNameBytes ||
+		x.Limits == [NumMeters]uint64{} && x.Extension.Limits == (BudgetExtension{}).Limits {
 		return invalidf("a budget requires a name and at least one limit, and no name may exceed %d bytes", maxNameBytes)
 	}
-	now := x.Budget
+	now := *x
 	now.Millis = c.now
 	old, known := c.budgets.value(x.Name)
 	switch old.Millis = c.now; {
@@ -175,10 +180,13 @@ func (c *Control) storeBudget(x *BudgetPut) Outcome {
 
 func (x *Budget) detail() string {
 	s := x.Name + ":"
-	for m := MeterCalls; m < meterEnd; m++ {
-		if x.Limits[m] > 0 {
-			s += " " + m.Amount(x.Limits[m])
+	for m := MeterCalls; m <= LastMeter; m++ {
+		if x.Limit(m) > 0 {
+			s += " " + m.Amount(x.Limit(m))
 		}
+	}
+	if !x.Extension.Task.IsZero() {
+		s += " for task " + x.Extension.Task.String()
 	}
 	return cut(s, maxDetailBytes)
 }
@@ -189,6 +197,7 @@ func (c *Control) budgetRemove(x *BudgetRemove) Outcome {
 		c.budgets.remove(x.Name)
 		c.managers.remove(managedKey(TableBudgets, x.Name))
 		c.shares.removeFunc(func(s *Share) bool { return s.Budget == x.Name })
+		c.accounts.removeFunc(func(a *Account) bool { return a.Budget == x.Name })
 		c.record(Record{Verb: VerbBudgetRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
 	return o
@@ -251,18 +260,52 @@ func (s *Share) draw(x *BudgetDraw, k int, limit uint64, now int64) (got uint64)
 // the records of the calls.
 func (c *Control) recordBudgetThreshold(b *Budget, s *Share, got uint64) {
 	limit := b.Limits[s.Meter]
-	before := s.Drawn - got
+	if percent := crossedPercent(s.Drawn-got, s.Drawn, limit); percent > 0 && s.Meter != MeterOpen {
+		c.record(Record{Verb: VerbBudgetSpent, Fleet: b.Fleet, Agent: s.Of, Detail: cut(fmt.Sprintf("%s: %d %% of %s are given out", b.Name, percent, s.Meter.Amount(limit)), maxDetailBytes)})
+	}
+}
+
+// crossedPercent returns the highest reported percentage of limit that usage has just reached, or 0.
+func crossedPercent(before, after, limit uint64) uint64 {
 	for _, percent := range []uint64{100, budgetWarnPercent} {
-		if at := limit/100*percent + limit%100*percent/100; s.Meter != MeterOpen && before < at && s.Drawn >= at {
-			c.record(Record{Verb: VerbBudgetSpent, Fleet: b.Fleet, Agent: s.Of, Detail: cut(fmt.Sprintf("%s: %d %% of %s are given out", b.Name, percent, s.Meter.Amount(limit)), maxDetailBytes)})
-			return
+		if at := limit/100*percent + limit%100*percent/100; before < at && after >= at {
+			return percent
 		}
 	}
+	return 0
 }
 
 func (x *Budget) key() string { return x.Name }
 
 func (x *Budget) append(dst []byte) []byte {
+	if dst = x.appendBase(dst); x.Extension != (BudgetExtension{}) {
+		dst = x.Extension.append(dst)
+	}
+	return dst
+}
+
+func (x *Budget) read(r *reader) {
+	if x.readBase(r); r.err == nil && len(r.rest()) > 0 {
+		x.Extension.read(r)
+	}
+}
+
+func (x *BudgetExtension) append(dst []byte) []byte {
+	dst = append(dst, x.Task[:]...)
+	for _, limit := range x.Limits {
+		dst = appendUint(dst, limit)
+	}
+	return dst
+}
+
+func (x *BudgetExtension) read(r *reader) {
+	r.fixed(x.Task[:])
+	for i := range x.Limits {
+		x.Limits[i] = r.uint()
+	}
+}
+
+func (x *Budget) appendBase(dst []byte) []byte {
 	dst = appendString(appendString(appendString(appendString(dst, x.Name), x.Credential), x.Fleet), x.Agent)
 	dst = appendBool(dst, x.Each)
 	for _, limit := range x.Limits[1:] {
@@ -271,7 +314,7 @@ func (x *Budget) append(dst []byte) []byte {
 	return appendInt(appendString(dst, x.By), x.Millis)
 }
 
-func (x *Budget) read(r *reader) {
+func (x *Budget) readBase(r *reader) {
 	x.Name, x.Credential, x.Fleet, x.Agent, x.Each = r.string(), r.string(), r.string(), r.string(), r.bool()
 	for i := range x.Limits[1:] {
 		x.Limits[i+1] = r.uint()

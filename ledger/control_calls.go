@@ -25,6 +25,7 @@ type Call struct {
 	// Since Format3.
 	Model     string
 	Root      TaskID // the topmost ancestor of Task; zero if Task has no parent
+	Ancestors string // the 16-byte IDs of all ancestors of Task, parent first
 	Estimated bool   // the origin did not report the usage completely
 	Unpriced  bool   // the model has no price, so Nano comes from the fallback price
 }
@@ -40,24 +41,32 @@ func (*CallsMade) kind() kind { return kindCallsMade }
 func (c *CallsMade) Append(dst []byte) []byte {
 	dst = appendUint(appendUint(appendUint(appendHead(dst, kindCallsMade), c.Node), c.Number), uint64(len(c.Calls)))
 	for i := range c.Calls {
-		x := &c.Calls[i]
-		dst = appendString(appendString(appendString(appendInt(dst, x.Millis), x.Credential), x.Actor), x.Agent)
-		dst = append(appendString(dst, x.Fleet), x.Task[:]...)
-		dst = appendUint(appendString(appendString(dst, x.Method), x.Path), uint64(x.Status))
-		dst = appendUint(appendUint(appendUint(dst, x.In), x.Out), x.Nano)
+		dst = c.Calls[i].append(dst)
 	}
 	return dst
+}
+
+// append encodes the fields that Format2 has.
+func (x *Call) append(dst []byte) []byte {
+	dst = appendString(appendString(appendString(appendInt(dst, x.Millis), x.Credential), x.Actor), x.Agent)
+	dst = append(appendString(dst, x.Fleet), x.Task[:]...)
+	dst = appendUint(appendString(appendString(dst, x.Method), x.Path), uint64(x.Status))
+	return appendUint(appendUint(appendUint(dst, x.In), x.Out), x.Nano)
 }
 
 func (c *CallsMade) read(r *reader) {
 	c.Node, c.Number = r.uint(), r.uint()
 	for range r.count(minCallBytes) {
-		x := Call{Millis: r.int(), Credential: r.string(), Actor: r.string(), Agent: r.string(), Fleet: r.string()}
-		r.fixed(x.Task[:])
-		x.Method, x.Path, x.Status = r.string(), r.string(), r.uint32()
-		x.In, x.Out, x.Nano = r.uint(), r.uint(), r.uint()
-		c.Calls = append(c.Calls, x)
+		c.Calls = append(c.Calls, readCall(r))
 	}
+}
+
+func readCall(r *reader) Call {
+	x := Call{Millis: r.int(), Credential: r.string(), Actor: r.string(), Agent: r.string(), Fleet: r.string()}
+	r.fixed(x.Task[:])
+	x.Method, x.Path, x.Status = r.string(), r.string(), r.uint32()
+	x.In, x.Out, x.Nano = r.uint(), r.uint(), r.uint()
+	return x
 }
 
 func (x *Call) detail() string {
@@ -68,7 +77,7 @@ func (x *Call) detail() string {
 	return fmt.Sprintf("%s: %d for %s %s%s", x.Credential, x.Status, x.Method, x.Path, usage)
 }
 
-// callCount is the number of a node's last CallsMade.
+// callCount is the number of a node's last batch of calls.
 type callCount struct{ node, number uint64 }
 
 func (x *callCount) key() string              { return raftName(x.node) }
@@ -77,20 +86,25 @@ func (x *callCount) read(r *reader)           { x.node, x.number = r.uint(), r.u
 func (x *callCount) hash(h uint64) uint64     { return mix(mix(h, x.node), x.number) }
 
 func (c *Control) callsMade(x *CallsMade) Outcome {
-	if len(x.Calls) > MaxCalls {
-		return invalidf("the batch has %d calls; the limit is %d", len(x.Calls), MaxCalls)
+	return c.recordCalls(x.Node, x.Number, x.Calls, (*Call).detail)
+}
+
+// recordCalls writes the audit records and usage totals of a node's batch, unless it is a duplicate.
+func (c *Control) recordCalls(node, number uint64, calls []Call, detail func(*Call) string) Outcome {
+	if len(calls) > MaxCalls {
+		return invalidf("the batch has %d calls; the limit is %d", len(calls), MaxCalls)
 	}
-	switch last := c.callCounts.get(raftName(x.Node)); {
-	case last != nil && x.Number <= last.number:
+	switch last := c.callCounts.get(raftName(node)); {
+	case last != nil && number <= last.number:
 		return Outcome{Replayed: true}
-	case last == nil && c.node(x.Node) == nil:
-		return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", x.Node)}
+	case last == nil && c.node(node) == nil:
+		return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", node)}
 	}
-	c.callCounts.put(&callCount{x.Node, x.Number})
-	for i := range x.Calls {
-		k := &x.Calls[i]
+	c.callCounts.put(&callCount{node, number})
+	for i := range calls {
+		k := &calls[i]
 		c.record(Record{Verb: VerbCredentialUse, Task: k.Task, Fleet: cut(k.Fleet, maxNameBytes), Agent: cut(k.Agent, maxNameBytes), Actor: cut(k.Actor, maxNameBytes), StartedMillis: k.Millis,
-			Detail: cut(k.detail(), maxDetailBytes)})
+			Detail: cut(detail(k), maxDetailBytes)})
 		c.spend(k)
 	}
 	return Outcome{}

@@ -6,9 +6,16 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
+
+// fieldsAfterFormat2 lists the fields that commands of format 2 do not encode.
+var fieldsAfterFormat2 = map[reflect.Type][]string{
+	reflect.TypeFor[Budget](): {"Extension"},
+	reflect.TypeFor[Call]():   {"Model", "Root", "Ancestors", "Estimated", "Unpriced"},
+}
 
 // fillRandom sets v from small value sets, so that commands often refer to the same objects.
 func fillRandom(r *rand.Rand, v reflect.Value, field string) {
@@ -44,10 +51,9 @@ func fillRandom(r *rand.Rand, v reflect.Value, field string) {
 		}
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type() == reflect.TypeFor[Call]() && v.Type().Field(i).Name == "Model" {
-				break // the remaining fields exist since format 3
+			if name := v.Type().Field(i).Name; !slices.Contains(fieldsAfterFormat2[v.Type()], name) {
+				fillRandom(r, v.Field(i), name)
 			}
-			fillRandom(r, v.Field(i), v.Type().Field(i).Name)
 		}
 	}
 }

@@ -18,8 +18,8 @@ type FleetManaged struct {
 	// ByFleet is true if an administrator of Fleet made the request. The outcome is then [Exists] if
 	// the name belongs to an object that the fleet does not manage.
 	ByFleet bool
-	// Change is an encoded [CredentialUpdate], [CredentialRemove], [BudgetPut], [BudgetRemove],
-	// [OutletPut] or [OutletRemove].
+	// Change is an encoded [CredentialUpdate], [CredentialRemove], [BudgetPut], [BudgetPutExtended],
+	// [BudgetRemove], [OutletPut] or [OutletRemove].
 	Change []byte
 }
 
@@ -44,6 +44,8 @@ func (c *FleetManaged) Unwrap() (x Command) {
 		x = new(CredentialRemove)
 	case kindBudgetPut:
 		x = new(BudgetPut)
+	case kindBudgetPutExtended:
+		x = new(BudgetPutExtended)
 	case kindBudgetRemove:
 		x = new(BudgetRemove)
 	case kindOutletPut:
@@ -140,7 +142,10 @@ func (c *Control) fleetManaged(m *FleetManaged) Outcome {
 		apply = func() Outcome { return c.credentialRemove(x) }
 	case *BudgetPut:
 		a, fleet, put = c.accessTo(TableBudgets, x.Name, c.budgets.get(x.Name) != nil, m.Fleet), x.Fleet, true
-		apply = func() Outcome { return c.putBudget(x, m.Fleet) }
+		apply = func() Outcome { return c.putBudget(&x.Budget, m.Fleet) }
+	case *BudgetPutExtended:
+		a, fleet, put = c.accessTo(TableBudgets, x.Name, c.budgets.get(x.Name) != nil, m.Fleet), x.Fleet, true
+		apply = func() Outcome { return c.putBudget(&x.Budget, m.Fleet) }
 	case *BudgetRemove:
 		a = c.accessTo(TableBudgets, x.Name, c.budgets.get(x.Name) != nil, m.Fleet)
 		apply = func() Outcome { return c.budgetRemove(x) }

@@ -35,7 +35,11 @@ import (
 //	'z' raft ID u64 BE  last call batch: raft ID, number
 //	'S' day u32 BE, task, credential 0 agent
 //	                    usage: day, credential, agent, fleet, task, calls, tokens in, tokens out, cost
-//	'B' name            budget: name, credential, fleet, agent, each, one limit per meter, by, updated at
+//	'B' name            budget: name, credential, fleet, agent, each, one limit per meter, by, updated at;
+//	                    with an extension: task, one limit per further meter
+//	'A' budget 0 meter, agent or task
+//	                    account: budget, meter u8, agent or task, window, spent, lost, updated at,
+//	                    [raft ID, held, wanted, queued since, updated at]
 //	'j' budget 0 agent 0 meter
 //	                    share: budget, agent, meter u8, window, drawn, [raft ID, number, granted, held, expiry]
 //	'e' name            outlet: name, fleet, about, key, ciphertext (byte string), by, updated at,
@@ -87,6 +91,7 @@ const (
 	rowSpend      = 'S'
 	rowBudget     = 'B'
 	rowShare      = 'j'
+	rowAccount    = 'A'
 	rowOutlet     = 'e'
 	rowDocument   = 'D'
 	rowCutoff     = 'K'
@@ -143,6 +148,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.owners, c, rowOwner, MaxAgentOwners),
 		initTable(&c.skipped, c, rowSkipped, unlimited),
 		initTable(&c.settings, c, rowSettings, unlimited),
+		initTable(&c.accounts, c, rowAccount, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

@@ -213,6 +213,7 @@ const (
 	TableLeaderships Table = rowLeadership
 	TableCredentials Table = rowCredential
 	TableBudgets     Table = rowBudget
+	TableAccounts    Table = rowAccount
 	TableOutlets     Table = rowOutlet // excluding delivery progress
 	TableManagers    Table = rowManager
 	TableDocuments   Table = rowDocument

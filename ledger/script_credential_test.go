@@ -18,6 +18,13 @@ func fullCredentialCommands() []Command {
 			Task: NewTaskID(3, 1_790_000_000_000, 7), Method: "GET", Path: "/repos/a", Status: 200, In: 10, Out: 5, Nano: 105_000}}},
 		&BudgetPut{Budget{Name: "models", Credential: "m", Fleet: "fleet", Agent: "w-*", Each: true, Limits: [NumMeters]uint64{0, 600, 5_000_000, 20_000_000_000, 8}, By: "ann", Millis: 5}},
 		&BudgetRemove{Name: "models", By: "ann"},
+		&BudgetPutExtended{Budget{Name: "models", Fleet: "fleet", Limits: [NumMeters]uint64{MeterNano: 5}, By: "ann",
+			Extension: BudgetExtension{Task: NewTaskID(3, 1_790_000_000_000, 7), Limits: [4]uint64{1, 2, 3, 1 << 40}}}},
+		&Spending{Node: 1 << 40, Number: 8, Restart: RestartComplete, Updates: []ShareUpdate{{AccountID{"models", MeterNano, "w1"}, 20717, 1, 2, 3, 4}},
+			Calls: []Call{{Millis: 1_790_000_000_000, Credential: "models", Actor: "ann", Agent: "w1", Fleet: "fleet", Task: NewTaskID(3, 1_790_000_000_000, 7),
+				Method: "POST", Path: "/v1/messages", Status: 200, In: 10, Out: 5, Nano: 105_000,
+				Model: "m-1", Root: NewTaskID(2, 1_790_000_000_000, 6), Ancestors: "0123456789abcdef", Estimated: true, Unpriced: true}}},
+		&AccountsDelete{IdleSince: 1_790_000_000_000, Accounts: []AccountID{{"models", MeterNano, "w1"}}},
 		&FleetManaged{Fleet: "fleet", ByFleet: true, Change: (&BudgetRemove{Name: "models"}).Append(nil)},
 		&BudgetDraw{Node: 1 << 40, Number: 7, Budget: "models", Of: "w-1", Meter: MeterTokens, Window: 20_000, More: 1000, Back: 5},
 	}

@@ -15,7 +15,7 @@ var services = []string{
 	"audit", "egress/telemetry",
 	"policy/rules", "policy/quality", "registry/blueprint",
 	"work/tasks", "work/steps", "work/streams", "work/taskfile", "egress/webhook", "egress/remote", "work/agents", "work/handoff", "work/schedule",
-	"registry", "registry/certification", "egress/proxy", "collab/reserve",
+	"registry", "registry/certification", "egress/budget", "egress/proxy", "collab/reserve",
 	"cluster/members", "cluster/health", "cluster/backups", "cluster/prune", "auth/authn", "cluster/apply", "ops/catalog",
 }
 

@@ -177,7 +177,7 @@ var examples = map[string][]string{
 	"limit get":         {"quorate limit get export"},
 	"limit list":        {"quorate limit list"},
 	"limit remove":      {"quorate limit remove export"},
-	"budget set":        {"quorate budget set models --credential anthropic --each --calls 60 --money 10"},
+	"budget set":        {"quorate budget set models --credential anthropic --each --calls 60 --money 10", "quorate budget set prod --fleet prod --money-per-month 2000 --money-per-task 5"},
 	"budget list":       {"quorate budget list"},
 	"budget costs":      {"quorate budget costs --days 7"},
 	"budget remove":     {"quorate budget remove models"},

@@ -16,19 +16,29 @@ type Budget struct {
 	Open       uint64      `json:"calls_at_once,omitempty" doc:"Concurrency limit; further calls are queued, with those for higher-priority tasks first"`
 	By         string      `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	PutAt      *time.Time  `json:"put_at,omitempty"`
-	Use        []BudgetUse `json:"use,omitempty" doc:"Share that nodes have reserved in the current minute or day"`
+	Use        []BudgetUse `json:"use,omitempty" doc:"Usage of each limit in the current minute, day or month, and of the 100 tasks that spent most"`
+
+	MonthTokens uint64  `json:"tokens_per_month,omitempty" doc:"Resets on the first day of the month, UTC"`
+	MonthMoney  float64 `json:"money_per_month,omitempty" doc:"Resets on the first day of the month, UTC"`
+	TaskTokens  uint64  `json:"tokens_per_task,omitempty" doc:"Limit for each top-level task, or for task_id, with all its descendants and attempts; never resets"`
+	TaskMoney   float64 `json:"money_per_task,omitempty" doc:"Limit for each top-level task, or for task_id, with all its descendants and attempts; never resets"`
+	TaskID      string  `json:"task_id,omitempty" doc:"Match only calls for this task and its descendants"`
 
 	FleetManaged bool   `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it. Always true if one of them makes the request"`
 	Warning      string `json:"warning,omitempty" doc:"Set in the response to a put if the budget matches no calls yet"`
 }
 
-// BudgetUse is the consumption of one budget limit. Nodes reserve shares of a limit and spend them
-// locally.
+// BudgetUse is the consumption of one budget limit. Amounts are in the unit of the limit.
 type BudgetUse struct {
 	Limit   string    `json:"limit" doc:"Name of the limit's field"`
 	AgentID string    `json:"agent_id,omitempty" doc:"Set if the budget applies to each agent separately"`
-	Percent int       `json:"percent"`
+	Percent int       `json:"percent" doc:"Spent and unaccounted amounts as a percentage of the limit; for calls_at_once, the reserved amount"`
 	Until   time.Time `json:"until,omitzero" doc:"Time when the limit resets"`
+
+	TaskID      string  `json:"task_id,omitempty" doc:"Set for a limit per task"`
+	Spent       float64 `json:"spent,omitempty" doc:"Charged for recorded calls"`
+	Reserved    float64 `json:"reserved,omitempty" doc:"Held by running nodes for calls in flight and future calls"`
+	Unaccounted float64 `json:"unaccounted,omitempty" doc:"Held by nodes that are unreachable or lost their call journal; it counts as spent"`
 }
 
 // BudgetList is the response to GET /v1/budgets.

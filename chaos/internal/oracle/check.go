@@ -27,6 +27,8 @@ const (
 	RuleEventID       = "event_id"
 	RuleSchedule      = "schedule"
 	RuleStep          = "step"
+	RuleOverdraft     = "overdraft"
+	RuleUncounted     = "uncounted"
 	RuleOperation     = "operation"
 	RuleCoverage      = "coverage"
 )
@@ -50,6 +52,8 @@ func Guarantee(rule string) string {
 		return "a scheduled time fires at most once"
 	case RuleStep:
 		return "a saved step keeps its value and does not run again"
+	case RuleOverdraft, RuleUncounted:
+		return "a budget is overdrawn by at most one call per node"
 	case RuleOperation:
 		return "valid requests succeed"
 	case RuleCoverage:
@@ -77,7 +81,7 @@ func (l *Log) Check(required []string) []Violation {
 		t.checkOutcome(key, bad)
 		t.checkStarts(bad)
 	}
-	found = slices.Concat(found, overlaps(l.Holds), reusedIDs(l.Events))
+	found = slices.Concat(found, overlaps(l.Holds), reusedIDs(l.Events), overdrafts(l.Bills))
 	for _, kind := range required {
 		if l.Counts[kind] == 0 {
 			found = append(found, Violation{Rule: RuleCoverage, Detail: "never exercised: " + kind})

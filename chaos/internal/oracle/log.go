@@ -63,6 +63,7 @@ type Log struct {
 	Tasks    map[string]*Task `json:"tasks"` // by idempotency key
 	Holds    []Hold           `json:"holds"`
 	Events   []Event          `json:"events"`
+	Bills    []Bill           `json:"bills,omitempty"`
 	Counts   map[string]int   `json:"counts"`
 	Reported []Violation      `json:"reported,omitempty"`
 

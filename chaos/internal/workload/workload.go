@@ -75,6 +75,7 @@ type Workload struct {
 	admin, submitter, approver, agent *client.Client
 	agentToken                        string
 	hasSteps                          bool // the cluster supports steps, limits and schedules
+	hasBudgets                        bool // the cluster charges calls to budgets in its ledger
 	targetURL                         string
 	modes                             map[string][]mode // task modes of each pool
 	serial                            atomic.Int64
@@ -123,7 +124,7 @@ func Start(ctx context.Context, cfg Config) (*Workload, error) {
 	}
 	setup, cancel := context.WithTimeout(ctx, cfg.Drain+time.Minute)
 	defer cancel()
-	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSteps} {
+	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSteps, w.startBudgets} {
 		if err := step(setup); err != nil {
 			w.Close()
 			return nil, fmt.Errorf("start workload: %w", err)
@@ -212,6 +213,9 @@ func (w *Workload) Required() []string {
 	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent}
 	if w.hasSteps {
 		kinds = append(kinds, countSteps, countFiring)
+	}
+	if w.hasBudgets {
+		kinds = append(kinds, countBudget)
 	}
 	for pool, modes := range w.modes {
 		for _, m := range modes {

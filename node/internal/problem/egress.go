@@ -103,12 +103,12 @@ var (
 	})
 	budgetSpent = declare(entry{
 		code: "budget_spent", status: 429, layer: 2, retry: api.RetryLater,
-		meaning: "A budget that applies to the call is exhausted for the current minute or day.",
+		meaning: "A budget that applies to the call is exhausted for the current minute, day or month. A limit per task never resets, so its error has `retry: no`.",
 		hint:    "wait for the budget to reset, or ask an administrator to raise it; see quorate budget list",
 	})
 	BudgetBusy = declare(entry{
 		code: "budget_busy", status: 429, layer: 2, retry: api.RetryLater,
-		meaning: "The call timed out waiting for a slot under a budget's concurrency limit.",
+		meaning: "The call timed out waiting for other calls, which hold a budget's concurrency slots or have reserved its remainder.",
 		hint:    "retry later",
 	})
 	budgetNotFound = declare(entry{
@@ -208,6 +208,22 @@ func UpstreamBusy(origin string, millis int64) *api.Error {
 func BudgetSpent(name, limit string, until, now int64) *api.Error {
 	e := budgetSpent.Errorf("budget %s is exhausted: the limit is %s; it resets at %s", name, limit, time.UnixMilli(until).UTC().Format(time.RFC3339))
 	e.After = retryAfterMillis(until - now)
+	return e
+}
+
+// TaskBudgetSpent reports an exhausted limit per task, which never resets.
+func TaskBudgetSpent(name, limit, task string) *api.Error {
+	e := budgetSpent.Errorf("budget %s is exhausted for task %s and its descendants: the limit is %s", name, task, limit).
+		WithHint("raise the limit with quorate budget set, then run quorate task retry")
+	e.Retry, e.Task = api.RetryNo, task
+	return e
+}
+
+// BudgetStranded reports a budget whose remainder is held by a node that may have spent it.
+func BudgetStranded(name, limit string, retryMillis int64) *api.Error {
+	e := budgetSpent.Errorf("budget %s is exhausted: the limit is %s, and an unreachable node holds the remainder", name, limit).
+		WithHint("start that node so that it returns what it did not spend, or raise the limit; see quorate budget list")
+	e.After = retryAfterMillis(retryMillis)
 	return e
 }
 

@@ -25,6 +25,17 @@ func (n *Router) Propagate(ctx context.Context) {
 	wg.Wait()
 }
 
+// OutlastStaleReplicas waits, if a peer is disconnected, until that peer can no longer pass [Router.FreshControl]
+// without the writes that are acknowledged now. Call it after Propagate, which skips such peers.
+func (n *Router) OutlastStaleReplicas(ctx context.Context) {
+	for _, x := range n.Others() {
+		if !n.Peers.Up(x.RaftID) {
+			Sleep(ctx, controlLease)
+			return
+		}
+	}
+}
+
 func (n *Router) catchUpHere(ctx context.Context, _ struct{}) (struct{}, error) {
 	return struct{}{}, n.AwaitControl(ctx)
 }

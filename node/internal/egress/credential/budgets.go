@@ -19,10 +19,9 @@ import (
 
 // Budget limits.
 const (
-	maxLimit    = 1 << 50
-	maxMoney    = 1e6 // highest daily spending limit that a budget may set
-	nano        = 1e9
-	nearlySpent = 80 // `quorate doctor` warns once this percentage of a budget is spent
+	maxLimit = 1 << 50
+	maxMoney = 1e6 // highest spending limit that a budget may set
+	nano     = 1e9
 )
 
 // Budgets returns the current budgets. The result is shared and must not be modified.
@@ -40,18 +39,24 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 	if err := n.Upgraded(ctx, "budgets"); err != nil {
 		return api.Budget{}, err
 	}
-	b := &ledger.BudgetPut{Budget: ledger.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}}
-	b.Limits = [ledger.NumMeters]uint64{ledger.MeterCalls: in.Calls, ledger.MeterTokens: in.Tokens, ledger.MeterNano: uint64(math.Round(in.Money * nano)), ledger.MeterOpen: in.Open}
+	b := budgetFromAPI(&in)
+	var put ledger.Command = &ledger.BudgetPut{Budget: b}
+	if b.Extension != (ledger.BudgetExtension{}) {
+		if err := n.RequireFormat(ctx, ledger.Format3, "budgets per month and per task"); err != nil {
+			return api.Budget{}, err
+		}
+		put = &ledger.BudgetPutExtended{Budget: b}
+	}
 	manager := ""
 	if in.FleetManaged {
 		manager = in.FleetID
 	}
-	if err := n.changeBudget(ctx, in.Name, manager, b, problem.NameTaken("budget", in.Name)); err != nil {
+	if err := n.changeBudget(ctx, in.Name, manager, put, problem.NameTaken("budget", in.Name)); err != nil {
 		return api.Budget{}, err
 	}
 	b.Millis = n.LedgerMillis()
-	out := budgetToAPI(&b.Budget, in.FleetManaged)
-	out.Warning = n.budgetWarning(&b.Budget)
+	out := budgetToAPI(&b, in.FleetManaged)
+	out.Warning = n.budgetWarning(&b)
 	return out, nil
 }
 
@@ -84,18 +89,23 @@ func (n *Credentials) changeBudget(ctx context.Context, name, manager string, c 
 	})
 	if err == nil {
 		n.Propagate(ctx)
+		n.OutlastStaleReplicas(ctx)
 	}
 	return err
 }
 
 func checkBudget(in *api.Budget) error {
+	badMoney := func(x float64) bool { return !(x == 0 || x >= 1e-6 && x <= maxMoney) }
+	task, err := ledger.ParseTaskID(in.TaskID)
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
 		return problem.InvalidBudget.Errorf("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
-	case in.Calls == 0 && in.Tokens == 0 && in.Money == 0 && in.Open == 0:
-		return problem.InvalidBudget.Errorf("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
-	case max(in.Calls, in.Tokens, in.Open) > maxLimit || !(in.Money >= 0 && in.Money <= maxMoney) || in.Money > 0 && in.Money < 1e-6:
-		return problem.InvalidBudget.Errorf("a limit is out of range: counts must be 0 to %d, and money_per_day 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
+	case max(in.Calls, in.Tokens, in.Open, in.MonthTokens, in.TaskTokens) == 0 && in.Money == 0 && in.MonthMoney == 0 && in.TaskMoney == 0:
+		return problem.InvalidBudget.Errorf("a budget needs a limit: one of %s", strings.Join(fields[1:], ", "))
+	case in.TaskID != "" && (err != nil || task.IsZero()):
+		return problem.InvalidBudget.Errorf("task_id %.80q is not a task ID; see quorate task list", in.TaskID)
+	case max(in.Calls, in.Tokens, in.Open, in.MonthTokens, in.TaskTokens) > maxLimit || badMoney(in.Money) || badMoney(in.MonthMoney) || badMoney(in.TaskMoney):
+		return problem.InvalidBudget.Errorf("a limit is out of range: counts must be 0 to %d, and money 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
 	case in.FleetManaged && in.FleetID == "":
 		return problem.InvalidBudget.Errorf("fleet_managed requires fleet_id")
 	case pattern.Has(in.FleetID + in.Credential):
@@ -136,52 +146,38 @@ func (n *Credentials) BudgetList(ctx context.Context) (api.BudgetList, error) {
 		return !visible(&c, b.FleetID) || b.FleetID == "" && known && !visible(&c, x.Fleet)
 	})
 	for i := range list.Budgets {
-		if b := &list.Budgets[i]; b.FleetID == "" { // a cluster-wide budget lists the agents of every fleet
+		if b := &list.Budgets[i]; b.FleetID == "" { // a cluster-wide budget lists the agents and tasks of every fleet
 			b.Use = slices.DeleteFunc(b.Use, func(u api.BudgetUse) bool {
 				home := n.fleets.LocalHome(u.AgentID)
-				return u.AgentID != "" && (home.Fleet == "" || !home.VisibleTo(&c))
+				return u.TaskID != "" || u.AgentID != "" && (home.Fleet == "" || !home.VisibleTo(&c))
 			})
 		}
 	}
 	return list, err
 }
 
-func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, error) {
-	out := api.BudgetList{Budgets: []api.Budget{}}
-	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
-		return out, err
+// budgetFromAPI converts a budget that checkBudget has accepted.
+func budgetFromAPI(in *api.Budget) ledger.Budget {
+	b := ledger.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}
+	b.Extension.Task, _ = ledger.ParseTaskID(in.TaskID) // zero if there is none
+	money := func(x float64) uint64 { return uint64(math.Round(x * nano)) }
+	for m, limit := range map[ledger.Meter]uint64{ledger.MeterCalls: in.Calls, ledger.MeterOpen: in.Open, ledger.MeterTokens: in.Tokens, ledger.MeterNano: money(in.Money),
+		ledger.MeterMonthTokens: in.MonthTokens, ledger.MeterMonthNano: money(in.MonthMoney), ledger.MeterTaskTokens: in.TaskTokens, ledger.MeterTaskNano: money(in.TaskMoney)} {
+		b.SetLimit(m, limit)
 	}
-	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
-		shares := c.Shares()
-		for _, b := range c.Budgets() {
-			v := budgetToAPI(b, c.ManagedBy(ledger.TableBudgets, b.Name) != "")
-			for _, s := range shares {
-				if s.Budget == b.Name && s.Window == s.Meter.Window(now) && b.Limits[s.Meter] > 0 {
-					v.Use = append(v.Use, use(b, s))
-				}
-			}
-			out.Budgets = append(out.Budgets, v)
-		}
-	})
-	return out, nil
-}
-
-// fields maps each meter to the API field name of its limit.
-var fields = [ledger.NumMeters]string{ledger.MeterCalls: "calls_per_minute", ledger.MeterTokens: "tokens_per_day", ledger.MeterNano: "money_per_day", ledger.MeterOpen: "calls_at_once"}
-
-func use(b *ledger.Budget, s *ledger.Share) api.BudgetUse {
-	u := api.BudgetUse{Limit: fields[s.Meter], AgentID: s.Of, Percent: int(float64(s.Drawn) / float64(b.Limits[s.Meter]) * 100)}
-	if s.Meter != ledger.MeterOpen {
-		u.Until = time.UnixMilli((s.Window + 1) * s.Meter.Period()).UTC()
-	}
-	return u
+	return b
 }
 
 func budgetToAPI(b *ledger.Budget, fleetManaged bool) api.Budget {
 	at := time.UnixMilli(b.Millis).UTC()
-	return api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[ledger.MeterCalls], Tokens: b.Limits[ledger.MeterTokens],
-		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged}
+	v := api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[ledger.MeterCalls], Tokens: b.Limits[ledger.MeterTokens],
+		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged,
+		MonthTokens: b.Limit(ledger.MeterMonthTokens), MonthMoney: float64(b.Limit(ledger.MeterMonthNano)) / nano,
+		TaskTokens: b.Limit(ledger.MeterTaskTokens), TaskMoney: float64(b.Limit(ledger.MeterTaskNano)) / nano}
+	if !b.Extension.Task.IsZero() {
+		v.TaskID = b.Extension.Task.String()
+	}
+	return v
 }
 
 // Costs returns the costs of proxied calls, sorted by day and then by amount, both descending.
@@ -224,24 +220,4 @@ func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostLis
 	})
 	out.Costs = out.Costs[:min(len(out.Costs), api.MaxPage)]
 	return out, nil
-}
-
-// checkBudgets adds a health warning for budgets that are nearly spent.
-func (n *Credentials) checkBudgets(add route.AddCheck) {
-	var names []string
-	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
-		for _, s := range c.Shares() {
-			i := slices.IndexFunc(c.Budgets(), func(b *ledger.Budget) bool { return b.Name == s.Budget })
-			if i < 0 || s.Meter == ledger.MeterOpen || s.Meter == ledger.MeterCalls || s.Window != s.Meter.Window(now) {
-				continue
-			}
-			if limit := c.Budgets()[i].Limits[s.Meter]; limit > 0 && s.Drawn >= limit-limit/(100/(100-nearlySpent)) {
-				names = append(names, s.Budget)
-			}
-		}
-	})
-	if slices.Sort(names); len(names) > 0 {
-		add(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent", "these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(names), ", "))
-	}
 }

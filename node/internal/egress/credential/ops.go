@@ -24,7 +24,7 @@ var (
 		ops.Operate, ops.ByHandler, (*Credentials).Price)
 	_ = ops.Declare(Ops, "remove_credential", "DELETE /v1/credentials/{name}", "Delete a credential.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).Remove))
-	_ = ops.Declare(Ops, "put_budget", "PUT /v1/budgets/{name}", "Create or update a budget, which sets rate, daily and concurrency limits on proxied calls. Changing a limit does not reset its usage.",
+	_ = ops.Declare(Ops, "put_budget", "PUT /v1/budgets/{name}", "Create or update a budget, which sets rate, concurrency, daily, monthly and per-task limits on proxied calls. Changing a limit does not reset its usage.",
 		ops.Operate, ops.InFleet("FleetID"), (*Credentials).PutBudget, ops.Client("PutBudget"))
 	_ = ops.Declare(Ops, "list_budgets", "GET /v1/budgets", "List budgets and their usage.",
 		ops.View, ops.ByHandler, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))

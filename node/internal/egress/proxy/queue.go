@@ -8,6 +8,22 @@ import (
 	"time"
 )
 
+const (
+	maxBackoff     = 24 * time.Hour // cap on an origin's Retry-After
+	defaultBackoff = time.Second    // backoff if the origin sends no Retry-After
+)
+
+// shareTable holds the wait queue of each credential.
+type shareTable struct{ lines sync.Map }
+
+func (p *shareTable) line(credential string) *waitQueue {
+	l, ok := p.lines.Load(credential)
+	if !ok {
+		l, _ = p.lines.LoadOrStore(credential, new(waitQueue))
+	}
+	return l.(*waitQueue)
+}
+
 // waitQueue is a wait queue for calls, ordered by task priority and then by arrival.
 type waitQueue struct {
 	mu      sync.Mutex
@@ -109,15 +125,5 @@ func (l *waitQueue) next() {
 	if len(l.waiting) > 0 {
 		close(l.waiting[0].ready)
 		l.waiting = slices.Delete(l.waiting, 0, 1)
-	}
-}
-
-// free releases the first waiting call at once because a slot has opened, unless the queue is
-// paused.
-func (l *waitQueue) free(now int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now >= l.until {
-		l.next()
 	}
 }

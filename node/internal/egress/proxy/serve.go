@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -23,7 +24,7 @@ type call struct {
 	name   string           // credential name
 	of     *credential.Parsed
 	quote  metering.Quote
-	taken  []budgetHold // budget reservations
+	taken  *budget.Ticket
 	place  proxyPath
 	origin *url.URL
 	header string // name of the header that carries the secret
@@ -96,7 +97,7 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	if r.ContentLength > n.cfg.MaxCallBytes {
 		return nil, problem.CallTooLarge(n.cfg.MaxCallBytes)
 	}
-	if n.calls.full() {
+	if n.budgets.Full() {
 		return nil, problem.CallsFull.Errorf("too many calls are waiting for their audit records to be written")
 	}
 	c := &call{n: n, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
@@ -118,7 +119,7 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 		return nil, err
 	}
 	if err = n.awaitOrigin(r.Context(), c); err == nil {
-		c.taken, err = n.admit(r.Context(), c)
+		c.taken, err = n.admit(r, c)
 	}
 	if err != nil {
 		c.held.close()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/testhook"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -51,7 +52,7 @@ type Proxy struct {
 	tasks   *tasks.Tasks
 
 	authorized   authCache
-	calls        calls
+	budgets      *budget.Keeper
 	budgetShares shareTable
 	relay        *httputil.ReverseProxy
 
@@ -76,10 +77,9 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 		}
 	}
 	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t}
-	n.calls.batchReady = make(chan struct{}, 1)
-	n.budgetShares.list, n.budgetShares.lines, n.budgetShares.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.followed = make(chan struct{}, maxFollowed)
+	n.budgets = newKeeper(r)
 	n.relay = &httputil.ReverseProxy{
 		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{}, FlushInterval: flushAfter,
 		Transport: usageAsker{newOrigins(&cfg)},
@@ -91,10 +91,10 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	return n
 }
 
-// Run starts the loops that record calls and give back idle budget shares.
+// Run starts the loops that record calls and maintain budgets.
 func (n *Proxy) Run() {
-	n.Loop(n.recordLoop)
-	n.Loop(func() { n.Every(tendEvery, n.tend) })
+	n.Loop(func() { n.budgets.Run(n.Ctx) })
+	n.Loop(n.sweepAccounts)
 }
 
 // bufferPool is the pool of body copy buffers.

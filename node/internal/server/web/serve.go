@@ -201,12 +201,19 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 	})
 }
 
+// longestSDKWaitMillis is the longest wait that a proxy client is asked to sleep through.
+const longestSDKWaitMillis = 60_000
+
 // proxied serves a credential proxy call. The body timeout applies to each read.
 func (s *server) proxied(w http.ResponseWriter, r *http.Request) {
 	if r.Body != http.NoBody {
 		r.Body = &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: true}
 	}
 	if err := s.cfg.Proxy(w, r); err != nil {
+		// Model SDKs retry every 429 and sleep for the whole Retry-After, unless this header forbids it.
+		if e := asError(err); e.Status == http.StatusTooManyRequests && (e.Retry != api.RetryLater || e.After > longestSDKWaitMillis) {
+			w.Header().Set("X-Should-Retry", "false")
+		}
 		s.fail(w, err)
 	}
 }

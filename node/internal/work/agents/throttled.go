@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // throttleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.
@@ -26,7 +27,11 @@ func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 			continue
 		}
 		t, err := n.tasks.Task(ctx, s.TaskID, 0)
-		if err != nil || t.Guarantee == ledger.BestEffort.String() || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
+		if err != nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
+			continue
+		}
+		if throttle.UntilMillis == lease.NeverResets {
+			failThrottled(s, &t, throttle.Reason)
 			continue
 		}
 		s.RetryAfterSeconds = float64(max(throttle.UntilMillis-n.LedgerMillis(), 1)) / 1000
@@ -36,4 +41,15 @@ func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 			s.Verdict, s.Result = api.VerdictRelease, nil
 		}
 	}
+}
+
+// failThrottled fails a task whose own budget is spent, because every retry would be rejected too. An
+// effect whose outcome is unknown stays in doubt.
+func failThrottled(s *api.Settlement, t *api.Task, reason string) {
+	if s.Verdict == api.VerdictUnknown && api.ExactlyOnce(t.Guarantee) {
+		s.Error += " (" + reason + ")"
+		return
+	}
+	s.Verdict, s.NoRetry = api.VerdictFail, true
+	s.Error += " (not retried: " + reason + "; raise the limit, then run quorate task retry)"
 }

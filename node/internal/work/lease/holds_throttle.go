@@ -9,6 +9,9 @@ type Throttle struct {
 	Reason      string `json:"reason"`
 }
 
+// NeverResets is the UntilMillis of a limit that waiting cannot lift, such as a budget per task.
+const NeverResets = 1 << 62
+
 // SetThrottle records that the current attempt at a held task was throttled. If the attempt is throttled more
 // than once, the latest reset time is kept.
 func (h *Holdings) SetThrottle(id ledger.TaskID, t *Throttle) {

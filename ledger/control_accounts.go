@@ -1,0 +1,226 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// Since Format3, each limit of a budget has an account. It holds the amount that recorded calls have
+// spent, and the share that each node may spend without asking. The ledger grants a share only while
+// spending and shares together stay within the limit.
+
+// Account limits and timeouts.
+const (
+	MaxAccounts     = 1 << 16 // per budget: one for each limit and agent or task
+	OpenShareMillis = 30_000  // lifetime of a MeterOpen share that its node does not renew
+	WantMillis      = 3_000   // lifetime of a node's place in an account's queue, unless it asks again
+	maxAmount       = 1 << 60 // sums of amounts saturate here
+)
+
+// AccountID identifies an account.
+type AccountID struct {
+	Budget string
+	Meter  Meter
+	Of     string // the root task for a per-task meter, the agent if Budget.Each is set, or empty
+}
+
+// Account is the usage of one limit in one window.
+type Account struct {
+	AccountID
+	Window  int64
+	Spent   uint64   // charged for recorded calls
+	Lost    uint64   // shares whose use is unknown, because their node lost its call journal
+	Millis  int64    // time of the last change
+	Holders []Holder // by node
+
+	name string // the row key
+}
+
+// Holder is one node's part of an [Account].
+type Holder struct {
+	Node   uint64 // raft ID
+	Held   uint64 // the node's share
+	Want   uint64 // the additional amount that the node's queued calls need
+	Since  uint64 // log index at which the node joined the queue
+	Millis int64  // time of the node's last update
+}
+
+// Waits reports whether the node is in the account's queue.
+func (h *Holder) Waits(now int64) bool { return h.Want > 0 && now < h.Millis+WantMillis }
+
+func addAmounts(a, b uint64) uint64 { return min(min(a, maxAmount)+min(b, maxAmount), maxAmount) }
+
+// Used returns the amount that can never be granted again in this window.
+func (a *Account) Used() uint64 { return addAmounts(a.Spent, a.Lost) }
+
+// Held returns the sum of the nodes' shares.
+func (a *Account) Held() (sum uint64) {
+	for _, h := range a.Holders {
+		sum = addAmounts(sum, h.Held)
+	}
+	return sum
+}
+
+// Holder returns a node's part, which is zero if the node has none.
+func (a *Account) Holder(node uint64) Holder {
+	for _, h := range a.Holders {
+		if h.Node == node {
+			return h
+		}
+	}
+	return Holder{Node: node}
+}
+
+// Available returns the amount that a node can be granted. Nodes that have waited longer come first.
+func (a *Account) Available(node, limit uint64, now int64) uint64 {
+	own, taken := a.Holder(node), addAmounts(a.Used(), a.Held())
+	for _, h := range a.Holders {
+		if h.Node != node && h.Waits(now) && (!own.Waits(now) || h.Since < own.Since) {
+			taken = addAmounts(taken, h.Want)
+		}
+	}
+	return limit - min(taken, limit)
+}
+
+func (a *Account) setHolder(h Holder) {
+	a.Holders = slices.DeleteFunc(a.Holders, func(x Holder) bool { return x.Node == h.Node })
+	if h.Held > 0 || h.Want > 0 {
+		i, _ := slices.BinarySearchFunc(a.Holders, h.Node, func(x Holder, node uint64) int { return cmp.Compare(x.Node, node) })
+		a.Holders = slices.Insert(a.Holders, i, h)
+	}
+}
+
+// Account returns a copy of an account as of now. It is empty if nothing was used in that window.
+func (c *Control) Account(id AccountID, window, now int64) Account {
+	a := Account{AccountID: id, Window: window, name: id.rowKey()}
+	if old := c.accounts.get(a.name); old != nil && old.Window == window {
+		a = *old
+		a.Holders = slices.DeleteFunc(slices.Clone(a.Holders), func(h Holder) bool {
+			return h.Held == 0 && !h.Waits(now) || id.Meter == MeterOpen && now >= h.Millis+OpenShareMillis
+		})
+	}
+	a.Spent = addAmounts(a.Spent, c.drawnBefore(id, window))
+	return a
+}
+
+// drawnBefore returns the amount that [BudgetDraw] commands took in a window, before the cluster had accounts.
+func (c *Control) drawnBefore(id AccountID, window int64) uint64 {
+	if len(c.shares.rows) == 0 || id.Meter == MeterOpen {
+		return 0
+	}
+	if s := c.shares.get((&Share{Budget: id.Budget, Of: id.Of, Meter: id.Meter}).key()); s != nil && s.Window == window {
+		return s.Drawn
+	}
+	return 0
+}
+
+// putAccount stores an account that [Control.Account] returned.
+func (c *Control) putAccount(a Account) {
+	a.Spent, a.Millis = a.Spent-min(a.Spent, c.drawnBefore(a.AccountID, a.Window)), c.now
+	if a.Used() == 0 && len(a.Holders) == 0 {
+		c.accounts.remove(a.name)
+	} else {
+		c.accounts.put(&a)
+	}
+}
+
+// StoredAccounts returns a budget's accounts, including those of past windows. Callers must not modify them.
+func (c *Control) StoredAccounts(budget string) []*Account {
+	return slices.Clone(c.accounts.withPrefix(budget + "\x00"))
+}
+
+// Accounts returns copies of a budget's accounts for the current windows of its limits.
+func (c *Control) Accounts(b *Budget, now int64) (list []Account) {
+	add := func(id AccountID, window int64) {
+		if b.Limit(id.Meter) > 0 && window == id.Meter.Window(now) {
+			list = append(list, c.Account(id, window, now))
+		}
+	}
+	for _, a := range c.accounts.withPrefix(b.Name + "\x00") {
+		add(a.AccountID, a.Window)
+	}
+	for _, s := range c.shares.withPrefix(b.Name + "\x00") {
+		id := AccountID{s.Budget, s.Meter, s.Of}
+		if a := c.accounts.get(id.rowKey()); a == nil || a.Window != s.Window {
+			add(id, s.Window)
+		}
+	}
+	return list
+}
+
+// HasRoomFor reports whether an account exists or can be created.
+func (c *Control) HasRoomFor(id AccountID) bool {
+	return len(c.accounts.rows) < MaxAccounts || c.accounts.get(id.rowKey()) != nil || len(c.accounts.withPrefix(id.Budget+"\x00")) < MaxAccounts
+}
+
+const kindAccountsDelete kind = 32
+
+// AccountsDelete deletes accounts that are no longer needed. It skips those that changed after IdleSince.
+type AccountsDelete struct {
+	IdleSince int64
+	Accounts  []AccountID
+}
+
+func (*AccountsDelete) kind() kind { return kindAccountsDelete }
+
+// Append implements Command.
+func (c *AccountsDelete) Append(dst []byte) []byte {
+	dst = appendUint(appendInt(appendHead(dst, kindAccountsDelete), c.IdleSince), uint64(len(c.Accounts)))
+	for _, id := range c.Accounts {
+		dst = id.appendID(dst)
+	}
+	return dst
+}
+
+func (c *AccountsDelete) read(r *reader) {
+	c.IdleSince = r.int()
+	for range r.count(minAccountIDBytes) {
+		c.Accounts = append(c.Accounts, readAccountID(r))
+	}
+}
+
+func (c *Control) accountsDelete(x *AccountsDelete) Outcome {
+	named := make(map[AccountID]bool, len(x.Accounts))
+	for _, id := range x.Accounts {
+		named[id] = true
+	}
+	c.accounts.removeFunc(func(a *Account) bool { return a.Millis <= x.IdleSince && named[a.AccountID] })
+	return Outcome{}
+}
+
+const (
+	minAccountIDBytes = 3
+	minHolderBytes    = 5
+)
+
+func (id AccountID) rowKey() string { return id.Budget + "\x00" + string(rune(id.Meter)) + id.Of }
+
+func (id AccountID) valid() bool {
+	return id.Meter != 0 && id.Meter <= LastMeter && len(id.Of) <= maxNameBytes && !strings.Contains(id.Budget, "\x00")
+}
+
+func (id AccountID) appendID(dst []byte) []byte {
+	return appendString(append(appendString(dst, id.Budget), uint8(id.Meter)), id.Of)
+}
+
+func readAccountID(r *reader) AccountID { return AccountID{r.string(), Meter(r.u8()), r.string()} }
+
+func (a *Account) key() string { return a.name }
+
+func (a *Account) append(dst []byte) []byte {
+	dst = appendInt(appendUint(appendUint(appendInt(a.appendID(dst), a.Window), a.Spent), a.Lost), a.Millis)
+	dst = appendUint(dst, uint64(len(a.Holders)))
+	for _, h := range a.Holders {
+		dst = appendInt(appendUint(appendUint(appendUint(appendUint(dst, h.Node), h.Held), h.Want), h.Since), h.Millis)
+	}
+	return dst
+}
+
+func (a *Account) read(r *reader) {
+	a.AccountID, a.Window, a.Spent, a.Lost, a.Millis = readAccountID(r), r.int(), r.uint(), r.uint(), r.int()
+	for range r.count(minHolderBytes) {
+		a.Holders = append(a.Holders, Holder{r.uint(), r.uint(), r.uint(), r.uint(), r.int()})
+	}
+	a.name = a.rowKey()
+}

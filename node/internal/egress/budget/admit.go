@@ -1,0 +1,274 @@
+package budget
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// MaxWait is the longest time that a call waits for other calls.
+const MaxWait = time.Minute
+
+// Request describes a call that is about to be sent.
+type Request struct {
+	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis.
+	Call    ledger.Call
+	Free    bool // the endpoint is known to cost nothing
+	Urgency int  // waiting calls with a higher value go first
+}
+
+// Ticket is an admitted call. It must be passed to [Keeper.Settle] exactly once.
+type Ticket struct {
+	Request
+	id       uint64 // also the place in queues
+	deadline time.Time
+	admitted int64    // ledger time; it decides the windows that the call is charged to
+	history  *history // nil if the call is free
+	probe    *probe   // set if this call is the probe
+	holds    []hold
+}
+
+// hold is the amount that a call has reserved from a share.
+type hold struct {
+	*share
+	amount int64
+	probes bool // the call is the share's probe
+}
+
+// errChanged restarts an admission whose premises have changed.
+var errChanged = errors.New("the budgets or the expected usage changed")
+
+// expected returns the likely maximum of the call on a meter, by its quote and by similar calls.
+func (t *Ticket) expected(m ledger.Meter) int64 {
+	switch {
+	case !metered(m):
+		return 1
+	case t.Free:
+		return 0
+	}
+	return max(usageOf(&t.Call).atLeast(t.history.largest()).on(m), 1)
+}
+
+// cold reports whether nothing but the quote tells what the call will count on a meter.
+func (t *Ticket) cold(m ledger.Meter) bool { return metered(m) && !t.Free && !t.history.known }
+
+// Admit reserves a call's likely usage from every budget that applies. It waits up to [MaxWait] while other
+// calls hold the remainder. Its errors are meant for the client.
+func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
+	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait)}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.open()
+	k.serial++
+	if t.id = k.serial; !r.Free {
+		t.history = k.historyOf(&t.Call)
+	}
+	for {
+		err := k.reserve(ctx, t)
+		if err == nil {
+			k.start(t)
+			return t, nil
+		}
+		if k.release(t, nil); err != errChanged {
+			t.endProbe()
+			return nil, err
+		}
+		k.loadBudgets() // the replica may be ahead of BudgetsChanged
+	}
+}
+
+// reserve makes one attempt to reserve from all accounts. It releases k.mu while it waits.
+func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
+	revision, accounts := k.revision, accountsOf(k.budgets, &t.Call)
+	i := slices.IndexFunc(accounts, func(id ledger.AccountID) bool { return metered(id.Meter) })
+	costs := i >= 0 && !t.Free
+	for costs && t.probe == nil && t.history.awaited() != nil {
+		p := t.history.probe
+		if !k.sleep(ctx, p.done, p.until) && ctx.Err() != nil || time.Now().After(t.deadline) {
+			return problem.BudgetBusy.Errorf("budget %s admits one call at a time until a call for this model has succeeded and shown its cost", accounts[i].Budget)
+		}
+	}
+	if costs && !t.history.known && t.history.probe == nil {
+		t.probe = &probe{time.Now().Add(probeTimeout), make(chan struct{})}
+		t.history.probe = t.probe
+	}
+	for _, id := range accounts {
+		if err := k.acquire(ctx, t, id); err != nil {
+			return err
+		}
+	}
+	if costs { // a node that is cut off must not spend a share that may have been recalled
+		k.mu.Unlock()
+		err := k.Cluster.Fresh(ctx)
+		if k.mu.Lock(); err != nil {
+			return err
+		}
+	}
+	t.admitted = k.Cluster.Now()
+	outdated := func(h hold) bool { return h.amount < t.expected(h.Meter) || h.window != h.Meter.Window(t.admitted) }
+	if revision != k.revision || slices.ContainsFunc(t.holds, outdated) {
+		return errChanged
+	}
+	return nil
+}
+
+// endProbe releases the calls that wait for this one to show its cost.
+func (t *Ticket) endProbe() {
+	if t.probe != nil {
+		t.history.probe = nil
+		close(t.probe.done)
+	}
+}
+
+// sleep releases k.mu until done is closed. It returns false if ctx ends or the time passes first.
+func (k *Keeper) sleep(ctx context.Context, done <-chan struct{}, until time.Time) bool {
+	k.mu.Unlock()
+	defer k.mu.Lock()
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	select {
+	case <-done:
+		return true
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// acquire reserves from one account, and adds the reservation to the ticket.
+func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) error {
+	now := k.Cluster.Now()
+	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
+	s.used = now
+	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
+		if s.take(t, need); s.runsLow() {
+			k.prompt(s)
+		}
+		return nil
+	}
+	w := &waiter{Ticket: t, done: make(chan struct{})}
+	s.enqueue(w)
+	if k.refresh(s, now); w.served {
+		return w.err
+	}
+	k.prompt(s)
+	if k.sleep(ctx, w.done, t.deadline); w.served {
+		return w.err
+	}
+	s.waiters = slices.DeleteFunc(s.waiters, func(x *waiter) bool { return x == w })
+	if id.Meter == ledger.MeterOpen {
+		return problem.BudgetBusy.Errorf("budget %s is at its limit of %d concurrent calls", id.Budget, s.limit)
+	}
+	return problem.BudgetBusy.Errorf("calls in flight have reserved the remainder of budget %s (%s)", id.Budget, id.Meter.Amount(uint64(s.limit)))
+}
+
+// meterOrder is the order of reservation. Limits that fewer callers share come first, so that a call
+// holds little that others need while it waits.
+var meterOrder = [...]ledger.Meter{ledger.MeterTaskTokens, ledger.MeterTaskNano, ledger.MeterOpen,
+	ledger.MeterTokens, ledger.MeterNano, ledger.MeterMonthTokens, ledger.MeterMonthNano, ledger.MeterCalls}
+
+// accountsOf returns the accounts that a call counts against, in the order of reservation.
+func accountsOf(budgets []*ledger.Budget, c *ledger.Call) (list []ledger.AccountID) {
+	var matching []*ledger.Budget
+	for _, b := range budgets {
+		if applies(b, c) {
+			matching = append(matching, b)
+		}
+	}
+	for _, m := range meterOrder {
+		for _, b := range matching {
+			id := ledger.AccountID{Budget: b.Name, Meter: m}
+			switch {
+			case b.Limit(m) == 0 || m.PerTask() && c.Task.IsZero():
+				continue
+			case m.PerTask():
+				id.Of = cmp.Or(b.Extension.Task, c.Root, c.Task).String()
+			case b.Each:
+				id.Of = c.Agent
+			}
+			list = append(list, id)
+		}
+	}
+	return list
+}
+
+func applies(b *ledger.Budget, c *ledger.Call) bool {
+	return (b.Credential == "" || b.Credential == c.Credential) && (b.Fleet == "" || b.Fleet == c.Fleet) &&
+		(b.Agent == "" || api.Caller{Agents: []string{b.Agent}}.SpeaksFor(c.Agent)) && (b.Extension.Task.IsZero() || descendsFrom(c, b.Extension.Task))
+}
+
+// descendsFrom reports whether a call was made for a task or one of its descendants.
+func descendsFrom(c *ledger.Call, task ledger.TaskID) bool {
+	for rest := c.Ancestors; len(rest) >= len(task); rest = rest[len(task):] {
+		if rest[:len(task)] == string(task[:]) {
+			return true
+		}
+	}
+	return c.Task == task
+}
+
+// start counts an admitted call, and writes the record that stands for it if the node is killed.
+func (k *Keeper) start(t *Ticket) {
+	t.Call.Millis = t.admitted
+	e := &entry{id: t.id, call: t.Call}
+	if !t.Free {
+		quoted, largest := usageOf(&t.Call), t.history.largest()
+		e.call.In += uint64(max(largest.tokens-quoted.tokens, 0))
+		e.call.Nano, e.call.Estimated = uint64(max(quoted.nano, largest.nano)), true
+	}
+	for i := range t.holds {
+		if h := &t.holds[i]; h.Meter == ledger.MeterCalls { // no outcome refunds it, so nobody should wait for one
+			h.reserved, h.unrecorded, h.amount = h.reserved-h.amount, h.unrecorded+h.amount, 0
+			k.changed(h.share)
+		}
+	}
+	e.charges = t.charges(&e.call)
+	k.inFlight[e.id] = e
+	k.journal.writeEntry(recordStart, e)
+}
+
+// charges returns what a call with the given record costs each of the ticket's accounts.
+func (t *Ticket) charges(c *ledger.Call) (list []charge) {
+	for _, h := range t.holds {
+		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && amount > 0 {
+			list = append(list, charge{h.shareKey, amount})
+		}
+	}
+	return list
+}
+
+// Settle replaces a call's reservations with the usage in its final record, and queues that record.
+func (k *Keeper) Settle(t *Ticket, c ledger.Call) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if t.history != nil {
+		t.history.note(&c)
+	}
+	t.endProbe()
+	e := k.inFlight[t.id]
+	delete(k.inFlight, t.id)
+	e.call, e.charges = c, t.charges(&c)
+	k.journal.writeEntry(recordEnd, e)
+	if k.finished = append(k.finished, e); len(k.finished) == batchCalls || k.closing {
+		k.Wake()
+	}
+	k.release(t, &c)
+}
+
+// release ends a ticket's reservations. c is nil if the call was not made.
+func (k *Keeper) release(t *Ticket, c *ledger.Call) {
+	for _, h := range t.holds {
+		if h.reserved, h.calls = h.reserved-h.amount, h.calls-1; c != nil && metered(h.Meter) {
+			h.unrecorded += usageOf(c).on(h.Meter)
+		}
+		h.probing = h.probing && !h.probes
+		k.changed(h.share)
+	}
+	t.holds = nil
+}

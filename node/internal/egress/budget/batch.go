@@ -1,0 +1,256 @@
+package budget
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// Limits on batches. One log entry per call would cost more than the call itself.
+const (
+	recordEvery   = 500 * time.Millisecond
+	watchEvery    = 100 * time.Millisecond // how often a node with shares looks for other nodes that wait
+	maxUnrecorded = 1 << 16                // enough for 5,000 calls/s during 13 s without a leader
+	batchCalls    = 1 << 10                // about 256 KiB
+	batchUpdates  = 1 << 12                // one more call cannot take a batch past ledger.MaxShareUpdates
+	sendTimeout   = 10 * time.Second
+	sendPause     = 50 * time.Millisecond
+)
+
+// entry is a call that is not yet recorded.
+type entry struct {
+	id      uint64
+	call    ledger.Call
+	charges []charge
+}
+
+type charge struct {
+	shareKey
+	amount int64
+}
+
+// batch is one command, with the local state that depends on its outcome.
+type batch struct {
+	ledger.Spending
+	entries []*entry
+	shares  []*share // parallel to Updates
+	resizes []resize // parallel to Updates
+	began   int64
+	legacy  bool
+}
+
+// Run records calls and resizes shares until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	k.mu.Lock()
+	k.open()
+	k.mu.Unlock()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for recordAt, watchAt := time.Now(), time.Now(); ctx.Err() == nil; {
+		now := time.Now()
+		periodic, all := !now.Before(recordAt), !now.Before(watchAt)
+		if periodic {
+			recordAt = now.Add(recordEvery)
+		}
+		if all {
+			watchAt = now.Add(watchEvery)
+		}
+		if k.verify(ctx) {
+			if b := k.next(periodic, all); b != nil {
+				k.send(ctx, b)
+				continue
+			}
+		}
+		k.mu.Lock()
+		if timer.Reset(time.Until(recordAt)); len(k.shares) > 0 {
+			timer.Reset(time.Until(watchAt))
+		}
+		k.mu.Unlock()
+		select {
+		case <-ctx.Done():
+		case <-k.wake:
+		case <-timer.C:
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.journal.close()
+}
+
+// next returns the batch to send, or nil. It examines every share if all is set, and otherwise the hot ones.
+func (k *Keeper) next(periodic, all bool) *batch {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.sending != nil { // recovered from the journal
+		return k.sending
+	}
+	now := k.Cluster.Now()
+	due := k.dueShares(now, periodic, all || periodic || k.closing)
+	records := len(k.finished) >= batchCalls || len(k.finished) > 0 && (periodic || k.closing || k.recovered > 0)
+	if !records && len(due) == 0 && (k.restart == ledger.NoRestart || len(k.budgets) == 0) {
+		for _, done := range k.flushes {
+			close(done)
+		}
+		k.flushes = nil
+		if periodic {
+			k.compactIfDue()
+		}
+		return nil
+	}
+	b := &batch{began: now}
+	k.Cluster.View(func(c *ledger.Control) {
+		// Nodes of earlier releases number their batches by time too.
+		k.number, b.legacy = max(k.number+1, c.LastBatch(k.Node)+1, uint64(now)<<10), c.Format() < ledger.Format3
+	})
+	b.Node, b.Number = k.Node, k.number
+	k.fill(b, len(k.finished), due, periodic)
+	if k.recovered = max(k.recovered-len(b.entries), 0); k.recovered == 0 {
+		b.Restart = k.restart
+	}
+	k.journal.writeBatch(b)
+	if periodic {
+		k.compactIfDue()
+	}
+	return b
+}
+
+// dueShares refreshes shares, forgets unused ones, and returns those that need a command.
+func (k *Keeper) dueShares(now int64, periodic, all bool) (due []*share) {
+	examine := func(s *share) {
+		k.refresh(s, now)
+		if _, ok := s.plan(now, periodic, k.closing); ok {
+			due = append(due, s)
+		} else if !s.yields && len(s.waiters) == 0 {
+			delete(k.hot, s)
+		}
+		if periodic {
+			s.peak = max(s.peak/2, s.reserved+s.unrecorded)
+		}
+		if s.unused(now) {
+			delete(k.shares, s.shareKey)
+			delete(k.hot, s)
+		}
+	}
+	if all {
+		for _, s := range k.shares {
+			examine(s)
+		}
+	} else {
+		for s := range k.hot {
+			examine(s)
+		}
+	}
+	return due
+}
+
+// fill moves up to count finished calls into a batch, and adds the updates of their shares and of those that are due.
+func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
+	spent := map[*share]int64{}
+	add := func(s *share, amount int64) {
+		if _, listed := spent[s]; !listed {
+			b.shares = append(b.shares, s)
+		}
+		spent[s] += amount
+	}
+	for _, e := range k.finished[:min(count, batchCalls)] {
+		if len(b.shares) >= batchUpdates {
+			break
+		}
+		b.entries, b.Calls = append(b.entries, e), append(b.Calls, e.call)
+		for _, c := range e.charges {
+			add(k.shares[c.shareKey], c.amount)
+		}
+	}
+	k.finished = slices.Delete(k.finished, 0, len(b.entries))
+	for _, s := range due[:min(len(due), batchUpdates)] {
+		if add(s, 0); s.Meter == ledger.MeterCalls {
+			spent[s] = s.unrecorded
+		}
+	}
+	for _, s := range b.shares {
+		s.held, s.unrecorded, s.syncing = s.held-spent[s], s.unrecorded-spent[s], true
+		u, r := ledger.ShareUpdate{AccountID: s.AccountID, Window: s.window, Spent: uint64(spent[s]), Keep: math.MaxInt64}, resize{}
+		if k.restart == ledger.NoRestart { // until then, the ledger has the previous process's share
+			r, _ = s.plan(b.began, periodic, k.closing)
+			s.held -= r.back
+			u.Keep, u.Need, u.Spare = uint64(max(s.held, 0)), uint64(r.need), uint64(r.spare)
+		}
+		b.Updates, b.resizes = append(b.Updates, u), append(b.resizes, r)
+	}
+	k.sending = b
+}
+
+// send proposes a batch until its outcome is known and the local replica shows it.
+func (k *Keeper) send(ctx context.Context, b *batch) {
+	commands := []ledger.Command{&b.Spending}
+	if b.legacy {
+		commands = b.asDraws()
+	}
+	var outcomes []ledger.Outcome
+	for {
+		one, cancel := context.WithTimeout(ctx, sendTimeout)
+		var err error
+		if outcomes == nil {
+			outcomes, err = k.Cluster.Propose(one, commands)
+		}
+		if err == nil && len(b.shares) > 0 {
+			err = k.Cluster.CatchUp(one)
+		}
+		if cancel(); err == nil {
+			break
+		}
+		if !k.backOff(ctx, err) {
+			return
+		}
+	}
+	if o := outcomes[0]; o.Code != ledger.OK {
+		k.Logger.Error("failed to record proxied calls in the audit log", "layer", "L2", "calls", len(b.Calls), "reason", o.Detail)
+	}
+	k.finish(b, outcomes)
+}
+
+// backOff rejects the waiting calls because the control shard is unavailable, and pauses. It returns false if ctx ends.
+func (k *Keeper) backOff(ctx context.Context, err error) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, s := range k.shares {
+		if s.reserved == 0 { // otherwise a local call may make room
+			s.rejectAll(err)
+		}
+	}
+	k.sleep(ctx, nil, time.Now().Add(sendPause))
+	return ctx.Err() == nil
+}
+
+// finish takes over the shares that a batch was granted.
+func (k *Keeper) finish(b *batch, outcomes []ledger.Outcome) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := k.Cluster.Now()
+	for i, s := range b.shares {
+		before := s.held
+		if b.legacy {
+			s.held += drawn(outcomes, i)
+		}
+		if granted := k.read(s, now); k.restart != ledger.NoRestart {
+			s.held = 0
+		} else if !b.legacy {
+			s.held, before = granted, max(before, 0)
+		}
+		r, got := b.resizes[i], s.held-before
+		s.syncing, s.synced, s.queued = false, b.began, !b.legacy && got < r.need
+		if got <= 0 && r.need+r.spare > 0 && (s.available > 0 || outcomes[0].Code != ledger.OK) { // for example, the clocks disagree about the window
+			s.retryAt = now + retryMillis
+		}
+		s.serve(now, r.need > 0)
+		k.hot[s] = true
+	}
+	if k.sending = nil; b.Restart != ledger.NoRestart {
+		k.restart = ledger.NoRestart
+		k.journal.trusted = true
+		k.compact()
+	}
+}

@@ -1,0 +1,112 @@
+package credential
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+const (
+	nearlySpent    = 80       // `quorate doctor` warns once this percentage of a budget is spent
+	maxListedTasks = 100      // per budget
+	taskWarnMillis = 3600_000 // how long `quorate doctor` reports a task's budget, which never resets
+)
+
+// fields maps each meter to the API field name of its limit.
+var fields = [ledger.LastMeter + 1]string{ledger.MeterCalls: "calls_per_minute", ledger.MeterTokens: "tokens_per_day", ledger.MeterNano: "money_per_day", ledger.MeterOpen: "calls_at_once",
+	ledger.MeterMonthTokens: "tokens_per_month", ledger.MeterMonthNano: "money_per_month", ledger.MeterTaskTokens: "tokens_per_task", ledger.MeterTaskNano: "money_per_task"}
+
+func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, error) {
+	out := api.BudgetList{Budgets: []api.Budget{}}
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return out, err
+	}
+	now := n.LedgerMillis()
+	n.Control.View(func(c *ledger.Control) {
+		for _, b := range c.Budgets() {
+			v := budgetToAPI(b, c.ManagedBy(ledger.TableBudgets, b.Name) != "")
+			var tasks []api.BudgetUse
+			for _, a := range c.Accounts(b, now) {
+				if u := n.use(b, &a); u.TaskID != "" {
+					tasks = append(tasks, u)
+				} else {
+					v.Use = append(v.Use, u)
+				}
+			}
+			sorting.Stable(tasks, func(a, b api.BudgetUse) int {
+				return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Spent, a.Spent))
+			})
+			v.Use = append(v.Use, tasks[:min(len(tasks), maxListedTasks)]...)
+			out.Budgets = append(out.Budgets, v)
+		}
+	})
+	return out, nil
+}
+
+// use describes an account. The share of an unreachable node counts as spent until that node accounts for it.
+func (n *Credentials) use(b *ledger.Budget, a *ledger.Account) api.BudgetUse {
+	var reserved, unaccounted uint64 = 0, a.Lost
+	for _, h := range a.Holders {
+		if a.Meter == ledger.MeterOpen || h.Node == n.ID.RaftID || n.InSandbox() || n.Peers.Up(h.Node) {
+			reserved += h.Held
+		} else {
+			unaccounted += h.Held
+		}
+	}
+	used, unit := a.Spent+unaccounted, 1.0
+	if a.Meter == ledger.MeterOpen {
+		used = reserved
+	} else if a.Meter.Money() {
+		unit = nano
+	}
+	const maxPercent = 1e9 // fits a 32-bit int
+	u := api.BudgetUse{Limit: fields[a.Meter], Percent: int(min(float64(used)*100/float64(b.Limit(a.Meter)), maxPercent)),
+		Spent: float64(a.Spent) / unit, Reserved: float64(reserved) / unit, Unaccounted: float64(unaccounted) / unit}
+	if a.Meter.PerTask() {
+		u.TaskID = a.Of
+	} else {
+		u.AgentID = a.Of
+	}
+	if a.Meter.Resets() {
+		u.Until = time.UnixMilli(a.Meter.End(a.Window)).UTC()
+	}
+	return u
+}
+
+// checkBudgets adds health warnings for budgets that are nearly spent, or partly held by lost nodes.
+func (n *Credentials) checkBudgets(add route.AddCheck) {
+	var spent, unaccounted []string
+	now := n.LedgerMillis()
+	n.Control.View(func(c *ledger.Control) {
+		for _, b := range c.Budgets() {
+			for _, a := range c.Accounts(b, now) {
+				if !a.Meter.Money() && !a.Meter.Tokens() || a.Meter.PerTask() && a.Millis < now-taskWarnMillis {
+					continue
+				}
+				u := n.use(b, &a)
+				if u.Percent >= nearlySpent {
+					spent = append(spent, b.Name)
+				}
+				if u.Unaccounted > 0 {
+					unaccounted = append(unaccounted, b.Name)
+				}
+			}
+		}
+	})
+	if len(spent) > 0 {
+		add(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent",
+			"these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(spent), ", "))
+	}
+	if len(unaccounted) > 0 {
+		add(2, "budget shares", "warn", "start any stopped node, or raise the limit by the amount that quorate budget list shows as unaccounted",
+			"a node is unreachable or lost its call journal, so its shares of these budgets count as spent: %s", strings.Join(slices.Compact(unaccounted), ", "))
+	}
+}

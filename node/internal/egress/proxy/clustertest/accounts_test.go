@@ -1,0 +1,205 @@
+package clustertest_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+// paidModel is a mock origin whose calls cost 1 each, however small the request is.
+type paidModel struct {
+	*nodetest.Cluster
+	bill  atomic.Int64
+	delay atomic.Int64
+	http  *http.Client
+}
+
+func runPaidModel(t *testing.T, test func(*testing.T, *paidModel)) {
+	nodetest.Run(t, nodetest.Options{Secure: true, Shards: 2, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		m := &paidModel{Cluster: c, http: c.HTTP(c.Token(api.NewToken{Name: "w", Roles: []string{api.RoleAgent}, Agents: []string{"w"}}))}
+		m.delay.Store(int64(200 * time.Millisecond))
+		origin, _ := c.Mock(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			m.bill.Add(1)
+			select {
+			case <-time.After(time.Duration(m.delay.Load())):
+			case <-t.Context().Done():
+			}
+			w.Header().Set("Content-Type", "application/json")
+			io.WriteString(w, `{"model":"m","usage":{"prompt_tokens":999999,"completion_tokens":1}}`)
+		}))
+		c.ExpectCode("", nodetest.Err(c.Admin.PutCredential(t.Context(), api.NewCredential{Name: "m", Origin: origin, Header: "X-Key: @-", Secret: upstreamSecret,
+			Allow: []string{"POST /**"}, While: api.WhileRegistered, Prices: []string{"m=1/1"}})))
+		c.Register("w", "do:it")
+		test(t, m)
+	})
+}
+
+func (m *paidModel) set(b api.Budget) {
+	m.T().Helper()
+	m.ExpectCode("", nodetest.Err(m.Admin.PutBudget(m.T().Context(), b)))
+}
+
+// call returns "ok", "spent" for a rejection that SDKs do not retry, or a description of any other result.
+func (m *paidModel) call(url, task string) string {
+	req, _ := http.NewRequestWithContext(m.T().Context(), "POST", url+"/v1/proxy/m/v1/chat/completions", strings.NewReader(`{"model":"m","max_tokens":1,"messages":[]}`))
+	req.Header.Set("X-Quorate-Task", task)
+	resp, err := m.http.Do(req)
+	if err != nil {
+		return "failed"
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode == http.StatusOK {
+		return "ok"
+	} else if strings.Contains(string(body), `"budget_spent"`) && resp.Header.Get("X-Should-Retry") == "false" {
+		return "spent"
+	}
+	return string(body)
+}
+
+// burst makes parallel calls through the given nodes, and checks how many succeed. The rest must be rejected.
+func (m *paidModel) burst(calls int, task string, least, most int, nodes ...*nodetest.Node) {
+	m.T().Helper()
+	results, counts := make(chan string), map[string]int{}
+	for i := range calls {
+		go func() { results <- m.call(nodes[i%len(nodes)].URL, task) }()
+	}
+	for range calls {
+		counts[<-results]++
+	}
+	if counts["ok"] < least || counts["ok"] > most || counts["ok"]+counts["spent"] != calls {
+		m.T().Errorf("got %v, want %d to %d successes", counts, least, most)
+	}
+}
+
+// expectBill checks that the first budget and the costs equal the origin's bill at every node.
+func (m *paidModel) expectBill() {
+	m.T().Helper()
+	for _, n := range m.Running() {
+		m.Eventually("agreement with the bill", func() error {
+			list, err1 := n.Budgets(m.T().Context())
+			costs, err2 := n.Costs(m.T().Context(), api.CostFilter{})
+			if bill := float64(m.bill.Load()); err1 != nil || err2 != nil || len(list.Budgets[0].Use) != 1 || list.Budgets[0].Use[0].Spent != bill || costs.Total.Money != bill {
+				return fmt.Errorf("the bill is %g, but %s has %+v and %+v: %v, %v", bill, n.ID, list, costs.Total, err1, err2)
+			}
+			return nil
+		})
+	}
+}
+
+func (m *paidModel) warns(n *nodetest.Node, check string) bool {
+	report, _ := n.ClientWith(m.AdminToken).Doctor(m.T().Context())
+	return slices.ContainsFunc(report.Checks, func(x api.DoctorCheck) bool { return x.Name == check && x.Status == "warn" })
+}
+
+func TestParallelCallsCannotOverdrawABudget(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "b", Money: 5})
+		m.burst(200, "", 5, 7, m.Nodes...)
+		m.expectBill()
+		m.RestartAll()
+		m.burst(40, "", 0, 0, m.Nodes...)
+		m.expectBill()
+		for _, n := range m.Nodes {
+			if !m.warns(n, "budgets") {
+				t.Errorf("the doctor of %s does not report the budget", n.ID)
+			}
+		}
+	})
+}
+
+func TestCallsOfAKilledNodeAreCharged(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "b", MonthMoney: 100})
+		victim := m.Leader(0)
+		m.burst(1, "", 1, 1, victim)
+		m.delay.Store(int64(time.Minute))
+		for range 4 {
+			m.Go(func(context.Context) { m.call(victim.URL, "") })
+		}
+		m.Eventually("calls in flight", func() error {
+			if n := m.bill.Load(); n < 5 {
+				return fmt.Errorf("%d calls", n)
+			}
+			return nil
+		})
+		m.delay.Store(0)
+		m.burst(1, "", 1, 1, victim) // finished, but not yet recorded
+		victim.Kill()
+		if leader := m.Leader(0); !m.warns(leader, "budget shares") {
+			t.Error("doctor does not report the share of the killed node")
+		}
+		m.burst(120, "", 80, 94, m.Running()...)
+		victim.Restart()
+		m.AwaitReady()
+		m.expectBill()
+		m.burst(40, "", 100-int(m.bill.Load()), 102-int(m.bill.Load()), m.Nodes...)
+	})
+}
+
+func TestLoweredBudgetBindsAPartitionedNode(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "b", Money: 1000})
+		m.burst(3, "", 3, 3, m.Nodes...)
+		cut := m.Follower(0)
+		for _, n := range m.Running(cut) {
+			m.Cut(cut.Host, n.Host)
+		}
+		m.ExpectCode("", nodetest.Err(m.Leader(0).PutBudget(t.Context(), api.Budget{Name: "b", Money: 2})))
+		if got := m.call(cut.URL, ""); got == "ok" {
+			t.Error("a node that is cut off spent its recalled share")
+		}
+		m.Heal()
+		m.AwaitReady()
+		m.burst(30, "", 0, 0, m.Nodes...)
+		m.expectBill()
+	})
+}
+
+func TestTaskBudgetCoversDescendants(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "each", TaskMoney: 6})
+		start := func(parent string) (string, api.Lease) {
+			id := m.Submit(api.TaskSpec{Action: "do", Target: "it", ParentTaskID: parent})
+			return id, m.Lease("w")
+		}
+		done := api.Settlement{Verdict: api.VerdictComplete}
+		root, l := start("")
+		m.burst(2, root, 2, 2, m.Nodes...)
+		m.Settle("w", l, done)
+		child, l := start(root)
+		m.set(api.Budget{Name: "own", TaskID: child, TaskMoney: 2})
+		m.burst(1, child, 1, 1, m.Nodes[1])
+		m.Settle("w", l, done)
+		grandchild, l := start(child)
+		m.burst(9, grandchild, 1, 1, m.Nodes...)
+
+		m.Settle("w", l, api.Settlement{Verdict: api.VerdictUnknown, Error: "429"})
+		if why, err := m.Admin.Why(t.Context(), grandchild); err != nil || why.State != "failed" || !strings.Contains(why.Summary, "budget own is exhausted for task "+child) {
+			t.Errorf("%+v, %v", why, err)
+		}
+		sibling, l := start(root)
+		m.burst(9, sibling, 2, 2, m.Nodes...)
+		m.Settle("w", l, done)
+		other, _ := start("")
+		m.burst(9, other, 6, 6, m.Nodes...)
+	})
+}
+
+func TestInvalidBudgets(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		for _, b := range []api.Budget{{TaskID: "nonsense", Money: 1}, {MonthMoney: -1}, {TaskMoney: 1e-9}, {TaskMoney: 2e6}, {MonthTokens: 1 << 51}} {
+			b.Name = "b"
+			c.ExpectCode("invalid_budget", nodetest.Err(c.Admin.PutBudget(t.Context(), b)))
+		}
+	})
+}
