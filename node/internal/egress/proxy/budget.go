@@ -61,9 +61,9 @@ func shorten(s string) string {
 
 // Flush records the remaining calls and returns the node's budget shares at shutdown.
 func (n *Proxy) Flush(ctx context.Context) {
-	n.awaitFollowed(ctx)
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
+	n.awaitFollowed(ctx)
 	n.budgets.Flush(ctx)
 }
 
