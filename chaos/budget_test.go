@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// budgeted is a cluster whose agents call a model under a daily token budget. Nodes reserve a
-// sixteenth of the budget at a time.
+// budgeted is a cluster whose agents call a model under a daily token budget. A node holds at most
+// a sixteenth of the budget beyond its calls in flight.
 type budgeted struct {
 	t       *testing.T
 	cluster *proc.Cluster
@@ -33,8 +33,8 @@ const (
 )
 
 // TestBudgetSurvivesNodeFailure kills the control shard's leader while it holds a share of a budget. The
-// share counts as spent. The other nodes spend the remainder, within the estimate for calls in
-// flight. The restarted node has no share.
+// share counts as spent. The other nodes spend the remainder. After its restart, the node records its call
+// and returns the rest of its share, so that the whole budget is spent.
 func TestBudgetSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
 	day := time.Now().UTC().YearDay()
@@ -55,11 +55,13 @@ func TestBudgetSurvivesNodeFailure(t *testing.T) {
 	if err := victim.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	again := b.call(victim)
+	before := b.served.Load() * budgetCall
+	for b.call(victim) {
+	}
 	if time.Now().UTC().YearDay() != day {
 		t.Log("the budget was reset at midnight during the test")
-	} else if spent := b.served.Load() * budgetCall; again || spent < budgetTokens-2*budgetShare || spent > budgetTokens {
-		t.Errorf("%d of %d tokens were spent, with shares of %d; the restarted node was allowed another call: %t", spent, budgetTokens, budgetShare, again)
+	} else if spent := b.served.Load() * budgetCall; before < budgetTokens-2*budgetShare || spent < budgetTokens || spent > budgetTokens+3*budgetCall {
+		t.Errorf("%d of %d tokens were spent, %d of them before the restart", spent, budgetTokens, before)
 	}
 }
 
