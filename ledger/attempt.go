@@ -43,6 +43,7 @@ type EndAttempt struct {
 	Observed    Observed
 	NotDone     bool  // the holder is certain that the effect did not happen
 	DelayMillis int64 // minimum wait before the next attempt; with ObservedUnknown, the effect may happen until then
+	Throttled   bool  // a budget or rate limit rejected a call of the attempt, which is not the holder's fault
 }
 
 func (*EndAttempt) kind() kind { return kindEndAttempt }
@@ -50,12 +51,12 @@ func (*EndAttempt) kind() kind { return kindEndAttempt }
 // Append implements Command.
 func (c *EndAttempt) Append(dst []byte) []byte {
 	dst = append(c.appendFields(appendHead(dst, kindEndAttempt)), uint8(c.Observed))
-	return appendInt(appendBool(dst, c.NotDone), c.DelayMillis)
+	return appendBool(appendInt(appendBool(dst, c.NotDone), c.DelayMillis), c.Throttled)
 }
 
 func (c *EndAttempt) read(r *reader) {
 	c.Fail.read(r)
-	c.Observed, c.NotDone, c.DelayMillis = Observed(r.u8()), r.bool(), r.int()
+	c.Observed, c.NotDone, c.DelayMillis, c.Throttled = Observed(r.u8()), r.bool(), r.int(), r.bool()
 }
 
 // needsEvidence reports whether this report alone is insufficient to run the task again.
@@ -112,6 +113,9 @@ func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
 	}
 	if c.Observed == ObservedRelease {
 		t.events[first].Said = SaidReleased
+	}
+	if c.Throttled {
+		t.events[first].Excused = true
 	}
 	return e.outcome(OK, false)
 }

@@ -5,6 +5,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	switch c := c.(type) {
 	case *Judged:
 		return t.judged(c)
+	case *JudgeResult:
+		return t.judgeResult(c)
 	case *JudgedVerification:
 		return t.judgedVerification(c)
 	case *Tighten:

@@ -69,6 +69,10 @@ var commands = [256]commandInfo{
 	kindFleetBindOwn:       onControl(Format3, (*Control).fleetBindOwn),
 	kindDocumentSwap:       onControl(Format3, (*Control).documentSwap),
 
+	// Evidence
+	kindJudgeResult:           onTxn[JudgeResult](Format3),
+	kindFleetAutonomyEvidence: onControl(Format3, (*Control).fleetAutonomyEvidence),
+
 	// Schedules
 	kindScheduleAdvance: onTxn[ScheduleAdvance](Format3),
 

@@ -198,6 +198,8 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 		}
 		from = old.State
 		c.storeUptime(x.ID)
+	} else {
+		c.resumeTally(x.ID)
 	}
 	c.agents.put(a)
 	c.record(Record{Verb: VerbAgentRegister, Agent: x.ID, RequestDigest: digest(x.Manifest), Detail: fmt.Sprintf("%d capabilities", len(x.Capabilities))})
@@ -254,9 +256,10 @@ func (c *Control) agentDeregister(x *AgentDeregister) Outcome {
 	if !ok {
 		return Outcome{Code: NotFound}
 	}
-	c.agents.remove(x.ID)
-	c.opinions.remove(x.ID)
-	c.tallies.remove(x.ID)
+	kept := c.keepTally(x.ID)
+	if c.agents.remove(x.ID); !kept {
+		c.opinions.remove(x.ID)
+	}
 	c.record(Record{Verb: VerbAgentDeregister, Agent: x.ID})
 	c.emitEvent(x.ID, a.State, AgentGone, "deregistered")
 	c.withdrawEverywhere(x.ID)

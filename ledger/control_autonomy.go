@@ -2,7 +2,13 @@ package ledger
 
 import "fmt"
 
-const kindFleetAutonomy kind = 135
+const (
+	kindFleetAutonomy         kind = 135
+	kindFleetAutonomyEvidence kind = 81 // since Format3
+)
+
+// MaxMinEvidence limits [Autonomy.MinEvidence].
+const MaxMinEvidence = EvidenceWindow / 2
 
 // Autonomy is the minimum trust score that a fleet requires before giving an agent unapproved
 // tasks.
@@ -11,6 +17,9 @@ type Autonomy struct {
 	Score     uint32 // in thousandths
 	By        string
 	SetMillis int64
+	// MinEvidence is the number of results that an agent's version needs for the task's capability. They
+	// must reach Score too. 0: only the agent's overall score counts.
+	MinEvidence uint32
 }
 
 // FleetAutonomy sets or removes a fleet's [Autonomy] policy. A fleet without one uses the
@@ -34,6 +43,30 @@ func (c *FleetAutonomy) read(r *reader) {
 	c.Fleet, c.Remove, c.Score, c.By = r.string(), r.bool(), r.uint32(), r.string()
 }
 
+// FleetAutonomyEvidence is a [FleetAutonomy] with a minimum of evidence.
+type FleetAutonomyEvidence struct {
+	Fleet              string
+	Score, MinEvidence uint32
+	By                 string
+}
+
+func (*FleetAutonomyEvidence) kind() kind { return kindFleetAutonomyEvidence }
+
+// Append implements Command.
+func (c *FleetAutonomyEvidence) Append(dst []byte) []byte {
+	dst = appendUint(appendString(appendHead(dst, kindFleetAutonomyEvidence), c.Fleet), uint64(c.Score))
+	return appendString(appendUint(dst, uint64(c.MinEvidence)), c.By)
+}
+
+func (c *FleetAutonomyEvidence) read(r *reader) {
+	*c = FleetAutonomyEvidence{r.string(), r.uint32(), r.uint32(), r.string()}
+}
+
+func (c *Control) fleetAutonomyEvidence(x *FleetAutonomyEvidence) Outcome {
+	p := &Autonomy{Fleet: x.Fleet, Score: x.Score, By: x.By, SetMillis: c.now, MinEvidence: x.MinEvidence}
+	return setPolicy(&c.autonomies, p, policyChange{"an autonomy policy", VerbFleetAutonomy, x.By, false})
+}
+
 // Autonomies returns the autonomy policies, sorted by fleet.
 func (c *Control) Autonomies() []Autonomy { return c.autonomies.values() }
 
@@ -50,6 +83,9 @@ func (p *Autonomy) validate() string {
 	if p.Score > maxScore {
 		return fmt.Sprintf("the score must not exceed %d (in thousandths)", maxScore)
 	}
+	if p.MinEvidence > MaxMinEvidence {
+		return fmt.Sprintf("the minimum evidence must not exceed %d results", MaxMinEvidence)
+	}
 	return ""
 }
 
@@ -57,13 +93,23 @@ func (p *Autonomy) detail(removed bool) string {
 	if removed {
 		return "autonomy: off"
 	}
+	if p.MinEvidence > 0 {
+		return fmt.Sprintf("autonomy: from a trust of %d thousandths, and %d results for the capability", p.Score, p.MinEvidence)
+	}
 	return fmt.Sprintf("autonomy: from a trust of %d thousandths", p.Score)
 }
 
 func (p *Autonomy) append(dst []byte) []byte {
-	return appendInt(appendString(appendUint(appendString(dst, p.Fleet), uint64(p.Score)), p.By), p.SetMillis)
+	dst = appendInt(appendString(appendUint(appendString(dst, p.Fleet), uint64(p.Score)), p.By), p.SetMillis)
+	if p.MinEvidence > 0 {
+		dst = appendUint(dst, uint64(p.MinEvidence))
+	}
+	return dst
 }
 
 func (p *Autonomy) read(r *reader) {
 	p.Fleet, p.Score, p.By, p.SetMillis = r.string(), r.uint32(), r.string(), r.int()
+	if r.err == nil && len(r.rest()) > 0 {
+		p.MinEvidence = r.uint32()
+	}
 }

@@ -10,14 +10,17 @@ import (
 
 func fullResourceAndTallyCommands() []Command {
 	id := ResourceID{"schedule", "fleet", "nightly"}
-	tallies := []Tally{{"w1", Counts{1, 2, 3, 4, 5}, 6, 7, []DayScore{{20_000, 600}}}}
+	tallies := []Tally{{"w1", Counts{1, 2, 3, 4, 5, 1}, 6, 7, []DayScore{{20_000, 600}},
+		[]Evidence{{"vet:go", "v1", 8, 9, 10, 11, []RecentResult{{10, true}, {12, false}}}}, 13, "fleet"}}
 	return []Command{
 		&ResourcePut{id, 7, 8, []byte(`{}`), true, "sha256:01", []byte{1}, "ann"},
 		&ResourceDelete{id, AnyRevision, "ann"},
 		&ReportIssued{[32]byte{1}, "eu", "ann", "n1"},
 		&BackupReport{"succeeded/n1", 7, []byte(`{}`), "ann", true, "a.qbk"},
 		&TalliesImport{tallies, 1_790_000_000_000, []uint64{0, 9}},
-		&TalliesAdd{1, 9, 12, tallies},
+		&TalliesAdd{1, 9, 12, tallies, []ResultLog{{"w1", "vet:go", "v1", []Results{{ResultGood, 10, 2}, {ResultWrong, 9, 1}}}}},
+		&JudgeResult{NewTaskID(1, 2, 3), ResultVerdict{true, "sha256:01"}, "ann", "checked"},
+		&FleetAutonomyEvidence{"fleet", 800, 20, "ann"},
 		&ScoresPut{tallies},
 		&AgentOwner{"w1", "fleet", "ann"},
 		&ScheduleAdvance{ScheduleCursor{"fleet", "nightly", 3, true, []byte(`{}`)}, 2, []string{"missed"}, []byte{1, 1}},
@@ -157,31 +160,31 @@ func TestTallies(t *testing.T) {
 		return []Tally{{Agent: "a", Counts: Counts{Failed: n}}, {Agent: "unregistered", Counts: Counts{Failed: n}}}
 	}
 	f.want(OK, &AgentRegister{ID: "a", Capabilities: []CapabilitySpec{{Action: "x", Target: "y"}}})
-	f.want(NotDue, &TalliesAdd{1, 0, 5, failed(1)})
+	f.want(NotDue, &TalliesAdd{1, 0, 5, failed(1), nil})
 	f.want(Invalid, &TalliesImport{Upto: []uint64{0}})
 	f.at.TimeMillis = 1000
 	f.want(OK, &TalliesImport{Tallies: failed(10)})
 	f.want(OK, &TalliesImport{Tallies: failed(20), Upto: []uint64{0, 5}})
 	f.want(OK, &TalliesImport{Tallies: failed(30), Upto: []uint64{0, 6}}) // ignored
-	f.want(OK, &TalliesAdd{1, 5, 9, failed(2)})
-	f.want(NotDue, &TalliesAdd{1, 5, 9, failed(2)})
-	f.want(Invalid, &TalliesAdd{2, 0, 9, failed(2)})
+	f.want(OK, &TalliesAdd{1, 5, 9, failed(2), nil})
+	f.want(NotDue, &TalliesAdd{1, 5, 9, failed(2), nil})
+	f.want(Invalid, &TalliesAdd{2, 0, 9, failed(2), nil})
 	f.at.TimeMillis = 4000
 	f.want(OK, &AgentState{ID: "a", State: AgentOffline})
-	f.want(Invalid, &TalliesAdd{1, 9, 1, failed(2)})
-	f.want(OK, &TalliesAdd{1, 9, 1, nil})
-	f.want(OK, &TalliesAdd{1, 1, 2, failed(3)})
+	f.want(Invalid, &TalliesAdd{1, 9, 1, failed(2), nil})
+	f.want(OK, &TalliesAdd{1, 9, 1, nil, nil})
+	f.want(OK, &TalliesAdd{1, 1, 2, failed(3), nil})
 	var days []DayScore
 	for day := range uint32(MaxScoreDays + 2) {
 		days = append(days, DayScore{day, day})
 		f.want(OK, &ScoresPut{[]Tally{{Agent: "a", Days: days}}})
 	}
 	f.restart()
-	if got, _ := f.Tally("a", 9000); !reflect.DeepEqual(got, Tally{"a", Counts{Failed: 25}, 3000, 8000, days[2:]}) {
+	if got, _ := f.Tally("a", 9000); !reflect.DeepEqual(got, Tally{"a", Counts{Failed: 25}, 3000, 8000, days[2:], CountedEvidence(Counts{Failed: 20}, 1000), 0, ""}) {
 		t.Errorf("%+v", got)
 	}
-	if f.want(OK, &AgentDeregister{ID: "a"}); len(f.tallies.rows) != 0 {
-		t.Errorf("tallies without an agent: %v", f.tallies.values())
+	if f.want(OK, &AgentDeregister{ID: "a"}); len(f.tallies.rows) != 1 || f.tallies.rows[0].LeftMillis != 4000 {
+		t.Errorf("tallies after the agent left: %v", f.tallies.values())
 	}
 }
 
@@ -191,7 +194,7 @@ func TestRestoreEarnsNoUptime(t *testing.T) {
 	f.want(OK, &AgentRegister{ID: "a", Capabilities: []CapabilitySpec{{Action: "x", Target: "y"}}})
 	f.want(OK, &TalliesImport{Upto: []uint64{0, 0}})
 	f.at.TimeMillis = 3000
-	f.want(OK, &TalliesAdd{1, 0, 1, nil})
+	f.want(OK, &TalliesAdd{1, 0, 1, nil, nil})
 	f.at.TimeMillis = 1_000_000
 	f.want(OK, &ClusterRestored{ClusterID: [16]byte{2}, From: [16]byte{1}, Name: "q", Shards: 2, EpochFloor: 9, Source: "backup",
 		Members: []Node{{NodeID: "new", PeerAddr: "new:1", RaftID: 99}}})

@@ -28,7 +28,7 @@ import (
 //	'N' fleet           tier requirements: fleet, [capability, tier u8], only agent, expiry, by, set at
 //	'o' agent ID        ratings: agent, [from, rating, claims, created at]
 //	'v' fleet           reservation policy: fleet, flags u8, by, set at
-//	'h' fleet           autonomy policy: fleet, score, by, set at
+//	'h' fleet           autonomy policy: fleet, score, by, set at; since format 3 optionally the minimum evidence
 //	't' hash            token: hash, name, [role], fleet, [agent], expiry, by, created at
 //	's' name            credential: name, origin, header, [allow], fleet, [agent], registered, [price], CA, key,
 //	                    ciphertext (byte string), by, updated at
@@ -53,7 +53,8 @@ import (
 //	'K' key hash        request cutoff: key hash (16 bytes), cutoff, log index
 //	'R' kind 0 fleet 0 name
 //	                    resource: kind, fleet, name, revision, JSON, key, ciphertext, by, updated at, request
-//	'T' agent ID        tally: agent, completed, failed, lost, passed, refused, up ms, watched ms, [day, score]
+//	'T' agent ID        tally: agent, completed, failed, lost, passed, refused, wrong, up ms, watched ms, [day, score],
+//	                    [capability, version, good, bad, first at, faded at, [ms after the previous, bad]], left at, owner
 //	'U'                 tally log: since, [log index], imported at
 //	'O' table u8, name  fleet-managed credential or budget: key, fleet
 //
@@ -142,7 +143,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.opinions, c, rowOpinions, unlimited),
 		initTable(&c.rekeys, c, rowRekeys, unlimited),
 		initTable(&c.resources, c, rowResource, unlimited),
-		initTable(&c.tallies, c, rowTally, unlimited),
+		initTable(&c.tallies, c, rowTally, MaxTallies),
 		initTable(&c.tallyLog, c, rowTallyLog, unlimited),
 		initTable(&c.managers, c, rowManager, unlimited),
 		initTable(&c.owners, c, rowOwner, MaxAgentOwners),

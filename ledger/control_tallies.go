@@ -17,12 +17,13 @@ const (
 // MaxScoreDays is the number of daily scores kept per agent.
 const MaxScoreDays = 30
 
-// Counts are an agent's attempts by outcome, and its verdicts on other agents' results.
-type Counts struct{ Completed, Failed, Lost, Passed, Refused uint64 }
+// Counts are an agent's attempts by outcome, and its verdicts on other agents' results. Wrong
+// counts the completions that were judged wrong.
+type Counts struct{ Completed, Failed, Lost, Passed, Refused, Wrong uint64 }
 
 // Plus returns the sum of two counts.
 func (a Counts) Plus(b Counts) Counts {
-	return Counts{a.Completed + b.Completed, a.Failed + b.Failed, a.Lost + b.Lost, a.Passed + b.Passed, a.Refused + b.Refused}
+	return Counts{a.Completed + b.Completed, a.Failed + b.Failed, a.Lost + b.Lost, a.Passed + b.Passed, a.Refused + b.Refused, a.Wrong + b.Wrong}
 }
 
 // DayScore is an agent's trust score from the end of a day until the next DayScore.
@@ -31,35 +32,40 @@ type DayScore struct {
 	Score uint32 // in thousandths
 }
 
-// Tally holds the measurements of a registered agent. It is deleted with the registration.
+// Tally holds the measurements of an agent.
 type Tally struct {
 	Agent string
 	Counts
 	UpMillis, WatchedMillis int64      // time healthy or draining, and time registered
 	Days                    []DayScore // oldest first
+	Evidence                []Evidence
+
+	LeftMillis int64  // when the agent deregistered; 0 while it is registered
+	Owner      string // the fleet that owned its ID then
 }
 
-const minTallyBytes = 9
+const minTallyBytes = 13
 
 func (t *Tally) key() string { return t.Agent }
 
 func (t *Tally) append(dst []byte) []byte {
 	dst = appendString(dst, t.Agent)
-	for _, n := range [...]uint64{t.Completed, t.Failed, t.Lost, t.Passed, t.Refused} {
+	for _, n := range [...]uint64{t.Completed, t.Failed, t.Lost, t.Passed, t.Refused, t.Wrong} {
 		dst = appendUint(dst, n)
 	}
 	dst = appendUint(appendInt(appendInt(dst, t.UpMillis), t.WatchedMillis), uint64(len(t.Days)))
 	for _, d := range t.Days {
 		dst = appendUint(appendUint(dst, uint64(d.Day)), uint64(d.Score))
 	}
-	return dst
+	return appendString(appendInt(appendEvidence(dst, t.Evidence), t.LeftMillis), t.Owner)
 }
 
 func (t *Tally) read(r *reader) {
-	*t = Tally{r.string(), Counts{r.uint(), r.uint(), r.uint(), r.uint(), r.uint()}, r.int(), r.int(), nil}
+	*t = Tally{Agent: r.string(), Counts: Counts{r.uint(), r.uint(), r.uint(), r.uint(), r.uint(), r.uint()}, UpMillis: r.int(), WatchedMillis: r.int()}
 	for range r.count(2) {
 		t.Days = append(t.Days, DayScore{r.uint32(), r.uint32()})
 	}
+	t.Evidence, t.LeftMillis, t.Owner = readEvidence(r), r.int(), r.string()
 }
 
 func appendTallies(dst []byte, list []Tally) []byte {
@@ -117,17 +123,21 @@ func (c *TalliesImport) read(r *reader) { *c = TalliesImport{readTallies(r), r.i
 type TalliesAdd struct {
 	Shard    uint32
 	From, To uint64
-	Tallies  []Tally // only Agent and Counts are used
+	Tallies  []Tally     // only Agent and Counts are used
+	Results  []ResultLog // of the agents in Tallies, grouped by agent
 }
 
 func (*TalliesAdd) kind() kind { return kindTalliesAdd }
 
 // Append implements Command.
 func (c *TalliesAdd) Append(dst []byte) []byte {
-	return appendTallies(appendUint(appendUint(appendUint(appendHead(dst, kindTalliesAdd), uint64(c.Shard)), c.From), c.To), c.Tallies)
+	dst = appendUint(appendUint(appendUint(appendHead(dst, kindTalliesAdd), uint64(c.Shard)), c.From), c.To)
+	return appendResultLogs(appendTallies(dst, c.Tallies), c.Results)
 }
 
-func (c *TalliesAdd) read(r *reader) { *c = TalliesAdd{r.uint32(), r.uint(), r.uint(), readTallies(r)} }
+func (c *TalliesAdd) read(r *reader) {
+	*c = TalliesAdd{r.uint32(), r.uint(), r.uint(), readTallies(r), readResultLogs(r)}
+}
 
 // ScoresPut appends to the score history of agents. Days that are not newer than an agent's last
 // stored day are ignored.
@@ -149,7 +159,7 @@ func (c *ScoresPut) read(r *reader) { c.Tallies = readTallies(r) }
 func (c *Control) TallyLog() *TallyLog { return c.tallyLog.get("") }
 
 // Tally returns an agent's measurements, with its uptime until ledger time now. It reports whether
-// the agent is registered. Callers must not modify Days.
+// the agent is registered. Callers must not modify Days or Evidence.
 func (c *Control) Tally(agent string, now int64) (Tally, bool) {
 	t, _ := c.tallies.value(agent)
 	t.Agent = agent
@@ -162,6 +172,9 @@ func (c *Control) Tally(agent string, now int64) (Tally, bool) {
 	}
 	return t, a != nil
 }
+
+// StoredTally returns an agent's stored tally, whose uptime is not current, or nil. Callers must not modify it.
+func (c *Control) StoredTally(agent string) *Tally { return c.tallies.get(agent) }
 
 // TallyCounts iterates over the stored tallies, whose uptime is not current. Callers must not modify
 // them.
@@ -188,10 +201,10 @@ func (c *Control) skipDowntime() {
 	c.tallyLog.put(&TallyLog{log.SinceMillis, log.Upto, c.now})
 }
 
-// updateTallies calls update with the stored tally of each registered agent in list.
+// updateTallies calls update with the stored tally of each current or former agent in list.
 func (c *Control) updateTallies(list []Tally, update func(stored, x *Tally)) {
 	for i := range list {
-		if x := &list[i]; c.agents.get(x.Agent) != nil {
+		if x := &list[i]; c.agents.get(x.Agent) != nil || c.tallies.get(x.Agent) != nil {
 			t, _ := c.tallies.value(x.Agent)
 			t.Agent = x.Agent
 			update(&t, x)
@@ -219,7 +232,10 @@ func (c *Control) talliesImport(x *TalliesImport) Outcome {
 		return invalid("an import needs one log index per shard")
 	}
 	c.updateTallies(x.Tallies, func(t, x *Tally) {
-		*t = Tally{x.Agent, x.Counts, x.UpMillis, x.WatchedMillis, nil}
+		*t = Tally{Agent: x.Agent, Counts: x.Counts, UpMillis: x.UpMillis, WatchedMillis: x.WatchedMillis, Evidence: x.Evidence}
+		if len(t.Evidence) == 0 || len(t.Evidence) > MaxEvidence {
+			t.Evidence = CountedEvidence(x.Counts, c.now)
+		}
 		t.appendDays(x)
 	})
 	if len(x.Upto) != 0 {
@@ -231,12 +247,13 @@ func (c *Control) talliesImport(x *TalliesImport) Outcome {
 func (c *Control) talliesAdd(x *TalliesAdd) Outcome {
 	log, imported := c.tallyLog.value("")
 	switch {
-	case x.Shard == ControlShard || x.Shard >= c.cluster.Shards || x.To <= x.From && len(x.Tallies) > 0:
+	case x.Shard == ControlShard || x.Shard >= c.cluster.Shards || x.To <= x.From && len(x.Tallies)+len(x.Results) > 0:
 		return invalid("a batch of tallies needs a task shard and a range of log indexes")
 	case !imported || int(x.Shard) >= len(log.Upto) || log.Upto[x.Shard] != x.From:
 		return Outcome{Code: NotDue, Detail: "the batch does not start at the shard's last counted log index"}
 	}
 	c.updateTallies(x.Tallies, func(t, x *Tally) { t.Counts = t.Plus(x.Counts) })
+	c.addEvidence(x.Results)
 	log.Upto = slices.Clone(log.Upto)
 	log.Upto[x.Shard] = x.To
 	c.tallyLog.put(&log)

@@ -78,6 +78,7 @@ const (
 	SaidYes          // the check task accepted the result
 	SaidNo
 	SaidReleased // the holder gave the task back, which is not a failure
+	SaidWrong    // a verdict found the result of a completed task wrong; the task's state did not change
 )
 
 // gated reports whether the task has a quality gate.

@@ -343,6 +343,9 @@ func (e *entry) hash(h uint64) uint64 {
 	if e.steps != nil {
 		h = e.steps.hash(h)
 	}
+	if e.verdict != nil {
+		h = hashBytes(h, e.verdict.append(nil))
+	}
 	return mix(h^uint64(len(e.result)), uint64(len(e.spec)))
 }
 

@@ -140,6 +140,8 @@ const (
 	VerbSuspend  = "suspend"
 	VerbResume   = "resume"
 
+	VerbVerdict = "verdict" // Actor judged the result of Agent; Evidence has the reason
+
 	VerbHandoffOffered   = "handoff_offered" // Agent is the sender; Detail has the handoff number and the receiver
 	VerbHandoffQueued    = "handoff_queued"
 	VerbHandoffAccepted  = "handoff_accepted" // Agent is the new holder

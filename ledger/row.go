@@ -20,6 +20,7 @@ import (
 // may be empty, and one payloadRef each for the input, the context and the result.
 // Version 4, also since format 3, is for a task with a stepSet. It appends the Txn, a flag for the three
 // payloadRefs, those if the flag is set, and the stepSet.
+// Since format 3, a row of any version ends with a [ResultVerdict] if its ending has the bit endingJudged.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -62,6 +63,9 @@ func (e *entry) rowSize() int {
 	if e.steps != nil {
 		n += e.steps.rowSize()
 	}
+	if e.verdict != nil {
+		n += 3 + len(e.verdict.EvalSet)
+	}
 	if x := e.x; x != nil {
 		n += len(x.Saved.State) + len(x.Terms.Snapshot) + len(x.Terms.Verify.Input) + len(x.Terms.Rollback.Input) + 512
 		for i := range x.Handoffs {
@@ -82,6 +86,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 		version = rowVersionTxn
 	}
 	dst = append(dst, version, uint8(e.state), uint8(e.ended))
+	if e.verdict != nil {
+		dst[len(dst)-1] |= endingJudged
+	}
 	switch {
 	case e.key == [16]byte{}:
 		dst = append(dst, keyNone)
@@ -115,6 +122,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 	}
 	if e.steps != nil {
 		dst = e.steps.append(dst)
+	}
+	if e.verdict != nil {
+		dst = e.verdict.append(dst)
 	}
 	return dst
 }
@@ -163,6 +173,10 @@ func (w *row) decode(id TaskID, b []byte) error {
 	if version == rowVersionSteps {
 		e.steps = readStepSet(&r)
 	}
+	if e.ended&endingJudged != 0 {
+		e.ended, e.verdict = e.ended&^endingJudged, new(ResultVerdict)
+		e.verdict.read(&r)
+	}
 	if e.state == 0 || e.state >= stateEnd || e.ended >= endingEnd {
 		r.fail("unknown task state")
 	}
@@ -208,7 +222,7 @@ func (e *entry) task(s Spec) Task {
 	s.DeadlineMillis = e.deadline
 	return Task{ID: e.id, Spec: s, RequestHash: e.request, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Agent: e.agent,
 		Result: e.result, Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
-		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary(), Erased: e.ended == endErased}
+		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary(), Erased: e.ended == endErased, Verdict: e.verdict}
 }
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see format.go), shard, ledger

@@ -10,9 +10,10 @@ type entry struct {
 	result  []byte        // never modified in place
 	stored  *storedFields // nil if no field is in the payload store
 	err     string
-	agent   string   // agent of the last attempt, or holder of the replicated lease
-	x       *Txn     // nil for a plain task
-	steps   *stepSet // nil unless the task has steps, or is a step of another task
+	agent   string         // agent of the last attempt, or holder of the replicated lease
+	x       *Txn           // nil for a plain task
+	steps   *stepSet       // nil unless the task has steps, or is a step of another task
+	verdict *ResultVerdict // nil unless the result was judged; never modified in place
 
 	epoch                               uint64
 	created, updated, completed         int64

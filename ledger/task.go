@@ -51,6 +51,7 @@ type Task struct {
 	Txn             *Txn   // nil for a plain task
 	Steps           StepSummary
 	Erased          bool
+	Verdict         *ResultVerdict // nil: the result has not been judged; read-only
 
 	unloaded *unloadedFields // see Load
 }
@@ -95,6 +96,8 @@ type Event struct {
 	Consent bool     // only an approval was added
 	Handoff *Handoff // the handoff that changed; nil: none
 	Said    Said     // check status or release, if any
+	Excused bool     // the attempt ended through no fault of Agent, as by a cancellation
+	Millis  int64    // ledger time of the change; with SaidWrong, of the completion
 }
 
 // Query selects tasks; zero fields match all.

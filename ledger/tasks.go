@@ -382,6 +382,7 @@ func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
 	from := t.setState(i, e, to)
 	t.record(e, from, to)
 	t.emitEvent(e, from, t.rec.Agent, settled)
+	t.events[len(t.events)-1].Excused = t.excused(e)
 	if e.x != nil && len(e.x.Handoffs) > 0 {
 		t.updateHandoffs(e)
 	}
@@ -427,6 +428,7 @@ func (t *Tasks) emitEvent(e *entry, from State, agent string, settled bool) {
 	v := &t.events[n]
 	e.describe(&v.Brief)
 	v.From, v.Index, v.Agent, v.Settled, v.Consent, v.Handoff, v.Said = from, t.index, agent, settled, false, nil, SaidNothing
+	v.Excused, v.Millis = false, t.now
 }
 
 // record adds the task's fields to t.rec and writes it.

@@ -13,7 +13,7 @@ var verbs = []string{
 	VerbAgentDeregister, VerbClusterRestored, VerbAuditFormat, VerbFormat, VerbClockStep, VerbNodeKey, VerbErase, VerbEvict,
 	VerbFleetRetention, VerbCompliance, VerbPackPut, VerbPackRemove, VerbFleetBind, VerbTokenPut,
 	VerbTokenRemove, VerbClusterRekey, VerbIdentityPut, VerbIdentityRotate, VerbIdentityState, VerbAgentPermit,
-	VerbAgentOpinion, VerbHandoffOffered, VerbHandoffQueued, VerbHandoffAccepted, VerbHandoffRefused,
+	VerbAgentOpinion, VerbVerdict, VerbHandoffOffered, VerbHandoffQueued, VerbHandoffAccepted, VerbHandoffRefused,
 	VerbHandoffWithdrawn, VerbHandoffEnded, VerbReserve, VerbReserveLine, VerbReserveProlong, VerbReserveEnd,
 	VerbReserveExpire, VerbReservePass, VerbPitfall, VerbPitfallRemove, VerbMessage, VerbMessageRead,
 	VerbMessageEnd, VerbLeaderStand, VerbLeaderElect, VerbLeaderRenew, VerbLeaderEnd, VerbCredentialPut,

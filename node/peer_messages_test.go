@@ -37,6 +37,7 @@ var methodNames = map[route.Method]string{
 	route.MethodLanes: "lanes", route.MethodLastHolder: "last_holder", route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
 	route.MethodSteps: "steps", route.MethodQuestions: "questions",
 	route.MethodQuota: "quota", route.MethodFleetUsage: "fleet_usage", route.MethodKnownKeys: "known_keys",
+	route.MethodIdleAgents: "idle_agents", route.MethodEvidence: "evidence",
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodScheduleCursors: "schedule_cursors",
 	route.MethodPitfalls:        "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",

@@ -27,8 +27,8 @@
 // Among that fleet's queues, the lowest ready time minus Band·AgingMillis wins. Each queue is
 // FIFO. A flood of critical tasks thus cannot exceed its fleet's share, and low bands never starve.
 //
-// Ranking considers only local workers. Nodes exchange the capabilities of their idle agents
-// but not their ranks, and a remote node may reject a lease and return it.
+// Ranking considers only local workers, with one score each. A node ranks by capability and
+// across nodes afterwards, and may pass the handle to another worker with Offer.
 //
 // # Progress guarantees
 //

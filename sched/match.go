@@ -87,6 +87,9 @@ func (s *Scheduler) Waiting(id Class, limit int) (names []string) {
 	return names
 }
 
+// Queued returns the number of queued handles of a class. It is lock-free, and exact only when quiescent.
+func (s *Scheduler) Queued(id Class) int { return s.class(id).depth().Queued }
+
 // wakeWaiter wakes the best worker waiting for c and reports whether there was one. If that worker takes
 // other work and leaves c non-empty, it must wake the next waiter.
 func (s *Scheduler) wakeWaiter(c *class) bool {

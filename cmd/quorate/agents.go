@@ -23,11 +23,12 @@ import (
 )
 
 type agentCmd struct {
-	Run        agentRunCmd  `cmd:"" help:"Run a command as an agent."`
-	Add        agentAddCmd  `cmd:"" help:"Add a remote A2A agent."`
-	List       agentListCmd `cmd:"" help:"List agents."`
-	Get        agentGetCmd  `cmd:"" help:"Show an agent."`
-	Deregister agentDropCmd `cmd:"" help:"Deregister an agent."`
+	Run        agentRunCmd      `cmd:"" help:"Run a command as an agent."`
+	Add        agentAddCmd      `cmd:"" help:"Add a remote A2A agent."`
+	List       agentListCmd     `cmd:"" help:"List agents."`
+	Get        agentGetCmd      `cmd:"" help:"Show an agent."`
+	Evidence   agentEvidenceCmd `cmd:"" help:"Show an agent's good and bad results by capability and version."`
+	Deregister agentDropCmd     `cmd:"" help:"Deregister an agent."`
 
 	Test        agentTestCmd        `cmd:"" help:"Test how an agent handles failures, and certify it."`
 	Certificate agentCertificateCmd `cmd:"" help:"Show, export or revoke an agent's certificate."`
@@ -125,6 +126,9 @@ func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		return asJSON(con, p, err)
 	}
 	printList(con.out, "AGENT STATE CAPABILITIES SUCCESS LOAD NODE LAST-SEEN REASON", p.Agents, func(a api.Agent) []string {
+		if a.Rank != nil { // for the requested capability
+			a.Success = a.Rank.Success
+		}
 		return []string{a.AgentID, a.State, capabilities(a), fmt.Sprintf("%.2f", a.Success), fmt.Sprintf("%.2f", a.Load), dash(a.NodeID), ago(a.LastHeartbeat), short(a.StateReason, 40)}
 	})
 	if p.Recommended != "" {
@@ -215,20 +219,23 @@ func (c *agentLeadersCmd) Run(ctx context.Context, con console, cl *client.Clien
 }
 
 type agentAutonomyCmd struct {
-	apiFlags `embed:""`
-	Fleet    string `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
-	Tier     string `help:"Minimum trust tier for unapproved tasks: learning, reliable or trusted. Agents below it receive only approved tasks."`
-	Remove   bool   `help:"Remove the fleet's setting, so that the default applies."`
-	JSON     bool   `name:"json" help:"Print JSON."`
+	apiFlags    `embed:""`
+	Fleet       string `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
+	Tier        string `help:"Minimum trust tier for unapproved tasks: learning, reliable or trusted. Agents below it receive only approved tasks."`
+	MinEvidence int    `placeholder:"N" help:"With --tier: an agent's version also needs this many results for the task's capability, at a success rate that reaches the tier. Without it, a new agent counts as reliable."`
+	Remove      bool   `help:"Remove the fleet's setting, so that the default applies."`
+	JSON        bool   `name:"json" help:"Print JSON."`
 }
 
 // Run shows or sets the trust tier that a fleet's agents need to run tasks without approval.
 func (c *agentAutonomyCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
 	switch {
+	case c.MinEvidence != 0 && (c.Tier == "" || c.Remove):
+		return usageError{errors.New("--min-evidence requires --tier, and cannot be combined with --remove")}
 	case c.Remove:
 		err = cl.RemoveAutonomy(ctx, c.Fleet)
 	case c.Tier != "":
-		_, err = cl.SetAutonomy(ctx, api.Autonomy{FleetID: c.Fleet, Tier: c.Tier})
+		_, err = cl.SetAutonomy(ctx, api.Autonomy{FleetID: c.Fleet, Tier: c.Tier, MinEvidence: c.MinEvidence})
 	}
 	if err != nil {
 		return err
@@ -239,6 +246,8 @@ func (c *agentAutonomyCmd) Run(ctx context.Context, con console, cl *client.Clie
 		return asJSON(con, v, err)
 	case v.Tier == "":
 		return say(con.out, "fleet %s: any agent can receive any task\n", c.Fleet)
+	case v.MinEvidence > 0:
+		return say(con.out, "fleet %s: agents below tier %s, or with fewer than %d results for the task's capability, receive only approved tasks\n", c.Fleet, v.Tier, v.MinEvidence)
 	}
 	return say(con.out, "fleet %s: agents below tier %s receive only approved tasks\n", c.Fleet, v.Tier)
 }

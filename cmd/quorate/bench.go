@@ -15,6 +15,7 @@ type benchCmd struct {
 	Lifecycle     benchLifecycleCmd     `cmd:"" help:"Measure task lifecycles per second on three node processes."`
 	Fleet         benchFleetCmd         `cmd:"" help:"Measure throughput and connection time with many one-slot agents."`
 	Affinity      benchAffinityCmd      `cmd:"" help:"Measure warm starts and latency with and without task affinity."`
+	Routing       benchRoutingCmd       `cmd:"" help:"Measure how well routing learns which agent succeeds at which task."`
 	Curve         benchCurveCmd         `cmd:"" help:"Measure task lifecycle latency at several rates."`
 	Raftstore     benchRaftstoreCmd     `cmd:"" help:"Measure Raft proposals per second on three processes."`
 	Idle          benchIdleCmd          `cmd:"" help:"Measure CPU and memory use of three idle nodes."`

@@ -82,7 +82,9 @@ var examples = map[string][]string{
 	"agent certificate": {"quorate agent certificate reviewer-1 --out reviewer-1.proof"},
 	"agent demand":      {"quorate agent demand --fleet prod --for 'deploy:*=certified'"},
 	"agent leaders":     {"quorate agent leaders --fleet prod"},
-	"agent autonomy":    {"quorate agent autonomy --fleet prod --tier reliable"},
+	"agent autonomy":    {"quorate agent autonomy --fleet prod --tier trusted --min-evidence 20"},
+	"agent evidence":    {"quorate agent evidence builder-01"},
+	"task judge":        {`quorate task judge "$TASK" wrong --reason 'the total is 18'`},
 
 	"reservation hold": {
 		"quorate reservation hold --agent a1 --reason 'fix checkout' src/cart.go",
@@ -221,6 +223,7 @@ var examples = map[string][]string{
 	"bench idle":         {"quorate bench idle --preset edge --agents 100"},
 	"bench edge":         {"quorate bench edge", "quorate bench edge --program ./sensor --dir /mnt/sdcard --json"},
 	"bench affinity":     {"quorate bench affinity", "quorate bench affinity --load 80 --cold-start 40ms --json"},
+	"bench routing":      {"quorate bench routing --seed 7", "quorate bench routing --agents 12 --tasks 6000 --json"},
 	"bench skew":         {"quorate bench skew --turns 5"},
 	"bench actions":      {"quorate bench actions --rate 1000"},
 	"bench submits":      {"quorate bench submits --batch 64 --payload 1024"},

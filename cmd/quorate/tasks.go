@@ -146,6 +146,7 @@ type taskCmd struct {
 	Release   taskReleaseCmd   `cmd:"" help:"Return a held task to the queue without using an attempt."`
 	Approve   taskApproveCmd   `cmd:"" help:"Approve a task that awaits approval."`
 	Reject    taskRejectCmd    `cmd:"" help:"Reject a task that awaits approval."`
+	Judge     taskJudgeCmd     `cmd:"" help:"Mark a completed task's result as correct or wrong."`
 	Resolve   taskResolveCmd   `cmd:"" help:"Record the outcome of an unknown task or a failed rollback."`
 	Rollback  taskRollbackCmd  `cmd:"" help:"Undo the effects of a task or a session."`
 }
@@ -290,7 +291,7 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 	if t.CompletedAt != nil {
 		rows = append(rows, []string{"ended", t.CompletedAt.Format(time.RFC3339)})
 	}
-	rows = append(rows, requestRows(&t)...)
+	rows = append(append(rows, verdictRows(t.Verdict)...), requestRows(&t)...)
 	if t.ParentTaskID != "" {
 		rows = append(rows, []string{"parent", t.ParentTaskID})
 	}

@@ -102,10 +102,14 @@ type Agent struct {
 // Rank explains an agent's position among the agents with a capability.
 type Rank struct {
 	Score   float64 `json:"score" doc:"Higher is better"`
-	Success float64 `json:"success" doc:"Same as measured_success"`
+	Success float64 `json:"success" doc:"Estimated success rate for the queried capability"`
 	Load    float64 `json:"load" doc:"The larger of the reported load and the fraction of max_concurrent_tasks in use"`
 	Trust   float64 `json:"trust" doc:"Same as measured_trust"`
 	Why     string  `json:"why"`
+
+	Bonus float64 `json:"bonus,omitempty" doc:"The part of the score that rewards uncertainty, so that untried agents get tasks"`
+	Good  float64 `json:"good,omitempty" doc:"Weight of the good results behind success"`
+	Bad   float64 `json:"bad,omitempty" doc:"Weight of the bad results behind success"`
 }
 
 // AgentFilter selects agents; zero fields match all.

@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // TaskVerdict is a judgment of a completed task's result. It counts towards the evidence of the
 // agent that produced the result.
 type TaskVerdict struct {
@@ -17,4 +19,14 @@ type Evidence struct {
 	Version    string  `json:"version"`
 	Good       float64 `json:"good" doc:"Weight of completed attempts that were not judged wrong"`
 	Bad        float64 `json:"bad" doc:"Weight of failed attempts, lost leases and wrong answers"`
+
+	LastAt   *time.Time `json:"last_at,omitempty" doc:"Time of the latest result"`
+	Degraded bool       `json:"degraded,omitempty" doc:"The latest results are significantly worse than the earlier ones, so only they count for ranking and autonomy"`
+}
+
+// AgentEvidence is the record of an agent, which may have deregistered.
+type AgentEvidence struct {
+	AgentID  string     `json:"agent_id"`
+	Version  string     `json:"version,omitempty" doc:"The registered version; empty if the agent has deregistered"`
+	Evidence []Evidence `json:"evidence" doc:"The registered version is first. A capability that ends with * pools rarely used targets"`
 }

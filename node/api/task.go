@@ -63,6 +63,7 @@ type Task struct {
 	AgentID      string          `json:"agent_id,omitempty" doc:"Current or most recent holder"`
 	Result       json.RawMessage `json:"result,omitempty"`
 	LastError    string          `json:"error,omitempty" doc:"Why the last attempt failed"`
+	Verdict      *TaskVerdict    `json:"verdict,omitempty" doc:"The judgment of the result, with correct and eval_set"`
 	Progress     json.RawMessage `json:"progress,omitempty" doc:"The holder's last progress report; kept only in memory"`
 	StolenFrom   string          `json:"stolen_from,omitempty" doc:"Agent that the current holder stole the task from; kept only in memory"`
 	LeaseExpires *time.Time      `json:"lease_expires_at,omitempty"`

@@ -41,10 +41,11 @@ const (
 // Autonomy is the minimum trust tier that an agent needs to receive a fleet's tasks without human
 // approval.
 type Autonomy struct {
-	FleetID string     `json:"fleet_id,omitempty" doc:"* sets the default for fleets without their own setting"`
-	Tier    string     `json:"tier" enum:"learning,reliable,trusted" doc:"Empty in a response if there is no minimum"`
-	By      string     `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
-	SetAt   *time.Time `json:"set_at,omitempty"`
+	FleetID     string     `json:"fleet_id,omitempty" doc:"* sets the default for fleets without their own setting"`
+	Tier        string     `json:"tier" enum:"learning,reliable,trusted" doc:"Empty in a response if there is no minimum"`
+	MinEvidence int        `json:"min_evidence,omitempty" doc:"Number of results that the agent's current version needs for the task's capability, at a success rate that reaches the tier; at most 250. With 0, a new agent counts as reliable"`
+	By          string     `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
+	SetAt       *time.Time `json:"set_at,omitempty"`
 }
 
 // TrustPart is one component of a trust score.

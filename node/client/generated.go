@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// JudgeTask calls POST /v1/tasks/{id}/verdict. Judge the result of a completed task. A wrong result counts as a failure of its agent. A task has one verdict; repeating it changes nothing.
+func (c *Client) JudgeTask(ctx context.Context, id string, in api.TaskVerdict) (out api.Task, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/verdict", in, &out)
+	return out, err
+}
+
 // SaveSteps calls POST /v1/tasks/{id}/steps. Save values of a held task, or open children, sleeps, signals and questions. A step that exists is returned unchanged.
 func (c *Client) SaveSteps(ctx context.Context, id string, in api.StepsRequest) (out api.StepPage, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/steps", in, &out)
@@ -60,6 +66,12 @@ func (c *Client) PutLimit(ctx context.Context, in api.Limit) (out api.Limit, err
 // Limits calls GET /v1/limits. List limits with their usage, and the missing limits that tasks wait for.
 func (c *Client) Limits(ctx context.Context, f api.LimitFilter) (out api.LimitList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/limits"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
+	return out, err
+}
+
+// AgentEvidence calls GET /v1/agents/{id}/evidence. Get an agent's good and bad results by capability and version.
+func (c *Client) AgentEvidence(ctx context.Context, id string) (out api.AgentEvidence, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/agents/"+segment(id)+"/evidence", nil, &out)
 	return out, err
 }
 

@@ -43,6 +43,21 @@ var (
 		meaning: "An agent can rate only agents that it has worked with.",
 		hint:    "rate the agent after one of you has submitted or handed off a task to the other, or after you have worked in the same session",
 	})
+	NoResultToJudge = declare(entry{
+		code: "no_result_to_judge", status: 409, layer: 6, retry: api.RetryNo,
+		meaning: "Only a result with which an agent completed a task can be judged, and not after it is erased.",
+		hint:    "wait for the task to complete; a failed attempt already counts against its agent",
+	})
+	AlreadyJudged = declare(entry{
+		code: "already_judged", status: 409, layer: 6, retry: api.RetryNo,
+		meaning: "The task has a different verdict, which cannot be changed.",
+		hint:    "see the verdict with `quorate task get ID --json`",
+	})
+	OwnVerdict = declare(entry{
+		code: "own_verdict", status: 403, layer: 6, retry: api.RetryNo,
+		meaning: "An agent cannot judge its own result.",
+		hint:    "use a token with the submitter role, or an agent token that is restricted to other agents",
+	})
 	unknownTier = declare(entry{
 		code: "unknown_tier", status: 422, layer: 3, retry: api.RetryNo,
 		meaning: "The trust tier is not recognized.",

@@ -19,7 +19,6 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/lease"
-	"github.com/quorate/quorate/sched"
 )
 
 // ShardName formats a shard number for responses and metric labels.
@@ -108,7 +107,7 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	}
 	s.setTasks(&states, counts)
 	for _, d := range n.Sched.Depths() {
-		capability, _, _ := sched.CutScope(sched.Unguarded(d.Capability))
+		capability := agents.CapabilityOf(d.Capability)
 		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
 			q.Oldest = d.OldestMillis
 			s.Queue[capability] = q

@@ -152,6 +152,7 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	}
 	if c != nil {
 		w.Summary = c.Explain(t.AgentID, n.ID.NodeID)
+		w.Details = append(w.Details, c.Evidence(t.AgentID)...)
 	} else if !t.SelfLeased && stolen == "" && !here {
 		w.Details = append(w.Details, "it was assigned before this node led its shard, so the ranking is no longer available")
 	}

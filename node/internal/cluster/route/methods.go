@@ -98,6 +98,8 @@ const (
 
 	MethodScheduleCursors Method = 210 // the progress of schedules, from their shard's leader
 
+	MethodIdleAgents Method = 34  // which of some agents could start a task now
+	MethodEvidence   Method = 35  // an agent's results by capability and version
 	MethodActivities Method = 175 // agents that are working or backing off on a node
 
 	MethodAutonomy  Method = 172 // a fleet's autonomy settings

@@ -66,6 +66,8 @@ var (
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,
 		MethodRelatedTasks: 135,
+		MethodIdleAgents:   34,
+		MethodEvidence:     35,
 		MethodActivities:   175,
 
 		MethodAutonomy:  172,

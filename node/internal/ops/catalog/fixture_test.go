@@ -162,6 +162,7 @@ func (s *site) newFixture(fleet string) *fixture {
 	return &fixture{site: s, fleet: fleet, agent: agent, admin: s.token(fleet, api.RoleAdmin),
 		names: []string{done, held, ready, waiting, cancelled, handoff, reservation, pitfall, token, agent, peer, retired, name, session, fleet},
 		values: object{
+			"correct":  false,
 			"fleet_id": fleet, "tenant": fleet, "task_id": held, "taskId": held, "epoch": epoch, "lease": lease, "handoff_id": handoff,
 			"agent_id": agent, "me": agent, "from_agent": agent, "to_agent": peer, "to": peer, "recipient": agent, "session_id": session, "contextId": session,
 			"reservation_id": reservation, "name": name, "credential": name, "message_ids": []string{"m1"}, "idempotency_key": "key", "key": "key",

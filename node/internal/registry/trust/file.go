@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"path/filepath"
 
 	"github.com/quorate/quorate/ledger"
@@ -38,6 +39,10 @@ type savedAttempt struct {
 	Agent   string  `json:"a"`
 	Outcome outcome `json:"o"`
 	N       uint32  `json:"n"`
+
+	Millis     int64  `json:"t,omitempty"`
+	Capability string `json:"c,omitempty"`
+	Version    string `json:"v,omitempty"`
 }
 
 type savedDay struct {
@@ -58,7 +63,7 @@ func (t *Tallies) saved() *savedCounts {
 		k.Upto[id] = log.applied
 		for _, a := range log.pending {
 			if t.mu.replicated && !a.agent.forgotten {
-				k.Pending = append(k.Pending, savedAttempt{id, a.index, a.agent.Agent, a.outcome, a.n})
+				k.Pending = append(k.Pending, savedAttempt{id, a.index, a.agent.Agent, a.outcome, a.n, a.millis, a.of.capability, a.of.version})
 			}
 		}
 	}
@@ -71,7 +76,7 @@ func (t *Tallies) saved() *savedCounts {
 }
 
 // resume loads the saved counts and daily scores into tallies that are still empty.
-func (t *Tallies) resume(k *savedCounts, days []savedDay) {
+func (t *Tallies) resume(k *savedCounts, days []savedDay, now int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.since = k.Since
@@ -81,12 +86,13 @@ func (t *Tallies) resume(k *savedCounts, days []savedDay) {
 	for agent, x := range k.Agents {
 		if r := t.recordOf(agent); r != nil {
 			r.Counts = ledger.Counts{Completed: x.Completed, Failed: x.Failed, Lost: x.Lost, Passed: x.Passed, Refused: x.Refused}
+			r.Evidence, r.modified = ledger.CountedEvidence(r.Counts, now), true
 			r.UpMillis, r.WatchedMillis = int64(x.Up*1000), int64(x.Watched*1000)
 		}
 	}
 	for _, a := range k.Pending {
-		if r := t.recordOf(a.Agent); r != nil && a.Outcome <= refused {
-			t.shard(a.Shard).add(attempt{a.Index, r, a.Outcome, a.N})
+		if r := t.recordOf(a.Agent); r != nil && a.Outcome <= wrong {
+			t.shard(a.Shard).add(attempt{a.Index, a.Millis, r, &subject{cmp.Or(a.Capability, ledger.AnyCapability), a.Version}, a.Outcome, a.N})
 		}
 	}
 	for _, d := range days[max(0, len(days)-ledger.MaxScoreDays):] {
@@ -109,7 +115,7 @@ func (s *Service) readFiles() {
 	if err := fs.ReadJSON(filepath.Join(dir, countsFile), &k); err != nil {
 		s.r.Cfg.Logger.Warn("failed to read agent statistics; ignoring the file", "layer", "L3", "error", err)
 	} else if k != nil {
-		s.resume(k, days)
+		s.resume(k, days, s.started)
 	}
 }
 

@@ -28,7 +28,7 @@ func (s *Service) endDay() {
 	s.r.Control.View(func(c *ledger.Control) {
 		scorer := s.Scorer(c)
 		c.EachAgent(func(_ int, a *ledger.Agent) {
-			d := ledger.DayScore{Day: today - 1, Score: uint32(math.Round(1000 * score(scorer.inputs(a.ID).parts())))}
+			d := ledger.DayScore{Day: today - 1, Score: uint32(math.Round(1000 * scorer.inputs(a.ID).score()))}
 			m, _ := c.Tally(a.ID, 0)
 			last := len(m.Days) - 1
 			if last < 0 && dayOf(a.RegisteredMillis) < today || last >= 0 && m.Days[last].Score != d.Score {

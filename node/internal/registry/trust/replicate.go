@@ -2,7 +2,6 @@ package trust
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -36,7 +35,16 @@ func New(r *route.Router) *Service {
 	s := &Service{Tallies: NewTallies(r.NowMillis), r: r, started: r.LedgerMillis(), verified: map[uint32]bool{}}
 	s.mu.since, s.day = s.started, dayOf(s.started)
 	s.readFiles()
-	r.Control.Watch(ledger.TableTallyLog, func() { r.Control.View(s.load) })
+	r.Control.Watch(ledger.TableFormat, func() { // also runs when the replica is loaded
+		r.Control.View(func(c *ledger.Control) { c.EachAgent(func(_ int, a *ledger.Agent) { s.register(c, a) }) })
+	})
+	r.Control.Watch(ledger.TableTallyLog, func() {
+		var changed []string
+		r.Control.View(func(c *ledger.Control) { changed = s.load(c) })
+		for _, agent := range changed {
+			s.Changed(agent, true)
+		}
+	})
 	r.Control.Watch(ledger.TableFormat, s.requestBatch) // a format upgrade starts the import of this node's counts
 	return s
 }
@@ -74,12 +82,12 @@ func (s *Service) loop() {
 	}
 }
 
-// Forget deletes the counts of a deregistered agent.
-func (s *Service) Forget(agent string) {
+// Deregistered deletes an agent's counts if they are not replicated yet. Replicated ones outlive the registration.
+func (s *Service) Deregistered(agent string) {
 	s.r.Control.View(func(c *ledger.Control) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.mu.replicated || c.NowMillis() >= s.started { // otherwise the file is newer than this replayed entry
+		if !s.mu.replicated && c.NowMillis() >= s.started { // otherwise the file is newer than this replayed entry
 			s.forget(agent)
 		}
 	})
@@ -155,10 +163,15 @@ func (s *Service) importOwn(ctx context.Context) {
 		return
 	}
 	all, last := s.snapshot(s.r.Shards)
-	for part := range slices.Chunk(all, maxBatchAgents) {
-		if !s.do(ctx, &ledger.TalliesImport{Tallies: part}) {
+	for len(all) > 0 {
+		k := 0
+		for size := 0; k < len(all) && size < maxBatchAgents; k++ {
+			size += max(len(all[k].Evidence), 1)
+		}
+		if !s.do(ctx, &ledger.TalliesImport{Tallies: all[:k]}) {
 			return
 		}
+		all = all[k:]
 	}
 	s.do(ctx, last)
 }
@@ -169,7 +182,7 @@ func (t *Tallies) snapshot(shards uint32) (all []ledger.Tally, last *ledger.Tall
 	defer t.mu.Unlock()
 	for _, r := range t.mu.agents {
 		all = append(all, r.Tally)
-		all[len(all)-1].Counts = r.counts()
+		all[len(all)-1].Counts, all[len(all)-1].Evidence = r.counts(), ledger.CloneEvidence(r.Evidence)
 	}
 	last = &ledger.TalliesImport{SinceMillis: t.mu.since}
 	for id := range shards {

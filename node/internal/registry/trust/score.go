@@ -35,15 +35,37 @@ const (
 // inputs holds the inputs of an agent's trust score.
 type inputs struct {
 	Tally
-	up, watched     float64 // seconds
-	ratings, raters float64 // sum and count of peer ratings, each 1 to 5
-	pitfalls        int     // number of pitfalls that the agent was the first to report
+	results         *Weights // the agent's evidence; nil: the counts stand for it
+	up, watched     float64  // seconds
+	ratings, raters float64  // sum and count of peer ratings, each 1 to 5
+	pitfalls        int      // number of pitfalls that the agent was the first to report
+}
+
+func (s inputs) weights() Weights {
+	if s.results != nil {
+		return *s.results
+	}
+	return s.Tally.Weights()
+}
+
+func (s inputs) success() float64 {
+	w := s.weights()
+	return (w.Good + seedAttempts*seedScore) / (w.Total() + seedAttempts)
+}
+
+// score returns the trust score. The other components cannot make up for failures: the score of an agent that has
+// any is at most its success rate.
+func (s inputs) score() float64 {
+	x := score(s.parts())
+	if w := s.weights(); w.Bad > 0 {
+		x = min(x, math.Round(1000*max(s.success(), w.Good/w.Total()))/1000)
+	}
+	return x
 }
 
 func (s inputs) parts() []api.TrustPart {
-	attempts := float64(s.Attempts())
 	parts := []api.TrustPart{
-		{Name: "success_rate", Weight: weightSuccess, Measured: true, Value: (float64(s.Completed) + seedAttempts*seedScore) / (attempts + seedAttempts)},
+		{Name: "success_rate", Weight: weightSuccess, Measured: true, Value: s.success()},
 		{Name: "pitfalls", Weight: weightPitfalls},
 		{Name: "skills", Weight: weightSkills},
 		{Name: "peer_rating", Weight: weightPeers},
@@ -103,7 +125,7 @@ func tierOf(t Tally, score float64) string {
 var Tiers = []string{api.TrustUnproven, api.TrustLow, api.TrustFair, api.TrustHigh, api.LevelTrusted, api.LevelReliable, api.LevelLearning, api.LevelUntrusted}
 
 func (s inputs) inTier(tier string) bool {
-	x := score(s.parts())
+	x := s.score()
 	return tier == tierOf(s.Tally, x) || tier == levelOf(x)
 }
 
@@ -145,9 +167,18 @@ func (s *Service) Scorer(c *ledger.Control) *Scorer {
 
 func seconds(millis int64) float64 { return float64(millis / 1000) }
 
+// results returns an agent's evidence. Until it is replicated, only the control leader's counts are complete.
+func (x *Scorer) results(agent string) *Weights {
+	if x.c.TallyLog() == nil {
+		return nil
+	}
+	w := x.tallies.Record(agent, x.now).Overall()
+	return &w
+}
+
 func (x *Scorer) inputs(agent string) inputs {
 	m := x.tallies.measurements(x.c, agent, x.now)
-	in := inputs{Tally: x.tallies.Of(agent), up: seconds(m.UpMillis), watched: seconds(m.WatchedMillis), pitfalls: x.pitfalls[agent]}
+	in := inputs{Tally: x.tallies.Of(agent), results: x.results(agent), up: seconds(m.UpMillis), watched: seconds(m.WatchedMillis), pitfalls: x.pitfalls[agent]}
 	in.hear(x.c.Opinions(agent))
 	return in
 }
@@ -163,7 +194,7 @@ func (s *Service) Rate(list []api.Agent) {
 			a := &list[i]
 			in := x.inputs(a.AgentID)
 			in.Tally = TallyOf(a)
-			a.Up, a.Watched, a.Score = in.up, in.watched, score(in.parts())
+			a.Up, a.Watched, a.Score = in.up, in.watched, in.score()
 		}
 	})
 }
@@ -178,11 +209,11 @@ func (s *Service) Judge(list []api.Agent) []api.Trust {
 		x := s.Scorer(c)
 		for i := range list {
 			a := &list[i]
-			in := inputs{Tally: TallyOf(a), up: a.Up, watched: a.Watched, pitfalls: x.pitfalls[a.AgentID]}
+			in := inputs{Tally: TallyOf(a), results: x.results(a.AgentID), up: a.Up, watched: a.Watched, pitfalls: x.pitfalls[a.AgentID]}
 			t := api.Trust{AgentID: a.AgentID, FleetID: a.FleetID, Trust: a.Trust, Success: a.Success, Completed: a.Completed, Failed: a.Failed, Lost: a.Lost,
 				MeasuredBy: a.MeasuredBy, MeasuredFrom: a.MeasuredFrom, Claims: in.hear(c.Opinions(a.AgentID))}
 			t.Parts, t.Raters = in.parts(), int(in.raters)
-			t.Score = score(t.Parts)
+			t.Score = in.score()
 			t.Level, t.Tier = levelOf(t.Score), tierOf(in.Tally, t.Score)
 			out[i] = t
 		}

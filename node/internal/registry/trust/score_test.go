@@ -21,7 +21,10 @@ func TestScore(t *testing.T) {
 	}{
 		{name: "newcomer", want: .6, level: api.LevelReliable},
 		{name: "good", s: inputs{Tally: Tally{Completed: 200}, up: 1e6, watched: 1e6}, want: .994, level: api.LevelTrusted},
-		{name: "fails half", s: inputs{Tally: Tally{Completed: 100, Failed: 100}, up: 1e6, watched: 1e6}, want: .668, level: api.LevelReliable},
+		{name: "fails half", s: inputs{Tally: Tally{Completed: 100, Failed: 100}, up: 1e6, watched: 1e6}, want: .502, level: api.LevelLearning},
+		{name: "pitfalls, uptime and ratings do not make up for failures", s: inputs{Tally: Tally{Failed: 3}, up: 1e6, watched: 1e6}, met: 10,
+			said: []ledger.Opinion{{From: "b", Rating: 500}}, want: .343, level: api.LevelUntrusted},
+		{name: "evidence counts instead of the counts", s: inputs{Tally: Tally{Completed: 57}, results: &Weights{2, 55}}, want: .072, level: api.LevelUntrusted},
 		{name: "always lost", s: inputs{Tally: Tally{Lost: 100}, watched: 1e6}, want: .016, level: api.LevelUntrusted},
 		{name: "rated badly", s: inputs{Tally: Tally{Completed: 200}, up: 1e6, watched: 1e6}, said: []ledger.Opinion{{From: "b", Rating: 100}, {From: "c", Rating: 300}}, want: .846, level: api.LevelTrusted},
 		{name: "claims count nothing", said: []ledger.Opinion{{From: "a", Claims: []byte(`{"success_rate":1}`)}}, want: .6, level: api.LevelReliable},
@@ -30,7 +33,7 @@ func TestScore(t *testing.T) {
 	} {
 		c.s.hear(c.said)
 		c.s.pitfalls = c.met
-		if got := score(c.s.parts()); math.Abs(got-c.want) > .0015 || levelOf(got) != c.level {
+		if got := c.s.score(); math.Abs(got-c.want) > .0015 || levelOf(got) != c.level {
 			t.Errorf("%s: %v, %s; want %v, %s", c.name, got, levelOf(got), c.want, c.level)
 		}
 	}
@@ -46,7 +49,7 @@ func TestTierFollowsLevel(t *testing.T) {
 		{Completed: 10, Lost: 10}:  {api.TrustLow, api.LevelLearning},
 		{Failed: 25}:               {api.TrustLow, api.LevelUntrusted},
 	} {
-		s := score(inputs{Tally: tally}.parts())
+		s := inputs{Tally: tally}.score()
 		if got := [2]string{tierOf(tally, s), levelOf(s)}; got != want {
 			t.Errorf("%+v with score %g: %v, want %v", tally, s, got, want)
 		}

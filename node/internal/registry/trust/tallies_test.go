@@ -35,7 +35,7 @@ func TestCountsResume(t *testing.T) {
 		t.Fatal("the file must be written once per change")
 	}
 	next := newTestTallies()
-	next.resume(k, nil)
+	next.resume(k, nil, 0)
 	next.Applied(completions(8, "a", "b"))
 	next.Applied(completions(9, "b", "b"))
 	wantCompleted(t, next, 2, 3)
@@ -72,7 +72,7 @@ func TestBatchesCountOnce(t *testing.T) {
 		t.Error("a batch without new attempts")
 	}
 	restarted := newTestTallies()
-	restarted.resume(ahead.saved(), nil)
+	restarted.resume(ahead.saved(), nil, 0)
 	restarted.load(c)
 	apply(restarted.batch(1))
 	wantCompleted(t, leader, 2, 2)

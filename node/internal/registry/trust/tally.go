@@ -10,10 +10,11 @@ type Tally struct{ Completed, Failed, Lost uint64 }
 // Attempts returns the number of attempts that have ended.
 func (t Tally) Attempts() uint64 { return t.Completed + t.Failed + t.Lost }
 
+// Weights returns the counts as evidence that does not fade.
+func (t Tally) Weights() Weights { return Weights{float64(t.Completed), float64(t.Failed + t.Lost)} }
+
 // Success returns the [Estimate] of the agent's success rate, given the rate that it declared.
-func (t Tally) Success(prior float64) float64 {
-	return Estimate(float64(t.Completed), float64(t.Attempts()), prior)
-}
+func (w Weights) Success(prior float64) float64 { return Estimate(w.Good, w.Total(), prior) }
 
 // Estimate returns the posterior mean of a Beta distribution with the given prior mean.
 func Estimate(completed, attempts, prior float64) float64 {
@@ -25,4 +26,12 @@ func Estimate(completed, attempts, prior float64) float64 {
 // named trust.
 func (t Tally) ReportRate() float64 {
 	return float64(t.Completed+t.Failed+1) / float64(t.Attempts()+2)
+}
+
+// reportPrior is the number of reported attempts that [Tally.ReportBonus] assumes.
+const reportPrior = 16
+
+// ReportBonus returns how much ranking adds to the report rate, so that a newcomer is not behind for lack of attempts.
+func (t Tally) ReportBonus() float64 {
+	return max(0, float64(t.Completed+t.Failed+reportPrior)/float64(t.Attempts()+reportPrior)-t.ReportRate())
 }

@@ -100,7 +100,7 @@ func (n *Agents) betterThief(d *lease.Table, class string, afterMillis, nowMilli
 	of, from, compared := c.ranking(class, n.Ranker.weights), rand.N(len(c.cards)), 0
 	for i := 0; i < min(len(c.cards), spreadScan) && compared < spreadChoices; i++ {
 		card := &c.cards[(from+i)%len(c.cards)]
-		if _, able := c.able(of, card.agent); !able || card.attempts > 2*card.completed+1 { // an agent that mostly fails is always idle
+		if s, able := c.able(of, card.agent); !able || s.Bad > s.Good+1 { // an agent that mostly fails is always idle
 			continue
 		}
 		compared++

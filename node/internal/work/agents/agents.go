@@ -354,6 +354,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 	for _, e := range events {
 		if e.From == 0 || e.Reason == registeredAgain {
 			n.noteDedicated(n.PoolOf(e.ID))
+			n.scores.Registered(e.ID)
 		}
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
 			n.removeSlot(e.ID) // the next lease sees the new capabilities
@@ -374,7 +375,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			n.Holds.DropAgent(e.ID)
 			if e.State == ledger.AgentGone {
 				n.Tracker.forget(e.ID)
-				n.scores.Forget(e.ID)
+				n.scores.Deregistered(e.ID)
 				n.fleets.Forget(e.ID)
 				n.Holds.Limit(e.ID, lease.Limits{}, nil)
 				n.Background(func() { n.dismiss(e.ID) })

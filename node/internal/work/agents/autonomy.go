@@ -122,7 +122,9 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 	}
 	g := guardOf(0, of.tierOf(b.Fleet, b.Capability))
 	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.rules.Approves(b.Fleet, b.Capability) {
-		g |= t
+		if g |= t; of.resultsOf(b.Fleet) > 0 {
+			return provenClass(g, of.resultsOf(b.Fleet), n.scopedCapability(b))
+		}
 	}
 	if g == 0 {
 		return n.scopedCapability(b)
@@ -150,6 +152,7 @@ func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []str
 			}
 		}
 	}
+	out = append(out, n.proven(of, agent, out)...)
 	if of.alone[agent] {
 		out = append(out, onlyClass(agent))
 	}
@@ -180,9 +183,13 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 
 // Distrusts returns why an agent may not take a fleet's unapproved task, or "" if it may.
 func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string) string {
-	g := n.autonomy.of.Load().trustOf(fleet)
-	if g == 0 || n.rules.Approves(fleet, capability) || n.scoreOf(ctx, agent) >= guards[g-1].score {
+	of := n.autonomy.of.Load()
+	g := of.trustOf(fleet)
+	if g == 0 || n.rules.Approves(fleet, capability) {
 		return ""
+	}
+	if why := n.unproven(of, fleet, capability, agent); why != "" || n.scoreOf(ctx, agent) >= guards[g-1].score {
+		return why
 	}
 	return "is not " + guards[g-1].level + ": fleet " + fleet + " assigns it only tasks that a person approved"
 }
@@ -219,7 +226,7 @@ func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auton
 					out.Tier = g.level
 				}
 			}
-			if x.Fleet == q.Fleet {
+			if out.MinEvidence = int(x.MinEvidence); x.Fleet == q.Fleet {
 				out.By, out.SetAt = x.By, spec.TimePtr(x.SetMillis)
 			}
 		}
@@ -229,11 +236,12 @@ func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auton
 
 // changeAutonomy is like SetAutonomy, but keeps a fleet's admin from weakening the cluster's setting.
 func (n *Agents) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
-	least := n.autonomy.of.Load().trustOf(ledger.EveryFleet)
+	of := n.autonomy.of.Load()
+	least := of.trustOf(ledger.EveryFleet)
 	c := fleet.Change{Fleet: a.FleetID, Setting: "autonomy", Remove: remove, MeetsDefault: true}
 	for i, g := range guards {
 		if g.level == a.Tier {
-			c.MeetsDefault = i+1 >= int(least)
+			c.MeetsDefault = i+1 >= int(least) && a.MinEvidence >= of.resultsOf(ledger.EveryFleet)
 		}
 	}
 	err := n.fleets.Change(ctx, c, func() (err error) {
@@ -262,7 +270,17 @@ func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (
 	if err := n.Upgraded(ctx, "autonomy"); err != nil {
 		return a, err
 	}
-	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.BadParameter.Errorf("%s", o.Detail) })
+	var cmd ledger.Command = c
+	if a.MinEvidence != 0 && !remove {
+		if a.MinEvidence < 0 || a.MinEvidence > ledger.MaxMinEvidence {
+			return a, problem.BadParameter.Errorf("min_evidence %d must be between 0 and %d", a.MinEvidence, ledger.MaxMinEvidence)
+		}
+		if err := n.RequireFormat(ctx, ledger.Format3, "min_evidence"); err != nil {
+			return a, err
+		}
+		cmd = &ledger.FleetAutonomyEvidence{Fleet: c.Fleet, Score: c.Score, MinEvidence: uint32(a.MinEvidence), By: c.By}
+	}
+	err := n.CommitControl(ctx, cmd, func(o ledger.Outcome) *api.Error { return problem.BadParameter.Errorf("%s", o.Detail) })
 	if err == nil {
 		n.Propagate(ctx)
 	}

@@ -36,6 +36,7 @@ type agentSlot struct {
 	seeking  atomic.Int32 // number of lease calls that have capacity and are looking for tasks
 	incoming atomic.Int32 // number of remote assignments being delivered; the agent is not woken for other tasks
 	parked   parkedLink
+	activity slotActivity
 	mu       struct {
 		sync.Mutex
 		offers  []Offered
@@ -94,6 +95,10 @@ func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
 
 func (s *agentSlot) unwait(w *sched.Worker) {
 	s.parked.list.leave(s)
+	s.unlist(w)
+}
+
+func (s *agentSlot) unlist(w *sched.Worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.waiting, w)
@@ -164,6 +169,7 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 			return none, err
 		}
 	}
+	slot.activity.waits.Store(req.WaitSeconds > 0)
 	closing := n.Closing()
 	wait := time.Duration(req.WaitSeconds*float64(time.Second)) + time.Millisecond
 	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > wait { // a session reuses one context for many calls
@@ -286,6 +292,9 @@ func (n *Agents) takeHere(s *agentSlot, w *sched.Worker, room int) []lease.Grant
 		if k == 0 {
 			return nil
 		}
+		if n.reroute(n.planSearch(list[:k], s.agent)) {
+			continue
+		}
 		if got := n.leaseHandles(list[:k], s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
@@ -315,8 +324,12 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 	if err != nil || k == 0 {
 		return nil
 	}
-	if k == 1 { // there is no backlog, so a remote agent may be the better choice
+	if k == 1 { // there is no backlog, so another agent may be the better choice
+		s.unlist(w) // it must not count as idle during the search
 		first := buf[0]
+		if n.reroute(n.planSearch(buf[:1], s.agent)) {
+			return nil
+		}
 		if better, node := n.betterRemote(first, s.agent); node != 0 {
 			n.Background(func() { n.assignRemote(first, better, node, s.agent) })
 			return nil

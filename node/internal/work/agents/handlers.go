@@ -14,6 +14,8 @@ func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodMove, n.moveHere)
 	route.Handle(n.Router, route.MethodReturnLeases, n.giveBackHere)
 	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
+	route.Handle(n.Router, route.MethodIdleAgents, n.idleHere)
+	route.Handle(n.Router, route.MethodEvidence, n.evidenceHere)
 	route.Handle(n.Router, route.MethodAgentUsage, n.UsageHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
 	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)

@@ -36,6 +36,7 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return beforeFormat3(c), nil
 	}
+	c.Throttled = n.throttleOf(id, s.Epoch) != nil
 	return c, nil
 }
 

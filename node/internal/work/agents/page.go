@@ -114,7 +114,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 			return agentPageResponse{}, problem.Internal(err)
 		}
 		if ranked {
-			x.Rank = explain(&x, &n.Ranker.weights)
+			x.Rank = explain(&x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter), &n.Ranker.weights)
 		}
 		p.Agents = append(p.Agents, x)
 	}
@@ -168,7 +168,11 @@ func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trus
 		if f.State != "" && f.State != l.state || q.Tier != "" && !scorer.InTier(q.Tier, a.ID) {
 			return
 		}
-		all = append(all, outline{at: i, well: l.state == api.AgentHealthy, score: l.score(l.rated(priorOf(a.Capabilities), int(a.MaxTasks)), w)})
+		o := outline{at: i, well: l.state == api.AgentHealthy}
+		if f.Action != "" {
+			o.score = l.score(l.rated(forecastFor(r.record(a.ID), a.Capabilities, f), int(a.MaxTasks)), w)
+		}
+		all = append(all, o)
 	})
 	return all
 }
@@ -213,8 +217,29 @@ func snapshotOf(a *api.Agent) agentSnapshot {
 	return agentSnapshot{Tally: trust.TallyOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
 }
 
-func (l *agentSnapshot) rated(prior float64, maxTasks int) lease.RankInputs {
-	s := lease.RankInputs{Success: l.Success(prior), Load: l.load, Trust: l.ReportRate()}
+// forecastFor returns an agent's expected success at the filter's capability. Without a target, it rests on the
+// results for all targets of the action.
+func forecastFor(r *trust.Record, caps []ledger.CapabilitySpec, f *api.AgentFilter) trust.Forecast {
+	i := slices.IndexFunc(caps, func(c ledger.CapabilitySpec) bool { return c.Action == f.Action && c.Target == f.Target })
+	exact := i >= 0
+	for k := 0; i < 0 && k < len(caps); k++ {
+		if CanDo(caps[k:k+1], f.Action, f.Target) {
+			i = k
+		}
+	}
+	prior := undeclared
+	if i >= 0 {
+		prior = float64(caps[i].ConfidenceMillis) / 1000
+	}
+	if f.Target == "" {
+		return r.ActionForecast(f.Action, prior)
+	}
+	return r.Forecast(f.Action+":"+f.Target, prior, !exact)
+}
+
+func (l *agentSnapshot) rated(f trust.Forecast, maxTasks int) lease.RankInputs {
+	s := lease.RankInputs{Success: f.Success, SuccessBonus: float32(f.Bonus), Good: float32(f.Good), Bad: float32(f.Bad),
+		Load: l.load, Trust: l.ReportRate(), TrustBonus: float32(l.ReportBonus())}
 	if maxTasks > 0 {
 		s.Load = max(s.Load, min(1, float64(l.current)/float64(maxTasks)))
 	}
@@ -235,25 +260,29 @@ func (l *agentSnapshot) score(s lease.RankInputs, w *lease.RankWeights) float64 
 	return score
 }
 
+// scoreOf ranks an agent by the counts that an older release returns.
 func scoreOf(a *api.Agent, w *lease.RankWeights) float64 {
 	l := snapshotOf(a)
-	return l.score(l.rated(declared(a.Capabilities), a.MaxTasks), w)
+	return l.score(l.rated(trust.Forecast{Success: l.Weights().Success(declared(a.Capabilities))}, a.MaxTasks), w)
 }
 
 // explain returns an agent's rank with the reasons for it.
-func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
+func explain(a *api.Agent, f trust.Forecast, w *lease.RankWeights) *api.Rank {
 	l := snapshotOf(a)
-	s := l.rated(declared(a.Capabilities), a.MaxTasks)
-	r := &api.Rank{Score: l.score(s, w), Success: s.Success, Load: s.Load, Trust: s.Trust}
-	r.Why = fmt.Sprintf("%g × success %.2f + %g × trust %.2f - %g × load %.2f", w.Success, s.Success, w.Trust, s.Trust, w.Load, s.Load)
+	s := l.rated(f, a.MaxTasks)
+	r := &api.Rank{Score: l.score(s, w), Success: s.Success, Load: s.Load, Trust: s.Trust, Good: f.Good, Bad: f.Bad}
+	r.Bonus = w.Success*float64(s.SuccessBonus) + w.Trust*float64(s.TrustBonus)
+	r.Why = fmt.Sprintf("%g × success %.2f + %g × trust %.2f - %g × load %.2f + %.2f for uncertainty", w.Success, s.Success, w.Trust, s.Trust, w.Load, s.Load, r.Bonus)
 	switch {
 	case a.State != api.AgentHealthy:
 		r.Why += "; ranked below all healthy agents because it is " + a.State
 	case a.Says != "":
 		r.Why += "; ranked lower because it reports being " + a.Says
 	}
-	if a.Completed+a.Failed+a.Lost == 0 {
+	if f.Total() == 0 {
 		r.Why += "; no attempts yet, so the success rate comes from its manifest"
+	} else {
+		r.Why += "; " + s.Evidence()
 	}
 	return r
 }

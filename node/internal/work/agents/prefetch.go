@@ -247,8 +247,7 @@ func (p *prefetchers) release(queues []lease.Depth) {
 
 // mayPrefetch reports whether a queue has unclaimed tasks for caps. The lease call checks the task's fleet.
 func mayPrefetch(caps []string, d lease.Depth) bool {
-	capability, _, _ := sched.CutScope(d.Capability)
-	return d.Unclaimed && sched.Matches(caps, sched.Unguarded(capability))
+	return d.Unclaimed && sched.Matches(caps, CapabilityOf(d.Capability))
 }
 
 // hasUnclaimed reports whether any node has announced unclaimed tasks for caps.

@@ -16,11 +16,13 @@ import (
 )
 
 const (
-	// rankFreshMs is the cache lifetime of the ratings.
-	rankFreshMs = 1000
+	// The cache lifetime of the ratings grows with the cost of computing them, from minRankFreshMs to rankFreshMs.
+	rankFreshMs      = 1000
+	minRankFreshMs   = 2
+	agentsPerFreshMs = 5
 )
 
-// ranker recomputes agent ratings at most once per rankFreshMs.
+// ranker caches the ratings of all agents.
 type ranker struct {
 	weights lease.RankWeights
 	view    func() []ratedAgent
@@ -38,6 +40,7 @@ type ratedAgent struct {
 	well   bool
 	load   float64
 	t      trust.Tally
+	record *trust.Record
 	worked int64 // last completion seen by this process, in ms
 }
 
@@ -60,16 +63,25 @@ type ratings struct {
 
 // ratingEntry is an agent's entry in the ratings.
 type ratingEntry struct {
-	agent               string
-	load, trust         float64
-	completed, attempts float64
-	prior               float64
-	first, count        uint32 // the range of caps that holds this agent's capabilities
-	well, Works         bool
+	agent        string
+	load, trust  float64
+	record       *trust.Record // nil unless the agent has both results and a wildcard
+	trustBonus   float32
+	first, count uint32 // the range of caps that holds this agent's capabilities
+	well, Works  bool
 }
 
 type cardCap struct {
 	action, target uint32 // interned IDs
+	declared       float32
+	forecast       forecast // for a wildcard: of an agent without results
+}
+
+// forecast is a compact trust.Forecast.
+type forecast struct{ success, bonus, good, bad float32 }
+
+func compact(f trust.Forecast) forecast {
+	return forecast{float32(f.Success), float32(f.Bonus), float32(f.Good), float32(f.Bad)}
 }
 
 // wordUnknown is the ID of an action or target that no agent declares.
@@ -89,11 +101,17 @@ func rate(at int64, agents []ratedAgent) *ratings {
 	}
 	for i := range agents {
 		a := &agents[i]
-		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.ReportRate(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), prior: priorOf(a.caps),
-			Works: a.worked != 0 && at-a.worked < lease.MaxRetryWait, completed: float64(a.t.Completed), attempts: float64(a.t.Completed + a.t.Failed + a.t.Lost)}
+		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.ReportRate(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), trustBonus: float32(a.t.ReportBonus()),
+			Works: a.worked != 0 && at-a.worked < lease.MaxRetryWait}
 		for k := range a.caps {
 			x := &a.caps[k]
-			c.caps = append(c.caps, cardCap{number(x.Action), number(x.Target)})
+			record, name, declared := a.record, "", float64(x.ConfidenceMillis)/1000
+			if x.Action == "*" || x.Target == "*" {
+				c.cards[i].record, record = a.record, nil
+			} else if record != nil {
+				name = x.Action + ":" + x.Target
+			}
+			c.caps = append(c.caps, cardCap{number(x.Action), number(x.Target), float32(declared), compact(record.Forecast(name, declared, false))})
 		}
 		if a.pool != "" {
 			if c.pools == nil {
@@ -149,16 +167,38 @@ func (c *ratings) word(s string) uint32 {
 	return wordUnknown
 }
 
-// standing returns an agent's ranking inputs and whether it has the capability.
-func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInputs, bool) {
-	able := false
-	for _, x := range c.caps[a.first : a.first+a.count] { // same matching rule as sched.Matches
-		if (x.action == action || x.action == 0) && (x.target == target || x.target == 0) {
-			able = true
-			break
+// covering returns the agent's capability that covers a ranking's, or nil. An exact one precedes a wildcard.
+func (c *ratings) covering(a *ratingEntry, of *lease.Ranking) (found *cardCap) {
+	caps := c.caps[a.first : a.first+a.count]
+	for i := range caps { // same matching rule as sched.Matches
+		switch x := &caps[i]; {
+		case x.action == of.Action && x.target == of.Target:
+			return x
+		case found == nil && (x.action == of.Action || x.action == 0) && (x.target == of.Target || x.target == 0):
+			found = x
 		}
 	}
-	return lease.RankInputs{Success: trust.Estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
+	return found
+}
+
+func (a *ratingEntry) forecast(k *cardCap, capability string) forecast {
+	if a.record == nil || k.action != 0 && k.target != 0 {
+		return k.forecast
+	}
+	return compact(a.record.Forecast(capability, float64(k.declared), true))
+}
+
+func (a *ratingEntry) inputs(f forecast) lease.RankInputs {
+	return lease.RankInputs{Success: float64(f.success), SuccessBonus: f.bonus, Good: f.good, Bad: f.bad, Load: a.load, Trust: a.trust, TrustBonus: a.trustBonus}
+}
+
+// standing returns an agent's ranking inputs and whether it has the ranking's capability.
+func (c *ratings) standing(a *ratingEntry, of *lease.Ranking) (lease.RankInputs, bool) {
+	k := c.covering(a, of)
+	if k == nil {
+		return a.inputs(forecast{}), false
+	}
+	return a.inputs(a.forecast(k, of.Capability)), true
 }
 
 // able returns an agent's ranking inputs. ok is true if the agent is healthy, and has the capability and
@@ -168,13 +208,13 @@ func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok 
 	if i < 0 || !c.cards[i].well || !admits(of.Class, c.pool(i), c.serves) {
 		return s, false
 	}
-	return c.standing(&c.cards[i], of.Action, of.Target)
+	return c.standing(&c.cards[i], of)
 }
 
 // Refresh recomputes the ratings if they are stale. Call it with no lock held.
 func (r *ranker) Refresh() {
 	now := r.now()
-	if c := r.Current.Load(); c != nil && now-c.at < rankFreshMs {
+	if c := r.Current.Load(); c != nil && now-c.at < min(max(int64(len(c.cards))/agentsPerFreshMs, minRankFreshMs), rankFreshMs) {
 		return
 	}
 	if !r.making.TryLock() {
@@ -198,7 +238,7 @@ func (r *ranker) Choose(capability, agent string) *lease.Choice {
 		return nil
 	}
 	of := c.ranking(capability, r.weights)
-	s, _ := c.standing(a, of.Action, of.Target)
+	s, _ := c.standing(a, of)
 	return &lease.Choice{RankInputs: s, Of: of}
 }
 
@@ -209,24 +249,30 @@ func (c *ratings) ranking(class string, w lease.RankWeights) *lease.Ranking {
 	}
 	capability, _, exclusive := sched.CutScope(class)
 	action, target, _ := strings.Cut(capability, ":")
-	x := &lease.Ranking{Capability: capability, Class: class, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, lease.RankShown+1)}
+	x := &lease.Ranking{Capability: capability, Class: class, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, min(len(c.cards), lease.RankKept))}
 	for i := range c.cards { // hot loop: must not allocate
 		a := &c.cards[i]
 		if pool := c.pool(i); !a.well || (pool != "" || exclusive) && !admits(class, pool, c.serves) {
 			continue
 		}
-		if s, able := c.standing(a, x.Action, x.Target); able {
-			x.Enter(lease.Rated{Agent: a.agent, RankInputs: s, Works: a.Works})
-		} else if x.Unable == "" {
-			x.Unable = a.agent
+		k := c.covering(a, x)
+		if k == nil {
+			if x.Unable == "" {
+				x.Unable = a.agent
+			}
+			continue
+		}
+		f := a.forecast(k, capability)
+		if x.Admits(w.Success*float64(f.success+f.bonus) + w.Trust*(a.trust+float64(a.trustBonus)) - w.Load*a.load) {
+			x.Enter(lease.Rated{Agent: a.agent, RankInputs: a.inputs(f), Works: a.Works})
 		}
 	}
 	c.of.Store(class, x)
 	return x
 }
 
-// priorOf returns the success rate assumed for an agent before it is measured: the mean of the rates in its
-// manifest. One mean is used because the measured rate also covers all capabilities together.
+// priorOf returns the success rate assumed for an agent over all its capabilities, before it is measured: the mean
+// of the rates in its manifest.
 func priorOf(caps []ledger.CapabilitySpec) float64 {
 	return meanRate(len(caps), func(i int) float64 { return float64(caps[i].ConfidenceMillis) / 1000 })
 }
@@ -266,8 +312,10 @@ func (n *Agents) viewAgents() []ratedAgent {
 			out = append(out, ratedAgent{id: a.ID, pool: n.fleets.HomeOf(a).Pool(), caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
 		})
 	})
+	now := n.LedgerMillis()
 	for i := range out {
 		a := &out[i]
+		a.record = n.scores.Record(a.id, now)
 		limit := int(a.load)
 		a.t, a.load = n.Tracker.Of(a.id)
 		rests := false
@@ -280,11 +328,12 @@ func (n *Agents) viewAgents() []ratedAgent {
 	return out
 }
 
-// standing returns the ranking inputs of a local agent.
+// standing returns the ranking inputs of a local agent over all its capabilities. The scheduler orders waiting
+// agents by them, and routing.go corrects its choice.
 func (n *Agents) standing(s *agentSlot) lease.RankInputs {
 	t, load := n.Tracker.Of(s.agent)
 	if s.max > 0 {
 		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
 	}
-	return lease.RankInputs{Success: t.Success(s.declared), Load: load, Trust: t.ReportRate()}
+	return lease.RankInputs{Success: t.Weights().Success(s.declared), Load: load, Trust: t.ReportRate()}
 }

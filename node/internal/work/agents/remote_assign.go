@@ -24,6 +24,9 @@ import (
 // the lease, or returns it at once if the agent is no longer idle. Lost messages are handled as for
 // any lease (handback.go). Only the remaining tasks are announced to peers as queued.
 //
+// The search in routing.go comes first, and corrects the choice by capability. These announcements need no round
+// trip, so they still serve when searches are rate limited.
+//
 // An agent receives one such task per announcement. Under a backlog no agent stays idle, and the
 // cost is one atomic load per lease call that waited.
 
@@ -184,8 +187,14 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 				break
 			}
 			some = true
-			if n.needsCommit(h[0]) {
-				n.Background(func() { n.assignRemote(h[0], agent, node, "") })
+			if search := n.planSearch(h[:], agent); search != nil || n.needsCommit(h[0]) {
+				n.Background(func() {
+					if n.reroute(search) {
+						n.RemoteIdle.put(agent, node)
+					} else {
+						n.assignRemote(h[0], agent, node, "")
+					}
+				})
 			} else { // it must reach the node before the announcement of the remaining tasks
 				n.assignRemote(h[0], agent, node, "")
 			}

@@ -100,7 +100,7 @@ func (n *Agents) serveSteal(_ context.Context, _ uint64, body []byte) ([]byte, e
 	if err := json.Unmarshal(body, &p.stealRequest); err != nil || p.Max < 1 || p.Max > lease.MaxLeases {
 		return route.EncodeResponse(nil, problem.Malformed.Errorf("invalid lease request: max %d, %v", p.Max, err)), nil
 	}
-	return n.leaseToPeer(&p, n.nextHandles(&p)), nil
+	return n.leaseToPeer(&p, n.nextHandles(&p), nil), nil
 }
 
 // serveLease handles MethodLease.
@@ -109,10 +109,11 @@ func (n *Agents) serveLease(_ context.Context, _ uint64, body []byte) ([]byte, e
 	if err := p.read(body); err != nil {
 		return route.EncodeResponse(nil, problem.Malformed.Errorf("invalid lease request: %v", err)), nil
 	}
-	return n.leaseToPeer(&p, n.nextHandles(&p)), nil
+	return n.leaseToPeer(&p, n.nextHandles(&p), nil), nil
 }
 
-// serveLeaseInline is the fast path of serveLease. It needs a goroutine only for leases that must be committed.
+// serveLeaseInline is the fast path of serveLease. It needs a goroutine only to commit a lease or to search for a
+// better agent.
 func (n *Agents) serveLeaseInline(body []byte, answer func([]byte, error)) bool {
 	p := new(peerLease)
 	if p.read(body) != nil || p.Max > maxInlineLeases {
@@ -124,8 +125,8 @@ func (n *Agents) serveLeaseInline(body []byte, answer func([]byte, error)) bool 
 		if len(hs) == 0 {
 			break
 		}
-		if slices.ContainsFunc(hs, n.needsCommit) {
-			n.Background(func() { answer(n.leaseToPeer(p, hs), nil) })
+		if search := n.planSearch(hs, p.Agent); search != nil || slices.ContainsFunc(hs, n.needsCommit) {
+			n.Background(func() { answer(n.leaseToPeer(p, hs, search), nil) })
 			return true
 		}
 		out = n.leaseRemote(hs, p.Agent, p.Node, candidateScope{})
@@ -164,9 +165,15 @@ func (n *Agents) nextHandles(p *peerLease) []sched.Handle {
 }
 
 // leaseToPeer leases the tasks of hs to a peer's agent, or other queued tasks if all those handles are stale. It
-// returns the RPC response.
-func (n *Agents) leaseToPeer(p *peerLease, hs []sched.Handle) []byte {
-	for ; len(hs) > 0; hs = n.nextHandles(p) {
+// returns the RPC response. planned is the search for hs, if the caller has one.
+func (n *Agents) leaseToPeer(p *peerLease, hs []sched.Handle, planned *search) []byte {
+	for ; len(hs) > 0; hs, planned = n.nextHandles(p), nil {
+		if planned == nil {
+			planned = n.planSearch(hs, p.Agent)
+		}
+		if n.reroute(planned) {
+			continue
+		}
 		if out := n.leaseRemote(hs, p.Agent, p.Node, candidateScope{}); len(out) > 0 {
 			return n.grantResponse(out)
 		}

@@ -61,7 +61,7 @@ func (r *candidate) standing() lease.RankInputs {
 }
 
 // winner returns the agent that the weights w select: the best agent waiting on the shard leader, unless a
-// remote agent leads it by remoteMargin. Ties go to the earlier entry; the agent that really got the lease is
+// remote agent leads it by a margin. Ties go to the earlier entry; the agent that really got the lease is
 // listed first.
 func (c *leaseSample) winner(w lease.RankWeights) *candidate {
 	var best [2]*candidate // the best local and the best remote candidate
@@ -76,7 +76,8 @@ func (c *leaseSample) winner(w lease.RankWeights) *candidate {
 		}
 	}
 	here, away := best[0], best[1]
-	if here == nil || away != nil && w.Score(away.standing()) > w.Score(here.standing())+remoteMargin*(w.Success+w.Load+w.Trust) {
+	if here == nil || away != nil && (outranks(&w, away.standing(), here.standing()) ||
+		w.Score(away.standing()) > w.Score(here.standing())+remoteMargin*(w.Success+w.Load+w.Trust)) {
 		return away
 	}
 	return here

@@ -17,11 +17,13 @@ import (
 // A class guard holds the trust tier in its lowest two bits and the certificate tier above them.
 // The tasks of a fleet restricted to one agent use a class specific to that agent.
 type requirements struct {
-	trust  map[string]uint8 // 1-based index into guards, by fleet
-	fleets map[string]*ledger.Demands
-	alone  map[string]bool // set of agents to which some fleet is restricted
-	guards []uint8         // nonzero guards that tasks can have
-	until  int64           // earliest expiry of a requirement, in ledger time; 0: none
+	trust   map[string]uint8 // 1-based index into guards, by fleet
+	results map[string]int   // minimum evidence, by fleet
+	proofs  []proofRule      // the distinct settings with a minimum evidence
+	fleets  map[string]*ledger.Demands
+	alone   map[string]bool // set of agents to which some fleet is restricted
+	guards  []uint8         // nonzero guards that tasks can have
+	until   int64           // earliest expiry of a requirement, in ledger time; 0: none
 }
 
 // DemandsAt returns the requirements in effect at now.
@@ -29,7 +31,7 @@ func DemandsAt(c *ledger.Control, now int64) []ledger.Demands {
 	return slices.DeleteFunc(c.Demands(), func(x ledger.Demands) bool { return x.EndMillis != 0 && x.EndMillis <= now })
 }
 
-const onlyGuard = 1 << 4 // greater than every other guard value
+const onlyGuard = 1 << 4 // greater than the guards of trust and certificate tiers
 
 // onlyClass returns the class of tasks restricted to one agent. The name contains a slash, which cannot occur
 // in an agent ID.
@@ -47,7 +49,7 @@ func requirementsOf(c *ledger.Control, now int64) *requirements {
 	if len(autonomies)+len(demands) == 0 {
 		return nil
 	}
-	of := &requirements{trust: map[string]uint8{}, fleets: map[string]*ledger.Demands{}, alone: map[string]bool{}}
+	of := &requirements{trust: map[string]uint8{}, results: map[string]int{}, fleets: map[string]*ledger.Demands{}, alone: map[string]bool{}}
 	tiers := map[ledger.Tier]bool{ledger.TierNone: true}
 	for _, x := range autonomies {
 		of.trust[x.Fleet] = 1
@@ -56,6 +58,7 @@ func requirementsOf(c *ledger.Control, now int64) *requirements {
 				of.trust[x.Fleet] = uint8(i + 1)
 			}
 		}
+		of.addProofRule(&x)
 	}
 	for i := range demands {
 		x := &demands[i]

@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -34,7 +35,7 @@ const (
 // candidateScope describes which other agents were candidates for a lease.
 type candidateScope struct {
 	here, away bool   // whether agents waiting on this node, and on other nodes, were candidates
-	past       string // local agent skipped in favour of a remote one
+	past       string // agent skipped in favour of a better one
 }
 
 // leaseSample is the evidence in a sampled lease record.
@@ -60,6 +61,7 @@ type candidate struct {
 
 func rivalOf(agent string, s lease.RankInputs, away bool) candidate {
 	short := func(x float64) float64 { return math.Round(x*1000) / 1000 }
+	s = s.Optimistic()
 	return candidate{agent, short(s.Success), short(s.Load), short(s.Trust), away}
 }
 
@@ -101,13 +103,11 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candida
 	}
 	w, away := &n.Ranker.weights, node != n.ID.RaftID
 	c := leaseSample{Weights: weights{w.Success, w.Load, w.Trust}}
-	if s, known := n.localRankInputs(agent); known && !away {
-		c.Agents = []candidate{rivalOf(agent, s, false)}
-	} else if x := n.Ranker.Choose(n.scopedCapability(&b), agent); x != nil {
-		c.Agents = []candidate{rivalOf(agent, x.RankInputs, away)}
-	} else {
-		return nil // the agent has only just registered, through another node
+	s, known := n.rankInputs(&b, agent)
+	if !known {
+		return nil // the agent has only just registered
 	}
+	c.Agents, of.past = []candidate{rivalOf(agent, s, away)}, cmp.Or(of.past, n.router.passedOver(id, agent))
 	n.rivals(&c, &b, of)
 	says := "given to " + agent + ", and no other waited"
 	if more := len(c.Agents) - 1; more > 0 {
@@ -136,8 +136,8 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 		here = n.Sched.Waiting(class, maxCandidates)
 	}
 	for _, agent := range append(here, of.past) {
-		s, known := n.localRankInputs(agent)
-		enter(agent, false, s, known)
+		s, known := n.rankInputs(b, agent)
+		enter(agent, n.localSlot(agent) == nil, s, known)
 	}
 	if ratings := n.Ranker.Current.Load(); of.away && ratings != nil && capability == n.scopedCapability(b) {
 		ranking := ratings.ranking(capability, n.Ranker.weights)
@@ -148,15 +148,19 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 	}
 }
 
-// localRankInputs returns the ranking inputs of a local agent.
-func (n *Agents) localRankInputs(agent string) (s lease.RankInputs, known bool) {
-	n.AgentSlots.Lock()
-	seat := n.AgentSlots.Of[agent]
-	n.AgentSlots.Unlock()
-	if seat == nil {
-		return s, false
+// rankInputs returns an agent's ranking inputs for a task, with the current load of a local agent.
+func (n *Agents) rankInputs(b *ledger.Brief, agent string) (s lease.RankInputs, known bool) {
+	if x := n.Ranker.Choose(n.scopedCapability(b), agent); x != nil {
+		s, known = x.RankInputs, true
 	}
-	return n.standing(seat), true
+	if slot := n.localSlot(agent); slot != nil {
+		local := n.standing(slot)
+		if !known {
+			return local, true
+		}
+		s.Load = local.Load
+	}
+	return s, known
 }
 
 // text encodes c as JSON, keeping only the candidates that could win under other weights.

@@ -44,6 +44,7 @@ type Agents struct {
 	recalls    recalls
 	Counts     stealCounts
 	samples    sampler
+	router     router
 
 	claimBatches *route.Batcher[lease.RenewRequest, claimResult] // by shard
 
@@ -71,6 +72,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 		Sessions: newSessions(r.Cfg.Now), Stealer: newStealer(), RemoteIdle: newRemoteIdle(), Depths: newDepths()}
 	n.Holds.Rested = n.Stealer.parked
 	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
+	scores.Changed = n.evidenceChanged
 	n.Ranker = &ranker{weights: weights, view: n.viewAgents, serves: n.fleets.Serves, now: n.NowMillis}
 	n.AgentSlots.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now

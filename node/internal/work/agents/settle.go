@@ -129,6 +129,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	}
 	n.deferThrottled(ctx, list)
 	n.Tracker.recordSettlements(agentID, list)
+	defer n.noteSettled(n.noteSettling(agentID, len(list)), len(list))
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions

@@ -11,6 +11,14 @@ import (
 // throttleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.
 const throttleSlackMillis = 2000
 
+// throttleOf returns the budget or rate limit to blame for a failure of the given attempt, or nil.
+func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
+	if t := n.Holds.ThrottleOf(id, epoch); t != nil && n.LedgerMillis() <= t.UntilMillis+throttleSlackMillis {
+		return t
+	}
+	return nil
+}
+
 // deferThrottled handles attempts that failed after a budget or rate limit rejected their proxied call. It
 // turns each such failure into a release that lasts until the limit resets. Only the node knows of the
 // rejection; a wrapper process sees just an exit code. The ledger still requires evidence before it repeats
@@ -22,8 +30,8 @@ func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 			continue
 		}
 		id, _ := ledger.ParseTaskID(s.TaskID) // an invalid ID matches no lease
-		throttle := n.Holds.ThrottleOf(id, s.Epoch)
-		if throttle == nil || n.LedgerMillis() > throttle.UntilMillis+throttleSlackMillis {
+		throttle := n.throttleOf(id, s.Epoch)
+		if throttle == nil {
 			continue
 		}
 		t, err := n.tasks.Task(ctx, s.TaskID, 0)

@@ -208,6 +208,9 @@ func (r *tracker) describe(a *api.Agent, declared float64) {
 	r.overlay(a, declared)
 }
 
+// record returns an agent's current evidence.
+func (r *tracker) record(id string) *trust.Record { return r.tallies.Record(id, r.now()+r.ahead()) }
+
 // overlay implements describe. Call with the lock held.
 func (r *tracker) overlay(a *api.Agent, declared float64) {
 	if v := r.mu.view[a.AgentID]; v != nil {
@@ -218,7 +221,7 @@ func (r *tracker) overlay(a *api.Agent, declared float64) {
 	}
 	t := r.tallies.Of(a.AgentID)
 	a.Completed, a.Failed = t.Completed, t.Failed
-	a.Success = t.Success(declared)
+	a.Success = r.record(a.AgentID).Overall().Success(declared)
 	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.ReportRate(), spec.TimeOf(r.tallies.Since())
 }
 

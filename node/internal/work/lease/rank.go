@@ -3,24 +3,48 @@ package lease
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 )
 
 const (
 	// RankShown is the number of top-ranked agents kept to explain an assignment.
 	RankShown = 4
+	// RankKept is the number of top-ranked agents among which a better agent is sought.
+	RankKept = 32
 )
 
 // RankInputs holds an agent's ranking inputs, each from 0 to 1.
 type RankInputs struct {
-	Success float64 // measured success rate, starting from the mean of the declared rates
+	Success float64 // success rate for the capability, starting from the declared rate
 	Load    float64 // the larger of the reported load and the used share of the concurrency limit
 	Trust   float64 // smoothed share of leases that the agent finished rather than lost
+
+	SuccessBonus, TrustBonus float32 // added for uncertainty, so that an untried agent gets tasks
+	Good, Bad                float32 // the results behind Success
+}
+
+// Optimistic returns s with the bonuses added to their inputs.
+func (s RankInputs) Optimistic() RankInputs {
+	return RankInputs{Success: s.Success + float64(s.SuccessBonus), Load: s.Load, Trust: s.Trust + float64(s.TrustBonus)}
+}
+
+// Evidence describes the results behind the success rate.
+func (s RankInputs) Evidence() string {
+	if s.Good+s.Bad == 0 {
+		return "no results yet"
+	}
+	return fmt.Sprintf("%.0f good and %.0f bad results", s.Good, s.Bad)
 }
 
 // Score returns the weighted ranking score. Higher is better.
 func (w *RankWeights) Score(s RankInputs) float64 {
-	return w.Success*s.Success + w.Trust*s.Trust - w.Load*s.Load
+	return w.Merit(s) - w.Load*s.Load
+}
+
+// Merit returns the part of the score that does not depend on load.
+func (w *RankWeights) Merit(s RankInputs) float64 {
+	return w.Success*(s.Success+float64(s.SuccessBonus)) + w.Trust*(s.Trust+float64(s.TrustBonus))
 }
 
 // RankWeights holds the weight of each ranking input.
@@ -40,19 +64,19 @@ type Ranking struct {
 	// Interned IDs of the capability's action and target.
 	Action, Target uint32
 	Weights        RankWeights
-	Best           []Rated // best first, at most RankShown
+	Best           []Rated // best first, at most RankKept
+	TopMerit       float64 // the highest merit in Best
 	Unable         string  // a healthy agent that lacks the capability
+
+	floor float64 // the lowest score in Best
 }
 
 // Choice records why an agent was assigned tasks of one capability. Tasks leased in one batch share
 // it.
 //
-// The shard leader assigns a task immediately to the best agent waiting locally. It picks an idle
-// remote agent only if that agent leads by a margin (remoteMargin in package agents) or no local
-// agent is waiting. Otherwise the task is queued, and remote agents fetch it in arrival order. A
-// slightly better remote agent, or one idle for less than idleLookMax, can therefore be skipped.
-// The reason is cost: a local lease takes about a microsecond, and a remote assignment takes a
-// network round trip.
+// The shard leader passes a task to an idle agent on any node if that agent leads by a margin (routing.go in
+// package agents). A slightly better agent can therefore be skipped. The reason is cost: a local lease takes about
+// a microsecond, and finding a remote agent takes a network round trip.
 type Choice struct {
 	RankInputs
 	Of *Ranking
@@ -64,7 +88,7 @@ type Choice struct {
 func (c *Choice) Explain(agent, at string) string {
 	out := fmt.Sprintf("given to %s: success %s, load %s, trust %s", agent, share(c.Success), share(c.Load), share(c.Trust))
 	mine := c.Of.Weights.Score(c.RankInputs)
-	for _, r := range c.Of.Best {
+	for _, r := range c.Of.Best[:min(len(c.Of.Best), RankShown)] {
 		if r.Agent == agent {
 			continue
 		}
@@ -80,9 +104,25 @@ func (c *Choice) Explain(agent, at string) string {
 	return out
 }
 
+// Evidence lists the results of the chosen agent and of the best others, at the time of the choice.
+func (c *Choice) Evidence(agent string) []string {
+	line := func(agent string, s RankInputs) string {
+		return fmt.Sprintf("evidence of %s for %s: %s; success %s, at best %s", agent, c.Of.Capability, s.Evidence(), share(s.Success), share(min(1, s.Optimistic().Success)))
+	}
+	list := []string{line(agent, c.RankInputs)}
+	for _, r := range c.Of.Best[:min(len(c.Of.Best), RankShown)] {
+		if r.Agent != agent {
+			list = append(list, line(r.Agent, r.RankInputs))
+		}
+	}
+	return list
+}
+
 // Decisive returns the ranking input that contributed most to the winner's lead.
 func (w *RankWeights) Decisive(won, lost RankInputs) string {
-	by, most := "queue order", 1e-9
+	by, most := "queue order", 1e-6
+	proven := won.Success > lost.Success
+	won, lost = won.Optimistic(), lost.Optimistic()
 	for _, x := range []struct {
 		name string
 		by   float64
@@ -90,6 +130,9 @@ func (w *RankWeights) Decisive(won, lost RankInputs) string {
 		if x.by > most {
 			by, most = x.name, x.by
 		}
+	}
+	if by == "success" && !proven {
+		return "uncertainty"
 	}
 	return by
 }
@@ -99,14 +142,17 @@ func share(x float64) string {
 	return strings.TrimPrefix(fmt.Sprintf("%.2f", x), "0")
 }
 
+// Admits reports whether an agent with the given score belongs in the ranking.
+func (x *Ranking) Admits(score float64) bool { return len(x.Best) < RankKept || score > x.floor }
+
 // Enter inserts an agent into the ranking. Agents with equal scores stay in insertion order.
 func (x *Ranking) Enter(r Rated) {
-	i := len(x.Best)
-	for score := x.Weights.Score(r.RankInputs); i > 0 && score > x.Weights.Score(x.Best[i-1].RankInputs); i-- {
-		continue
+	score := x.Weights.Score(r.RankInputs)
+	if !x.Admits(score) {
+		return
 	}
-	if i < RankShown {
-		x.Best = slices.Insert(x.Best, i, r)
-		x.Best = x.Best[:min(len(x.Best), RankShown)]
-	}
+	x.Best = x.Best[:min(len(x.Best), RankKept-1)]
+	i := sort.Search(len(x.Best), func(i int) bool { return score > x.Weights.Score(x.Best[i].RankInputs) })
+	x.Best = slices.Insert(x.Best, i, r)
+	x.floor, x.TopMerit = x.Weights.Score(x.Best[len(x.Best)-1].RankInputs), max(x.TopMerit, x.Weights.Merit(r.RankInputs))
 }

@@ -46,6 +46,16 @@ func (d *Table) failedBy(s *slot, agent string) {
 	s.tried = &failedAttempts{agents: list[max(len(list)-maxTried, 0):]}
 }
 
+// Tried returns the agents that have failed a queued task. The caller must not modify the list.
+func (d *Table) Tried(h sched.Handle) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if i, ok := d.slotOf(h); ok && d.mu.slots[i].tried != nil {
+		return d.mu.slots[i].tried.agents
+	}
+	return nil
+}
+
 // SplitRetries splits handles into the tasks that the agent may lease, and the retries that should go to
 // another agent. A retry that waits for a busy agent is deferred until the next check.
 func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int64) (rest []sched.Handle, past []WithheldRetry) {

@@ -27,6 +27,7 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 	}
 	state := t.State
 	out.SubmittedBy = t.Spec.SubmittedBy
+	out.Verdict = renderVerdict(t.Verdict)
 	renderTxn(&out, t)
 	if d := n.LeaseTable(t.ID.Shard()); d != nil && state == ledger.StateRunning {
 		if l, _, ok := d.Overlay(t.ID); ok {

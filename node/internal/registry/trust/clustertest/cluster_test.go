@@ -162,7 +162,7 @@ func TestHistoryIsReplicated(t *testing.T) {
 		fail(t, c, 20)
 		for _, n := range c.Nodes {
 			h, err := n.TrustHistory(api.WithStale(t.Context()), "bad")
-			if err != nil || len(h.Days) != 2 || h.Days[0].Score < .4 || h.Days[0].Score > .41 || h.Days[1].Score > .3 {
+			if err != nil || len(h.Days) != 2 || h.Days[0].Score != .3 || h.Days[1].Score > .1 {
 				t.Errorf("%s: %+v, %v", n.ID, h, err)
 			}
 		}

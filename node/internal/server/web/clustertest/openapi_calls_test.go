@@ -60,6 +60,8 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "get_task", "GET /v1/tasks/{task_id}", "")
 	d.call(200, "complete", "POST /v1/tasks/{task_id}/complete", held+`,"result":[1]}`)
 	d.call(409, "renew", "POST /v1/tasks/{task_id}/renew", held+`}`)
+	d.call(200, "judge_task", "POST /v1/tasks/{task_id}/verdict", `{"correct":false,"eval_set":"sha256:01"}`)
+	d.call(200, "agent_evidence", "GET /v1/agents/a/evidence", "")
 	d.call(200, "erase", "POST /v1/tasks/{task_id}/erase", `{"reason":"asked"}`)
 	d.call(201, "submit", "POST /v1/tasks", `{"action":"do","target":"it","retry_policy":{"max_retries":0}}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)

@@ -78,7 +78,7 @@ func TestRemoteAssignment(t *testing.T) {
 		verify      []byte
 		want        string
 	}{{"far better", .3, .9, "", nil, "there"}, {"far better, in the log", .3, .9, "exactly_once", []byte(`{"action":"look","target":"go"}`), "there"},
-		{"a little better", .85, .9, "", nil, "here"}, {"worse", .9, .3, "", nil, "here"}} {
+		{"a little better", .88, .9, "", nil, "here"}, {"worse", .9, .3, "", nil, "here"}} {
 		t.Run(a.name, func(t *testing.T) {
 			runContenders(t, a.here, a.there, func(t *testing.T, x *contenders) {
 				ctx := t.Context()

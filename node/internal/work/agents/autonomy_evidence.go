@@ -1,0 +1,136 @@
+package agents
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// A fleet with a minimum of evidence queues its unapproved tasks in classes whose guard has the bit provenGuard,
+// and whose name starts with that minimum. An agent gets such a copy only of the exact capabilities that it has
+// proved, never of a wildcard.
+
+// provenGuard is set together with a trust tier, so it differs from onlyGuard.
+const provenGuard = 1 << 4
+
+// proofRule is a trust tier together with a minimum number of results.
+type proofRule struct {
+	trust   uint8
+	results int
+}
+
+func provenClass(guard uint8, results int, capability string) string {
+	return sched.Guarded(guard|provenGuard, strconv.Itoa(results)+"/"+capability)
+}
+
+// CapabilityOf returns the capability of a scheduler class, without its guard and scope.
+func CapabilityOf(class string) string {
+	name := sched.Unguarded(class)
+	if name != class && class[0] > provenGuard {
+		_, name, _ = strings.Cut(name, "/")
+	}
+	name, _, _ = sched.CutScope(name)
+	return name
+}
+
+// addProofRule records the minimum evidence of an autonomy policy whose tier is already in a.trust.
+func (a *requirements) addProofRule(x *ledger.Autonomy) {
+	rule := proofRule{a.trust[x.Fleet], int(x.MinEvidence)}
+	if a.results[x.Fleet] = rule.results; rule.results > 0 && !slices.Contains(a.proofs, rule) {
+		a.proofs = append(a.proofs, rule)
+	}
+}
+
+// resultsOf returns the minimum evidence for a fleet's unapproved tasks, or 0.
+func (a *requirements) resultsOf(fleet string) int {
+	if a == nil {
+		return 0
+	}
+	if results, ok := a.results[fleet]; ok {
+		return results
+	}
+	return a.results[ledger.EveryFleet]
+}
+
+// proven returns the classes with a minimum of evidence that an agent may take. guarded lists the classes whose
+// other requirements it meets.
+func (n *Agents) proven(of *requirements, agent string, guarded []string) (out []string) {
+	if len(of.proofs) == 0 {
+		return nil
+	}
+	record := n.scores.Record(agent, n.LedgerMillis())
+	for _, capability := range record.Capabilities() {
+		proof := record.Proof(capability)
+		for _, rule := range of.proofs {
+			if !proof.Meets(rule.results, guards[rule.trust-1].score) {
+				continue
+			}
+			for _, g := range of.guards {
+				if trust, _ := guardParts(g); trust == rule.trust && sched.Matches(guarded, sched.Guarded(g, capability)) {
+					out = append(out, provenClass(g, rule.results, capability))
+				}
+			}
+		}
+	}
+	return out
+}
+
+// unproven returns why an agent's evidence for a capability is not enough for a fleet's unapproved task, or "".
+func (n *Agents) unproven(of *requirements, fleet, capability, agent string) string {
+	results, tier := of.resultsOf(fleet), guards[of.trustOf(fleet)-1]
+	if results == 0 {
+		return ""
+	}
+	switch proof := n.scores.Record(agent, n.LedgerMillis()).Proof(capability); {
+	case proof.Meets(results, tier.score):
+		return ""
+	case proof.Results < results:
+		return fmt.Sprintf("has %d of the %d results for %s that fleet %s requires; it earns them with approved tasks or quorate eval", proof.Results, results, capability, fleet)
+	default:
+		return fmt.Sprintf("is not %s for %s: its success rate is %.2f, and fleet %s requires %.2f", tier.level, capability, proof.Rate, fleet, tier.score)
+	}
+}
+
+// evidenceChanged makes an agent's waiting lease calls decide again which tasks it may take. It runs on a shard's
+// goroutine.
+func (n *Agents) evidenceChanged(agent string, worse bool) {
+	of := n.autonomy.of.Load()
+	if of == nil || len(of.trust) == 0 || !worse && len(of.proofs) == 0 {
+		return
+	}
+	if worse {
+		n.autonomy.mu.Lock()
+		delete(n.autonomy.mu.scores, agent)
+		n.autonomy.mu.Unlock()
+	}
+	if s := n.localSlot(agent); s != nil {
+		s.wake(lease.MaxAgents)
+	}
+}
+
+// Check reports the autonomy settings that admit an agent without any results.
+func (n *Agents) Check(_ context.Context, add route.AddCheck) {
+	of := n.autonomy.of.Load()
+	if of == nil || len(of.trust) == 0 {
+		return
+	}
+	var lax []string
+	for fleet := range of.trust {
+		if of.results[fleet] == 0 {
+			lax = append(lax, fleet)
+		}
+	}
+	if slices.Sort(lax); len(lax) == 0 {
+		add(7, "autonomy", "ok", "", "every autonomy setting requires evidence for the task's capability")
+		return
+	}
+	hint := fmt.Sprintf("quorate agent autonomy --fleet '%s' --tier %s --min-evidence 20", lax[0], guards[of.trust[lax[0]]-1].level)
+	add(7, "autonomy", "warn", hint, "agents need no results for the task's capability to work without approval in: %.256s", strings.Join(lax, ", "))
+}

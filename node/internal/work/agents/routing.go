@@ -1,0 +1,295 @@
+package agents
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// The scheduler gives a task to a waiting agent without knowing how good it is at the task's capability. Before the
+// shard leader leases the task, it therefore checks whether the evidence favours other agents. If so, it asks all
+// nodes which of them are idle (routing_idle.go), and passes the task to the best one. Otherwise the first agent
+// keeps it, so no task waits for a busy agent.
+//
+// Nothing is asked if the agents are about equally good, if a lease call takes several tasks, or if the queue has a
+// task for every better agent. Searches that find nobody are rate limited, which bounds their cost on a busy cluster.
+const (
+	routeMargin       = 0.01 // the lead that a better agent needs, as a fraction of the sum of the weights
+	maxSearches       = 32   // concurrent searches per node
+	missesPerSecond   = 100  // searches per node that may find no idle agent
+	missBurst         = 200
+	absentMillis      = 250 // how long an agent that takes no work is left out of searches
+	maxRoutings       = 2   // per attempt, so that a task that is always handed back does not circulate
+	maxRoutingEntries = 4096
+	searchTimeout     = 250 * time.Millisecond
+	offerTries        = 3 // a lease call is listed as waiting shortly before the scheduler sees it
+)
+
+// router holds the state that concurrent searches share.
+type router struct {
+	mu struct {
+		sync.Mutex
+		searches int
+		debt     float64 // recent misses
+		debtAt   int64
+		turn     uint64            // number of tasks passed on
+		chosen   map[string]uint64 // the turn at which each agent last got one
+		absent   map[string]int64  // when each agent was found to take no work
+		routed   map[ledger.TaskID]routing
+	}
+}
+
+// routing records that a task was passed from one agent to another.
+type routing struct {
+	from, to string
+	attempts uint32
+	count    int
+}
+
+// search is a pending search for a better agent. It must be passed to [Agents.reroute].
+type search struct {
+	handle  sched.Handle
+	task    ledger.Brief
+	agent   string
+	class   sched.Class
+	request idleRequest
+	queued  int      // other tasks that need an agent too
+	without []string // agents that must not get the task
+	ratings *ratings
+	ranking *lease.Ranking
+	floor   lease.RankInputs // those of agent
+	turn    uint64
+}
+
+// outranks reports whether an agent should get a task instead of another one. Load alone is no reason, because a
+// node knows little about the load of remote agents.
+func outranks(w *lease.RankWeights, a, b lease.RankInputs) bool {
+	return w.Merit(a) > w.Merit(b)+routeMargin*(w.Success+w.Load+w.Trust) && w.Score(a) > w.Score(b)
+}
+
+// planSearch returns the search to run before the handles are leased to agent, or nil. It does not block.
+func (n *Agents) planSearch(hs []sched.Handle, agent string) *search {
+	if len(hs) != 1 {
+		return nil
+	}
+	n.Ranker.Refresh()
+	c, d, w := n.Ranker.Current.Load(), n.LeaseTable(lease.HandleShard(hs[0])), &n.Ranker.weights
+	if c == nil || d == nil || len(c.cards) < 2 {
+		return nil
+	}
+	b, _ := d.QueuedTask(hs[0])
+	card := c.Card(agent)
+	if b.Capability == "" || card == nil {
+		return nil
+	}
+	of := c.ranking(n.scopedCapability(&b), *w)
+	mine, _ := c.standing(card, of)
+	if of.TopMerit <= w.Merit(mine)+routeMargin*(w.Success+w.Load+w.Trust) {
+		return nil
+	}
+	if _, p, ok := d.PreferenceOf(hs[0]); ok && (p.Key != "" || p.Owner != "") { // affinity decides
+		return nil
+	}
+	name := n.classFor(&b)
+	class, err := n.classOf(&lease.Ready{Fleet: b.Fleet, Capability: name})
+	if err != nil || name[0] == onlyGuard {
+		return nil
+	}
+	queued := n.Sched.Queued(class)
+	if queued >= len(of.Best) {
+		return nil
+	}
+	s := &search{handle: hs[0], task: b, agent: agent, class: class, queued: queued, without: d.Tried(hs[0]), ratings: c, ranking: of, floor: mine}
+	for i := range of.Best {
+		if r := &of.Best[i]; outranks(w, r.RankInputs, mine) && !slices.Contains(s.without, r.Agent) {
+			s.request.Agents = append(s.request.Agents, r.Agent)
+		}
+	}
+	s.request.Class, s.request.Wait, s.request.Others = name, queued == 0, len(s.request.Agents) == lease.RankKept
+	if !n.router.begin(s, n.NowMillis()) {
+		return nil
+	}
+	return s
+}
+
+// begin reports whether a search is worth running, and counts it if so.
+func (r *router) begin(s *search, now int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := &r.mu
+	m.debt, m.debtAt = max(0, m.debt-float64(now-m.debtAt)*missesPerSecond/1000), now
+	if x := m.routed[s.task.ID]; m.debt >= missBurst || m.searches >= maxSearches || x.attempts == s.task.Attempts && (x.to == s.agent || x.count >= maxRoutings) {
+		return false
+	}
+	s.request.Agents = slices.DeleteFunc(s.request.Agents, func(agent string) bool {
+		at, ok := m.absent[agent]
+		return ok && now-at < absentMillis
+	})
+	if len(s.request.Agents) <= s.queued && !s.request.Others {
+		return false
+	}
+	m.searches, s.turn = m.searches+1, m.turn
+	return true
+}
+
+// end records the outcome of a search.
+func (r *router) end(found bool, result *searchResult, now int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := &r.mu
+	if m.searches--; !found {
+		m.debt++
+	}
+	if result.timedOut { // do not delay every task for a node that does not respond
+		m.debt = missBurst + missesPerSecond
+	}
+	for _, agent := range result.absent {
+		m.absent = put(m.absent, agent, now)
+	}
+}
+
+// put sets an entry of a cache, which it empties when it is full.
+func put[K comparable, V any](m map[K]V, key K, value V) map[K]V {
+	if m == nil || len(m) >= maxRoutingEntries {
+		m = map[K]V{}
+	}
+	m[key] = value
+	return m
+}
+
+// claim reserves an idle agent for a search's task. It fails if another search has chosen the agent meanwhile.
+func (r *router) claim(s *search, agent string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := &r.mu
+	if m.chosen[agent] > s.turn {
+		return false
+	}
+	x := m.routed[s.task.ID]
+	if x.attempts != s.task.Attempts {
+		x.count = 0
+	}
+	m.turn++
+	m.chosen, m.routed = put(m.chosen, agent, m.turn), put(m.routed, s.task.ID, routing{s.agent, agent, s.task.Attempts, x.count + 1})
+	return true
+}
+
+// passedOver returns the agent from which a task was passed to the given one, or "".
+func (r *router) passedOver(id ledger.TaskID, agent string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if x := r.mu.routed[id]; x.to == agent {
+		return x.from
+	}
+	return ""
+}
+
+// reroute runs a search, which may be nil, and reports whether it passed the task to a better agent.
+func (n *Agents) reroute(s *search) (passed bool) {
+	if s == nil {
+		return false
+	}
+	if s.task.Logged { // only tasks whose leases are in the log have approvers
+		s.without = slices.Concat(s.without, n.rules.ApproversOf(s.task.ID))
+	}
+	found := n.findIdle(&s.request, s.queued == 0)
+	defer func() { n.router.end(passed, &found, n.NowMillis()) }()
+	w, scores := &n.Ranker.weights, map[string]float64{}
+	better := slices.DeleteFunc(found.idle, func(a idleAt) bool {
+		inputs, able := s.ratings.able(s.ranking, a.agent)
+		scores[a.agent] = w.Score(inputs)
+		return !able || !outranks(w, inputs, s.floor) || rules.Among(s.without, a.agent)
+	})
+	if len(better) <= s.queued { // the queued tasks will keep them busy
+		return false
+	}
+	slices.SortStableFunc(better, func(a, b idleAt) int { return cmp.Compare(scores[b.agent], scores[a.agent]) })
+	return slices.ContainsFunc(better, func(a idleAt) bool { return n.router.claim(s, a.agent) && n.passTo(s, a) })
+}
+
+// passTo gives a search's task to an idle agent, and reports whether that worked.
+func (n *Agents) passTo(s *search, a idleAt) bool {
+	if a.node != n.ID.RaftID {
+		n.RemoteIdle.take(a.agent)
+		n.Background(func() { n.assignRemote(s.handle, a.agent, a.node, s.agent) })
+		return true
+	}
+	for try := 1; !n.Sched.Offer(s.handle, s.class, func(worker string) bool { return worker == a.agent }); try++ {
+		if try == offerTries {
+			return false
+		}
+		route.Sleep(n.Ctx, idlePoll)
+	}
+	return true
+}
+
+// idleAt is an idle agent and its node.
+type idleAt struct {
+	agent string
+	node  uint64
+}
+
+// searchResult is the result of asking the nodes.
+type searchResult struct {
+	idle     []idleAt
+	absent   []string // agents that take no work on any node
+	timedOut bool
+}
+
+// findIdle asks the nodes which agents are idle. If firstOnly is true, it returns once it has found the best one.
+func (n *Agents) findIdle(q *idleRequest, firstOnly bool) (out searchResult) {
+	done := func() bool {
+		return firstOnly && len(q.Agents) > 0 && slices.ContainsFunc(out.idle, func(a idleAt) bool { return a.agent == q.Agents[0] })
+	}
+	absent := slices.Clone(q.Agents)
+	add := func(r idleResponse) {
+		for _, agent := range r.Idle {
+			out.idle = append(out.idle, idleAt{agent, r.node})
+		}
+		absent = without(without(absent, r.Idle), r.Busy)
+	}
+	here, returning := n.idleNow(q)
+	if add(here); done() {
+		return out
+	}
+	ctx, cancel := context.WithTimeout(n.Ctx, searchTimeout)
+	defer cancel()
+	peers := n.Others()
+	responses, asked := make(chan idleResponse, len(peers)+1), 0
+	if returning && q.Wait {
+		out.idle, asked = nil, 1
+		n.Background(func() { r, _ := n.idleHere(ctx, *q); responses <- r })
+	}
+	for _, p := range peers {
+		if n.Peers.Up(p.RaftID) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+			asked++
+			n.Background(func() {
+				r, _ := route.CallPeer[idleRequest, idleResponse](ctx, n.Router, p.RaftID, route.MethodIdleAgents, *q) // on error, none is idle there
+				r.node = p.RaftID
+				responses <- r
+			})
+		}
+	}
+	for range asked {
+		select {
+		case r := <-responses:
+			if add(r); done() {
+				return out
+			}
+		case <-ctx.Done():
+		}
+	}
+	if out.timedOut = ctx.Err() != nil; !out.timedOut {
+		out.absent = absent
+	}
+	return out
+}
