@@ -1,7 +1,7 @@
 // Package pitfall stores known problems with tools, and their fixes.
 //
-// Agents report pitfalls, and similar reports are merged and counted. Each lease includes the three
-// pitfalls most relevant to its task.
+// Agents report pitfalls, and similar reports with the same error codes are merged and counted. Each
+// lease includes the three pitfalls most relevant to its task.
 //
 // # Storage
 //

@@ -32,9 +32,9 @@ const (
 // item is a pitfall with precomputed data for matching.
 type item struct {
 	*ledger.Pitfall
-	shown api.Pitfall
-	tool  wordSet
-	words wordSet // the words of the error text
+	shown     api.Pitfall
+	tool      wordSet
+	signature // of the error text
 }
 
 // index finds the pitfalls for a task. It is immutable.
@@ -49,7 +49,7 @@ type fleetIndex struct {
 }
 
 func itemOf(p *ledger.Pitfall) *item {
-	x := &item{Pitfall: p, tool: wordsOf(taskWords, p.Tool), words: wordsOf(taskWords, p.Error)}
+	x := &item{Pitfall: p, tool: wordsOf(taskWords, p.Tool), signature: signatureOf(p.Error)}
 	s := render(p)
 	x.shown = api.Pitfall{PitfallID: s.PitfallID, Tool: s.Tool, Error: short(s.Error), WrittenBy: s.WrittenBy, Fix: short(s.Fix), FixBy: s.FixBy, Reports: s.Reports}
 	return x

@@ -21,7 +21,7 @@ func TestAlike(t *testing.T) {
 		{"推送被拒绝", "推送被拒绝!", true},
 		{"", "", false},
 	} {
-		if got := alike(wordsOf(taskWords, x.a), wordsOf(taskWords, x.b)); got != x.want {
+		if got := alike(signatureOf(x.a), signatureOf(x.b)); got != x.want {
 			t.Errorf("%q and %q: alike %t", x.a, x.b, got)
 		}
 	}

@@ -130,7 +130,7 @@ func check(in *api.NewPitfall) *api.Error {
 // replica, so similar concurrent reports may be stored separately.
 func (n *Pitfalls) matchingID(c *ledger.PitfallReport) uint64 {
 	id := idOf(c.Fleet, c.Tool, c.Error)
-	words, index, most := wordsOf(taskWords, c.Error), n.index.Load(), 0
+	reported, index, most := signatureOf(c.Error), n.index.Load(), 0
 	for _, p := range n.all() {
 		if p.Fleet != c.Fleet || !strings.EqualFold(p.Tool, c.Tool) {
 			continue
@@ -138,13 +138,13 @@ func (n *Pitfalls) matchingID(c *ledger.PitfallReport) uint64 {
 		if p.ID == id || p.Error == c.Error {
 			return p.ID
 		}
-		var of wordSet
+		var of signature
 		if index != nil && index.items[p] != nil {
-			of = index.items[p].words
+			of = index.items[p].signature
 		} else {
-			of = wordsOf(taskWords, p.Error)
+			of = signatureOf(p.Error)
 		}
-		if k := words.shared(of); k > most && alike(words, of) {
+		if k := reported.words.shared(of.words); k > most && alike(reported, of) {
 			id, most = p.ID, k
 		}
 	}
@@ -178,7 +178,7 @@ func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitf
 		words int
 	}
 	var hits []hit
-	words := wordsOf(taskWords, q.Words)
+	words := searchTerms(taskWords, q.Words)
 	for _, p := range n.all() {
 		if !q.selects(p) {
 			continue
@@ -189,7 +189,7 @@ func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitf
 			for i := range p.Fixes {
 				texts = append(texts, p.Fixes[i].Text)
 			}
-			if h.words = words.shared(wordsOf(ledger.MaxPitfallText, texts...)); h.words == 0 {
+			if h.words = words.shared(searchTerms(ledger.MaxPitfallText, texts...)); h.words == 0 {
 				continue
 			}
 		}

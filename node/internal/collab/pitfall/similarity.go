@@ -18,12 +18,12 @@ const (
 
 // eachWord calls fn for each lowercased word of s, up to limit words. The slice passed to fn is valid only
 // during the call. In scripts written without spaces, each character is a word. Long numbers and IDs are
-// skipped.
-func eachWord(s string, limit int, fn func([]byte)) {
+// skipped unless withIDs is set.
+func eachWord(s string, limit int, withIDs bool, fn func([]byte)) {
 	var buf [maxWordBytes + utf8.UTFMax]byte
 	word, digits := buf[:0], 0
 	end := func() {
-		if len(word) > 0 && digits < longNumber && (len(word) < idBytes || digits*3 < len(word)) {
+		if len(word) > 0 && (withIDs || digits < longNumber && (len(word) < idBytes || digits*3 < len(word))) {
 			fn(word)
 			limit--
 		}
@@ -65,10 +65,16 @@ func eachWord(s string, limit int, fn func([]byte)) {
 // wordSet holds the sorted hashes of a text's words. It is much faster to compare than a map.
 type wordSet []uint64
 
-func wordsOf(limit int, texts ...string) wordSet {
+// wordsOf returns the words that stay the same between reports of one problem.
+func wordsOf(limit int, texts ...string) wordSet { return hashWords(limit, false, texts) }
+
+// searchTerms returns all words, so that a search finds any error code or number.
+func searchTerms(limit int, texts ...string) wordSet { return hashWords(limit, true, texts) }
+
+func hashWords(limit int, withIDs bool, texts []string) wordSet {
 	set := make(wordSet, 0, 16)
 	for _, s := range texts {
-		eachWord(s, limit, func(w []byte) {
+		eachWord(s, limit, withIDs, func(w []byte) {
 			h := uint64(14695981039346656037) // FNV-1a
 			for _, c := range w {
 				h = (h ^ uint64(c)) * 1099511628211
@@ -95,21 +101,33 @@ func (a wordSet) shared(b wordSet) (n int) {
 	return n
 }
 
-// alike reports whether two texts share at least alikeTenths tenths of their words.
-func alike(a, b wordSet) bool {
-	both := a.shared(b)
-	return both > 0 && 10*both >= alikeTenths*(len(a)+len(b)-both)
+// signature is the part of an error text that identifies the problem.
+type signature struct {
+	words wordSet
+	codes string // see codesOf
 }
 
-// idOf derives a pitfall's ID. It ignores punctuation, case and long numbers, so concurrent reports
-// that differ only in those are merged.
+func signatureOf(text string) signature { return signature{wordsOf(taskWords, text), codesOf(text)} }
+
+// alike reports whether two texts have the same error codes, and share at least alikeTenths tenths of
+// their words.
+func alike(a, b signature) bool {
+	both := a.words.shared(b.words)
+	return a.codes == b.codes && both > 0 && 10*both >= alikeTenths*(len(a.words)+len(b.words)-both)
+}
+
+// idOf derives a pitfall's ID. It ignores punctuation, case and long numbers other than error codes, so
+// concurrent reports that differ only in those are merged.
 func idOf(fleet, tool, text string) uint64 {
 	var b strings.Builder
 	b.WriteString(fleet + "\x00" + strings.ToLower(tool))
 	words := 0
-	eachWord(text, len(text)+1, func(w []byte) { b.WriteByte(0); b.Write(w); words++ })
+	eachWord(text, len(text)+1, false, func(w []byte) { b.WriteByte(0); b.Write(w); words++ })
 	if words == 0 {
 		b.WriteString("\x00\x00" + text)
+	}
+	if codes := codesOf(text); codes != "" {
+		b.WriteString("\x01" + codes)
 	}
 	sum := sha256.Sum256([]byte(b.String()))
 	return binary.BigEndian.Uint64(sum[:])
