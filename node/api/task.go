@@ -36,11 +36,14 @@ type TaskSpec struct {
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, regardless of lease renewals; default none"`
 	OnDependencyFailure   string  `json:"on_dependency_failure,omitempty" enum:"fail,skip" doc:"Outcome of this task if a task listed in after fails; default fail"`
 
-	Affinity            string  `json:"affinity,omitempty" doc:"A key of up to 256 bytes, such as a conversation or repository. The task prefers the agent that last served this key in its fleet"`
+	Affinity            string  `json:"affinity,omitempty" doc:"A key of up to 256 bytes, such as a conversation or repository. The task prefers the agent that last served this key in its fleet. The key agent:ID always prefers the agent ID"`
 	AffinityWaitSeconds float64 `json:"affinity_wait_seconds,omitempty" doc:"How long the task waits for its preferred agent before any idle agent may take it; default 0, at most 3600. Requires affinity or parent_task_id"`
 
 	Limit *TaskLimit `json:"limit,omitempty" doc:"The concurrency or rate limit that the task counts against; not allowed for a declared action"`
 }
+
+// AgentAffinity is the prefix of an affinity key that names the preferred agent.
+const AgentAffinity = "agent:"
 
 // RetryPolicy controls the number and timing of retries after a failed attempt.
 type RetryPolicy struct {

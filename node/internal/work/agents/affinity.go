@@ -3,10 +3,12 @@ package agents
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/lease"
@@ -47,7 +49,7 @@ func (n *Agents) queuePreferring(list []lease.Ready) {
 		}
 		owner := ""
 		if p.Key != "" && !p.Free {
-			owner = n.firstAble(n.keys.Of(p.AffinityKey), p)
+			owner = n.firstAble(n.ownersOf(p.AffinityKey), p)
 		}
 		if owner != "" || p.Free || p.Parent.IsZero() {
 			n.queueFor(r, owner)
@@ -60,6 +62,17 @@ func (n *Agents) queuePreferring(list []lease.Ready) {
 	if len(unknown) > 0 {
 		n.Background(func() { n.queueChildren(unknown) })
 	}
+}
+
+// namesAgent reports whether an affinity key names its owner. No other agent inherits such a key.
+func namesAgent(key string) bool { return strings.HasPrefix(key, api.AgentAffinity) }
+
+// ownersOf returns the agents that a key prefers, best first.
+func (n *Agents) ownersOf(key lease.AffinityKey) []string {
+	if namesAgent(key.Key) {
+		return []string{key.Key[len(api.AgentAffinity):]}
+	}
+	return n.keys.Of(key)
 }
 
 // firstAble returns the first of the agents that is healthy and may run a task, or "".
@@ -162,10 +175,13 @@ func (n *Agents) takeOver(d *lease.Table, id ledger.TaskID, p *lease.Preference,
 		return !waits || p.Owner == "" || p.Owner == agent
 	}
 	for {
-		old := n.keys.Of(p.AffinityKey)
+		old := n.ownersOf(p.AffinityKey)
 		owner := n.firstAble(old, p)
 		if waits && owner != agent && (owner != "" || p.Owner != "" && p.Owner != agent) {
 			return false
+		}
+		if namesAgent(p.Key) {
+			return true
 		}
 		if n.keys.served.note(agent, p.AffinityKey, n.NowMillis()); owner == agent {
 			return true

@@ -62,7 +62,7 @@ func (l *lastServed) of(agent string, nowMillis int64) (at int64, unused bool) {
 
 // passOn offers a dequeued task to a better thief than the given agent, and reports whether there was one.
 func (n *Agents) passOn(d *lease.Table, h sched.Handle, p *lease.Preference, agent string) bool {
-	if p.Key == "" || p.Free || p.Owner == agent {
+	if p.Key == "" || namesAgent(p.Key) || p.Free || p.Owner == agent {
 		return false
 	}
 	now := n.NowMillis()

@@ -33,6 +33,7 @@ type backoff struct {
 	pause    int64 // length of the pause; 0 if the agent has not backed off yet
 	until    int64 // end of the pause
 	trial    int64 // when the agent got its trial task; 0 if it got none since the last failure
+	granted  bool  // the agent may take one task despite the pause; see grantTrial
 }
 
 // recordSettlements marks an agent as seen and updates its backoff from the task outcomes that it reports. It
@@ -85,6 +86,26 @@ func (r *tracker) recordLeaseCall(agent string) (b backoff, failing bool) {
 		return *x, true
 	}
 	return b, false
+}
+
+// grantTrial lets an agent take one task during its pause. A task that names the agent has no
+// substitute, and would otherwise wait for minutes.
+func (r *tracker) grantTrial(agent string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if b := r.backoffOf(agent); b != nil {
+		b.granted = true
+	}
+}
+
+// useGrant reports whether the agent was granted a trial, and ends the grant.
+func (r *tracker) useGrant(agent string) (granted bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if b := r.mu.backoffs[agent]; b != nil {
+		granted, b.granted = b.granted, false
+	}
+	return granted
 }
 
 // review stores a failing agent's substitutes. The backoff starts when the first substitute is
@@ -168,7 +189,11 @@ func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) 
 			return leases
 		}
 		untilReview, cancel := context.WithTimeout(ctx, backoffReview)
-		leases := n.leaseExcept(untilReview, s, limit, b.covered)
+		room, withheld := limit, b.covered
+		if n.Tracker.useGrant(s.agent) {
+			room, withheld = 1, nil
+		}
+		leases := n.leaseExcept(untilReview, s, room, withheld)
 		cancel()
 		if len(leases) > 0 || ctx.Err() != nil || n.Closing() || s.gone() {
 			return leases

@@ -31,6 +31,7 @@ const (
 // lanes holds the lanes on this node.
 type lanes struct {
 	of     sync.Map      // agent ID to *sched.Lanes
+	named  sync.Map      // set of agents whose lanes received a task that names them
 	wake   chan struct{} // capacity 1
 	mu     sync.Mutex
 	due    map[string]*sched.Lanes // lanes to announce
@@ -41,6 +42,7 @@ type lanes struct {
 type laneNotice struct {
 	Agent   string   `json:"agent"`
 	Classes []string `json:"classes"`
+	Named   bool     `json:"named,omitempty"` // a task names the agent in its affinity key
 }
 
 type laneRequest struct {
@@ -90,6 +92,9 @@ func (n *Agents) queueFor(r lease.Ready, owner string) {
 			if wait > 0 && p.Key != "" {
 				n.keys.Waits(p.AffinityKey, r.Handle)
 			}
+			if namesAgent(p.Key) {
+				n.lanes.named.Store(owner, true)
+			}
 			n.announceLanes(owner, ls)
 			return
 		}
@@ -99,6 +104,7 @@ func (n *Agents) queueFor(r lease.Ready, owner string) {
 
 // drainLanes moves the tasks that wait for an agent to the shared queue.
 func (n *Agents) drainLanes(agent string) {
+	n.lanes.named.Delete(agent)
 	if ls, ok := n.lanes.of.LoadAndDelete(agent); ok {
 		ls.(*sched.Lanes).Close()
 	}
@@ -149,6 +155,8 @@ func (n *Agents) reviewLanes() {
 			n.announceLanes(agent, ls)
 		} else if ls != nil {
 			n.drainLanes(agent)
+		} else if _, named := n.lanes.named.LoadAndDelete(agent); named && n.lanesOf(agent) != nil {
+			n.lanes.named.Store(agent, true) // a task entered meanwhile
 		}
 		return true
 	})
@@ -172,7 +180,8 @@ func (n *Agents) tellOwners(due map[string]*sched.Lanes) {
 	var remote []ownerQuery
 	for _, agent := range slices.Sorted(maps.Keys(due)) {
 		places := due[agent].Reserved(lease.NoWait) // read first, so that Classes covers them
-		q := ownerQuery{laneNotice: laneNotice{agent, due[agent].Capabilities()}, places: places}
+		_, named := n.lanes.named.Load(agent)
+		q := ownerQuery{laneNotice: laneNotice{agent, due[agent].Capabilities(), named}, places: places}
 		if len(q.Classes) == 0 {
 			continue
 		}
@@ -273,7 +282,9 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 	case s == nil:
 		return ownerAbsent
 	}
-	s.markLanes(node)
+	if s.markLanes(node); notice.Named {
+		n.Tracker.grantTrial(notice.Agent)
+	}
 	if s.incoming.Load() > 0 {
 		return ownerBusy
 	}
