@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/taskfile"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
@@ -135,7 +136,7 @@ func (c *validateCmd) Run(ctx context.Context, con console, cl *client.Client) e
 		if b, err = textfile.JSON(b); err != nil {
 			err = fmt.Errorf("%s %w", c.Task, err)
 		} else if e := text.Take(b, &req.Task); e != nil {
-			err = fmt.Errorf("%s: %w", c.Task, plainError(e))
+			err = fmt.Errorf("%s: %w", c.Task, taskfile.PlainError(e))
 		}
 	}
 	if err == nil && c.Try != "" {

@@ -1,413 +1,256 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/eval"
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/client"
 )
 
-// Limits of an evaluation.
-const (
-	maxCases  = 10_000
-	evalAhead = 64 // maximum tasks in flight
-)
+// evalSetFlags select the fields and scorers of an eval set.
+type evalSetFlags struct {
+	InputField    []string `env:"-" placeholder:"[NAME=]PATH" help:"Field to send as the task's input, such as question or data.text. Several fields, or one with a NAME, form an object. Default: the field input, or else an object of all other fields."`
+	ExpectField   string   `env:"-" placeholder:"PATH" help:"Field with the expected value. PATH[] accepts any element of a list. Default: a field with a usual name, such as expect, answer or ideal."`
+	ResultField   string   `env:"-" placeholder:"PATH" help:"Score only this field of each result."`
+	Scorer        string   `env:"-" placeholder:"NAME" help:"How to compare a result with the expected value: exact, prefix, numeric, contains, regex, schema, cel or judge. Default: exact; numeric for a value that ends in #### NUMBER; prefix for openai/evals."`
+	Tolerance     string   `env:"-" placeholder:"0.01|1%" help:"Greatest difference that the numeric scorer accepts. Selects that scorer."`
+	IgnoreCase    bool     `env:"-" help:"Ignore case in the scorers exact, prefix, contains and regex."`
+	Schema        string   `env:"-" placeholder:"FILE" help:"JSON Schema that every result must match."`
+	Expression    string   `env:"-" placeholder:"CEL" help:"Expression over input, result and expected that must be true. Replaces the default scorer."`
+	Judge         string   `env:"-" placeholder:"ACTION:TARGET" help:"Capability of an agent that judges the results. Replaces the default scorer, and decides promptfoo's rubric assertions."`
+	Rubric        string   `env:"-" placeholder:"TEXT" help:"Condition that the judge applies to every result."`
+	IgnorePrompts bool     `env:"-" help:"Do not render the prompts of a promptfoo configuration."`
+	First         int      `env:"-" placeholder:"N" help:"Use only the first N cases."`
+}
+
+// evalGates gives package eval the evaluators of quality gates.
+var evalGates = eval.Gates{
+	ReadVerdict: node.ReadVerdict,
+	Compile: func(g api.Gate) (func(input, result, expected json.RawMessage) string, error) {
+		check, err := node.CompileGate(g, "expected")
+		return func(input, result, expected json.RawMessage) string { return check.Failures(input, result, expected) }, err
+	},
+}
+
+// read reads a file of cases, or stdin for "-". Its errors are usage errors.
+func (f *evalSetFlags) read(path string, stdin io.Reader) (*eval.Set, error) {
+	o := eval.Options{InputFields: f.InputField, ExpectField: f.ExpectField, ResultField: f.ResultField, Scorer: f.Scorer, Tolerance: f.Tolerance,
+		IgnoreCase: f.IgnoreCase, Expression: f.Expression, Judge: f.Judge, Rubric: f.Rubric, IgnorePrompts: f.IgnorePrompts, First: f.First,
+		Stdin: stdin, Gates: evalGates}
+	if f.Schema != "" {
+		b, err := textfile.ReadFile(f.Schema)
+		if err == nil {
+			o.Schema, err = textfile.JSON(b)
+		}
+		if err != nil {
+			return nil, usageError{fmt.Errorf("--schema: %w", err)}
+		}
+	}
+	set, err := eval.Read(path, o)
+	return set, asUsage(err)
+}
 
 type evalCmd struct {
-	apiFlags `embed:""`
-	File     string        `arg:"" help:"File of test cases in the format of quorate submit --file, each with the correct result in an expect field."`
-	Against  []string      `sep:"none" placeholder:"NAME=ACTION:TARGET" help:"Send every case to this capability and label the score NAME. Repeat the flag to compare two versions."`
-	Repeat   int           `default:"1" help:"Number of times to run each case."`
-	Within   time.Duration `default:"1h" help:"Overall timeout. Unfinished tasks are cancelled and count as wrong."`
-	Wait     time.Duration `placeholder:"1m" help:"Exit with 1 if no agent takes a task of some capability for this long. Default: wait until --within."`
-	Wrong    bool          `help:"Also list the wrong answers."`
-	JSON     bool          `name:"json" help:"Print JSON."`
+	apiFlags     `embed:""`
+	File         string   `arg:"" help:"File of test cases: JSON Lines, JSON, YAML, CSV or TSV, including those of promptfoo and openai/evals. Use - for standard input."`
+	Capability   string   `env:"-" aliases:"can" placeholder:"ACTION:TARGET" help:"Send every case to this capability. Default: the action and target of each case."`
+	Against      []string `sep:"none" placeholder:"NAME=ACTION:TARGET" help:"Send every case to this capability and label the score NAME. Repeat the flag to compare versions."`
+	Agent        []string `env:"-" placeholder:"ID" help:"Send every case to this agent. Repeat the flag to compare agents."`
+	EachAgent    bool     `env:"-" help:"Send every case to each running agent that has the capability."`
+	Fleet        string   `env:"-" help:"Fleet of the tasks. Default: that of each case, or else of the token."`
+	evalSetFlags `embed:""`
+	Repeat       int           `default:"1" help:"Number of times to run each case."`
+	Parallel     int           `env:"-" placeholder:"N" help:"Unfinished tasks for each candidate. Default: 64 among all candidates."`
+	Timeout      time.Duration `env:"-" placeholder:"DURATION" help:"Time limit for one case, without its time in the queue. Exceeding it counts as an error."`
+	Within       time.Duration `default:"1h" help:"Overall timeout. Unfinished tasks are cancelled and count as unanswered."`
+	Wait         time.Duration `placeholder:"1m" help:"Exit with 1 if no agent takes a task of some capability for this long. Default: wait until --within."`
+	Threshold    string        `env:"-" aliases:"min-score" placeholder:"0.9|90%" help:"Exit with 1 unless every candidate answers at least this share of all cases correctly."`
+	NoVerdicts   bool          `env:"-" help:"Do not report the verdicts to the cluster, where they count in trust and routing."`
+	DryRun       bool          `env:"-" help:"Print the tasks and expected values as JSON Lines, and submit nothing."`
+	Wrong        bool          `help:"Also list the wrong answers, and every error."`
+	Out          string        `env:"-" placeholder:"FILE" help:"Write each run's result and verdict to this file as JSON Lines."`
+	Quiet        bool          `env:"-" help:"Do not print progress."`
+	JSON         bool          `name:"json" help:"Print JSON."`
 }
 
-// evalCase is a task with a known answer.
-type evalCase struct {
-	api.TaskSpec
-	Expect json.RawMessage `json:"expect"`
-}
-
-// evalScore is the score of one agent or version.
-type evalScore struct {
-	Name    string  `json:"name"`
-	Right   int     `json:"right"`
-	Of      int     `json:"of"`
-	Share   float64 `json:"share"`
-	Low     float64 `json:"low"` // bounds of the 95% confidence interval
-	High    float64 `json:"high"`
-	Seconds float64 `json:"median_seconds"`
-	took    []float64
-}
-
-// evalReport holds all scores and, if there are exactly two, their difference.
-type evalReport struct {
-	Scores     []evalScore `json:"scores"`
-	Difference *evalScore  `json:"difference,omitempty"` // second pass rate minus the first
-	Wrong      []evalWrong `json:"wrong,omitempty"`
-}
-
-type evalWrong struct {
-	Name   string          `json:"name"`
-	Case   int             `json:"case"` // 1-based
-	TaskID string          `json:"task_id"`
-	State  string          `json:"state"`
-	Result json.RawMessage `json:"result,omitempty"`
-	Expect json.RawMessage `json:"expect"`
-}
-
-// Run submits the cases and counts correct results.
+// Run submits the cases and prints the scores.
 func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	cases, err := readCases(c.File)
+	set, err := c.read(c.File, con.in)
 	if err != nil {
+		return err
+	}
+	threshold, err := parseShare(c.Threshold)
+	if err != nil {
+		return usageError{fmt.Errorf("--threshold: %w", err)}
+	}
+	cfg := eval.Config{Client: cl, Fleet: c.Fleet, Repeat: c.Repeat, Parallel: c.Parallel, Timeout: c.Timeout, Stall: c.Wait, NoVerdicts: c.NoVerdicts}
+	if cfg.Subjects, err = c.subjects(); err != nil {
 		return usageError{err}
 	}
-	subjects, err := c.subjects()
-	if err != nil {
+	if !c.Quiet {
+		say(con.err, "%s\n", strings.Join(append([]string{fmt.Sprint("cases: ", len(set.Cases))}, set.Notes...), "; "))
+	}
+	if c.DryRun {
+		return printCases(con.out, set)
+	}
+	if err := cfg.Validate(set); err != nil {
 		return usageError{err}
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Within)
-	defer cancel()
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	e := evaluation{cl: cl, scores: map[string]*evalScore{}, queue: newEvalQueue(cl, c.Wait, con.err)}
-	go e.queue.watch(ctx, stop)
-	var wait sync.WaitGroup
-	free := make(chan struct{}, evalAhead)
-	for range max(c.Repeat, 1) {
-		for i := range cases {
-			for _, s := range subjects {
-				free <- struct{}{}
-				wait.Go(func() {
-					defer func() { <-free }()
-					e.runCase(ctx, i+1, cases[i], s)
-				})
-			}
-		}
+	if cfg.Subjects, err = c.perAgent(ctx, cl, set, cfg.Subjects); err != nil {
+		return err
 	}
-	wait.Wait()
-	if idle := new(api.Error); errors.As(context.Cause(ctx), &idle) {
-		return cmp.Or[error](c.show(con, e.report(subjects)), idle)
+	report, err := c.evaluate(ctx, con, set, cfg)
+	if report == nil {
+		return asUsage(err)
 	}
-	if e.err != nil {
-		return e.err
+	if e := c.show(con, report, threshold); e != nil || err != nil || ctx.Err() != nil {
+		return cmp.Or(e, err, ctx.Err())
 	}
-	return c.show(con, e.report(subjects))
-}
-
-// subject is a capability being evaluated, with a display name. With the zero value, each case runs with
-// the capability that the case itself specifies.
-type subject struct{ name, action, target string }
-
-func (c *evalCmd) subjects() (list []subject, err error) {
-	for _, v := range c.Against {
-		name, capability, ok := strings.Cut(v, "=")
-		action, target, err := api.SplitCapability(capability)
-		if !ok || name == "" || err != nil {
-			return nil, fmt.Errorf("--against %s: want NAME=ACTION:TARGET", v)
-		}
-		if slices.ContainsFunc(list, func(s subject) bool { return s.name == name }) {
-			return nil, fmt.Errorf("--against names %s twice", name)
-		}
-		list = append(list, subject{name, action, target})
-	}
-	if len(list) == 0 {
-		list = []subject{{}}
-	}
-	return list, nil
-}
-
-// readCases reads and validates the whole file before any task is submitted.
-func readCases(path string) (cases []evalCase, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	tasks := readTasks(f, nil)
-	for {
-		var x evalCase
-		switch _, err := tasks.decode(&x); {
-		case errors.Is(err, io.EOF) && len(cases) > 0:
-			return cases, nil
-		case errors.Is(err, io.EOF):
-			return nil, fmt.Errorf("%s has no tasks", path)
-		case err != nil:
-			return nil, fmt.Errorf("%s, task %d: %w", path, len(cases)+1, err)
-		case len(x.Expect) == 0:
-			return nil, fmt.Errorf("%s, task %d: expect is missing; set it to the correct result", path, len(cases)+1)
-		case x.IdempotencyKey != "":
-			return nil, fmt.Errorf("%s, task %d: remove idempotency_key, which would prevent repeated runs", path, len(cases)+1)
-		case len(cases) == maxCases:
-			return nil, fmt.Errorf("%s has more than %d tasks", path, maxCases)
-		}
-		cases = append(cases, x)
-	}
-}
-
-// evaluation collects the results of one run.
-type evaluation struct {
-	cl     *client.Client
-	queue  *evalQueue
-	mu     sync.Mutex // guards the fields below
-	scores map[string]*evalScore
-	wrong  []evalWrong
-	err    error
-}
-
-// runCase runs a case once. Retries are off unless the case sets a retry policy, because they would
-// inflate the score.
-func (e *evaluation) runCase(ctx context.Context, number int, x evalCase, s subject) {
-	if s.name != "" {
-		x.Action, x.Target = s.action, s.target
-	}
-	if x.RetryPolicy == nil {
-		x.RetryPolicy = &api.RetryPolicy{MaxRetries: new(int)}
-	}
-	v, err := e.cl.Submit(ctx, x.TaskSpec)
-	if err != nil {
-		e.fail(fmt.Errorf("task %d: %w", number, err))
-		return
-	}
-	capability := x.Action + ":" + x.Target
-	e.queue.add(capability, v.TaskID)
-	defer e.queue.remove(capability, v.TaskID)
-	t, err := e.cl.Wait(ctx, v.TaskID)
-	if err != nil && ctx.Err() != nil {
-		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-		defer cancel()
-		t, err = e.cl.Cancel(end, v.TaskID, "the evaluation ended")
-	}
-	if err != nil {
-		e.fail(fmt.Errorf("task %d: %w", number, err))
-		return
-	}
-	e.count(number, cmp.Or(s.name, t.AgentID, "nobody"), &t, x.Expect)
-}
-
-func (e *evaluation) fail(err error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.err = cmp.Or(e.err, err)
-}
-
-func (e *evaluation) count(number int, name string, t *api.Task, expect json.RawMessage) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	s := e.scores[name]
-	if s == nil {
-		s = &evalScore{Name: name}
-		e.scores[name] = s
-	}
-	s.Of++
-	if t.CompletedAt != nil {
-		s.took = append(s.took, t.CompletedAt.Sub(t.CreatedAt).Seconds())
-	}
-	if t.State == "completed" && text.Same(t.Result, expect) {
-		s.Right++
-		return
-	}
-	e.wrong = append(e.wrong, evalWrong{Name: name, Case: number, TaskID: t.TaskID, State: t.State, Result: t.Result, Expect: expect})
-}
-
-func (e *evaluation) report(subjects []subject) (r evalReport) {
-	for _, s := range e.scores {
-		s.Share = float64(s.Right) / float64(s.Of)
-		s.Low, s.High = wilson(s.Right, s.Of)
-		if slices.Sort(s.took); len(s.took) > 0 {
-			s.Seconds = s.took[len(s.took)/2]
-		}
-		r.Scores = append(r.Scores, *s)
-	}
-	place := func(s evalScore) int {
-		return slices.IndexFunc(subjects, func(x subject) bool { return x.name == s.Name })
-	}
-	slices.SortFunc(r.Scores, func(a, b evalScore) int {
-		return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(a.Name, b.Name))
-	})
-	if len(r.Scores) == 2 {
-		d := scoreDifference(r.Scores[0], r.Scores[1])
-		r.Difference = &d
-	}
-	slices.SortFunc(e.wrong, func(a, b evalWrong) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Case, b.Case)) })
-	r.Wrong = e.wrong
-	return r
-}
-
-// confidence is the z-score of a two-sided 95% confidence interval.
-const confidence = 1.959964
-
-// wilson returns the 95% Wilson score interval of a proportion, which stays accurate for few trials
-// and near 0 and 1. See E. B. Wilson, "Probable inference, the law of succession, and statistical
-// inference", 1927.
-func wilson(right, of int) (low, high float64) {
-	if of == 0 {
-		return 0, 1
-	}
-	n, z2 := float64(of), confidence*confidence
-	p := float64(right) / n
-	middle := (p + z2/(2*n)) / (1 + z2/n)
-	margin := confidence / (1 + z2/n) * math.Sqrt(p*(1-p)/n+z2/(4*n*n))
-	return max(middle-margin, 0), min(middle+margin, 1)
-}
-
-// scoreDifference returns b's pass rate minus a's, with a confidence interval. It uses method 10 of R. G.
-// Newcombe, "Interval estimation for the difference between independent proportions", 1998.
-func scoreDifference(a, b evalScore) evalScore {
-	d := b.Share - a.Share
-	return evalScore{Name: b.Name + " less " + a.Name, Share: d,
-		Low:  d - math.Hypot(b.Share-b.Low, a.High-a.Share),
-		High: d + math.Hypot(b.High-b.Share, a.Share-a.Low)}
-}
-
-func (c *evalCmd) show(con console, r evalReport) error {
-	if !c.Wrong {
-		r.Wrong = nil
-	}
-	if c.JSON {
-		return printJSON(con.out, r)
-	}
-	percent := func(x float64) string { return fmt.Sprintf("%.1f%%", 100*x) }
-	printList(con.out, "NAME CORRECT TOTAL SHARE 95%-INTERVAL MEDIAN", r.Scores, func(s evalScore) []string {
-		return []string{s.Name, fmt.Sprint(s.Right), fmt.Sprint(s.Of), percent(s.Share), percent(s.Low) + "–" + percent(s.High), fmt.Sprintf("%.2f s", s.Seconds)}
-	})
-	if d := r.Difference; d != nil {
-		verdict := "not statistically significant"
-		if d.Low > 0 || d.High < 0 {
-			verdict = "statistically significant"
-		}
-		if err := say(con.out, "\n%s: %+.1f points, interval %+.1f to %+.1f: %s\n", d.Name, 100*d.Share, 100*d.Low, 100*d.High, verdict); err != nil {
-			return err
-		}
-	}
-	for _, w := range r.Wrong {
-		if err := say(con.out, "%s, task %d (%s, %s): %s, want %s\n", w.Name, w.Case, w.TaskID, w.State, text.Excerpt(w.Result), text.Excerpt(w.Expect)); err != nil {
-			return err
-		}
+	if low := belowThreshold(report, threshold); low != nil {
+		return api.Errorf(422, 6, "below_threshold", api.RetryNo, "%s answered %d of %d correctly (%s); the threshold is %s",
+			low.Name, low.Right, low.Of, percent(low.Share), c.Threshold).WithHint("list the wrong answers and errors with --wrong")
 	}
 	return nil
 }
 
-const (
-	evalPollInterval = time.Second     // polling interval for stalled tasks
-	evalStallWarning = 3 * time.Second // stall duration before a warning is printed
-)
-
-// evalQueue tracks an evaluation's unfinished tasks and reports why they are waiting.
-type evalQueue struct {
-	cl      *client.Client
-	timeout time.Duration // stall timeout per capability; 0 means none
-	out     io.Writer
-	mu      sync.Mutex // guards the fields below
-	open    map[string][]string
-	ended   map[string]int
-	idle    map[string]stall
-}
-
-// stall records the time at which a capability's tasks last made progress.
-type stall struct {
-	since  time.Time
-	ended  int // number of the capability's tasks that had finished by then
-	warned bool
-}
-
-func newEvalQueue(cl *client.Client, timeout time.Duration, out io.Writer) *evalQueue {
-	return &evalQueue{cl: cl, timeout: timeout, out: out, open: map[string][]string{}, ended: map[string]int{}, idle: map[string]stall{}}
-}
-
-func (q *evalQueue) add(capability, id string) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.open[capability] = append(q.open[capability], id)
-}
-
-func (q *evalQueue) remove(capability, id string) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.ended[capability]++
-	if q.open[capability] = slices.DeleteFunc(q.open[capability], func(x string) bool { return x == id }); len(q.open[capability]) == 0 {
-		delete(q.open, capability)
-		delete(q.idle, capability)
+// evaluate runs the cases, with progress and the file of outcomes.
+func (c *evalCmd) evaluate(ctx context.Context, con console, set *eval.Set, cfg eval.Config) (_ *eval.Report, err error) {
+	outcomes := bufio.NewWriter(io.Discard)
+	if c.Out != "" {
+		in, _ := os.Stat(c.File)
+		if out, e := os.Stat(c.Out); e == nil && in != nil && os.SameFile(in, out) {
+			return nil, errors.New("--out would overwrite the cases")
+		}
+		f, e := os.Create(c.Out)
+		if e != nil {
+			return nil, e
+		}
+		outcomes.Reset(f)
+		defer func() { err = errors.Join(err, outcomes.Flush(), f.Close()) }()
 	}
-}
-
-// watch polls until ctx is done. It calls stop when a capability exceeds the stall timeout.
-func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
-	for sleep(ctx, evalPollInterval) {
-		for capability, ids := range q.stalled() {
-			if err := q.explainStall(ctx, capability, ids); err != nil {
-				stop(err)
-				return
-			}
+	p := newEvalProgress(con.err, len(set.Cases)*max(c.Repeat, 1)*len(cfg.Subjects))
+	if !c.Quiet {
+		defer p.start()()
+	}
+	cfg.Log, cfg.OnOutcome = p, func(o eval.Outcome) {
+		if p.count(o.Verdict); c.Out != "" {
+			_ = json.NewEncoder(outcomes).Encode(o) // Flush returns the error
 		}
 	}
+	limited, cancel := context.WithTimeout(ctx, c.Within)
+	defer cancel()
+	report, err := eval.Run(limited, set, cfg)
+	if report != nil && ctx.Err() == nil && limited.Err() != nil && len(report.Errors) > 0 {
+		say(p, "warning: --within %s has passed, so the results are partial\n", c.Within)
+	}
+	return report, err
 }
 
-// stalled returns the task IDs, by capability, that have waited long enough for a warning or a timeout.
-func (q *evalQueue) stalled() map[string][]string {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	found := map[string][]string{}
-	for capability, ids := range q.open {
-		x, ok := q.idle[capability]
-		if !ok || x.ended != q.ended[capability] {
-			q.idle[capability] = stall{since: time.Now(), ended: q.ended[capability]}
+// subjects returns the capabilities to evaluate. There is at least one, which may be the zero value.
+func (c *evalCmd) subjects() (list []eval.Subject, err error) {
+	switch {
+	case len(c.Against) > 0 && (c.Capability != "" || c.EachAgent || len(c.Agent) > 0):
+		return nil, errors.New("--against cannot be combined with --capability, --agent or --each-agent")
+	case c.EachAgent && len(c.Agent) > 0:
+		return nil, errors.New("use either --agent or --each-agent")
+	case len(c.Against) == 0:
+		action, target, err := capability(c.Capability)
+		return []eval.Subject{{Action: action, Target: target}}, err
+	}
+	for _, v := range c.Against {
+		name, can, named := strings.Cut(v, "=")
+		if !named {
+			can = v
+		}
+		action, target, err := api.SplitCapability(can)
+		if name == "" || err != nil {
+			return nil, fmt.Errorf("--against %s: want NAME=ACTION:TARGET", v)
+		}
+		if slices.ContainsFunc(list, func(s eval.Subject) bool { return s.Name == name }) {
+			return nil, fmt.Errorf("--against names %s twice", name)
+		}
+		list = append(list, eval.Subject{Name: name, Action: action, Target: target})
+	}
+	return list, nil
+}
+
+// perAgent replaces the only subject with one for each agent that --agent or --each-agent selects.
+func (c *evalCmd) perAgent(ctx context.Context, cl *client.Client, set *eval.Set, list []eval.Subject) ([]eval.Subject, error) {
+	if !c.EachAgent && len(c.Agent) == 0 {
+		return list, nil
+	}
+	s, agents, checked := list[0], slices.Clone(c.Agent), map[string]bool{}
+	for i := range set.Cases {
+		can := c.Capability
+		if t := &set.Cases[i].Task; can == "" {
+			can = t.Action + ":" + t.Target
+		}
+		if checked[can] {
 			continue
 		}
-		if idle := time.Since(x.since); idle >= evalStallWarning && !x.warned || q.timeout > 0 && idle >= q.timeout {
-			found[capability] = slices.Clone(ids)
+		able, err := eval.CapableAgents(ctx, cl, c.Fleet, can)
+		if err != nil {
+			return nil, err
+		}
+		if checked[can] = true; c.EachAgent && i == 0 {
+			agents = able
+		}
+		for _, id := range c.Agent {
+			if !slices.Contains(able, id) {
+				return nil, api.Errorf(409, 6, "agent_not_at_work", api.RetryLater, "agent %s is not running, or does not offer %s", id, can).WithHint("quorate agent list --can %s", can)
+			}
+		}
+		if agents = slices.DeleteFunc(agents, func(id string) bool { return !slices.Contains(able, id) }); len(agents) == 0 {
+			return nil, api.Errorf(504, 5, "nobody_came", api.RetryLater, "no running agent offers %s and the capabilities of the cases before it", can).WithHint("quorate agent list --can %s", can)
 		}
 	}
-	return found
+	list = nil
+	for i, id := range agents {
+		if s.Name, s.Agent = id, id; slices.Index(agents, id) == i {
+			list = append(list, s)
+		}
+	}
+	return list, nil
 }
 
-// explainStall prints why a capability's tasks are waiting. It prints nothing if an agent is running one of
-// them. It returns an error once the stall timeout has passed.
-func (q *evalQueue) explainStall(ctx context.Context, capability string, ids []string) error {
-	for _, id := range ids {
-		t, err := q.cl.Task(ctx, id, 0)
-		if err != nil || t.CompletedAt != nil || t.State == "assigned" || t.State == "running" { // the goroutine waiting for the task reports errors
-			q.mu.Lock()
-			delete(q.idle, capability)
-			q.mu.Unlock()
-			return nil
+// parseShare parses 0.9 or 90%. It returns nil for an empty string.
+func parseShare(s string) (*float64, error) {
+	if s == "" {
+		return nil, nil
+	}
+	number, isPercent := strings.CutSuffix(strings.TrimSpace(s), "%")
+	share, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	if isPercent {
+		share /= 100
+	}
+	if err != nil || !(share >= 0 && share <= 1) {
+		return nil, fmt.Errorf("%s is not a share; want one from 0 to 1, such as 0.9, or a percentage such as 90%%", s)
+	}
+	return &share, nil
+}
+
+// belowThreshold returns the first candidate that misses the threshold, or nil.
+func belowThreshold(r *eval.Report, threshold *float64) *eval.Score {
+	const roundingError = 1e-12
+	list := r.Candidates()
+	for i := range list {
+		if threshold != nil && list[i].Share < *threshold-roundingError {
+			return &list[i]
 		}
-	}
-	why, err := q.cl.Why(ctx, ids[0])
-	if err != nil {
-		return nil
-	}
-	q.mu.Lock()
-	x, still := q.idle[capability]
-	if still {
-		q.idle[capability] = stall{since: x.since, ended: x.ended, warned: true}
-	}
-	q.mu.Unlock()
-	if !still { // the last task finished meanwhile
-		return nil
-	}
-	if !x.warned {
-		say(q.out, "%s: task %s %s\n", capability, why.TaskID, why.Summary)
-		for _, d := range why.Details {
-			say(q.out, "  %s\n", d)
-		}
-	}
-	if q.timeout > 0 && time.Since(x.since) >= q.timeout {
-		return api.Errorf(504, 5, "nobody_came", api.RetryLater, "no agent took a task for %s within %s", capability, q.timeout).WithHint("quorate agent list --can %s", capability)
 	}
 	return nil
 }

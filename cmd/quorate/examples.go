@@ -118,6 +118,9 @@ var examples = map[string][]string{
 	"gate remove": {"quorate gate remove tests"},
 	"eval": {
 		"quorate eval cases.jsonl --wrong",
+		"quorate eval gsm8k.jsonl --capability answer:math --first 50 --threshold 90%",
+		"quorate eval cases.csv --capability answer:math --expect-field total --scorer numeric --each-agent",
+		"quorate eval promptfooconfig.yaml --capability write:reply --judge review:reply",
 		"quorate eval cases.jsonl --against v1=answer:old --against v2=answer:new",
 	},
 	"blueprint match":     {"quorate blueprint match", "quorate blueprint match --ram 64 --gpu nvidia"},

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/taskfile"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -66,7 +67,7 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 			return usageError{fmt.Errorf("%s %w; nothing was submitted", name, err)}
 		}
 	}
-	if err := b.submitAll(ctx, readTasks(in, defaults)); err != nil {
+	if err := b.submitAll(ctx, taskfile.NewReader(in, defaults)); err != nil {
 		if b.submitted() > 0 || b.unknownNote != "" {
 			say(con.err, "%d tasks were submitted, all before line %d%s\n", b.submitted(), b.next, b.unknownNote)
 		}
@@ -101,8 +102,8 @@ func checkTasks(f *os.File, defaults []byte, b *batcher) error {
 	if fi, statErr := f.Stat(); err != nil || statErr != nil || !fi.Mode().IsRegular() {
 		return nil
 	}
-	for r := readTasks(f, defaults); err == nil; {
-		_, _, err = r.next()
+	for r := taskfile.NewReader(f, defaults); err == nil; {
+		_, _, err = r.Next()
 	}
 	if !errors.Is(err, io.EOF) {
 		return err
@@ -140,13 +141,13 @@ type readTask struct {
 
 // submitAll submits the tasks from r. After a syntax error, it submits the tasks that are still buffered
 // only if it has already submitted earlier ones.
-func (b *batcher) submitAll(ctx context.Context, r *taskFile) error {
+func (b *batcher) submitAll(ctx context.Context, r *taskfile.Reader) error {
 	tasks, done := make(chan readTask, fileChunk), make(chan struct{})
 	defer close(done)
 	go func() { // exits at the end of input, or at the first read after submitAll returns
 		for {
 			var t readTask
-			t.spec, t.line, t.err = r.next()
+			t.spec, t.line, t.err = r.Next()
 			select {
 			case tasks <- t:
 			case <-done:

@@ -282,10 +282,18 @@ func (c *Client) Doctor(ctx context.Context) (api.Doctor, error) {
 // returns an error, and returns that error. If the node fails, Events resumes on the next one. Each
 // shard's records are delivered once and in order.
 func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) error) error {
+	return c.WatchEvents(ctx, api.EventRequest{After: after}, func() {}, fn)
+}
+
+// WatchEvents is like [Client.Events], but streams only the records that match the agent, verb, task,
+// fleet and session of the request's filter. It calls connected each time that a stream has opened.
+func (c *Client) WatchEvents(ctx context.Context, r api.EventRequest, connected func(), fn func(api.Event) error) error {
+	after, f := r.After, r.Filter
+	filter := query("agent_id", f.AgentID, "verb", f.Verb, "task_id", f.TaskID, "fleet_id", f.FleetID, "session_id", f.SessionID)
 	pause := backoff{patience: c.patience}
 	for {
 		at := c.nodes.current()
-		last, err := c.events(ctx, at, after, fn)
+		last, err := c.events(ctx, at, after, filter, connected, fn)
 		var stop stopped
 		switch {
 		case errors.As(err, &stop):
@@ -311,14 +319,17 @@ func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) er
 type stopped struct{ error }
 
 // events reads one node's event stream and returns the ID to resume from.
-func (c *Client) events(ctx context.Context, at *endpoint, after string, fn func(api.Event) error) (string, error) {
+func (c *Client) events(ctx context.Context, at *endpoint, after string, filter url.Values, connected func(), fn func(api.Event) error) (string, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silent := time.AfterFunc(eventSilence, func() { cancel(errSilent) })
 	defer silent.Stop()
 	path := "/v1/events"
-	if after == "start" {
-		path += "?from=start"
+	if filter.Del("from"); after == "start" {
+		filter.Set("from", "start")
+	}
+	if len(filter) > 0 {
+		path += "?" + filter.Encode()
 	}
 	req, err := http.NewRequestWithContext(ctx, "GET", at.url+path, nil)
 	if err != nil {
@@ -336,6 +347,7 @@ func (c *Client) events(ctx context.Context, at *endpoint, after string, fn func
 		return after, read(resp, nil)
 	}
 	defer resp.Body.Close()
+	connected()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, maxEventBytes)
 	var id, name string

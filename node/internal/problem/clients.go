@@ -47,6 +47,11 @@ var (
 		hint:    "start the agent, then run the test again",
 	})
 	_ = declare(entry{
+		code: "below_threshold", status: 422, layer: 6, retry: api.RetryNo, local: true,
+		meaning: "A candidate in quorate eval answered fewer cases correctly than --threshold requires.",
+		hint:    "list the wrong answers and errors with --wrong",
+	})
+	_ = declare(entry{
 		code: "not_a_capability", status: 422, layer: 6, retry: api.RetryNo, local: true,
 		meaning: "The capability to test is not in the agent's manifest.",
 		varies:  "The hint lists the agent's capabilities.",

@@ -1,4 +1,5 @@
-package main
+// Package taskfile reads the JSON files of quorate submit --file and quorate eval, one object at a time.
+package taskfile
 
 import (
 	"bufio"
@@ -17,9 +18,9 @@ import (
 // whitespace.
 const maxTaskBytes = 16 << 20
 
-// taskFile reads tasks from JSON Lines, concatenated JSON objects or JSON arrays. It holds one task
+// Reader reads tasks from JSON Lines, concatenated JSON objects or JSON arrays. It holds one task
 // in memory at a time.
-type taskFile struct {
+type Reader struct {
 	in       *bufio.Reader
 	defaults []byte // JSON defaults for each task, or nil
 	last     byte   // last byte read; line and column give its 1-based position
@@ -31,19 +32,20 @@ type taskFile struct {
 	buf      []byte
 }
 
-func readTasks(in io.Reader, defaults []byte) *taskFile {
-	return &taskFile{in: bufio.NewReaderSize(textfile.NewReader(in), 64<<10), defaults: defaults, line: 1}
+// NewReader returns a Reader that applies defaults, a JSON object or nil, to each task.
+func NewReader(in io.Reader, defaults []byte) *Reader {
+	return &Reader{in: bufio.NewReaderSize(textfile.NewReader(in), 64<<10), defaults: defaults, line: 1}
 }
 
-// next returns the next task and its starting line, or io.EOF after the last task. Syntax errors
+// Next returns the next task and its starting line, or io.EOF after the last task. Syntax errors
 // include the line number.
-func (f *taskFile) next() (s api.TaskSpec, line int, err error) {
-	line, err = f.decode(&s)
+func (f *Reader) Next() (s api.TaskSpec, line int, err error) {
+	line, err = f.Decode(&s)
 	return s, line, err
 }
 
-// decode is like the next method, but decodes into a value of any type.
-func (f *taskFile) decode(v any) (line int, err error) {
+// Decode is like [Reader.Next], but decodes into a value of any type.
+func (f *Reader) Decode(v any) (line int, err error) {
 	for {
 		if err := f.skip(); err != nil {
 			return f.line, err
@@ -70,11 +72,11 @@ func (f *taskFile) decode(v any) (line int, err error) {
 	}
 }
 
-func (f *taskFile) wrong(format string, args ...any) error {
+func (f *Reader) wrong(format string, args ...any) error {
 	return fmt.Errorf("line %d, byte %d: %s", f.line, f.column, fmt.Sprintf(format, args...))
 }
 
-func (f *taskFile) read() error {
+func (f *Reader) read() error {
 	if f.last == '\n' {
 		f.line, f.column = f.line+1, 0
 	}
@@ -86,7 +88,7 @@ func (f *taskFile) read() error {
 
 // skip advances past whitespace and byte-order marks, which appear mid-stream in concatenated
 // files.
-func (f *taskFile) skip() error {
+func (f *Reader) skip() error {
 	for {
 		err := f.read()
 		switch {
@@ -106,7 +108,7 @@ func (f *taskFile) skip() error {
 }
 
 // task decodes an object whose opening brace was already read.
-func (f *taskFile) task(v any) (line int, err error) {
+func (f *Reader) task(v any) (line int, err error) {
 	line, column := f.line, f.column
 	if err := f.object(); err != nil {
 		return line, err
@@ -122,7 +124,7 @@ func (f *taskFile) task(v any) (line int, err error) {
 	}
 	switch fault := text.JSON(f.buf); {
 	case fault == nil:
-		return line, fmt.Errorf("line %d: %w", line, plainError(e))
+		return line, fmt.Errorf("line %d: %w", line, PlainError(e))
 	case fault.At == len(f.buf):
 		return line, fmt.Errorf("line %d: the task object is not closed", line)
 	default:
@@ -130,8 +132,8 @@ func (f *taskFile) task(v any) (line int, err error) {
 	}
 }
 
-// plainError returns e's detail and hint without the layer and code, for errors in user input.
-func plainError(e *api.Error) error {
+// PlainError returns e's detail and hint without the layer and code, for errors in user input.
+func PlainError(e *api.Error) error {
 	if e.Hint == "" {
 		return errors.New(e.Detail)
 	}
@@ -139,7 +141,7 @@ func plainError(e *api.Error) error {
 }
 
 // object copies an object into buf, up to its closing brace or an unterminated string.
-func (f *taskFile) object() error {
+func (f *Reader) object() error {
 	line := f.line
 	f.buf = append(f.buf[:0], '{')
 	quoted, escaped := false, false
