@@ -155,6 +155,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.tokenService.FirstToken, _ = authn.ReadToken(cfg.FirstToken) // validated; empty if there is none
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, n.fleets, cfg.ring)
+	n.secrets.FleetOfTask = n.tasks.FleetOf
 	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)
 	n.ids = identity.New(n.Router, n.fleets)
 	n.agents.ClaimID = n.ids.Claim

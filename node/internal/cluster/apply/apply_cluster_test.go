@@ -31,7 +31,7 @@ const everything = `
 - {kind: webhook, name: alerts, fleet_id: web, url: "http://10.9.9.9/hook", states: [failed], secret_env: APPLY_TEST_SECRET}
 - {kind: webhook_host, host: 10.9.9.9}
 - {kind: WebhookHost, host: Example.ORG.}
-- {kind: budget, name: web-llm, fleet_id: web, credential: llm, money_per_day: 0.1234567891234}
+- {kind: budget, name: web-llm, fleet_id: web, credential: llm, money_per_day: 0.1234567891234, money_per_month: 30, tokens_per_task: 5000}
 - {kind: credential, name: llm, fleet_id: web, origin: "https://LLM.example/", header: "x-key:@-", allow: ["GET /**"], secret_env: APPLY_TEST_SECRET}
 - {kind: gate, name: tests, fleet_id: web, schema: {type: object, required: [ok]}}
 - {kind: gate, name: pay-total, fleet_id: pay, expression: "result.total > 0"}

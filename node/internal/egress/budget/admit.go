@@ -62,6 +62,12 @@ func (t *Ticket) cold(m ledger.Meter) bool { return metered(m) && !t.Free && !t.
 // calls hold the remainder. Its errors are meant for the client.
 func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait)}
+	if !k.caughtUp.Load() { // after a restart, the replica may have a credential but not yet its budget
+		if err := k.Cluster.Fresh(ctx); err != nil {
+			return nil, err
+		}
+		k.caughtUp.Store(true)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.open()

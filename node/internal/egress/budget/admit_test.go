@@ -201,6 +201,16 @@ func TestShareOfALostNodeCountsAsSpent(t *testing.T) {
 	}
 }
 
+func TestRestartedNodeCatchesUpBeforeItsFirstCall(t *testing.T) {
+	runCluster(t, ledger.Format3, func(c *testCluster) {
+		n := c.node(0)
+		n.kill() // it cannot catch up
+		if _, err := n.Admit(c.t.Context(), Request{}); err == nil {
+			t.Error("a node that may not know every budget admitted a call")
+		}
+	})
+}
+
 func TestBudgetsWorkDuringAnUpgrade(t *testing.T) {
 	runCluster(t, ledger.Format2, func(c *testCluster) {
 		c.setLimit(tokens, 20_000)

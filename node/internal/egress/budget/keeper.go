@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/ledger"
@@ -37,7 +38,8 @@ type Config struct {
 // Keeper holds a node's budget shares and its unrecorded calls.
 type Keeper struct {
 	Config
-	wake chan struct{} // capacity 1: Run may have something to send
+	wake     chan struct{} // capacity 1: Run may have something to send
+	caughtUp atomic.Bool   // the replica has been current since the process started
 
 	mu       sync.Mutex
 	budgets  []*ledger.Budget // sorted by name; replaced, never modified

@@ -24,30 +24,44 @@ const (
 var fields = [ledger.LastMeter + 1]string{ledger.MeterCalls: "calls_per_minute", ledger.MeterTokens: "tokens_per_day", ledger.MeterNano: "money_per_day", ledger.MeterOpen: "calls_at_once",
 	ledger.MeterMonthTokens: "tokens_per_month", ledger.MeterMonthNano: "money_per_month", ledger.MeterTaskTokens: "tokens_per_task", ledger.MeterTaskNano: "money_per_task"}
 
+// budgetState is a budget with its current accounts.
+type budgetState struct {
+	*ledger.Budget
+	fleetManaged bool
+	accounts     []ledger.Account
+}
+
+func (n *Credentials) budgetStates() (list []budgetState) {
+	now := n.LedgerMillis()
+	n.Control.View(func(c *ledger.Control) {
+		for _, b := range c.Budgets() {
+			list = append(list, budgetState{b, c.ManagedBy(ledger.TableBudgets, b.Name) != "", c.Accounts(b, now)})
+		}
+	})
+	return list
+}
+
 func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, error) {
 	out := api.BudgetList{Budgets: []api.Budget{}}
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err
 	}
-	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
-		for _, b := range c.Budgets() {
-			v := budgetToAPI(b, c.ManagedBy(ledger.TableBudgets, b.Name) != "")
-			var tasks []api.BudgetUse
-			for _, a := range c.Accounts(b, now) {
-				if u := n.use(b, &a); u.TaskID != "" {
-					tasks = append(tasks, u)
-				} else {
-					v.Use = append(v.Use, u)
-				}
+	for _, b := range n.budgetStates() {
+		v := budgetToAPI(b.Budget, b.fleetManaged)
+		var tasks []api.BudgetUse
+		for _, a := range b.accounts {
+			if u := n.use(b.Budget, &a); u.TaskID != "" {
+				tasks = append(tasks, u)
+			} else {
+				v.Use = append(v.Use, u)
 			}
-			sorting.Stable(tasks, func(a, b api.BudgetUse) int {
-				return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Spent, a.Spent))
-			})
-			v.Use = append(v.Use, tasks[:min(len(tasks), maxListedTasks)]...)
-			out.Budgets = append(out.Budgets, v)
 		}
-	})
+		sorting.Stable(tasks, func(a, b api.BudgetUse) int {
+			return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Spent, a.Spent))
+		})
+		v.Use = append(v.Use, tasks[:min(len(tasks), maxListedTasks)]...)
+		out.Budgets = append(out.Budgets, v)
+	}
 	return out, nil
 }
 
@@ -85,22 +99,20 @@ func (n *Credentials) use(b *ledger.Budget, a *ledger.Account) api.BudgetUse {
 func (n *Credentials) checkBudgets(add route.AddCheck) {
 	var spent, unaccounted []string
 	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
-		for _, b := range c.Budgets() {
-			for _, a := range c.Accounts(b, now) {
-				if !a.Meter.Money() && !a.Meter.Tokens() || a.Meter.PerTask() && a.Millis < now-taskWarnMillis {
-					continue
-				}
-				u := n.use(b, &a)
-				if u.Percent >= nearlySpent {
-					spent = append(spent, b.Name)
-				}
-				if u.Unaccounted > 0 {
-					unaccounted = append(unaccounted, b.Name)
-				}
+	for _, b := range n.budgetStates() {
+		for _, a := range b.accounts {
+			if !a.Meter.Money() && !a.Meter.Tokens() || a.Meter.PerTask() && a.Millis < now-taskWarnMillis {
+				continue
+			}
+			u := n.use(b.Budget, &a)
+			if u.Percent >= nearlySpent {
+				spent = append(spent, b.Name)
+			}
+			if u.Unaccounted > 0 {
+				unaccounted = append(unaccounted, b.Name)
 			}
 		}
-	})
+	}
 	if len(spent) > 0 {
 		add(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent",
 			"these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(spent), ", "))

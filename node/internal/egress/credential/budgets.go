@@ -3,6 +3,7 @@ package credential
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -57,7 +58,25 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 	b.Millis = n.LedgerMillis()
 	out := budgetToAPI(&b, in.FleetManaged)
 	out.Warning = n.budgetWarning(&b)
+	out.Warning = cmp.Or(n.taskWarning(ctx, &out), out.Warning)
 	return out, nil
+}
+
+// taskWarning returns why a budget for one task matches no calls, or "". It does not reveal another fleet's tasks.
+func (n *Credentials) taskWarning(ctx context.Context, b *api.Budget) string {
+	if b.TaskID == "" {
+		return ""
+	}
+	fleet, err := n.FleetOfTask(ctx, b.TaskID)
+	switch {
+	case err != nil && problem.From(err).Retry != api.RetryNo:
+		return "" // the task may exist
+	case err == nil && fleet != "" && cmp.Or(b.FleetID, fleet) == fleet && api.CallerOf(ctx).Sees(fleet):
+		return ""
+	case b.FleetID != "":
+		return fmt.Sprintf("fleet %s has no task %s, so budget %s may limit nothing", b.FleetID, b.TaskID, b.Name)
+	}
+	return fmt.Sprintf("there is no task %s, so budget %s may limit nothing", b.TaskID, b.Name)
 }
 
 // changeBudget commits a put or a removal. manager is the fleet that manages the budget, if any. The

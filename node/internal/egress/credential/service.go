@@ -24,6 +24,8 @@ type Credentials struct {
 	*route.Router
 	// AllowsPrivate reports whether the allowlist permits a host's private addresses.
 	AllowsPrivate func(host string) bool
+	// FleetOfTask returns the fleet of a task.
+	FleetOfTask func(ctx context.Context, id string) (string, error)
 
 	fleets *fleet.Service
 	ring   *keyring.Ring                      // nil if the cluster has no key

@@ -13,6 +13,13 @@ import (
 // maxThrottled limits the held tasks that a node examines for one rejected call.
 const maxThrottled = 1024
 
+// A task that waits more than a day for a monthly budget is tried again after recheckMillis, because
+// raising the limit does not wake it.
+const (
+	dayMillis     = 24 * 3600_000
+	recheckMillis = 3600_000
+)
+
 // throttleNotice notifies nodes that a call was rate limited until a known time.
 type throttleNotice struct {
 	Caller heldTasksRequest `json:"caller"`
@@ -38,6 +45,8 @@ func (n *Proxy) refused(c *call, err error) {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "budget_spent" && e.Retry == api.RetryNo {
 		c.tasks.Task = c.who.Task // the caller's other tasks have budgets of their own
 		n.throttle(c, lease.NeverResets, e.Detail)
+	} else if ok && e.Code == "budget_spent" && e.After > dayMillis {
+		n.throttle(c, n.LedgerMillis()+recheckMillis, e.Detail)
 	} else if ok && (e.Code == "budget_spent" || e.Code == "upstream_busy") {
 		n.throttle(c, n.LedgerMillis()+int64(e.After), e.Detail)
 	}

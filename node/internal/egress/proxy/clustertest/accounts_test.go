@@ -165,11 +165,30 @@ func TestLoweredBudgetBindsAPartitionedNode(t *testing.T) {
 	})
 }
 
+func TestMonthlyBudgetDefersATaskForAnHour(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) { // virtual time starts on the first of a month
+		m.set(api.Budget{Name: "b", MonthMoney: 1})
+		id := m.Submit(api.TaskSpec{Action: "do", Target: "it"})
+		l := m.Lease("w")
+		m.burst(2, id, 1, 1, m.Nodes[0])
+		m.Settle("w", l, api.Settlement{Verdict: api.VerdictFail})
+		if task := m.Task(id); task.ReadyAt == nil || time.Until(*task.ReadyAt).Round(time.Minute) != time.Hour || !strings.Contains(task.LastError, "1 money a month") {
+			t.Errorf("%+v", task)
+		}
+	})
+}
+
 func TestInvalidBudgets(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		for _, b := range []api.Budget{{TaskID: "nonsense", Money: 1}, {MonthMoney: -1}, {TaskMoney: 1e-9}, {TaskMoney: 2e6}, {MonthTokens: 1 << 51}} {
 			b.Name = "b"
 			c.ExpectCode("invalid_budget", nodetest.Err(c.Admin.PutBudget(t.Context(), b)))
+		}
+		id := c.Submit(api.TaskSpec{Action: "do", Target: "it", FleetID: "pay"})
+		for fleet, want := range map[string]string{"": "", "pay": "", "web": "fleet web has no task " + id + ", so budget b may limit nothing"} {
+			if b, err := c.Admin.PutBudget(t.Context(), api.Budget{Name: "b", FleetID: fleet, TaskID: id, TaskTokens: 1}); err != nil || b.Warning != want {
+				t.Errorf("fleet %q: %+v, %v", fleet, b, err)
+			}
 		}
 	})
 }
