@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -25,6 +26,9 @@ type paidModel struct {
 
 func runPaidModel(t *testing.T, test func(*testing.T, *paidModel)) {
 	nodetest.Run(t, nodetest.Options{Secure: true, Shards: 2, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		if left := time.Until(time.Now().Truncate(24 * time.Hour).Add(24 * time.Hour)); left < 5*time.Minute {
+			c.Advance(left) // virtual time starts at the real time, and budgets reset at midnight
+		}
 		m := &paidModel{Cluster: c, http: c.HTTP(c.Token(api.NewToken{Name: "w", Roles: []string{api.RoleAgent}, Agents: []string{"w"}}))}
 		m.delay.Store(int64(200 * time.Millisecond))
 		origin, _ := c.Mock(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -138,7 +142,7 @@ func TestCallsOfAKilledNodeAreCharged(t *testing.T) {
 		if leader := m.Leader(0); !m.warns(leader, "budget shares") {
 			t.Error("doctor does not report the share of the killed node")
 		}
-		m.burst(120, "", 80, 94, m.Running()...)
+		m.burst(120, "", 80, 96, m.Running()...)
 		victim.Restart()
 		m.AwaitReady()
 		m.expectBill()
@@ -166,13 +170,17 @@ func TestLoweredBudgetBindsAPartitionedNode(t *testing.T) {
 }
 
 func TestMonthlyBudgetDefersATaskForAnHour(t *testing.T) {
-	runPaidModel(t, func(t *testing.T, m *paidModel) { // virtual time starts on the first of a month
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", MonthMoney: 1})
 		id := m.Submit(api.TaskSpec{Action: "do", Target: "it"})
 		l := m.Lease("w")
 		m.burst(2, id, 1, 1, m.Nodes[0])
 		m.Settle("w", l, api.Settlement{Verdict: api.VerdictFail})
-		if task := m.Task(id); task.ReadyAt == nil || time.Until(*task.ReadyAt).Round(time.Minute) != time.Hour || !strings.Contains(task.LastError, "1 money a month") {
+		want := time.UnixMilli(ledger.MeterMonthNano.End(ledger.MeterMonthNano.Window(time.Now().UnixMilli())))
+		if time.Until(want) > 24*time.Hour {
+			want = time.Now().Add(time.Hour)
+		}
+		if task := m.Task(id); task.NotBefore == nil || task.NotBefore.Sub(want).Abs() > time.Minute || !strings.Contains(task.LastError, "1 money a month") {
 			t.Errorf("%+v", task)
 		}
 	})
