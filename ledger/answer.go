@@ -1,6 +1,11 @@
 package ledger
 
-import "unicode/utf8"
+import (
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
 
 // The ledger has its own JSON reader and writer. A library's parser may change between releases,
 // and replaying a log must always give the same result.
@@ -161,4 +166,51 @@ func appendQuoted(dst []byte, s string) []byte {
 		}
 	}
 	return append(dst, '"')
+}
+
+// decodeString decodes b if it is exactly one JSON string. Unlike unquoteJSON, it decodes every escape.
+func decodeString(b []byte) (string, bool) {
+	if len(b) < 2 || b[0] != '"' || jsonLength(b) != len(b) {
+		return "", false
+	}
+	var out strings.Builder
+	for s := string(b[1 : len(b)-1]); s != ""; {
+		plain, escape, found := strings.Cut(s, `\`)
+		if out.WriteString(plain); !found || escape == "" {
+			break
+		}
+		r, n := rune(escape[0]), 1
+		if i := strings.IndexByte("bfnrt", escape[0]); i >= 0 {
+			r = rune("\b\f\n\r\t"[i])
+		} else if high, ok := unicodeEscape(escape); ok {
+			r, n = high, 5
+			if low, ok := unicodeEscape(strings.TrimPrefix(escape[n:], `\`)); ok && utf16.IsSurrogate(high) && escape[n] == '\\' {
+				r, n = utf16.DecodeRune(high, low), 11
+			}
+		}
+		out.WriteRune(r)
+		s = escape[n:]
+	}
+	return out.String(), true
+}
+
+// unicodeEscape parses the uXXXX at the start of s.
+func unicodeEscape(s string) (rune, bool) {
+	if len(s) < 5 || s[0] != 'u' {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(s[1:5], 16, 16)
+	return rune(n), err == nil
+}
+
+// memberOf returns the value of an object's member, whose name is given with its quotes, or nil.
+func memberOf(object []byte, quoted string) (value []byte) {
+	if b := skipSpace(object); len(b) > 0 && b[0] == '{' {
+		eachMember(b, func(name string, v []byte) {
+			if name == quoted {
+				value = v
+			}
+		})
+	}
+	return value
 }

@@ -1,10 +1,6 @@
 package ledger
 
-import (
-	"strconv"
-	"strings"
-	"unicode/utf16"
-)
+import "strings"
 
 // defaultRefusal is the reason of a check that refuses a result without giving one.
 const defaultRefusal = "the check refused it"
@@ -92,41 +88,6 @@ func singleLine(s string) string {
 		}
 		return r
 	}, s), " ")
-}
-
-// decodeString decodes b if it is exactly one JSON string. Unlike unquoteJSON, it decodes every escape.
-func decodeString(b []byte) (string, bool) {
-	if len(b) < 2 || b[0] != '"' || jsonLength(b) != len(b) {
-		return "", false
-	}
-	var out strings.Builder
-	for s := string(b[1 : len(b)-1]); s != ""; {
-		plain, escape, found := strings.Cut(s, `\`)
-		if out.WriteString(plain); !found || escape == "" {
-			break
-		}
-		r, n := rune(escape[0]), 1
-		if i := strings.IndexByte("bfnrt", escape[0]); i >= 0 {
-			r = rune("\b\f\n\r\t"[i])
-		} else if high, ok := unicodeEscape(escape); ok {
-			r, n = high, 5
-			if low, ok := unicodeEscape(strings.TrimPrefix(escape[n:], `\`)); ok && utf16.IsSurrogate(high) && escape[n] == '\\' {
-				r, n = utf16.DecodeRune(high, low), 11
-			}
-		}
-		out.WriteRune(r)
-		s = escape[n:]
-	}
-	return out.String(), true
-}
-
-// unicodeEscape parses the uXXXX at the start of s.
-func unicodeEscape(s string) (rune, bool) {
-	if len(s) < 5 || s[0] != 'u' {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(s[1:5], 16, 16)
-	return rune(n), err == nil
 }
 
 // lacksVerdict reports whether e is a check task for which result is no verdict.

@@ -66,15 +66,3 @@ func gateScope(text []byte) (fleet, capability string) {
 	}
 	return fleet, capability
 }
-
-// memberOf returns the value of an object's member, whose name is given with its quotes, or nil.
-func memberOf(object []byte, quoted string) (value []byte) {
-	if b := skipSpace(object); len(b) > 0 && b[0] == '{' {
-		eachMember(b, func(name string, v []byte) {
-			if name == quoted {
-				value = v
-			}
-		})
-	}
-	return value
-}

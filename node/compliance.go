@@ -2,6 +2,7 @@ package node
 
 import (
 	"io"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -18,8 +19,28 @@ type (
 	ComplianceVerified = report.Verified
 )
 
-// WriteComplianceReport writes a single-page report from an audit log export. It needs no cluster,
-// and its memory use does not grow with the log.
+// Types for verifying a whole compliance report.
+type (
+	ComplianceVerifyOptions = report.Options
+	ComplianceExport        = report.Export
+)
+
+// ComplianceScopeError means that the audit log has no regulation or fleet of the name that a report was asked for.
+type ComplianceScopeError = report.ScopeError
+
+// ErrReportUnsigned means that a report has no signature, and that there is no export to compare it with.
+var ErrReportUnsigned = report.ErrUnsigned
+
+// CompliancePeriod parses a year, month or day into a time range. The default is the month of now.
+func CompliancePeriod(s string, now time.Time) (from, to time.Time, err error) {
+	return report.Period(s, now)
+}
+
+// ComplianceTotals returns the totals of a report as text, given its first few kilobytes.
+func ComplianceTotals(start []byte) string { return report.Totals(start) }
+
+// WriteComplianceReport writes an unsigned report from an audit log export. It needs no cluster,
+// and its memory use does not grow with the log. The client's ComplianceReport method returns a signed one.
 func WriteComplianceReport(page io.Writer, export io.Reader, c ComplianceReport) (ComplianceSummary, error) {
 	return report.Write(page, export, c)
 }
@@ -33,8 +54,16 @@ const ComplianceReportStart = report.PageStart
 
 // VerifyComplianceReport verifies a report against the public keys that sign the audit log. The parameter
 // need is the number of signatures required; if it is 0, a majority is required.
+//
+// A signed report is verified as a whole. Of an unsigned page, only the rows with proofs are verified, and the
+// result's Whole field is false. [VerifyWholeComplianceReport] rejects such a page.
 func VerifyComplianceReport(page io.Reader, keys []string, need int) (ComplianceVerified, error) {
-	return report.Verify(page, keys, need)
+	return report.Verify(page, report.Options{Keys: keys, Need: need, RowsOnly: true})
+}
+
+// VerifyWholeComplianceReport fails if anything in a report was changed, unless o.RowsOnly is set.
+func VerifyWholeComplianceReport(page io.Reader, o ComplianceVerifyOptions) (ComplianceVerified, error) {
+	return report.Verify(page, o)
 }
 
 // Types for replaying past audit records against a rule pack.

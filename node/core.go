@@ -29,6 +29,7 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/policy/reporting"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/registry"
 	"github.com/quorate/quorate/node/internal/registry/blueprint"
@@ -196,6 +197,7 @@ func listServices(n *core, cfg Config, tenants *ops.Tenants) {
 	n.services = append(n.services, n.streams, n.files, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
+	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, buildChecks(n)...)
 	if cfg.OTLPEndpoint != "" {
 		n.services = append(n.services, telemetry.New(n.Router, n.audit, *cfg.spans()))

@@ -13,7 +13,7 @@ var services = []string{
 	"auth/keyring", "cluster/resource", "cluster/fleet", "cluster/meter", "work/quota", "work/limit", "egress/credential", "registry/identity", "registry/trust",
 	"collab/pitfall", "collab/message", "collab/election",
 	"audit", "egress/telemetry",
-	"policy/rules", "policy/quality", "registry/blueprint",
+	"policy/rules", "policy/quality", "policy/reporting", "registry/blueprint",
 	"work/tasks", "work/steps", "work/streams", "work/taskfile", "egress/webhook", "egress/remote", "work/agents", "work/handoff", "work/schedule",
 	"registry", "registry/certification", "egress/budget", "egress/proxy", "collab/reserve",
 	"cluster/members", "cluster/health", "cluster/backups", "cluster/prune", "auth/authn", "cluster/apply", "ops/catalog",

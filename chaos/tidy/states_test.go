@@ -10,7 +10,7 @@ import (
 
 // bothStates lists the ledger files shared by the control state and the task state. Files named
 // control* belong to the control state, and all others to the task state.
-var bothStates = []string{"as_of.go", "chain.go", "command.go", "command_audit.go", "command_clock_step.go", "command_restored.go", "commands.go", "format.go", "hash.go",
+var bothStates = []string{"answer.go", "as_of.go", "chain.go", "command.go", "command_audit.go", "command_clock_step.go", "command_restored.go", "commands.go", "format.go", "hash.go",
 	"id.go", "outcome.go", "record.go", "redact.go", "shard.go", "wire.go", "words.go"}
 
 func TestLedgerKeepsItsStatesApart(t *testing.T) { report(t, statesApart(load(t, root))) }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/taskfile"
-	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -32,7 +31,7 @@ type complianceCmd struct {
 	Validate validateCmd    `cmd:"" help:"Check a task against the rules without submitting it. Exits with 1 if they reject it."`
 	Example  packExampleCmd `cmd:"" help:"Print an example rule pack."`
 	Replay   replayCmd      `cmd:"" help:"Replay the audit log against another rule pack, gate or agent ranking."`
-	Report   reportCmd      `cmd:"" help:"Generate an HTML report of rule decisions, approvals, gaps and proofs."`
+	Report   reportCmd      `cmd:"" help:"Generate a signed report of rule decisions, approvals, rule changes and gaps."`
 }
 
 type packListCmd struct {
@@ -217,7 +216,7 @@ func (c *replayCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	}
 	f := api.AuditFilter{FleetID: c.Fleet, From: time.Now().UTC().AddDate(0, 0, -7), Shard: -1}
 	if c.Period != "" {
-		if f.From, f.To, err = period(c.Period, time.Now()); err != nil {
+		if f.From, f.To, err = node.CompliancePeriod(c.Period, time.Now()); err != nil {
 			return usageError{err}
 		}
 	}
@@ -297,7 +296,37 @@ func replayPack(text []byte) (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &replay{noun: "actions", header: "ACTIONS THEN WOULD-BE RULE NOT-RECORDED FIRST TASK", read: records(r.Add, ""), differences: r.Differences}, nil
+	read := func(ctx context.Context, cl *client.Client, f api.AuditFilter) error {
+		packs, err := packTexts(ctx, cl)
+		if r.Compare(packs); err == nil {
+			err = records(r.Add, "")(ctx, cl, f)
+		}
+		if err != nil {
+			return err
+		}
+		return r.ReadTasks(ctx, keptTask(cl))
+	}
+	return &replay{noun: "actions", header: "ACTIONS THEN WOULD-BE RULE NOT-RECORDED FIRST TASK", read: read, differences: r.Differences}, nil
+}
+
+// keptTask returns a function that reads a task, or returns nil if the cluster no longer has it.
+func keptTask(cl *client.Client) func(context.Context, string) (*api.Task, error) {
+	return func(ctx context.Context, id string) (*api.Task, error) {
+		t, err := cl.Task(ctx, id, 0)
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "task_not_found" {
+			return nil, nil
+		}
+		return &t, err
+	}
+}
+
+// packTexts returns the packs that the caller may see, with their texts.
+func packTexts(ctx context.Context, cl *client.Client) ([]api.RulePack, error) {
+	page, err := cl.Packs(ctx)
+	for i := 0; err == nil && i < len(page.Packs); i++ {
+		page.Packs[i], err = cl.Pack(ctx, page.Packs[i].Name)
+	}
+	return page.Packs, err
 }
 
 // weightKeys are the configuration keys of the ranking weights.
@@ -344,105 +373,7 @@ func replayGate(text []byte) (*replay, error) {
 		if n, of := g.Drawn(); n < of {
 			r.noun = fmt.Sprintf("of %d results, sampled at random from %d,", n, of)
 		}
-		return g.Judge(ctx, func(ctx context.Context, id string) (*api.Task, error) {
-			t, err := cl.Task(ctx, id, 0)
-			if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "task_not_found" {
-				return nil, nil
-			}
-			return &t, err
-		})
+		return g.Judge(ctx, keptTask(cl))
 	}
 	return r, nil
-}
-
-type reportCmd struct {
-	apiFlags   `embed:""`
-	Regulation string `help:"Regulation to report on, such as gdpr, soc2 or \"GDPR Art. 17\". Default: all actions checked by rules."`
-	Period     string `placeholder:"2026-11" help:"Year, month or day to report on. Default: the current month."`
-	Fleet      string `help:"Filter by fleet."`
-	Export     string `placeholder:"FILE" help:"Read a file from quorate ledger export --out instead of contacting a cluster."`
-	Proofs     int    `default:"1000" help:"Maximum number of actions to include proofs for, at about 5 kB each."`
-}
-
-// Run writes the HTML report to standard output.
-func (c *reportCmd) Run(ctx context.Context, con console) error {
-	if isTerminal(con.out) {
-		return usageError{errors.New("the report is HTML; redirect it to a file, such as > report.html")}
-	}
-	r := node.ComplianceReport{Regulation: c.Regulation, Fleet: c.Fleet, Proofs: max(c.Proofs, 0)}
-	var err error
-	if r.From, r.To, err = period(c.Period, time.Now().UTC()); err != nil {
-		return usageError{err}
-	}
-	in, done, err := c.source(ctx, &r)
-	if err != nil {
-		return err
-	}
-	defer done()
-	sum, err := node.WriteComplianceReport(con.out, in, r)
-	if err != nil {
-		return api.Errorf(422, 7, "not_verified", api.RetryNo, "%v", err).WithHint("check that the export, checkpoint and keys belong together; if they do, the file differs from what the cluster signed")
-	}
-	say(con.err, "%d actions in scope, %d rejected, %d decided by people, %d with gaps; %d records read\n", sum.Actions, sum.Refused, sum.Approved, sum.Lacks, sum.Records)
-	return nil
-}
-
-// source opens an audit log export from a file or from the cluster, and stores the export's checkpoint and
-// keys in r. The caller must call the returned function done.
-func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (in io.Reader, done func(), err error) {
-	if c.Export != "" {
-		signed, err := readLimited(c.Export+".checkpoint", proof.MaxCheckpointBytes)
-		if err != nil {
-			return nil, nil, err
-		}
-		keys, err := readLimited(c.Export+".keys", maxKeysBytes)
-		if err != nil {
-			return nil, nil, err
-		}
-		r.Checkpoint, r.Keys = signed, string(keys)
-		return openExport(c.Export)
-	}
-	cl, err := c.client()
-	if err != nil {
-		return nil, nil, err
-	}
-	packs, err := cl.Packs(ctx)
-	for i := 0; err == nil && i < len(packs.Packs); i++ {
-		packs.Packs[i], err = cl.Pack(ctx, packs.Packs[i].Name)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	export, signed, keys, err := wholeExport(ctx, cl)
-	r.Packs, r.Checkpoint, r.Keys = packs.Packs, signed, string(keys)
-	return export, func() { export.Close(); cl.Close() }, err
-}
-
-// period parses a year, month or day into a time range.
-func period(s string, now time.Time) (from, to time.Time, err error) {
-	if s == "" {
-		s = now.Format("2006-01")
-	}
-	for i, form := range []string{"2006", "2006-01", "2006-01-02"} {
-		if from, err = time.Parse(form, s); err == nil {
-			return from, from.AddDate([]int{1, 0, 0}[i], []int{0, 1, 0}[i], []int{0, 0, 1}[i]), nil
-		}
-	}
-	return from, to, fmt.Errorf("period %q: want 2026, 2026-11 or 2026-11-30", s)
-}
-
-// offlinePage verifies a compliance report.
-func (c *ledgerVerifyCmd) offlinePage(con console, in io.Reader, keys []string) error {
-	v, err := node.VerifyComplianceReport(in, keys, c.Signatures)
-	if err != nil {
-		return verificationError(err)
-	}
-	if c.JSON {
-		return printJSON(con.out, map[string]any{"ok": true, "actions": v.Actions, "without_proofs": v.Bare, "records": v.Records, "signed_by": v.By})
-	}
-	say(con.out, "%d actions match their %d records, which are in the audit log; checkpoint signed by %s\n", v.Actions, v.Records, strings.Join(v.By, ", "))
-	if v.Bare > 0 {
-		say(con.out, "%d more actions have no proofs\n", v.Bare)
-	}
-	return nil
 }

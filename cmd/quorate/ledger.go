@@ -140,6 +140,8 @@ type ledgerVerifyCmd struct {
 	Keys       string `placeholder:"FILE" help:"Trusted public keys, one per line. Default: FILE.keys."`
 	Signatures int    `help:"Number of signatures required. Default: a majority of the keys."`
 	Fleet      string `help:"Accept an export made with a token of this fleet, which withholds all other records."`
+	Export     string `placeholder:"FILE" help:"Export that an unsigned report was built from. Default: the file that the report names."`
+	RowsOnly   bool   `help:"Accept an unsigned report, such as one of an earlier release, if its rows match their records. Deleted rows and changed totals go unnoticed."`
 	All        bool   `help:"Verify every cluster member, not only the nodes in --api."`
 	JSON       bool   `name:"json" help:"Print JSON."`
 
@@ -154,6 +156,9 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	}
 	if c.Fleet != "" {
 		return usageError{errors.New("--fleet applies only to an export; name its file")}
+	}
+	if c.Export != "" || c.RowsOnly {
+		return usageError{errors.New("--export and --rows-only apply only to a report; name its file")}
 	}
 	for _, url := range c.API {
 		c.targets = append(c.targets, verifyTarget{api: []string{url}})

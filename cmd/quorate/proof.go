@@ -49,6 +49,9 @@ func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console, cl *clie
 			return fileError(err)
 		}
 	}
+	if err := savePacks(ctx, cl, c.Out); err != nil {
+		return err
+	}
 	say(con.err, "wrote %d bytes to %s, plus %s.checkpoint and %s.keys; check it with `quorate ledger verify %s`\n", n, c.Out, c.Out, c.Out, verify)
 	return nil
 }
@@ -117,7 +120,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	}
 	defer done()
 	in := bufio.NewReaderSize(textfile.NewReader(f), 1<<20) // some shells redirect output as UTF-16
-	if start, _ := in.Peek(node.ComplianceReportStart); node.IsComplianceReport(start) {
+	if start, _ := in.Peek(node.ComplianceReportStart); c.isReport(start) {
 		return c.offlinePage(con, in, keys)
 	}
 	start, _ := in.Peek(max(len(proofStart), len(archiveStart)))

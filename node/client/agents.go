@@ -195,10 +195,15 @@ func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error
 
 // open starts a streaming GET request on the first node that accepts it.
 func (c *Client) open(ctx context.Context, path string) (*http.Response, error) {
+	return c.openWith(ctx, "GET", path, nil)
+}
+
+// openWith is like open, for any request that is safe to repeat.
+func (c *Client) openWith(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
 	var last error
 	for range c.nodes.endpoints() {
 		at := c.nodes.current()
-		resp, err := c.send(ctx, at, "GET", path, nil)
+		resp, err := c.send(ctx, at, method, path, body)
 		if err == nil && resp.StatusCode == http.StatusOK {
 			return resp, nil
 		}

@@ -31,6 +31,11 @@ var (
 		meaning: "The fleet is bound to a rule pack from a newer release, which this node cannot parse.",
 		hint:    "upgrade this node, or bind the fleet to another version of the pack",
 	})
+	ReportScopeUnknown = declare(entry{
+		code: "report_scope_unknown", status: 404, layer: 7, retry: api.RetryNo,
+		meaning: "No rule pack or audit record names the regulation, article or fleet of a compliance report.",
+		hint:    "use one of the known names, or omit it to report on all",
+	})
 	RuleViolated = declare(entry{
 		code: "rule_violated", status: 403, layer: 7, retry: api.RetryNo,
 		meaning: "The task violates a rule in the cluster's policy or in one of the fleet's rule packs.",

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/policy/reporting"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/registry"
 	"github.com/quorate/quorate/node/internal/registry/blueprint"
@@ -39,6 +40,6 @@ import (
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
 	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, remote.Ops, handoff.Ops, schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
-		members.Ops, fleet.Ops, rules.Ops, quality.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
+		members.Ops, fleet.Ops, rules.Ops, quality.Ops, reporting.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
 		apply.Ops, backups.Ops)
 }

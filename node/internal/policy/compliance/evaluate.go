@@ -63,6 +63,9 @@ type Decision struct {
 	Verdicts   []Verdict   `json:"verdicts"` // one per rule, in order; a violation of ClassRule precedes the pack's rules
 
 	Seen map[string]string `json:"-"` // digests of the fields that rules read, for the audit record
+	// Ticket is the first ticket that a rule read, for the audit record.
+	Ticket string   `json:"-"`
+	cited  []string // the articles of all triggered rules
 }
 
 // Decisive returns the first violation with the strictest effect, or nil if there are only
@@ -78,8 +81,8 @@ func (d *Decision) Decisive() *Violation {
 	return out
 }
 
-// References returns the regulation references of the intent and of all violated rules, in order
-// and without duplicates.
+// References returns the regulation references of the intent, of all violated rules and of those that
+// passed, in order and without duplicates.
 func (d *Decision) References(in *Intent) []string {
 	var out []string
 	seen := map[string]bool{}
@@ -94,6 +97,9 @@ func (d *Decision) References(in *Intent) []string {
 	}
 	for i := range d.Violations {
 		add(d.Violations[i].Reference)
+	}
+	for _, ref := range d.cited {
+		add(ref)
 	}
 	return out
 }
@@ -140,7 +146,11 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 					d.Seen = map[string]string{}
 				}
 				r.recordFields(task, d.Seen)
+				if d.Ticket == "" {
+					d.Ticket = r.ticket(task)
+				}
 			}
+			d.cited = appendNew(d.cited, r.citation)
 			d.judge(name, r.ID, r.violated(p, task, d.Seen), in)
 		}
 		if p.autoApproved != nil && task != nil && p.autoApproved(task) {

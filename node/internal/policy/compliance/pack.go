@@ -84,6 +84,7 @@ type Rule struct {
 	Evidence    []string     `yaml:"evidence" json:"evidence,omitempty"` // fields whose digests are recorded with the decision
 
 	Required []Proof `yaml:"-" json:"evidence_required,omitempty"` // published packs only: evidence that an auditor needs
+	citation string  // see Pack.citationOf
 	every    bool    // report every failed validation, not only the first
 }
 
@@ -206,7 +207,7 @@ func (p *Pack) prepare() error {
 		if seen[r.ID] {
 			errs = append(errs, fmt.Errorf("rule %d (%s): the ID is used twice", i+1, r.ID))
 		}
-		seen[r.ID] = true
+		seen[r.ID], r.citation = true, p.citationOf(r)
 		for k := range r.Validations {
 			p.adopt(r, &r.Validations[k])
 		}

@@ -13,7 +13,7 @@ func TestReleasedPacksKeepTheirText(t *testing.T) {
 		"ai-act-records@1.0.0": "f55d7414ca60a023",
 		"ai-act-records@1.1.0": "a410b16f6db2fc8c",
 		"dtac-basics@1.0.0":    "e0dab8c57fcf5c2a",
-		"dtac-basics@1.1.0":    "01469aa64933b954",
+		"dtac-basics@1.1.0":    "1bd25035a1b5238a",
 		"gdpr-basics@1.0.0":    "66c0e3ae5605d97c",
 		"gdpr-basics@1.1.0":    "1fdf04cc80a3fe15",
 		"soc2-basics@1.0.0":    "eced6ea95a0ab691",

@@ -270,10 +270,3 @@ func (v *Validation) published() PublishedCheck {
 
 // Label returns a pack name in the published style, such as dtac-v2.1.
 func Label(name string) string { return strings.ReplaceAll(name, "@", "-v") }
-
-// Covers reports whether the name of a pack, regulation or reference contains the search string, ignoring
-// case and punctuation. For example, dtac, DTAC and nhs-dtac-v2.1 all match nhs-dtac@2.1.
-func Covers(name, asked string) bool {
-	plain := func(s string) string { return notWord.ReplaceAllString(strings.ToLower(s), "") }
-	return strings.Contains(plain(Label(name)), plain(Label(asked)))
-}

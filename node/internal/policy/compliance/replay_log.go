@@ -2,6 +2,7 @@ package compliance
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -13,12 +14,18 @@ type Replayer struct {
 	waiting map[string]pendingRuling // rule decisions whose task's first record has not been read yet
 	queue   []string                 // keys of the waiting map, oldest first
 	found   Tally
+
+	text      string               // of the pack, for Compare
+	unchanged map[string]unchanged // by the name of a stored version
+	unread    []pendingRuling      // actions that wait for ReadTasks
 }
 
 type pendingRuling struct {
 	past Past
 	then Effect
-	rec  api.Record
+	// floor is the effect that the task had without any pack, such as an approval that its submitter asked for.
+	floor               Effect
+	task, packs, detail string
 }
 
 // maxPending limits the rule decisions that a replay buffers. A task's first record immediately follows the
@@ -39,7 +46,7 @@ func NewReplayer(text []byte) (*Replayer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Replayer{pack: p, waiting: map[string]pendingRuling{}}, nil
+	return &Replayer{pack: p, waiting: map[string]pendingRuling{}, text: unixText(string(text)), unchanged: map[string]unchanged{}}, nil
 }
 
 // Add processes one record.
@@ -51,7 +58,7 @@ func (r *Replayer) Add(x *api.Record) {
 		return // the action was already counted at submission
 	}
 	if x.Verb == "compliance" {
-		a := pendingRuling{past: pastOf(x), then: strictest(x), rec: *x}
+		a := pendingRuling{past: pastOf(x), then: strictest(x), task: x.TaskID, packs: x.RulePack, detail: x.Detail}
 		a.past.Seen = ReadSeen(x.Evidence)
 		if x.Code != "" {
 			r.decide(&a)
@@ -71,11 +78,12 @@ func (r *Replayer) Add(x *api.Record) {
 	}
 	a, ruled := r.waiting[x.TaskID]
 	if !ruled {
-		a = pendingRuling{past: pastOf(x), rec: *x}
+		a = pendingRuling{past: pastOf(x), task: x.TaskID}
 	}
-	if a.past.Unasked = x.To != "awaiting_approval"; !a.past.Unasked && strictness[a.then] < strictness[RequireApproval] {
-		a.then = RequireApproval
+	if a.past.Unasked = x.To != "awaiting_approval"; !a.past.Unasked && a.then == "" {
+		a.then, a.floor = RequireApproval, RequireApproval
 	}
+	a.past.Regulations = x.RegulationRefs // the decision's record also has the rules' references
 	delete(r.waiting, x.TaskID)
 	r.decide(&a)
 }
@@ -106,19 +114,50 @@ func strictest(x *api.Record) (out Effect) {
 	return out
 }
 
+// decide counts an action, or leaves it for ReadTasks if its task could decide it better than its records.
 func (r *Replayer) decide(a *pendingRuling) {
-	now := r.pack.Replay(&a.past)
+	rest, _ := r.reuse(a)
+	s := newSubject(a.past.Action, a.past.Target, a.past.Classification)
+	if rest != nil && a.then != Refuse && len(r.unread) < maxReads && slices.ContainsFunc(rest.Rules, func(x Rule) bool { return x.Trigger.fits(s) }) {
+		r.unread = append(r.unread, *a)
+		return
+	}
+	r.count(a, nil)
+}
+
+// count adds an action to the tally. t is its task, or nil.
+func (r *Replayer) count(a *pendingRuling, t *api.Task) {
+	rest, now := r.reuse(a)
+	if strictness[a.floor] > strictness[now.Effect] {
+		now = ReplayResult{Effect: a.floor}
+	}
+	if rest != nil {
+		x, ok := rest.replayTask(&a.past, t)
+		if !ok {
+			x = rest.Replay(&a.past)
+		}
+		if strictness[x.Effect] > strictness[now.Effect] {
+			now = x
+		}
+	}
 	would := cmp.Or(string(now.Effect), "allow")
 	if now.Unknown != "" {
 		would = "unknown"
 	}
-	r.found.Count(Difference{Then: cmp.Or(string(a.then), "allow"), Now: would, Rule: now.Rule, Unknown: now.Unknown}, a.rec.Action+":"+a.rec.Target, a.rec.TaskID)
+	r.found.Count(Difference{Then: cmp.Or(string(a.then), "allow"), Now: would, Rule: now.Rule, Unknown: now.Unknown}, a.past.Action+":"+a.past.Target, a.task)
 }
 
-// Differences returns the results, in the order of [Tally.List].
-func (r *Replayer) Differences() []Difference {
+func (r *Replayer) flush() {
 	for len(r.queue) > 0 {
 		r.flushOldest(r.queue[0])
+	}
+}
+
+// Differences returns the results, in the order of [Tally.List]. Actions whose tasks [Replayer.ReadTasks] has not
+// read are decided from their records.
+func (r *Replayer) Differences() []Difference {
+	for r.flush(); len(r.unread) > 0; r.unread = r.unread[1:] {
+		r.count(&r.unread[0], nil)
 	}
 	return r.found.List()
 }

@@ -92,7 +92,7 @@ func (s *schema) compilePattern(text string) (jsonschema.Regexp, error) {
 		return nil, err
 	}
 	if s.instructions += re.Size(); s.instructions > maxInstructions {
-		return nil, errLargePatterns
+		return nil, errors.New("the schema's patterns are too large together; lower their repeat counts")
 	}
 	return meteredPattern{re, s}, nil
 }
@@ -106,8 +106,6 @@ func (p meteredPattern) MatchString(text string) bool {
 
 // maxInstructions limits the memory of a schema's patterns. The compiler counts each pattern twice.
 const maxInstructions = 10 * regex.MaxSize
-
-var errLargePatterns = errors.New("the schema's patterns are too large together; lower their repeat counts")
 
 func size(v any) int {
 	switch v := v.(type) {

@@ -13,7 +13,7 @@ func TestECMAScript(t *testing.T) {
 		{`^(?!test-)[a-z-]+$`, "prod-a", "test-a"},
 		{`^(?=.*\d)(?=.*[A-Z]).{6,}$`, "abcdE1", "abcde1"},
 		{`^(?:(?!\.\.).)*$`, "a.b.c", "a..b"},
-		{`(?i)^(?!TODO)`, "done", "todo"},
+		{`(?i)^(?!DRAFT)`, "done", "draft"},
 		{`(?<=\$)\d+`, "pay $12", "pay 12"},
 		{`(?<!un)safe`, "a safe", "unsafe"},
 		{`a(?=b(?!c))`, "abd", "abc"},

@@ -109,6 +109,19 @@ func (n *Rules) packsHere(ctx context.Context, q packsRequest) ([]api.RulePack, 
 	return out, nil
 }
 
+// Stored returns all packs with their texts, from the local control replica.
+func (n *Rules) Stored() (list []api.RulePack) {
+	var packs []ledger.Pack
+	var bindings []ledger.Binding
+	n.Control.View(func(c *ledger.Control) { packs, bindings = c.Packs(), c.Bindings() })
+	for _, p := range packs {
+		x := n.renderPack(p, bindings)
+		x.Text = string(p.Text)
+		list = append(list, x)
+	}
+	return list
+}
+
 func (n *Rules) readPacks(ctx context.Context, q packsRequest) ([]api.RulePack, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodPacks, q, n.packsHere)
 }
@@ -218,6 +231,6 @@ func ruled(id ledger.TaskID, in *policy.Intent, hash [32]byte, d *compliance.Dec
 	if len(says) == 0 {
 		says = []string{fmt.Sprintf("allowed by %d rules", d.Triggered)}
 	}
-	c.Detail, c.Evidence = strings.Join(says, "; "), compliance.Seen(d.Seen)
+	c.Detail, c.Evidence = strings.Join(says, "; "), d.Evidence()
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/policy/reporting"
 )
 
 // fullExport streams the whole audit log in the format of ledger/proof. The argument list gives each shard's
@@ -26,6 +27,22 @@ func (s *server) fullExport(w http.ResponseWriter, r *http.Request, list string)
 		panic(http.ErrAbortHandler) // abort, so that the client sees a truncated stream
 	}
 	return nil
+}
+
+// report streams a compliance report.
+func (s *server) report(w http.ResponseWriter, r *http.Request) error {
+	in, err := strict[api.ReportRequest](r)
+	if err != nil {
+		return err
+	}
+	out := &lazyBody{w: w, kind: "text/html; charset=utf-8"}
+	if in.Format == "json" {
+		out.kind = "application/json"
+	}
+	if _, err = reporting.CreateOp.Call(r.Context(), s.table, reporting.Input{ReportRequest: in, To: out}); err != nil && out.begun {
+		panic(http.ErrAbortHandler) // abort, so that the client sees a truncated stream
+	}
+	return err
 }
 
 // lazyBody delays the response header until the first write, so that an earlier error can still be

@@ -23,7 +23,7 @@ type operation struct {
 // customHandlers holds the handlers of operations whose response is not a single JSON value.
 var customHandlers = map[string]func(*server, http.ResponseWriter, *http.Request) error{
 	"submit": (*server).submit, "declare_action": (*server).declare, "session": (*server).session, "events": (*server).events, "backup": (*server).backup,
-	"export_records": (*server).export, "audit_checkpoint": (*server).checkpoint, "audit_keys": (*server).auditKeys,
+	"export_records": (*server).export, "audit_checkpoint": (*server).checkpoint, "audit_keys": (*server).auditKeys, "create_report": (*server).report,
 	"task_stream": (*server).taskStream, "create_ticket": (*server).createTicket, "put_file": (*server).putFile, "get_file": (*server).getFile,
 }
 

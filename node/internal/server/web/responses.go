@@ -35,7 +35,7 @@ var successResponses = map[string][]successResponse{
 // schema.
 var media = map[string]string{
 	"session": "application/x-ndjson", "export_records": "application/x-ndjson", "events": "text/event-stream",
-	"audit_checkpoint": "text/plain", "audit_keys": "text/plain", "audit_proof": "application/json", "backup": "application/octet-stream",
+	"audit_checkpoint": "text/plain", "audit_keys": "text/plain", "create_report": "text/html", "audit_proof": "application/json", "backup": "application/octet-stream",
 	"task_stream": "text/event-stream", "get_file": "application/octet-stream",
 }
 

@@ -1,6 +1,7 @@
 package wwa
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,9 +11,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/policy/reporting"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -174,43 +175,12 @@ func required(packs []*compliance.Pack, in *compliance.Intent) []compliance.Proo
 	return out
 }
 
-// maxEvidence limits the decisions in one response. `quorate compliance report` has no such limit.
-const maxEvidence = 1000
-
-// evidence lists the compliance decisions of one month.
+// evidence returns the signed compliance report of one month.
 func (f *adapter) evidence(ctx context.Context, _ *ops.Request, in assessment) (any, error) {
-	from, err := time.Parse("2006-01", cmp.Or(in.Period, time.Now().UTC().Format("2006-01")))
-	if err != nil {
+	if _, err := time.Parse("2006-01", in.Period); err != nil && in.Period != "" {
 		return nil, problem.Invalid(fmt.Sprintf("period %q must be a month, such as 2026-05", in.Period))
 	}
-	q := api.AuditFilter{Verb: "compliance", FleetID: in.Fleet, From: from, To: from.AddDate(0, 1, 0), Shard: -1, Limit: api.MaxPage}
-	list, refused, more := []object{}, 0, false
-	for !more {
-		page, err := audit.ListOp.Call(ctx, f.table, q)
-		if err != nil {
-			return nil, err
-		}
-		for i := range page.Records {
-			r := &page.Records[i]
-			if r.RulePack == compliance.Ranking || !compliance.Covers(r.RulePack+" "+strings.Join(r.RegulationRefs, " "), in.Regulation) {
-				continue
-			}
-			if more = len(list) == maxEvidence; more {
-				break
-			}
-			if r.Code != "" {
-				refused++
-			}
-			list = append(list, object{"type": "audit_log", "task_id": r.TaskID, "action": r.Action + ":" + r.Target, "time": r.Time, "decision": r.Detail, "rule_pack": r.RulePack,
-				"shard": r.Shard, "seq": r.Seq, "hash": r.Hash, "proof": fmt.Sprintf("/v1/audit/proof?shard=%d&seq=%d", r.Shard, r.Seq)})
-		}
-		if q.Cursor = page.NextCursor; q.Cursor == "" {
-			break
-		}
-	}
-	says := fmt.Sprintf("%d actions in %s were checked against %s; %d were rejected.", len(list), from.Format("2006-01"), cmp.Or(in.Regulation, "the rules"), refused)
-	if more {
-		says += " The list is truncated; run quorate compliance report for all decisions."
-	}
-	return object{"report": says, "evidence": list, "ready_for_submission": len(list) > 0 && !more}, nil
+	var out bytes.Buffer
+	_, err := reporting.CreateOp.Call(ctx, f.table, reporting.Input{ReportRequest: api.ReportRequest{Regulation: in.Regulation, FleetID: in.Fleet, Period: in.Period}, Evidence: true, To: &out})
+	return json.RawMessage(out.Bytes()), err
 }

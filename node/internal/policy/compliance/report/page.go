@@ -2,122 +2,19 @@ package report
 
 import (
 	"cmp"
+	_ "embed" // for the style sheet
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"html"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/policy/compliance"
 )
-
-// rowVerbs lists the verbs of the records that contribute to a row. Records that create or finish a
-// task also contribute.
-var rowVerbs = []string{ledger.VerbCompliance, ledger.VerbApprove, ledger.VerbReject, ledger.VerbHold, ledger.VerbResolve}
-
-func belongsInRow(r *ledger.Record) bool {
-	return slices.Contains(rowVerbs, r.Verb) || r.From == 0 && r.To != 0 || r.To != r.From && (r.To.Terminal() || r.To == ledger.StateUnknown)
-}
-
-// row summarizes an action's records. Verify renders each row again and compares the text, so the wording
-// must not change: saved reports would fail verification, and earlier releases would reject new reports.
-type row struct {
-	at                 time.Time
-	what, fleet, class string
-	ruling, packs      []string
-	refused            bool
-	approved           []string
-	outcome            string
-	lacks              []string
-	records            []string
-	id                 string
-}
-
-func (a *action) row() row {
-	x := row{id: a.id.String(), at: time.UnixMilli(a.records[0].TimeMillis).UTC()}
-	var state ledger.State
-	needsApproval, ruled, begun := false, false, false
-	for _, r := range a.records {
-		x.records = append(x.records, fmt.Sprintf("%d/%d", r.Shard, r.Seq))
-		x.what, x.fleet, x.class = cmp.Or(x.what, r.Capability), cmp.Or(x.fleet, r.Fleet), cmp.Or(x.class, r.Classification)
-		if r.To != 0 {
-			state = r.To
-		}
-		begun = begun || r.From == 0 && r.To != 0
-		needsApproval = needsApproval || r.To == ledger.StateAwaitingApproval
-		switch r.Verb {
-		case ledger.VerbCompliance:
-			ruled, x.refused = true, x.refused || r.Code != ledger.OK
-			x.ruling = append(x.ruling, r.Detail)
-			for p := range strings.SplitSeq(r.Pack, ",") {
-				if !slices.Contains(x.packs, p) {
-					x.packs = append(x.packs, p)
-				}
-			}
-		case ledger.VerbApprove, ledger.VerbReject, ledger.VerbResolve:
-			decision := map[string]string{ledger.VerbApprove: "", ledger.VerbReject: "rejected by ", ledger.VerbResolve: "settled by "}[r.Verb] + cmp.Or(r.Approver, r.Actor)
-			if why := cmp.Or(r.Evidence, r.Detail); why != "" {
-				decision += ": " + why
-			}
-			x.approved = append(x.approved, decision)
-		}
-	}
-	x.outcome = state.String()
-	lack := func(is bool, what string) {
-		if is {
-			x.lacks = append(x.lacks, what)
-		}
-	}
-	switch {
-	case x.refused && !begun:
-		x.outcome = "refused"
-	case !begun:
-		x.outcome = "not asked for"
-		lack(true, "the rules were asked, and nothing was done")
-	default:
-		lack(!ruled, "no rule pack was asked")
-		lack(needsApproval && len(x.approved) == 0 && !state.Terminal(), "somebody’s approval")
-		lack(state == ledger.StateUnknown, "nobody knows whether it happened")
-		lack(!state.Terminal() && state != ledger.StateUnknown, "it has not ended")
-		lack(x.class == "", "a data classification")
-	}
-	return x
-}
-
-// html renders the row's cells.
-func (x *row) html() string {
-	var b strings.Builder
-	cell := func(parts ...string) {
-		b.WriteString("<td>")
-		for i, s := range parts {
-			if i > 0 {
-				b.WriteString("<br>")
-			}
-			b.WriteString(text(s))
-		}
-	}
-	cell(x.at.Format("2006-01-02 15:04:05"))
-	cell(x.what, strings.TrimSuffix(x.fleet+", "+x.class, ", "))
-	cell(append(slices.Clone(x.ruling), strings.Join(x.packs, ", "))...)
-	cell(x.approved...)
-	cell(x.outcome)
-	cell(x.lacks...)
-	cell(x.id, strings.Join(x.records, " "))
-	return b.String()
-}
-
-// text escapes untrusted text for HTML and replaces control characters.
-func text(s string) string {
-	return html.EscapeString(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 { // the two ranges are bidirectional controls
-			return unicode.ReplacementChar
-		}
-		return r
-	}, s))
-}
 
 // A row is one line: rowStart, the proofs, rowMiddle, then the cells.
 const (
@@ -125,73 +22,213 @@ const (
 	rowMiddle = `">`
 )
 
-// signedStart and signedEnd enclose the signed checkpoint. pageEnd follows the last row.
+// signedStart and signedEnd enclose the signed checkpoint. pageEnd is the last line before the seal.
 const (
 	signedStart = `<pre id="checkpoint">`
 	signedEnd   = `</pre>`
-	pageEnd     = `</tbody>`
+	pageEnd     = `</body></html>`
 )
 
-// generator identifies the page format for Verify.
-const generator = `<meta name="generator" content="quorate compliance report 1">`
+// generatorName and a version number identify a report's format.
+const (
+	generatorName = "quorate compliance report "
+	generator     = generatorName + "2"
+)
 
-const style = `<style>:root{color-scheme:light dark;--soft:#5b6b66;--line:#cfd8d5}@media(prefers-color-scheme:dark){:root{--soft:#9fb0aa;--line:#33413d}}
-body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;max-width:100rem;padding:0 1.5rem}h1{font-size:1.6rem;font-weight:500;margin:0}h2{font-size:1.1rem;margin:2rem 0 .5rem}
-p{max-width:46rem;margin:.5rem 0}table{border-collapse:collapse;width:100%;font-size:.85rem}th,td{text-align:left;vertical-align:top;padding:.4rem .8rem .4rem 0;border-bottom:1px solid var(--line);overflow-wrap:anywhere}
-th{white-space:nowrap;position:sticky;top:0;background:Canvas}td:last-child,pre{font:.75rem/1.5 ui-monospace,monospace;color:var(--soft)}td:nth-child(6){font-weight:600}pre{overflow:auto}dt{font-weight:600}dd{margin:0 0 .5rem}
-.wide{overflow-x:auto}body{display:flex;flex-direction:column}.check{order:1;min-width:0}@media print{th{position:static}}</style>`
+// headerStart starts the line of a page that has its header, in base64.
+const headerStart = `<meta name="quorate-report" content="`
 
-// page writes the HTML document that contains the rows.
-func (c *Config) page(out io.Writer, rows io.Reader, sum *Summary) error {
-	about := cmp.Or(c.Regulation, "All rule packs")
-	when := c.From.Format("2 January 2006") + " to " + c.To.Add(-time.Second).Format("2 January 2006")
-	fleet := "all fleets"
-	if c.Fleet != "" {
-		fleet = "fleet " + c.Fleet
+// Header describes a report to programs.
+type Header struct {
+	Sealed bool   `json:"signed"`
+	Export string `json:"export,omitempty"` // the file that an unsigned report was built from
+	// Regulation is as it was requested, and only in an unsigned report.
+	Regulation string    `json:"regulation,omitempty"`
+	Fleet      string    `json:"fleet_id,omitempty"`
+	From       time.Time `json:"from"`
+	To         time.Time `json:"to"`
+	Proofs     int       `json:"proofs"`
+}
+
+func (d *document) header() Header {
+	h := Header{Sealed: d.sealed, Export: d.c.Export, Fleet: d.c.Fleet, From: d.c.From.UTC(), To: d.c.To.UTC(), Proofs: d.c.Proofs}
+	if !d.sealed {
+		h.Regulation = d.c.Regulation
 	}
+	return h
+}
+
+//go:embed style.css
+var style string
+
+func (d *document) period() string {
+	const day = "2 January 2006"
+	first, last := d.c.From.UTC().Format(day), d.c.To.UTC().Add(-time.Second).Format(day)
+	if first == last {
+		return first
+	}
+	return first + " to " + last
+}
+
+// totals returns the sentences that summarize the report. Each starts with a number.
+func (d *document) totals() []string {
+	s := &d.sum
+	return []string{plural(s.Actions, "action") + " in scope", fmt.Sprintf("%d refused", s.Refused), fmt.Sprintf("%d decided by people", s.Approved),
+		fmt.Sprintf("%d with findings", s.Lacks), plural(s.Changes, "rule change"), plural(s.Gaps, "period") + " without a pack", plural(s.Unchecked, "action") + " in those periods"}
+}
+
+// caveats returns what the report cannot show.
+func (d *document) caveats() []string {
+	list := []string{}
+	if d.partial {
+		list = append(list, "The export has only this fleet's records, and the hashes of all others. It cannot show rules that apply to all fleets, or that no action is missing.")
+	}
+	if d.archivedUntil >= d.c.From.UnixMilli() {
+		list = append(list, "Some records up to "+stamp(time.UnixMilli(d.archivedUntil))+" UTC are archived. Their actions and rule changes are not in this report.")
+	}
+	return list
+}
+
+func stamp(t time.Time) string { return t.UTC().Format(time.DateTime) }
+
+// writePage writes the report as HTML.
+func (d *document) writePage(out io.Writer) error {
 	e := &errWriter{w: out}
-	e.printf("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">%s<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>%s</head><body>\n", generator, text(about), when, style)
-	e.printf("<h1>%s: %s in scope, %d refused, %d decided by people, %d with missing evidence.</h1>\n", text(about), plural(sum.Actions, "action"), sum.Refused, sum.Approved, sum.Lacks)
-	e.printf("<p>%s, %s. Generated from an audit log of %s, each hashed and checked against the signed checkpoint below. This report records decisions; it is not legal advice or a certification.</p>\n", when, text(fleet), plural(int(sum.Records), "record"))
-	if c.partial {
-		e.printf("<p>The export had only this fleet’s records, and the hashes of all others. Only an export of the whole log proves that no action is missing.</p>\n")
+	header, err := json.Marshal(d.header())
+	if err != nil {
+		return err
 	}
-	c.required(e)
-	e.printf("<section class=\"check\">\n<h2>Verify this report</h2>\n<p>Each row embeds its audit records and their Merkle proofs for this signed checkpoint. Get the cluster’s public keys from a trusted source, save them as <code>keys</code>, and run <code>quorate ledger verify PAGE --keys keys</code>. Verification works offline.")
-	if left := sum.Actions - c.Proofs; left > 0 {
-		e.printf(" Proofs are omitted for the last %s. Run <code>quorate ledger prove SHARD/SEQ</code> to prove one record, or raise <code>--proofs</code> to include more.", plural(left, "action"))
+	e.printf("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"generator\" content=\"%s\">\n%s%s\">\n", generator, headerStart, base64.StdEncoding.EncodeToString(header))
+	e.printf("%s%s\">\n", summaryStart, html.EscapeString(strings.Join(d.totals(), ", ")))
+	e.printf("<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>\n<style>\n%s</style></head><body>\n", text(d.title), d.period(), strings.ReplaceAll(style, "\r", ""))
+	fleet := "all fleets"
+	if d.c.Fleet != "" {
+		fleet = "fleet " + d.c.Fleet
+	} else if d.history.sees != nil {
+		fleet = "all fleets that the requester may access"
 	}
-	e.printf("</p>\n%s%s%s\n<p>Public keys as reported by the cluster:</p>\n<pre>%s</pre>\n</section>\n", signedStart, html.EscapeString(string(c.Checkpoint)), signedEnd, html.EscapeString(c.Keys))
-	e.printf("<h2>Actions</h2>\n<div class=\"wide\"><table><thead><tr><th>Requested (UTC)<th>Action, fleet, data<th>Rule decision<th>Approved by<th>Outcome<th>Missing<th>Task, records</thead><tbody>\n")
-	if e.err == nil {
-		_, e.err = io.Copy(out, rows)
+	e.printf("<h1>Compliance report: %s</h1>\n<p>%s, %s. Times are in UTC. The report reflects %s of cluster <code>%x</code>, up to %s.</p>\n<ul class=\"totals\">",
+		text(d.title), d.period(), text(fleet), plural(int(d.records), "audit record"), d.cp.Cluster, stamp(time.UnixMilli(d.cp.TimeMillis)))
+	totals := d.totals()
+	for i, total := range totals {
+		n, rest, _ := strings.Cut(total, " ")
+		e.printf("<li%s><strong>%s</strong> %s", map[bool]string{true: ` class="alert"`}[i == len(totals)-1 && n != "0"], n, rest)
 	}
-	e.printf("%s</table></div>\n</body></html>\n", pageEnd)
+	e.printf("</ul>\n")
+	for _, caveat := range d.caveats() {
+		e.printf("<p class=\"alert\">%s</p>\n", text(caveat))
+	}
+	d.gapSection(e)
+	d.changeSection(e)
+	e.printf("<h2>Actions in scope</h2>\n")
+	e.actions(d.ruled, "No action was in scope.")
+	d.requiredSection(e)
+	d.verifySection(e)
+	e.printf("%s\n", pageEnd)
 	return e.err
 }
 
-// required lists the evidence that the rules require but the audit log cannot supply.
-func (c *Config) required(e *errWriter) {
-	var list []string
-	for _, p := range c.Packs {
-		if !compliance.Covers(p.Name, c.Regulation) && !compliance.Covers(p.Regulation, c.Regulation) {
+// summaryStart starts the line of a page that has its totals.
+const summaryStart = `<meta name="description" content="`
+
+// Totals returns the totals of a report as text, given its first few kilobytes.
+func Totals(start []byte) string {
+	for _, before := range []string{summaryStart, `"report":"`} {
+		if _, rest, found := strings.Cut(string(start), before); found {
+			totals, _, _ := strings.Cut(rest, `"`)
+			return printable(totals)
+		}
+	}
+	return ""
+}
+
+func fleetName(fleet string) string {
+	if fleet == "" || fleet == ledger.EveryFleet {
+		return "all fleets"
+	}
+	return fleet
+}
+
+func (d *document) gapSection(e *errWriter) {
+	e.printf("<h2>Periods without a pack</h2>\n")
+	if len(d.gaps) == 0 {
+		e.printf("<p>None.</p>\n")
+		return
+	}
+	e.printf("<p>In these periods, no rule pack in the scope of this report applied to the fleet.</p>\n")
+	e.table("", "Fleet", "From", "To", "Actions", "Note")
+	for _, g := range d.gaps {
+		e.row(strings.Replace(fleetName(g.Fleet), "all fleets", "fleets without their own pack", 1), stamp(g.From), stamp(g.To), fmt.Sprint(g.Actions), g.Note)
+	}
+	e.printf("</tbody></table>\n")
+	if d.unchecked.rows > 0 {
+		e.printf("<h2>Actions in periods without a pack</h2>\n")
+		e.actions(d.unchecked, "")
+	}
+}
+
+func (d *document) changeSection(e *errWriter) {
+	e.printf("<h2>Rule changes</h2>\n")
+	if len(d.history.changes) == 0 {
+		e.printf("<p>None.</p>\n")
+		return
+	}
+	e.table("", "Time", "Fleet", "Change", "By", "Record")
+	for _, x := range d.history.changes {
+		fleet := x.Fleet
+		if fleet == ledger.EveryFleet {
+			fleet = fleetName(fleet)
+		}
+		e.row(stamp(x.At), fleet, x.Text, x.By, x.Record)
+	}
+	e.printf("</tbody></table>\n")
+}
+
+// requirement is evidence that a rule requires but the audit log cannot supply.
+type requirement struct {
+	Type        string `json:"type"`
+	Description string `json:"description"`
+	Rule        string `json:"rule"`
+	Pack        string `json:"pack"`
+}
+
+func (d *document) requirements() []requirement {
+	list := []requirement{}
+	for _, name := range slices.Sorted(maps.Keys(d.scope.packs)) {
+		if _, visible := d.scope.covered[name]; !visible || !d.scope.governs(name) {
 			continue
 		}
-		x, err := compliance.Stored(p.Name, []byte(p.Text))
-		if err != nil {
-			continue // a newer release stored this pack
-		}
-		for i := range x.Rules {
-			for _, w := range x.Rules[i].Required {
+		for _, r := range d.scope.packs[name].Rules {
+			for _, w := range r.Required {
 				if w.Type != "audit_log" && w.Type != "sign_off" {
-					list = append(list, fmt.Sprintf("<dt>%s <dd>%s (%s of %s)\n", text(w.Type), text(w.Description), text(x.Rules[i].ID), text(p.Name)))
+					list = append(list, requirement{w.Type, w.Description, r.ID, name})
 				}
 			}
 		}
 	}
-	if len(list) > 0 {
-		e.printf("<h2>Additional evidence required</h2>\n<p>The rules also require the following evidence, which is not in the audit log.</p>\n<dl>%s</dl>\n", strings.Join(slices.Compact(list), ""))
+	return slices.Compact(list)
+}
+
+func (d *document) requiredSection(e *errWriter) {
+	list := d.requirements()
+	if len(list) == 0 {
+		return
 	}
+	e.printf("<h2>Additional evidence required</h2>\n<p>The rules also require the following evidence, which is not in the audit log.</p>\n<dl>\n")
+	for _, w := range list {
+		e.printf("<dt>%s <dd>%s (%s of %s)\n", text(w.Type), text(w.Description), text(w.Rule), text(w.Pack))
+	}
+	e.printf("</dl>\n")
+}
+
+func (d *document) verifySection(e *errWriter) {
+	how := "The cluster's nodes have signed this file. Run <code>quorate ledger verify FILE --keys KEYS</code>, which fails if anything in it was changed."
+	if !d.sealed {
+		how = "This file is not signed, because it was built from an export of the audit log. Run <code>quorate ledger verify FILE --keys KEYS --export EXPORT</code>, which builds it again from that export and fails if anything differs."
+	}
+	e.printf("<h2>Verify this report</h2>\n<p>%s Get the cluster's public keys from a source that you trust. Verification works offline, and needs the original file, not a printout or a PDF.</p>\n", how)
+	e.printf("<p>This report records decisions; it is not legal advice or a certification. It was generated from the log that this checkpoint covers:</p>\n%s%s%s\n",
+		signedStart, strings.ReplaceAll(html.EscapeString(string(d.c.Checkpoint)), "\u2014", "&#8212;"), signedEnd)
 }
 
 // errWriter is a writer that remembers its first error and then stops writing.
@@ -203,6 +240,40 @@ type errWriter struct {
 func (e *errWriter) printf(format string, args ...any) {
 	if e.err == nil {
 		_, e.err = fmt.Fprintf(e.w, format, args...)
+	}
+}
+
+// table starts a table. On a narrow screen, the style sheet repeats the column names in each row.
+func (e *errWriter) table(class string, columns ...string) {
+	e.printf(`<table class="%s" style="`, cmp.Or(class, "list"))
+	for i, name := range columns {
+		e.printf("--c%d:'%s';", i+1, name)
+	}
+	e.printf("\"><thead><tr><th>%s</thead><tbody>\n", strings.Join(columns, "<th>"))
+}
+
+func (e *errWriter) row(cells ...string) {
+	e.printf("<tr>")
+	for _, s := range cells {
+		e.printf("<td>%s</td>", words(s))
+	}
+	e.printf("\n")
+}
+
+func (e *errWriter) actions(f *rowFile, ifNone string) {
+	if f.rows == 0 {
+		e.printf("<p>%s</p>\n", ifNone)
+		return
+	}
+	e.table("actions", "Requested", "Action", "Requester", "Agent", "Approver", "Ticket", "Article", "Decision", "Outcome")
+	e.copy(f)
+	e.printf("</tbody></table>\n")
+}
+
+func (e *errWriter) copy(f *rowFile) {
+	rows, err := f.reader()
+	if e.err = cmp.Or(e.err, err); e.err == nil {
+		_, e.err = io.Copy(e.w, rows)
 	}
 }
 

@@ -1,14 +1,10 @@
 package report
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"html"
-	"io"
 	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
@@ -59,85 +55,6 @@ func (s *scan) prove(a *action) (string, error) {
 		b = append(base64.StdEncoding.AppendEncode(b, flat), ' ')
 	}
 	return string(b), nil
-}
-
-// Verified is the result of verifying a report.
-type Verified struct {
-	Actions, Bare int // rows with and without proofs
-	Records       int
-	By            []string // signers of the checkpoint
-}
-
-// IsPage reports whether start is the beginning of a compliance report.
-func IsPage(start []byte) bool { return bytes.Contains(start, []byte(generator)) }
-
-// PageStart is the number of leading bytes that IsPage needs.
-const PageStart = 256
-
-// Verify checks every row that has proofs: the row's records must be in the signed log, and its text must
-// match those records. The arguments keys and need are passed to [proof.Open].
-func Verify(page io.Reader, keys []string, need int) (v Verified, err error) {
-	in := bufio.NewReaderSize(page, 1<<20)
-	signed, err := checkpoint(in)
-	if err != nil {
-		return v, err
-	}
-	cp, err := proof.Open(signed, keys, need)
-	if err != nil {
-		return v, err
-	}
-	v.By = cp.By
-	for n := 1; ; n++ {
-		line, err := in.ReadString('\n')
-		if errors.Is(err, io.EOF) {
-			return v, errors.New("the report is truncated")
-		}
-		if err != nil {
-			return v, err
-		}
-		rest, isRow := strings.CutPrefix(line, rowStart)
-		if !isRow {
-			if strings.HasPrefix(line, pageEnd) {
-				return v, nil
-			}
-			n--
-			continue
-		}
-		proofs, says, _ := strings.Cut(rest, rowMiddle)
-		if proofs == "" {
-			v.Bare++
-			continue
-		}
-		a, err := proved(proofs, &cp.Checkpoint)
-		if err != nil {
-			return v, fmt.Errorf("row %d: %w", n, err)
-		}
-		if r := a.row(); r.html() != strings.TrimRight(says, "\r\n") {
-			return v, fmt.Errorf("row %d does not match its records", n)
-		}
-		v.Actions++
-		v.Records += len(a.records)
-	}
-}
-
-// checkpoint skips to the report's signed checkpoint and returns it.
-func checkpoint(in *bufio.Reader) ([]byte, error) {
-	var b strings.Builder
-	for found := false; ; {
-		line, err := in.ReadString('\n')
-		if err != nil || b.Len() > proof.MaxCheckpointBytes {
-			return nil, errors.New("the report has no checkpoint")
-		}
-		if rest, is := strings.CutPrefix(line, signedStart); is {
-			found, line = true, rest
-		}
-		if found {
-			last, _, end := strings.Cut(line, signedEnd)
-			if b.WriteString(last); end {
-				return []byte(html.UnescapeString(b.String())), nil
-			}
-		}
-	}
 }
 
 // proved decodes a row's records and verifies that each is in the signed log.

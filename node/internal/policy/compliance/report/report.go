@@ -11,32 +11,65 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/policy/compliance"
 )
+
+// The formats of a report.
+const (
+	HTML = "html"
+	JSON = "json"
+	// Evidence is JSON with the members of a Works With Agents evidence response, and at most MaxEvidence actions
+	// in each list.
+	Evidence = "evidence"
+)
+
+// MaxEvidence limits the actions in a list of the format Evidence.
+const MaxEvidence = 1000
 
 // Config defines the scope and inputs of a report.
 type Config struct {
-	Regulation string    // the regulation's common name; if empty, the report covers every evaluated pack
+	Regulation string    // a regulation, article or pack, as people write it; if empty, the report covers every pack
 	Fleet      string    // empty selects all fleets
 	From, To   time.Time // range of submission times
 	Proofs     int       // only the first Proofs actions include inclusion proofs
 	Checkpoint []byte    // signed checkpoint that the export covers
-	Keys       string    // signers' public keys, one per line
+	Keys       string    // unused: a reader must get the keys from a trusted source, not from the report
 	Packs      []api.RulePack
 	Dir        string // directory for temporary files; defaults to the system's temporary directory
-
-	partial bool // the export withholds the records of other fleets
+	Format     string // html (default) or json
+	// Export is the name of the export's file. The report records it, so that verification can find the export.
+	// Packs then count only if the log has the digest of their text.
+	Export string
 }
 
 // Summary holds the totals of a report.
 type Summary struct {
 	Records                           uint64 // audit records read and hashed
 	Actions, Refused, Approved, Lacks int
+	Changes                           int  // changes of packs, bindings and gates
+	Gaps                              int  // periods in which a fleet had no pack
+	Unchecked                         int  // actions in those periods
+	Partial                           bool // the export withholds the records of other fleets
 }
 
-// Write reads an audit log export and writes the report to out. It fails if the export does not
-// match the checkpoint.
-func Write(out io.Writer, export io.Reader, c Config) (sum Summary, err error) {
+// Issuer holds what a node adds to a report.
+type Issuer struct {
+	// Sees reports whether the reader may see a fleet. It is nil if the reader may see all.
+	Sees func(fleet string) bool
+	// Fleet is the fleet that the reader is restricted to, if any. It need not appear in the log.
+	Fleet string
+	// Seal records a report's digest in the audit log and returns the JSON of that record's proof. It is nil if
+	// the cluster cannot do that yet.
+	Seal func(digest [32]byte) ([]byte, error)
+}
+
+// Write reads an audit log export and writes an unsigned report to out. It fails if the export does not
+// match the checkpoint, and with a [*ScopeError] if the log has no such regulation or fleet.
+func Write(out io.Writer, export io.Reader, c Config) (Summary, error) {
+	return Issue(out, export, c, Issuer{})
+}
+
+// Issue is like Write, for a node that reads its own log. It writes nothing until the report is complete.
+func Issue(out io.Writer, export io.Reader, c Config, by Issuer) (sum Summary, err error) {
 	text, _, _ := strings.Cut(string(c.Checkpoint), "\n\n")
 	cp, err := proof.ParseCheckpoint(text + "\n")
 	if err != nil {
@@ -47,46 +80,114 @@ func Write(out io.Writer, export io.Reader, c Config) (sum Summary, err error) {
 		return sum, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	s := scan{c: &c, in: bufio.NewReaderSize(export, 1<<20), cp: &cp, sorter: sorter{dir: dir, from: c.From.UnixMilli(), to: c.To.UnixMilli()}}
-	s.sorter.wanted = s.inScope
+	s := newScan(&c, &by, export, &cp, dir)
 	defer s.close()
-	for _, p := range c.Packs {
-		if compliance.Covers(p.Name, c.Regulation) || compliance.Covers(p.Regulation, c.Regulation) {
-			s.packs = append(s.packs, p.Name)
-		}
-	}
-	if err := s.run(dir); err != nil {
+	if err := s.run(); err != nil {
 		return sum, err
 	}
-	rows, err := os.Create(dir + "/rows")
+	d := &document{scan: s, sealed: by.Seal != nil}
+	if d.title, err = s.title(); err != nil {
+		return sum, err
+	}
+	if err = d.writeRows(); err != nil {
+		return sum, err
+	}
+	write := d.writePage
+	if c.isJSON() {
+		write = d.writeJSON
+	}
+	if by.Seal == nil {
+		return d.sum, write(out)
+	}
+	whole, err := s.tempFile("report")
+	if err == nil {
+		err = write(whole)
+	}
 	if err != nil {
 		return sum, err
 	}
-	defer rows.Close()
-	w := bufio.NewWriterSize(rows, 1<<20)
-	sum.Records = s.records
-	err = s.sorter.each(func(a *action) error {
-		r := a.row()
-		sum.Actions++
-		sum.Refused += count(r.refused)
-		sum.Approved += count(len(r.approved) > 0)
-		sum.Lacks += count(len(r.lacks) > 0)
-		proofs := ""
-		if sum.Actions <= c.Proofs {
-			if proofs, err = s.prove(a); err != nil {
-				return err
-			}
-		}
-		_, err := fmt.Fprintf(w, "%s%s%s%s\n", rowStart, proofs, rowMiddle, r.html())
+	return d.sum, seal(out, whole, c.isJSON(), by.Seal)
+}
+
+func (c *Config) isJSON() bool { return c.Format == JSON || c.Format == Evidence }
+
+// document is a report whose records have been read.
+type document struct {
+	*scan
+	title            string
+	sealed           bool
+	sum              Summary
+	gaps             []*gap
+	ruled, unchecked *rowFile // the actions in scope, and the others that ran without a pack
+}
+
+// rowFile holds the rendered rows of one table.
+type rowFile struct {
+	*spool
+	rows int
+}
+
+// spool is a temporary file that is written, and then read from its start.
+type spool struct {
+	*bufio.Writer
+	file *os.File
+}
+
+func (s *spool) reader() (*io.SectionReader, error) {
+	if err := s.Flush(); err != nil {
+		return nil, err
+	}
+	size, err := s.file.Seek(0, io.SeekCurrent)
+	return io.NewSectionReader(s.file, 0, size), err
+}
+
+// writeRows renders every action and computes the totals.
+func (d *document) writeRows() error {
+	ruled, err1 := d.tempFile("ruled")
+	unchecked, err2 := d.tempFile("unchecked")
+	if err := errors.Join(err1, err2); err != nil {
 		return err
-	})
-	if err = errors.Join(err, w.Flush()); err != nil {
-		return sum, err
 	}
-	if _, err = rows.Seek(0, io.SeekStart); err != nil {
-		return sum, err
+	d.ruled, d.unchecked = &rowFile{spool: ruled}, &rowFile{spool: unchecked}
+	if err := d.sorter.each(d.add); err != nil {
+		return err
 	}
-	return sum, c.page(out, rows, &sum)
+	d.gaps = d.history.reportedGaps()
+	d.sum.Records, d.sum.Changes, d.sum.Gaps, d.sum.Partial = d.records, len(d.history.changes), len(d.gaps), d.partial
+	for _, g := range d.gaps {
+		d.sum.Unchecked += g.Actions
+	}
+	return nil
+}
+
+func (d *document) add(a *action) (err error) {
+	inScope := d.actionInScope(a)
+	g := d.history.gapOf(a, inScope)
+	if !inScope && g == nil {
+		return nil
+	}
+	r, into := a.row(), d.unchecked
+	r.Derived = d.scope.derived(a, r.Articles)
+	if g != nil {
+		g.Actions, r.Unchecked = g.Actions+1, true
+	}
+	if inScope {
+		into = d.ruled
+		d.sum.Actions++
+		d.sum.Refused += count(r.refused)
+		d.sum.Approved += count(len(r.Approvers) > 0)
+		d.sum.Lacks += count(len(r.Findings) > 0 || r.Unchecked)
+	}
+	if d.ruled.rows+d.unchecked.rows < d.c.Proofs {
+		if r.Proofs, err = d.prove(a); err != nil {
+			return err
+		}
+	}
+	if into.rows++; d.c.isJSON() {
+		return d.appendJSON(into, &r, a)
+	}
+	_, err = fmt.Fprintf(into, "%s%s%s%s\n", rowStart, r.Proofs, rowMiddle, r.html())
+	return err
 }
 
 func count(yes bool) int {
@@ -94,4 +195,17 @@ func count(yes bool) int {
 		return 1
 	}
 	return 0
+}
+
+// Period parses a year, month or day into a time range. The default is the month of now.
+func Period(s string, now time.Time) (from, to time.Time, err error) {
+	if s == "" {
+		s = now.UTC().Format("2006-01")
+	}
+	for i, form := range []string{"2006", "2006-01", "2006-01-02"} {
+		if from, err = time.Parse(form, s); err == nil {
+			return from, from.AddDate([]int{1, 0, 0}[i], []int{0, 1, 0}[i], []int{0, 0, 1}[i]), nil
+		}
+	}
+	return from, to, fmt.Errorf("period %.40q: want 2026, 2026-11 or 2026-11-30", s)
 }

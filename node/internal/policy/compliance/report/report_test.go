@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"encoding/base64"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -146,7 +147,7 @@ func TestPage(t *testing.T) {
 		Packs: []api.RulePack{{Name: "gdpr@1.0", Text: "compliance_version: 1\nregulation: gdpr\nversion: 1.0\nrules: [{id: r, validation: [{field: a, operator: exists}], evidence: [{type: dpia, description: An assessment}]}]"}}}
 	var page bytes.Buffer
 	sum, err := Write(&page, bytes.NewReader(export), c)
-	if want := (Summary{Records: l.lines.Tree.Size, Actions: 4, Refused: 1, Approved: 1, Lacks: 2}); err != nil || sum != want {
+	if want := (Summary{Records: l.lines.Tree.Size, Actions: 4, Refused: 1, Approved: 1, Lacks: 2, Gaps: 1, Unchecked: 2}); /* this log has no bindings */ err != nil || sum != want {
 		t.Fatalf("%+v, %v; want %+v", sum, err, want)
 	}
 	if *keep != "" {
@@ -154,7 +155,7 @@ func TestPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, want := range []string{"GDPR: 4 actions in scope", "&lt;script&gt;", "ann: looked at it", "somebody’s approval", waits.String(), "<dt>dpia"} {
+	for _, want := range []string{"4 actions in scope", "&lt;script&gt;", ">ann<", ">bob<", ">w1<", "Not approved yet", waits.String(), "<dt>dpia"} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q", want)
 		}
@@ -164,13 +165,17 @@ func TestPage(t *testing.T) {
 	if sum, err := Write(io.Discard, bytes.NewReader(export), all); err != nil || sum.Actions != 5 || strings.Contains(page.String(), "given to w9") {
 		t.Errorf("all that rules were asked about: %+v, %v; or who got a task is in the page", sum, err)
 	}
-	v, err := Verify(bytes.NewReader(page.Bytes()), []string{key}, 0)
-	if err != nil || v.Actions != 3 || v.Bare != 1 || len(v.By) != 1 {
+	if strings.Contains(page.String(), "looked at it") {
+		t.Error("the page has an approver's reason, which an erase could not reach")
+	}
+	rowsOnly := Options{Keys: []string{key}, RowsOnly: true}
+	v, err := Verify(bytes.NewReader(page.Bytes()), rowsOnly)
+	if err != nil || v.Whole || v.Actions != 3 || v.Bare != 1 || len(v.By) != 1 {
 		t.Errorf("%+v, %v", v, err)
 	}
 	_, proofs, _ := strings.Cut(page.String(), rowStart)
-	for old, says := range map[string]string{"refused<td>": "row 2 does not match its records", proofs[:40]: "row ", "shard 1": "checkpoint", `<pre id="checkpoint">`: "no checkpoint", "</tbody>": "truncated"} {
-		if _, err := Verify(strings.NewReader(strings.Replace(page.String(), old, "XX", 1)), []string{key}, 0); err == nil || !strings.Contains(err.Error(), says) {
+	for old, says := range map[string]string{">refused<": "row 2 does not match its records", proofs[:40]: "row ", "shard 1": "checkpoint", `<pre id="checkpoint">`: "no checkpoint", pageEnd: "truncated"} {
+		if _, err := Verify(strings.NewReader(strings.Replace(page.String(), old, "XX", 1)), rowsOnly); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("without %q: %v, want %s", old, err, says)
 		}
 	}
@@ -180,6 +185,36 @@ func TestPage(t *testing.T) {
 	if _, err := Write(io.Discard, bytes.NewReader(export[:len(export)/2]), c); err == nil {
 		t.Error("half an export is taken")
 	}
+}
+
+// A report of an earlier release has no signature, so only its rows can be proved, and only on request.
+func TestVersion1(t *testing.T) {
+	page, err1 := os.ReadFile("testdata/version1.html")
+	keys, err2 := os.ReadFile("testdata/version1.keys")
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	o := Options{Keys: strings.Fields(string(keys))}
+	if _, err := Verify(bytes.NewReader(page), o); !errors.Is(err, ErrUnsigned) {
+		t.Errorf("by default: %v", err)
+	}
+	o.RowsOnly = true
+	if v, err := Verify(bytes.NewReader(page), o); err != nil || v.Whole || v.Actions != 2 {
+		t.Errorf("%+v, %v", v, err)
+	}
+	if _, err := Verify(bytes.NewReader(bytes.Replace(page, []byte("<td>refused"), []byte("<td>completed"), 1)), o); err == nil {
+		t.Error("a changed row passes")
+	}
+}
+
+func FuzzVerify(f *testing.F) {
+	f.Add([]byte(`{"parameters":{"signed":true},"a":[1,null,{"b":"c"}],"seal":"AAAA"}`))
+	f.Add([]byte(headerStart + "e30=\">\n" + rowStart + `AA,AA ">` + "\n" + signedStart + "x" + signedEnd + "\n" + pageEnd + "\n" + sealStart + "AAAA" + sealEnd))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if v, err := Verify(bytes.NewReader(b), Options{RowsOnly: true}); err == nil {
+			t.Errorf("it passes without a key: %+v", v)
+		}
+	})
 }
 
 // BenchmarkReport is a report out of many tasks (-tasks), a tenth of them in scope.

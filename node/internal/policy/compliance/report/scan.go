@@ -9,14 +9,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"math"
 	"os"
+	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 )
 
@@ -25,8 +28,16 @@ type scan struct {
 	c       *Config
 	in      *bufio.Reader
 	cp      *proof.Checkpoint
-	packs   []string // packs that match the regulation
-	scope   bloomFilter
+	scope   *scope
+	history history
+	tasks   bloomFilter
+	fleets  map[string]bool // the reader's fleets that the log names
+	files   []*os.File
+
+	partial       bool  // the export withholds the records of other fleets
+	gapsListed    bool  // a fleet may have a period without a pack whose actions are listed
+	archivedUntil int64 // time of the latest record that may follow an archived one
+
 	sorter  sorter
 	records uint64
 	trees   map[uint32]*tree
@@ -43,11 +54,31 @@ type tree struct {
 	peaks map[int64]tlog.Hash
 }
 
+// controlShard is the shard that records the changes of rules.
+const controlShard = 0
+
+func newScan(c *Config, by *Issuer, export io.Reader, cp *proof.Checkpoint, dir string) *scan {
+	from, to := c.From.UnixMilli(), c.To.UnixMilli()
+	s := &scan{c: c, in: bufio.NewReaderSize(export, 1<<20), cp: cp, scope: newScope(c), sorter: sorter{dir: dir, from: from, to: to},
+		fleets: map[string]bool{by.Fleet: true}, archivedUntil: math.MinInt64}
+	s.history = history{c: c, scope: s.scope, sees: by.Sees, from: from, to: min(to, cp.TimeMillis),
+		current: map[source]string{}, gates: map[string]string{}, fleets: map[string]*fleetHistory{}}
+	return s
+}
+
+// tempFile creates a file that close closes.
+func (s *scan) tempFile(name string) (*spool, error) {
+	f, err := os.Create(filepath.Join(s.sorter.dir, name))
+	if err != nil {
+		return nil, err
+	}
+	s.files = append(s.files, f)
+	return &spool{bufio.NewWriterSize(f, 256<<10), f}, nil
+}
+
 func (s *scan) close() {
-	for _, t := range s.trees {
-		if t.file != nil {
-			t.file.Close()
-		}
+	for _, f := range s.files {
+		f.Close()
 	}
 	s.sorter.close()
 }
@@ -55,7 +86,7 @@ func (s *scan) close() {
 // ErrExport means that an export does not match its checkpoint.
 var ErrExport = errors.New("the export does not match its checkpoint")
 
-func (s *scan) run(dir string) error {
+func (s *scan) run() error {
 	line, err := s.line()
 	if err != nil {
 		return err
@@ -64,15 +95,25 @@ func (s *scan) run(dir string) error {
 	if json.Unmarshal(line, &h) != nil || h.Format != proof.ExportFormat || len(h.Shards) != len(s.cp.Shards) {
 		return fmt.Errorf("%w: the header is invalid or belongs to another export", ErrExport)
 	}
-	if s.c.partial = h.Fleet != ""; s.c.partial {
+	if s.partial = h.Fleet != ""; s.partial {
 		if s.c.Fleet != "" && s.c.Fleet != h.Fleet {
 			return fmt.Errorf("the export has only the records of fleet %s, not those of fleet %s", h.Fleet, s.c.Fleet)
 		}
 		s.c.Fleet = h.Fleet
 	}
 	s.trees = map[uint32]*tree{}
-	for _, x := range h.Shards {
-		if err := s.section(dir, &x); err != nil {
+	finished := false
+	for i, x := range h.Shards {
+		if x.Shard != s.cp.Shards[i].Shard {
+			return fmt.Errorf("%w: the shards differ", ErrExport)
+		}
+		if x.Shard == controlShard {
+			s.history.incomplete = s.partial || x.First > 1
+		} else if !finished {
+			s.history.finish()
+			s.gapsListed, finished = s.history.listsGaps(), true
+		}
+		if err := s.section(&x); err != nil {
 			return err
 		}
 	}
@@ -97,7 +138,7 @@ func (s *scan) line() ([]byte, error) {
 }
 
 // section reads the records of a shard.
-func (s *scan) section(dir string, x *proof.Section) error {
+func (s *scan) section(x *proof.Section) error {
 	head, ok := s.cp.Head(x.Shard)
 	t := &tree{Tree: proof.Tree{Size: x.First - 1}, base: tlog.StoredHashCount(int64(x.First - 1)), peaks: map[int64]tlog.Hash{}}
 	if !ok || head.Size != x.Size || x.First == 0 || t.Size > x.Size || !t.begin(x.Frontier) {
@@ -105,13 +146,16 @@ func (s *scan) section(dir string, x *proof.Section) error {
 	}
 	s.trees[x.Shard] = t
 	if s.c.Proofs > 0 {
-		f, err := os.Create(fmt.Sprintf("%s/hashes-%d", dir, x.Shard))
+		f, err := s.tempFile(fmt.Sprintf("hashes-%d", x.Shard))
 		if err != nil {
 			return err
 		}
-		t.file, t.out = f, bufio.NewWriterSize(f, 1<<20)
+		t.file, t.out = f.file, f.Writer
 	}
-	s.scope.clear()
+	s.tasks.clear()
+	if x.First > 1 && t.Size == x.Size { // every record is archived
+		s.archivedUntil = s.cp.TimeMillis
+	}
 	hasher, made := proof.NewHasher(), []byte(nil)
 	for t.Size < x.Size {
 		line, err := s.line()
@@ -124,7 +168,7 @@ func (s *scan) section(dir string, x *proof.Section) error {
 				return fmt.Errorf("%w: shard %d, record %d", ErrExport, x.Shard, t.Size+1)
 			}
 			made = t.AppendRecord(made[:0], s.body, hasher)
-		} else if leaf, is := proof.Withheld(line); is && s.c.partial {
+		} else if leaf, is := proof.Withheld(line); is && s.partial {
 			made, s.body = t.AppendLeaf(made[:0], leaf, hasher), s.body[:0]
 		} else {
 			continue // an intermediate root, not a record
@@ -135,7 +179,10 @@ func (s *scan) section(dir string, x *proof.Section) error {
 			}
 		}
 		s.records++
-		if err := s.take(); err != nil {
+		if x.First > 1 && t.Size == x.First && len(s.body) >= headBytes {
+			s.archivedUntil = max(s.archivedUntil, int64(binary.BigEndian.Uint64(s.body[atTime:])))
+		}
+		if err := s.take(x.Shard); err != nil {
 			return err
 		}
 	}
@@ -178,57 +225,79 @@ const (
 
 var asked = []byte(ledger.VerbCompliance)
 
-// take keeps the current record if it belongs to an action that the report covers. It skips most other
+// take keeps the current record if it belongs to an action that the report may cover. It skips most other
 // records without decoding them.
-func (s *scan) take() error {
+func (s *scan) take(shard uint32) error {
 	b := s.body
 	if len(b) < headBytes {
 		return nil
 	}
-	id := ledger.TaskID(b[atTask : atTask+16])
-	if id.IsZero() {
+	id, at := ledger.TaskID(b[atTask:atTask+16]), int64(binary.BigEndian.Uint64(b[atTime:]))
+	known := !id.IsZero() && s.tasks.has(id)
+	first := b[atFrom] == 0 && (b[atTo] != 0 || bytes.Contains(b, asked)) // it creates a task or records a decision
+	during := at >= s.sorter.from && at < s.sorter.to
+	switch {
+	case shard == controlShard:
+	case id.IsZero(), !known && !(first && s.requested(id)) && !(during && s.gapsListed):
 		return nil
-	}
-	known := s.scope.has(id)
-	if !known {
-		at := int64(binary.BigEndian.Uint64(b[atTime:]))
-		if at < s.sorter.from || at >= s.sorter.to || b[atFrom] != 0 || b[atTo] == 0 && !bytes.Contains(b, asked) {
-			return nil
-		}
 	}
 	r, err := ledger.DecodeRecord(b)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrExport, err)
 	}
-	if r.Pack == compliance.Ranking { // records the choice of agent, not a rule decision
+	if s.history.sees == nil || s.history.sees(r.Fleet) {
+		s.fleets[r.Fleet] = true
+	}
+	if shard == controlShard {
+		s.history.add(r)
 		return nil
 	}
-	if !known {
-		if !s.inScope(r) {
-			return nil
-		}
-		s.scope.add(id)
-	}
-	if !belongsInRow(r) {
+	if r.Pack == compliance.Ranking || !belongsInRow(r) || !s.history.visible(r.Fleet) { // a ranking records the choice of agent, not a rule decision
 		return nil
 	}
+	if !known && !s.selects(r) {
+		return nil
+	}
+	s.tasks.add(id)
 	return s.sorter.add(id, b)
 }
 
-// inScope reports whether r shows that its action belongs in the report.
-func (s *scan) inScope(r *ledger.Record) bool {
-	if s.c.Fleet != "" && r.Fleet != s.c.Fleet {
-		return false
-	}
-	for name := range strings.SplitSeq(r.Pack, ",") {
-		if name != "" && (compliance.Covers(name, s.c.Regulation) || slices.Contains(s.packs, name)) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(r.Regulations, func(ref string) bool { return compliance.Covers(ref, s.c.Regulation) })
+// requested reports whether a task was requested in the period.
+func (s *scan) requested(id ledger.TaskID) bool {
+	return id.Millis() >= s.sorter.from && id.Millis() < s.sorter.to
 }
 
-// bloomFilter is a Bloom filter of one shard's in-scope tasks. The sorter discards false positives.
+// selects reports whether a record shows that its action is in scope, or may fall into a period without a pack.
+func (s *scan) selects(r *ledger.Record) bool {
+	f, requested := s.history.of(r.Fleet), s.requested(r.Task)
+	if !f.listed && requested && creates(r) && len(f.gaps) > 0 {
+		f.gaps[0].Actions++
+	}
+	if requested && s.scope.has(r) {
+		return true
+	}
+	if !f.listed || len(f.gaps) == 0 {
+		return false
+	}
+	return f.ran(r, true) != nil || requested && r.From == 0 && r.TimeMillis <= f.gaps[len(f.gaps)-1].To.UnixMilli()
+}
+
+// actionInScope reports whether an action was requested in the period and belongs to the regulation.
+func (s *scan) actionInScope(a *action) bool {
+	return s.requested(a.id) && slices.ContainsFunc(a.records, s.scope.has)
+}
+
+// title returns the name of the regulation, or an error if the log has no such regulation or fleet.
+func (s *scan) title() (string, error) {
+	delete(s.fleets, "")
+	delete(s.fleets, ledger.EveryFleet)
+	if fleet := s.c.Fleet; fleet != "" && fleet != api.DefaultFleet && !s.partial && !s.fleets[fleet] {
+		return "", &ScopeError{"fleet", fleet, slices.Sorted(maps.Keys(s.fleets))}
+	}
+	return s.scope.title()
+}
+
+// bloomFilter is a Bloom filter of one shard's selected tasks. A false positive only adds records that get no row.
 type bloomFilter struct{ bits []uint64 }
 
 const filterBits = 1 << 27 // 16 MiB; 1 false positive in 4,000 with a million tasks

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 
@@ -24,7 +25,6 @@ const (
 type sorter struct {
 	dir      string
 	from, to int64
-	wanted   func(*ledger.Record) bool // an action is kept if any of its records matches
 	files    [sortFiles]*part
 }
 
@@ -67,6 +67,25 @@ type action struct {
 	id      ledger.TaskID
 	records []*ledger.Record
 	bodies  [][]byte
+}
+
+// add appends a record. At the limit, it first drops the latest one that repeats an earlier record's content, or
+// else the latest, so that the row still has the task's final state.
+func (a *action) add(r *ledger.Record, body []byte) {
+	if len(a.records) == maxActionRecords {
+		drop := len(a.records) - 1
+		for i := drop; i > 0; i-- {
+			x := a.records[i]
+			if slices.ContainsFunc(a.records[:i], func(y *ledger.Record) bool {
+				return x.Verb == y.Verb && x.Agent == y.Agent && x.Approver == y.Approver && (x.Verb != ledger.VerbCompliance || x.Detail == y.Detail)
+			}) {
+				drop = i
+				break
+			}
+		}
+		a.records, a.bodies = slices.Delete(a.records, drop, drop+1), slices.Delete(a.bodies, drop, drop+1)
+	}
+	a.records, a.bodies = append(a.records, r), append(a.bodies, body)
 }
 
 // each calls fn for every action, oldest first. A partition larger than partBytes is read in several passes,
@@ -123,16 +142,9 @@ func (s *sorter) read(p *part, turns, turn uint64) ([]*action, error) {
 			a = &action{id: id}
 			tasks[id] = a
 		}
-		if len(a.records) < maxActionRecords {
-			a.records, a.bodies = append(a.records, r), append(a.bodies, body)
-		}
+		a.add(r, body)
 	}
-	var list []*action
-	for _, a := range tasks {
-		if slices.ContainsFunc(a.records, s.wanted) { // drop the Bloom filter's false positives
-			list = append(list, a)
-		}
-	}
+	list := slices.Collect(maps.Values(tasks))
 	slices.SortFunc(list, func(a, b *action) int { return cmp.Or(cmp.Compare(a.id.Millis(), b.id.Millis()), a.id.Compare(b.id)) })
 	return list, nil
 }

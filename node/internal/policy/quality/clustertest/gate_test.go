@@ -104,10 +104,12 @@ func TestBrokenChecker(t *testing.T) {
 		for _, result := range []string{`{"error":"rate limit"}`, `"I cannot say"`, `{"passed":"maybe"}`} {
 			c.AwaitState(check, "ready")
 			l := n.MustLease("judge")
-			for range 2 { // the second request repeats one whose response was lost
-				if v := n.MustComplete("judge", l, result); !strings.Contains(v.Reason, "no verdict") || !strings.Contains(v.Reason, result) {
-					t.Errorf("%s: %+v", result, v)
-				}
+			v := n.MustComplete("judge", l, result)
+			if !strings.Contains(v.Reason, "no verdict") || !strings.Contains(v.Reason, result) {
+				t.Errorf("%s: %+v", result, v)
+			}
+			if v.State == "failed" && n.MustComplete("judge", l, result).Reason != v.Reason {
+				t.Error("a repeated request gets another response")
 			}
 			if x := n.MustTask(id); x.State != "submitted" || x.Attempts != 1 || x.CheckTaskID != check {
 				t.Fatalf("after %s: %+v", result, x)

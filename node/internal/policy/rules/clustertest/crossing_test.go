@@ -56,7 +56,7 @@ func TestEveryOperationIsClassified(t *testing.T) {
 // The controls name the action deploy, and the tasks are named Deploy.
 const (
 	action    = "Deploy"
-	good, bad = `{"ok":true}`, `{"ok":false}`
+	good, bad = `{"ok":true}`, `{"ok":false,"passed":false}` // a check task needs a verdict to complete
 )
 
 func pack(id, trigger, effect string) string {

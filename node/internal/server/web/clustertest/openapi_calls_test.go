@@ -119,6 +119,7 @@ func (d *openAPIChecker) rules() {
 func (d *openAPIChecker) audit() {
 	d.call(200, "list_records", "GET /v1/audit?limit=3", "")
 	d.call(200, "export_records", "GET /v1/audit/export?verb=submit", "")
+	d.call(200, "create_report", "POST /v1/compliance/reports", `{"period":"2026"}`)
 	d.call(200, "audit_checkpoint", "GET /v1/audit/checkpoint", "")
 	d.call(200, "audit_keys", "GET /v1/audit/keys", "")
 	d.call(200, "audit_proof", "GET /v1/audit/proof?shard=0&seq=1", "")
