@@ -200,6 +200,8 @@ var commands = [256]commandInfo{
 	kindAccountsDelete:    onControl(Format3, (*Control).accountsDelete),
 
 	kindCredentialUpdate: onControl(Format3, (*Control).credentialUpdate),
+	kindOutletProgress:   onControl(Format3, (*Control).outletProgress),
+	kindOutletRedeliver:  onControl(Format3, (*Control).outletRedeliver),
 	kindFleetManaged:     onControl(Format3, (*Control).fleetManaged),
 }
 

@@ -73,6 +73,7 @@ type Control struct {
 	shares      controlTable[Share, *Share]
 	accounts    controlTable[Account, *Account]
 	outlets     controlTable[Outlet, *Outlet]
+	undelivered controlTable[Undelivered, *Undelivered]
 	managers    controlTable[manager, *manager]
 	documents   controlTable[Document, *Document]
 	resources   controlTable[Resource, *Resource]

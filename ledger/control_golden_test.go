@@ -13,8 +13,9 @@ import (
 
 // fieldsAfterFormat2 lists the fields that commands of format 2 do not encode.
 var fieldsAfterFormat2 = map[reflect.Type][]string{
-	reflect.TypeFor[Budget](): {"Extension"},
-	reflect.TypeFor[Call]():   {"Model", "Root", "Ancestors", "Estimated", "Unpriced"},
+	reflect.TypeFor[Budget]():     {"Extension"},
+	reflect.TypeFor[Credential](): {"Preset", "PriceTable"},
+	reflect.TypeFor[Call]():       {"Model", "Root", "Ancestors", "Estimated", "Unpriced"},
 }
 
 // fillRandom sets v from small value sets, so that commands often refer to the same objects.

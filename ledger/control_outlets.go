@@ -138,6 +138,9 @@ func (c *Control) outletRemove(x *OutletRemove) Outcome {
 	old, o := c.outlets.removable(x.Name, x.By, "destination")
 	if old != nil {
 		c.outlets.remove(x.Name)
+		if len(c.Undelivered(x.Name)) > 0 {
+			c.undelivered.removeFunc(func(e *Undelivered) bool { return e.Outlet == x.Name })
+		}
 		c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
 	}
 	return o

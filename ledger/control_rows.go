@@ -44,6 +44,9 @@ import (
 //	                    share: budget, agent, meter u8, window, drawn, [raft ID, number, granted, held, expiry]
 //	'e' name            outlet: name, fleet, about, key, ciphertext (byte string), by, updated at,
 //	                    [shard, record, offset, hash, mark, failures, first failure at, lost, last error]
+//	'E' outlet 0 shard u64 BE, record u64 BE
+//	                    undelivered event: outlet, shard, record, offset, previous hash, log index, verb, task, fleet,
+//	                    dead, round, failures, first failure at, next attempt at, last error
 //	'D' name            document: name, text (byte string), by, updated at
 //	'f' ID u64 BE fleet pitfall: ID, fleet, tool, error, capability, by, last by, reports, created at, last at, [fix, by, reports]
 //	'g' fleet           leadership: fleet, leader, term, since, expiry, ms, election at, [agent, trust, asked at, ms];
@@ -150,6 +153,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.skipped, c, rowSkipped, unlimited),
 		initTable(&c.settings, c, rowSettings, unlimited),
 		initTable(&c.accounts, c, rowAccount, unlimited),
+		initTable(&c.undelivered, c, rowUndelivered, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

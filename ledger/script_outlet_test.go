@@ -14,6 +14,9 @@ func fullOutletCommands() []Command {
 			Millis: 1_790_000_000_000, Sent: []Sent{sent}}},
 		&OutletRemove{Name: "webhook/ci", By: "ann"},
 		&OutletSent{Name: "webhook/ci", Sent: sent},
+		&OutletProgress{Name: "webhook/ci", Sent: sent, Done: []uint64{38}, Lost: []uint64{7}, Put: []Undelivered{{Outlet: "webhook/ci", EventRef: EventRef{3, 40}, Offset: 1 << 32,
+			Previous: [32]byte{3}, Index: 77, Verb: "fail", Task: "t1", Fleet: "fleet", Dead: true, Round: 1, Tries: 5, Millis: 1_790_000_000_000, NextMillis: 1_790_000_001_000, Why: "400"}}},
+		&OutletRedeliver{Name: "webhook/ci", Fleet: "fleet", Events: []EventRef{{3, 40}}, Discard: true, By: "ann"},
 	}
 }
 

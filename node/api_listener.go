@@ -111,6 +111,7 @@ func (n *Node) proxyHandler(d *apiAuthenticator) func(http.ResponseWriter, *http
 	return func(w http.ResponseWriter, r *http.Request) error {
 		ctx, leave, err := d.Prove(r, proxy.TokenOf(r), use)
 		if err != nil {
+			proxy.Challenge(w, r, err)
 			return err
 		}
 		defer leave()

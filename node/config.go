@@ -79,6 +79,9 @@ type Config struct {
 	// default none. OTLPHeaders are request headers as NAME=VALUE, with percent-encoded values.
 	OTLPEndpoint string
 	OTLPHeaders  []string
+	// CallDrain is how long Close lets calls through the credential proxy run before it aborts them;
+	// default one minute. A negative value aborts them at once.
+	CallDrain time.Duration
 	// InsecureListen allows unauthenticated listeners on non-loopback addresses: the API without
 	// TLSCA, and all listeners without a ClusterKey.
 	InsecureListen bool

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/server/streaming"
@@ -38,6 +39,8 @@ type Node struct {
 	server       *http.Server
 	framedConns  streaming.FramedConns // framed connections, which the server does not track
 	api          net.Listener
+	calls        proxy.Drain // proxied calls in progress
+	failed       atomic.Bool // the node cannot continue; see fail
 
 	embedded          *embedded
 	authMode          atomic.Pointer[string] // the authentication mode that the data directory records
@@ -248,6 +251,7 @@ func (n *Node) meta(id bootstrap.Identity) gossip.Meta {
 
 // fail reports a fatal error, after which the process must exit.
 func (n *Node) fail(err error) {
+	n.failed.Store(true)
 	select {
 	case n.fatal <- err:
 		n.cfg.Logger.Error("this node is stopping: it cannot continue safely", "layer", "L5", "error", err)
@@ -262,11 +266,12 @@ func (n *Node) Fatal() <-chan error { return n.fatal }
 // closeTimeout limits how long Close waits for the node to drain.
 const closeTimeout = 5 * time.Second
 
-// Close drains and stops the node. It transfers leadership to other nodes, lets requests in flight
-// finish or fail with a retryable error, and flushes all data.
+// Close drains and stops the node. It lets proxied calls finish for up to Config.CallDrain, transfers
+// leadership to other nodes, lets other requests in flight finish or fail with a retryable error, and flushes all data.
 func (n *Node) Close() (err error) {
 	n.closed.Do(func() {
 		errs := []error{n.embedded.close()}
+		n.drainCalls()
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		if c := n.core.Load(); c != nil {

@@ -120,6 +120,9 @@ func (n *Node) KeyRotation(ctx context.Context) (api.KeyRotation, error) {
 
 // Ready returns nil if the node can serve requests.
 func (n *Node) Ready() error {
+	if n.calls.Started() {
+		return problem.Draining()
+	}
 	return do(n, func(c *core) error {
 		if err := cmp.Or(c.health.Ready(), n.settled()); err != nil || !c.tokenService.FirstTokenPending() {
 			return err

@@ -45,7 +45,7 @@ func (n *Node) serve() {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	handler := n.withNodeList(n.publicHandler(table, wc))
+	handler := n.calls.Track(n.withNodeList(n.publicHandler(table, wc)))
 	if n.cfg.TLSCA != "" { // not for a custom TLS listener, where many callers may share a certificate
 		handler = pki.WithCertCaller(handler)
 	}
@@ -57,7 +57,7 @@ func (n *Node) serve() {
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return pki.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
-	n.serveAdmin(n.withNodeList(web.New(n, table, mine)))
+	n.serveAdmin(n.calls.Track(n.withNodeList(web.New(n, table, mine))))
 	n.wg.Go(func() {
 		if err := n.server.Serve(liveness.Listener{Listener: limiter.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("API: %w", err))

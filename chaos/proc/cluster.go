@@ -23,7 +23,7 @@ const (
 	MaxNodes         = 16
 	defaultReadyWait = 2 * time.Minute
 	defaultShards    = 4
-	stopWait         = time.Minute // time for one node to drain after SIGTERM, even on a loaded machine
+	stopWait         = 90 * time.Second // time for one node to drain after SIGTERM, even on a loaded machine
 )
 
 // Config configures a cluster. Zero fields take their defaults.

@@ -28,7 +28,7 @@ type credentialPutCmd struct {
 	Preset   string   `enum:",anthropic,openai,google" default:"" help:"Model provider preset: anthropic, openai or google. Sets the origin, header, rules, built-in prices and --while registered. Use --origin for a compatible service."`
 	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com."`
 	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
-	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest."`
+	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest. Write %2F to allow an encoded slash. 'REDIRECT https://HOST' follows redirects to that origin without the secret."`
 	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents. Default: the token's fleet."`
 	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; * is a wildcard. Default: all."`
 	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require."`
@@ -76,6 +76,9 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Clie
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
+	if v.Warning != "" {
+		say(con.err, "warning: %s\n", v.Warning)
+	}
 	return say(con.out, "stored credential %s: agents call /v1/proxy/%s/… on any node instead of %s\n", v.Name, v.Name, v.Origin)
 }
 
@@ -108,7 +111,7 @@ func (c *credentialListCmd) Run(ctx context.Context, con console, cl *client.Cli
 		return asJSON(con, v, err)
 	}
 	return printList(con.out, "NAME ORIGIN WHILE FLEET AGENTS PUT-AT PUT-BY STATE", v.Credentials, func(x api.Credential) []string {
-		return []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, x.PriceWarning, "ok")}
+		return []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, heldModels(x.Holds), x.PriceWarning, "ok")}
 	})
 }
 
@@ -131,7 +134,24 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Clie
 	if v.Problem != "" {
 		rows = append(rows, []string{"problem", v.Problem})
 	}
+	for _, h := range v.Holds {
+		rows = append(rows, []string{"held back", fmt.Sprintf("%s until %s (HTTP %d); next probe at %s", heldScope(h), h.Until.Format(time.RFC3339), h.Status, h.Probe.Format(time.RFC3339))})
+	}
 	return table(con.out, "name "+v.Name, rows)
+}
+
+func heldScope(h api.CredentialHold) string { return cmp.Or(h.Model, "calls without a model") }
+
+// heldModels summarizes a credential's holds, or returns "".
+func heldModels(holds []api.CredentialHold) string {
+	if len(holds) == 0 {
+		return ""
+	}
+	var names []string
+	for _, h := range holds {
+		names = append(names, heldScope(h))
+	}
+	return "held back: " + strings.Join(names, ", ")
 }
 
 type credentialRemoveCmd struct {

@@ -190,6 +190,9 @@ var examples = map[string][]string{
 	"webhook list":      {"quorate webhook list"},
 	"webhook remove":    {"quorate webhook remove ci"},
 	"webhook test":      {"quorate webhook test ci"},
+	"webhook failed":    {"quorate webhook failed ci"},
+	"webhook redeliver": {"quorate webhook redeliver ci --all", "quorate webhook redeliver ci 3-1042"},
+	"webhook discard":   {"quorate webhook discard ci 3-1042"},
 	"webhook allow":     {"quorate webhook allow ci.internal 10.0.0.7"},
 	"local":             {"quorate local --listen 127.0.0.1:7799", "quorate local --mcp"},
 

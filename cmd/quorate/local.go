@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
@@ -18,6 +20,8 @@ type localCmd struct {
 	Listen   string `default:"127.0.0.1:7799" help:"Loopback address to listen on."`
 	Key      bool   `help:"Print the login's token and exit. Use it as a program's API key helper."`
 	MCP      bool   `name:"mcp" help:"Run an MCP server on standard input and output, using the login's token."`
+
+	CallDrain time.Duration `default:"1m" help:"How long proxied calls in progress may run after SIGTERM or Ctrl-C."`
 }
 
 // Run proxies the cluster's API on loopback without TLS, for programs that cannot pin a CA by fingerprint.
@@ -62,18 +66,50 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer refreshNodes(ctx, cl)()
+	say(con.out, "proxying the cluster at http://%s until this command exits\n", l.Addr().String())
+	return serveLocal(ctx, l, rejectCrossOrigin(newReverseProxy(cl.Relay(), (*httputil.ProxyRequest).SetXForwarded)), c.CallDrain)
+}
+
+// serveLocal serves h until ctx is done. It then gives calls through the credential proxy the time drain
+// to finish, and aborts all other requests.
+func serveLocal(ctx context.Context, l net.Listener, h http.Handler, drain time.Duration) error {
 	p := new(http.Protocols)
 	p.SetHTTP1(true)
 	p.SetUnencryptedHTTP2(true)
-	s := &http.Server{Handler: rejectCrossOrigin(newReverseProxy(cl.Relay(), (*httputil.ProxyRequest).SetXForwarded)), Protocols: p, ReadHeaderTimeout: 10 * time.Second}
-	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
-	defer stop()
-	say(con.out, "proxying the cluster at http://%s until this command exits\n", l.Addr().String())
-	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+	s := &http.Server{Protocols: p, ReadHeaderTimeout: 10 * time.Second}
+	var calls sync.RWMutex // each proxied call holds it for reading
+	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/v1/proxy/") {
+			if !calls.TryRLock() {
+				w.Header().Set("Connection", "close")
+				refuse(w, api.Errorf(http.StatusServiceUnavailable, 5, "draining", api.RetryLater, "quorate local is shutting down").WithHint("start it again, then retry"))
+				return
+			}
+			defer calls.RUnlock()
+		}
+		h.ServeHTTP(w, r)
+	})
+	served := make(chan error, 1)
+	go func() { served <- s.Serve(l) }()
+	select {
+	case err := <-served:
 		return err
+	case <-ctx.Done():
 	}
+	_ = l.Close()
+	limit := time.AfterFunc(drain, func() { _ = s.Close() })
+	defer limit.Stop()
+	calls.Lock()
+	defer calls.Unlock()
+	// A handler returns before the end of its response is sent. Event streams never end, so the wait is short.
+	flush, cancel := context.WithTimeout(context.Background(), localFlushTimeout)
+	defer cancel()
+	_ = s.Shutdown(flush)
+	_ = s.Close()
 	return nil
 }
+
+const localFlushTimeout = 500 * time.Millisecond
 
 // rejectCrossOrigin rejects cross-origin browser requests and DNS rebinding attacks.
 func rejectCrossOrigin(next http.Handler) http.Handler {

@@ -3,7 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -17,6 +21,10 @@ type webhookCmd struct {
 	Remove webhookRemoveCmd `cmd:"" help:"Delete webhooks."`
 	Test   webhookTestCmd   `cmd:"" help:"Send a test event."`
 	Allow  webhookAllowCmd  `cmd:"" help:"Add hosts to the webhook allowlist, including hosts with private addresses."`
+
+	Failed    webhookFailedCmd    `cmd:"" help:"List a webhook's dead letters and the events that are being retried."`
+	Redeliver webhookRedeliverCmd `cmd:"" help:"Send failed events again, and enable a disabled webhook."`
+	Discard   webhookDiscardCmd   `cmd:"" help:"Delete dead letters."`
 }
 
 type webhookAddCmd struct {
@@ -33,6 +41,10 @@ type webhookAddCmd struct {
 	Replace  bool     `help:"Remove the stored filters that you omit."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 
+	RetryFor *time.Duration `placeholder:"DURATION" help:"How long to retry an event before it becomes a dead letter. Default: 24h."`
+	Rotate   bool           `help:"Generate a new signing secret and print it once."`
+	Overlap  *time.Duration `placeholder:"DURATION" help:"How long events also carry a signature by the replaced secret; 0 ends that at once. Default: 24h."`
+
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the webhook."`
 }
 
@@ -42,7 +54,13 @@ func (c *webhookAddCmd) Run(ctx context.Context, con console, cl *client.Client)
 	if in.Secret, err = secretFlag(con, "secret", "--secret", c.Secret); err != nil {
 		return err
 	}
+	if err := c.deliveryFlags(&in); err != nil {
+		return err
+	}
 	v, err := cl.PutWebhook(ctx, in)
+	if c.Rotate {
+		v.Secret = in.Secret
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -54,10 +72,57 @@ func (c *webhookAddCmd) Run(ctx context.Context, con console, cl *client.Client)
 			return err
 		}
 	}
+	if !v.OldSecretUntil.IsZero() {
+		say(con.out, "Events also carry a signature by the previous secret until %s\n", v.OldSecretUntil.Format(time.RFC3339))
+	}
+	if v.Warning != "" {
+		say(con.err, "warning: %s\n", v.Warning)
+	}
 	if !v.Sealed {
 		return say(con.err, "warning: the cluster has no key, so the secret is stored unencrypted; anyone who can read its data files or backups can sign events\n")
 	}
 	return nil
+}
+
+// deliveryFlags applies the flags for retries and secret rotation.
+func (c *webhookAddCmd) deliveryFlags(in *api.NewWebhook) error {
+	seconds := func(d time.Duration) int { return int(min(math.Ceil(d.Seconds()), math.MaxInt32)) }
+	switch {
+	case c.Rotate && in.Secret != "":
+		return usageError{errors.New("--rotate generates the secret; omit it or --secret")}
+	case c.RetryFor != nil && *c.RetryFor <= 0, c.Overlap != nil && *c.Overlap < 0:
+		return usageError{errors.New("--retry-for must be positive, and --overlap must not be negative")}
+	}
+	if c.Rotate { // generated here, so that a repeated request does not rotate twice
+		key := make([]byte, 24)
+		rand.Read(key)
+		in.Secret = "whsec_" + base64.StdEncoding.EncodeToString(key)
+	}
+	if c.RetryFor != nil {
+		in.RetrySeconds = seconds(*c.RetryFor)
+	}
+	if c.Overlap != nil {
+		in.OverlapSeconds = new(seconds(*c.Overlap))
+	}
+	return nil
+}
+
+// webhookState summarizes a webhook's delivery status.
+func webhookState(x *api.Webhook) string {
+	var parts []string
+	if x.Disabled {
+		parts = append(parts, "disabled by 410 Gone")
+	}
+	if x.Dead > 0 {
+		parts = append(parts, fmt.Sprintf("%d dead", x.Dead))
+	}
+	if x.Retrying > 0 {
+		parts = append(parts, fmt.Sprintf("%d retrying", x.Retrying))
+	}
+	if x.Failing != nil && !x.Disabled {
+		parts = append(parts, fmt.Sprintf("failing since %s: %s", x.Failing.Format(time.RFC3339), x.Error))
+	}
+	return cmp.Or(strings.Join(parts, ", "), "ok")
 }
 
 type webhookListCmd struct {
@@ -70,17 +135,13 @@ func (c *webhookListCmd) Run(ctx context.Context, con console, cl *client.Client
 		return asJSON(con, v, err)
 	}
 	printList(con.out, "NAME URL EVENTS LOST STATE", v.Webhooks, func(x api.Webhook) []string {
-		state := "ok"
-		if x.Failing != nil {
-			state = fmt.Sprintf("failing since %s: %s", x.Failing.Format(time.RFC3339), x.Error)
-		}
 		var only []string
 		for _, s := range []string{strings.Join(x.Events, ","), strings.Join(x.States, ","), x.FleetID, x.Action, x.Target, x.AgentID} {
 			if s != "" {
 				only = append(only, s)
 			}
 		}
-		return []string{x.Name, x.URL, cmp.Or(strings.Join(only, " "), "everything"), fmt.Sprint(x.Lost), state}
+		return []string{x.Name, x.URL, cmp.Or(strings.Join(only, " "), "everything"), fmt.Sprint(x.Lost), webhookState(&x)}
 	})
 	for _, h := range v.Hosts {
 		if err := say(con.out, "allowed host: %s\n", h.Host); err != nil {

@@ -5,6 +5,10 @@ import "time"
 // SecretMark is the placeholder for the secret in a credential's header.
 const SecretMark = "@-"
 
+// NotSentHeader marks the response of a stopping node to a proxied call. The origin did not receive the call,
+// so it is safe to send it to another node.
+const NotSentHeader = "X-Quorate-Not-Sent"
+
 // Conditions under which an agent may use a credential.
 const (
 	WhileTask       = "task"       // while it holds a task
@@ -15,10 +19,10 @@ const (
 // read. If the credential exists, omitted settings keep their stored values unless Replace is set.
 type NewCredential struct {
 	Name    string   `json:"-"`
-	Origin  string   `json:"origin,omitempty" doc:"Required for a new credential. The only origin that the secret is sent to: https://HOST, or http:// with a private network address"`
+	Origin  string   `json:"origin,omitempty" doc:"Required for a new credential. The only origin that the secret is sent to: https://HOST, or http:// with an IP address or an allowlisted host"`
 	Header  string   `json:"header,omitempty" doc:"Required for a new credential. Header that carries the secret, with @- as its placeholder, for example Authorization: Bearer @-"`
 	Secret  string   `json:"secret,omitempty" doc:"Encrypted with the cluster key and never returned. Defaults to the stored secret if origin and header are unchanged"`
-	Allow   []string `json:"allow,omitempty" doc:"Required for a new credential. Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest"`
+	Allow   []string `json:"allow,omitempty" doc:"Required for a new credential. Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest. A segment with an encoded slash matches only a pattern with %2F. REDIRECT https://HOST follows redirects to that origin without the secret"`
 	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
 	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, which may contain * wildcards; default all agents"`
 	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered"`
@@ -48,6 +52,9 @@ type Credential struct {
 	PutAt   time.Time `json:"put_at"`
 	Problem string    `json:"problem,omitempty" doc:"Reason that the responding node cannot use the credential"`
 
+	Holds   []CredentialHold `json:"holds,omitempty" doc:"Models whose calls are held back because the origin asked clients to back off"`
+	Warning string           `json:"warning,omitempty" doc:"A likely mistake in the request, in the response to a put"`
+
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
 
 	Preset         string   `json:"preset,omitempty"`
@@ -55,6 +62,15 @@ type Credential struct {
 	BuiltInPrices  string   `json:"built_in_prices,omitempty" doc:"Date and origin of the preset's prices"`
 	UnpricedModels []string `json:"unpriced_models,omitempty" doc:"Models that were called today or yesterday and have no price"`
 	PriceWarning   string   `json:"price_warning,omitempty" doc:"Describes the unpriced models and the remedy"`
+}
+
+// CredentialHold describes calls that are held back because their origin asked clients to back off.
+type CredentialHold struct {
+	Model  string    `json:"model,omitempty" doc:"Omitted for the calls that name no model"`
+	Status int       `json:"status" doc:"HTTP status of the origin's response"`
+	Since  time.Time `json:"since"`
+	Until  time.Time `json:"until" doc:"End of the delay that the origin asked for"`
+	Probe  time.Time `json:"next_probe_at" doc:"The first call after this time goes to the origin, and ends the hold if it succeeds"`
 }
 
 // CredentialList is the response to GET /v1/credentials.

@@ -16,6 +16,9 @@ type NewWebhook struct {
 	Replace bool     `json:"replace,omitempty" doc:"Remove omitted filters. Otherwise an existing webhook keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 
+	RetrySeconds   int  `json:"retry_seconds,omitempty" doc:"How long an event is retried before it becomes a dead letter; default one day, at most 30 days"`
+	OverlapSeconds *int `json:"overlap_seconds,omitempty" doc:"How long events also carry a signature by the secret that this request replaces; default one day, at most 30 days. Without a new secret, it shortens the current overlap"`
+
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"Let the fleet's administrators change and delete it; its host must then be on the allowlist. Always true if one of them makes the request. An update that keeps the URL and the secret also keeps this setting, unless replace is set"`
 }
 
@@ -34,9 +37,16 @@ type Webhook struct {
 	CreatedBy string     `json:"created_by,omitempty"`
 	CreatedAt time.Time  `json:"created_at"`
 	Failing   *time.Time `json:"failing_since,omitempty"`
-	Tries     uint64     `json:"tries,omitempty" doc:"Failed delivery attempts for the next event"`
+	Tries     uint64     `json:"tries,omitempty" doc:"Failed delivery attempts for the event that has failed for longest"`
 	Error     string     `json:"error,omitempty" doc:"Error of the last failed delivery"`
-	Lost      uint64     `json:"lost_events,omitempty" doc:"Total number of events dropped"`
+	Lost      uint64     `json:"lost_events,omitempty" doc:"Total number of events that can no longer be delivered"`
+
+	RetrySeconds   int       `json:"retry_seconds,omitempty" doc:"How long an event is retried; omitted for the default of one day"`
+	Retrying       int       `json:"retrying_events,omitempty" doc:"Events that are being retried, or wait for such an event of their task"`
+	Dead           int       `json:"dead_events,omitempty" doc:"Dead letters: events that are sent again only on request"`
+	Disabled       bool      `json:"disabled,omitempty" doc:"The receiver responded with 410, so nothing is sent until the webhook is updated or a redelivery is requested"`
+	OldSecretUntil time.Time `json:"old_secret_until,omitzero" doc:"Until then, events also carry a signature by the previous secret"`
+	Warning        string    `json:"warning,omitempty" doc:"Set in the response to a put if the secret needs attention"`
 
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
 }

@@ -122,12 +122,6 @@ func (c *Client) PutFleetSettings(ctx context.Context, in api.FleetSettings) (ou
 	return out, err
 }
 
-// PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to all results that arrive afterwards.
-func (c *Client) PutGate(ctx context.Context, in api.NamedGate) (out api.NamedGate, err error) {
-	err = c.call(ctx, requestTimeout, "PUT", "/v1/gates/"+segment(in.Name), in, &out)
-	return out, err
-}
-
 // Gates calls GET /v1/gates. List quality gates and the agents that check results.
 func (c *Client) Gates(ctx context.Context) (out api.GateList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/gates", nil, &out)
@@ -139,7 +133,13 @@ func (c *Client) RemoveGate(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/gates/"+segment(name), nil, nil)
 }
 
-// PutBudget calls PUT /v1/budgets/{name}. Create or update a budget, which sets rate, daily and concurrency limits on proxied calls. Changing a limit does not reset its usage.
+// PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to all results that arrive afterwards.
+func (c *Client) PutGate(ctx context.Context, in api.NamedGate) (out api.NamedGate, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/gates/"+segment(in.Name), in, &out)
+	return out, err
+}
+
+// PutBudget calls PUT /v1/budgets/{name}. Create or update a budget, which sets rate, concurrency, daily, monthly and per-task limits on proxied calls. Changing a limit does not reset its usage.
 func (c *Client) PutBudget(ctx context.Context, in api.Budget) (out api.Budget, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/budgets/"+segment(in.Name), in, &out)
 	return out, err
@@ -159,6 +159,24 @@ func (c *Client) RemoveBudget(ctx context.Context, name string) error {
 // Costs calls GET /v1/costs. List the cost of proxied calls by day, credential, agent and task.
 func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days)).Encode(), nil, &out)
+	return out, err
+}
+
+// FailedEvents calls GET /v1/webhooks/{name}/failed. List a webhook's dead letters and the events that are being retried.
+func (c *Client) FailedEvents(ctx context.Context, name string) (out api.FailedEventList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/webhooks/"+segment(name)+"/failed", nil, &out)
+	return out, err
+}
+
+// RedeliverEvents calls POST /v1/webhooks/{name}/redeliver. Send a webhook's failed events again, with their original IDs. Also enables a disabled webhook.
+func (c *Client) RedeliverEvents(ctx context.Context, in api.EventSelection) (out api.EventCount, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/webhooks/"+segment(in.Name)+"/redeliver", in, &out)
+	return out, err
+}
+
+// DiscardEvents calls POST /v1/webhooks/{name}/discard. Delete dead letters of a webhook.
+func (c *Client) DiscardEvents(ctx context.Context, in api.EventSelection) (out api.EventCount, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/webhooks/"+segment(in.Name)+"/discard", in, &out)
 	return out, err
 }
 

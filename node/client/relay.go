@@ -65,17 +65,23 @@ func (c *Client) Relay() *Relay {
 // RoundTrip implements http.RoundTripper. It sends the request to the first node that completes a
 // connection. After a later failure, only GET and HEAD requests move on to the next node, because
 // the outcome of a write is unknown. A node that did not respond, or responded with 503, is tried
-// last from then on, so that the caller's retry reaches another node.
+// last from then on, so that the caller's retry reaches another node. A proxied call that a stopping
+// node rejects moves on too.
 func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
 	repeatable := (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.ContentLength == 0
 	var last error
-	for _, base := range m.health.order(m.list()) {
+	body, nodes := newResendable(r), m.health.order(m.list())
+	for i, base := range nodes {
 		u, err := url.Parse(base)
 		if err != nil || u.Host == "" {
 			continue
 		}
-		resp, connected, err := m.forward(r, base, u)
+		resp, connected, err := m.forward(body.request(r), base, u)
 		m.health.record(base, resp)
+		if err == nil && body != nil && i < len(nodes)-1 && resp.Header.Get(api.NotSentHeader) != "" {
+			_ = resp.Body.Close()
+			continue
+		}
 		if err == nil || r.Context().Err() != nil || connected && !undelivered(err) && !repeatable {
 			return resp, err
 		}

@@ -57,7 +57,7 @@ spec:
       automountServiceAccountToken: false
       # Service links are named QUORATE_*, like the variables that set flags.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 90 # proxied calls get one minute to finish (--call-drain)
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

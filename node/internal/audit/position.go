@@ -22,6 +22,15 @@ func exportPosition(p position) Position { return Position{p.head.Seq, p.offset,
 // End returns the position after a shard's last local record.
 func (n *Audit) End(shard uint32) Position { return exportPosition(n.journalEnd(shard)) }
 
+// Floor returns the position before a shard's first local record.
+func (n *Audit) Floor(shard uint32) (Position, error) {
+	if n.Store.Journal(shard) == nil {
+		return Position{}, problem.ErrNotLeader
+	}
+	start, err := n.FloorHere(shard)
+	return exportPosition(start.position), err
+}
+
 // After passes the records that follow a position in a locally replicated shard to fn, until fn returns
 // false. The result lost counts the records after that position that are no longer in the journal.
 func (n *Audit) After(ctx context.Context, shard uint32, from Position, fn func(r *api.Record, next Position) bool) (lost uint64, err error) {

@@ -38,7 +38,7 @@ var (
 	unclearPath = declare(entry{
 		code: "unclear_path", status: 400, layer: 2, retry: api.RetryNo,
 		meaning: "The proxy path is ambiguous or does not name a credential.",
-		hint:    "use /v1/proxy/NAME/PATH, without .. segments or encoded slashes",
+		hint:    "use /v1/proxy/NAME/PATH, without .. segments; an encoded slash needs an allow rule that contains %2F",
 	})
 	CallNotAllowed = declare(entry{
 		code: "call_not_allowed", status: 403, layer: 2, retry: api.RetryNo,
@@ -62,14 +62,14 @@ var (
 	})
 	UpstreamAddressRefused = declare(entry{
 		code: "upstream_address_refused", status: 502, layer: 2, retry: api.RetryNo,
-		meaning: "The origin's host name resolves to a private or local address. The proxy sends secrets to such an address only if the origin is an IP address.",
-		hint:    "if this is intended, store the credential with the IP address as its origin",
+		meaning: "The origin's host name resolves to a private or local address, or only an egress proxy can resolve it, and it is not on the allowlist.",
+		hint:    "if you trust the host, ask a cluster administrator to run quorate webhook allow HOST",
 	})
 	// The detail gives only the target's host, because the full URL may contain a secret.
 	UpstreamRedirectRefused = declare(entry{
 		code: "upstream_redirect_refused", status: 502, layer: 2, retry: api.RetryNo,
 		meaning: "The credential's origin redirected to a different origin. The proxy sends a secret only to its own origin.",
-		hint:    "if agents need the redirect target, store a credential for it",
+		hint:    "to follow download redirects without the secret, add the allow rule 'REDIRECT https://HOST' to the credential",
 	})
 	callTooLarge = declare(entry{
 		code: "call_too_large", status: 413, layer: 2, retry: api.RetryNo,
@@ -98,8 +98,8 @@ var (
 	})
 	upstreamBusy = declare(entry{
 		code: "upstream_busy", status: 429, layer: 2, retry: api.RetryLater,
-		meaning: "The credential's origin asked clients to back off, so all calls to it are paused.",
-		hint:    "retry after the delay in the Retry-After header",
+		meaning: "The credential's origin asked clients to back off, so calls for this model are held back until a probe call succeeds.",
+		hint:    "retry later or use another model; quorate credential get shows the hold, and quorate credential put ends it",
 	})
 	budgetSpent = declare(entry{
 		code: "budget_spent", status: 429, layer: 2, retry: api.RetryLater,
@@ -130,6 +130,11 @@ var (
 		code: "no_webhook", status: 404, layer: 2, retry: api.RetryNo,
 		meaning: "The webhook does not exist, or the host is not on the allowlist.",
 		hint:    "run `quorate webhook list` to see the webhooks and allowed hosts",
+	})
+	NoFailedEvent = declare(entry{
+		code: "no_failed_event", status: 404, layer: 2, retry: api.RetryNo,
+		meaning: "The webhook has no failed event with this ID. It may have been delivered. Only dead letters can be discarded.",
+		hint:    "run `quorate webhook failed NAME` to see the events",
 	})
 	HostNotListed = declare(entry{
 		code: "host_not_listed", status: 403, layer: 2, retry: api.RetryNo,
@@ -198,8 +203,9 @@ func CallTooLarge(limit int64) *api.Error {
 	return callTooLarge.Errorf("the body exceeds %d bytes", limit)
 }
 
-func UpstreamBusy(origin string, millis int64) *api.Error {
-	e := upstreamBusy.Errorf("%s asked clients to back off", origin)
+// UpstreamBusy rejects a call that is held back for another millis. hold describes the hold.
+func UpstreamBusy(origin, hold string, millis int64) *api.Error {
+	e := upstreamBusy.Errorf("%s asked clients to back off: %s", origin, hold)
 	e.After = retryAfterMillis(millis)
 	return e
 }

@@ -152,6 +152,7 @@ const (
 	NotifyQuotaUsed uint8 = 220 // the tasks that a quota admitted were proposed
 
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
+	NotifyHold      uint8 = 30  // calls for one model of a credential are held back, or no longer; replaces NotifyBusy
 
 	// 255 is reserved by package peer.
 )

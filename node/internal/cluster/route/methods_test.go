@@ -90,6 +90,7 @@ var (
 	notifyNumbers = map[uint8]uint8{
 		NotifyQuotaUsed: 220, NotifyKeyOwners: 230,
 		NotifyOutput:           125,
+		NotifyHold:             30,
 		NotifyThrottled:        187,
 		NotifyDepths:           1,
 		NotifyConfirm:          3,

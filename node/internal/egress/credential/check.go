@@ -46,8 +46,9 @@ func check(in *api.NewCredential) error {
 		return problem.InvalidCredential.Errorf("fleet_id %.64q does not support wildcards; name one fleet", in.FleetID)
 	}
 	for _, a := range in.Allow {
-		if _, ok := parseRule(a); !ok {
-			return problem.InvalidCredential.Errorf("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**", a)
+		_, redirect := parseRedirect(a)
+		if _, ok := parseRule(a); !ok && !redirect {
+			return problem.InvalidCredential.Errorf("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**, or REDIRECT and an origin, such as REDIRECT https://*.example.org", a)
 		}
 	}
 	if err := checkPrices(in); err != nil {
@@ -71,11 +72,8 @@ func checkTarget(in *api.NewCredential) error {
 		return problem.InvalidCredential.Errorf("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	}
 	u, err := url.Parse(in.Origin)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil || strings.TrimSuffix(u.Path, "/")+u.RawQuery+u.Fragment != "" {
+	if err != nil || !isOrigin(u) {
 		return problem.InvalidCredential.Errorf("origin must have the form https://HOST; put paths in allow and the secret in header")
-	}
-	if u.Scheme == "http" && !isIPOrLocalhost(u.Hostname()) {
-		return problem.InvalidCredential.Errorf("http://%s would send the secret unencrypted; use https, or an IP address or localhost for a host you control", u.Host)
 	}
 	in.Origin = u.Scheme + "://" + strings.ToLower(u.Host)
 	if in.CA != "" && (u.Scheme != "https" || len(in.CA) > ledger.MaxCABytes || !x509.NewCertPool().AppendCertsFromPEM([]byte(in.CA))) {

@@ -3,15 +3,12 @@ package credential
 import (
 	"context"
 	"fmt"
-	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -56,22 +53,6 @@ func (n *Credentials) admit(ctx context.Context, fleet string) error {
 		}
 	}
 	return nil
-}
-
-// CheckOrigin returns an error if a fleet-managed credential may not call an origin: its host is a
-// non-public IP address or localhost, and is not on the allowlist. The proxy never connects to a
-// non-public address of any other host.
-func (n *Credentials) CheckOrigin(origin string) error {
-	u, err := url.Parse(origin)
-	if err != nil {
-		return problem.Internal(err)
-	}
-	host := u.Hostname()
-	if ip, err := netip.ParseAddr(host); !isIPOrLocalhost(host) || err == nil && dial.Public(ip) || n.AllowsPrivate(host) {
-		return nil
-	}
-	return problem.HostNotListed.Errorf("host %.256s has a private address and is not on the allowlist", host).
-		WithHint("ask a cluster administrator to store the credential, or to run quorate webhook allow %.256s", host)
 }
 
 // budgetWarning returns why a budget matches no calls, or "". It does not reveal another fleet's credentials.

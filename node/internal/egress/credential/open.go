@@ -2,6 +2,7 @@ package credential
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,8 +21,9 @@ type Parsed struct {
 	FleetManaged bool
 	Pricing      *metering.Prices
 
-	rules  []rule
-	secret atomic.Pointer[string] // nil until first decrypted
+	rules     []rule
+	redirects []*url.URL             // origin patterns
+	secret    atomic.Pointer[string] // nil until first decrypted
 }
 
 func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
@@ -29,6 +31,8 @@ func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
 	for _, a := range x.Allow {
 		if r, ok := parseRule(a); ok { // the rule was validated when it was stored
 			o.rules = append(o.rules, r)
+		} else if u, ok := parseRedirect(a); ok {
+			o.redirects = append(o.redirects, u)
 		}
 	}
 	return o

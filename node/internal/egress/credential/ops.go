@@ -47,6 +47,9 @@ func decodeSecret(b []byte, into *api.NewCredential) error {
 		BuiltInPrices  string   `json:"built_in_prices"`
 		UnpricedModels []string `json:"unpriced_models"`
 		PriceWarning   string   `json:"price_warning"`
+
+		Holds   []api.CredentialHold `json:"holds"`
+		Warning string               `json:"warning"`
 	}
 	if err := text.Decode(b, &body); err != nil {
 		return problem.MalformedCredential.Errorf("the body is not valid JSON, or has an unknown field or a field of the wrong type")

@@ -26,6 +26,10 @@ type Credentials struct {
 	AllowsPrivate func(host string) bool
 	// FleetOfTask returns the fleet of a task.
 	FleetOfTask func(ctx context.Context, id string) (string, error)
+	// Holds returns the holds of a credential that was last updated at version. EndHolds ends them on all
+	// nodes. The proxy sets both.
+	Holds    func(name string, version int64) []api.CredentialHold
+	EndHolds func(name string)
 
 	fleets *fleet.Service
 	ring   *keyring.Ring                      // nil if the cluster has no key
@@ -131,6 +135,10 @@ func (n *Credentials) List(ctx context.Context) (api.CredentialList, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodCredentials, none{}, n.listHere)
 	c := api.CallerOf(ctx)
 	list.Credentials = slices.DeleteFunc(list.Credentials, func(x api.Credential) bool { return !visible(&c, x.FleetID) })
+	for i := range list.Credentials {
+		x := &list.Credentials[i]
+		x.Holds = n.Holds(x.Name, x.PutAt.UnixMilli())
+	}
 	return list, err
 }
 
@@ -206,6 +214,7 @@ func (n *Credentials) reencrypt() {
 // Check adds the health checks of secrets and budgets.
 func (n *Credentials) Check(_ context.Context, add route.AddCheck) {
 	n.checkSecrets(add)
+	n.checkHolds(add)
 	n.checkBudgets(add)
 	n.checkScopes(add)
 }

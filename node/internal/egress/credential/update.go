@@ -3,6 +3,7 @@ package credential
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
@@ -54,6 +55,11 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	if err := n.requirePricingFormat(ctx, &x); err != nil {
 		return api.Credential{}, err
 	}
+	if slices.ContainsFunc(x.Allow, needsFormat3) {
+		if err := n.RequireFormat(ctx, ledger.Format3, "rules for redirects and encoded slashes"); err != nil {
+			return api.Credential{}, err
+		}
+	}
 	update := &ledger.CredentialUpdate{Credential: x}
 	if old != nil {
 		update.Expect = ledger.CredentialDigest(old.Credential)
@@ -70,7 +76,10 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 		return api.Credential{}, err
 	}
 	x.Millis = n.LedgerMillis()
-	return credentialToAPI(&x, in.FleetManaged), nil
+	n.EndHolds(x.Name) // an unchanged put keeps the version that holds refer to
+	out := credentialToAPI(&x, in.FleetManaged)
+	out.Warning = placeholderWarning(in.Secret)
+	return out, nil
 }
 
 // merge completes and validates the update, and returns the credential to store. old is the current credential, or nil.
@@ -93,10 +102,8 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Creden
 	if err := check(in); err != nil {
 		return x, err
 	}
-	if in.FleetManaged {
-		if err := n.CheckOrigin(in.Origin); err != nil {
-			return x, err
-		}
+	if err := n.checkHosts(in.Origin, in.Allow, in.FleetManaged); err != nil {
+		return x, err
 	}
 	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
 		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, By: in.By}

@@ -1,6 +1,8 @@
-// Package dial filters the addresses of outbound connections, to prevent server-side request
-// forgery. The credential proxy, webhooks, push notifications and remote agents all use it.
+// Package dial opens the outbound connections of the credential proxy, webhooks, push notifications and remote
+// agents. It decides whether a connection goes through an egress proxy, and filters addresses to prevent
+// server-side request forgery.
 //
-// Callers must check the address that they connect to, after DNS resolution. They decide which
-// explicitly configured hosts are exempt.
+// A guarded transport connects only to public addresses, which it checks after DNS resolution. That also
+// holds with an egress proxy: the transport resolves the name itself and asks the proxy for a tunnel to the
+// address that it checked. Callers decide which hosts are trusted, and so exempt.
 package dial

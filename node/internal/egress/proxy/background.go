@@ -27,7 +27,7 @@ const idChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-
 // The caller's own retrievals cannot settle the call. They may never come, or go through any node any number of times.
 func (n *Proxy) follow(c *call, estimate metering.Charge, done func(metering.Charge)) bool {
 	id, ok := c.meter.Background()
-	if !ok || c.outgoing == nil || strings.Trim(id, idChars) != "" || !c.of.Allows(http.MethodGet, append(slices.Clip(c.place.parts), id)) {
+	if !ok || c.outgoing == nil || !c.atOrigin(c.outgoing.URL) || strings.Trim(id, idChars) != "" || !c.of.Allows(http.MethodGet, append(slices.Clip(c.place.parts), id)) {
 		return false
 	}
 	select {

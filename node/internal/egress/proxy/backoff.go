@@ -2,57 +2,135 @@ package proxy
 
 import (
 	"context"
+	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// awaitOrigin waits until any backoff that the origin requested is over, or rejects the call.
-func (n *Proxy) awaitOrigin(ctx context.Context, c *call) error {
-	l := n.budgetShares.line(c.name)
-	if l.open(n.LedgerMillis()) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxWait)
-	defer cancel()
-	if until := l.held(); until > n.LedgerMillis()+maxWait.Milliseconds() || !l.wait(ctx, urgencies[c.who.Priority], l.place(), n.LedgerMillis) {
-		return problem.UpstreamBusy(c.of.Origin, l.held()-n.LedgerMillis())
-	}
-	return nil
+const (
+	defaultHold       = time.Second // if the origin sends no Retry-After
+	maxHeldModelBytes = 256
+)
+
+// holdScope returns the model whose hold applies to a call. Calls that name no model share one hold.
+func (c *call) holdScope() string {
+	return spec.SanitizeText(c.quote.Model[:min(len(c.quote.Model), maxHeldModelBytes)])
 }
 
-// busy is the message that tells other nodes that an origin has asked clients to back off.
+// awaitOrigin waits until the call's model is no longer held back or the call is chosen as a probe, or
+// rejects the call.
+func (n *Proxy) awaitOrigin(ctx context.Context, c *call) error {
+	if !n.holds.active.Load() {
+		return nil
+	}
+	model, deadline := c.holdScope(), n.LedgerMillis()+maxHoldWait
+	for waitedFor := (*heldCalls)(nil); ; {
+		now := n.LedgerMillis()
+		t, held := n.holds.enter(c.name, c.of.Millis, model, now)
+		switch {
+		case !held && waitedFor == nil:
+			return nil
+		case !held:
+			route.Sleep(ctx, min(millis(waitedFor.released.Add(1)*releasePace), millis(probeGrace)))
+			waitedFor = nil
+			continue
+		case t.probe:
+			c.probeAt = now
+			n.NotifyPeers(route.NotifyHold, t.hold) // other nodes need not probe too
+			return nil
+		case t.Until > deadline || ctx.Err() != nil:
+			return problem.UpstreamBusy(c.of.Origin, describeHold(model, spec.TimeOf(t.Until), spec.TimeOf(t.Probe)), t.Until-now)
+		}
+		timer := time.NewTimer(millis(t.Probe - now))
+		select {
+		case <-t.changed:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+		route.Sleep(ctx, millis(releasePace*int64(urgencies["critical"]-urgencies[c.who.Priority]))) // give way to higher priorities
+		waitedFor = t.of
+	}
+}
+
+func describeHold(model string, until, probe time.Time) string {
+	calls := "calls without a model"
+	if model != "" {
+		calls = fmt.Sprintf("calls for model %q", model)
+	}
+	return fmt.Sprintf("%s are held back until %s or until a probe succeeds; the next probe is at %s", calls, until.Format(time.RFC3339), probe.Format(time.RFC3339))
+}
+
+// backOffIfBusy holds back the call's model on all nodes after a 429 response, or a 5xx response with
+// Retry-After. It ends the hold if the call is a probe that has succeeded.
+func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
+	if r.StatusCode < http.StatusTooManyRequests && c.probeAt == 0 {
+		return
+	}
+	now := n.LedgerMillis()
+	h := hold{Credential: c.name, Version: c.of.Millis, Model: c.holdScope()}
+	wait, told := dial.RetryAfter(r.Header, n.Cfg.Clock.Now())
+	limited := r.StatusCode == http.StatusTooManyRequests
+	switch {
+	case (limited || told && r.StatusCode >= 500) && c.atOrigin(r.Request.URL):
+		if !told {
+			wait = defaultHold
+		}
+		h.Status, h.Since, h.Last, h.Until = r.StatusCode, now, now, now+wait.Milliseconds()
+		h.Probe = nextProbe(now, h.Until)
+		n.announce(h)
+		if limited && wait > defaultHold { // defer tasks only if the origin gave a reset time, or they could retry forever
+			n.throttle(c, h.Until, c.origin.Host+" is rate limiting calls")
+		}
+	case c.probeAt != 0 && r.StatusCode < http.StatusInternalServerError:
+		h.Ended, h.Last = true, c.probeAt
+		n.announce(h)
+	}
+}
+
+func (n *Proxy) announce(h hold) {
+	n.onHold(0, h)
+	n.NotifyPeers(route.NotifyHold, h)
+}
+
+func (n *Proxy) onHold(_ uint64, h hold) {
+	// A call that began before the credential was replaced says nothing about the new secret.
+	if x, known := n.secrets.Known(h.Credential); h.Ended || known && h.Version >= x.Millis && h.Until < n.LedgerMillis()+2*dial.MaxRetryAfter.Milliseconds() {
+		n.holds.apply(h)
+	}
+}
+
+// busy is how nodes of earlier releases report that an origin has asked clients to back off.
 type busy struct {
 	Credential string `json:"credential"`
 	Until      int64  `json:"until"`
 }
 
-// backOffIfBusy pauses the credential's calls on all nodes after a 429 response, or a 5xx response with
-// Retry-After.
-func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
-	after := r.Header.Get("Retry-After")
-	if r.StatusCode != http.StatusTooManyRequests && (after == "" || r.StatusCode < 500) {
-		return
-	}
-	wait := defaultBackoff
-	if s, err := strconv.ParseFloat(after, 64); err == nil && s >= 0 {
-		wait = time.Duration(min(s, maxBackoff.Seconds()) * float64(time.Second))
-	} else if at, err := http.ParseTime(after); err == nil {
-		wait = min(at.Sub(n.Cfg.Clock.Now()), maxBackoff)
-	}
-	b := busy{c.name, n.LedgerMillis() + wait.Milliseconds()}
-	n.budgetShares.line(c.name).hold(b.Until)
-	n.NotifyPeers(route.NotifyBusy, b)
-	if r.StatusCode == http.StatusTooManyRequests && wait > defaultBackoff { // defer tasks only if the origin gave a reset time, or they could retry forever
-		n.throttle(c, b.Until, c.origin.Host+" is rate limiting calls")
+// onBusy holds back only calls without a model, because the notification names none.
+func (n *Proxy) onBusy(peer uint64, b busy) {
+	if x, known := n.secrets.Known(b.Credential); known {
+		now := n.LedgerMillis()
+		n.onHold(peer, hold{Credential: x.Name, Version: x.Millis, Status: http.StatusTooManyRequests, Since: now, Last: now, Until: b.Until, Probe: nextProbe(now, b.Until)})
 	}
 }
 
-func (n *Proxy) onBusy(_ uint64, b busy) {
-	if _, known := n.secrets.Known(b.Credential); known && b.Until < n.LedgerMillis()+2*maxBackoff.Milliseconds() {
-		n.budgetShares.line(b.Credential).hold(b.Until)
+// watchHolds connects the hold table to other nodes and to the credential service.
+func (n *Proxy) watchHolds() {
+	route.OnJSONNotice(n.Router, route.NotifyBusy, n.onBusy)
+	route.OnJSONNotice(n.Router, route.NotifyHold, n.onHold)
+	n.secrets.EndHolds = func(name string) { n.announce(hold{Credential: name, Ended: true, All: true}) }
+	n.secrets.Holds = func(name string, version int64) []api.CredentialHold {
+		return n.holds.describe(name, version, n.LedgerMillis())
 	}
+}
+
+// expireHolds forgets the holds that no call has ended.
+func (n *Proxy) expireHolds() {
+	n.Every(time.Minute, func() { n.holds.expire(n.LedgerMillis()) })
 }

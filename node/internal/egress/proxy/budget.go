@@ -17,7 +17,6 @@ import (
 )
 
 const (
-	maxWait      = budget.MaxWait // longest time that a call is queued
 	flushWithin  = 2 * time.Second
 	maxTextBytes = 256 // of a call's method, path and model in its record
 )

@@ -5,52 +5,64 @@ import (
 	"crypto/x509"
 	"net/http"
 	"sync"
+
+	"github.com/quorate/quorate/node/internal/egress/dial"
 )
 
 // origins is the transport for upstream calls. It verifies TLS against the credential's CA bundle
 // if there is one, and against the system roots otherwise.
 type origins struct {
-	usual *http.Transport
+	network dial.Network
+	tls     *tls.Config
 
-	mu  sync.Mutex
-	own map[string]*http.Transport // keyed by PEM CA bundle
+	mu    sync.Mutex
+	pools map[poolKey]*http.Transport
 }
 
-// maxOwn limits the cached transports for custom CA bundles.
-const maxOwn = 64
+// poolKey identifies the calls that may share connections.
+type poolKey struct {
+	ca      string // PEM bundle
+	trusted bool   // see dial.Network.Transport
+}
+
+// maxPools limits the cached transports.
+const maxPools = 64
 
 func newOrigins(cfg *Config) *origins {
-	d := &dialer{lookup: cfg.Lookup, hook: cfg.Dial}
-	return &origins{own: map[string]*http.Transport{}, usual: &http.Transport{
-		DialContext: d.DialContext, ForceAttemptHTTP2: true, DisableCompression: true, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: tlsWithin,
-		ReadBufferSize: headBytes, WriteBufferSize: headBytes, MaxIdleConns: 4 * maxIdle, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleFor, MaxResponseHeaderBytes: maxHeadBytes}}
+	return &origins{network: dial.New(cfg.Dial), tls: cfg.TLS, pools: map[poolKey]*http.Transport{}}
 }
 
 // RoundTrip implements http.RoundTripper.
 func (o *origins) RoundTrip(r *http.Request) (*http.Response, error) {
-	if ca := callOf(r.Context()).of.CA; ca != "" {
-		return o.by(ca).RoundTrip(r)
+	c := callOf(r.Context())
+	resp, err := o.by(poolKey{c.of.CA, c.trusted}).RoundTrip(r)
+	if err != nil || !isRedirect(resp) {
+		return resp, err
 	}
-	return o.usual.RoundTrip(r)
+	return o.follow(c, resp)
 }
 
-// by returns the transport that trusts the PEM bundle ca.
-func (o *origins) by(ca string) *http.Transport {
+func (o *origins) by(key poolKey) *http.Transport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if t := o.own[ca]; t != nil {
+	if t := o.pools[key]; t != nil {
 		return t
 	}
-	if len(o.own) == maxOwn {
-		for _, old := range o.own {
+	if len(o.pools) == maxPools {
+		for _, old := range o.pools {
 			old.CloseIdleConnections()
 		}
-		clear(o.own)
+		clear(o.pools)
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(ca)) // the bundle was validated when it was stored
-	t := o.usual.Clone()
-	t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
-	o.own[ca] = t
+	t := o.network.Transport(key.trusted)
+	t.DisableCompression, t.TLSClientConfig = true, o.tls.Clone()
+	t.ReadBufferSize, t.WriteBufferSize, t.MaxResponseHeaderBytes = headBytes, headBytes, maxHeadBytes
+	t.MaxIdleConns, t.MaxIdleConnsPerHost, t.IdleConnTimeout = 4*maxIdle, maxIdle, idleFor
+	if key.ca != "" {
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(key.ca)) // the bundle was validated when it was stored
+		t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	}
+	o.pools[key] = t
 	return t
 }

@@ -22,7 +22,7 @@ func TestOriginWithPrivateCA(t *testing.T) {
 	defer up.Close()
 	o := newOrigins(&Config{})
 	ask := func(ca string) (string, error) {
-		c := &call{of: &credential.Parsed{Credential: &ledger.Credential{CA: ca}}}
+		c := &call{trusted: true, of: &credential.Parsed{Credential: &ledger.Credential{CA: ca}}}
 		r, err := http.NewRequestWithContext(context.WithValue(t.Context(), callKey{}, c), http.MethodGet, up.URL, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -44,5 +44,5 @@ func TestOriginWithPrivateCA(t *testing.T) {
 	if got, err := ask(""); err == nil {
 		t.Errorf("without its authority: %q", got)
 	}
-	o.by(own).CloseIdleConnections()
+	o.by(poolKey{own, true}).CloseIdleConnections()
 }

@@ -15,6 +15,7 @@ type proxyPath struct {
 	name    string
 	escaped string   // as sent by the caller, with the leading slash
 	parts   []string // segments, decoded once
+	slashes bool     // a segment has an encoded slash
 }
 
 // parsePath parses a proxy path. It rejects paths that servers could interpret differently, such as
@@ -31,9 +32,15 @@ func parsePath(escaped string) (p proxyPath, err error) {
 		if err != nil {
 			return p, problem.AmbiguousPath("it has an invalid percent-encoding")
 		}
-		if bad := ambiguity(s); bad != "" {
-			return p, problem.AmbiguousPath(bad)
+		for piece := range strings.SplitSeq(s, "/") { // the origin may read an encoded slash as a separator
+			if bad := ambiguity(piece); bad != "" {
+				return p, problem.AmbiguousPath(bad)
+			}
+			if piece == "" && s != "" {
+				return p, problem.AmbiguousPath("it has two slashes in a row")
+			}
 		}
+		p.slashes = p.slashes || strings.Contains(s, "/")
 		p.parts = append(p.parts, s)
 	}
 	for i, s := range p.parts {
@@ -51,8 +58,8 @@ func ambiguity(s string) string {
 	switch {
 	case bare == "." || bare == "..":
 		return "it has a . or .. segment"
-	case strings.ContainsAny(s, `/\`), strings.Contains(again, "%2f"), strings.Contains(again, "%5c"):
-		return "it has an encoded slash"
+	case strings.Contains(s, `\`), strings.Contains(again, "%2f"), strings.Contains(again, "%5c"):
+		return "it has a backslash or a double-encoded slash"
 	case strings.Contains(again, "%2e"):
 		return "it has a double-encoded dot"
 	case strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f }):

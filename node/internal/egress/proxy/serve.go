@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -31,6 +32,10 @@ type call struct {
 	value  string
 	secret string
 	token  string // the caller's token
+
+	in      *http.Request // the caller's request
+	trusted bool          // the origin may have a private address
+	probeAt int64         // when the call became the probe of a hold; 0 if it is none
 
 	began  time.Time
 	timer  *time.Timer
@@ -86,10 +91,8 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	if err := n.checkFleet(&caller, x); err != nil {
 		return nil, err
 	}
-	if x.FleetManaged { // the host may have been removed from the allowlist
-		if err := n.secrets.CheckOrigin(x.Origin); err != nil {
-			return nil, err
-		}
+	if p.slashes && !x.AllowsEncodedSlashes() {
+		return nil, problem.AmbiguousPath("it has an encoded slash")
 	}
 	if !x.Allows(r.Method, p.parts) {
 		return nil, problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("it allows %s", strings.Join(x.Allow, ", "))
@@ -100,7 +103,7 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	if n.budgets.Full() {
 		return nil, problem.CallsFull.Errorf("too many calls are waiting for their audit records to be written")
 	}
-	c := &call{n: n, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
+	c := &call{n: n, in: r, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
 	if strings.Contains(p.escaped, c.token) {
 		return nil, problem.AmbiguousPath("it contains the caller's token, which would be written to the audit log")
 	}
@@ -112,6 +115,9 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	}
 	if c.origin, err = url.Parse(x.Origin); err != nil {
 		return nil, problem.Internal(err)
+	}
+	if c.trusted, err = n.secrets.Trusts(c.origin, x.FleetManaged); err != nil { // the host may have been removed from the allowlist
+		return nil, err
 	}
 	c.tasks = callerTasks(r, c)
 	if err = n.readQuote(c, r); err != nil {
@@ -155,7 +161,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	c := callOf(r.Context())
 	var apiErr *api.Error
-	var nonPublic *nonPublicError
+	var nonPublic *dial.RefusedError
 	switch {
 	case errors.As(err, &apiErr):
 		c.err = apiErr
@@ -167,7 +173,7 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 		}
 		c.err = apiErr
 	case errors.As(err, &nonPublic):
-		c.err = problem.UpstreamAddressRefused.Errorf("%v", nonPublic)
+		c.err = problem.UpstreamAddressRefused.Errorf("%s: %v", c.origin.Host, nonPublic)
 	default:
 		c.err = problem.UpstreamFailed(c.origin.Host, redactError(err, c.secret))
 	}

@@ -1,12 +1,9 @@
 package proxy
 
 import (
-	"context"
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"net/http/httputil"
-	"net/netip"
 	"sync"
 	"time"
 
@@ -29,7 +26,6 @@ const (
 	chunkBytes   = 4 << 10              // body copy buffer per open stream
 	headBytes    = 2 << 10              // size of a connection's read buffer and of its write buffer
 	flushAfter   = 5 * time.Millisecond // flush interval for responses of known length; others are flushed immediately
-	tlsWithin    = 10 * time.Second
 	maxHeadBytes = 64 << 10
 )
 
@@ -37,7 +33,6 @@ const (
 type Config struct {
 	ResponseTimeout, ChunkTimeout time.Duration
 	MaxCallBytes                  int64
-	Lookup                        func(ctx context.Context, host string) ([]netip.Addr, error)
 	TLS                           *tls.Config
 	Dial                          testhook.Dial
 }
@@ -51,10 +46,10 @@ type Proxy struct {
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
 
-	authorized   authCache
-	budgets      *budget.Keeper
-	budgetShares shareTable
-	relay        *httputil.ReverseProxy
+	authorized authCache
+	budgets    *budget.Keeper
+	holds      holdTable
+	relay      *httputil.ReverseProxy
 
 	spools   spools
 	followed chan struct{} // has an element for each background response that is being followed
@@ -71,11 +66,6 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	if cfg.MaxCallBytes == 0 {
 		cfg.MaxCallBytes = MaxCallBytes
 	}
-	if cfg.Lookup == nil {
-		cfg.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		}
-	}
 	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.followed = make(chan struct{}, maxFollowed)
@@ -86,7 +76,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 	}
 	route.Handle(r, route.MethodHeldTasks, n.workingHere)
-	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
+	n.watchHolds()
 	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)
 	return n
 }
@@ -95,6 +85,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 func (n *Proxy) Run() {
 	n.Loop(func() { n.budgets.Run(n.Ctx) })
 	n.Loop(n.sweepAccounts)
+	n.Loop(n.expireHolds)
 }
 
 // bufferPool is the pool of body copy buffers.

@@ -2,9 +2,12 @@
 // is a destination, stored as a [ledger.Outlet]. Package remote adds its own class of destinations.
 //
 // Each shard's leader delivers that shard's events. It reads audit records from a cursor stored in
-// the control shard, so the next leader can resume. Events of one task are delivered in order;
-// events of different tasks may be reordered. Failed deliveries are retried with exponential
-// backoff for a day. Delivery is at least once, and duplicates have the same ID.
+// the control shard, so the next leader can resume. Every matching record before the cursor has been
+// delivered, counted as lost, or stored as a [ledger.Undelivered], which refers to the record.
+//
+// Events of one task are delivered in order; events of different tasks may be reordered. A failing
+// event is retried with exponential backoff while other tasks' events flow, and then becomes a dead
+// letter. Delivery is at least once, and duplicates have the same ID.
 //
 // Destination hosts are subject to an allowlist; see [Service.AllowHost]. IP addresses are checked
 // at connection time, after DNS resolution.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
 )
 
@@ -26,19 +26,26 @@ func (n *Service) restores() (h lineage.History, err error) {
 	return h, err
 }
 
-func (n *Service) eventID(r *api.Record) (string, error) {
-	if r.Seq == 0 { // a test event is not in the ledger
+func (n *Service) eventID(shard uint32, seq, index uint64) (string, error) {
+	if seq == 0 { // a test event is not in the ledger
 		return "0-0-" + rand.Text(), nil
 	}
 	h, err := n.restores()
-	return fmt.Sprintf("%d-%d%s", r.Shard, r.Seq, h.Suffix(r.Shard, r.Index)), err
+	return formatEventID(h, shard, seq, index), err
+}
+
+func formatEventID(h lineage.History, shard uint32, seq, index uint64) string {
+	return fmt.Sprintf("%d-%d%s", shard, seq, h.Suffix(shard, index))
 }
 
 // pushID returns the ID of the next notification after cursor s. The ID includes a sequence number, so that
-// it differs when a task returns to an earlier status.
-func (n *Service) pushID(task, mark string, s *ledger.Sent) (string, error) {
+// it differs when a task returns to an earlier status, and the ID of the subscription, because several may share a receiver.
+func (n *Service) pushID(task, subscription, mark string, s *ledger.Sent) (string, error) {
 	h, err := n.restores()
 	id := task + "-" + mark
+	if subscription != defaultPush {
+		id += "-" + strings.ReplaceAll(subscription, ".", "~") // the signed content uses dots as separators
+	}
 	if s.Seq > 0 {
 		id += fmt.Sprint("-", s.Seq)
 	}

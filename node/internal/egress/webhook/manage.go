@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 var (
@@ -16,9 +15,10 @@ var (
 	})
 	_ = ops.Manage(Ops, ops.Kind[api.Webhook]{
 		Name: "webhook", Order: ops.OrderLast, Key: []string{"name"},
-		ReadOnly: []string{"secret_sealed", "created_by", "created_at", "failing_since", "tries", "error", "lost_events"},
-		List:     ops.Listed("list_webhooks", func(l api.WebhookList) []api.Webhook { return l.Webhooks }),
-		Put:      "put_webhook", Fixed: map[string]any{"replace": true}, Remove: "remove_webhook",
+		ReadOnly: []string{"secret_sealed", "created_by", "created_at", "failing_since", "tries", "error", "lost_events",
+			"retrying_events", "dead_events", "disabled", "old_secret_until", "warning"},
+		List: ops.Listed("list_webhooks", func(l api.WebhookList) []api.Webhook { return l.Webhooks }),
+		Put:  "put_webhook", Fixed: map[string]any{"replace": true}, Remove: "remove_webhook",
 		Secret: "secret", StoredSecret: storedSecret,
 	})
 )
@@ -28,12 +28,13 @@ func storedSecret(ctx context.Context, t *ops.Table, w api.Webhook) (string, err
 	if err != nil {
 		return "", err
 	}
-	x, err := n.visibleWebhook(ctx, w.Name)
+	x, err := n.managedWebhook(ctx, w.Name) // for any other webhook, a comparison would confirm a guess
 	if err != nil {
 		return "", err
 	}
-	if api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) { // a comparison would confirm a guess
-		return "", problem.ManagedByCluster("webhook", w.Name)
+	secrets, err := n.signingSecrets(x, configOf(x))
+	if err != nil {
+		return "", err
 	}
-	return n.Secret(x)
+	return secrets[0], nil
 }

@@ -21,6 +21,12 @@ var (
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Service).RemoveWebhook))
 	_ = ops.Declare(Ops, "test_webhook", "POST /v1/webhooks/{name}/test", "Send one test event to a webhook and return the result.",
 		ops.Operate, ops.ByHandler, (*Service).TestWebhook)
+	_ = ops.Declare(Ops, "list_failed_events", "GET /v1/webhooks/{name}/failed", "List a webhook's dead letters and the events that are being retried.",
+		ops.Operate, ops.ByHandler, (*Service).FailedEvents, ops.Client("FailedEvents"))
+	_ = ops.Declare(Ops, "redeliver_events", "POST /v1/webhooks/{name}/redeliver", "Send a webhook's failed events again, with their original IDs. Also enables a disabled webhook.",
+		ops.Operate, ops.ByHandler, (*Service).Redeliver, ops.Client("RedeliverEvents"))
+	_ = ops.Declare(Ops, "discard_events", "POST /v1/webhooks/{name}/discard", "Delete dead letters of a webhook.",
+		ops.Operate, ops.ByHandler, (*Service).Discard, ops.Client("DiscardEvents"))
 	_ = ops.Declare(Ops, "allow_host", "PUT /v1/webhook_hosts/{host}", "Add a host to the webhook allowlist, even if its address is private. *.NAME allows subdomains with public addresses.",
 		ops.Operate, ops.ClusterWide, (*Service).AllowHost)
 	_ = ops.Declare(Ops, "forbid_host", "DELETE /v1/webhook_hosts/{host}", "Remove a host from the webhook allowlist.",
@@ -37,13 +43,18 @@ var (
 func decodeWebhook(b []byte, into *api.NewWebhook) error {
 	var body struct {
 		api.NewWebhook
-		Sealed    bool       `json:"secret_sealed"`
-		CreatedBy string     `json:"created_by"`
-		CreatedAt time.Time  `json:"created_at"`
-		Failing   *time.Time `json:"failing_since"`
-		Tries     uint64     `json:"tries"`
-		Error     string     `json:"error"`
-		Lost      uint64     `json:"lost_events"`
+		Sealed         bool       `json:"secret_sealed"`
+		CreatedBy      string     `json:"created_by"`
+		CreatedAt      time.Time  `json:"created_at"`
+		Failing        *time.Time `json:"failing_since"`
+		Tries          uint64     `json:"tries"`
+		Error          string     `json:"error"`
+		Lost           uint64     `json:"lost_events"`
+		Retrying       int        `json:"retrying_events"`
+		Dead           int        `json:"dead_events"`
+		Disabled       bool       `json:"disabled"`
+		OldSecretUntil time.Time  `json:"old_secret_until"`
+		Warning        string     `json:"warning"`
 	}
 	err := ops.DecodeStrict(b, &body)
 	*into = body.NewWebhook

@@ -2,20 +2,17 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/contain"
@@ -28,25 +25,7 @@ const (
 	postTimeout      = 15 * time.Second
 	maxResponseBytes = 4 << 10 // response bytes read and discarded
 	keepIdle         = 30 * time.Second
-	perHost          = 32 // connections per host
 )
-
-// secretPrefix marks a base64-encoded secret, as defined by Standard Webhooks.
-const secretPrefix = "whsec_"
-
-// sign returns the Standard Webhooks signature over the ID, the time in Unix seconds and the body.
-func sign(secret, id string, at int64, body []byte) string {
-	key := []byte(secret)
-	if s, ok := strings.CutPrefix(secret, secretPrefix); ok {
-		if b, err := base64.StdEncoding.DecodeString(s); err == nil {
-			key = b
-		}
-	}
-	h := hmac.New(sha256.New, key)
-	fmt.Fprintf(h, "%s.%d.", id, at)
-	h.Write(body)
-	return "v1," + base64.StdEncoding.EncodeToString(h.Sum(nil))
-}
 
 // hosts is the allowlist of destination hosts.
 type hosts map[string]bool
@@ -55,6 +34,9 @@ type hosts map[string]bool
 // addresses are permitted only if the allowlist has the exact host name.
 func (h hosts) allows(host string) (may, private bool) {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	if strings.Contains(host, "*") { // it would match a wildcard entry exactly
+		return false, false
+	}
 	if h[host] {
 		return true, true
 	}
@@ -69,50 +51,46 @@ func (h hosts) allows(host string) (may, private bool) {
 	}
 }
 
-// errPrivate is returned when a host resolves to a private address that it may not use.
-var errPrivate = errors.New("the host has a private address and is not on the allowlist by its exact name; run quorate webhook allow HOST")
-
-// rejectPrivate is a dialer Control function that rejects non-public addresses. It runs after DNS
-// resolution.
-func rejectPrivate(_, address string, _ syscall.RawConn) error {
-	a, err := netip.ParseAddrPort(address)
-	if err != nil || !dial.Public(a.Addr()) {
-		return errPrivate
-	}
-	return nil
-}
-
-// newClient returns a client that follows no redirects and uses no proxy. Destinations that may have private
-// addresses get a separate client, so that other destinations cannot reuse their connections.
+// newClient returns a client that follows no redirects. Destinations that may have private addresses get a
+// separate client, so that other destinations cannot reuse their connections.
 func newClient(private bool, hook testhook.Dial) *http.Client {
-	d := &net.Dialer{Timeout: 5 * time.Second, Control: rejectPrivate}
-	if private {
-		d.Control = nil
-	}
-	return &http.Client{Timeout: postTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{DialContext: hook.Or(d), MaxConnsPerHost: perHost, MaxIdleConnsPerHost: perHost, IdleConnTimeout: keepIdle,
-			TLSHandshakeTimeout: 5 * time.Second, MaxResponseHeaderBytes: 32 << 10, ForceAttemptHTTP2: true}}
+	t := dial.New(hook).Transport(private)
+	t.MaxIdleConnsPerHost, t.IdleConnTimeout, t.MaxResponseHeaderBytes = maxRequests, keepIdle, 32<<10
+	return &http.Client{Timeout: postTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, Transport: t}
 }
 
 // notification is one outgoing HTTP notification.
 type notification struct {
-	url    string
-	id     string
-	secret string // signing secret; empty means unsigned
-	header http.Header
-	body   []byte
-	listed bool // configured by an administrator, so a public host needs no allowlist entry
+	url     string
+	id      string
+	secrets []string // signing secrets
+	pool    string   // requests with the same pool share maxRequests slots; default the URL's host
+	header  http.Header
+	body    []byte
+	listed  bool // configured by an administrator, so a public host needs no allowlist entry
 }
 
-// statusError is a non-2xx response status.
-type statusError int
+// statusError is a non-2xx response.
+type statusError struct {
+	status     int
+	retryAfter time.Duration
+}
 
-func (e statusError) Error() string { return fmt.Sprintf("HTTP status %d", int(e)) }
+func (e statusError) Error() string { return fmt.Sprintf("HTTP status %d", e.status) }
+
+// responseOf returns the response that err describes, or the zero value.
+func responseOf(err error) statusError {
+	e, _ := errors.AsType[statusError](err)
+	return e
+}
+
+// isGone reports whether the receiver wants no more requests.
+func isGone(err error) bool { return responseOf(err).status == http.StatusGone }
 
 // refuses reports whether the status rejects this particular request, rather than indicating an
 // outage.
 func (e statusError) refuses() bool {
-	return e == http.StatusBadRequest || e == http.StatusRequestEntityTooLarge || e == http.StatusUnsupportedMediaType || e == http.StatusUnprocessableEntity
+	return slices.Contains([]int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity}, e.status)
 }
 
 // post makes one delivery attempt.
@@ -125,10 +103,18 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 	if !may && !l.listed {
 		return errors.New("the host is not on the allowlist; run quorate webhook allow " + u.Hostname())
 	}
+	if u.Scheme == "http" && !private {
+		return errors.New("http:// needs the host on the allowlist; run quorate webhook allow " + u.Hostname())
+	}
 	client := n.public
 	if private {
 		client = n.private
 	}
+	release, err := n.slots.acquire(ctx, cmp.Or(l.pool, u.Host), maxRequests) // the timeout and the timestamp start after this wait
+	if err != nil {
+		return err
+	}
+	defer release()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, l.url, bytes.NewReader(l.body))
 	if err != nil {
 		return errors.New("cannot build an HTTP request for the address")
@@ -141,8 +127,12 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 	r.Header.Set("User-Agent", "quorate")
 	r.Header.Set("Webhook-Id", l.id)
 	r.Header.Set("Webhook-Timestamp", strconv.FormatInt(at, 10))
-	if l.secret != "" {
-		r.Header.Set("Webhook-Signature", sign(l.secret, l.id, at, l.body))
+	var signatures []string
+	for _, secret := range l.secrets {
+		signatures = append(signatures, sign(secret, l.id, at, l.body))
+	}
+	if len(signatures) > 0 {
+		r.Header.Set("Webhook-Signature", strings.Join(signatures, " "))
 	}
 	a, err := client.Do(r)
 	if err != nil {
@@ -154,7 +144,8 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 	defer a.Body.Close()
 	_, _ = io.CopyN(io.Discard, a.Body, maxResponseBytes) // drain so that the connection can be reused
 	if a.StatusCode < 200 || a.StatusCode > 299 {
-		return statusError(a.StatusCode)
+		after, _ := dial.RetryAfter(a.Header, n.Cfg.Clock.Wall())
+		return statusError{a.StatusCode, after}
 	}
 	return nil
 }
@@ -196,9 +187,14 @@ func backoffAfter(tries uint64) time.Duration {
 	return min(firstPause<<min(tries-1, 10), longestPause)
 }
 
-// shouldGiveUp reports whether to drop a delivery that has just failed with err. since is the time at which
-// the delivery started, in Unix milliseconds.
-func shouldGiveUp(since, now int64, tries uint64, err error) bool {
-	status := statusError(0)
-	return now-since >= giveUpAfter.Milliseconds() || errors.Is(err, contain.ErrPanic) || errors.As(err, &status) && status.refuses() && tries >= refusedTries
+// retryDelay returns the delay after a failed attempt. The last attempt is made when the retry period ends, which
+// is after left, unless the receiver asks for a longer delay.
+func retryDelay(tries uint64, left time.Duration, err error) time.Duration {
+	return max(min(backoffAfter(tries), left), responseOf(err).retryAfter)
+}
+
+// shouldGiveUp reports whether to stop retrying a delivery that has just failed with err, and first failed
+// elapsedMillis ago.
+func shouldGiveUp(elapsedMillis int64, period time.Duration, tries uint64, err error) bool {
+	return elapsedMillis >= period.Milliseconds() || errors.Is(err, contain.ErrPanic) || responseOf(err).refuses() && tries >= refusedTries
 }

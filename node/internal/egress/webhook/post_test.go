@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -46,7 +47,7 @@ func TestPrivateAddressIsNotReached(t *testing.T) {
 	heard := 0
 	own := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { heard++ }))
 	defer own.Close()
-	if a, err := newClient(false, nil).Get(own.URL); !errors.Is(err, errPrivate) {
+	if a, err := newClient(false, nil).Get(own.URL); !errors.As(err, new(*dial.RefusedError)) {
 		if err == nil {
 			a.Body.Close()
 		}

@@ -2,6 +2,8 @@ package webhook
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -33,6 +35,7 @@ type pushSecret struct {
 const (
 	maxPushes     = 16 // per task
 	maxPushSecret = 4 << 10
+	defaultPush   = "default" // ID of a task's first subscription without one
 )
 
 func pushName(task, id string) string { return classPush + task + "/" + id }
@@ -40,9 +43,6 @@ func pushName(task, id string) string { return classPush + task + "/" + id }
 // SetPush creates or replaces an A2A push subscription, which receives the task's current status
 // and every change. If p has no task ID, SetPush only validates it.
 func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
-	if p.ID == "" {
-		p.ID = "default"
-	}
 	switch {
 	case len(p.ID) > maxNameBytes || strings.Trim(p.ID, nameChars) != "":
 		return p, problem.InvalidWebhook.Errorf("id %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", p.ID, maxNameBytes)
@@ -55,9 +55,19 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	if err := n.Upgraded(ctx, "push notifications"); err != nil || p.TaskID == "" {
 		return p, err
 	}
-	if list, err := n.Pushes(ctx, p.TaskID); err != nil {
+	release, err := n.slots.acquire(ctx, pushName(p.TaskID, ""), 1) // concurrent requests must not choose the same ID
+	if err != nil {
+		return p, problem.From(err)
+	}
+	defer release()
+	list, err := n.Pushes(ctx, p.TaskID)
+	if err != nil {
 		return p, err
-	} else if len(list) >= maxPushes {
+	}
+	if p.ID == "" {
+		p.ID = n.choosePushID(&p)
+	}
+	if len(list) >= maxPushes && !slices.ContainsFunc(list, func(x api.Push) bool { return x.ID == p.ID }) {
 		return p, problem.InvalidWebhook.Errorf("the task already has the maximum of %d push subscriptions", len(list))
 	}
 	fleet, err := n.tasks.FleetOf(ctx, p.TaskID)
@@ -78,6 +88,21 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 		n.seal(&x, string(b))
 	}
 	return p, n.change(ctx, p.ID, &ledger.OutletPut{Outlet: x})
+}
+
+// choosePushID names a subscription that has no ID. It replaces only one with the same URL, so that a
+// repeated request adds nothing.
+func (n *Service) choosePushID(p *api.Push) string {
+	sum := sha256.Sum256([]byte(p.TaskID + p.URL))
+	id := "url-" + hex.EncodeToString(sum[:8])
+	n.Control.View(func(c *ledger.Control) {
+		_, known := c.Outlet(pushName(p.TaskID, id))
+		first, taken := c.Outlet(pushName(p.TaskID, defaultPush))
+		if about := new(push); !known && (!taken || json.Unmarshal(first.About, about) == nil && about.URL == p.URL) {
+			id = defaultPush
+		}
+	})
+	return id
 }
 
 // Pushes returns a task's push subscriptions.
@@ -133,8 +158,9 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	if !ok {
 		return
 	}
-	l := &notification{url: p.URL, secret: secret.Token, header: http.Header{}}
+	l := &notification{url: p.URL, header: http.Header{}}
 	if secret.Token != "" {
+		l.secrets = []string{secret.Token}
 		l.header.Set("X-A2A-Notification-Token", secret.Token)
 	}
 	if p.Scheme != "" {
@@ -160,7 +186,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 		}
 		mark, body, ended := n.RenderPush(&t)
 		if mark != s.Mark {
-			if l.id, err = n.pushID(p.TaskID, mark, &s); err != nil {
+			if l.id, err = n.pushID(p.TaskID, strings.TrimPrefix(x.Name, pushName(p.TaskID, "")), mark, &s); err != nil {
 				t = api.Task{} // read it again after the pause
 				continue
 			}
@@ -196,14 +222,19 @@ func (n *Service) deliverPush(ctx context.Context, x *ledger.Outlet, l *notifica
 		if err == nil {
 			return true
 		}
-		if n.failed(s, err); shouldGiveUp(s.Millis, n.LedgerMillis(), s.Tries, err) {
+		if isGone(err) {
+			n.endPush(ctx, x.Name)
+			return false
+		}
+		if n.failed(s, err); shouldGiveUp(n.LedgerMillis()-s.Millis, giveUpAfter, s.Tries, err) {
+			n.Cfg.Logger.Warn("dropping a push notification after failed deliveries", "layer", "L2", "subscription", x.Name, "error", err)
 			s.Lost++
 			return true
 		}
 		if !n.saveCursor(ctx, x.Name, *s) {
 			return false
 		}
-		route.Sleep(ctx, backoffAfter(s.Tries))
+		route.Sleep(ctx, retryDelay(s.Tries, giveUpAfter, err))
 	}
 	return false
 }

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
@@ -39,6 +41,9 @@ type Service struct {
 	changed chan struct{} // capacity 1
 	public  *http.Client
 	private *http.Client
+	slots   slots
+
+	attemptsTotal *prometheus.CounterVec
 
 	leaderWorkers map[string]func(context.Context, *ledger.Outlet) // by class; read-only after Run
 
@@ -65,6 +70,7 @@ func New(r *route.Router, fleets *fleet.Service, a *audit.Audit, t *tasks.Tasks,
 	n := &Service{Router: r, fleets: fleets, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.leaderWorkers = map[string]func(context.Context, *ledger.Outlet){}
 	n.all.Store(&snapshot{})
+	n.registerMetrics()
 	route.Handle(r, route.MethodLogPosition, n.placeHere)
 	r.Control.Watch(ledger.TableOutlets, n.Changed)
 	return n
@@ -224,8 +230,13 @@ func (n *Service) cursorOf(name string, shard uint32) (s ledger.Sent, known bool
 // saveCursor saves a destination's delivery cursor in the control shard. It returns false if the
 // destination was deleted or ctx is done.
 func (n *Service) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
+	return n.commit(ctx, &ledger.OutletSent{Name: name, Sent: s})
+}
+
+// commit proposes c until it has an outcome. It returns false if c was rejected or ctx is done.
+func (n *Service) commit(ctx context.Context, c ledger.Command) bool {
 	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
-		a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletSent{Name: name, Sent: s}})[0]
+		a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 		if a.Err == nil {
 			return a.Outcome.Code == ledger.OK
 		}
@@ -244,7 +255,7 @@ func (n *Service) failed(s *ledger.Sent, err error) {
 
 func short(err error) string {
 	s := spec.SanitizeText(err.Error())
-	return s[:min(len(s), maxWhy)]
+	return strings.ToValidUTF8(s[:min(len(s), maxWhy)], "")
 }
 
 const maxWhy = 200 // bytes

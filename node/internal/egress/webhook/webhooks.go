@@ -3,18 +3,14 @@ package webhook
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -25,6 +21,7 @@ const (
 	maxNameBytes   = 64
 	maxSecretBytes = 512
 	maxFilter      = 64
+	maxSeconds     = 30 * 24 * 60 * 60 // of the retry period, and of the overlap of two secrets
 )
 
 // nameChars are the characters allowed in a name, which appears in URL paths.
@@ -38,6 +35,10 @@ func (n *Service) check(ctx context.Context, in *api.NewWebhook, listed bool) er
 		return problem.InvalidWebhook.Errorf("fleet_managed requires fleet_id")
 	case max(len(in.Events), len(in.States)) > maxFilter:
 		return problem.InvalidWebhook.Errorf("events and states are limited to %d entries each", maxFilter)
+	case in.RetrySeconds < 0 || in.RetrySeconds > maxSeconds:
+		return problem.InvalidWebhook.Errorf("retry_seconds is %d; must be 1 to %d (30 days)", in.RetrySeconds, maxSeconds)
+	case in.OverlapSeconds != nil && (*in.OverlapSeconds < 0 || *in.OverlapSeconds > maxSeconds):
+		return problem.InvalidWebhook.Errorf("overlap_seconds is %d; must be 0 to %d (30 days)", *in.OverlapSeconds, maxSeconds)
 	case len(in.Secret) > maxSecretBytes || in.Secret != "" && len(in.Secret) < 16:
 		return problem.InvalidWebhook.Errorf("the secret has %d bytes; must be 16 to %d", len(in.Secret), maxSecretBytes)
 	}
@@ -108,38 +109,40 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if old == nil && many >= maxWebhooks {
 		return none, problem.InvalidWebhook.Errorf("the cluster already has the maximum of %d webhooks; remove one first", many)
 	}
-	secret, err := in.Secret, error(nil)
-	switch {
-	case secret == "" && old != nil:
-		if _, err = n.Secret(old); err != nil {
-			return none, err
+	return n.store(ctx, &in, old, &x, listed)
+}
+
+// store completes the webhook x from a valid request, and stores it. old is the current webhook, or nil.
+func (n *Service) store(ctx context.Context, in *api.NewWebhook, old, x *ledger.Outlet, listed bool) (out api.Webhook, err error) {
+	if in.RetrySeconds != 0 {
+		if err := n.RequireFormat(ctx, ledger.Format3, "a webhook's retry period"); err != nil {
+			return out, err
 		}
-		x.Key, x.Sealed = old.Key, old.Sealed // the same ciphertext makes an unchanged put a no-op
-	case secret == "":
-		b := make([]byte, 24)
-		rand.Read(b)
-		secret = secretPrefix + base64.StdEncoding.EncodeToString(b)
-		in.Secret = secret
-	default:
-		in.Secret = "" // do not echo a secret that the caller supplied
+	}
+	h := &webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: listed, RetrySeconds: in.RetrySeconds}
+	generated, err := n.setSecret(ctx, in, old, x, h)
+	if err != nil {
+		return out, err
 	}
 	if old == nil {
 		if x.Sent, err = n.places(ctx); err != nil {
-			return none, err
+			return out, err
 		}
 	}
-	if x.About, err = json.Marshal(webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: listed}); err != nil {
-		return none, problem.Internal(err)
+	if x.About, err = json.Marshal(h); err != nil {
+		return out, problem.Internal(err)
 	}
-	if secret != "" {
-		n.seal(&x, secret)
+	if err := n.change(ctx, in.Name, n.guarded(ctx, &ledger.OutletPut{Outlet: *x})); err != nil {
+		return out, err
 	}
-	if err := n.change(ctx, in.Name, n.guarded(ctx, &ledger.OutletPut{Outlet: x})); err != nil {
-		return none, err
+	if old != nil && (old.Disabled() || n.storesEvents() && configOf(old).URL != in.URL) {
+		if err := n.enable(ctx, x); err != nil {
+			return out, err
+		}
 	}
 	x.Millis = n.LedgerMillis()
-	out := webhookToAPI(&x)
-	out.Secret = in.Secret
+	n.Control.View(func(c *ledger.Control) { out = n.describe(c, x) })
+	out.Secret, out.Warning = generated, secretWarning(in.Secret) // a secret that the caller supplied is not echoed
 	return out, nil
 }
 
@@ -148,13 +151,14 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
 	in.FleetID, in.AgentID = cmp.Or(in.FleetID, fleet), cmp.Or(in.AgentID, h.AgentID)
 	in.Action, in.Target = cmp.Or(in.Action, h.Action), cmp.Or(in.Target, h.Target)
+	in.RetrySeconds = cmp.Or(in.RetrySeconds, h.RetrySeconds)
 	if in.Events == nil && in.States == nil { // the two fields form one filter, so setting either replaces both
 		in.Events, in.States = h.Events, h.States
 	}
 }
 
 // fleetManaged reports whether the administrators of a webhook's fleet may change it.
-func fleetManaged(x *ledger.Outlet) bool { return webhookToAPI(x).FleetManaged }
+func fleetManaged(x *ledger.Outlet) bool { return x.Fleet != "" && !configOf(x).Listed }
 
 // webhookOf returns the named webhook, if any, and the number of webhooks that a fleet manages. The
 // empty fleet counts those of the cluster's administrators.
@@ -172,24 +176,8 @@ func (n *Service) webhookOf(name, manager string) (found *ledger.Outlet, many in
 	return found, many
 }
 
-func webhookToAPI(x *ledger.Outlet) api.Webhook {
-	h := new(webhook)
-	_ = json.Unmarshal(x.About, h) // encoded by PutWebhook
-	v := api.Webhook{Name: x.Name[len(classWebhook):], URL: h.URL, Events: h.Events, States: h.States, FleetID: x.Fleet, Action: h.Action, Target: h.Target, AgentID: h.AgentID,
-		Sealed: x.Key != "", CreatedBy: x.By, CreatedAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: x.Fleet != "" && !h.Listed}
-	for i := range x.Sent {
-		s := &x.Sent[i]
-		if v.Lost += s.Lost; s.Tries > 0 && (v.Failing == nil || s.Millis < v.Failing.UnixMilli()) {
-			at := time.UnixMilli(s.Millis).UTC()
-			v.Failing, v.Tries, v.Error = &at, s.Tries, s.Why
-		}
-	}
-	return v
-}
-
 // Webhooks returns the webhooks visible to the caller and the host allowlist.
 func (n *Service) Webhooks(ctx context.Context) (api.WebhookList, error) {
-	fleet := api.CallerOf(ctx).Fleet
 	out := api.WebhookList{Webhooks: []api.Webhook{}, Hosts: []api.AllowedHost{}}
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return out, problem.From(err)
@@ -198,11 +186,10 @@ func (n *Service) Webhooks(ctx context.Context) (api.WebhookList, error) {
 		for _, x := range c.Outlets() {
 			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
 				out.Hosts = append(out.Hosts, api.AllowedHost{Host: host, By: x.By})
-			} else if strings.HasPrefix(x.Name, classWebhook) && (fleet == "" || fleet == x.Fleet) {
-				out.Webhooks = append(out.Webhooks, webhookToAPI(x))
 			}
 		}
 	})
+	out.Webhooks = n.describeAll(api.CallerOf(ctx).Fleet)
 	return out, nil
 }
 
@@ -218,26 +205,29 @@ func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outl
 	return x, nil
 }
 
+// managedWebhook returns the named webhook if the caller may change it.
+func (n *Service) managedWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
+	x, err := n.visibleWebhook(ctx, name)
+	if err == nil && api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) {
+		return nil, problem.ManagedByCluster("webhook", name)
+	}
+	return x, err
+}
+
 // RemoveWebhook deletes a webhook and discards its undelivered events.
 func (n *Service) RemoveWebhook(ctx context.Context, name string) error {
-	x, err := n.visibleWebhook(ctx, name)
+	x, err := n.managedWebhook(ctx, name)
 	if err != nil {
 		return err
-	}
-	if api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) {
-		return problem.ManagedByCluster("webhook", name)
 	}
 	return n.remove(ctx, x)
 }
 
 // TestWebhook sends one test event from this node, without retries.
 func (n *Service) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
-	x, err := n.visibleWebhook(ctx, name)
+	x, err := n.managedWebhook(ctx, name)
 	if err != nil {
 		return api.WebhookTest{}, err
-	}
-	if api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) {
-		return api.WebhookTest{}, problem.ManagedByCluster("webhook", name)
 	}
 	h := new(webhook)
 	if err := json.Unmarshal(x.About, h); err != nil {
@@ -246,11 +236,8 @@ func (n *Service) TestWebhook(ctx context.Context, name string) (api.WebhookTest
 	began := time.Now()
 	err = n.sendEvent(ctx, x, h, &api.Record{Verb: "test", Time: time.UnixMilli(n.LedgerMillis()).UTC(), FleetID: x.Fleet, Actor: api.CallerOf(ctx).Name, Detail: "test event from quorate webhook test"})
 	out := api.WebhookTest{Delivered: err == nil, TookMS: time.Since(began).Milliseconds()}
-	if status := statusError(0); errors.As(err, &status) {
-		out.Status = int(status)
-	}
 	if err != nil {
-		out.Error = short(err)
+		out.Status, out.Error = responseOf(err).status, short(err)
 	}
 	return out, nil
 }
@@ -284,26 +271,3 @@ func (n *Service) ForbidHost(ctx context.Context, host string) error {
 	}
 	return err
 }
-
-// Check adds a health warning for each webhook whose deliveries keep failing, or whose filter
-// contains a *.
-func (n *Service) Check(_ context.Context, add route.AddCheck) {
-	n.Control.View(func(c *ledger.Control) {
-		for _, x := range c.Outlets() {
-			if !strings.HasPrefix(x.Name, classWebhook) {
-				continue
-			}
-			v := webhookToAPI(x)
-			if pattern.Has(v.FleetID + v.Action + v.Target + v.AgentID) {
-				add(2, "filter of webhook "+v.Name, "warn", "use exact names, or remove the filter with quorate webhook add --replace", "* is not a wildcard in a webhook filter")
-			}
-			if v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds() {
-				add(2, "webhook "+v.Name, "warn", "check the receiver with quorate webhook test "+v.Name+", or delete the webhook with quorate webhook remove "+v.Name,
-					"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
-			}
-		}
-	})
-}
-
-// warnAfter is how long a webhook must fail before Check warns about it.
-const warnAfter = 5 * time.Minute

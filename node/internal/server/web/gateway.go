@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
+	"strings"
 
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/auth/pki"
@@ -20,6 +21,13 @@ func newGateway(s *server) *httputil.ReverseProxy {
 		Rewrite: func(p *httputil.ProxyRequest) {
 			if p.SetXForwarded(); pki.Encrypted(p.In) { // net/http does not recognize the listener's TLS
 				p.Out.Header.Set("X-Forwarded-Proto", "https")
+			}
+			if s.cfg.Proxy != nil && strings.HasPrefix(p.In.URL.Path, s.cfg.ProxyPrefix) { // links must lead to the address that the caller used
+				for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Proto"} {
+					if v := p.In.Header[name]; v != nil {
+						p.Out.Header[name] = v
+					}
+				}
 			}
 			if !hasTicket(p.In) { // the member checks a ticket's origin
 				p.Out.Header.Del("Origin") // the gateway has checked Origin, and it would not match the member's host

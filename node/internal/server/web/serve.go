@@ -342,7 +342,7 @@ func (s *server) fail(w http.ResponseWriter, err error) {
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	if status == http.StatusUnauthorized {
-		w.Header().Set("WWW-Authenticate", "Bearer")
+		w.Header().Add("WWW-Authenticate", "Bearer")
 		w.Header().Del(api.NodesHeader) // do not reveal node addresses to unauthenticated callers
 	}
 	if e.Retry == api.RetryLater {

@@ -18,6 +18,7 @@ func TestUpdateKeepsOmittedSettings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			v.Warning = "" // about the short secret
 			return v
 		}
 		required := api.NewCredential{Origin: "https://api.example", Header: "X-Key: @-", Secret: "old", Allow: []string{"GET /a/**"}}
