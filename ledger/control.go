@@ -37,6 +37,7 @@ type AgentEvent struct {
 
 // Control is the state machine of the control shard. It holds the cluster, its nodes and the
 // registered agents. This state is small and stays in memory, with one checkpoint row per object.
+// Only the costs of proxied calls are read from the checkpoint on demand.
 // Its life cycle is the same as that of [Tasks].
 type Control struct {
 	cold     Cold
@@ -69,6 +70,8 @@ type Control struct {
 	credentials controlTable[Credential, *Credential]
 	callCounts  controlTable[callCount, *callCount]
 	spends      controlTable[Spend, *Spend]
+	costIndex   controlTable[costIndex, *costIndex]
+	costs       costStore
 	budgets     controlTable[Budget, *Budget]
 	shares      controlTable[Share, *Share]
 	accounts    controlTable[Account, *Account]

@@ -12,6 +12,7 @@ func (c *Control) Apply(at At, cmd []byte, events []AgentEvent) (Outcome, []Agen
 	}
 	c.now, c.index, c.events = max(c.now, at.TimeMillis), at.Index, events
 	o := c.decide(cmd)
+	c.commitCosts()
 	c.noteChanged()
 	events, c.events = c.events, nil
 	return o, events

@@ -25,7 +25,7 @@ type Call struct {
 	// Since Format3.
 	Model     string
 	Root      TaskID // the topmost ancestor of Task; zero if Task has no parent
-	Ancestors string // the 16-byte IDs of all ancestors of Task, parent first
+	Ancestors string // the IDs of up to MaxAncestors ancestors of Task, 16 bytes each, ending with Root
 	Estimated bool   // the origin did not report the usage completely
 	Unpriced  bool   // the model has no price, so Nano comes from the fallback price
 }

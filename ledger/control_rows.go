@@ -61,8 +61,8 @@ import (
 //	'U'                 tally log: since, [log index], imported at
 //	'O' table u8, name  fleet-managed credential or budget: key, fleet
 //
-// Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go), and row 'S' with a flag that
-// adds 0 and the fleet to its key.
+// Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go), and the rows '$' and '#'
+// (see control_costs.go) take over from 'S'.
 //
 // The metadata holds the versions (see format.go), ledger time, record count and chain hash (32 bytes).
 const (
@@ -109,7 +109,7 @@ const (
 // reset empties the state. The order of the tables is that of Digest, which replicas compare: append
 // new tables at the end.
 func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
-	*c = Control{cold: cold, journal: newJournal(ControlShard, appendRecord)}
+	*c = Control{cold: cold, journal: newJournal(ControlShard, appendRecord), costs: costStore{maxRows: MaxCostRows}}
 	removed := hashedBy(&c.removed, initTable(&c.removed, c, rowRemoved, unlimited), (*removedID).hash)
 	removed.restore = c.restoreRemoved
 	c.tables = []tableCodec{
@@ -154,6 +154,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.settings, c, rowSettings, unlimited),
 		initTable(&c.accounts, c, rowAccount, unlimited),
 		initTable(&c.undelivered, c, rowUndelivered, unlimited),
+		initTable(&c.costIndex, c, rowCostIndex, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }
@@ -198,11 +199,12 @@ func (c *Control) Freeze() (puts []KV, deletes [][]byte, meta []byte) {
 		}
 	}
 	c.dirty = c.dirty[:0]
+	puts, deletes = c.freezeCosts(puts, deletes)
 	return puts, deletes, c.appendMeta(nil)
 }
 
-// Thaw does nothing, because all control state stays in memory.
-func (c *Control) Thaw() {}
+// Thaw releases the frozen cost rows, which are now readable from the checkpoint.
+func (c *Control) Thaw() { c.costs.frozen = nil }
 
 func (c *Control) appendMeta(dst []byte) []byte {
 	dst = appendInt(c.journal.appendMetaVersion(dst), c.now)
@@ -281,10 +283,13 @@ func (c *Control) Restore(meta []byte) error {
 	err := r.end()
 	if err == nil {
 		var bad error
-		err = c.cold.Scan([]byte{0}, nil, func(key, value []byte) bool {
+		restore := func(key, value []byte) bool {
 			bad = c.restoreRow(key, value)
 			return bad == nil
-		})
+		}
+		if err = c.cold.Scan([]byte{0}, []byte{rowCost}, restore); err == nil && bad == nil { // cost rows stay on disk
+			err = c.cold.Scan([]byte{rowCost + 1}, nil, restore)
+		}
 		err = cmp.Or(err, bad)
 	}
 	if err != nil {

@@ -79,6 +79,8 @@ type Config struct {
 	// default none. OTLPHeaders are request headers as NAME=VALUE, with percent-encoded values.
 	OTLPEndpoint string
 	OTLPHeaders  []string
+	// OTLPEnv returns the value of a standard OTEL_* variable, as [os.Getenv] does; by default, none is read.
+	OTLPEnv func(name string) string
 	// CallDrain is how long Close lets calls through the credential proxy run before it aborts them;
 	// default one minute. A negative value aborts them at once.
 	CallDrain time.Duration
@@ -348,10 +350,8 @@ func (c Config) validate() error {
 		bad("payload limit %d: want 1024 to %d bytes", c.MaxPayloadBytes, maxPayloadLimit)
 	}
 	errs = append(append(errs, c.timing().Validate()), c.validateAddresses()...)
-	if c.OTLPEndpoint != "" {
-		if err := c.spans().Check(); err != nil {
-			bad("OTLP collector: %w", err)
-		}
+	if _, err := c.spans(); err != nil {
+		bad("OTLP collector: %w", err)
 	}
 	if err := c.checkOIDC(); err != nil {
 		bad("single sign-on (OIDC): %w", err)

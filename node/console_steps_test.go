@@ -101,7 +101,7 @@ func TestStepsInABrowser(t *testing.T) {
 	b.shows("h1", "Suspended") // a live update, which must keep the edited form
 	b.click("button", "Send the answer", true)
 	b.shows(".notice", "invalid_answer")
-	pages := []string{task, "/ui/schedules", "/ui/schedules/export:all", "/ui/submit"}
+	pages := []string{task, "/ui/schedules", "/ui/schedules/export:all", "/ui/submit", "/ui/costs"}
 	if *shots != "" {
 		pages = append(pages, "/ui/", task+"?find=read/", task+"/steps/1", "/ui/tasks")
 	}

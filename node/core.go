@@ -79,6 +79,7 @@ type core struct {
 	proxy        *proxy.Proxy
 	webhooks     *webhook.Service
 	remote       *remote.Service
+	spans        *telemetry.Telemetry // nil without a collector
 	ids          *identity.Identities
 
 	limits       *limit.Service
@@ -199,8 +200,9 @@ func listServices(n *core, cfg Config, tenants *ops.Tenants) {
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, buildChecks(n)...)
-	if cfg.OTLPEndpoint != "" {
-		n.services = append(n.services, telemetry.New(n.Router, n.audit, *cfg.spans()))
+	if c, _ := cfg.spans(); c != nil { // validated
+		n.spans = telemetry.New(n.Router, n.audit, c)
+		n.proxy.Spans, n.services = n.spans, append(n.services, n.spans)
 	}
 	for _, s := range n.services {
 		if s, ok := s.(health.Checker); ok {
@@ -231,7 +233,9 @@ func (n *core) stop(ctx context.Context) error {
 	}
 	n.agents.WithdrawIdle()
 	n.proxy.Flush(ctx)
+	n.spans.CatchUp(ctx)
 	n.members.TransferLeaderships(ctx)
+	n.spans.Flush(ctx)
 	n.Stop()
 	n.agents.CloseSlots()
 	n.TasksWG.Wait()

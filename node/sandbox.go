@@ -15,7 +15,7 @@ import (
 func sandboxOf(live *route.Router, cfg Config) func(context.Context) (services []any, stop func(), err error) {
 	return func(ctx context.Context) ([]any, func(), error) {
 		cfg, n := cfg, new(core)
-		cfg.FS, cfg.Logger, cfg.OTLPEndpoint = vfs.NewMem(), slog.New(slog.DiscardHandler), ""
+		cfg.FS, cfg.Logger, cfg.OTLPEndpoint, cfg.OTLPEnv = vfs.NewMem(), slog.New(slog.DiscardHandler), "", nil
 		r, err := live.Sandbox(ctx, cfg.settings(), func(r *route.Router) error {
 			n.Router = r
 			return n.createServices(cfg, nil)

@@ -71,7 +71,7 @@ func TestTracesOfTasks(t *testing.T) {
 	}
 	c.register(n, "a", "vet:*")
 	l := c.lease(n, "a", 0)
-	if l.Traceparent != trace || string(l.Context) != `{ "a": 1}` {
+	if !strings.HasPrefix(l.Traceparent, trace[:36]) || string(l.Context) != `{ "a": 1}` {
 		t.Errorf("the agent gets %q and %s", l.Traceparent, l.Context)
 	}
 	if v, err := n.Settle(t.Context(), "a", []api.Settlement{{TaskID: id, Epoch: l.Epoch, Verdict: "complete"}}); err != nil || v[0].Error != nil {
@@ -89,6 +89,7 @@ func TestTracesOfTasks(t *testing.T) {
 	spans := taken()
 	attempt, whole := spans[0], spans[1]
 	if len(spans) != 2 || attempt.TraceID != trace[3:35] || whole.TraceID != trace[3:35] || whole.ParentSpanID != trace[36:52] || attempt.ParentSpanID != whole.SpanID ||
+		attempt.SpanID != l.Traceparent[36:52] ||
 		attempt.Name != "attempt vet" || whole.Name != "task vet" || attempt.Status.Code != 1 {
 		t.Errorf("%+v", spans)
 	}

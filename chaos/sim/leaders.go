@@ -53,9 +53,6 @@ func (c *control) Freeze() raftstore.Changes {
 	return raftstore.Changes{Puts: puts, Deletes: deletes, Meta: meta}
 }
 
-// Thaw implements raftstore.Machine.
-func (*control) Thaw() {}
-
 // electionCommand generates a fleet leader election command.
 func (s *sim) electionCommand(n int) []byte {
 	fleet, agent := fmt.Sprint("fleet", s.rng.IntN(contestedFleets)), fmt.Sprint("w", s.rng.IntN(leading))

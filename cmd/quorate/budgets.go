@@ -13,7 +13,7 @@ import (
 type budgetCmd struct {
 	Set    budgetSetCmd    `cmd:"" help:"Create or update a budget for proxied calls. An update keeps the usage so far."`
 	List   budgetListCmd   `cmd:"" help:"List budgets and their usage."`
-	Costs  budgetCostsCmd  `cmd:"" help:"Show the cost of proxied calls by day, agent and task."`
+	Costs  budgetCostsCmd  `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
 	Remove budgetRemoveCmd `cmd:"" help:"Delete budgets."`
 }
 
@@ -108,31 +108,6 @@ func managedBy(fleetManaged bool) string {
 		return "fleet"
 	}
 	return "cluster"
-}
-
-type budgetCostsCmd struct {
-	clusterView `embed:""`
-	Agent       string `env:"-" help:"Filter by agent."`
-	Task        string `env:"-" help:"Filter by task."`
-	Fleet       string `env:"-" help:"Filter by fleet."`
-	Days        int    `help:"Number of days to show, including today. Default: all recorded days."`
-}
-
-// Run shows the cost of proxied calls.
-func (c *budgetCostsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	v, err := cl.Costs(ctx, api.CostFilter{AgentID: c.Agent, TaskID: c.Task, FleetID: c.Fleet, Days: c.Days})
-	if err != nil || c.JSON {
-		return asJSON(con, v, err)
-	}
-	var rows [][]string
-	add := func(day, credential string, x *api.Cost) {
-		rows = append(rows, []string{day, dash(credential), dash(x.AgentID), dash(x.TaskID), fmt.Sprint(x.Calls), fmt.Sprint(x.TokensIn), fmt.Sprint(x.TokensOut), fmt.Sprintf("%.4f", x.Money)})
-	}
-	for i := range v.Costs {
-		add(v.Costs[i].Day, v.Costs[i].Credential, &v.Costs[i])
-	}
-	add("total", "", &v.Total)
-	return table(con.out, "DAY CREDENTIAL AGENT TASK CALLS TOKENS-IN TOKENS-OUT MONEY", rows)
 }
 
 type budgetRemoveCmd struct {

@@ -32,6 +32,7 @@ type fleetPutCmd struct {
 	Pool             []string `env:"-" placeholder:"FLEET" help:"Other fleets whose agents also receive this fleet's tasks. An empty value clears the list."`
 	AutoApprove      []string `env:"-" placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; either part may be *."`
 	DefaultDataClass string   `env:"-" placeholder:"CLASS" help:"Data classification of the tasks that name none."`
+	DefaultSkill     string   `env:"-" placeholder:"ACTION:TARGET" help:"Capability for A2A messages that name no skill."`
 	Pin              []string `env:"-" placeholder:"PACK" help:"Rule packs, as ID@version, that always apply and that the fleet's admins cannot unbind."`
 	MaxWaitingTasks  int64    `env:"-" help:"Quota on waiting tasks; 0 is no limit."`
 	MaxWaitingBytes  int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the size of waiting tasks, such as 64MiB; 0 is no limit."`
@@ -57,6 +58,7 @@ func (c *fleetPutCmd) Run(ctx context.Context, con console, cl *client.Client, k
 		"pool":               func() { f.Pools = items(c.Pool) },
 		"auto-approve":       func() { f.AutoApprove = items(c.AutoApprove) },
 		"default-data-class": func() { f.DefaultDataClass = c.DefaultDataClass },
+		"default-skill":      func() { f.DefaultSkill = c.DefaultSkill },
 		"pin":                func() { f.PinnedPacks = items(c.Pin) },
 		"max-waiting-tasks":  func() { f.Quota.MaxWaitingTasks = c.MaxWaitingTasks },
 		"max-waiting-bytes":  func() { f.Quota.MaxWaitingBytes = c.MaxWaitingBytes },
@@ -136,7 +138,7 @@ func printFleet(con console, f *api.Fleet) error {
 	}
 	err := say(con.out, "fleet %s is %s, with weight %d\n", f.FleetID, accessOf(f), cmp.Or(f.Weight, 1))
 	for _, row := range [][2]string{{"description", f.Description}, {"pools", strings.Join(f.Pools, ", ")}, {"auto-approve", strings.Join(f.AutoApprove, ", ")},
-		{"data class", f.DefaultDataClass}, {"pinned packs", strings.Join(f.PinnedPacks, ", ")}, {"quota", quotaOf(&f.Quota)}, {"usage", usage}} {
+		{"data class", f.DefaultDataClass}, {"default skill", f.DefaultSkill}, {"pinned packs", strings.Join(f.PinnedPacks, ", ")}, {"quota", quotaOf(&f.Quota)}, {"usage", usage}} {
 		if row[1] != "" {
 			err = cmp.Or(err, say(con.out, "  %-13s %s\n", row[0], row[1]))
 		}

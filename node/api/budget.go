@@ -45,30 +45,3 @@ type BudgetUse struct {
 type BudgetList struct {
 	Budgets []Budget `json:"budgets"`
 }
-
-// CostFilter selects cost records; zero fields match all.
-type CostFilter struct {
-	AgentID string `query:"agent_id"`
-	TaskID  string `query:"task_id"`
-	FleetID string `query:"fleet_id"`
-	Days    int    `query:"days"` // number of days, including today; 0 means all
-}
-
-// Cost is the usage of one credential by one agent for one task on one day.
-type Cost struct {
-	Day        string  `json:"day" doc:"YYYY-MM-DD, UTC"`
-	Credential string  `json:"credential"`
-	AgentID    string  `json:"agent_id"`
-	FleetID    string  `json:"fleet_id,omitempty"`
-	TaskID     string  `json:"task_id,omitempty"`
-	Calls      uint64  `json:"calls"`
-	TokensIn   uint64  `json:"tokens_in"`
-	TokensOut  uint64  `json:"tokens_out"`
-	Money      float64 `json:"money"`
-}
-
-// CostList is the response to GET /v1/costs, newest day first.
-type CostList struct {
-	Costs []Cost `json:"costs"`
-	Total Cost   `json:"total"`
-}

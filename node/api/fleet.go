@@ -14,6 +14,7 @@ type Fleet struct {
 	Pools            []string    `json:"pools,omitempty" doc:"Other fleets whose agents also receive this fleet's tasks"`
 	AutoApprove      []string    `json:"auto_approve,omitempty" doc:"exactly_once actions that need no human approval, as ACTION:TARGET, where either part may be *"`
 	DefaultDataClass string      `json:"default_data_class,omitempty" doc:"Data classification of the tasks that name none"`
+	DefaultSkill     string      `json:"default_skill,omitempty" doc:"Capability, as ACTION:TARGET, for A2A messages that name no skill"`
 	PinnedPacks      []string    `json:"pinned_packs,omitempty" doc:"Rule packs, as ID@version, that always apply and that the fleet's admins cannot unbind"`
 	Quota            FleetQuota  `json:"quota,omitzero"`
 	Revision         uint64      `json:"revision,omitempty" doc:"Revision of the record. If a write names one, it fails unless that is still the stored revision"`

@@ -30,6 +30,7 @@ type TaskSpec struct {
 	Gate           json.RawMessage `json:"gate,omitempty" schema:"Gate" doc:"The checks that the result must pass"`
 	SessionID      string          `json:"session_id,omitempty"`
 	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task; defaults to the request's traceparent header"`
+	Tracestate     string          `json:"tracestate,omitempty" doc:"Vendor data that accompanies traceparent; invalid entries are dropped"`
 	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The parent task. Unless a step created this task, finishing or cancelling the parent does not affect it; use cancel_tree to cancel a task with its descendants"`
 	Snapshot       json.RawMessage `json:"snapshot,omitempty" doc:"The target's state before the effect, up to 64 KiB; passed to the rollback"`
 
@@ -76,6 +77,9 @@ type Task struct {
 	CreatedAt    time.Time       `json:"created_at"`
 	UpdatedAt    time.Time       `json:"updated_at"`
 	CompletedAt  *time.Time      `json:"completed_at,omitempty"`
+
+	AttemptTraceparent string `json:"attempt_traceparent,omitempty" doc:"W3C Trace Context of the current attempt, if the cluster exports spans"`
+
 	TaskTxn
 }
 
@@ -145,7 +149,8 @@ type Lease struct {
 	Deadline       *time.Time      `json:"deadline,omitempty"`
 	SessionID      string          `json:"session_id,omitempty"`
 	ParentTaskID   string          `json:"parent_task_id,omitempty"`
-	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task"`
+	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the attempt if the cluster exports spans, otherwise as submitted"`
+	Tracestate     string          `json:"tracestate,omitempty" doc:"Vendor data that accompanies traceparent"`
 	Checkpoint     *Checkpoint     `json:"checkpoint,omitempty" doc:"Progress saved by a previous holder"`
 	Handoff        *Told           `json:"handoff,omitempty" doc:"Handoff context from a previous holder"`
 	Pitfalls       []Pitfall       `json:"pitfalls,omitempty" doc:"Up to three problems that other agents reported for similar tasks"`

@@ -15,3 +15,16 @@ func TraceparentOf(ctx context.Context) string {
 	s, _ := ctx.Value(traceKey{}).(string)
 	return s
 }
+
+type traceStateKey struct{}
+
+// WithTracestate returns a context with the tracestate that accompanies the traceparent of [WithTraceparent].
+func WithTracestate(ctx context.Context, tracestate string) context.Context {
+	return context.WithValue(ctx, traceStateKey{}, tracestate)
+}
+
+// TracestateOf returns the tracestate in ctx, or "" if there is none.
+func TracestateOf(ctx context.Context) string {
+	s, _ := ctx.Value(traceStateKey{}).(string)
+	return s
+}

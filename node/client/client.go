@@ -2,7 +2,6 @@ package client
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -22,15 +21,16 @@ import (
 
 // Client is a client of a Quorate cluster. It is safe for concurrent use.
 type Client struct {
-	nodes    *nodeSet
-	http     *http.Client
-	tls      *tls.Config
-	actor    string
-	trace    string
-	token    string
-	patience time.Duration
-	lines    bool
-	dialer   *dialFunc // a pointer keeps Client comparable
+	nodes      *nodeSet
+	http       *http.Client
+	tls        *tls.Config
+	actor      string
+	trace      string
+	traceState string
+	token      string
+	patience   time.Duration
+	lines      bool
+	dialer     *dialFunc // a pointer keeps Client comparable
 }
 
 // Config configures a Client. Zero fields take the default.
@@ -57,6 +57,7 @@ type Config struct {
 	// Traceparent is the default W3C Trace Context of submitted tasks. A task's own value or
 	// api.WithTraceparent overrides it.
 	Traceparent string
+	Tracestate  string // accompanies Traceparent
 	// Lines makes [Client.Work] and [Client.Submitter] use framed connections (package line), which
 	// cost both sides less CPU than HTTP/2. The client falls back to HTTP/2 if a node or proxy does
 	// not support them.
@@ -80,7 +81,7 @@ func New(cfg Config) (*Client, error) {
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 256
 	}
-	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, token: strings.Join(strings.Fields(cfg.Token), ""), patience: cfg.Patience, lines: cfg.Lines}
+	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, traceState: cfg.Tracestate, token: strings.Join(strings.Fields(cfg.Token), ""), patience: cfg.Patience, lines: cfg.Lines}
 	scheme := "http"
 	if cfg.TLS != nil {
 		c.tls, scheme = cfg.TLS.Clone(), "https"
@@ -186,13 +187,26 @@ func (c *Client) request(ctx context.Context, at *endpoint, method, path string,
 		req.Header.Set("Content-Type", "application/json")
 	}
 	c.head(req.Header)
-	if trace := cmp.Or(api.TraceparentOf(ctx), c.trace); trace != "" {
-		req.Header.Set("Traceparent", trace)
-	}
+	c.setTrace(ctx, req.Header)
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
 	return req, nil
+}
+
+// setTrace adds the W3C Trace Context of ctx to a request, or else the client's default.
+func (c *Client) setTrace(ctx context.Context, h http.Header) {
+	parent, state := api.TraceparentOf(ctx), api.TracestateOf(ctx)
+	if parent == "" {
+		parent, state = c.trace, c.traceState
+	}
+	if parent == "" {
+		return
+	}
+	h.Set("Traceparent", parent)
+	if state != "" && !strings.ContainsFunc(state, func(r rune) bool { return r < ' ' || r > '~' }) { // an invalid one must not fail the request
+		h.Set("Tracestate", state)
+	}
 }
 
 // do sends a request to a node and records any node list in the response.

@@ -39,6 +39,12 @@ func (c *Client) Questions(ctx context.Context, f api.QuestionFilter) (out api.Q
 	return out, err
 }
 
+// AgentEvidence calls GET /v1/agents/{id}/evidence. Get an agent's good and bad results by capability and version.
+func (c *Client) AgentEvidence(ctx context.Context, id string) (out api.AgentEvidence, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/agents/"+segment(id)+"/evidence", nil, &out)
+	return out, err
+}
+
 // PutSchedule calls PUT /v1/schedules/{name}. Create or replace a cron schedule. An identical request changes nothing. Only an admin may change a schedule that an admin wrote.
 func (c *Client) PutSchedule(ctx context.Context, in api.Schedule) (out api.Schedule, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/schedules/"+segment(in.Name), in, &out)
@@ -66,12 +72,6 @@ func (c *Client) PutLimit(ctx context.Context, in api.Limit) (out api.Limit, err
 // Limits calls GET /v1/limits. List limits with their usage, and the missing limits that tasks wait for.
 func (c *Client) Limits(ctx context.Context, f api.LimitFilter) (out api.LimitList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/limits"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
-	return out, err
-}
-
-// AgentEvidence calls GET /v1/agents/{id}/evidence. Get an agent's good and bad results by capability and version.
-func (c *Client) AgentEvidence(ctx context.Context, id string) (out api.AgentEvidence, err error) {
-	err = c.call(ctx, requestTimeout, "GET", "/v1/agents/"+segment(id)+"/evidence", nil, &out)
 	return out, err
 }
 
@@ -156,9 +156,9 @@ func (c *Client) RemoveBudget(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
 }
 
-// Costs calls GET /v1/costs. List the cost of proxied calls by day, credential, agent and task.
+// Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.
 func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
-	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days)).Encode(), nil, &out)
+	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)).Encode(), nil, &out)
 	return out, err
 }
 

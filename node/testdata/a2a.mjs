@@ -21,8 +21,8 @@ assert.equal(done.artifacts[0].parts[0].content.value.text, "hello");
 assert.equal(done.history[0].messageId, "js-1");
 assert.equal((await send(message("js-1", "hello"))).id, done.id, "a repeated message is the same task");
 
-const asked = await send(message("js-2", "hello", { metadata: {} }));
-assert.match(asked.parts[0].content.value, /echo:/, "a message without a skill is answered with a message");
+const plain = await send(message("js-2", "plain", { metadata: {} }));
+assert.equal(plain.artifacts[0].parts[0].content.value.text, "plain", "a message without a skill gets the only one");
 
 const seen = [];
 for await (const event of client.sendMessageStream({ tenant: "", message: message("js-3", "stream") })) seen.push(event.payload.$case);

@@ -564,6 +564,7 @@ type Task struct {
 	Traceparent           string                 `protobuf:"bytes,20,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                      // W3C Trace Context
 	AttemptTimeoutSeconds float64                `protobuf:"fixed64,21,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // the lease is revoked when the attempt has run this long
 	Affinity              string                 `protobuf:"bytes,22,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                            // the task's affinity key
+	Tracestate            string                 `protobuf:"bytes,23,opt,name=tracestate,proto3" json:"tracestate,omitempty"`                                                        // W3C Trace Context
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -748,6 +749,13 @@ func (x *Task) GetAttemptTimeoutSeconds() float64 {
 func (x *Task) GetAffinity() string {
 	if x != nil {
 		return x.Affinity
+	}
+	return ""
+}
+
+func (x *Task) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
 	}
 	return ""
 }
@@ -1284,6 +1292,7 @@ type TaskSpec struct {
 	Affinity              string                 `protobuf:"bytes,27,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                            // prefer the agent that last served this key
 	AffinityWaitSeconds   float64                `protobuf:"fixed64,28,opt,name=affinity_wait_seconds,json=affinityWaitSeconds,proto3" json:"affinity_wait_seconds,omitempty"`       // how long to wait for the preferred agent
 	Limit                 *TaskLimit             `protobuf:"bytes,29,opt,name=limit,proto3" json:"limit,omitempty"`                                                                  // the concurrency or rate limit that the task counts against
+	Tracestate            string                 `protobuf:"bytes,30,opt,name=tracestate,proto3" json:"tracestate,omitempty"`                                                        // W3C Trace Context
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1519,6 +1528,13 @@ func (x *TaskSpec) GetLimit() *TaskLimit {
 		return x.Limit
 	}
 	return nil
+}
+
+func (x *TaskSpec) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
+	}
+	return ""
 }
 
 type TaskLimit struct {
@@ -1924,7 +1940,7 @@ const file_work_proto_rawDesc = "" +
 	"\n" +
 	"max_credit\x18\x03 \x01(\x03R\tmaxCredit\x12'\n" +
 	"\x0fmanifest_digest\x18\x04 \x01(\tR\x0emanifestDigest\x12\x14\n" +
-	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xfc\x05\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\x9c\x06\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
@@ -1951,7 +1967,10 @@ const file_work_proto_rawDesc = "" +
 	"\bpitfalls\x18\x13 \x03(\v2\x13.quorate.v1.PitfallR\bpitfalls\x12 \n" +
 	"\vtraceparent\x18\x14 \x01(\tR\vtraceparent\x126\n" +
 	"\x17attempt_timeout_seconds\x18\x15 \x01(\x01R\x15attemptTimeoutSeconds\x12\x1a\n" +
-	"\baffinity\x18\x16 \x01(\tR\baffinity\"\xb4\x01\n" +
+	"\baffinity\x18\x16 \x01(\tR\baffinity\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\x17 \x01(\tR\n" +
+	"tracestate\"\xb4\x01\n" +
 	"\aPitfall\x12\x1d\n" +
 	"\n" +
 	"pitfall_id\x18\x01 \x01(\tR\tpitfallId\x12\x12\n" +
@@ -1995,7 +2014,7 @@ const file_work_proto_rawDesc = "" +
 	"\rSubmitRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x14.quorate.v1.TaskSpecR\x05tasks\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\x84\b\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xa4\b\n" +
 	"\bTaskSpec\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
@@ -2032,7 +2051,10 @@ const file_work_proto_rawDesc = "" +
 	"\x17attempt_timeout_seconds\x18\x1a \x01(\x01R\x15attemptTimeoutSeconds\x12\x1a\n" +
 	"\baffinity\x18\x1b \x01(\tR\baffinity\x122\n" +
 	"\x15affinity_wait_seconds\x18\x1c \x01(\x01R\x13affinityWaitSeconds\x12+\n" +
-	"\x05limit\x18\x1d \x01(\v2\x15.quorate.v1.TaskLimitR\x05limit\"1\n" +
+	"\x05limit\x18\x1d \x01(\v2\x15.quorate.v1.TaskLimitR\x05limit\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\x1e \x01(\tR\n" +
+	"tracestate\"1\n" +
 	"\tTaskLimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\"\xbd\x01\n" +

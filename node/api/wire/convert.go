@@ -50,7 +50,7 @@ func specOf(t *pb.TaskSpec) api.TaskSpec {
 		Guarantee: t.Guarantee, LeaseSeconds: t.LeaseSeconds, FleetID: t.FleetId, Description: t.Description, Context: t.Context,
 		Deadline: timeOf(t.Deadline), NotBefore: timeOf(t.NotBefore), After: t.After, Reversible: t.Reversible, Rollback: t.Rollback,
 		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
-		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
+		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Tracestate: t.Tracestate, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
 		Affinity: t.Affinity, AffinityWaitSeconds: t.AffinityWaitSeconds}
 	if l := t.Limit; l != nil {
 		s.Limit = &api.TaskLimit{Name: l.Name, Key: l.Key}
@@ -70,7 +70,7 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 		Guarantee: s.Guarantee, LeaseSeconds: s.LeaseSeconds, FleetId: s.FleetID, Description: s.Description, Context: s.Context,
 		Deadline: stamp(s.Deadline), NotBefore: stamp(s.NotBefore), After: s.After, Reversible: s.Reversible, Rollback: s.Rollback,
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
-		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds,
+		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Tracestate: validUTF8(s.Tracestate), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds,
 		Affinity: s.Affinity, AffinityWaitSeconds: s.AffinityWaitSeconds}
 	if l := s.Limit; l != nil {
 		t.Limit = &pb.TaskLimit{Name: l.Name, Key: l.Key}
@@ -120,7 +120,7 @@ func (m *SessionResponse) message() *pb.SessionResponse {
 func taskOf(l *api.Lease) *pb.Task {
 	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: validUTF8(l.FleetID), Action: validUTF8(l.Action), Target: validUTF8(l.Target), Description: validUTF8(l.Description),
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,
-		SessionId: validUTF8(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: validUTF8(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent,
+		SessionId: validUTF8(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: validUTF8(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent, Tracestate: l.Tracestate,
 		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds, Affinity: validUTF8(l.Affinity)}
 	if c := l.Checkpoint; c != nil {
 		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: validUTF8(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
@@ -138,7 +138,7 @@ func taskOf(l *api.Lease) *pb.Task {
 func leaseOf(t *pb.Task) api.Lease {
 	l := api.Lease{TaskID: t.TaskId, Epoch: t.Epoch, FleetID: t.FleetId, Action: t.Action, Target: t.Target, Description: t.Description,
 		Input: t.Input, Context: t.Context, Priority: t.Priority, Guarantee: t.Guarantee, Attempt: int(t.Attempt), LeaseSeconds: t.LeaseSeconds,
-		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent,
+		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent, Tracestate: t.Tracestate,
 		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity}
 	if c := t.Checkpoint; c != nil {
 		l.Checkpoint = &api.Checkpoint{Version: c.Version, State: c.State, AgentID: c.AgentId, Epoch: c.Epoch, SavedAt: timeOf(c.SavedAt)}

@@ -167,6 +167,7 @@ func (w *writer) lease(l *api.Lease) {
 	w.text(20, l.Traceparent)
 	w.double(21, l.AttemptTimeoutSeconds)
 	w.text(22, l.Affinity)
+	w.text(23, l.Tracestate)
 }
 
 func (m *SessionResponse) read(b []byte) error {
@@ -227,6 +228,8 @@ func readLease(l *api.Lease, b []byte) error {
 			l.AttemptTimeoutSeconds = f.double()
 		case 22<<3 | lengthDelimited:
 			l.Affinity = f.text()
+		case 23<<3 | lengthDelimited:
+			l.Tracestate = f.text()
 		case 14<<3 | lengthDelimited, 17<<3 | lengthDelimited, 18<<3 | lengthDelimited, 19<<3 | lengthDelimited: // nested messages
 			var t pb.Task
 			err := proto.Unmarshal(b, &t)

@@ -85,6 +85,7 @@ func (w *writer) spec(s *api.TaskSpec) {
 	w.double(26, s.AttemptTimeoutSeconds)
 	w.text(27, s.Affinity)
 	w.double(28, s.AffinityWaitSeconds)
+	w.text(30, s.Tracestate)
 }
 
 func (m *SubmitRequest) read(b []byte) error {
@@ -180,6 +181,8 @@ func readRest(s *api.TaskSpec, f *fields) {
 		s.Affinity = f.text()
 	case 28<<3 | fixed64:
 		s.AffinityWaitSeconds = f.double()
+	case 30<<3 | lengthDelimited:
+		s.Tracestate = f.text()
 	}
 }
 

@@ -55,7 +55,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	defer revoke()
 	cmd.Env = append(cmd.Env, OutcomeFileEnv+"="+outcomeFile, stepSocketEnv+"="+socket, stepParentEnv+"=")
 	if t.Traceparent != "" {
-		cmd.Env = append(cmd.Env, "TRACEPARENT="+t.Traceparent)
+		cmd.Env = append(cmd.Env, "TRACEPARENT="+t.Traceparent, "TRACESTATE="+t.Tracestate)
 	}
 	g, err := newGuard()
 	if err != nil {

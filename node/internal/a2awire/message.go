@@ -46,8 +46,10 @@ type Input struct {
 const (
 	maxDescription = 8 << 10 // bytes of text that may accompany a data part
 	maxMessageID   = 256     // bytes
-	keyPrefix      = "a2a:"
 )
+
+// KeyPrefix precedes the message ID in the idempotency key of a task.
+const KeyPrefix = "a2a:"
 
 // CheckMessage validates a client's message.
 func CheckMessage(m *Message) *api.Error {
@@ -81,7 +83,7 @@ func CheckMessage(m *Message) *api.Error {
 
 // SpecOf converts a message to a task specification.
 func SpecOf(m *Message, skill string) (api.TaskSpec, error) {
-	t := api.TaskSpec{IdempotencyKey: keyPrefix + m.MessageID, SessionID: ContextFor(m)}
+	t := api.TaskSpec{IdempotencyKey: KeyPrefix + m.MessageID, SessionID: ContextFor(m)}
 	var err error
 	if t.Action, t.Target, err = api.SplitCapability(skill); err != nil || t.Target == "*" {
 		return t, problem.BadMessage.Errorf("metadata.skill %.80q must have the form action:target, for example review:backend", skill)

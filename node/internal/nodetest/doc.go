@@ -22,7 +22,7 @@
 //   - Use an external test package beside the feature, in a file named
 //     SUBJECT_cluster_test.go.
 //   - Do not call t.Parallel. Call t.Run around [Run], not inside it.
-//   - Use no real socket and no subprocess. OTLP export, OIDC and node.Enrol
+//   - Use no real socket and no subprocess. OIDC and node.Enrol
 //     always use the real network.
 //   - Time advances only while all goroutines wait. A loop must sleep, or the
 //     network must have latency. Waiting for a mutex does not count as waiting,

@@ -38,6 +38,11 @@ var (
 		meaning: "The A2A task has no push notification configuration with this ID. A configuration is deleted after the task's final notification is delivered.",
 		hint:    "call ListTaskPushNotificationConfigs to list the configurations",
 	})
+	SkillRequired = declare(entry{
+		code: "skill_required", status: 422, layer: 3, retry: api.RetryNo,
+		meaning: "The A2A message names no usable skill, and none follows from its context or its fleet. The error lists the skills.",
+		hint:    "set metadata.skill, or give the fleet a default with quorate fleet put FLEET --default-skill ACTION:TARGET",
+	})
 	BadMessage = declare(entry{
 		code: "bad_message", status: 422, layer: 2, retry: api.RetryNo,
 		meaning: "The A2A message has a missing or invalid field.",

@@ -46,7 +46,7 @@ func RenderSpec(s *ledger.Spec) api.TaskSpec {
 		Affinity: s.Affinity, AffinityWaitSeconds: float64(s.AffinityWaitMillis) / 1000,
 		RetryPolicy: &api.RetryPolicy{MaxRetries: &retries, Backoff: s.Retry.Backoff.String(),
 			InitialDelaySeconds: float64(s.Retry.InitialDelayMillis) / 1000, MaxDelaySeconds: float64(s.Retry.MaxDelayMillis) / 1000}}
-	t.Traceparent, t.Context = Untraced(s.Context)
+	t.Traceparent, t.Tracestate, t.Context = TraceOf(s.Context)
 	for _, id := range s.After {
 		t.After = append(t.After, id.String())
 	}

@@ -31,7 +31,7 @@ func NewClient(cfg client.Config, t TLS) (cl *client.Client, err error) {
 	if cfg.TLS, err = t.config(); err != nil {
 		return nil, err
 	}
-	cfg.Traceparent, cfg.Lines = os.Getenv("TRACEPARENT"), true
+	cfg.Traceparent, cfg.Tracestate, cfg.Lines = os.Getenv("TRACEPARENT"), os.Getenv("TRACESTATE"), true
 	return client.New(cfg)
 }
 

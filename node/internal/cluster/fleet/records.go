@@ -33,9 +33,19 @@ func CheckName(field, name string) *api.Error {
 	return cmp.Or(spec.CheckNames(field, name), spec.CheckText(field, name))
 }
 
+func checkDefaultSkill(skill string) *api.Error {
+	if skill == "" {
+		return nil
+	}
+	if action, target, err := api.SplitCapability(skill); err != nil || pattern.Has(action) || pattern.Has(target) && target != "*" || len(skill) > spec.MaxNameBytes {
+		return problem.InvalidFleet.Errorf("default_skill %.80q must be ACTION:TARGET or ACTION:*, of at most %d bytes", skill, spec.MaxNameBytes)
+	}
+	return spec.CheckText("default_skill", skill)
+}
+
 func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 	if f.FleetID == ledger.EveryFleet {
-		if f.Closed || f.Weight != 0 || len(f.Pools)+len(f.PinnedPacks) > 0 || f.DefaultDataClass != "" {
+		if f.Closed || f.Weight != 0 || len(f.Pools)+len(f.PinnedPacks) > 0 || f.DefaultDataClass+f.DefaultSkill != "" {
 			return problem.InvalidFleet.Errorf("the record named * can hold only auto_approve and quota; set everything else on each fleet")
 		}
 	} else if e := CheckName("fleet_id", f.FleetID); e != nil {
@@ -55,6 +65,9 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 		return problem.InvalidFleet.Errorf("default_data_class has %d bytes; the limit is %d", len(f.DefaultDataClass), spec.MaxNameBytes)
 	}
 	if e := cmp.Or(spec.CheckNames("default_data_class", f.DefaultDataClass), spec.CheckText("default_data_class", f.DefaultDataClass)); e != nil {
+		return e
+	}
+	if e := checkDefaultSkill(f.DefaultSkill); e != nil {
 		return e
 	}
 	for i, pool := range f.Pools {

@@ -28,3 +28,16 @@ func (m *TaskMachine) updateCheckpointNeed() {
 	}
 	m.need.Store(uint32(need))
 }
+
+// unsavedCostRows is the number of changed cost rows that start a checkpoint. Each cost query copies them.
+const unsavedCostRows = 1 << 12
+
+var _ raftstore.Advisor = (*ControlMachine)(nil)
+
+// CheckpointNeed implements raftstore.Advisor. It needs no lock, because only the shard's goroutine changes the state.
+func (m *ControlMachine) CheckpointNeed() raftstore.Need {
+	if m.Mu.Control.UnwrittenCostRows() >= unsavedCostRows {
+		return raftstore.NeedSoon
+	}
+	return raftstore.NeedNone
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 	"github.com/quorate/quorate/node/internal/cluster/timing"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
@@ -32,6 +33,8 @@ type Settings struct {
 	PruneDisk          bool // the disk policy is prune
 	HasPolicy          bool // a Policy is configured
 	Unhashed           bool // audit records are stored but not hashed
+
+	Sampler *spec.Sampler // nil if the node exports no spans
 
 	HealthyFor time.Duration
 	PingAfter  time.Duration

@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -197,46 +196,4 @@ func budgetToAPI(b *ledger.Budget, fleetManaged bool) api.Budget {
 		v.TaskID = b.Extension.Task.String()
 	}
 	return v
-}
-
-// Costs returns the costs of proxied calls, sorted by day and then by amount, both descending.
-func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCosts, costRequest{f, api.CallerOf(ctx).Hidden()}, n.costsHere)
-}
-
-type costRequest struct {
-	api.CostFilter
-	Hidden []string `json:"hidden,omitempty"` // fleets to omit
-}
-
-func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostList, error) {
-	out := api.CostList{Costs: []api.Cost{}}
-	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
-		return out, err
-	}
-	today := n.LedgerMillis() / ledger.MeterTokens.Period()
-	n.Control.View(func(c *ledger.Control) {
-		for _, s := range c.Spends() {
-			task := ""
-			if !s.Task.IsZero() {
-				task = s.Task.String()
-			}
-			if f.AgentID != "" && f.AgentID != s.Agent || f.TaskID != "" && f.TaskID != task || f.Days > 0 && int64(s.Day) <= today-int64(f.Days) {
-				continue
-			}
-			if fleet := cmp.Or(s.Fleet, api.DefaultFleet); f.FleetID != "" && f.FleetID != fleet || slices.Contains(f.Hidden, fleet) {
-				continue
-			}
-			x := api.Cost{Day: time.Unix(int64(s.Day)*24*3600, 0).UTC().Format(time.DateOnly), Credential: s.Credential, AgentID: s.Agent, FleetID: s.Fleet, TaskID: task,
-				Calls: s.Calls, TokensIn: s.In, TokensOut: s.Out, Money: float64(s.Nano) / nano}
-			out.Costs = append(out.Costs, x)
-			out.Total.Calls, out.Total.TokensIn, out.Total.TokensOut = out.Total.Calls+x.Calls, out.Total.TokensIn+x.TokensIn, out.Total.TokensOut+x.TokensOut
-			out.Total.Money += x.Money
-		}
-	})
-	sorting.Stable(out.Costs, func(a, b api.Cost) int {
-		return cmp.Or(cmp.Compare(b.Day, a.Day), cmp.Compare(b.Money, a.Money), cmp.Compare(b.TokensIn+b.TokensOut, a.TokensIn+a.TokensOut))
-	})
-	out.Costs = out.Costs[:min(len(out.Costs), api.MaxPage)]
-	return out, nil
 }

@@ -30,7 +30,7 @@ var (
 		ops.View, ops.ByHandler, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
 	_ = ops.Declare(Ops, "remove_budget", "DELETE /v1/budgets/{name}", "Delete a budget.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).RemoveBudget), ops.Client("RemoveBudget"))
-	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, credential, agent and task.",
+	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.",
 		ops.View, ops.InFleet("FleetID"), (*Credentials).Costs, ops.Client("Costs"))
 )
 

@@ -50,6 +50,7 @@ func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring) *Credential
 	route.Handle(r, route.MethodCredentials, n.listHere)
 	route.Handle(r, route.MethodBudgets, n.budgetsHere)
 	route.Handle(r, route.MethodCosts, n.costsHere)
+	r.Counters.Registry.MustRegister(budgetMetrics{n})
 	r.Control.Watch(ledger.TableCredentials, n.Changed)
 	r.Control.Watch(ledger.TableBudgets, n.Changed)
 	r.Control.Watch(ledger.TableManagers, n.Changed)

@@ -37,8 +37,7 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 	q := &c.quote
 	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: shorten(c.place.escaped),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
-	record.Agent, record.Fleet = c.who.Agent, c.who.Fleet
-	record.Task, _ = ledger.ParseTaskID(c.who.Task)
+	c.who.attribute(&record)
 	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Urgency: urgencies[c.who.Priority]})
 }
 

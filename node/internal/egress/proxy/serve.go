@@ -193,6 +193,7 @@ func (n *Proxy) ended(c *call, r *http.Request) {
 	c.held.close()
 	finish := func(charge metering.Charge) {
 		n.account(c, r, charge)
+		n.observe(c, r, &charge)
 	}
 	if charge := c.meter.Charge(c.outgoing != nil || c.wrote.Load()); !n.follow(c, charge, finish) {
 		finish(charge)

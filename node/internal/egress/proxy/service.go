@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/egress/telemetry"
 	"github.com/quorate/quorate/node/internal/testhook"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -40,6 +41,9 @@ type Config struct {
 // Proxy forwards calls to the origins of credentials.
 type Proxy struct {
 	*route.Router
+	// Spans receives a span for each model call. It is nil if the node exports none.
+	Spans *telemetry.Telemetry
+
 	cfg     Config
 	fleets  *fleet.Service
 	secrets *credential.Credentials
@@ -50,6 +54,8 @@ type Proxy struct {
 	budgets    *budget.Keeper
 	holds      holdTable
 	relay      *httputil.ReverseProxy
+	confirmed  confirmedLeases
+	metrics    *usageMetrics
 
 	spools   spools
 	followed chan struct{} // has an element for each background response that is being followed
@@ -75,6 +81,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 		Transport: usageAsker{newOrigins(&cfg)},
 		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 	}
+	n.metrics = newUsageMetrics(r.Counters.Registry)
 	route.Handle(r, route.MethodHeldTasks, n.workingHere)
 	n.watchHolds()
 	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)

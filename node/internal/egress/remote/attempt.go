@@ -56,6 +56,7 @@ type attempt struct {
 	resumed      bool   // the checkpoint was saved under this lease
 	lastProgress []byte // the last progress report
 	replies      []api.Envelope
+	ownContexts  bool // the agent has rejected a context ID that it did not create
 }
 
 func (w *Worker) newAttempt(t *api.Task, l *api.Lease) *attempt {
@@ -79,6 +80,7 @@ func (a *attempt) claim(progress json.RawMessage) api.Claim {
 
 // run performs the attempt and reports its outcome. [Worker.Run] describes the two contexts.
 func (a *attempt) run(node, leading context.Context) {
+	node = api.WithTracestate(api.WithTraceparent(node, a.lease.Traceparent), a.lease.Tracestate)
 	var watchers contain.Group
 	defer watchers.Wait()
 	ctx, stop := context.WithCancelCause(node)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
 )
 
@@ -76,6 +77,12 @@ func (c *Client) call(ctx context.Context, via http.RoundTripper, method string,
 	r.ContentLength = int64(len(body))
 	setHeaders(r, c.Header, c.token)
 	r.Header.Set("Content-Type", "application/json")
+	if trace := api.TraceparentOf(ctx); trace != "" {
+		r.Header.Set("Traceparent", trace)
+		if state := api.TracestateOf(ctx); state != "" {
+			r.Header.Set("Tracestate", state)
+		}
+	}
 	resp, err := via.RoundTrip(r)
 	if err != nil && dialed.Load() && !connected.Load() {
 		return nil, fmt.Errorf("%w: %w", errNotSent, err)

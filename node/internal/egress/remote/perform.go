@@ -97,6 +97,8 @@ func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 			if !delivered && (try == connectTries || ctx.Err() != nil) {
 				return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: err.Error()})
 			}
+		case !a.ownContexts && rejectedContext(err):
+			a.ownContexts = true
 		case rejected(err), permanent(err) && !a.once:
 			return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NoRetry: true, Error: err.Error()})
 		default:
@@ -132,7 +134,11 @@ func (a *attempt) transmit(ctx context.Context) (*remoteTask, error) {
 		ctx, cancel = context.WithTimeout(ctx, defaultSendTimeout)
 		defer cancel()
 	}
-	return a.client.send(ctx, a.client.messageOf(&a.lease, a.at.N), startBy)
+	m := a.client.messageOf(&a.lease, a.at.N)
+	if a.ownContexts {
+		m.ContextID = ""
+	}
+	return a.client.send(ctx, m, startBy)
 }
 
 // find looks for the task that the last message started.

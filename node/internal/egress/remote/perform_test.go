@@ -44,14 +44,16 @@ var attemptCases = map[string]struct {
 	want            string
 	sent, cancelled int
 }{
-	"slow message":        {spec: byHook, send: "17m " + paid, want: `complete "paid"`, sent: 1},
-	"odd status messages": {send: started, get: inState("INPUT_REQUIRED", `{"data":{}}`) + "|" + inState("WORKING", ``) + "|" + inState("WORKING", `null,`+large) + "|" + finished, want: "complete 7", sent: 1},
-	"text and data":       {send: started, get: inState("COMPLETED", `{"text":"a"},{"data":1}`), want: `complete {"artifacts":[{"artifactId":"message","parts":[{"text":"a"},{"data":1}]}]}`, sent: 1},
-	"failed":              {send: started, get: inState("FAILED", `{"data":1}`), want: "fail 1", sent: 1},
-	"rejected task":       {send: started, get: inState("REJECTED", ``), want: "fail no_retry", sent: 1},
-	"rejected request":    {spec: byHook, send: `{"error":{"code":-32602}}`, want: "fail no_retry", sent: 1},
-	"never connected":     {spec: byHook, down: true, want: "fail not_done"},
-	"panic":               {spec: byPerson, send: started, get: inState("WORKING", `{"text":"explode"}`), want: "unknown", sent: 1, cancelled: 1},
+	"slow message":         {spec: byHook, send: "17m " + paid, want: `complete "paid"`, sent: 1},
+	"odd status messages":  {send: started, get: inState("INPUT_REQUIRED", `{"data":{}}`) + "|" + inState("WORKING", ``) + "|" + inState("WORKING", `null,`+large) + "|" + finished, want: "complete 7", sent: 1},
+	"text and data":        {send: started, get: inState("COMPLETED", `{"text":"a"},{"data":1}`), want: `complete {"artifacts":[{"artifactId":"message","parts":[{"text":"a"},{"data":1}]}]}`, sent: 1},
+	"failed":               {send: started, get: inState("FAILED", `{"data":1}`), want: "fail 1", sent: 1},
+	"rejected task":        {send: started, get: inState("REJECTED", ``), want: "fail no_retry", sent: 1},
+	"rejected request":     {spec: byHook, send: `{"error":{"code":-32602}}`, want: "fail no_retry", sent: 1},
+	"rejected context ID":  {spec: byHook, send: `{"error":{"code":-32602,"message":"unknown contextId"}}|` + paid, want: `complete "paid"`, sent: 2},
+	"rejected any context": {spec: byHook, send: `{"error":{"code":-32602,"message":"context too long"}}`, want: "fail no_retry", sent: 2},
+	"never connected":      {spec: byHook, down: true, want: "fail not_done"},
+	"panic":                {spec: byPerson, send: started, get: inState("WORKING", `{"text":"explode"}`), want: "unknown", sent: 1, cancelled: 1},
 
 	"lost response, task listed":   {spec: byHook, list: listsNone + "|" + listsIt, get: finished, want: "complete 7", sent: 1},
 	"lost response, none listed":   {spec: byHook, list: listsNone, want: "unknown may_act=60", sent: 1},

@@ -43,8 +43,9 @@ func (t *remoteTask) interrupted() bool { return (&a2awire.Status{State: t.state
 
 // remoteError is a JSON-RPC error, or HTTP status 401 or 403.
 type remoteError struct {
-	Code    int    `json:"code"`
-	Message string `json:"message"`
+	Code    int             `json:"code"`
+	Message string          `json:"message"`
+	Data    json.RawMessage `json:"data"`
 }
 
 func (e *remoteError) Error() string {
@@ -63,6 +64,13 @@ func notFound(err error) bool { return hasCode(err, -32001) }
 // occurred after the work began.
 func rejected(err error) bool {
 	return hasCode(err, -32700, -32600, -32601, -32602, -32003, -32004, -32005, -32008, -32009, http.StatusUnauthorized, http.StatusForbidden)
+}
+
+// rejectedContext reports whether the agent declined a message because of its context ID. A2A allows an agent to accept only
+// its own IDs, but defines no error code for that.
+func rejectedContext(err error) bool {
+	e, ok := errors.AsType[*remoteError](err)
+	return ok && rejected(err) && strings.Contains(strings.ToLower(e.Message+string(e.Data)), "context")
 }
 
 // permanent reports whether repeating the request would get the same error.
@@ -84,7 +92,7 @@ func parseEnvelope(httpStatus int, body []byte) (json.RawMessage, error) {
 	failed := e == nil && x.Error != nil && !present(x.Result)
 	switch {
 	case httpStatus == http.StatusUnauthorized || httpStatus == http.StatusForbidden:
-		return nil, &remoteError{httpStatus, "the token was rejected; add the agent again with --its-token"}
+		return nil, &remoteError{Code: httpStatus, Message: "the token was rejected; add the agent again with --its-token"}
 	case e == nil && present(x.ID) && !text.Same(bytes.Trim(x.ID, `"`), []byte("1")):
 		return nil, invalid("id %s belongs to another request", text.Excerpt(x.ID))
 	case failed && (httpStatus < http.StatusInternalServerError || notFound(x.Error)):

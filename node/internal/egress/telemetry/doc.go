@@ -1,10 +1,10 @@
-// Package telemetry exports task spans to an OpenTelemetry collector, using OTLP over HTTP.
+// Package telemetry exports spans to an OpenTelemetry collector, using OTLP over HTTP.
 //
 // A node with a configured endpoint follows the audit records of the shards that it leads. It emits
 // a span for each finished attempt, and a parent span when the task finishes. Spans join the trace
-// that the task was submitted with, or else a trace derived from the task ID. Without an endpoint,
-// the package does nothing.
+// that the task was submitted with, or else a trace derived from the task ID. The credential proxy adds
+// a span for each model call, which never contains text of the request or the response.
 //
-// The export queue is bounded. Spans are dropped while the collector is unavailable, and counted in
-// quorate_l2_spans_total.
+// A batch is retried as the OTLP specification describes, and the queue is flushed at shutdown. The queue
+// is bounded, and nothing waits for it: spans that do not fit are dropped and counted in quorate_l2_spans_total.
 package telemetry

@@ -1,14 +1,12 @@
 package telemetry
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
-	"net/url"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,84 +19,135 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of the export queue.
 const (
-	maxWaiting = 1 << 12 // spans; about 4 MiB in total
-	maxBatch   = 512
-	batchAfter = 5 * time.Second
-	sendWithin = 10 * time.Second
-	retryDelay = time.Second // delay before resubscribing to audit records after a failure
+	resubscribeAfter = time.Second // after a failure to read the audit records
+	catchUpWithin    = 2 * time.Second
+	flushWithin      = 5 * time.Second
 )
-
-// Config configures span export.
-type Config struct {
-	Endpoint string   // OTLP collector URL; /v1/traces is appended
-	Headers  []string // NAME=VALUE, percent-encoded as in OTEL_EXPORTER_OTLP_HEADERS
-}
-
-// Check validates the configuration and returns the first error.
-func (c *Config) Check() error {
-	if u, err := url.Parse(c.Endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return fmt.Errorf("endpoint %q must be a URL such as http://HOST:4318", c.Endpoint)
-	}
-	for _, h := range c.Headers {
-		if name, value, ok := strings.Cut(h, "="); !ok || name == "" || strings.ContainsAny(name, " \t\r\n:") {
-			return fmt.Errorf("header %q must have the form NAME=VALUE", name)
-		} else if _, err := url.PathUnescape(value); err != nil {
-			return fmt.Errorf("the value of header %s has invalid percent-encoding", name)
-		}
-	}
-	return nil
-}
 
 // Telemetry exports a node's spans.
 type Telemetry struct {
 	*route.Router
-	audit   *audit.Audit
-	cfg     Config
-	waiting chan span
-	sent    prometheus.Counter
-	dropped prometheus.Counter
+	*exporter
+	audit *audit.Audit
+
+	seen     []atomic.Uint64 // by shard: the number of the last audit record that was handled
+	advanced route.Notifier  // signalled when seen changes
+	flush    sync.Once
 }
 
 // New returns the span exporter of r's node. Call Run to start it.
-func New(r *route.Router, a *audit.Audit, cfg Config) *Telemetry {
-	spans := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "quorate_l2_spans_total", Help: "Task spans by outcome: accepted by the collector (sent) or lost (dropped)."}, []string{"outcome"})
+func New(r *route.Router, a *audit.Audit, cfg *Config) *Telemetry {
+	spans := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "quorate_l2_spans_total",
+		Help: "Spans by outcome: accepted by the collector (sent), discarded by it (rejected) or not delivered (dropped)."}, []string{"outcome"})
 	r.Counters.Registry.MustRegister(spans)
-	return &Telemetry{Router: r, audit: a, cfg: cfg, waiting: make(chan span, maxWaiting), sent: spans.WithLabelValues("sent"), dropped: spans.WithLabelValues("dropped")}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.tls, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}
+	if r.Cfg.Dial != nil {
+		transport.Proxy, transport.DialContext = nil, r.Cfg.Dial
+	}
+	x := newExporter(cfg, transport, r.Cfg.Logger, spans)
+	x.scope = scope{"quorate", r.Cfg.Version}
+	x.resource = resourceOf(append([][2]string{{"service.name", "quorate"}, {"service.namespace", r.ID.Cluster}, {"service.instance.id", r.ID.NodeID}, {"service.version", r.Cfg.Version}}, cfg.resource...))
+	return &Telemetry{Router: r, exporter: x, audit: a, seen: make([]atomic.Uint64, r.Shards)}
+}
+
+// resourceOf returns a resource with the last value of each attribute.
+func resourceOf(pairs [][2]string) (r resource) {
+	for _, p := range pairs {
+		r.Attributes = append(slices.DeleteFunc(r.Attributes, func(a attribute) bool { return a.Key == p[0] }), attributes(p[0], p[1])...)
+	}
+	return r
 }
 
 // Run starts exporting spans until the node stops.
 func (n *Telemetry) Run() {
+	for _, text := range n.cfg.ignored {
+		n.log.Warn(text, "layer", "L2")
+	}
 	n.Loop(n.follow)
-	n.Loop(n.send)
+	n.Loop(func() {
+		defer n.client.CloseIdleConnections()
+		n.run(n.Ctx)
+	})
+}
+
+// Check reports ignored settings and a collector that does not accept spans.
+func (n *Telemetry) Check(_ context.Context, add route.AddCheck) {
+	if len(n.cfg.ignored) > 0 {
+		add(2, "span settings", "warn", "correct the variables and restart the node", "%s", strings.Join(n.cfg.ignored, "; "))
+	}
+	if why := n.failure.Load(); why != nil {
+		add(2, "span export", "warn", "check the collector; it must accept OTLP over HTTP, usually on port 4318", "the last export to %s failed: %s", n.cfg.url.Host, *why)
+	}
+}
+
+// CatchUp waits until the spans of all audit records so far are queued. A node that shuts down calls it while it still
+// leads its shards. n may be nil.
+func (n *Telemetry) CatchUp(ctx context.Context) {
+	if n == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpWithin)
+	defer cancel()
+	for _, shard := range n.Store.Shards() {
+		for head, wake := n.audit.Head(shard).Seq, n.advanced.Next(); n.leads(shard) && n.seen[shard].Load() < head; wake = n.advanced.Next() {
+			select {
+			case <-wake:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// Flush sends the queued spans and ends the export. n may be nil.
+func (n *Telemetry) Flush(ctx context.Context) {
+	if n == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushWithin)
+	defer cancel()
+	n.flush.Do(func() { close(n.stopping) })
+	select {
+	case <-n.stopped:
+	case <-ctx.Done():
+		n.log.Warn("spans were lost: the collector did not accept them before the shutdown", "layer", "L2", "endpoint", n.cfg.url.Redacted())
+	}
+}
+
+func (n *Telemetry) leads(shard uint32) bool {
+	leader, _ := n.Leaders.Of(shard)
+	return leader == n.ID.RaftID
 }
 
 func (n *Telemetry) follow() {
+	begin := func(string) {
+		for _, shard := range n.Store.Shards() {
+			n.seen[shard].Store(n.audit.Head(shard).Seq)
+		}
+		n.advanced.Ring()
+	}
 	for n.Ctx.Err() == nil {
-		err := n.audit.Events(n.Ctx, api.EventRequest{Filter: api.AuditFilter{Shard: -1}}, func(string) {}, func(ev api.Event) error {
-			if contain.Call(n.Cfg.Logger, "span", func() error { return n.take(ev) }) != nil {
+		err := n.audit.Events(n.Ctx, api.EventRequest{Filter: api.AuditFilter{Shard: -1}}, begin, func(ev api.Event) error {
+			if contain.Call(n.log, "span", func() error { return n.take(&ev.Record) }) != nil {
 				n.dropped.Inc()
+			}
+			if ev.ID != "" {
+				n.seen[ev.Record.Shard].Store(ev.Record.Seq)
+				n.advanced.Ring()
 			}
 			return nil
 		})
 		if err != nil {
-			n.Cfg.Logger.Warn("spans were lost: the exporter fell behind the audit log", "layer", "L2", "error", err)
+			n.log.Warn("spans were lost: the exporter fell behind the audit log", "layer", "L2", "error", err)
 		}
-		select {
-		case <-n.Ctx.Done():
-		case <-time.After(retryDelay):
-		}
+		route.Sleep(n.Ctx, resubscribeAfter)
 	}
 }
 
 // take queues the spans for an audit record if this node leads the record's shard.
-func (n *Telemetry) take(ev api.Event) error {
-	r := &ev.Record
-	if r.TaskID == "" || r.AssignedAt.IsZero() && r.To == "" {
-		return nil
-	}
-	if leader, _ := n.Leaders.Of(r.Shard); leader != n.ID.RaftID {
+func (n *Telemetry) take(r *api.Record) error {
+	if r.TaskID == "" || r.AssignedAt.IsZero() && r.To == "" || !n.leads(r.Shard) {
 		return nil
 	}
 	id, err := ledger.ParseTaskID(r.TaskID)
@@ -106,85 +155,13 @@ func (n *Telemetry) take(ev api.Event) error {
 	if err != nil || m == nil {
 		return nil
 	}
-	trace, created := "", time.Time{}
+	task := tracedTask{id: id}
 	if t, ok, err := m.TaskWith(id, ledger.PayloadContext); err == nil && ok {
-		trace, _ = spec.Untraced(t.Spec.Context)
-		created = spec.TimeOf(t.CreatedMillis)
+		task.parent, task.state, _ = spec.TraceOf(t.Spec.Context)
+		task.created = spec.TimeOf(t.CreatedMillis)
 	}
-	for _, s := range spansOf(r, id, trace, created) {
-		select {
-		case n.waiting <- s:
-		default:
-			n.dropped.Inc()
-		}
-	}
-	return nil
-}
-
-// send exports spans whenever a batch is full or batchAfter has elapsed.
-func (n *Telemetry) send() {
-	var batch []span
-	away := false
-	old := time.NewTicker(batchAfter)
-	defer old.Stop()
-	for {
-		select {
-		case <-n.Ctx.Done():
-			return
-		case s := <-n.waiting:
-			if batch = append(batch, s); len(batch) < maxBatch {
-				continue
-			}
-		case <-old.C:
-		}
-		if len(batch) == 0 {
-			continue
-		}
-		err := contain.Call(n.Cfg.Logger, "span export", func() error { return n.post(batch) })
-		if err != nil {
-			n.dropped.Add(float64(len(batch)))
-		} else {
-			n.sent.Add(float64(len(batch)))
-		}
-		if (err != nil) != away {
-			if away = err != nil; away {
-				n.Cfg.Logger.Warn("span export failed; dropping spans until the collector recovers", "layer", "L2", "endpoint", n.cfg.Endpoint, "error", err)
-			} else {
-				n.Cfg.Logger.Info("span export recovered", "layer", "L2", "endpoint", n.cfg.Endpoint)
-			}
-		}
-		batch = batch[:0]
-	}
-}
-
-func (n *Telemetry) post(spans []span) error {
-	b, err := json.Marshal(export{[]resourceSpans{{
-		Resource:   resource{attributes("service.name", "quorate", "service.namespace", n.ID.Cluster, "service.instance.id", n.ID.NodeID, "service.version", n.Cfg.Version)},
-		ScopeSpans: []scopeSpans{{Scope: scope{"quorate", n.Cfg.Version}, Spans: spans}},
-	}}})
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(n.Ctx, sendWithin)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(n.cfg.Endpoint, "/")+"/v1/traces", bytes.NewReader(b))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	for _, h := range n.cfg.Headers {
-		name, value, _ := strings.Cut(h, "=")
-		value, _ = url.PathUnescape(value) // validated by Check
-		req.Header.Set(name, value)
-	}
-	answer, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer answer.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(answer.Body, 1<<16)) // drain so that the connection can be reused
-	if answer.StatusCode >= 300 {
-		return fmt.Errorf("the collector returned %s", answer.Status)
+	for _, s := range spansOf(&n.cfg.Sampler, r, task) {
+		n.add(s)
 	}
 	return nil
 }

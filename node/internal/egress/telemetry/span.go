@@ -1,13 +1,13 @@
 package telemetry
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // The subset of the OTLP JSON messages in use.
@@ -23,8 +23,8 @@ type (
 		Attributes []attribute `json:"attributes"`
 	}
 	scopeSpans struct {
-		Scope scope  `json:"scope"`
-		Spans []span `json:"spans"`
+		Scope scope   `json:"scope"`
+		Spans []*span `json:"spans"`
 	}
 	scope struct {
 		Name    string `json:"name"`
@@ -33,11 +33,12 @@ type (
 	span struct {
 		Trace      string      `json:"traceId"`
 		ID         string      `json:"spanId"`
+		State      string      `json:"traceState,omitempty"`
 		Parent     string      `json:"parentSpanId,omitempty"`
 		Name       string      `json:"name"`
 		Kind       int         `json:"kind"`
-		Start      string      `json:"startTimeUnixNano"`
-		End        string      `json:"endTimeUnixNano"`
+		Start      int64       `json:"startTimeUnixNano,string"`
+		End        int64       `json:"endTimeUnixNano,string"`
 		Attributes []attribute `json:"attributes"`
 		Status     status      `json:"status"`
 	}
@@ -46,64 +47,77 @@ type (
 		Value value  `json:"value"`
 	}
 	value struct {
-		String string `json:"stringValue"`
+		String string   `json:"stringValue,omitempty"`
+		Int    *int64   `json:"intValue,omitempty,string"`
+		Double *float64 `json:"doubleValue,omitempty"`
+		Bool   bool     `json:"boolValue,omitempty"`
 	}
 	status struct {
-		Code    int    `json:"code,omitempty"` // 1 is OK, 2 is error
+		Code    int    `json:"code,omitempty"`
 		Message string `json:"message,omitempty"`
 	}
 )
 
-const internal = 1 // SPAN_KIND_INTERNAL
+// Span kinds and status codes.
+const (
+	kindInternal = 1
+	kindClient   = 3
+	statusOK     = 1
+	statusError  = 2
+)
+
+// maxTextBytes limits the names, attribute values and messages of a span.
+const maxTextBytes = 1 << 10
+
+// shortText truncates s and makes it valid UTF-8, without which a collector rejects the whole batch.
+func shortText(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxTextBytes)], "") }
 
 func attributes(pairs ...string) (list []attribute) {
 	for i := 0; i+1 < len(pairs); i += 2 {
-		if pairs[i+1] != "" {
-			list = append(list, attribute{pairs[i], value{pairs[i+1]}})
+		if v := shortText(pairs[i+1]); v != "" {
+			list = append(list, attribute{shortText(pairs[i]), value{String: v}})
 		}
 	}
 	return list
 }
 
-// idOf derives a span ID from the task and epoch, so a span exported twice has the same ID.
-func idOf(task ledger.TaskID, epoch uint64) string {
-	sum := sha256.Sum256(strconv.AppendUint(task[:], epoch, 10))
-	return hex.EncodeToString(sum[:8])
+// terminalStatus maps terminal task states to OTLP status codes.
+var terminalStatus = map[string]int{"completed": statusOK, "rolled_back": statusOK, "cancelled": 0, "failed": statusError, "timed_out": statusError}
+
+// tracedTask is the part of a task that its spans need. All fields except id are zero if the task is no longer stored.
+type tracedTask struct {
+	id            ledger.TaskID
+	parent, state string // its traceparent and tracestate
+	created       time.Time
 }
 
-func nanos(t time.Time) string { return strconv.FormatInt(t.UnixNano(), 10) }
-
-// terminalStatus maps terminal task states to OTLP status codes.
-var terminalStatus = map[string]int{"completed": 1, "rolled_back": 1, "cancelled": 0, "failed": 2, "timed_out": 2}
-
-// spansOf returns the spans that end with audit record r. trace is the task's traceparent header, and created
-// is the task's submission time. Either may be the zero value.
-func spansOf(r *api.Record, task ledger.TaskID, trace string, created time.Time) (list []span) {
-	id, parent := hex.EncodeToString(task[:]), ""
-	if trace != "" {
-		if trace[len(trace)-1]&1 == 0 {
-			return nil // the trace is not sampled
-		}
-		id, parent = trace[3:35], trace[36:52]
+// spansOf returns the spans that end with audit record r. Their IDs are derived, so a span that is exported twice has the same ID.
+func spansOf(sampler *spec.Sampler, r *api.Record, t tracedTask) (list []*span) {
+	whole := sampler.Span(t.id, 0, t.parent)
+	if !strings.HasSuffix(whole, "-01") {
+		return nil // the trace is not sampled
 	}
-	whole := idOf(task, 0)
+	trace := whole[3:35]
 	about := attributes("quorate.task.id", r.TaskID, "quorate.action", r.Action, "quorate.target", r.Target, "quorate.fleet", r.FleetID, "quorate.session", r.SessionID)
 	if !r.AssignedAt.IsZero() && r.AgentID != "" {
-		s := span{Trace: id, ID: idOf(task, r.Epoch), Parent: whole, Name: "attempt " + r.Action, Kind: internal, Start: nanos(r.AssignedAt), End: nanos(r.Time),
+		s := &span{Trace: trace, ID: sampler.Span(t.id, r.Epoch, t.parent)[36:52], State: t.state, Parent: whole[36:52], Name: shortText("attempt " + r.Action), Kind: kindInternal,
+			Start: r.AssignedAt.UnixNano(), End: r.Time.UnixNano(),
 			Attributes: append(attributes("quorate.agent", r.AgentID, "quorate.epoch", strconv.FormatUint(r.Epoch, 10), "quorate.outcome", r.Verb, "quorate.stolen_from", r.StolenFrom), about...)}
 		if !r.StartedAt.IsZero() {
 			s.Attributes = append(s.Attributes, attributes("quorate.started_at", r.StartedAt.Format(time.RFC3339Nano))...)
 		}
-		if s.Status.Code = 2; r.Verb == "complete" {
-			s.Status.Code = 1
-		} else {
-			s.Status.Message = r.Detail
+		if s.Status.Code = statusOK; r.Verb != "complete" {
+			s.Status = status{statusError, shortText(r.Detail)}
 		}
 		list = append(list, s)
 	}
-	if code, over := terminalStatus[r.To]; over && r.From != r.To && !created.IsZero() {
-		list = append(list, span{Trace: id, ID: whole, Parent: parent, Name: "task " + r.Action, Kind: internal, Start: nanos(created), End: nanos(r.Time),
-			Attributes: append(attributes("quorate.state", r.To), about...), Status: status{Code: code}})
+	if code, over := terminalStatus[r.To]; over && r.From != r.To && !t.created.IsZero() {
+		s := &span{Trace: trace, ID: whole[36:52], State: t.state, Name: shortText("task " + r.Action), Kind: kindInternal, Start: t.created.UnixNano(), End: r.Time.UnixNano(),
+			Attributes: append(attributes("quorate.state", r.To), about...), Status: status{Code: code}}
+		if t.parent != "" {
+			s.Parent = t.parent[36:52]
+		}
+		list = append(list, s)
 	}
 	return list
 }

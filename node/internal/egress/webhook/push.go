@@ -38,6 +38,9 @@ const (
 	defaultPush   = "default" // ID of a task's first subscription without one
 )
 
+// progressPause limits the pushes of a task that reports progress quickly, because each one is a write to the control shard.
+const progressPause = 250 * time.Millisecond
+
 func pushName(task, id string) string { return classPush + task + "/" + id }
 
 // SetPush creates or replaces an A2A push subscription, which receives the task's current status
@@ -197,6 +200,9 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 			s.Seq, s.Mark, s.Tries, s.Millis, s.Why = s.Seq+1, mark, 0, 0, ""
 			if !ended && !n.saveCursor(ctx, x.Name, s) {
 				return
+			}
+			if !ended && len(t.Progress) > 0 {
+				route.Sleep(ctx, progressPause)
 			}
 		}
 		if ended {

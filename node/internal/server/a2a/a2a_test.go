@@ -24,7 +24,7 @@ func TestStates(t *testing.T) {
 		{api.Task{State: "submitted"}, a2awire.StateSubmitted, false},
 		{api.Task{State: "ready"}, a2awire.StateSubmitted, false},
 		{api.Task{State: "assigned"}, a2awire.StateWorking, false},
-		{api.Task{State: "running", Progress: json.RawMessage(`"half"`)}, a2awire.StateWorking, false},
+		{api.Task{State: "running", Progress: json.RawMessage(`"half"`)}, a2awire.StateWorking, true},
 		{api.Task{State: "running", Progress: json.RawMessage(`{"input_required":""}`)}, a2awire.StateWorking, false},
 		{api.Task{State: "running", Progress: json.RawMessage(`{"input_required":"which?"}`)}, a2awire.StateInput, true},
 		{api.Task{State: "awaiting_approval"}, a2awire.StateAuth, true},

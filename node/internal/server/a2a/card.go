@@ -42,7 +42,7 @@ func (s *server) skillsOf(ctx context.Context) (list []a2awire.Skill, more int, 
 			action, target, _ := strings.Cut(c, ":")
 			about := "Send a message with metadata.skill " + strconv.Quote(text.Shown(c)) + "."
 			if target == "*" {
-				about = "Send a message with metadata.skill " + strconv.Quote(text.Shown(action)+":TARGET") + ", for any target."
+				about = "Send a message with metadata.skill " + strconv.Quote(text.Shown(c)) + "; * may be replaced by any target."
 			}
 			list = append(list, a2awire.Skill{ID: c, Name: text.Shown(action + " " + target), Description: about, Tags: []string{text.Shown(action)}})
 		}
@@ -81,7 +81,7 @@ func (s *server) cardFor(ctx context.Context, r *http.Request, unauthorized bool
 		if unauthorized {
 			about = "Call GetExtendedAgentCard with a token to list the skills."
 		}
-		c.Skills = []a2awire.Skill{{ID: "tasks", Name: "tasks", Description: about, Tags: []string{"tasks"}}}
+		c.Skills = []a2awire.Skill{{ID: placeholderSkill, Name: "tasks", Description: about, Tags: []string{"tasks"}}}
 	}
 	return c, nil
 }

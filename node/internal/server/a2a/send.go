@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -84,67 +82,62 @@ func setLimit(t *api.TaskSpec, metadata ...json.RawMessage) (e *api.Error) {
 	return e
 }
 
-// take submits a task for the message, or forwards the message to an existing task. If the message
-// names no skill, take returns a reply instead of a task.
-func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *a2awire.Message, err error) {
+// take submits a task for the message, or forwards the message to an existing task.
+func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, err error) {
 	m := in.Message
 	if m == nil {
-		return t, nil, problem.BadMessage.Errorf("message is missing")
+		return t, problem.BadMessage.Errorf("message is missing")
 	}
 	if e := a2awire.CheckMessage(m); e != nil {
-		return t, nil, e
+		return t, e
 	}
 	if h := in.Configuration.HistoryLength; h != nil && *h < 0 {
-		return t, nil, problem.BadMessage.Errorf("configuration.historyLength is %d; must not be negative", *h)
+		return t, problem.BadMessage.Errorf("configuration.historyLength is %d; must not be negative", *h)
 	}
 	if p := in.Configuration.Push; p != nil {
 		if p.TaskID = ""; p.Tenant != "" && p.Tenant != in.Tenant {
-			return t, nil, problem.BadMessage.Errorf("taskPushNotificationConfig.tenant must match the request's tenant")
+			return t, problem.BadMessage.Errorf("taskPushNotificationConfig.tenant must match the request's tenant")
 		}
 		if _, err := s.set(ctx, p); err != nil {
-			return t, nil, err
+			return t, err
 		}
 	}
 	if m.TaskID != "" {
 		if t, err = s.forwardFollowUp(ctx, m); err == nil {
 			err = s.subscribeIfRequested(ctx, in, t.TaskID)
 		}
-		return t, nil, err
+		return t, err
 	}
-	skill, e := metadataString("skill", m.Metadata, in.Metadata)
-	if e != nil {
-		return t, nil, e
-	}
-	if skill == "" {
-		reply, err = s.skillPrompt(ctx, m)
-		return t, reply, err
+	skill, err := s.skillFor(ctx, in)
+	if err != nil {
+		return t, err
 	}
 	spec, err := a2awire.SpecOf(m, skill)
 	if err != nil {
-		return t, nil, err
+		return t, err
 	}
 	class, e := dataClass(m.Metadata, in.Metadata)
 	if e != nil {
-		return t, nil, e
+		return t, e
 	}
 	if err := taskspec.Classify(&spec, class); err != nil {
-		return t, nil, err
+		return t, err
 	}
 	if e := cmp.Or(setAffinity(&spec, m.Metadata, in.Metadata), setLimit(&spec, m.Metadata, in.Metadata)); e != nil {
-		return t, nil, e
+		return t, e
 	}
 	spec.FleetID = in.Tenant
 	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})
 	if err != nil {
-		return t, nil, err
+		return t, err
 	}
 	if v[0].Error != nil {
-		return t, nil, v[0].Error
+		return t, v[0].Error
 	}
 	if err = s.subscribeIfRequested(ctx, in, v[0].TaskID); err == nil {
 		t, err = tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: v[0].TaskID})
 	}
-	return t, nil, err
+	return t, err
 }
 
 // subscribeIfRequested creates the push subscription that the request includes, if any. If this fails, the
@@ -157,26 +150,6 @@ func (s *server) subscribeIfRequested(ctx context.Context, in *sendParams, id st
 	p.TaskID = id
 	_, err := s.set(ctx, p)
 	return err
-}
-
-// skillPrompt returns a reply that lists the available skills, for a message that names none.
-func (s *server) skillPrompt(ctx context.Context, m *a2awire.Message) (*a2awire.Message, error) {
-	list, more, _, err := s.skillsOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for i := range list {
-		names = append(names, text.Shown(list[i].ID))
-	}
-	say := "No skills are available because no agent is registered yet."
-	if len(names) > 0 {
-		say = "Set metadata.skill to one of: " + strings.Join(names, ", ")
-		if more > 0 {
-			say += ", and more"
-		}
-	}
-	return &a2awire.Message{MessageID: rand.Text(), ContextID: a2awire.ContextFor(m), Role: a2awire.RoleAgent, Parts: []a2awire.Part{a2awire.TextPart(say)}}, nil
 }
 
 // forwardFollowUp forwards a client's follow-up message to the agent that is running the task.
@@ -215,12 +188,9 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 }
 
 func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
-	t, reply, err := s.take(ctx, in)
+	t, err := s.take(ctx, in)
 	if err != nil {
 		return err
-	}
-	if reply != nil {
-		return c.respond(a2awire.Update{Message: reply})
 	}
 	asked := bytes.Clone(t.Progress) // remember the input request that this message answers, so that it does not end the wait
 	waits := func() bool {
@@ -233,12 +203,22 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			return err
 		}
 		defer leave()
-		for sent := time.Now(); waits(); {
-			if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil {
+		for sent, checked := time.Now(), false; waits(); {
+			wait := pingAfter
+			if !checked {
+				wait = skillGrace
+			}
+			if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: wait}); err != nil {
 				return err
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
+			}
+			if !checked && time.Since(sent) >= skillGrace {
+				if _, others := s.unoffered(ctx, &t); others {
+					break // probably a misspelt skill: the response says so
+				}
+				checked = true
 			}
 			if waits() && time.Since(sent) >= pingAfter {
 				sent = time.Now()
@@ -246,16 +226,13 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			}
 		}
 	}
-	return c.respond(a2awire.Update{Task: render(&t, in.Configuration.HistoryLength)})
+	return c.respond(a2awire.Update{Task: s.explained(ctx, &t, in.Configuration.HistoryLength)})
 }
 
 func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
-	t, reply, err := s.take(ctx, in)
+	t, err := s.take(ctx, in)
 	if err != nil {
 		return err
-	}
-	if reply != nil {
-		return c.sendUpdate(&a2awire.Update{Message: reply})
 	}
 	return s.follow(ctx, c, t, in.Configuration.HistoryLength)
 }
@@ -267,7 +244,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 		return err
 	}
 	defer leave()
-	if err := c.sendUpdate(&a2awire.Update{Task: render(&t, messages)}); err != nil {
+	if err := c.sendUpdate(&a2awire.Update{Task: s.explained(ctx, &t, messages)}); err != nil {
 		return nil // the client disconnected
 	}
 	for st := statusOf(&t); !st.Ended(); {
@@ -275,7 +252,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 			return err
 		}
 		next := statusOf(&t)
-		if next.State == st.State && statusText(&next) == statusText(&st) {
+		if statusMark(&next) == statusMark(&st) {
 			if c.event(": alive") != nil {
 				return nil
 			}

@@ -3,11 +3,14 @@ package a2a
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // pendingInput returns the agent's pending input request, or "" if there is none.
@@ -44,18 +47,48 @@ func statusOf(t *api.Task) a2awire.Status {
 		if s.State, say = a2awire.StateCanceled, t.LastError; strings.HasPrefix(t.LastError, rejectedBy) {
 			s.State = a2awire.StateRejected
 		}
-	case "running":
-		if say = pendingInput(t); say != "" {
-			s.State = a2awire.StateInput
+	case "running", "assigned":
+		if say = pendingInput(t); say == "" || t.State == "assigned" {
+			s.Message = progressMessage(t)
+			return s
 		}
+		s.State = a2awire.StateInput
 	}
 	if len(t.Gate) > 0 && t.LastError != "" && t.CompletedAt == nil && s.State != a2awire.StateInput { // such as the gate's reason
 		say = strings.TrimSpace("The last attempt was not accepted: " + t.LastError + "\n" + say)
 	}
 	if say != "" {
-		s.Message = &a2awire.Message{MessageID: t.TaskID + "-" + t.State, ContextID: a2awire.ContextOf(t), TaskID: t.TaskID, Role: a2awire.RoleAgent, Parts: []a2awire.Part{a2awire.TextPart(say)}}
+		s.Message = statusMessage(t, t.State, a2awire.TextPart(say))
 	}
 	return s
+}
+
+// statusMessage returns a message about t. Messages of one task with different content need different suffixes.
+func statusMessage(t *api.Task, suffix string, parts ...a2awire.Part) *a2awire.Message {
+	return &a2awire.Message{MessageID: t.TaskID + "-" + suffix, ContextID: a2awire.ContextOf(t), TaskID: t.TaskID, Role: a2awire.RoleAgent, Parts: parts}
+}
+
+// progressMessage returns the agent's last progress report as text, followed by its data unless it is a string. It returns nil if there is none.
+func progressMessage(t *api.Task) *a2awire.Message {
+	says := spec.ProgressText(t.Progress)
+	if says == "" {
+		return nil
+	}
+	sum := sha256.Sum256(t.Progress)
+	m := statusMessage(t, "progress-"+hex.EncodeToString(sum[:8]), a2awire.TextPart(says))
+	if p := a2awire.PartOf(t.Progress); p.Data != nil {
+		m.Parts = append(m.Parts, p)
+	}
+	return m
+}
+
+// statusMark returns a value that changes whenever a client must be told of the status.
+func statusMark(s *a2awire.Status) string {
+	mark := s.State + "\x00" + statusText(s)
+	if s.Message != nil && len(s.Message.Parts) > 1 {
+		mark += "\x00" + s.Message.MessageID
+	}
+	return mark
 }
 
 // artifacts returns a task's result as A2A artifacts, or nil if it has no result.

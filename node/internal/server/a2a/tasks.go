@@ -39,7 +39,7 @@ func (s *server) get(ctx context.Context, c *call, in *taskParams) error {
 	if err != nil {
 		return err
 	}
-	return c.respond(render(&t, in.HistoryLength))
+	return c.respond(s.explained(ctx, &t, in.HistoryLength))
 }
 
 func (s *server) subscribe(ctx context.Context, c *call, in *taskParams) error {
@@ -113,6 +113,9 @@ func (l pageCursor) token() string {
 }
 
 func (in *listParams) check() (size int, at pageCursor, err *api.Error) {
+	if in.Status == "TASK_STATE_UNSPECIFIED" { // the protocol's zero value, which generated clients send for no filter
+		in.Status = ""
+	}
 	size = defaultPage
 	if in.PageSize != nil {
 		size = *in.PageSize
@@ -166,6 +169,15 @@ func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (f
 		if next = oldest; found[0].CreatedAt.UnixMilli() != oldest {
 			next++
 			found = slices.DeleteFunc(found, func(t api.Task) bool { return t.CreatedAt.UnixMilli() == oldest })
+		}
+	}
+	if next == 0 { // the task that gave its ID to a context is the oldest in it
+		t, ok, err := s.contextTask(ctx, in.Tenant, in.ContextID)
+		if err != nil {
+			return nil, 0, err
+		}
+		if ok {
+			found = append(found, t)
 		}
 	}
 	found = slices.DeleteFunc(found, func(t api.Task) bool {

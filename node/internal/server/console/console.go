@@ -68,6 +68,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		"bulk":         {"list_tasks", (*visit).bulk},
 
 		"tasks/{id}/steps/{seq}": {"list_steps", (*visit).step},
+		"costs":                  {"list_costs", (*visit).costPage},
 		"submit":                 {"submit", (*visit).submitForm},
 		"schedules":              {"list_schedules", (*visit).schedules},
 		"schedules/{id}":         {"get_schedule", (*visit).schedule},

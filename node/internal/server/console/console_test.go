@@ -81,7 +81,7 @@ func (f *fake) Handoffs(context.Context, api.HandoffFilter) (api.HandoffList, er
 }
 
 func (f *fake) Costs(context.Context, api.CostFilter) (api.CostList, error) {
-	x := api.Cost{Credential: evil, AgentID: evil, TaskID: id, Calls: 2, TokensIn: 1000, TokensOut: 234, Money: 0.25}
+	x := api.Cost{Model: evil, Credential: evil, AgentID: evil, TaskID: id, Calls: 2, TokensIn: 1000, TokensOut: 234, Money: 0.25}
 	return answer(f, api.CostList{Costs: []api.Cost{x, {AgentID: evil, Calls: 1}}, Total: x})
 }
 
@@ -169,7 +169,7 @@ func open(f *fake, d ops.Authenticator) http.Handler {
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",
 	"bulk?do=cancel", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
-	"submit", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
+	"submit", "costs", "costs?by=task&days=7", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
 
 var (
 	elements  = regexp.MustCompile(`(?i)<(script|img|iframe|object|embed|style|base)\b[^>]*>`)

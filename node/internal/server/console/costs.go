@@ -39,22 +39,21 @@ func digits(money float64) int {
 // Tokens returns the sum of input and output tokens.
 func (c cost) Tokens() uint64 { return c.TokensIn + c.TokensOut }
 
-// costs sums the costs that match f, grouped by key.
+// costs returns the rows that match f by their keys, and their total.
 func (v *visit) costs(f api.CostFilter, key func(*api.Cost) string) (by map[string]cost, total cost, e *api.Error) {
 	l, e := load(v, credential.CostsOp, f)
 	by = map[string]cost{}
 	for i := range l.Costs {
-		x := &l.Costs[i]
-		c := by[key(x)]
-		c.AgentID, c.TaskID, c.Calls, c.TokensIn, c.TokensOut, c.Money = x.AgentID, x.TaskID, c.Calls+x.Calls, c.TokensIn+x.TokensIn, c.TokensOut+x.TokensOut, c.Money+x.Money
-		by[key(x)] = c
+		if x := &l.Costs[i]; !x.Remainder {
+			by[key(x)] = cost{Cost: *x}
+		}
 	}
 	return by, cost{Cost: l.Total}, e
 }
 
 // costOf fills in an agent's cost per task, most expensive first.
 func (v *visit) costOf(x *oneAgent) {
-	by, total, e := v.costs(api.CostFilter{AgentID: x.AgentID, FleetID: v.who.Fleet, Days: costDays}, func(c *api.Cost) string { return c.TaskID })
+	by, total, e := v.costs(api.CostFilter{AgentID: x.AgentID, FleetID: v.who.Fleet, Days: costDays, By: "task", Top: costsShown}, func(c *api.Cost) string { return c.TaskID })
 	x.Cost, x.CostErr = total, e
 	can := map[string]api.Capability{}
 	for _, d := range x.Did {
@@ -70,5 +69,4 @@ func (v *visit) costOf(x *oneAgent) {
 	slices.SortFunc(x.Costs, func(a, b cost) int {
 		return cmp.Or(cmp.Compare(b.Money, a.Money), cmp.Compare(b.Tokens(), a.Tokens()), cmp.Compare(a.TaskID, b.TaskID))
 	})
-	x.Costs = x.Costs[:min(len(x.Costs), costsShown)]
 }

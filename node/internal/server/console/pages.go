@@ -44,7 +44,7 @@ func (v *visit) agents() (*page, error) {
 	if l.NextCursor != "" {
 		l.Next = link("agents", "can", l.Can, "state", f.State, "cursor", l.NextCursor)
 	}
-	l.Cost, l.Total, _ = v.costs(api.CostFilter{FleetID: v.who.Fleet, Days: 1}, func(c *api.Cost) string { return c.AgentID }) // on error, omit the costs
+	l.Cost, l.Total, _ = v.costs(api.CostFilter{FleetID: v.who.Fleet, Days: 1, By: "agent", Top: api.MaxPage}, func(c *api.Cost) string { return c.AgentID }) // on error, omit the costs
 	for _, c := range v.frame.Cluster.Queue {
 		if c.Queued > 0 {
 			l.Queue = append(l.Queue, c)

@@ -64,7 +64,7 @@ func (v *visit) task() (*page, error) {
 		}
 		x.Records = append(x.Records, s)
 	}
-	_, x.Cost, _ = v.costs(api.CostFilter{TaskID: t.TaskID, FleetID: v.who.Fleet}, func(*api.Cost) string { return "" }) // on error, omit the cost
+	_, x.Cost, _ = v.costs(api.CostFilter{TaskID: t.TaskID, FleetID: v.who.Fleet, By: "task"}, func(*api.Cost) string { return "" }) // on error, omit the cost
 	if t.State == "awaiting_approval" {
 		x.Changes = v.changed(&t)
 	}

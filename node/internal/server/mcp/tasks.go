@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -50,6 +51,9 @@ type done struct {
 
 func handleOf(t *api.Task, kind string) *handle {
 	h := &handle{ResultType: kind, TaskID: t.TaskID, Status: "working", Message: t.State, CreatedAt: t.CreatedAt, UpdatedAt: t.UpdatedAt, Poll: pollMillis}
+	if says := spec.ProgressText(progressOf(t)); says != "" {
+		h.Message += ": " + says
+	}
 	switch t.State {
 	case "cancelled":
 		h.Status = t.State

@@ -42,6 +42,7 @@ type toolOutput struct {
 	Input      json.RawMessage `json:"input,omitempty"`
 	Result     json.RawMessage `json:"result,omitempty"`
 	Error      string          `json:"error,omitempty"`
+	Progress   json.RawMessage `json:"progress,omitempty"`
 	Checkpoint json.RawMessage `json:"checkpoint,omitempty"`
 	Handoff    json.RawMessage `json:"handoff,omitempty"`
 	Pitfalls   []pitfall       `json:"pitfalls,omitempty"`
@@ -98,11 +99,11 @@ type taskArgs struct {
 }
 
 func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
-	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: in.TaskID, Wait: maxWait})
+	t, err := s.awaitTask(ctx, in.TaskID)
 	if err != nil {
 		return nil, err
 	}
-	out := toolOutput{State: t.State, Result: t.Result, Error: t.LastError}
+	out := toolOutput{State: t.State, Result: t.Result, Error: t.LastError, Progress: progressOf(&t)}
 	if t.State == "unknown" {
 		out.Next = nextIfUnknown
 	} else if t.CompletedAt == nil {
@@ -114,7 +115,12 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 	if in.TaskID != "" {
 		w, err := health.WhyOp.Call(ctx, s.table, in.TaskID)
-		return toolOutput{State: w.State, Why: w.Summary}, err
+		out := toolOutput{State: w.State, Why: w.Summary}
+		if w.State == "assigned" || w.State == "running" {
+			t, _ := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: in.TaskID}) // on error, omit the progress
+			out.Progress = progressOf(&t)
+		}
+		return out, err
 	}
 	type line struct {
 		TaskID string `json:"task_id"`

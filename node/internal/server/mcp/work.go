@@ -104,7 +104,7 @@ func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out to
 	out.TaskID, out.Do, out.Input, out.AttemptTimeout = t.TaskID, t.Action+":"+t.Target, t.Input, t.AttemptTimeoutSeconds
 	out.taskDetails = taskDetails{Description: t.Description, Context: t.Context, FleetID: t.FleetID, Priority: t.Priority,
 		Guarantee: t.Guarantee, Attempt: t.Attempt, IdempotencyKey: t.IdempotencyKey, Deadline: t.Deadline,
-		SessionID: t.SessionID, ParentTaskID: t.ParentTaskID, Traceparent: t.Traceparent, Affinity: t.Affinity}
+		SessionID: t.SessionID, ParentTaskID: t.ParentTaskID, Traceparent: t.Traceparent, Tracestate: t.Tracestate, Affinity: t.Affinity}
 	if t.Checkpoint != nil {
 		out.Checkpoint = t.Checkpoint.State
 	}
@@ -136,6 +136,7 @@ type taskDetails struct {
 	SessionID      string          `json:"session_id,omitempty"`
 	ParentTaskID   string          `json:"parent_task_id,omitempty"`
 	Traceparent    string          `json:"traceparent,omitempty"`
+	Tracestate     string          `json:"tracestate,omitempty"`
 	Affinity       string          `json:"affinity,omitempty"`
 }
 

@@ -36,8 +36,7 @@ func newGateway(s *server) *httputil.ReverseProxy {
 				p.Out.Header.Set("X-Quorate-Actor", actor(p.In)) // otherwise the member would record the gateway's address
 			}
 		},
-		ModifyResponse: func(r *http.Response) error { // the gateway has already set these headers
-			r.Header.Del("X-Request-Id")
+		ModifyResponse: func(r *http.Response) error { // the gateway has already set this header
 			r.Header.Del("Cache-Control")
 			return nil
 		},

@@ -76,9 +76,7 @@ func (s *server) handler(o operation) http.Handler {
 				return
 			}
 		}
-		if trace := r.Header["Traceparent"]; len(trace) == 1 && r.Method == http.MethodPost {
-			r = r.WithContext(api.WithTraceparent(r.Context(), trace[0]))
-		}
+		r = traced(r)
 		stream := o.Size == ops.Lines && isLines(r) || o.Name == uploadOperation
 		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: stream}
 		r.Body = b

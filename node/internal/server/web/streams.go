@@ -25,6 +25,9 @@ var unbuffered = []string{"no"}
 func (w *reply) begin(status int) {
 	w.status = status
 	h := w.Header()
+	if ids := h["X-Request-Id"]; len(ids) > 1 { // a forwarded response has its own, which is the one that a provider's support asks for
+		h["X-Request-Id"] = ids[len(ids)-1:]
+	}
 	_, sized := h["Content-Length"]
 	events := strings.HasPrefix(h.Get("Content-Type"), "text/event-stream")
 	if status == http.StatusOK && (events || !sized) {

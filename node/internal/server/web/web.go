@@ -123,10 +123,10 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		}
 	}
 	if cfg.MCP != nil {
-		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(cfg.MCP)))))
+		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(withTrace(cfg.MCP))))))
 	}
 	if cfg.A2A != nil {
-		mux.Handle("/a2a", s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.View, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(cfg.A2A))))
+		mux.Handle("/a2a", s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.View, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(withTrace(cfg.A2A)))))
 		mux.Handle("GET "+cardPath, cfg.A2A)
 	}
 	if cfg.Console != nil {

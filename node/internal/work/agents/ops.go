@@ -118,6 +118,8 @@ var (
 		ops.View, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
 			return n.Overview(api.CallerOf(ctx)), nil
 		})
+	SkillsOp = ops.Declare(Ops, "list_skills", "", "List the capabilities that serve a fleet.",
+		ops.View, ops.IntoFleet("FleetID"), (*Agents).Skills)
 	ListTrustOp = ops.Declare(Ops, "list_trust", "GET /v1/trust", "List agents' trust measurements, scores and tiers.",
 		ops.View, ops.ByHandler, (*Agents).Trusts)
 	TrustHistoryOp = ops.Declare(Ops, "trust_history", "GET /v1/trust/{id}/history", "Get an agent's daily trust scores.",

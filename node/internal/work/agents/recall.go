@@ -146,6 +146,9 @@ func (s *sessions) workOf(agent string) *session {
 	return nil
 }
 
+// Prefetches reports whether an agent has a work stream to this node. Such an agent starts its tasks in order of arrival.
+func (n *Agents) Prefetches(agent string) bool { return n.Sessions.workOf(agent) != nil }
+
 // loadOf returns the larger of an agent's reported load and the used share of its capacity. If the agent has
 // no concurrency limit, its capacity is the number of tasks that it holds or has requested.
 func (n *Agents) loadOf(agent string, held int) float64 {

@@ -67,6 +67,9 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 	}
 	lasts := max(r.ExpiresAt.UnixMilli()-n.LedgerMillis(), 0)
 	n.Holds.Add(tid, c.AgentID, n.capabilityFor(c.AgentID, tid), c.Epoch, lasts, n.NowMillis())
+	if q.Start {
+		n.Holds.Begin(tid, c.Epoch)
+	}
 	return r, nil
 }
 

@@ -54,6 +54,11 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 			out[places[shard][i]] = l
 		}
 	}
+	if s := n.Cfg.Sampler; s != nil {
+		for i, g := range got {
+			out[i].Traceparent = s.Span(g.ID, g.Epoch, out[i].Traceparent)
+		}
+	}
 	return out
 }
 

@@ -7,6 +7,8 @@ type ActiveTask struct {
 	ID    ledger.TaskID
 	Agent string
 	Since int64 // ms
+	Epoch uint64
+	Begun bool // the agent has reported a start
 }
 
 // HeldBy returns up to limit tasks held by the agents for which the callback returns true.
@@ -14,15 +16,26 @@ func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []Activ
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for agent := range h.mu.agents {
-		if !mine(agent) {
-			continue
+		if len(list) < limit && mine(agent) {
+			list = h.appendActive(list, agent, limit)
 		}
-		for id, x := range h.leasesOf(agent) {
-			if len(list) >= limit {
-				return list
-			}
-			list = append(list, ActiveTask{id, agent, x.since})
+	}
+	return list
+}
+
+// HeldByAgent returns up to limit tasks of one agent, starting with the one that was last granted or renewed.
+func (h *Holdings) HeldByAgent(agent string, limit int) []ActiveTask {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.appendActive(nil, agent, limit)
+}
+
+func (h *Holdings) appendActive(list []ActiveTask, agent string, limit int) []ActiveTask {
+	for id, x := range h.leasesOf(agent) {
+		if len(list) >= limit {
+			break
 		}
+		list = append(list, ActiveTask{id, agent, x.since, x.epoch, x.begun})
 	}
 	return list
 }

@@ -106,6 +106,7 @@ func checkRepeatable(t *api.TaskSpec) *api.Error {
 		{"after", "omit it", len(t.After) > 0},
 		{"parent_task_id", "omit it", t.ParentTaskID != ""},
 		{"traceparent", "omit it", t.Traceparent != ""},
+		{"tracestate", "omit it", t.Tracestate != ""},
 	} {
 		if f.set {
 			return problem.InvalidSchedule.Errorf("a scheduled task cannot have the field %s", f.name).WithHint("%s", f.hint)

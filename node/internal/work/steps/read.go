@@ -41,6 +41,7 @@ type readResponse struct {
 	Path        []byte   `json:"path,omitempty"`
 	Session     string   `json:"session,omitempty"`
 	Traceparent string   `json:"traceparent,omitempty"`
+	Tracestate  string   `json:"tracestate,omitempty"`
 }
 
 // Render converts a step to its API form.
@@ -93,7 +94,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 			return r, problem.Internal(err)
 		}
 		r.Session, r.Owned, r.Path = t.Spec.Session, p.Owned, p.Path[:]
-		r.Traceparent, _ = spec.Untraced(t.Spec.Context)
+		r.Traceparent, r.Tracestate, _ = spec.TraceOf(t.Spec.Context)
 	}
 	return r, nil
 }

@@ -127,6 +127,7 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 	if err != nil {
 		return o, err
 	}
+	have.Traceparent = s.Cfg.Sampler.Span(c.ID, 0, have.Traceparent) // children belong below the span of their parent
 	var specs []api.TaskSpec
 	var at []int
 	for i := range c.Steps {
@@ -192,7 +193,9 @@ func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (ap
 		return t, invalid(r, "a child that runs after its parent must be detached")
 	}
 	t.FleetID, t.ParentTaskID = from.Fleet, parent.String()
-	t.SessionID, t.Traceparent = cmp.Or(t.SessionID, from.Session), cmp.Or(t.Traceparent, from.Traceparent)
+	if t.SessionID = cmp.Or(t.SessionID, from.Session); t.Traceparent == "" {
+		t.Traceparent, t.Tracestate = from.Traceparent, from.Tracestate
+	}
 	if t.IdempotencyKey == "" && api.ExactlyOnce(t.Guarantee) {
 		of := ledger.StepSummary{Owned: from.Owned}
 		copy(of.Path[:], from.Path)

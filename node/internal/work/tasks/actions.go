@@ -40,7 +40,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 			continue
 		}
 		c, ruled, err := n.declareCommand(&list[i], by, now, keyless)
-		traceAction(ctx, c, list[i].Traceparent)
+		traceAction(ctx, c, list[i].Traceparent, list[i].Tracestate)
 		if err == nil {
 			err = n.admissible(ctx, c)
 		}
@@ -104,12 +104,12 @@ func (n *Tasks) commitActions(ctx context.Context, cmds []*ledger.Declare, verdi
 
 // traceAction attaches the intent's traceparent to the command c. If the intent has none, it uses the
 // request's traceparent.
-func traceAction(ctx context.Context, c *ledger.Declare, trace string) {
+func traceAction(ctx context.Context, c *ledger.Declare, trace, state string) {
 	if of := api.TraceparentOf(ctx); trace == "" && spec.IsTraceparent(of) {
-		trace = of
+		trace, state = of, api.TracestateOf(ctx)
 	}
 	if c != nil {
-		c.Spec.Context = spec.Traced(c.Spec.Context, trace)
+		c.Spec.Context = spec.Traced(c.Spec.Context, trace, state)
 	}
 }
 

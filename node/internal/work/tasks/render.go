@@ -50,6 +50,9 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 	for _, b := range []*json.RawMessage{&out.Input, &out.Context, &out.Result, &out.Verify, &out.Rollback, &out.Snapshot, &out.Progress} {
 		*b = text.Within(*b)
 	}
+	if n.Cfg.Sampler != nil && (state == ledger.StateAssigned || state == ledger.StateRunning) {
+		out.AttemptTraceparent = n.Cfg.Sampler.Span(t.ID, out.Epoch, out.Traceparent)
+	}
 	out.State, out.L5, out.L7 = state.String(), state.L5(), state.L7()
 	if out.StolenFrom != "" && state == ledger.StateAssigned {
 		out.L5 = l5Stolen
@@ -87,7 +90,7 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
 		Guarantee: t.Spec.Guarantee.String(), Attempt: int(g.Attempt), LeaseSeconds: float64(g.LeaseMillis) / 1000,
 		IdempotencyKey: t.Spec.Key, Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session, Affinity: t.Spec.Affinity}
-	l.Traceparent, l.Context = spec.Untraced(l.Context)
+	l.Traceparent, l.Tracestate, l.Context = spec.TraceOf(l.Context)
 	if t.Txn != nil {
 		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)
 		l.Pitfalls, l.AttemptTimeoutSeconds = gatePitfalls(t), float64(t.Txn.Terms.AttemptMillis)/1000

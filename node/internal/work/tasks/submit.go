@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -34,7 +33,9 @@ func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope
 	if trace := api.TraceparentOf(ctx); spec.IsTraceparent(trace) {
 		specs = slices.Clone(specs)
 		for i := range specs {
-			specs[i].Traceparent = cmp.Or(specs[i].Traceparent, trace)
+			if s := &specs[i]; s.Traceparent == "" {
+				s.Traceparent, s.Tracestate = trace, api.TracestateOf(ctx)
+			}
 		}
 	}
 	verdicts := make([]api.SubmitVerdict, len(specs))
@@ -173,7 +174,7 @@ func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now in
 	if err = spec.CheckNew(task, &terms, now); err == nil {
 		ruled, err = n.rules.Rule(id, hash, task, &terms, "")
 	}
-	task.Context = spec.Traced(task.Context, s.Traceparent) // added after hashing, so that the trace does not affect the digest
+	task.Context = spec.Traced(task.Context, s.Traceparent, s.Tracestate) // added after hashing, so that the trace does not affect the digest
 	if has || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
 		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms}, ruled, err
 	}

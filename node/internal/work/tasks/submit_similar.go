@@ -20,7 +20,8 @@ type taskTemplate struct {
 // alike reports whether two tasks are plain and differ only in input and idempotency key.
 func alike(a, b *api.TaskSpec) bool {
 	return a.Action == b.Action && a.Target == b.Target && a.FleetID == b.FleetID && a.Description == b.Description && a.Priority == b.Priority &&
-		a.Guarantee == b.Guarantee && a.LeaseSeconds == b.LeaseSeconds && a.Reversible == b.Reversible && a.SessionID == b.SessionID && a.Traceparent == b.Traceparent && plainTask(a) && plainTask(b)
+		a.Guarantee == b.Guarantee && a.LeaseSeconds == b.LeaseSeconds && a.Reversible == b.Reversible && a.SessionID == b.SessionID && a.Traceparent == b.Traceparent &&
+		a.Tracestate == b.Tracestate && plainTask(a) && plainTask(b)
 }
 
 func plainTask(s *api.TaskSpec) bool {

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/spreadsheet"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+type budgetCostsCmd struct {
+	clusterView `embed:""`
+	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent and task. Default: all except model; with --csv, all."`
+	Agent       string   `env:"-" help:"Filter by agent."`
+	Task        string   `env:"-" help:"Filter by task."`
+	Children    bool     `env:"-" help:"With --task, include the task's descendants."`
+	Fleet       string   `env:"-" help:"Filter by fleet."`
+	Credential  string   `env:"-" help:"Filter by credential."`
+	Model       string   `env:"-" help:"Filter by model, as the origin reported it."`
+	Days        int      `help:"Number of days to show, including today. Default: all recorded days."`
+	From        string   `env:"-" placeholder:"YYYY-MM-DD" help:"First day to show, in UTC."`
+	To          string   `env:"-" placeholder:"YYYY-MM-DD" help:"Last day to show, in UTC."`
+	Top         int      `env:"-" placeholder:"N" help:"Show only the N most expensive rows, up to 1000."`
+	Limit       int      `env:"-" placeholder:"N" help:"Show one page of N rows, up to 1000. Default: all pages."`
+	Cursor      string   `env:"-" help:"Continue after an earlier page."`
+	CSV         bool     `name:"csv" env:"-" help:"Print CSV for a spreadsheet, with exact amounts and without a total row."`
+}
+
+// costDimensions lists the columns that identify a row, in the order in which they are printed.
+var costDimensions = []struct {
+	name string
+	of   func(*api.Cost) string
+}{
+	{"day", func(x *api.Cost) string { return x.Day }}, {"fleet", func(x *api.Cost) string { return x.FleetID }},
+	{"credential", func(x *api.Cost) string { return x.Credential }}, {"model", func(x *api.Cost) string { return x.Model }},
+	{"agent", func(x *api.Cost) string { return x.AgentID }}, {"task", func(x *api.Cost) string { return x.TaskID }},
+}
+
+// Run shows the cost of proxied calls.
+func (c *budgetCostsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	for i := range c.By {
+		c.By[i] = strings.ToLower(strings.TrimSpace(c.By[i]))
+	}
+	if c.CSV && len(c.By) == 0 {
+		for _, d := range costDimensions {
+			c.By = append(c.By, d.name)
+		}
+	}
+	v, err := c.read(ctx, cl)
+	switch {
+	case err != nil || c.JSON && !c.CSV: // QUORATE_JSON may be set for all commands
+		return asJSON(con, v, err)
+	case c.CSV:
+		err = c.printCSV(con, &v)
+	default:
+		err = c.printTable(con, &v)
+	}
+	return cmp.Or(err, c.printNotes(con, &v))
+}
+
+// read returns all pages as one, or the single page that the flags select.
+func (c *budgetCostsCmd) read(ctx context.Context, cl *client.Client) (api.CostList, error) {
+	f := api.CostFilter{AgentID: c.Agent, TaskID: c.Task, FleetID: c.Fleet, Days: c.Days, Credential: c.Credential, Model: c.Model, Children: c.Children,
+		From: c.From, To: c.To, By: strings.Join(c.By, ","), Limit: c.Limit, Cursor: c.Cursor, Top: c.Top}
+	var rows []api.Cost
+	for {
+		v, err := cl.Costs(ctx, f)
+		if err != nil || c.Limit > 0 || v.NextCursor == "" && rows == nil {
+			return v, err
+		}
+		if rows, f.Cursor = append(rows, v.Costs...), v.NextCursor; f.Cursor == "" {
+			slices.SortStableFunc(rows, func(a, b api.Cost) int { return cmp.Or(cmp.Compare(b.Day, a.Day), cmp.Compare(b.Money, a.Money)) })
+			v.Costs = rows
+			return v, nil
+		}
+	}
+}
+
+// keyColumns returns the names of the dimensions in by, and x's values for them.
+func keyColumns(by []string, x *api.Cost) (names, values []string) {
+	for _, d := range costDimensions {
+		if slices.Contains(by, d.name) {
+			names, values = append(names, d.name), append(values, d.of(x))
+		}
+	}
+	return names, values
+}
+
+func (c *budgetCostsCmd) printTable(con console, v *api.CostList) error {
+	by := c.By
+	if len(by) == 0 {
+		by = []string{"day", "credential", "agent", "task"}
+	}
+	names, _ := keyColumns(by, &v.Total)
+	names = append(names, "calls", "tokens-in", "tokens-out", "money")
+	parts := v.Total.Estimated.Calls+v.Total.Unpriced.Calls > 0
+	if parts {
+		names = append(names, "estimated", "unpriced")
+	}
+	row := func(x *api.Cost) []string {
+		dimensions, cells := keyColumns(by, x)
+		for i, name := range dimensions {
+			if x.Remainder && cells[i] == "" && (name == "agent" || name == "task") {
+				cells[i] = "(remainder)"
+			}
+			cells[i] = dash(cells[i])
+		}
+		cells = append(cells, fmt.Sprint(x.Calls), fmt.Sprint(x.TokensIn), fmt.Sprint(x.TokensOut), moneyCell(exactMoneyOf(x)))
+		if parts {
+			cells = append(cells, moneyCell(x.Estimated.MoneyExact), moneyCell(x.Unpriced.MoneyExact))
+		}
+		return cells
+	}
+	rows := make([][]string, 0, len(v.Costs)+1)
+	for i := range v.Costs {
+		rows = append(rows, row(&v.Costs[i]))
+	}
+	total := row(&v.Total)
+	total[0] = "total"
+	return table(con.out, strings.ToUpper(strings.Join(names, " ")), append(rows, total))
+}
+
+// exactMoneyOf returns x's amount as a decimal. A node of an earlier release sends only the rounded one.
+func exactMoneyOf(x *api.Cost) string {
+	if x.MoneyExact == "" {
+		return fmt.Sprintf("%.4f", x.Money)
+	}
+	return x.MoneyExact
+}
+
+// moneyCell pads an exact amount to at least four decimal places.
+func moneyCell(exact string) string {
+	if exact == "" {
+		return "-"
+	}
+	whole, fraction, _ := strings.Cut(exact, ".")
+	return whole + "." + fraction + strings.Repeat("0", max(4-len(fraction), 0))
+}
+
+func (c *budgetCostsCmd) printCSV(con console, v *api.CostList) error {
+	names, _ := keyColumns(c.By, &v.Total)
+	rows := [][]string{append(names, "calls", "tokens_in", "tokens_out", "money", "estimated_calls", "estimated_money", "unpriced_calls", "unpriced_money", "remainder")}
+	for i := range v.Costs {
+		x := &v.Costs[i]
+		dimensions, cells := keyColumns(c.By, x)
+		for j, name := range dimensions {
+			if name != "day" {
+				cells[j] = spreadsheet.Text(cells[j])
+			}
+		}
+		rows = append(rows, append(cells, fmt.Sprint(x.Calls), fmt.Sprint(x.TokensIn), fmt.Sprint(x.TokensOut), exactMoneyOf(x), fmt.Sprint(x.Estimated.Calls),
+			cmp.Or(x.Estimated.MoneyExact, "0"), fmt.Sprint(x.Unpriced.Calls), cmp.Or(x.Unpriced.MoneyExact, "0"), fmt.Sprint(x.Remainder)))
+	}
+	return spreadsheet.Write(con.out, rows)
+}
+
+// printNotes explains on standard error what the rows do not show.
+func (c *budgetCostsCmd) printNotes(con console, v *api.CostList) (err error) {
+	note := func(applies bool, format string, args ...any) {
+		if applies {
+			err = cmp.Or(err, say(con.err, format+"\n", args...))
+		}
+	}
+	note(v.Total.Estimated.Calls > 0, "note: the usage of %d of %d calls is estimated, because the origin did not report it", v.Total.Estimated.Calls, v.Total.Calls)
+	note(v.Total.Unpriced.Calls > 0, "note: %d of %d calls used a model without a price; --by model shows which", v.Total.Unpriced.Calls, v.Total.Calls)
+	note(c.Task != "" && v.TasksSince != "", "note: days before %s are no longer stored by task, and are omitted", v.TasksSince)
+	note(c.Agent != "" && v.AgentsSince != "", "note: days before %s are no longer stored by agent, and are omitted", v.AgentsSince)
+	note(v.NextCursor != "", "the total covers all pages; for the next page, add --cursor %s", v.NextCursor)
+	return err
+}

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+func TestCostsPrintEveryPage(t *testing.T) {
+	estimated := api.CostPart{Calls: 1, Money: 0.1, MoneyExact: "0.1"}
+	total := api.Cost{Calls: 3, Money: 2.100000001, MoneyExact: "2.100000001", Estimated: estimated}
+	pages := map[string]api.CostList{
+		"":     {Costs: []api.Cost{{AgentID: "007", Calls: 1, Money: 0.1, MoneyExact: "0.1", Estimated: estimated}}, Total: total, NextCursor: "next"},
+		"next": {Costs: []api.Cost{{Remainder: true, Calls: 2, Money: 2.000000001, MoneyExact: "2.000000001"}}, Total: total},
+	}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(pages[r.URL.Query().Get("cursor")])
+	}))
+	defer s.Close()
+	cl, err := client.New(client.Config{URLs: []string{s.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for cmd, want := range map[*budgetCostsCmd]string{
+		{CSV: true}: "agent,calls,tokens_in,tokens_out,money,estimated_calls,estimated_money,unpriced_calls,unpriced_money,remainder ,2,0,0,2.000000001,0,0,0,0,true '007,1,0,0,0.1,1,0.1,0,0,false",
+		{}:          "AGENT CALLS TOKENS-IN TOKENS-OUT MONEY ESTIMATED UNPRICED (remainder) 2 0 0 2.000000001 - - 007 1 0 0 0.1000 0.1000 - total 3 0 0 2.100000001 0.1000 -",
+	} {
+		var out, notes strings.Builder
+		cmd.By = []string{"agent"}
+		if err := cmd.Run(t.Context(), console{out: &out, err: &notes}, cl); err != nil || strings.Join(strings.Fields(out.String()), " ") != want || !strings.Contains(notes.String(), "1 of 3 calls") {
+			t.Errorf("got %s%s%v; want %s", out.String(), notes.String(), err, want)
+		}
+	}
+}

@@ -1,0 +1,213 @@
+package credential
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+const (
+	daySeconds     = 24 * 3600
+	costDimensions = "day, fleet, credential, model, agent, task"
+)
+
+var dimensionNamed = map[string]ledger.CostDimensions{"day": ledger.CostByDay, "fleet": ledger.CostByFleet, "credential": ledger.CostByCredential,
+	"model": ledger.CostByModel, "agent": ledger.CostByAgent, "task": ledger.CostByTask}
+
+// Costs returns one page of the costs of proxied calls. It reads the local replica, because a leader of an
+// earlier release would ignore the newer filters.
+func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
+	q := costRequest{f, api.CallerOf(ctx).Hidden()}
+	if !n.HasControlReplica() {
+		if f != (api.CostFilter{AgentID: f.AgentID, TaskID: f.TaskID, FleetID: f.FleetID, Days: f.Days}) {
+			return api.CostList{}, problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
+		}
+		return route.QueryLeader(ctx, n.Router, spec.ControlShard, route.MethodCosts, q, n.costsHere)
+	}
+	if !api.IsStale(ctx) {
+		if err := n.AwaitControl(ctx); err != nil {
+			return api.CostList{}, err
+		}
+	}
+	return n.readCosts(&q)
+}
+
+type costRequest struct {
+	api.CostFilter
+	Hidden []string `json:"hidden,omitempty"` // fleets to omit
+}
+
+func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostList, error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return api.CostList{}, err
+	}
+	return n.readCosts(&f)
+}
+
+func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
+	q, err := f.query(uint32(n.LedgerMillis() / 1000 / daySeconds))
+	if err != nil {
+		return api.CostList{}, err
+	}
+	after, err := f.position(q.By)
+	if err != nil {
+		return api.CostList{}, err
+	}
+	for {
+		var view *ledger.CostView
+		var agents, tasks, agentsNow, tasksNow uint32
+		n.Control.View(func(c *ledger.Control) {
+			view = c.Costs()
+			agents, tasks = c.CostDetailSince()
+		})
+		out, err := f.page(view, q, after)
+		if err != nil {
+			return out, problem.Internal(err)
+		}
+		n.Control.View(func(c *ledger.Control) { agentsNow, tasksNow = c.CostDetailSince() })
+		if agents == agentsNow && tasks == tasksNow { // otherwise a day has expired, and its rows may have been deleted during the read
+			out.AgentsSince, out.TasksSince = dayText(agents, agents > q.FromDay), dayText(tasks, tasks > q.FromDay)
+			return out, nil
+		}
+	}
+}
+
+// query validates the filters.
+func (f *costRequest) query(today uint32) (q ledger.CostQuery, err error) {
+	q = ledger.CostQuery{Fleet: f.FleetID, Credential: f.Credential, Model: f.Model, Agent: f.AgentID, Descendants: f.Children, Hidden: f.Hidden,
+		DefaultFleet: api.DefaultFleet, RawFleet: f.By == ""} // the default list has always omitted a missing fleet
+	for name := range strings.SplitSeq(cmp.Or(f.By, api.DefaultCostDimensions), ",") {
+		d := dimensionNamed[strings.TrimSpace(name)]
+		if q.By |= d; d == 0 {
+			return q, problem.BadParameter.Errorf("by %.40q is not a dimension of costs", name).WithHint("list any of %s, separated by commas", costDimensions)
+		}
+	}
+	switch {
+	case f.Days < 0:
+		return q, problem.BadParameter.Errorf("days %d is negative", f.Days).WithHint("omit it for all days")
+	case f.Days > 0 && f.From+f.To != "":
+		return q, problem.BadParameter.Errorf("days cannot be combined with from or to").WithHint("give either a number of days or a date range")
+	case f.Children && f.TaskID == "":
+		return q, problem.BadParameter.Errorf("children requires task_id").WithHint("name the parent task")
+	case f.Days > 0:
+		q.FromDay = uint32(max(int64(today)+1-int64(f.Days), 0))
+	}
+	if f.TaskID != "" {
+		if q.Task, err = ledger.ParseTaskID(f.TaskID); err != nil || q.Task.IsZero() {
+			return q, problem.BadParameter.Errorf("task_id %.40q is not a task ID", f.TaskID).WithHint("quorate task list shows the IDs")
+		}
+	}
+	if f.From != "" {
+		q.FromDay, err = parseDay("from", f.From)
+	}
+	if f.To != "" && err == nil {
+		q.BeforeDay, err = parseDay("to", f.To)
+		if q.BeforeDay++; err == nil && q.BeforeDay <= q.FromDay {
+			err = problem.BadParameter.Errorf("to %s is before from %s", f.To, f.From).WithHint("swap them")
+		}
+	}
+	return q, err
+}
+
+func parseDay(name, s string) (uint32, error) {
+	t, err := time.Parse(time.DateOnly, s)
+	if err != nil {
+		return 0, problem.BadParameter.Errorf("%s %.40q is not a date", name, s).WithHint("write it as YYYY-MM-DD; days are in UTC")
+	}
+	return uint32(max(t.Unix(), 0) / daySeconds), nil
+}
+
+func dayText(day uint32, shown bool) string {
+	if !shown {
+		return ""
+	}
+	return time.Unix(int64(day)*daySeconds, 0).UTC().Format(time.DateOnly)
+}
+
+// costCursor is the last group of a page. It holds only values that the page has shown, so it needs no signature.
+type costCursor struct {
+	By    ledger.CostDimensions
+	Day   uint32
+	Task  ledger.TaskID
+	Names [4][]byte // bytes, because JSON would alter invalid UTF-8
+	Rest  bool
+}
+
+func cursorAt(by ledger.CostDimensions, k *ledger.CostKey) string {
+	b, _ := json.Marshal(costCursor{by, k.Day, k.Task, [4][]byte{[]byte(k.Fleet), []byte(k.Credential), []byte(k.Model), []byte(k.Agent)}, k.Remainder}) // plain fields
+	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+// position validates the paging parameters, and returns the group after which the page starts, or nil.
+func (f *costRequest) position(by ledger.CostDimensions) (*ledger.CostKey, error) {
+	switch {
+	case min(f.Limit, f.Top) < 0 || max(f.Limit, f.Top) > api.MaxPage:
+		return nil, problem.BadParameter.Errorf("limit and top must be between 1 and %d", api.MaxPage).WithHint("follow next_cursor to read more rows")
+	case f.Top > 0 && (f.Limit > 0 || f.Cursor != ""):
+		return nil, problem.BadParameter.Errorf("top cannot be combined with limit or cursor").WithHint("top returns a single page")
+	case f.Cursor == "":
+		return nil, nil
+	}
+	var c costCursor
+	if b, err := base64.RawURLEncoding.DecodeString(f.Cursor); err != nil || json.Unmarshal(b, &c) != nil || c.By != by {
+		return nil, problem.BadParameter.Errorf("cursor is not from this list of costs").WithHint("pass next_cursor unchanged, with the same filters and the same value of by")
+	}
+	return &ledger.CostKey{Day: c.Day, Task: c.Task, Fleet: string(c.Names[0]), Credential: string(c.Names[1]), Model: string(c.Names[2]), Agent: string(c.Names[3]), Remainder: c.Rest}, nil
+}
+
+func (f *costRequest) page(view *ledger.CostView, q ledger.CostQuery, after *ledger.CostKey) (out api.CostList, err error) {
+	var rows []ledger.CostRow
+	if f.Top > 0 {
+		rows, err = view.Top(q, f.Top)
+	} else {
+		var more bool
+		if rows, more, err = view.Page(q, after, cmp.Or(f.Limit, api.MaxPage)); more {
+			out.NextCursor = cursorAt(q.By, &rows[len(rows)-1].CostKey)
+		}
+		sorting.Stable(rows, func(a, b ledger.CostRow) int {
+			return cmp.Or(cmp.Compare(b.Day, a.Day), cmp.Compare(b.Nano, a.Nano), cmp.Compare(b.In+b.Out, a.In+a.Out))
+		})
+	}
+	if err != nil {
+		return out, err
+	}
+	out.Costs = make([]api.Cost, len(rows))
+	for i := range rows {
+		r, x := &rows[i], costToAPI(&rows[i].CostUsage)
+		x.Day, x.FleetID, x.Credential, x.Model, x.AgentID, x.Remainder = dayText(r.Day, q.By&ledger.CostByDay != 0), r.Fleet, r.Credential, r.Model, r.Agent, r.Remainder
+		if !r.Task.IsZero() {
+			x.TaskID = r.Task.String()
+		}
+		out.Costs[i] = x
+	}
+	total, err := view.Total(q)
+	out.Total = costToAPI(&total)
+	return out, err
+}
+
+func costToAPI(u *ledger.CostUsage) api.Cost {
+	part := func(calls, amount uint64) api.CostPart {
+		if calls == 0 {
+			return api.CostPart{}
+		}
+		return api.CostPart{Calls: calls, Money: float64(amount) / nano, MoneyExact: exactMoney(amount)}
+	}
+	return api.Cost{Calls: u.Calls, TokensIn: u.In, TokensOut: u.Out, Money: float64(u.Nano) / nano, MoneyExact: exactMoney(u.Nano),
+		Estimated: part(u.EstimatedCalls, u.EstimatedNano), Unpriced: part(u.UnpricedCalls, u.UnpricedNano)}
+}
+
+// exactMoney formats an amount as a decimal without trailing zeros.
+func exactMoney(amount uint64) string {
+	return strings.TrimSuffix(strings.TrimRight(fmt.Sprintf("%d.%09d", amount/nano, amount%nano), "0"), ".")
+}

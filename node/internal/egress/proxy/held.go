@@ -1,0 +1,200 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// Limits of the search for the task that a call belongs to.
+const (
+	maxHeld    = 1 << 12 // leases listed
+	maxWorking = 64      // leases confirmed with their shards' leaders
+	maxDepth   = 1 << 8  // ancestors read; the last one counts as the root
+)
+
+// heldTasksRequest asks a node which tasks the matching agents have leased through that node.
+type heldTasksRequest struct {
+	Agent string   `json:"agent,omitempty"`
+	Mine  []string `json:"mine,omitempty"` // agent patterns; an agent must match both Mine and And
+	And   []string `json:"and,omitempty"`
+	Fleet string   `json:"fleet,omitempty"`
+	Task  string   `json:"task,omitempty"`
+
+	Caller tenancy `json:"caller,omitzero"`
+}
+
+// heldAt asks one node for the task that a matching agent is working on.
+func (n *Proxy) heldAt(ctx context.Context, node uint64, q heldTasksRequest) (worker, bool) {
+	var list []worker // stays empty if the node does not respond
+	if node == n.ID.RaftID {
+		list, _ = n.workingHere(ctx, q)
+	} else {
+		list, _ = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, node, route.MethodHeldTasks, q)
+	}
+	if len(list) == 0 || node != n.ID.RaftID && !n.mayCharge(q.Caller, list[0].Agent, list[0].Fleet) { // an older node ignores q.Caller
+		return worker{}, false
+	}
+	return list[0], true
+}
+
+// findHeldTask finds a task held by a matching agent, checking this node first and then all others. It also returns
+// the node through which the task is held.
+func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (who worker, node uint64, ok bool) {
+	if who, ok = n.heldAt(ctx, n.ID.RaftID, q); ok {
+		return who, n.ID.RaftID, true
+	}
+	others := n.Others()
+	found := make(chan authEntry, len(others))
+	var calls contain.Group
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, x := range others {
+		calls.Go(func() {
+			e := authEntry{node: x.RaftID}
+			defer func() { found <- e }()
+			e.who, _ = n.heldAt(ctx, x.RaftID, q)
+		})
+	}
+	for range others {
+		select {
+		case e := <-found:
+			if e.who.Task != "" {
+				return e.who, e.node, true
+			}
+		case <-ctx.Done():
+			return worker{}, 0, false
+		}
+	}
+	return worker{}, 0, false
+}
+
+// workingHere returns the task, if any, that a matching agent has leased through this node and is most likely working on.
+func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
+	var held []lease.ActiveTask
+	if mine := n.agentsOf(q); q.Agent == "" {
+		held = n.agents.Holds.HeldBy(mine, maxHeld)
+	} else if held = n.agents.Holds.HeldByAgent(q.Agent, maxHeld); len(held) > 0 && !mine(q.Agent) {
+		held = nil
+	}
+	if q.Task != "" {
+		id, _ := ledger.ParseTaskID(q.Task) // an invalid ID matches nothing
+		held = slices.DeleteFunc(held, func(h lease.ActiveTask) bool { return h.ID != id })
+	}
+	if len(held) > 1 {
+		sortByActivity(held, n.agents.Prefetches(held[0].Agent))
+	}
+	for _, h := range held[:min(len(held), maxWorking)] {
+		if who, ok := n.confirm(ctx, h); ok && (q.Fleet == "" || who.Fleet == q.Fleet) && n.mayCharge(q.Caller, h.Agent, who.Fleet) {
+			return []worker{who}, nil
+		}
+	}
+	return []worker{}, nil
+}
+
+// sortByActivity puts the task first that the agent is most likely working on: the newest one that it has started. If it has
+// reported no start, that is the oldest task of an agent that prefetches, and the newest of one that asks for each task.
+// The list must be in the order of [lease.Holdings.HeldByAgent].
+func sortByActivity(held []lease.ActiveTask, prefetches bool) {
+	slices.Reverse(held) // a batch is worked on in the order in which it was granted
+	sorting.Stable(held, func(a, b lease.ActiveTask) int {
+		switch {
+		case a.Begun && !b.Begun:
+			return -1
+		case b.Begun && !a.Begun:
+			return 1
+		case prefetches && !a.Begun:
+			return cmp.Compare(a.Since, b.Since)
+		}
+		return cmp.Compare(b.Since, a.Since)
+	})
+}
+
+// confirmedLeases caches the leases that their shards' leaders have confirmed.
+type confirmedLeases struct {
+	mu sync.Mutex
+	of map[ledger.TaskID]confirmedLease
+}
+
+type confirmedLease struct {
+	who   worker
+	epoch uint64
+	until int64
+}
+
+func (c *confirmedLeases) get(id ledger.TaskID) (confirmedLease, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	x, ok := c.of[id]
+	return x, ok
+}
+
+func (c *confirmedLeases) put(id ledger.TaskID, x confirmedLease) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.of == nil || len(c.of) >= maxEntitled {
+		c.of = map[ledger.TaskID]confirmedLease{}
+	}
+	c.of[id] = x
+}
+
+// confirm describes a task that is held through this node, unless the agent has lost it.
+func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, bool) {
+	now := n.NowMillis()
+	old, known := n.confirmed.get(h.ID)
+	if known && old.epoch == h.Epoch && old.who.Agent == h.Agent && now < old.until {
+		return old.who, true
+	}
+	t, err := n.tasks.Task(ctx, h.ID.String(), 0)
+	if err != nil || t.AgentID != h.Agent || t.State != "running" && t.State != "assigned" {
+		return worker{}, false
+	}
+	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
+	if n.Cfg.Sampler != nil {
+		who.Trace, who.State = n.Cfg.Sampler.Span(h.ID, t.Epoch, t.Traceparent), t.Tracestate
+	}
+	if !known {
+		if who.Ancestors, err = n.ancestorsOf(ctx, &t); err != nil {
+			return worker{}, false // without its root, the call would escape that task's budget
+		}
+	}
+	n.confirmed.put(h.ID, confirmedLease{who, h.Epoch, now + entitledMillis})
+	return who, true
+}
+
+// ancestorsOf returns the nearest ancestors of a task and, as the last element, its root. The chain ends at a parent that is
+// no longer stored. It stays within the task's fleet, because any submitter can name any parent.
+func (n *Proxy) ancestorsOf(ctx context.Context, t *api.Task) (list []ledger.TaskID, err error) {
+	for parent := t.ParentTaskID; parent != "" && len(list) < maxDepth; {
+		id, bad := ledger.ParseTaskID(parent)
+		if bad != nil || slices.Contains(list, id) {
+			break
+		}
+		if x, ok := n.confirmed.get(id); ok && x.who.Fleet == t.FleetID {
+			list = append(append(list, id), x.who.Ancestors...)
+			break
+		}
+		p, err := n.tasks.Task(ctx, parent, 0)
+		if e := problem.FromOrNil(err); e != nil && e.Retry != api.RetryNo {
+			return nil, err
+		}
+		if err == nil && p.FleetID != t.FleetID {
+			break
+		}
+		list, parent = append(list, id), p.ParentTaskID
+	}
+	if len(list) > ledger.MaxAncestors {
+		list = append(list[:ledger.MaxAncestors-1:ledger.MaxAncestors-1], list[len(list)-1])
+	}
+	return list, nil
+}
