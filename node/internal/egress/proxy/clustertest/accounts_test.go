@@ -169,6 +169,37 @@ func TestLoweredBudgetBindsAPartitionedNode(t *testing.T) {
 	})
 }
 
+func TestTaskBudgetCoversDescendants(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.burst(3, "", 3, 3, m.Nodes...) // every node learns the cost, which makes the counts exact
+		m.set(api.Budget{Name: "each", TaskMoney: 6})
+		start := func(parent string) (string, api.Lease) {
+			id := m.Submit(api.TaskSpec{Action: "do", Target: "it", ParentTaskID: parent})
+			return id, m.Lease("w")
+		}
+		done := api.Settlement{Verdict: api.VerdictComplete}
+		root, l := start("")
+		m.burst(2, root, 2, 2, m.Nodes...)
+		m.Settle("w", l, done)
+		child, l := start(root)
+		m.set(api.Budget{Name: "own", TaskID: child, TaskMoney: 2})
+		m.burst(1, child, 1, 1, m.Nodes[1])
+		m.Settle("w", l, done)
+		grandchild, l := start(child)
+		m.burst(9, grandchild, 1, 1, m.Nodes...)
+
+		m.Settle("w", l, api.Settlement{Verdict: api.VerdictUnknown, Error: "429"})
+		if why, err := m.Admin.Why(t.Context(), grandchild); err != nil || why.State != "failed" || !strings.Contains(why.Summary, "budget own is exhausted for task "+child) {
+			t.Errorf("%+v, %v", why, err)
+		}
+		sibling, l := start(root)
+		m.burst(9, sibling, 2, 2, m.Nodes...)
+		m.Settle("w", l, done)
+		other, _ := start("")
+		m.burst(9, other, 6, 6, m.Nodes...)
+	})
+}
+
 func TestMonthlyBudgetDefersATaskForAnHour(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", MonthMoney: 1})
