@@ -60,6 +60,13 @@ func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
+	for _, b := range v.Budgets {
+		if b.Warning != "" {
+			if err := say(con.err, "warning: budget %s: %s\n", b.Name, b.Warning); err != nil {
+				return err
+			}
+		}
+	}
 	return printList(con.out, "NAME CREDENTIAL FLEET AGENT LIMITS USED MANAGED-BY", v.Budgets, func(b api.Budget) []string {
 		var limits []string
 		for _, l := range []struct {

@@ -170,7 +170,8 @@ var presets = map[string]api.NewCredential{
 	"openai": {Origin: "https://api.openai.com", Header: "Authorization: Bearer @-", While: api.WhileRegistered,
 		Allow: []string{"POST /v1/responses/**", "GET /v1/responses/**", "POST /v1/chat/completions", "POST /v1/embeddings", "GET /v1/models/**"}},
 	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", While: api.WhileRegistered,
-		Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**", "POST /v1beta/interactions", "POST /v1beta/interactions/*/cancel", "GET /v1beta/interactions/*", "GET /v1beta/batches/**", "POST /v1beta/batches/*:cancel"}},
+		Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**", "POST /v1/models/**", "GET /v1/models/**", // the SDKs differ in their default version
+			"POST /v1*/interactions", "POST /v1*/interactions/*/cancel", "GET /v1*/interactions/*", "GET /v1*/batches/**", "POST /v1*/batches/*:cancel"}},
 }
 
 // preset fills unset fields of in from the selected preset.

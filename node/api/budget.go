@@ -25,7 +25,7 @@ type Budget struct {
 	TaskID      string  `json:"task_id,omitempty" doc:"Match only calls for this task and its descendants"`
 
 	FleetManaged bool   `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it. Always true if one of them makes the request"`
-	Warning      string `json:"warning,omitempty" doc:"Set in the response to a put if the budget matches no calls yet"`
+	Warning      string `json:"warning,omitempty" doc:"Set if a money budget covers models without a price, and in the response to a put if the budget matches no calls yet"`
 }
 
 // BudgetUse is the consumption of one budget limit. Amounts are in the unit of the limit.

@@ -155,8 +155,8 @@ const routes = [
   [/^POST \/v1\/messages$/, message],
   [/^POST \/v1\/messages\/batches$/, createBatch],
   [/^GET \/v1\/messages\/batches\/(\w+)$/, (call, id) => json(call, { id, processing_status: "ended" })],
-  [/^POST \/v1beta\/models\/(.+):(\w+)$/, generate],
-  [/^POST \/v1beta\/interactions$/, interact],
+  [/^POST \/v1(?:beta)?\/models\/(.+):(\w+)$/, generate],
+  [/^POST \/v1(?:beta)?\/interactions$/, interact],
 ];
 
 // providers serves all three APIs. A prompt of the form "mode:NAME" selects a behavior. The server emits NAME after such a call.

@@ -142,7 +142,7 @@ func convert(name string, raw json.RawMessage) (string, error) {
 	switch {
 	case e.err != nil:
 		return "", e.err
-	case standard[0] == "" && standard[1] == "", cmp.Or(standard[0], "0") == "0" && cmp.Or(standard[1], "0") == "0" && e.costsOtherwise():
+	case cmp.Or(standard[1], "0") == "0" && (standard[0] == "" || standard[0] == "0" && e.costsOtherwise()):
 		return "", nil
 	case standard[0] == "" || standard[1] == "":
 		if e.costsOtherwise() {

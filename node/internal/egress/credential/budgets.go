@@ -58,7 +58,9 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 	out := budgetToAPI(&b, in.FleetManaged)
 	out.Warning = n.budgetWarning(&b)
 	out.Warning = cmp.Or(n.taskWarning(ctx, &out), out.Warning)
-	return out, nil
+	list := []api.Budget{out}
+	_ = n.warnUnpriced(ctx, list) // the budget is stored; doctor reports unreadable costs
+	return list[0], nil
 }
 
 // taskWarning returns why a budget for one task matches no calls, or "". It does not reveal another fleet's tasks.
@@ -155,6 +157,9 @@ func (n *Credentials) RemoveBudget(ctx context.Context, name string) error {
 // BudgetList returns the budgets that the caller may see, sorted by name, with their current usage.
 func (n *Credentials) BudgetList(ctx context.Context) (api.BudgetList, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBudgets, none{}, n.budgetsHere)
+	if err == nil {
+		err = n.warnUnpriced(ctx, list.Budgets)
+	}
 	c := api.CallerOf(ctx)
 	if !c.Confined() {
 		return list, err

@@ -27,7 +27,7 @@ var (
 		Secret: "secret", StoredSecret: storedSecret,
 	})
 	_ = ops.Manage(Ops, ops.Kind[api.Budget]{
-		Name: "budget", Order: ops.OrderLast, Key: []string{"name"}, ReadOnly: []string{"put_at", "use"},
+		Name: "budget", Order: ops.OrderLast, Key: []string{"name"}, ReadOnly: []string{"put_at", "use", "warning"},
 		List: ops.Listed("list_budgets", func(l api.BudgetList) []api.Budget { return l.Budgets }),
 		Put:  "put_budget", Remove: "remove_budget",
 	})

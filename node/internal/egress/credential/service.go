@@ -140,6 +140,9 @@ func (n *Credentials) List(ctx context.Context) (api.CredentialList, error) {
 		x := &list.Credentials[i]
 		x.Holds = n.Holds(x.Name, x.PutAt.UnixMilli())
 	}
+	if err == nil {
+		err = n.reportUnpriced(ctx, list.Credentials)
+	}
 	return list, err
 }
 
@@ -213,11 +216,12 @@ func (n *Credentials) reencrypt() {
 }
 
 // Check adds the health checks of secrets and budgets.
-func (n *Credentials) Check(_ context.Context, add route.AddCheck) {
+func (n *Credentials) Check(ctx context.Context, add route.AddCheck) {
 	n.checkSecrets(add)
 	n.checkHolds(add)
 	n.checkBudgets(add)
 	n.checkScopes(add)
+	n.checkUnpriced(ctx, add)
 }
 
 // checkSecrets adds a health warning for secrets that this node cannot decrypt.

@@ -55,11 +55,11 @@ func TestModelNamesResolve(t *testing.T) {
 }
 
 func TestPricePrecedence(t *testing.T) {
-	table := "a=2/2\nb=2/2 max_output=7\ngpt-5=2/2\ngem=1/1\ngemini/gem=3/3\ngroq/llama=1/1\nother/llama=9/9\nx/mix=1/1\ny/mix=9/9\nold-20240101=4/4"
+	table := "a=2/2\nb=2/2 max_output=7\ngpt-5=2/2\ngem=1/1\ngemini/gem=3/3\ngroq/llama=1/1\nother/llama=9/9\nx/mix=1/1\ny/mix=9/9\nx/only=8/8\nold-20230101=9/9\nold-20240101=4/4"
 	p := NewPrices(Settings{Rules: []string{"b=1/1", "b-2025-01-01=5/5", "c*=6/6"}, Table: table, Preset: "google", Host: "api.groq.com"})
 	for model, want := range map[string]string{
 		"b-2024-01-01": "b=1/1", "b-2025-01-01": "b-2025-01-01=5/5", "b-mini": FallbackRule, "claude-opus-4": "c*=6/6", "a": "a=2/2", "gpt-5-2025-08-07": "gpt-5=2/2",
-		"gpt-5-mini": "gpt-5-mini=0.25/2", "models/gem": "gemini/gem=3/3", "llama": "groq/llama=1/1", "mix": "y/mix=9/9", "old-latest": "old-20240101=4/4",
+		"gpt-5-mini": "gpt-5-mini=0.25/2", "models/gem": "gemini/gem=3/3", "llama": "groq/llama=1/1", "mix": FallbackRule, "only": "x/only=8/8", "old-latest": "old-20240101=4/4",
 	} {
 		if got := p.Resolve(model, testNow); !strings.HasPrefix(got.Rule, want) {
 			t.Errorf("%s: %s, want %s", model, got.Rule, want)

@@ -58,6 +58,7 @@ func TestQuotes(t *testing.T) {
 		{"POST /openai/deployments/m/chat/completions", `{"max_tokens":5}`, "m", 5, true},
 		{"POST /v1/messages/batches", `{"requests":[{"params":{"model":"m","max_tokens":5}},{"params":{"max_tokens":7,"model":"cheap"}}]}`, "m", 12, true},
 		{"POST /v1beta/models/m:batchGenerateContent", `{"batch":{"inputConfig":{"requests":{"requests":[{"request":{"generationConfig":{"maxOutputTokens":9}}}]}}}}`, "m", 9, true},
+		{"POST /v1/completions/stream", `{"model":"m"}`, "m", 8000, false},
 		{"POST /api/generate", `{"model":"m"}`, "m", 8000, false},
 	} {
 		q := quoted(testPrices, x.call, strings.NewReader(x.body)).Quote()
@@ -91,7 +92,7 @@ func TestQuoteAmounts(t *testing.T) {
 
 func TestFreeEndpoints(t *testing.T) {
 	for _, call := range []string{"GET /v1/models", "POST /v1/messages/count_tokens", "POST /v1beta/models/m:countTokens", "GET /v1/responses/resp_1",
-		"POST /v1/responses/resp_1/cancel", "POST /v1/responses/input_tokens", "GET /v1/messages/batches/b/results", "GET /v1beta/interactions/i", "POST /v1/chat/completions/c"} {
+		"POST /v1/responses/resp_1/cancel", "POST /v1/responses/input_tokens", "GET /v1/messages/batches/b/results", "GET /v1beta/interactions/i", "POST /v1/chat/completions/chatcmpl-1"} {
 		m := quoted(testPrices, call, strings.NewReader(`{"model":"m"}`))
 		m.Respond(200, "application/json")
 		m.Feed([]byte(`{"model":"m","usage":{"input_tokens":5,"output_tokens":5}}`), true)
@@ -151,7 +152,7 @@ func checkUsageEdit(t *testing.T, body string) {
 		return
 	}
 	options, isObject := want["stream_options"].(map[string]any)
-	if want["stream_options"] != nil && !isObject || strings.Count(body, "stream") > 2 || strings.Count(body, "include_usage") > 1 {
+	if want["stream_options"] != nil && !isObject || strings.Count(body, `"stream"`) > 1 || strings.Count(body, "stream_options") > 1 || strings.Count(body, "include_usage") > 1 {
 		return // the origin rejects it, or a key is repeated
 	}
 	if _, scalar := options["include_usage"].(bool); !scalar && options["include_usage"] != nil || want["stream"] == "true" {

@@ -40,14 +40,19 @@ func newTable(text string, own func(provider string) bool) *table {
 		slices.SortStableFunc(list, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
 		names = append(names, name)
 	}
-	// Later names win. If a name is ambiguous, the highest price is the safe choice.
-	weight := func(name string) Rate { r := t.exact[name][0].Rates[0]; return r.In + r.Out }
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(weight(a), weight(b)), strings.Compare(a, b)) })
+	slices.Sort(names) // of several snapshots, the newest comes last and wins
 	for _, name := range names {
-		if provider, rest, ok := strings.Cut(name, "/"); ok {
-			if t.other[rest] = name; own != nil && own(provider) {
-				t.exact[rest] = t.exact[name]
-			}
+		provider, rest, ok := strings.Cut(name, "/")
+		if !ok {
+			continue
+		}
+		if own != nil && own(provider) {
+			t.exact[rest] = t.exact[name]
+		}
+		if first, seen := t.other[rest]; !seen {
+			t.other[rest] = name
+		} else if first != "" && !samePrice(t.exact[first][0], t.exact[name][0]) {
+			t.other[rest] = "" // the providers disagree, so the price is unknown
 		}
 	}
 	for _, name := range names {
@@ -56,6 +61,10 @@ func newTable(text string, own func(provider string) bool) *table {
 		}
 	}
 	return t
+}
+
+func samePrice(a, b *Price) bool {
+	return a.Rates[0].In == b.Rates[0].In && a.Rates[0].Out == b.Rates[0].Out
 }
 
 // find returns the price of the first name that has one, or nil. Exact entries come before all others.

@@ -56,7 +56,7 @@ func (o *origins) by(key poolKey) *http.Transport {
 	}
 	t := o.network.Transport(key.trusted)
 	t.DisableCompression, t.TLSClientConfig = true, o.tls.Clone()
-	t.ReadBufferSize, t.WriteBufferSize, t.MaxResponseHeaderBytes = headBytes, headBytes, maxHeadBytes
+	t.ReadBufferSize, t.WriteBufferSize, t.MaxResponseHeaderBytes = headBytes, writeBytes, maxHeadBytes
 	t.MaxIdleConns, t.MaxIdleConnsPerHost, t.IdleConnTimeout = 4*maxIdle, maxIdle, idleFor
 	if key.ca != "" {
 		roots := x509.NewCertPool()

@@ -46,7 +46,8 @@ func (c *call) relayBody(r *http.Response) error {
 		forgetLength(r)
 	}
 	if r.ContentLength <= 0 || r.ContentLength > chunkBytes || stream {
-		r.Body = readCloser{body, r.Body}
+		// ReverseProxy flushes each write if this field is -1. The header stays.
+		r.Body, r.ContentLength = readCloser{body, r.Body}, -1
 		return nil
 	}
 	// A small response is read whole, so that a read failure can be reported to the caller as an error.

@@ -19,14 +19,14 @@ import (
 
 // Limits on a proxied call. The exported ones are the defaults for [Config].
 const (
-	AnswerWithin = 10 * time.Minute     // response timeout; models can take minutes
-	PieceWithin  = 5 * time.Minute      // idle timeout between body chunks
-	MaxCallBytes = 1 << 30              // body size, in either direction
-	maxIdle      = 256                  // idle connections per origin
-	idleFor      = 90 * time.Second     // idle connection timeout
-	chunkBytes   = 4 << 10              // body copy buffer per open stream
-	headBytes    = 2 << 10              // size of a connection's read buffer and of its write buffer
-	flushAfter   = 5 * time.Millisecond // flush interval for responses of known length; others are flushed immediately
+	AnswerWithin = 10 * time.Minute // response timeout; models can take minutes
+	PieceWithin  = 5 * time.Minute  // idle timeout between body chunks
+	MaxCallBytes = 1 << 30          // body size, in either direction
+	maxIdle      = 256              // idle connections per origin
+	idleFor      = 90 * time.Second // idle connection timeout
+	chunkBytes   = 4 << 10          // body copy buffer per open stream
+	headBytes    = 2 << 10          // read buffer of a connection
+	writeBytes   = 8 << 10          // write buffer of a connection; a short model request leaves in one write
 	maxHeadBytes = 64 << 10
 )
 
@@ -77,7 +77,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	n.followed = make(chan struct{}, maxFollowed)
 	n.budgets = newKeeper(r)
 	n.relay = &httputil.ReverseProxy{
-		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{}, FlushInterval: flushAfter,
+		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{},
 		Transport: usageAsker{newOrigins(&cfg)},
 		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 	}

@@ -1,0 +1,136 @@
+package credential
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/metering"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Limits on reporting unpriced models.
+const (
+	maxUnpricedNamed = 8  // in a warning
+	maxUnpricedKept  = 64 // per credential
+)
+
+// unpricedCalls lists the credentials, models and fleets of recent calls that were charged the fallback price.
+type unpricedCalls []ledger.CostKey
+
+// unpriced returns the calls of today and yesterday that the caller may see, and whose model still has no price.
+func (n *Credentials) unpriced(ctx context.Context) (list unpricedCalls, err error) {
+	var costs *ledger.CostView
+	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
+	caller, now := api.CallerOf(ctx), n.LedgerMillis()
+	q := ledger.CostQuery{By: ledger.CostByCredential | ledger.CostByModel | ledger.CostByFleet, FromDay: uint32(max(now/1000/daySeconds-1, 0)), DefaultFleet: api.DefaultFleet}
+	for after := (*ledger.CostKey)(nil); ; {
+		rows, more, err := costs.Page(q, after, 1<<15)
+		if err != nil {
+			return nil, problem.Internal(err)
+		}
+		for _, r := range rows {
+			if x, ok := n.Known(r.Credential); ok && r.UnpricedCalls > 0 && caller.Sees(r.Fleet) && x.Pricing.Resolve(r.Model, now).Source == metering.FromFallback {
+				list = append(list, r.CostKey)
+			}
+		}
+		if !more {
+			return list, nil
+		}
+		after = &rows[len(rows)-1].CostKey
+	}
+}
+
+// models returns the sorted models by credential. An empty filter matches all.
+func (list unpricedCalls) models(credential, fleet string) map[string][]string {
+	found := map[string][]string{}
+	for _, k := range list {
+		models := found[k.Credential]
+		if cmp.Or(credential, k.Credential) == k.Credential && cmp.Or(fleet, k.Fleet) == k.Fleet && len(models) < maxUnpricedKept {
+			if i, seen := slices.BinarySearch(models, k.Model); !seen {
+				found[k.Credential] = slices.Insert(models, i, k.Model)
+			}
+		}
+	}
+	return found
+}
+
+// describeUnpriced names a credential's unpriced models.
+func describeUnpriced(credential string, models []string) string {
+	var names []string
+	for _, model := range models[:min(len(models), maxUnpricedNamed)] {
+		names = append(names, fmt.Sprintf("%q", model))
+	}
+	if len(models) > len(names) {
+		names = append(names, "others")
+	}
+	return fmt.Sprintf("credential %s has no price for %s, and charges %s", credential, strings.Join(names, ", "), FallbackPrice)
+}
+
+// reportUnpriced adds the unpriced models to listed credentials.
+func (n *Credentials) reportUnpriced(ctx context.Context, list []api.Credential) error {
+	calls, err := n.unpriced(ctx)
+	models := calls.models("", "")
+	for i := range list {
+		x := &list[i]
+		if x.UnpricedModels = models[x.Name]; len(x.UnpricedModels) > 0 {
+			x.PriceWarning = describeUnpriced(x.Name, x.UnpricedModels) + "; " + PriceRemedy(x.Name)
+		}
+	}
+	return err
+}
+
+// priceProblems returns why a money budget does not count real prices, and the remedy. Both are empty if it does.
+func (n *Credentials) priceProblems(b *api.Budget, calls unpricedCalls) (why, remedy string) {
+	if b.Money == 0 && b.MonthMoney == 0 && b.TaskMoney == 0 {
+		return "", ""
+	}
+	models := calls.models(b.Credential, b.FleetID)
+	if len(models) > 0 {
+		names := slices.Sorted(maps.Keys(models))
+		var each []string
+		for _, name := range names[:min(len(names), maxUnpricedNamed)] {
+			each = append(each, describeUnpriced(name, models[name]))
+		}
+		return strings.Join(each, "; "), PriceRemedy(names[0])
+	}
+	if x, ok := n.Known(b.Credential); ok && !x.Pricing.Any() && (x.Fleet == "" || b.FleetID == "" || x.Fleet == b.FleetID) {
+		return fmt.Sprintf("credential %s has no prices, so its models are unpriced and are charged %s", x.Name, FallbackPrice), PriceRemedy(x.Name)
+	}
+	return "", ""
+}
+
+// warnUnpriced sets the warning of each money budget that has unpriced models, unless it has another warning.
+func (n *Credentials) warnUnpriced(ctx context.Context, list []api.Budget) error {
+	calls, err := n.unpriced(ctx)
+	for i := range list {
+		if why, remedy := n.priceProblems(&list[i], calls); why != "" && list[i].Warning == "" {
+			list[i].Warning = why + "; " + remedy
+		}
+	}
+	return err
+}
+
+// checkUnpriced adds a health warning for each money budget that has unpriced models.
+func (n *Credentials) checkUnpriced(ctx context.Context, add route.AddCheck) {
+	budgets := n.Budgets()
+	if len(budgets) == 0 {
+		return
+	}
+	calls, err := n.unpriced(ctx)
+	if err != nil {
+		add(2, "unpriced models", "warn", "check the node's disk", "the recorded costs cannot be read: %v", err)
+	}
+	for _, b := range budgets {
+		v := budgetToAPI(b, false)
+		if why, remedy := n.priceProblems(&v, calls); why != "" {
+			add(2, "unpriced models of budget "+b.Name, "warn", remedy, "%s", why)
+		}
+	}
+}
