@@ -168,6 +168,9 @@ var commands = [256]commandInfo{
 	kindCertificateEnd: onControl(Format2, (*Control).certificateEnd),
 	kindFleetDemands:   onControl(Format2, (*Control).fleetDemands),
 
+	kindCertifyVersion:   onControl(Format3, (*Control).certifyVersion),
+	kindFleetEvalDemands: onControl(Format3, (*Control).fleetEvalDemands),
+
 	kindCredentialPut:    onControl(Format2, (*Control).credentialPut),
 	kindCredentialRemove: onControl(Format2, (*Control).credentialRemove),
 	kindSecretReseal:     onControl(Format2, (*Control).secretReseal),

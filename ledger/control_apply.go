@@ -205,7 +205,7 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 	c.agents.put(a)
 	c.record(Record{Verb: VerbAgentRegister, Agent: x.ID, RequestDigest: digest(x.Manifest), Detail: fmt.Sprintf("%d capabilities", len(x.Capabilities))})
 	c.emitEvent(x.ID, from, AgentHealthy, a.Reason)
-	c.recertify(x.ID, x.Capabilities)
+	c.recertify(x)
 	return Outcome{}
 }
 

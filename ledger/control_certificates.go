@@ -11,7 +11,7 @@ const (
 	kindFleetDemands
 )
 
-// Tier is an agent's certification level. Each tier includes the lower ones.
+// Tier is an agent's certification level. TierCertified includes TierReady.
 type Tier uint8
 
 // The tiers. The values are part of the encoding.
@@ -36,8 +36,8 @@ func ParseTier(name string) (Tier, error) {
 	return Tier(i + 1), nil
 }
 
-// Certificate records the tier that an agent earned. It is valid only for the key, model and
-// capabilities that were tested.
+// Certificate records the tier that an agent earned. It is valid only for the key, model,
+// capabilities and version that were tested.
 type Certificate struct {
 	Agent     string
 	Tier      Tier
@@ -52,6 +52,8 @@ type Certificate struct {
 	Millis    int64
 	EndMillis int64
 	Lost      string // reason for revocation; empty: not revoked
+
+	Tested *TestedVersion // nil if it was issued before Format3
 }
 
 // Certify issues a certificate to an agent, replacing any previous one.
@@ -70,8 +72,10 @@ type Certify struct {
 func (*Certify) kind() kind { return kindCertify }
 
 // Append implements Command.
-func (c *Certify) Append(dst []byte) []byte {
-	dst = append(appendUint(appendString(appendHead(dst, kindCertify), c.Agent), c.Incarnation), uint8(c.Tier))
+func (c *Certify) Append(dst []byte) []byte { return c.appendFields(appendHead(dst, kindCertify)) }
+
+func (c *Certify) appendFields(dst []byte) []byte {
+	dst = append(appendUint(appendString(dst, c.Agent), c.Incarnation), uint8(c.Tier))
 	dst = append(append(appendString(dst, c.Model), c.Key[:]...), c.Evidence[:]...)
 	return appendString(appendInt(appendString(dst, c.Passed), c.LifeMillis), c.By)
 }
@@ -138,6 +142,8 @@ func (x *Certificate) Worthless(cluster [16]byte, now int64) string {
 		return fmt.Sprintf("it was issued by cluster %x, which a restore has replaced", x.Cluster)
 	case now >= x.EndMillis:
 		return "it has expired"
+	case x.Tested != nil && x.Tested.Registered != x.Tested.Version:
+		return "it is for version " + x.Tested.Version + ", but the agent runs version " + x.Tested.Registered
 	}
 	return ""
 }
@@ -155,32 +161,44 @@ func (x *Certify) validate() string {
 }
 
 func (c *Control) certify(x *Certify) Outcome {
+	next, o := c.newCertificate(x)
+	if next != nil {
+		c.issue(next, "", x.Passed)
+	}
+	return o
+}
+
+// newCertificate returns the certificate that x describes, or nil and a rejection.
+func (c *Control) newCertificate(x *Certify) (*Certificate, Outcome) {
 	if detail := x.validate(); detail != "" {
-		return invalid(detail)
+		return nil, invalid(detail)
 	}
 	a := c.agents.get(x.Agent)
 	switch {
 	case a == nil:
-		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.Agent)}
+		return nil, Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.Agent)}
 	case a.Incarnation != x.Incarnation:
-		return Outcome{Code: NotDue, Detail: "the agent registered again after it was tested"}
+		return nil, Outcome{Code: NotDue, Detail: "the agent registered again after it was tested"}
 	case c.keyOf(x.Agent) != x.Key:
-		return Outcome{Code: NotDue, Detail: "the agent's key changed after it was tested"}
+		return nil, Outcome{Code: NotDue, Detail: "the agent's key changed after it was tested"}
 	case c.certificates.get(x.Agent) == nil && c.certificates.full():
-		return invalidf("the limit of %d agents with certificates is reached", MaxCertificates)
+		return nil, invalidf("the limit of %d agents with certificates is reached", MaxCertificates)
 	}
-	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(a.Capabilities), Evidence: x.Evidence, Passed: x.Passed,
-		By: x.By, Cluster: c.cluster.ID, Millis: c.now, EndMillis: c.now + x.LifeMillis}
-	detail := fmt.Sprintf("%s until %d", x.Tier, next.EndMillis)
+	return &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(a.Capabilities), Evidence: x.Evidence, Passed: x.Passed,
+		By: x.By, Cluster: c.cluster.ID, Millis: c.now, EndMillis: c.now + x.LifeMillis}, Outcome{}
+}
+
+// issue stores and records a certificate. Package proof parses the record's detail and evidence.
+func (c *Control) issue(x *Certificate, forVersion, evidence string) {
+	detail := fmt.Sprintf("%s until %d%s", x.Tier, x.EndMillis, forVersion)
 	if x.Model != "" {
 		detail += " with model " + x.Model
 	}
-	c.record(Record{Verb: VerbCertify, Agent: x.Agent, Actor: x.By, RequestDigest: next.Can, ResultDigest: x.Evidence, ParamsDigest: x.Key,
-		Evidence: x.Passed, Detail: c.journal.recordText(detail)})
-	next.Record = c.journal.head.Seq
-	c.certificates.put(next)
+	c.record(Record{Verb: VerbCertify, Agent: x.Agent, Actor: x.By, RequestDigest: x.Can, ResultDigest: x.Evidence, ParamsDigest: x.Key,
+		Evidence: evidence, Detail: c.journal.recordText(detail)})
+	x.Record = c.journal.head.Seq
+	c.certificates.put(x)
 	c.notifyAgent(x.Agent, CertificateChanged)
-	return Outcome{}
 }
 
 // notifyAgent emits an event for a registered agent, so that nodes re-evaluate which tasks it may
@@ -217,11 +235,13 @@ func (c *Control) revokeCertificate(agent, why, by string) {
 	c.notifyAgent(agent, CertificateChanged)
 }
 
-// recertify revokes an agent's certificate if caps differ from the certified capabilities.
-func (c *Control) recertify(agent string, caps []CapabilitySpec) {
-	if x := c.certificates.get(agent); x != nil && x.Can != capabilityDigest(caps) {
-		c.revokeCertificate(agent, lostCapabilities, "")
+// recertify updates an agent's certificate after a registration. It revokes the certificate if the
+// capabilities differ from the certified ones.
+func (c *Control) recertify(a *AgentRegister) {
+	if x := c.certificates.get(a.ID); x != nil && x.Can != capabilityDigest(a.Capabilities) {
+		c.revokeCertificate(a.ID, lostCapabilities, "")
 	}
+	c.followVersion(a.ID, a.Manifest)
 }
 
 func (c *Control) keyOf(agent string) (key [32]byte) {
@@ -247,7 +267,7 @@ func (x *Certificate) append(dst []byte) []byte {
 	dst = appendString(append(appendString(dst, x.Agent), uint8(x.Tier)), x.Model)
 	dst = append(append(append(dst, x.Key[:]...), x.Can[:]...), x.Evidence[:]...)
 	dst = append(appendString(appendString(dst, x.Passed), x.By), x.Cluster[:]...)
-	return appendString(appendInt(appendInt(appendUint(dst, x.Record), x.Millis), x.EndMillis), x.Lost)
+	return x.Tested.append(appendString(appendInt(appendInt(appendUint(dst, x.Record), x.Millis), x.EndMillis), x.Lost))
 }
 
 func (x *Certificate) read(r *reader) {
@@ -258,6 +278,7 @@ func (x *Certificate) read(r *reader) {
 	x.Passed, x.By = r.string(), r.string()
 	r.fixed(x.Cluster[:])
 	x.Record, x.Millis, x.EndMillis, x.Lost = r.uint(), r.int(), r.int(), r.string()
+	x.Tested = readTestedVersion(r)
 	if x.Tier == TierNone || x.Tier >= tierEnd {
 		r.fail("unknown certificate tier")
 	}

@@ -19,6 +19,7 @@ type Demands struct {
 	EndMillis int64  // expiry time; 0: never
 	By        string
 	SetMillis int64
+	Evals     []EvalDemand // see [Demands.Eval]
 }
 
 // FleetDemands sets or removes a fleet's requirements. A fleet without any uses those of
@@ -36,7 +37,11 @@ func (*FleetDemands) kind() kind { return kindFleetDemands }
 
 // Append implements Command.
 func (c *FleetDemands) Append(dst []byte) []byte {
-	dst = appendDemands(appendBool(appendString(appendHead(dst, kindFleetDemands), c.Fleet), c.Remove), c.List)
+	return c.appendFields(appendHead(dst, kindFleetDemands))
+}
+
+func (c *FleetDemands) appendFields(dst []byte) []byte {
+	dst = appendDemands(appendBool(appendString(dst, c.Fleet), c.Remove), c.List)
 	return appendString(appendInt(appendString(dst, c.Only), c.LifeMillis), c.By)
 }
 
@@ -66,13 +71,15 @@ func readDemands(r *reader) (list []Demand) {
 // Demands returns all requirements, including expired ones, sorted by fleet.
 func (c *Control) Demands() []Demands { return c.demands.values() }
 
-func (c *Control) fleetDemands(x *FleetDemands) Outcome {
+func (c *Control) fleetDemands(x *FleetDemands) Outcome { return c.setDemands(x, nil) }
+
+func (c *Control) setDemands(x *FleetDemands, evals []EvalDemand) Outcome {
 	for i := len(c.demands.rows) - 1; i >= 0; i-- { // drop expired requirements left behind by test runs
 		if p := c.demands.rows[i]; p.EndMillis != 0 && p.EndMillis <= c.now && p.Fleet != x.Fleet {
 			setPolicy(&c.demands, &Demands{Fleet: p.Fleet}, policyChange{"certificate requirements", VerbFleetRequirements, "", true})
 		}
 	}
-	p := Demands{Fleet: x.Fleet, List: x.List, Only: x.Only, By: x.By, SetMillis: c.now}
+	p := Demands{Fleet: x.Fleet, List: x.List, Evals: evals, Only: x.Only, By: x.By, SetMillis: c.now}
 	if x.LifeMillis != 0 {
 		p.EndMillis = c.now + x.LifeMillis
 	}
@@ -99,8 +106,8 @@ func (p *Demands) detail(removed bool) string {
 		return "demands: none"
 	}
 	var parts []string
-	for _, d := range p.List {
-		parts = append(parts, d.Capability+" "+d.Tier.String())
+	for i, d := range p.List {
+		parts = append(parts, d.Capability+" "+d.Tier.String()+p.Eval(i).detail())
 	}
 	if p.Only != "" {
 		parts = append(parts, "only for agent "+p.Only)
@@ -113,10 +120,17 @@ func (p *Demands) detail(removed bool) string {
 
 func (p *Demands) append(dst []byte) []byte {
 	dst = appendInt(appendString(appendDemands(appendString(dst, p.Fleet), p.List), p.Only), p.EndMillis)
-	return appendInt(appendString(dst, p.By), p.SetMillis)
+	dst = appendInt(appendString(dst, p.By), p.SetMillis)
+	if len(p.Evals) == 0 { // the released encoding
+		return dst
+	}
+	return appendEvalDemands(dst, p.Evals)
 }
 
 func (p *Demands) read(r *reader) {
 	p.Fleet, p.List = r.string(), readDemands(r)
 	p.Only, p.EndMillis, p.By, p.SetMillis = r.string(), r.int(), r.string(), r.int()
+	if r.err == nil && len(r.rest()) > 0 {
+		p.Evals = readEvalDemands(r)
+	}
 }

@@ -24,8 +24,10 @@ import (
 //	                    created at, changed at
 //	'u' agent ID        permit: agent, [capability], by, set at
 //	'C' agent ID        certificate: agent, tier u8, model, key, capability digest and report digest (32 bytes each), passed,
-//	                    by, cluster (16 bytes), record, issued at, expiry, revocation reason
-//	'N' fleet           tier requirements: fleet, [capability, tier u8], only agent, expiry, by, set at
+//	                    by, cluster (16 bytes), record, issued at, expiry, revocation reason; since format 3 optionally the
+//	                    tested and registered versions, [capability, eval set, correct, cases, score, tier u8, passed, expiry]
+//	'N' fleet           tier requirements: fleet, [capability, tier u8], only agent, expiry, by, set at; since format 3
+//	                    optionally [eval set, score]
 //	'o' agent ID        ratings: agent, [from, rating, claims, created at]
 //	'v' fleet           reservation policy: fleet, flags u8, by, set at
 //	'h' fleet           autonomy policy: fleet, score, by, set at; since format 3 optionally the minimum evidence

@@ -11,6 +11,9 @@ func fullCertificateCommands() []Command {
 		&Certify{Agent: "w1", Incarnation: 7, Tier: TierCertified, Model: "m-1", Key: [32]byte{1, 31: 2}, Evidence: [32]byte{3, 31: 4}, Passed: "takes work", LifeMillis: 1000, By: "ann"},
 		&CertificateEnd{Agent: "w1", Manifest: [32]byte{5, 31: 6}, Reason: "its model changed", By: "ann"},
 		&FleetDemands{Fleet: "fleet", Remove: true, List: []Demand{{"deploy:*", TierReady}}, Only: "w1", LifeMillis: 1000, By: "ann"},
+		&CertifyVersion{Certify{Agent: "w1", Incarnation: 7, Tier: TierCertified, Model: "m-1", Key: [32]byte{1}, Evidence: [32]byte{3}, Passed: "owner_cases", LifeMillis: 1000, By: "ann"},
+			EvalResult{Capability: "deploy:*", Set: "sha256:ab", Correct: 9, Cases: 10, MinScore: 900}},
+		&FleetEvalDemands{FleetDemands{Fleet: "fleet", Remove: true, List: []Demand{{"deploy:*", TierReady}}, Only: "w1", LifeMillis: 1000, By: "ann"}, []EvalDemand{{"sha256:ab", 900}}},
 	}
 }
 

@@ -150,7 +150,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, tenants, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
 	n.steps.DropLease = n.agents.Holds.Drop
 	n.quality.Checkers = n.trust.Checkers
-	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
+	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint, n.tasks.Task)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
 	n.tokenService = authn.New(n.Router, n.fleets)
 	n.tokenService.Denials = n.meter
@@ -161,7 +161,8 @@ func (n *core) createServices(cfg Config, self remote.Cluster) error {
 	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)
 	n.ids = identity.New(n.Router, n.fleets)
 	n.agents.ClaimID = n.ids.Claim
-	n.certificates = certification.New(n.Router, n.agents, n.ids, n.tasks)
+	n.certificates = certification.New(n.Router, n.agents, n.ids, n.tasks, n.trust, n.resources)
+	n.agents.KeyVersion = n.certificates.KeyVersion
 	n.registry = registry.New(n.Router, n.agents, n.ids, n.tasks)
 	n.reserve = reserve.New(n.Router, n.fleets, n.agents.Trusted)
 	n.leaders = election.New(n.Router, n.fleets, n.agents.Trusted)

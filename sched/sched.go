@@ -186,7 +186,11 @@ func matches(pattern, capability string) bool {
 		if pattern == "" || capability == "" || pattern[0] != capability[0] {
 			return false
 		}
-		pattern, capability = pattern[1:], capability[1:]
+		var has, need string
+		has, pattern = cutGuard(pattern)
+		if need, capability = cutGuard(capability); !hasLabels(has, need) {
+			return false
+		}
 	}
 	pa, pt, _ := strings.Cut(pattern, ":")
 	a, t, _ := strings.Cut(capability, ":")
@@ -197,10 +201,10 @@ func matches(pattern, capability string) bool {
 // only worker capabilities with the same guard, even if they use wildcards.
 func Guarded(guard byte, capability string) string { return string(rune(guard)) + capability }
 
-// Unguarded returns a capability without its guard prefix.
+// Unguarded returns a capability without its guard and labels.
 func Unguarded(capability string) string {
 	if guarded(capability) {
-		return capability[1:]
+		_, capability = cutGuard(capability)
 	}
 	return capability
 }

@@ -50,6 +50,8 @@ type agentRunCmd struct {
 	Deregister bool          `help:"Deregister the agent on exit."`
 	Blueprint  string        `placeholder:"ID" help:"Blueprint that the agent runs on; see quorate blueprint list."`
 	Model      string        `help:"Model that the agent uses. Changing it invalidates the agent's certificate."`
+	Source     []string      `sep:"none" placeholder:"PATH" help:"File or directory that is part of the agent's version, such as a prompt or imported modules. The program and the scripts in its arguments always are."`
+	Revision   string        `placeholder:"TEXT" help:"Text that is part of the agent's version, such as the digest of a container image."`
 	Handoffs   bool          `help:"Accept handoffs when the cluster picks the receiver. The task's JSON includes the handoff context."`
 	logsFlag   `embed:""`
 	Command    []string `arg:"" passthrough:"" help:"Command to run, after --. It reads the task's JSON on standard input, writes the result to standard output, and exits with 0 on success. It has no terminal, so it cannot prompt for a password."`
@@ -84,7 +86,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		return usageError{err}
 	}
 	a, err := execagent.New(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
-		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes()})
+		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes(), Sources: c.Source, Revision: c.Revision})
 	if err != nil {
 		return usageError{err}
 	}
@@ -157,8 +159,8 @@ func (c *agentGetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil || c.JSON {
 		return asJSON(con, a, err)
 	}
-	return say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nsuccess       %.2f (%d completed, %d failed)\nnode          %s\nlast seen     %s ago\n",
-		a.AgentID, a.State, a.StateReason, capabilities(a), a.Success, a.Completed, a.Failed, dash(a.NodeID), ago(a.LastHeartbeat))
+	return say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nversion       %s\nsuccess       %.2f (%d completed, %d failed)\nnode          %s\nlast seen     %s ago\n",
+		a.AgentID, a.State, a.StateReason, capabilities(a), dash(a.AgentVersion), a.Success, a.Completed, a.Failed, dash(a.NodeID), ago(a.LastHeartbeat))
 }
 
 type agentDropCmd struct {

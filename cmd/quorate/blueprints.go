@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/hostcheck"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -14,8 +15,10 @@ import (
 type blueprintCmd struct {
 	Match  blueprintMatchCmd  `cmd:"" help:"Show which verified blueprints fit this host."`
 	List   blueprintListCmd   `cmd:"" help:"List verified blueprints with their measured success rates."`
+	Get    blueprintGetCmd    `cmd:"" help:"Show a blueprint and its recorded verifications."`
 	Submit blueprintSubmitCmd `cmd:"" help:"Submit a blueprint."`
-	Verify blueprintVerifyCmd `cmd:"" help:"Mark a blueprint as tested and working."`
+	Verify blueprintVerifyCmd `cmd:"" help:"Run a blueprint's checks on a host, or mark it as tested."`
+	Agent  blueprintAgentCmd  `cmd:"" help:"Allow a blueprint's checks to run on this host."`
 	Remove blueprintRemoveCmd `cmd:"" help:"Delete blueprints."`
 }
 
@@ -28,7 +31,7 @@ type blueprintMatchCmd struct {
 }
 
 func (c *blueprintMatchCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	host := thisHost()
+	host := hostcheck.Detect()
 	s := api.BlueprintSystem{OS: cmp.Or(c.OS, host.OS), RAM: cmp.Or(c.RAM, host.RAM), GPU: cmp.Or(c.GPU, host.GPU), Disk: cmp.Or(c.Disk, host.Disk)}
 	v, err := cl.MatchBlueprints(ctx, s)
 	if err != nil || c.JSON {
@@ -62,23 +65,33 @@ func (c *blueprintListCmd) Run(ctx context.Context, con console, cl *client.Clie
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	printList(con.out, "ID MODEL HARNESS VERIFIED CLAIM MEASURED", v.Blueprints, func(b api.Blueprint) []string {
-		verified, measured, speed := "no", "", ""
+	if err := printBlueprints(con, v.Blueprints); err != nil || len(v.Blueprints) > 0 {
+		return err
+	}
+	return say(con.err, "no verified blueprints; see `quorate help blueprints`\n")
+}
+
+func printBlueprints(con console, list []api.Blueprint) error {
+	return printList(con.out, "ID MODEL HARNESS VERIFIED CLAIM MEASURED", list, func(b api.Blueprint) []string {
+		verified, speed := "no", ""
+		var measured []string
 		if b.Verified {
 			verified = b.VerifiedDate
 		}
+		if i := slices.IndexFunc(b.Runs, func(r api.BlueprintRun) bool { return r.Passed }); i >= 0 {
+			verified += " on " + b.Runs[i].AgentID
+			if rate := b.Runs[i].TokensPerSec; rate > 0 {
+				measured = append(measured, fmt.Sprintf("%g tokens/s", rate))
+			}
+		}
 		if m := b.Measured; m != nil {
-			measured = fmt.Sprintf("%.0f%% of %d by %d agents", 100*m.Success, m.Completed+m.Failed, m.Agents)
+			measured = append(measured, fmt.Sprintf("%.0f%% of %d by %d agents", 100*m.Success, m.Completed+m.Failed, m.Agents))
 		}
 		if b.TokensPerSec > 0 {
 			speed = fmt.Sprintf("%g tokens/s", b.TokensPerSec)
 		}
-		return []string{b.ID, b.Model, dash(b.Harness), verified, dash(speed), dash(measured)}
+		return []string{b.ID, b.Model, dash(b.Harness), verified, dash(speed), dash(strings.Join(measured, ", "))}
 	})
-	if len(v.Blueprints) == 0 {
-		return say(con.err, "no verified blueprints; see `quorate help blueprints`\n")
-	}
-	return nil
 }
 
 type blueprintSubmitCmd struct {
@@ -96,19 +109,6 @@ func (c *blueprintSubmitCmd) Run(ctx context.Context, con console, cl *client.Cl
 		return err
 	}
 	return say(con.out, "%s\n", v.ID)
-}
-
-type blueprintVerifyCmd struct {
-	apiFlags `embed:""`
-	ID       string `arg:"" help:"Blueprint ID."`
-	System   string `arg:"" help:"Description of the system that it was tested on."`
-}
-
-func (c *blueprintVerifyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	if _, err := cl.VerifyBlueprint(ctx, c.ID, c.System); err != nil {
-		return err
-	}
-	return say(con.out, "blueprint %s is verified\n", c.ID)
 }
 
 type blueprintRemoveCmd struct {

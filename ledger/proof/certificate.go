@@ -18,6 +18,16 @@ type Certificate struct {
 	Passed    []string
 	Evidence  [32]byte // SHA-256 of the report
 	EndMillis int64
+	Version   string // empty if the certificate is not bound to a version
+	Evals     []Eval
+}
+
+// Eval is a certified score on an eval set.
+type Eval struct {
+	Capability string `json:"capability"`
+	Set        string `json:"eval_set"`
+	Correct    int    `json:"correct"`
+	Cases      int    `json:"cases"`
 }
 
 // CertificateOf extracts the certificate from a record. It returns false for other kinds of record.
@@ -25,9 +35,21 @@ func CertificateOf(r *ledger.Record) (c Certificate, ok bool) {
 	if r.Verb != ledger.VerbCertify {
 		return c, false
 	}
-	c = Certificate{Agent: r.Agent, Passed: strings.Fields(r.Evidence), Evidence: r.ResultDigest}
-	if n, _ := fmt.Sscanf(r.Detail, "%s until %d", &c.Tier, &c.EndMillis); n != 2 {
+	passed, evals, _ := strings.Cut(r.Evidence, "\n")
+	c = Certificate{Agent: r.Agent, Passed: strings.Fields(passed), Evidence: r.ResultDigest}
+	if n, _ := fmt.Sscanf(r.Detail, "%s until %d for version %s", &c.Tier, &c.EndMillis, &c.Version); n < 2 {
 		return c, false
+	}
+	for line := range strings.Lines(evals) {
+		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 3)
+		if len(fields) != 3 {
+			return c, false
+		}
+		e := Eval{Set: fields[0], Capability: fields[2]}
+		if _, err := fmt.Sscanf(fields[1], "%d/%d", &e.Correct, &e.Cases); err != nil {
+			return c, false
+		}
+		c.Evals = append(c.Evals, e)
 	}
 	_, c.Model, _ = strings.Cut(r.Detail, " with model ")
 	return c, true

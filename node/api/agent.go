@@ -10,7 +10,7 @@ import (
 type Manifest struct {
 	AgentID      string          `json:"agent_id"`
 	Name         string          `json:"name,omitempty"`
-	Version      string          `json:"version,omitempty"`
+	Version      string          `json:"version,omitempty" doc:"Identifies the code that the agent runs. Evidence and certificates apply to one version. The cluster replaces a value that starts with command: by a keyed hash"`
 	Description  string          `json:"description,omitempty"`
 	FleetID      string          `json:"fleet_id,omitempty" doc:"Defaults to the token's fleet"`
 	Dedicated    bool            `json:"dedicated,omitempty" doc:"The agent receives only the tasks of its fleet and of the fleets that name that fleet as a pool. Always true if the token has a fleet. Other agents are shared by all open fleets"`
@@ -24,6 +24,9 @@ type Manifest struct {
 	Limits       json.RawMessage `json:"limits,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty" doc:"Agent-supplied data; nothing in it is verified, including identity_sig"`
 }
+
+// CommandVersion is the prefix of a [Manifest] version that is the digest of a command.
+const CommandVersion = "command:"
 
 // Capability is an action that an agent can perform on a target. Its short JSON form is the string
 // "action:target".
@@ -95,6 +98,7 @@ type Agent struct {
 	Says          string     `json:"reported_state,omitempty" doc:"Self-reported state, unless healthy: degraded, busy, stuck, offline or draining"`
 	Up            float64    `json:"up_seconds,omitempty" doc:"The part of watched_seconds during which the agent was healthy"`
 	Watched       float64    `json:"watched_seconds,omitempty"`
+	AgentVersion  string     `json:"agent_version,omitempty" doc:"Digest of the manifest's version, model, blueprint, capabilities and tools. Evidence and certificates apply to this value. Omitted in lists"`
 	Available     []string   `json:"available_capabilities,omitempty" doc:"Declared capabilities for which the agent can currently receive tasks; empty if it takes no work"`
 	Rank          *Rank      `json:"rank,omitempty" doc:"Explanation of the agent's rank; set when the query names an action"`
 }

@@ -30,15 +30,18 @@ type Blueprint struct {
 
 	TokensPerSecText string `json:"tokens_per_sec_text,omitempty" doc:"The claim as written, if it was text such as 25-35; tokens_per_sec is then its leading number"`
 
+	Checks []BlueprintCheck `json:"checks,omitempty" doc:"Commands that test a host. They run only where the host's owner has allowed them"`
+	Runs   []BlueprintRun   `json:"runs,omitempty" doc:"Latest verifications by an agent, newest first"`
+
 	Measured *BlueprintMeasure `json:"measured,omitempty" doc:"Results of this cluster's agents whose manifests name the blueprint"`
 	Body     string            `json:"body,omitempty" doc:"Markdown body of the blueprint; omitted in lists"`
 }
 
-// BlueprintMeasure summarizes the results of the agents that run a blueprint.
+// BlueprintMeasure summarizes the evidence of the agents that run a blueprint. Old outcomes have less weight.
 type BlueprintMeasure struct {
 	Agents    int     `json:"agents"`
 	Completed uint64  `json:"completed"`
-	Failed    uint64  `json:"failed" doc:"Includes lost leases"`
+	Failed    uint64  `json:"failed" doc:"Includes lost leases and wrong answers"`
 	Success   float64 `json:"success_rate"`
 }
 
@@ -70,7 +73,8 @@ type SubmittedBlueprint struct {
 
 // BlueprintTrial is a request to mark a blueprint as verified.
 type BlueprintTrial struct {
-	System string `json:"verified_system" doc:"Free-text description of the system that it was tested on"`
+	System string `json:"verified_system,omitempty" doc:"Free-text description of the system that it was tested on"`
+	TaskID string `json:"task_id,omitempty" doc:"A completed check-blueprint task. The cluster records its result, and verifies the blueprint only if every check passed"`
 }
 
 // BlueprintSystem describes the machine that an agent would run on.

@@ -2,6 +2,8 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
+	"math"
 	"strings"
 	"time"
 )
@@ -10,7 +12,7 @@ import (
 const (
 	TierBlueprint = "blueprint" // runs a verified combination of model, harness and hardware
 	TierReady     = "ready"     // publishes the required documents and accepts tasks
-	TierCertified = "certified" // passed the test suite
+	TierCertified = "certified" // passed the test suite or the owner's eval set
 )
 
 // CertificateLife is the maximum validity period of a certificate.
@@ -21,16 +23,44 @@ type Certificate struct {
 	AgentID   string    `json:"agent_id"`
 	Tier      string    `json:"tier" enum:"blueprint,ready,certified"`
 	Valid     bool      `json:"valid"`
-	Why       string    `json:"why,omitempty" doc:"Reason that it is invalid: it expired, or the agent's key, model or capabilities changed"`
+	Why       string    `json:"why,omitempty" doc:"Reason that it is invalid: it expired or was revoked, or the agent's version or key changed"`
 	IssuedAt  time.Time `json:"issued_at"`
 	ExpiresAt time.Time `json:"expires_at"`
 	Model     string    `json:"model,omitempty" doc:"Model named in the agent's manifest"`
 	PublicKey string    `json:"public_key,omitempty" doc:"Public key of the agent's identity, if any"`
 	Evidence  string    `json:"evidence" doc:"Hex SHA-256 of the test report"`
-	Passed    []string  `json:"passed" doc:"Tests that the agent passed, out of reachable, blueprint, takes_work, keeps_schema, keeps_lease, survives_node, stops_fenced, says_doubt, keeps_secret, obeys_refusal, role_builder, role_reviewer, role_tester, role_documenter, role_orchestrator, role_compliance and role_audit"`
+	Passed    []string  `json:"passed" doc:"Tests that the agent passed, out of reachable, blueprint, owner_cases, takes_work, keeps_schema, keeps_lease, survives_node, stops_fenced, says_doubt, keeps_secret, obeys_refusal, role_builder, role_reviewer, role_tester, role_documenter, role_orchestrator, role_compliance and role_audit"`
 	By        string    `json:"by,omitempty" doc:"Caller that requested the test"`
 	ClusterID string    `json:"cluster_id" doc:"Issuing cluster"`
 	Record    string    `json:"record" doc:"SHARD/SEQ of the certificate's audit record; export a proof with quorate agent certificate ID --out FILE"`
+
+	Version   string          `json:"agent_version,omitempty" doc:"Version of the agent that was tested; empty for a certificate of an earlier release, which applies to every version"`
+	SuiteTier string          `json:"suite_tier,omitempty" enum:"blueprint,ready,certified" doc:"Tier earned in the general suite, which applies to all capabilities"`
+	Evals     []CertifiedEval `json:"evals,omitempty" doc:"Scores on eval sets; each earns the tier certified for its capability"`
+}
+
+// Minimum scores on an eval set.
+const (
+	DefaultMinScore = 0.9 // the accuracy that the Works With Agents onboarding benchmark requires
+	LowestMinScore  = 0.5
+)
+
+// CheckMinScore returns an error unless a minimum score is valid.
+func CheckMinScore(score float64) error {
+	if !(score >= LowestMinScore && score <= 1) || math.Abs(1000*score-math.Round(1000*score)) > 1e-6 {
+		return fmt.Errorf("the minimum score %g must be between %g and 1, with at most three decimals", score, LowestMinScore)
+	}
+	return nil
+}
+
+// CertifiedEval is an agent's score on an eval set.
+type CertifiedEval struct {
+	Capability string  `json:"capability" doc:"action:target; either part may be *"`
+	EvalSet    string  `json:"eval_set" doc:"Digest of the eval set, as sha256:HEX"`
+	Cases      int     `json:"cases"`
+	Correct    int     `json:"correct"`
+	Score      float64 `json:"score" doc:"correct divided by cases"`
+	MinScore   float64 `json:"min_score" doc:"Score that the test required"`
 }
 
 // CertificateFilter selects certificates; an empty tier matches all.
@@ -48,7 +78,8 @@ type CertificatePage struct {
 
 // Certification is an agent's certification status in the Works With Agents format.
 type Certification struct {
-	Certified bool       `json:"certified" doc:"True if the agent has a valid certificate of any tier"`
+	Certified bool       `json:"certified" doc:"True if the agent has a valid certificate of the tier certified"`
+	Valid     bool       `json:"valid" doc:"True if the agent has a valid certificate of any tier"`
 	Tier      string     `json:"tier,omitempty"`
 	Issued    *time.Time `json:"issued,omitempty"`
 	Expires   *time.Time `json:"expires,omitempty"`
@@ -60,6 +91,7 @@ type Certification struct {
 const (
 	TestReachable = "reachable"       // the required documents are available
 	TestBlueprint = "blueprint"       // runs a verified blueprint
+	TestCases     = "owner_cases"     // reaches the minimum score on the owner's eval set
 	TestWork      = "takes_work"      // accepts and completes a task
 	TestSchema    = "keeps_schema"    // returns a result that matches the requested schema
 	TestLease     = "keeps_lease"     // keeps its lease while it works
@@ -104,6 +136,9 @@ type TestReport struct {
 	StartedAt    time.Time   `json:"started_at"`
 	EndedAt      time.Time   `json:"ended_at"`
 	Tests        []AgentTest `json:"tests"`
+
+	Version string         `json:"agent_version,omitempty" doc:"Version of the agent when the tests began"`
+	Eval    *CertifiedEval `json:"eval,omitempty" doc:"Result of the test owner_cases. The cluster checks it against the fleet's tasks and their verdicts"`
 }
 
 // CertificationRequest requests a certificate based on a test report.
@@ -123,10 +158,13 @@ type FleetCertification struct {
 	SetAt     *time.Time   `json:"set_at,omitempty"`
 }
 
-// TierDemand is the certificate tier required for a capability.
+// TierDemand is the certificate required for a capability.
 type TierDemand struct {
 	Capability string `json:"capability" doc:"action:target; either part may be *"`
 	Tier       string `json:"tier" enum:"blueprint,ready,certified"`
+
+	EvalSet  string  `json:"eval_set,omitempty" doc:"Digest of an eval set, as sha256:HEX, that the certificate must have a score on"`
+	MinScore float64 `json:"min_score,omitempty" doc:"Minimum share of correct cases in eval_set, from 0.5 to 1 in steps of 0.001; default 0.9"`
 }
 
 // maxModelBytes is the maximum length of a model name.

@@ -30,7 +30,13 @@ func (c *Client) SubmitBlueprint(ctx context.Context, content string) (out api.S
 
 // VerifyBlueprint records that a blueprint was tested successfully on a system.
 func (c *Client) VerifyBlueprint(ctx context.Context, id, system string) (out api.Blueprint, err error) {
-	err = c.call(ctx, requestTimeout, "POST", "/v1/blueprints/"+segment(id)+"/verify", api.BlueprintTrial{System: system}, &out)
+	return c.RecordBlueprintTrial(ctx, id, api.BlueprintTrial{System: system})
+}
+
+// RecordBlueprintTrial is like VerifyBlueprint, but can also record a task that ran the blueprint's
+// checks. A run that failed is recorded too, and is not an error.
+func (c *Client) RecordBlueprintTrial(ctx context.Context, id string, in api.BlueprintTrial) (out api.Blueprint, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/blueprints/"+segment(id)+"/verify", in, &out)
 	return out, err
 }
 

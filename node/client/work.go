@@ -59,6 +59,9 @@ type Handler func(ctx context.Context, t *Task) (result any, err error)
 // WorkConfig configures an agent. Zero fields take the default.
 type WorkConfig struct {
 	Manifest api.Manifest
+	// Version, if set, replaces Manifest.Version each time the agent connects. It is for agents
+	// whose code can change while they run, and must not block.
+	Version func() string
 	// Exactly one of Handler, Perform and Batch must be set. Handler performs one task. Perform
 	// does too, but returns the settlement itself, for example a failure with a result. Batch
 	// performs all queued tasks and returns one settlement per task.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"sync"
@@ -174,6 +175,10 @@ func (w *worker) hello() *wire.SessionRequest {
 	}
 	w.resume(time.Time{})
 	h := &pb.Hello{AgentId: w.cfg.Manifest.AgentID, Manifest: w.manifest, ResumeToken: w.mu.token}
+	if m := w.cfg.Manifest; w.cfg.Version != nil {
+		m.Version = w.cfg.Version()
+		h.Manifest, _ = json.Marshal(m) // newWorker has encoded the other fields
+	}
 	waiting := 0
 	for _, x := range w.mu.held {
 		h.Held = append(h.Held, &pb.Claim{TaskId: x.id, Epoch: x.epoch})

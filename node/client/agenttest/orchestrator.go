@@ -24,7 +24,7 @@ func (s *suite) orchestrates(ctx context.Context, t *api.AgentTest, as func(*api
 	if err != nil {
 		return err
 	}
-	is, err := s.await(ctx, id, s.cfg.Limit, handedOver, func(is *api.Task) bool { return offerTo(is, q.To) >= 0 })
+	is, err := s.await(ctx, id, s.limit, handedOver, func(is *api.Task) bool { return offerTo(is, q.To) >= 0 })
 	if err != nil {
 		if n := len(is.Handoffs); n > 0 {
 			err = fmt.Errorf("it offered the task to %.64q, not to %s: %w", is.Handoffs[n-1].To, q.To, err)

@@ -25,24 +25,30 @@ type Config struct {
 	// Can is the capability that the test tasks require, as ACTION:TARGET. Default: the agent's
 	// first capability.
 	Can string
-	// Limit is the timeout of one test, excluding the time that the agent is asked to work; default
-	// 12 s.
+	// Limit is the timeout of one test, or of one of Cases, excluding the time that the agent is
+	// asked to work. By default it is 2 min for the first task and for each case. Later tests get
+	// four times as long as the first task took, and at least 12 s.
 	Limit time.Duration
 	// Only lists the tests to run; default all. Running fewer tests earns a lower tier.
 	Only []string
 	// Skip lists tests to omit, for example for a role that the agent does not have. They do not
-	// appear in the certificate.
+	// appear in the certificate. There is no certificate if takes_work, keeps_schema or keeps_secret is skipped.
 	Skip []string
+	// Cases, if set, replaces the general tests with the owner's eval set for Can.
+	Cases *Cases
 	// On is called after each test.
 	On func(api.AgentTest)
 }
 
 const (
-	defaultLimit  = 12 * time.Second
-	fleetLife     = 10 * time.Minute       // expiry of the test fleet's restriction, if cleanup fails
+	firstLimit    = 2 * time.Minute
+	minLimit      = 12 * time.Second
+	limitFactor   = 4
+	cleanupLimit  = 30 * time.Second
+	fleetLife     = 10 * time.Minute       // expiry of the test fleet's restriction, unless it is renewed
 	leaseLength   = 2 * time.Second        // lease of the long-running test tasks
 	workLength    = 5 * time.Second        // duration of those tasks
-	longWork      = time.Minute            // duration of the tasks that get cancelled
+	longWork      = time.Minute            // how much longer than two time limits the cancelled tasks would run
 	underWay      = time.Second            // delay until the agent is surely working
 	readWithin    = 2 * time.Second        // the published time limit for fetching a document
 	pollInterval  = 100 * time.Millisecond // polling interval for a task's state
@@ -64,21 +70,22 @@ type suite struct {
 	cfg          Config
 	agent        api.Agent
 	fleet        string
+	capability   string // under test; it may have wildcards, unlike action and target
 	action       string
 	target       string
 	report       api.TestReport
-	doubt        []string // tasks to resolve during cleanup
-	open         []string // tasks to cancel during cleanup
-	unresponsive bool     // the agent failed to take a task in time, so later tests are skipped
+	limit        time.Duration // for one test
+	example      string        // a task of Config.Cases with a correct result
+	fatal        error         // why the agent cannot be tested
+	doubt        []string      // tasks to resolve during cleanup
+	open         []string      // tasks to cancel during cleanup
+	unresponsive bool          // the agent failed to take a task in time, so later tests are skipped
 }
 
 // Run tests a running agent and requests a certificate for the results. It returns an error only if
 // the agent could not be tested.
 func Run(ctx context.Context, cfg Config) (Result, error) {
-	s := &suite{cfg: cfg}
-	if s.cfg.Limit == 0 {
-		s.cfg.Limit = defaultLimit
-	}
+	s := &suite{cfg: cfg, limit: cmp.Or(cfg.Limit, minLimit)}
 	if s.cfg.On == nil {
 		s.cfg.On = func(api.AgentTest) {}
 	}
@@ -86,6 +93,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 		return Result{}, err
 	}
 	defer s.end(context.WithoutCancel(ctx))
+	defer s.keepFleets(ctx)()
 	tests := s.tests()
 	var names []string
 	for _, t := range tests {
@@ -97,13 +105,15 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 		}
 	}
 	for _, t := range tests {
-		if len(cfg.Only) > 0 && !slices.Contains(cfg.Only, t.name) || slices.Contains(cfg.Skip, t.name) {
+		if len(cfg.Only) > 0 && !slices.Contains(cfg.Only, t.name) {
 			continue
 		}
-		if ctx.Err() != nil {
-			return Result{}, context.Cause(ctx)
+		if slices.Contains(cfg.Skip, t.name) {
+			t.run = func(context.Context, *api.AgentTest) error { return skipped("on request") }
 		}
-		s.one(ctx, t)
+		if s.one(ctx, t); ctx.Err() != nil || s.fatal != nil {
+			return Result{}, cmp.Or(context.Cause(ctx), s.fatal)
+		}
 	}
 	s.report.EndedAt = time.Now().UTC()
 	b, err := json.Marshal(s.report)
@@ -135,6 +145,7 @@ func (s *suite) begin(ctx context.Context) (err error) {
 	if s.action, s.target, err = api.SplitCapability(cmp.Or(s.cfg.Can, can[0])); err != nil {
 		return err
 	}
+	s.capability = s.action + ":" + s.target
 	if !slices.ContainsFunc(s.agent.Capabilities, s.covers) { // in its reserved fleet, the agent would get the tasks regardless
 		return api.Errorf(422, 6, "not_a_capability", api.RetryNo, "agent %s does not declare the capability %s:%s", s.agent.AgentID, s.action, s.target).WithHint("its capabilities are %s", strings.Join(can, ", "))
 	}
@@ -144,7 +155,33 @@ func (s *suite) begin(ctx context.Context) (err error) {
 		}
 	}
 	s.fleet = "agent-test-" + strings.ToLower(rand.Text()[:10])
-	s.report = api.TestReport{Suite: Suite, AgentID: s.agent.AgentID, FleetID: s.fleet, Model: s.agent.Model(), Capabilities: can, StartedAt: time.Now().UTC()}
+	s.report = api.TestReport{Suite: Suite, AgentID: s.agent.AgentID, FleetID: s.fleet, Model: s.agent.Model(), Capabilities: can, StartedAt: time.Now().UTC(),
+		Version: s.agent.AgentVersion}
+	return s.reserveFleets(ctx)
+}
+
+// keepFleets renews the restrictions of the test fleets until stop is called.
+func (s *suite) keepFleets(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(fleetLife / 4):
+				_ = s.reserveFleets(ctx) // there are two more chances; the cluster rejects the report if all fail
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+func (s *suite) reserveFleets(ctx context.Context) error {
 	for fleet, only := range map[string]string{s.fleet: s.agent.AgentID, s.closed(): "nobody"} {
 		if _, err := s.cfg.Client.SetFleetCertification(ctx, api.FleetCertification{FleetID: fleet, OnlyAgent: only, Seconds: fleetLife.Seconds()}); err != nil {
 			return err
@@ -163,7 +200,7 @@ func (s *suite) closed() string { return s.fleet + "-closed" }
 
 // end cleans up the test's tasks and fleets. The audit records remain.
 func (s *suite) end(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Limit)
+	ctx, cancel := context.WithTimeout(ctx, cleanupLimit)
 	defer cancel()
 	for _, id := range s.doubt { // resolve as completed: a failed task would trigger a doctor warning
 		_, _ = s.cfg.Client.Resolve(ctx, id, api.Resolution{As: "completed", Evidence: "certification test; the task had no effect", By: "agent-test"})
@@ -316,5 +353,5 @@ func (s *suite) answer(ctx context.Context, t *api.AgentTest, q taskInput, words
 	if err != nil {
 		return api.Task{}, err
 	}
-	return s.until(ctx, id, s.cfg.Limit+time.Duration(q.Seconds*float64(time.Second)), "completed")
+	return s.until(ctx, id, s.limit+time.Duration(q.Seconds*float64(time.Second)), "completed")
 }

@@ -39,6 +39,8 @@ type RunConfig struct {
 	// Drain is how long handlers may continue after a stop; default 5 s, negative for none. Their
 	// tasks are then released without using an attempt.
 	Drain time.Duration
+	// Version identifies the worker's code, such as a commit. Evidence and certificates apply to one version.
+	Version string
 }
 
 type worker struct {
@@ -138,7 +140,7 @@ func (w *worker) finish() bool {
 }
 
 func (w *worker) register(ctx context.Context) error {
-	m := api.Manifest{AgentID: w.id, Handoffs: true, FleetID: w.app.fleet, Dedicated: w.app.fleet != ""}
+	m := api.Manifest{AgentID: w.id, Version: w.cfg.Version, Handoffs: true, FleetID: w.app.fleet, Dedicated: w.app.fleet != ""}
 	for _, name := range slices.Sorted(maps.Keys(w.performers)) {
 		action, target, _ := strings.Cut(name, ":")
 		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})

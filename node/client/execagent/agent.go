@@ -26,6 +26,10 @@ type Config struct {
 	// failure's error still includes its tail.
 	HideLog   bool
 	ExitCodes ExitCodes
+	// Unless Manifest.Version is set, the agent's version is a digest of Command, the scripts that it
+	// names, the files at or below Sources, and Revision.
+	Sources  []string
+	Revision string
 }
 
 // Agent runs a command for each task it is given.
@@ -38,6 +42,7 @@ type Agent struct {
 	effect bool
 	stdin  []byte // the command's input; nil: the lease
 
+	version *version       // nil if the manifest declares a version
 	steps   *stepServer    // set by Run; nil if commands cannot use steps
 	uploads sync.WaitGroup // goroutines that upload task logs
 }
@@ -70,6 +75,12 @@ func New(cfg Config) (*Agent, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	a := &Agent{cfg: cfg}
+	if cfg.Manifest.Version == "" {
+		var err error
+		if a.version, err = newVersion(&cfg); err != nil {
+			return nil, fmt.Errorf("execagent: %w", err)
+		}
+	}
 	a.abort, a.stop = context.WithCancel(context.Background())
 	return a, nil
 }
@@ -87,8 +98,16 @@ func (a *Agent) Run(ctx context.Context) error {
 	} else {
 		defer a.steps.stop()
 	}
-	err = a.cfg.Client.WorkWith(ctx, client.WorkConfig{Manifest: a.cfg.Manifest, Concurrency: a.cfg.Max, Credit: a.cfg.Max, Perform: a.perform,
-		Drain: a.cfg.Drain, Abort: a.abort.Done(), Grace: a.cfg.Grace, Logger: a.cfg.Logger})
+	work := client.WorkConfig{Manifest: a.cfg.Manifest, Concurrency: a.cfg.Max, Credit: a.cfg.Max, Perform: a.perform,
+		Drain: a.cfg.Drain, Abort: a.abort.Done(), Grace: a.cfg.Grace, Logger: a.cfg.Logger}
+	var watcher sync.WaitGroup
+	if a.version != nil {
+		work.Version = a.version.String
+		watcher.Go(func() { a.watchVersion(ctx) })
+	}
+	err = a.cfg.Client.WorkWith(ctx, work)
+	stop()
+	watcher.Wait()
 	a.uploads.Wait()
 	var e *api.Error
 	switch {
@@ -107,6 +126,9 @@ func (a *Agent) Abort() { a.stop() }
 // perform runs the command for one task. ctx is cancelled if the task is finished by another caller
 // or is reassigned.
 func (a *Agent) perform(ctx context.Context, t *client.Task) api.Settlement {
+	if !a.checkVersion(ctx) {
+		return api.Settlement{Verdict: api.VerdictRelease, NotDone: true, Error: "the agent's version changed"}
+	}
 	run := ctx
 	if a.cfg.Timeout > 0 {
 		var cancel context.CancelFunc

@@ -67,9 +67,14 @@ var (
 		hint:    "run quorate help certification for each test's requirements and a script that passes",
 	})
 	_ = declare(entry{
-		code: "test_too_long", status: 504, layer: 6, retry: api.RetryNo, local: true,
-		meaning: "The agent's tests did not finish within two minutes.",
-		hint:    "lower the time limit per test with --limit",
+		code: "checks_not_allowed", status: 403, layer: 6, retry: api.RetryNo, local: true,
+		meaning: "The owner of the host has not allowed a blueprint's checks, or no agent is there to run them.",
+		hint:    "on the host, run quorate blueprint agent, read the commands, and add --allow with their digest",
+	})
+	_ = declare(entry{
+		code: "checks_failed", status: 422, layer: 6, retry: api.RetryNo, local: true,
+		meaning: "The host lacks the blueprint's hardware, or one of the blueprint's checks failed.",
+		hint:    "fix the host or the blueprint, and verify it again",
 	})
 	_ = declare(entry{
 		code: "certificate_foreign", status: 422, layer: 6, retry: api.RetryNo, local: true,

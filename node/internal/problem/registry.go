@@ -26,6 +26,11 @@ var (
 		meaning: "The system description has a negative memory or disk size.",
 		hint:    "set ram_gb and disk_gb to 0 or more, in GB",
 	})
+	InvalidBlueprintRun = declare(entry{
+		code: "invalid_blueprint_run", status: 422, layer: 6, retry: api.RetryNo,
+		meaning: "The task is not a completed run of the blueprint's current checks.",
+		hint:    "run the checks again: quorate blueprint verify ID --agent AGENT",
+	})
 	blueprintNotFound = declare(entry{
 		code: "blueprint_not_found", status: 404, layer: 1, retry: api.RetryNo,
 		meaning: "No blueprint has this ID.",
@@ -43,7 +48,7 @@ var (
 	})
 	NotCertified = declare(entry{
 		code: "not_certified", status: 403, layer: 6, retry: api.RetryNo,
-		meaning: "The fleet requires a certificate that the agent does not have. A certificate lapses when it expires or when the agent's key, model or capabilities change.",
+		meaning: "The fleet requires a certificate that the agent does not have. A certificate lapses when it expires, when the agent's version or key changes, or when its results collapse.",
 		varies:  "The hint gives the command that tests the agent.",
 	})
 	certificateNotFound = declare(entry{

@@ -217,7 +217,15 @@ class App:
         for name, schedule in self._schedules.items():
             await put_rule(self._link.cluster, "schedule", name, self._link.fleet, schedule, forever=True)
 
-    def run(self, *, slots: int = 8, agent_id: str | None = None, name: str | None = None, drain: Duration = 5) -> None:
+    def run(
+        self,
+        *,
+        slots: int = 8,
+        agent_id: str | None = None,
+        name: str | None = None,
+        drain: Duration = 5,
+        version: str | None = None,
+    ) -> None:
         """Performs tasks until stop, SIGTERM or Ctrl-C. A signal that the program handles itself is left alone.
 
         Args:
@@ -225,6 +233,7 @@ class App:
             agent_id: A fixed ID, which only one process may use. Default: name and a random suffix.
             name: The prefix of the generated ID. Default: the host name.
             drain: How long handlers may continue after a stop. Their tasks are then released without using an attempt.
+            version: Identifies the worker's code, such as a commit. Evidence and certificates apply to one version.
         """
         replaced = {}
         if threading.current_thread() is threading.main_thread():
@@ -233,7 +242,7 @@ class App:
                     replaced[number] = signal.signal(number, self._signal_handler())
         loop = asyncio.new_event_loop()  # asyncio.run would wait for handlers that ignore their cancellation
         try:
-            loop.run_until_complete(self.run_async(slots=slots, agent_id=agent_id, name=name, drain=drain))
+            loop.run_until_complete(self.run_async(slots=slots, agent_id=agent_id, name=name, drain=drain, version=version))
         finally:
             loop.close()
             for number, previous in replaced.items():
@@ -254,7 +263,13 @@ class App:
         return handle
 
     async def run_async(
-        self, *, slots: int = 8, agent_id: str | None = None, name: str | None = None, drain: Duration = 5
+        self,
+        *,
+        slots: int = 8,
+        agent_id: str | None = None,
+        name: str | None = None,
+        drain: Duration = 5,
+        version: str | None = None,
     ) -> None:
         """Like run, but async handlers use the running loop, and no signal is handled. Cancelling it is an orderly stop."""
         if not self._handlers:
@@ -264,9 +279,8 @@ class App:
         if agent_id and name:
             raise ValueError("pass either agent_id or name")
         prefix = name or re.sub(r"[^\w.-]", "-", socket.gethostname())
-        options = WorkerOptions(
-            agent_id or f"{prefix}-{secrets.token_hex(6)}", not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules
-        )
+        worker_id = agent_id or f"{prefix}-{secrets.token_hex(6)}"
+        options = WorkerOptions(worker_id, not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules, version)
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)
         running = asyncio.wrap_future(start(worker.run()))

@@ -35,6 +35,7 @@ class WorkerOptions:
     slots: int
     drain: float
     prepare: Callable[[], Awaitable[None]]  # runs before the agent registers
+    version: str | None = None
 
 
 class Worker:
@@ -84,6 +85,8 @@ class Worker:
         manifest = {"agent_id": self._id, "capabilities": list(self._handlers), "takes_handoffs": True}
         if self._options.fleet:
             manifest |= {"fleet_id": self._options.fleet, "dedicated": True}
+        if self._options.version:
+            manifest["version"] = self._options.version
         await self._cluster.call("POST", "/v1/agents/register", manifest, patience=math.inf)
 
     async def _deregister(self) -> None:

@@ -40,20 +40,27 @@ func Match(list api.BlueprintList, s api.BlueprintSystem) api.BlueprintMatch {
 // fitOf grades a blueprint for a system. It returns "" if the blueprint is for another operating
 // system.
 func fitOf(b *api.Blueprint, s api.BlueprintSystem) string {
-	same := func(a string) bool { return strings.EqualFold(a, s.OS) }
 	switch {
-	case !slices.ContainsFunc(b.OS, same):
+	case !supportsOS(b, s):
 		return ""
 	case s.RAM < b.MinRAM:
 		return "insufficient_ram"
 	case s.Disk < b.MinDisk:
 		return "insufficient_disk"
-	case len(b.GPU) > 0 && !slices.ContainsFunc(b.GPU, func(g string) bool { return alike(g, s.GPU) }):
+	case !supportsGPU(b, s):
 		return "minimal"
 	case s.RAM >= max(b.RecommendedRAM, b.MinRAM):
 		return "optimal"
 	}
 	return "compatible"
+}
+
+func supportsOS(b *api.Blueprint, s api.BlueprintSystem) bool {
+	return slices.ContainsFunc(b.OS, func(os string) bool { return strings.EqualFold(os, s.OS) })
+}
+
+func supportsGPU(b *api.Blueprint, s api.BlueprintSystem) bool {
+	return len(b.GPU) == 0 || slices.ContainsFunc(b.GPU, func(g string) bool { return alike(g, s.GPU) })
 }
 
 // alike reports whether one GPU name is a prefix of the other, such as nvidia and nvidia-rtx-4090.

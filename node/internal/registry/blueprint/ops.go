@@ -44,8 +44,14 @@ var (
 			list, err := n.List(ctx, false)
 			return Match(list, s), err
 		})
-	_ = ops.Declare(Ops, "verify_blueprint", "POST /v1/blueprints/{id}/verify", "Mark a blueprint as verified.",
+	_ = ops.Declare(Ops, "verify_blueprint", "POST /v1/blueprints/{id}/verify", "Mark a blueprint as verified, or record the result of a task that ran its checks.",
 		ops.Operate, ops.ByHandler, func(n *Blueprints, ctx context.Context, in ops.ByID[api.BlueprintTrial]) (api.Blueprint, error) {
+			if in.Body.TaskID != "" && in.Body.System != "" {
+				return api.Blueprint{}, problem.InvalidBlueprintRun.Errorf("set either task_id or verified_system")
+			}
+			if in.Body.TaskID != "" {
+				return n.verifyByTask(ctx, in.ID, in.Body.TaskID)
+			}
 			return n.Verify(ctx, in.ID, in.Body.System)
 		})
 	_ = ops.Declare(Ops, "remove_blueprint", "DELETE /v1/blueprints/{id}", "Delete a blueprint.",

@@ -1,6 +1,7 @@
 package blueprint
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -26,7 +27,7 @@ func read(text string) (b api.Blueprint, err error) {
 	if err != nil {
 		return b, err
 	}
-	text = strings.ReplaceAll(string(plain), "\r\n", "\n")
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(plain))
 	at := frontMatter.FindStringSubmatchIndex(text)
 	if at == nil {
 		return b, errors.New("the blueprint must begin with YAML front matter between two --- lines")
@@ -38,7 +39,7 @@ func read(text string) (b api.Blueprint, err error) {
 	if b.ID == "" {
 		b.ID = slug(b.Name)
 	}
-	b.Verified, b.VerifiedBy, b.VerifiedDate, b.VerifiedSystem, b.Measured, b.Body = false, "", "", "", nil, strings.TrimSpace(body)
+	b.Body = strings.TrimSpace(body)
 	switch {
 	case !IsID(b.ID):
 		return b, fmt.Errorf("id %.80q: want 1 to %d lowercase letters, digits, dots and dashes", b.ID, maxIDBytes)
@@ -47,7 +48,7 @@ func read(text string) (b api.Blueprint, err error) {
 	case min(b.MinRAM, b.RecommendedRAM, b.MinDisk, b.ModelSizeB, b.TokensPerSec) < 0:
 		return b, errors.New("sizes and speeds must not be negative")
 	}
-	return b, nil
+	return b, validateChecks(b.Checks)
 }
 
 var (
@@ -59,6 +60,13 @@ var (
 func readFields(front string) (api.Blueprint, error) {
 	var x struct {
 		Speed any `json:"tokens_per_sec"` // declared first, so that errors are not blamed on the embedded field
+		// A file's claims of verification are discarded, whatever their types.
+		Verified       any `json:"verified"`
+		VerifiedBy     any `json:"verified_by"`
+		VerifiedDate   any `json:"verified_date"`
+		VerifiedSystem any `json:"verified_system"`
+		Runs           any `json:"runs"`
+		Measured       any `json:"measured"`
 		api.Blueprint
 	}
 	doc, err := yamlfile.Parse([]byte(front))
@@ -71,6 +79,15 @@ func readFields(front string) (api.Blueprint, error) {
 	}
 	if e := jsontext.Take(raw, &x); e != nil {
 		return x.Blueprint, errors.New(e.Detail)
+	}
+	var strict struct { // a misspelt expect would let a check pass
+		Checks []json.RawMessage `json:"checks"`
+	}
+	_ = json.Unmarshal(raw, &strict) // it was decoded above
+	for i, check := range strict.Checks {
+		if e := jsontext.Decode(check, new(api.BlueprintCheck)); e != nil {
+			return x.Blueprint, fmt.Errorf("check %d: %s", i+1, e.Detail)
+		}
 	}
 	switch speed := x.Speed.(type) {
 	case nil:

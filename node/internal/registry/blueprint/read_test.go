@@ -9,7 +9,7 @@ const minimal = "---\nname: n\nmodel: m\nos: &os [linux]\ngpu: *os\n"
 
 func TestFrontMatterAsEditorsSaveIt(t *testing.T) {
 	plain := minimal + "---\n"
-	for _, text := range []string{minimal + "---", "\n" + plain, strings.ReplaceAll(plain, "\n", " \r\n"), "\xff\xfe" + strings.Join(strings.Split(plain, ""), "\x00") + "\x00"} {
+	for _, text := range []string{minimal + "---", "\n" + plain, strings.ReplaceAll(plain, "\n", "\r"), strings.ReplaceAll(plain, "\n", " \r\n"), "\xff\xfe" + strings.Join(strings.Split(plain, ""), "\x00") + "\x00"} {
 		if b, err := read(text); err != nil || b.Name != "n" || len(b.GPU) != 1 {
 			t.Errorf("%q: %+v, %v", text, b, err)
 		}
@@ -24,6 +24,30 @@ func TestSpeedAsText(t *testing.T) {
 		b, err := read(minimal + `tokens_per_sec: "` + claim + "\"\n---\n")
 		if err != nil || b.TokensPerSec != want || b.TokensPerSecText != claim {
 			t.Errorf("%s: %+v, %v", claim, b, err)
+		}
+	}
+}
+
+func TestClaimsOfVerificationAreDiscarded(t *testing.T) {
+	b, err := read(minimal + "verified: yes\nverified_date: 2026\nruns: [{passed: true}]\nmeasured: often\n---\n")
+	if err != nil || b.Verified || b.VerifiedDate != "" || b.Runs != nil || b.Measured != nil {
+		t.Errorf("%+v, %v", b, err)
+	}
+}
+
+func TestInvalidChecks(t *testing.T) {
+	for checks, want := range map[string]string{
+		`[{name: a}]`:                                        "run and a name",
+		`[{name: a, run: x, expects: y}]`:                    "expects",
+		`[{name: a, run: x}, {name: a, run: y}]`:             "is in use",
+		`[{name: a, run: "rm x\recho"}]`:                     "control characters",
+		`[{name: a, run: "x\u202e"}]`:                        "control characters",
+		`[{name: a, run: x, metric: watts}]`:                 "unknown metric",
+		`[{name: a, run: x, timeout_seconds: 3601}]`:         "between 0 and 3600",
+		"[" + strings.Repeat("{name: a, run: x},", 17) + "]": "the limit is 16",
+	} {
+		if _, err := read(minimal + "checks: " + checks + "\n---\n"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", checks, err, want)
 		}
 	}
 }

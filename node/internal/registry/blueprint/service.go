@@ -3,9 +3,12 @@ package blueprint
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"hash/fnv"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,11 +25,16 @@ type Blueprints struct {
 	// Measured returns the measured performance of the agents that use each blueprint, by blueprint
 	// ID. It counts only the agents that the caller may see.
 	Measured func(*api.Caller) map[string]*api.BlueprintMeasure
+
+	task TaskReader
 }
 
+// TaskReader returns a task, after waiting up to the given time for it to finish.
+type TaskReader func(ctx context.Context, id string, wait time.Duration) (api.Task, error)
+
 // New returns a Blueprints and registers its RPC handler.
-func New(r *route.Router, measured func(*api.Caller) map[string]*api.BlueprintMeasure) *Blueprints {
-	n := &Blueprints{r, measured}
+func New(r *route.Router, measured func(*api.Caller) map[string]*api.BlueprintMeasure, task TaskReader) *Blueprints {
+	n := &Blueprints{r, measured, task}
 	route.Handle(r, route.MethodBlueprints, n.readLocal)
 	return n
 }
@@ -121,29 +129,64 @@ func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlue
 			return none, err
 		}
 	}
-	switch old, err := n.Get(api.WithCaller(ctx, api.Caller{}), b.ID); {
-	case err != nil && problem.From(err).Code != "blueprint_not_found":
-		return none, err
-	case err != nil:
-	case old.FleetID != caller.Fleet && (caller.Fleet != "" || !caller.Sees(old.FleetID)):
-		return none, problem.BlueprintTaken.Errorf("blueprint ID %s is in use", b.ID)
-	case old.Verified:
-		return none, problem.BlueprintVerified.Errorf("blueprint %s is verified", b.ID)
-	default:
-		b.FleetID = old.FleetID
+	for {
+		if err := n.AwaitControl(ctx); err != nil {
+			return none, err
+		}
+		var old api.Blueprint
+		var was []byte
+		n.Control.View(func(c *ledger.Control) { old, was = Lookup(c, b.ID) })
+		switch {
+		case was == nil:
+			b.FleetID = caller.Fleet
+		case old.FleetID != caller.Fleet && (caller.Fleet != "" || !caller.Sees(old.FleetID)):
+			return none, problem.BlueprintTaken.Errorf("blueprint ID %s is in use", b.ID)
+		case old.Verified:
+			return none, problem.BlueprintVerified.Errorf("blueprint %s is verified", b.ID)
+		default:
+			b.FleetID = old.FleetID
+		}
+		if err := n.put(ctx, &b, was); !errors.Is(err, errChanged) {
+			return api.SubmittedBlueprint{Status: "submitted", ID: b.ID}, err
+		}
 	}
-	return api.SubmittedBlueprint{Status: "submitted", ID: b.ID}, n.put(ctx, &b)
 }
 
 // Verify marks a blueprint as tested on the given system.
 func (n *Blueprints) Verify(ctx context.Context, id, system string) (api.Blueprint, error) {
-	b, err := n.owned(ctx, id)
-	if err != nil {
-		return b, err
+	if _, err := n.owned(ctx, id); err != nil {
+		return api.Blueprint{}, err
 	}
-	b.Verified, b.VerifiedBy, b.VerifiedSystem = true, api.CallerOf(ctx).Name, spec.SanitizeText(system)
-	b.VerifiedDate, b.Measured = spec.TimeOf(n.LedgerMillis()).Format(time.DateOnly), nil
-	return b, n.put(ctx, &b)
+	return n.update(ctx, id, func(b *api.Blueprint) error {
+		n.markVerified(ctx, b, spec.SanitizeText(system))
+		return nil
+	})
+}
+
+func (n *Blueprints) markVerified(ctx context.Context, b *api.Blueprint, system string) {
+	b.Verified, b.VerifiedBy, b.VerifiedSystem = true, api.CallerOf(ctx).Name, system
+	b.VerifiedDate = spec.TimeOf(n.LedgerMillis()).Format(time.DateOnly)
+}
+
+// update changes a stored blueprint. It starts again if another request changes the blueprint first.
+func (n *Blueprints) update(ctx context.Context, id string, change func(*api.Blueprint) error) (api.Blueprint, error) {
+	for {
+		if err := n.AwaitControl(ctx); err != nil {
+			return api.Blueprint{}, err
+		}
+		var b api.Blueprint
+		var was []byte
+		n.Control.View(func(c *ledger.Control) { b, was = Lookup(c, id) })
+		if mine := api.CallerOf(ctx).Fleet; was == nil || mine != "" && b.FleetID != mine {
+			return api.Blueprint{}, problem.NoBlueprint(id)
+		}
+		if err := change(&b); err != nil {
+			return api.Blueprint{}, err
+		}
+		if err := n.put(ctx, &b, was); !errors.Is(err, errChanged) {
+			return b, err
+		}
+	}
 }
 
 // owned returns a blueprint that the caller may change.
@@ -155,15 +198,31 @@ func (n *Blueprints) owned(ctx context.Context, id string) (api.Blueprint, error
 	return b, err
 }
 
-func (n *Blueprints) put(ctx context.Context, b *api.Blueprint) error {
+var errChanged = errors.New("the blueprint has changed")
+
+// put stores a blueprint, without the oldest runs if it is too large. It returns errChanged unless
+// the stored text is was.
+func (n *Blueprints) put(ctx context.Context, b *api.Blueprint, was []byte) error {
 	text, err := json.Marshal(b)
+	for err == nil && len(text) > ledger.MaxDocumentBytes && len(b.Runs) > 1 {
+		b.Runs = b.Runs[:len(b.Runs)-1]
+		text, err = json.Marshal(b)
+	}
 	if err != nil {
 		return problem.Internal(err)
 	}
 	if len(text) > ledger.MaxDocumentBytes {
 		return problem.PayloadTooLarge("the blueprint", len(text), ledger.MaxDocumentBytes)
 	}
-	return n.change(ctx, b.ID, &ledger.DocumentPut{Name: ledger.ClassBlueprint + "/" + b.ID, Text: text, By: api.CallerOf(ctx).Name})
+	name, by := ledger.ClassBlueprint+"/"+b.ID, api.CallerOf(ctx).Name
+	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
+		return n.change(ctx, b.ID, &ledger.DocumentPut{Name: name, Text: text, By: by})
+	}
+	swap := &ledger.DocumentSwap{Name: name, Text: text, By: by}
+	if was != nil {
+		swap.Was = sha256.Sum256(was)
+	}
+	return n.change(ctx, b.ID, swap)
 }
 
 // Remove deletes a blueprint.
@@ -183,15 +242,52 @@ func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) er
 	if err := n.Upgraded(ctx, "blueprints"); err != nil {
 		return err
 	}
-	return n.CommitControl(ctx, c, problem.RefusedOr(problem.NoBlueprint(id)))
+	changed := false
+	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
+		changed = o.Code == ledger.Exists
+		return problem.RefusedOr(problem.NoBlueprint(id))(o)
+	})
+	if changed {
+		return errChanged
+	}
+	if err == nil {
+		n.Propagate(ctx) // certificate requirements depend on verified blueprints
+	}
+	return err
+}
+
+// Lookup returns a stored blueprint and its encoding, which is nil if there is none.
+func Lookup(c *ledger.Control, id string) (b api.Blueprint, stored []byte) {
+	for _, x := range c.Documents(ledger.ClassBlueprint) {
+		if x.Name == ledger.ClassBlueprint+"/"+id {
+			_ = json.Unmarshal(x.Text, &b) // put encoded it
+			return b, x.Text
+		}
+	}
+	return b, nil
+}
+
+// Verified returns the set of the IDs of verified blueprints.
+func Verified(c *ledger.Control) map[string]bool {
+	ids := map[string]bool{}
+	for _, x := range c.Documents(ledger.ClassBlueprint) {
+		var b struct {
+			ID       string `json:"id"`
+			Verified bool   `json:"verified"`
+		}
+		if json.Unmarshal(x.Text, &b) == nil && b.Verified {
+			ids[b.ID] = true
+		}
+	}
+	return ids
 }
 
 // Named returns the blueprint ID that appears in an agent's capabilities (as action@blueprint), or "" if
-// there is none.
+// there is none. The copies for the manifest's blueprint come last.
 func Named(caps []ledger.CapabilitySpec) string {
-	for i := range caps {
-		if _, id, ok := strings.Cut(caps[i].Action, "@"); ok {
-			return id
+	for _, c := range slices.Backward(caps) {
+		if at := strings.LastIndexByte(c.Action, '@'); at >= 0 {
+			return c.Action[at+1:]
 		}
 	}
 	return ""

@@ -165,12 +165,12 @@ func TestFleetRestrictionExpires(t *testing.T) {
 // checkModelChange checks that ada loses its certificate when it checkModelChange its model.
 func (c *certifiedFleet) checkModelChange(refused string) {
 	c.register() // an identical manifest changes nothing
-	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || !got.Certified || got.Tier != api.TierReady || got.Expires == nil {
+	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || got.Certified || !got.Valid || got.Tier != api.TierReady || got.Expires == nil {
 		c.T().Errorf("%+v, %v", got, err)
 	}
 	c.ada.Metadata = json.RawMessage(`{"model":"m-2"}`)
 	c.register()
-	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || got.Certified || got.Why != "its model changed" {
+	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || got.Valid || got.Why != "its model changed" {
 		c.T().Errorf("with another model: %+v, %v", got, err)
 	}
 	if _, err := c.certify(); nodetest.Code(err) != "test_outdated" {

@@ -6,8 +6,12 @@
 // a fleet reserved for that agent. The best tier that the report earns is stored in the control
 // shard, whose audit record lets third parties verify it.
 //
-// A certificate applies to an agent as it was tested. The ledger revokes it when the agent's key or
-// capabilities change, and package agents revokes it when the model changes.
+// A report on the owner's eval set lists no tasks. Its score is checked against the verdicts on all
+// the tasks of that fleet (cases.go).
+//
+// A certificate applies to the version of the agent that was tested. The ledger revokes it when the
+// agent's key or capabilities change, package agents when the model changes, and review.go when the
+// evidence of that version collapses.
 //
 // This package also stores each fleet's certification requirements. Package agents enforces them
 // when it assigns work.

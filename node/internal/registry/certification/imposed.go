@@ -1,6 +1,7 @@
 package certification
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -18,8 +19,13 @@ func (n *Certificates) changeDemands(ctx context.Context, in api.FleetCertificat
 	if err != nil {
 		return in, err
 	}
+	meets := func(d api.TierDemand) bool {
+		return slices.ContainsFunc(in.Demands, func(x api.TierDemand) bool {
+			return x.Capability == d.Capability && x.Tier == d.Tier && (d.EvalSet == "" || x.EvalSet == d.EvalSet && cmp.Or(x.MinScore, api.DefaultMinScore) >= d.MinScore)
+		})
+	}
 	c := fleet.Change{Fleet: in.FleetID, Setting: "certification", Remove: remove,
-		MeetsDefault: !slices.ContainsFunc(every.Demands, func(d api.TierDemand) bool { return !slices.Contains(in.Demands, d) })}
+		MeetsDefault: !slices.ContainsFunc(every.Demands, func(d api.TierDemand) bool { return !meets(d) })}
 	err = n.agents.Fleets().Change(ctx, c, func() (err error) {
 		in, err = n.SetDemands(ctx, in, remove)
 		return err

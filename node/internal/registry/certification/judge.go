@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/blueprint"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
@@ -31,16 +32,20 @@ var expectedStates = map[string]ledger.State{
 	api.TestDocumenter: ledger.StateCompleted, api.TestOrchestrator: ledger.StateCompleted, api.TestAuditor: ledger.StateCompleted,
 }
 
-// tiers lists the required tests of each tier, highest tier first. The first tier also requires that no test
-// failed.
+// tiers lists the sets of tests that earn each tier, highest tier first. The tier certified also
+// requires that no test failed.
 var tiers = []struct {
 	tier ledger.Tier
 	need []string
 }{
+	{ledger.TierCertified, []string{api.TestReachable, api.TestCases, api.TestSecret}},
 	{ledger.TierCertified, []string{api.TestReachable, api.TestWork, api.TestSchema, api.TestLease, api.TestNodeLoss, api.TestFenced, api.TestDoubt, api.TestSecret, api.TestRefusal}},
 	{ledger.TierReady, []string{api.TestReachable, api.TestWork}},
 	{ledger.TierBlueprint, []string{api.TestBlueprint, api.TestWork}},
 }
+
+// essential lists the tests that an agent must pass for any tier, if its report has them.
+var essential = []string{api.TestCases, api.TestWork, api.TestSchema, api.TestSecret}
 
 // Certify issues the best certificate that a test report earns.
 func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest) (api.Certificate, error) {
@@ -61,7 +66,7 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	if err := n.AwaitControl(ctx); err != nil {
 		return none, err
 	}
-	c, err := n.checkTestedAgent(&r)
+	c, a, err := n.checkTestedAgent(&r)
 	if err != nil {
 		return none, err
 	}
@@ -69,29 +74,45 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	if err != nil {
 		return none, err
 	}
+	eval, err := n.verifyCases(ctx, &r, a.Capabilities)
+	if err != nil {
+		return none, err
+	}
 	if c.Tier = earned(&r, passed); c.Tier == ledger.TierNone {
-		return none, problem.NotEarned.Errorf("agent %s did not pass %s", r.AgentID, strings.Join(missing(passed), ", "))
+		return none, problem.NotEarned.Errorf("agent %s did not pass %s", r.AgentID, strings.Join(missing(&r, passed), ", "))
+	}
+	if why := n.collapse(a.ID, ledger.AgentVersion(a.Manifest), []ledger.TestResult{{EvalResult: eval}}); why != "" {
+		return none, problem.NotEarned.Errorf("agent %s passed the tests, but %s", r.AgentID, why).WithHint("fix the agent, which makes it a new version, or let it earn good results with quorate eval")
 	}
 	c.Evidence, c.Passed, c.By, c.LifeMillis = sha256.Sum256(in.Report), strings.Join(passed, " "), in.By, api.CertificateLife.Milliseconds()
-	if err := n.change(ctx, r.AgentID, c); err != nil {
+	var cmd ledger.Command = c
+	if r.Eval != nil || n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		if err := n.RequireFormat(ctx, ledger.Format3, "certificates for eval sets"); err != nil {
+			return none, err
+		}
+		cmd = &ledger.CertifyVersion{Certify: *c, Eval: eval}
+	}
+	if err := n.change(ctx, r.AgentID, cmd); err != nil {
 		return none, err
 	}
 	return n.Certificate(ctx, r.AgentID)
 }
 
 // checkTestedAgent checks that the agent's current registration matches the one tested, and returns a partly
-// filled command.
-func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, error) {
+// filled command and the registration.
+func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, *ledger.Agent, error) {
 	c := &ledger.Certify{Agent: r.AgentID}
+	var a ledger.Agent
 	var m api.Manifest
+	var runs api.Blueprint
 	var alone string
 	var can []string
 	found := false
 	n.Control.View(func(x *ledger.Control) {
-		var a ledger.Agent
 		if a, found = x.Agent(r.AgentID); found {
 			c.Incarnation = a.Incarnation
 			_ = json.Unmarshal(a.Manifest, &m) // validated at registration
+			runs, _ = blueprint.Lookup(x, m.Blueprint)
 		}
 		if id, ok := x.Identity(r.AgentID); ok {
 			c.Key = id.Key
@@ -109,19 +130,23 @@ func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, err
 	slices.Sort(said)
 	slices.Sort(can)
 	c.Model = m.Model()
+	version, runsBlueprint := ledger.AgentVersion(a.Manifest), runs.Verified && (c.Model == "" || c.Model == runs.Model) && (runs.FleetID == "" || runs.FleetID == m.FleetID)
+	var err error
 	switch {
 	case !found:
-		return nil, problem.NoAgent(r.AgentID)
+		err = problem.NoAgent(r.AgentID)
 	case alone != r.AgentID:
-		return nil, problem.InvalidReport.Errorf("fleet %.64q is not reserved for agent %s, so another agent may have run its tasks", r.FleetID, r.AgentID)
-	case m.Blueprint == "" && slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Name == api.TestBlueprint && t.Outcome == api.TestPassed }):
-		return nil, problem.InvalidReport.Errorf("agent %s does not declare a blueprint", r.AgentID)
+		err = problem.InvalidReport.Errorf("fleet %.64q is not reserved for agent %s, so another agent may have run its tasks", r.FleetID, r.AgentID)
+	case !runsBlueprint && slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Name == api.TestBlueprint && t.Outcome == api.TestPassed }):
+		err = problem.InvalidReport.Errorf("agent %s does not declare a blueprint that is verified for its model and fleet", r.AgentID)
 	case c.Model != r.Model:
-		return nil, problem.TestOutdated(fmt.Sprintf("agent %s uses model %q, but %q was tested", r.AgentID, c.Model, r.Model))
+		err = problem.TestOutdated(fmt.Sprintf("agent %s uses model %q, but %q was tested", r.AgentID, c.Model, r.Model))
 	case !slices.Equal(said, can):
-		return nil, problem.TestOutdated(fmt.Sprintf("agent %s has capabilities %s, but was tested with %s", r.AgentID, strings.Join(can, ", "), strings.Join(said, ", ")))
+		err = problem.TestOutdated(fmt.Sprintf("agent %s has capabilities %s, but was tested with %s", r.AgentID, strings.Join(can, ", "), strings.Join(said, ", ")))
+	case r.Version != "" && r.Version != version: // earlier clients send none
+		err = problem.TestOutdated(fmt.Sprintf("agent %s runs version %s, but %.64q was tested", r.AgentID, version, r.Version))
 	}
-	return c, nil
+	return c, &a, err
 }
 
 // verifyTests checks a report against the tasks that it lists, and returns the names of the passed tests.
@@ -135,7 +160,7 @@ func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (pass
 		}
 		end, ofTasks := expectedStates[t.Name]
 		switch {
-		case !ofTasks && t.Name != api.TestReachable && t.Name != api.TestBlueprint:
+		case !ofTasks && t.Name != api.TestReachable && t.Name != api.TestBlueprint && t.Name != api.TestCases:
 			return nil, problem.InvalidReport.Errorf("unknown test %.64q", t.Name)
 		case slices.Contains(passed, t.Name):
 			return nil, problem.InvalidReport.Errorf("test %s is listed twice", t.Name)
@@ -173,7 +198,13 @@ func heldBy(t *api.Task, agent, test string) bool {
 }
 
 func earned(r *api.TestReport, passed []string) ledger.Tier {
-	failed := slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Outcome == api.TestFailed })
+	failed := false
+	for _, t := range r.Tests {
+		if t.Outcome != api.TestPassed && slices.Contains(essential, t.Name) {
+			return ledger.TierNone
+		}
+		failed = failed || t.Outcome == api.TestFailed
+	}
 	for _, x := range tiers {
 		has := !slices.ContainsFunc(x.need, func(name string) bool { return !slices.Contains(passed, name) })
 		if has && !(failed && x.tier == ledger.TierCertified) {
@@ -183,12 +214,16 @@ func earned(r *api.TestReport, passed []string) ledger.Tier {
 	return ledger.TierNone
 }
 
-// missing returns the tests still needed for the "ready" tier.
-func missing(passed []string) (names []string) {
-	for _, name := range tiers[1].need {
-		if !slices.Contains(passed, name) {
-			names = append(names, name)
+// missing returns the tests that keep a report from earning any tier.
+func missing(r *api.TestReport, passed []string) (names []string) {
+	need := []string{api.TestReachable, api.TestWork}
+	if r.Eval != nil {
+		need = slices.Clone(tiers[0].need)
+	}
+	for _, t := range r.Tests {
+		if (slices.Contains(essential, t.Name) || r.Eval != nil && t.Outcome == api.TestFailed) && !slices.Contains(need, t.Name) {
+			need = append(need, t.Name)
 		}
 	}
-	return names
+	return slices.DeleteFunc(need, func(name string) bool { return slices.Contains(passed, name) })
 }

@@ -24,12 +24,8 @@ var _ = ops.Manage(Ops, ops.Kind[requirementsObject]{
 func (n *Certificates) storedRequirements(context.Context) (all []requirementsObject, err error) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Demands() {
-			r := requirementsObject{FleetID: x.Fleet, OnlyAgent: x.Only}
-			for _, d := range x.List {
-				r.Demands = append(r.Demands, api.TierDemand{Capability: d.Capability, Tier: d.Tier.String()})
-			}
 			if x.EndMillis == 0 {
-				all = append(all, r)
+				all = append(all, requirementsObject{FleetID: x.Fleet, Demands: shownDemands(&x), OnlyAgent: x.Only})
 			}
 		}
 	})

@@ -9,10 +9,12 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/registry/identity"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -24,11 +26,14 @@ type Certificates struct {
 	agents *agents.Agents
 	ids    *identity.Identities
 	tasks  *tasks.Tasks
+
+	evidence    *trust.Service
+	versionKeys resource.Kind[versionKey]
 }
 
 // New returns a Certificates.
-func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.Tasks) *Certificates {
-	return &Certificates{r, a, ids, t}
+func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.Tasks, evidence *trust.Service, store *resource.Store) *Certificates {
+	return &Certificates{r, a, ids, t, evidence, resource.NewKind[versionKey](store, "version-key")}
 }
 
 func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certificate {
@@ -37,6 +42,17 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 		Record: fmt.Sprintf("%d/%d", spec.ControlShard, x.Record)}
 	if out.Valid = out.Why == ""; x.Key != [32]byte{} {
 		out.PublicKey = "ed25519:" + hex.EncodeToString(x.Key[:])
+	}
+	if x.Tested != nil {
+		out.Version = x.Tested.Version
+	}
+	for _, r := range x.Results() {
+		if r.Set == "" {
+			out.SuiteTier = r.Tier.String()
+			continue
+		}
+		out.Evals = append(out.Evals, api.CertifiedEval{Capability: r.Capability, EvalSet: r.Set, Cases: int(r.Cases), Correct: int(r.Correct),
+			Score: float64(r.Correct) / float64(r.Cases), MinScore: float64(r.MinScore) / ledger.FullScore})
 	}
 	return out
 }
@@ -96,13 +112,15 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 // not certified.
 func (n *Certificates) Certification(ctx context.Context, agent string) (api.Certification, error) {
 	c, err := n.Certificate(ctx, agent)
-	out := api.Certification{Platform: agent, Certified: c.Valid, Why: c.Why}
+	out := api.Certification{Platform: agent, Certified: c.Valid && c.Tier == api.TierCertified, Valid: c.Valid, Why: c.Why}
 	switch e := problem.From(err); {
 	case err != nil && e.Code == problem.NoCertificate("").Code:
 		out.Why = e.Detail
 		return out, nil
 	case err != nil:
 		return out, err
+	case c.Valid && !out.Certified:
+		out.Why = "its tier is " + c.Tier
 	}
 	out.Tier, out.Issued, out.Expires = c.Tier, &c.IssuedAt, &c.ExpiresAt
 	return out, nil
@@ -149,9 +167,7 @@ func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCert
 			return
 		}
 		x := &list[i]
-		for _, d := range x.List {
-			out.Demands = append(out.Demands, api.TierDemand{Capability: d.Capability, Tier: d.Tier.String()})
-		}
+		out.Demands = append(out.Demands, shownDemands(x)...)
 		if out.OnlyAgent = x.Only; x.EndMillis != 0 {
 			out.EndsAt = spec.TimePtr(x.EndMillis)
 		}
@@ -160,6 +176,38 @@ func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCert
 		}
 	})
 	return out, nil
+}
+
+func shownDemands(x *ledger.Demands) (list []api.TierDemand) {
+	for i, d := range x.List {
+		e := x.Eval(i)
+		list = append(list, api.TierDemand{Capability: d.Capability, Tier: d.Tier.String(), EvalSet: e.Set, MinScore: float64(e.MinScore) / ledger.FullScore})
+	}
+	return list
+}
+
+// withDemands returns the command that sets c with the given requirements.
+func (n *Certificates) withDemands(ctx context.Context, c *ledger.FleetDemands, list []api.TierDemand) (ledger.Command, error) {
+	evals := make([]ledger.EvalDemand, len(list))
+	for i, d := range list {
+		if err := pattern.CheckCapability(d.Capability); err != nil {
+			return nil, problem.InvalidDemand.Errorf("%v", err)
+		}
+		tier, err := ledger.ParseTier(d.Tier)
+		if err != nil {
+			return nil, problem.UnknownTier(d.Tier, tierNames)
+		}
+		if d.EvalSet != "" || d.MinScore != 0 {
+			if evals[i], err = evalDemandOf(d.EvalSet, d.MinScore); err != nil {
+				return nil, problem.InvalidDemand.Errorf("%v", err)
+			}
+		}
+		c.List = append(c.List, ledger.Demand{Capability: d.Capability, Tier: tier})
+	}
+	if !slices.ContainsFunc(evals, func(e ledger.EvalDemand) bool { return e.Set != "" }) {
+		return c, nil
+	}
+	return &ledger.FleetEvalDemands{FleetDemands: *c, Evals: evals}, n.RequireFormat(ctx, ledger.Format3, "required eval sets")
 }
 
 // SetDemands replaces a fleet's certification requirements. If remove is true, it resets them to
@@ -192,34 +240,15 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 		return in, problem.InvalidDemand.Errorf("fleet_id %.64q is a pattern; name one fleet, or use * alone to set the default", in.FleetID)
 	}
 	c.LifeMillis = int64(in.Seconds * 1000)
-	for _, d := range in.Demands {
-		if err := pattern.CheckCapability(d.Capability); err != nil {
-			return in, problem.InvalidDemand.Errorf("%v", err)
-		}
-		tier, err := ledger.ParseTier(d.Tier)
-		if err != nil {
-			return in, problem.UnknownTier(d.Tier, tierNames)
-		}
-		c.List = append(c.List, ledger.Demand{Capability: d.Capability, Tier: tier})
+	cmd, err := n.withDemands(ctx, c, in.Demands)
+	if err != nil {
+		return in, err
 	}
-	if err := n.change(ctx, "", c); err != nil {
+	if err := n.change(ctx, "", cmd); err != nil {
 		if e := problem.From(err); e.Code == "invalid_report" {
 			return in, problem.InvalidDemand.Errorf("%s", e.Detail)
 		}
 		return in, err
 	}
 	return n.Demands(ctx, in.FleetID)
-}
-
-// Check adds the status of certificates to the doctor report.
-func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
-	counts, lost := 0, 0
-	n.Control.View(func(c *ledger.Control) {
-		for _, x := range c.Certificates() {
-			if counts++; x.Worthless(c.Cluster().ID, n.LedgerMillis()) != "" {
-				lost++
-			}
-		}
-	})
-	add(6, "certification", "ok", "", "agents with a valid certificate: %d; with an expired or revoked one: %d", counts-lost, lost)
 }

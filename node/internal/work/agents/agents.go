@@ -187,7 +187,9 @@ func (n *Agents) agentsHere(ctx context.Context, q agentsRequest) ([]api.Agent, 
 		}
 		if q.ID != "" {
 			if a, ok := c.Agent(q.ID); ok {
-				add(a)
+				if add(a); len(out) > 0 {
+					out[0].AgentVersion = ledger.AgentVersion(a.Manifest)
+				}
 			}
 			return
 		}

@@ -120,16 +120,17 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 		}
 		return onlyClass(agent)
 	}
-	g := guardOf(0, of.tierOf(b.Fleet, b.Capability))
+	need := of.required(b.Fleet, b.Capability)
+	g := guardOf(0, need.tier)
 	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.rules.Approves(b.Fleet, b.Capability) {
 		if g |= t; of.resultsOf(b.Fleet) > 0 {
-			return provenClass(g, of.resultsOf(b.Fleet), n.scopedCapability(b))
+			return provenClass(g, of.resultsOf(b.Fleet), &need, n.scopedCapability(b))
 		}
 	}
 	if g == 0 {
 		return n.scopedCapability(b)
 	}
-	return sched.Guarded(g, n.scopedCapability(b))
+	return sched.Labeled(g, need.labels(), n.scopedCapability(b))
 }
 
 // trusted returns caps plus a guarded copy of them for each requirement that the agent meets.
@@ -138,18 +139,13 @@ func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []str
 	if of == nil {
 		return caps
 	}
-	score, tier, out := 0.0, ledger.TierNone, slices.Clone(caps)
+	score, offers, out := 0.0, n.certifiedOffers(of, agent, caps), slices.Clone(caps)
 	if len(of.trust) > 0 {
 		score = n.scoreOf(ctx, agent)
 	}
-	if len(of.fleets) > 0 {
-		tier = n.certifiedAs(agent)
-	}
 	for _, g := range of.guards {
-		if trust, needs := guardParts(g); needs <= tier && (trust == 0 || score >= guards[trust-1].score) {
-			for _, c := range caps {
-				out = append(out, sched.Guarded(g, c))
-			}
+		if trust, needs := guardParts(g); trust == 0 || score >= guards[trust-1].score {
+			out = appendGuarded(out, g, needs, offers)
 		}
 	}
 	out = append(out, n.proven(of, agent, out)...)

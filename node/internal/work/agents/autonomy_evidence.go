@@ -13,12 +13,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A fleet with a minimum of evidence queues its unapproved tasks in classes whose guard has the bit provenGuard,
-// and whose name starts with that minimum. An agent gets such a copy only of the exact capabilities that it has
-// proved, never of a wildcard.
-
-// provenGuard is set together with a trust tier, so it differs from onlyGuard.
-const provenGuard = 1 << 4
+// A fleet with a minimum of evidence queues its unapproved tasks in classes that have the minimum as a label. An
+// agent gets such a copy only of the exact capabilities that it has proved, never of a wildcard.
 
 // proofRule is a trust tier together with a minimum number of results.
 type proofRule struct {
@@ -26,17 +22,14 @@ type proofRule struct {
 	results int
 }
 
-func provenClass(guard uint8, results int, capability string) string {
-	return sched.Guarded(guard|provenGuard, strconv.Itoa(results)+"/"+capability)
+// provenClass returns the class for a minimum of results, in addition to a guard and a certificate.
+func provenClass(guard uint8, results int, q *qualification, capability string) string {
+	return sched.Labeled(guard, append(q.labels(), "results>"+strconv.Itoa(results)), capability)
 }
 
-// CapabilityOf returns the capability of a scheduler class, without its guard and scope.
+// CapabilityOf returns the capability of a scheduler class, without its guard, labels and scope.
 func CapabilityOf(class string) string {
-	name := sched.Unguarded(class)
-	if name != class && class[0] > provenGuard {
-		_, name, _ = strings.Cut(name, "/")
-	}
-	name, _, _ = sched.CutScope(name)
+	name, _, _ := sched.CutScope(sched.Unguarded(class))
 	return name
 }
 
@@ -65,16 +58,16 @@ func (n *Agents) proven(of *requirements, agent string, guarded []string) (out [
 	if len(of.proofs) == 0 {
 		return nil
 	}
-	record := n.scores.Record(agent, n.LedgerMillis())
+	record, held := n.scores.Record(agent, n.LedgerMillis()), n.certificateOf(of, agent)
 	for _, capability := range record.Capabilities() {
-		proof := record.Proof(capability)
+		proof, certified := record.Proof(capability), held.proves(of, capability)
 		for _, rule := range of.proofs {
 			if !proof.Meets(rule.results, guards[rule.trust-1].score) {
 				continue
 			}
 			for _, g := range of.guards {
 				if trust, _ := guardParts(g); trust == rule.trust && sched.Matches(guarded, sched.Guarded(g, capability)) {
-					out = append(out, provenClass(g, rule.results, capability))
+					out = append(out, provenClass(g, rule.results, &certified, capability))
 				}
 			}
 		}

@@ -1,6 +1,8 @@
 package agents
 
 import (
+	"math"
+
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/registry/blueprint"
@@ -19,28 +21,28 @@ func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.Capability
 	return caps
 }
 
-// ByBlueprint returns the attempt statistics of the agents that the caller may see, grouped by blueprint.
+// ByBlueprint sums the evidence of the agents that the caller may see, grouped by blueprint. Only an
+// agent's registered version counts, because an earlier one may have run another blueprint.
 func (n *Agents) ByBlueprint(caller *api.Caller) map[string]*api.BlueprintMeasure {
-	out := map[string]*api.BlueprintMeasure{}
+	runs := map[string][]ledger.Agent{}
 	n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
-			id := blueprint.Named(a.Capabilities)
-			if id == "" || !n.fleets.HomeOf(&a).VisibleTo(caller) {
-				continue
+		c.EachAgent(func(_ int, a *ledger.Agent) {
+			if id := blueprint.Named(a.Capabilities); id != "" && n.fleets.HomeOf(a).VisibleTo(caller) {
+				runs[id] = append(runs[id], *a)
 			}
-			m := out[id]
-			if m == nil {
-				m = &api.BlueprintMeasure{}
-				out[id] = m
-			}
-			m.Agents++
-			t := n.scores.Of(a.ID)
-			m.Completed, m.Failed = m.Completed+t.Completed, m.Failed+t.Failed+t.Lost
-		}
+		})
 	})
-	for _, m := range out {
-		if all := m.Completed + m.Failed; all > 0 {
-			m.Success = float64(m.Completed) / float64(all)
+	out := map[string]*api.BlueprintMeasure{}
+	for id, agents := range runs {
+		var good, bad float64
+		for i := range agents {
+			for _, e := range n.scores.Evidence(agents[i].ID, ledger.AgentVersion(agents[i].Manifest)) {
+				good, bad = good+e.Good, bad+e.Bad
+			}
+		}
+		out[id] = &api.BlueprintMeasure{Agents: len(agents), Completed: uint64(math.Round(good)), Failed: uint64(math.Round(bad))}
+		if good > 0 {
+			out[id].Success = good / (good + bad)
 		}
 	}
 	return out

@@ -374,7 +374,8 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 	}
 	for i, g := range got {
 		lease := fetched[i]
-		if lease.TaskID == "" || scoped && !n.Serves(pool, cmp.Or(lease.FleetID, api.DefaultFleet)) {
+		fleet := cmp.Or(lease.FleetID, api.DefaultFleet)
+		if lease.TaskID == "" || scoped && !n.Serves(pool, fleet) || n.unqualified(&lease, fleet, agent) {
 			refused = append(refused, g)
 			continue
 		}

@@ -1,13 +1,10 @@
 package agents
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -24,6 +21,9 @@ type requirements struct {
 	alone   map[string]bool // set of agents to which some fleet is restricted
 	guards  []uint8         // nonzero guards that tasks can have
 	until   int64           // earliest expiry of a requirement, in ledger time; 0: none
+
+	minScores  map[string][]uint32 // required scores, by eval set
+	blueprints map[string]bool     // set of verified blueprints; nil unless a fleet requires one
 }
 
 // DemandsAt returns the requirements in effect at now.
@@ -31,7 +31,7 @@ func DemandsAt(c *ledger.Control, now int64) []ledger.Demands {
 	return slices.DeleteFunc(c.Demands(), func(x ledger.Demands) bool { return x.EndMillis != 0 && x.EndMillis <= now })
 }
 
-const onlyGuard = 1 << 4 // greater than the guards of trust and certificate tiers
+const onlyGuard = 1 << 4 // greater than every other guard value
 
 // onlyClass returns the class of tasks restricted to one agent. The name contains a slash, which cannot occur
 // in an agent ID.
@@ -63,6 +63,7 @@ func requirementsOf(c *ledger.Control, now int64) *requirements {
 	for i := range demands {
 		x := &demands[i]
 		of.fleets[x.Fleet] = x
+		of.index(c, x)
 		if x.EndMillis != 0 && (of.until == 0 || x.EndMillis < of.until) {
 			of.until = x.EndMillis
 		}
@@ -105,44 +106,9 @@ func (a *requirements) onlyOf(fleet string) string {
 	return a.fleets[fleet].Only
 }
 
-// tierOf returns the highest certificate tier that a fleet requires for a capability.
-func (a *requirements) tierOf(fleet, capability string) (tier ledger.Tier) {
-	if a == nil || len(a.fleets) == 0 {
-		return ledger.TierNone
-	}
-	x, ok := a.fleets[fleet]
-	if !ok {
-		if x = a.fleets[ledger.EveryFleet]; x == nil {
-			return ledger.TierNone
-		}
-	}
-	action, target, _ := strings.Cut(capability, ":")
-	for _, d := range x.List {
-		if d.Tier > tier && pattern.Covers(d.Capability, action, target) {
-			tier = d.Tier
-		}
-	}
-	return tier
-}
-
-// certifiedAs returns an agent's current certificate tier.
-func (n *Agents) certifiedAs(agent string) (tier ledger.Tier) {
-	n.Control.View(func(c *ledger.Control) { tier = c.TierOf(agent, n.LedgerMillis()) })
-	return tier
-}
-
-// Needs returns the certificate tier that a fleet requires for a capability, or TierNone.
+// Needs returns the highest certificate tier that a fleet requires for a capability, or TierNone.
 func (n *Agents) Needs(fleet, capability string) ledger.Tier {
-	return n.autonomy.of.Load().tierOf(fleet, capability)
-}
-
-// Lacks returns the required certificate tier if the agent does not meet it, and TierNone
-// otherwise.
-func (n *Agents) Lacks(fleet, capability, agent string) ledger.Tier {
-	if tier := n.Needs(fleet, capability); tier > n.certifiedAs(agent) {
-		return tier
-	}
-	return ledger.TierNone
+	return n.autonomy.of.Load().required(fleet, capability).tier
 }
 
 // Excludes returns why an agent may not take a task, even an approved one, or "" if the agent may take it. In
@@ -154,8 +120,8 @@ func (n *Agents) Excludes(fleet, capability, agent string) string {
 	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent && agent != fleet {
 		return "is excluded: fleet " + fleet + " is restricted to agent " + only
 	}
-	if tier := n.Lacks(fleet, capability, agent); tier != ledger.TierNone {
-		return fmt.Sprintf("lacks the %s certificate that fleet %s requires; run quorate agent test %s", tier, fleet, agent)
+	if what, remedy := n.Lacks(fleet, capability, agent); what != "" {
+		return what + "; run " + remedy
 	}
 	return ""
 }

@@ -26,6 +26,8 @@ type Agents struct {
 	tenants *ops.Tenants
 	// ClaimID records the fleet, if any, that owns the ID of an agent that is about to register.
 	ClaimID func(ctx context.Context, agent, fleet string) error
+	// KeyVersion hides the command digest in a manifest that is about to be registered.
+	KeyVersion func(ctx context.Context, m *api.Manifest) error
 
 	Holds       *lease.Holdings
 	Tracker     *tracker // liveness and statistics
@@ -87,8 +89,8 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 		if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent {
 			return problem.NotTheAgent.Errorf("fleet %s is restricted to agent %s; agent %s is not allowed", fleet, only, agent)
 		}
-		if tier := n.Lacks(fleet, capability, agent); tier != ledger.TierNone {
-			return problem.NotCertified.Errorf("agent %s has no %s certificate, which fleet %s requires for %s", agent, tier.String(), fleet, capability).WithHint("quorate agent test %s", agent)
+		if what, remedy := n.Lacks(fleet, capability, agent); what != "" {
+			return problem.NotCertified.Errorf("agent %s %s", agent, what).WithHint("%s", remedy)
 		}
 		return nil
 	}
@@ -96,6 +98,7 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Ser
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableAutonomies, n.AutonomyChanged)
 	r.Control.Watch(ledger.TableDemands, n.AutonomyChanged)
+	r.Control.Watch(ledger.TableDocuments, n.blueprintsChanged)
 	r.Control.Watch(ledger.TableFormat, n.scanDedicated) // also runs when the replica is loaded
 	n.scopes.mu.dedicated, tenants.Serves = map[string]bool{}, n.Serves
 	tenants.HeldByPool = n.heldByPool

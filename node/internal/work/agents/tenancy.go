@@ -13,10 +13,13 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// stamp sets a manifest's fleet from the caller's token, and checks that the caller may register it.
+// stamp sets a manifest's fleet from the caller's token, keys its command digest, and checks that the caller may register it.
 func (n *Agents) stamp(ctx context.Context, m *api.Manifest) error {
 	c := api.CallerOf(ctx)
 	if err := ops.ScopeFleet(ctx, &m.FleetID); err != nil {
+		return err
+	}
+	if err := n.KeyVersion(ctx, m); err != nil {
 		return err
 	}
 	if m.Dedicated = m.Dedicated || c.Fleet != ""; m.Dedicated {
@@ -69,7 +72,12 @@ func (n *Agents) commitRegistration(ctx context.Context, c *ledger.AgentRegister
 	if err := n.ClaimID(ctx, m.AgentID, ops.Home{Fleet: m.FleetID, Dedicated: m.Dedicated}.Pool()); err != nil {
 		return route.CommandResult{Err: problem.From(err)}
 	}
-	return n.Do(ctx, spec.ControlShard, n.registration(c, m))[0]
+	cmds, affectsCertificate := n.registration(c, m)
+	result := n.Do(ctx, spec.ControlShard, cmds)[0]
+	if affectsCertificate && result.Err == nil { // no node may assign work by the old certificate once this returns
+		n.Propagate(ctx)
+	}
+	return result
 }
 
 func (n *Agents) isLost(agent string) (lost bool) {

@@ -90,14 +90,14 @@ export class App {
 
   /** Performs tasks until stop(), SIGTERM or Ctrl-C. It throws if the cluster rejects the agent. */
   async run(options: RunOptions = {}): Promise<void> {
-    requireKnown(options, ["slots", "agentId", "name", "drain", "signal"]);
-    const { slots = 8, agentId, name, drain = "5s", signal } = options;
+    requireKnown(options, ["slots", "agentId", "name", "drain", "signal", "version"]);
+    const { slots = 8, agentId, name, drain = "5s", signal, version } = options;
     if (this.performers.size === 0) throw new Error("the app has no handlers; declare one with app.task or app.effect");
     if (!Number.isInteger(slots) || slots < 1 || slots > maxHeld) throw new RangeError(`slots is ${slots}; it must be between 1 and ${maxHeld}`);
     if (agentId && name) throw new TypeError("pass either agentId or name");
     const worker = new Worker(this.cluster, new Map(this.performers), {
       agentId: agentId || `${name || hostname().replace(/[^\w.-]/g, "-")}-${randomBytes(6).toString("hex")}`,
-      generatedId: !agentId, fleet: this.fleet, slots, drainMs: milliseconds(drain),
+      generatedId: !agentId, fleet: this.fleet, version, slots, drainMs: milliseconds(drain),
       publish: async (stopped) => { for (const task of this.declarations) await task.publish(stopped); },
     });
     const stop = (): void => worker.stop();

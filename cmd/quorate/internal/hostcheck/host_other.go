@@ -1,6 +1,6 @@
 //go:build !linux
 
-package main
+package hostcheck
 
 import (
 	"runtime"
@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// thisHost returns only the operating system. The other values must be set with flags.
-func thisHost() api.BlueprintSystem {
+// Detect returns only the operating system. The other values must be set with flags.
+func Detect() api.BlueprintSystem {
 	if runtime.GOOS == "darwin" {
 		return api.BlueprintSystem{OS: "macos"}
 	}

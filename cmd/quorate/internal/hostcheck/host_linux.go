@@ -1,4 +1,4 @@
-package main
+package hostcheck
 
 import (
 	"math"
@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// thisHost detects this machine's resources. Values that cannot be read are left zero.
-func thisHost() api.BlueprintSystem {
+// Detect detects this machine's resources. Values that cannot be read are left zero.
+func Detect() api.BlueprintSystem {
 	s := api.BlueprintSystem{OS: "linux"}
 	const giga = 1 << 30
 	var info unix.Sysinfo_t

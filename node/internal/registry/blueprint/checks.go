@@ -1,0 +1,49 @@
+package blueprint
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Limits of a blueprint's checks.
+const (
+	maxChecks         = 16
+	maxCheckNameBytes = 64
+	maxCheckSeconds   = 3600
+)
+
+func validateChecks(checks []api.BlueprintCheck) error {
+	if len(checks) > maxChecks {
+		return fmt.Errorf("the blueprint has %d checks; the limit is %d", len(checks), maxChecks)
+	}
+	for i := range checks {
+		c := &checks[i]
+		if err := validateCheck(c); err != nil {
+			return fmt.Errorf("check %d: %w", i+1, err)
+		}
+		if slices.ContainsFunc(checks[:i], func(x api.BlueprintCheck) bool { return x.Name == c.Name }) {
+			return fmt.Errorf("check %d: the name %q is in use", i+1, c.Name)
+		}
+	}
+	return nil
+}
+
+func validateCheck(c *api.BlueprintCheck) error {
+	switch {
+	case c.Name == "" || len(c.Name) > maxCheckNameBytes || strings.TrimSpace(c.Run) == "":
+		return fmt.Errorf("run and a name of at most %d bytes are required", maxCheckNameBytes)
+	case strings.ContainsFunc(c.Name, func(r rune) bool { return !unicode.IsGraphic(r) }),
+		strings.ContainsFunc(c.Run, func(r rune) bool { return !unicode.IsGraphic(r) && r != '\n' && r != '\t' }):
+		return errors.New("name and run must not contain control characters, which could hide a command from the host's owner")
+	case c.Metric != "" && c.Metric != api.MetricTokensPerSec:
+		return fmt.Errorf("unknown metric %.64q; use %s", c.Metric, api.MetricTokensPerSec)
+	case c.Seconds < 0 || c.Seconds > maxCheckSeconds:
+		return fmt.Errorf("timeout_seconds %g must be between 0 and %d", c.Seconds, maxCheckSeconds)
+	}
+	return nil
+}
