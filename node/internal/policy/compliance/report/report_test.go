@@ -147,7 +147,7 @@ func TestPage(t *testing.T) {
 		Packs: []api.RulePack{{Name: "gdpr@1.0", Text: "compliance_version: 1\nregulation: gdpr\nversion: 1.0\nrules: [{id: r, validation: [{field: a, operator: exists}], evidence: [{type: dpia, description: An assessment}]}]"}}}
 	var page bytes.Buffer
 	sum, err := Write(&page, bytes.NewReader(export), c)
-	if want := (Summary{Records: l.lines.Tree.Size, Actions: 4, Refused: 1, Approved: 1, Lacks: 2, Gaps: 1, Unchecked: 2}); /* this log has no bindings */ err != nil || sum != want {
+	if want := (Summary{Records: l.lines.Tree.Size, Actions: 4, Refused: 1, Approved: 1, Lacks: 2, Gaps: 1, Unchecked: 5}); /* this log has no bindings */ err != nil || sum != want {
 		t.Fatalf("%+v, %v; want %+v", sum, err, want)
 	}
 	if *keep != "" {

@@ -255,6 +255,9 @@ func (s *scan) take(shard uint32) error {
 	if r.Pack == compliance.Ranking || !belongsInRow(r) || !s.history.visible(r.Fleet) { // a ranking records the choice of agent, not a rule decision
 		return nil
 	}
+	if f := s.history.of(r.Fleet); !f.listed && len(f.gaps) > 0 && creates(r) && s.requested(id) {
+		f.gaps[0].Actions++
+	}
 	if !known && !s.selects(r) {
 		return nil
 	}
@@ -270,9 +273,6 @@ func (s *scan) requested(id ledger.TaskID) bool {
 // selects reports whether a record shows that its action is in scope, or may fall into a period without a pack.
 func (s *scan) selects(r *ledger.Record) bool {
 	f, requested := s.history.of(r.Fleet), s.requested(r.Task)
-	if !f.listed && requested && creates(r) && len(f.gaps) > 0 {
-		f.gaps[0].Actions++
-	}
 	if requested && s.scope.has(r) {
 		return true
 	}
