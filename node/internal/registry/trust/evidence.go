@@ -121,7 +121,7 @@ func (t *Tallies) Record(agent string, now int64) *Record {
 	if r == nil || len(r.Evidence) == 0 {
 		return nil
 	}
-	if r.view == nil || now-r.view.at >= recordFreshMillis {
+	if r.view == nil || now >= r.view.until {
 		r.view = newRecord(r.Evidence, r.version, now)
 	}
 	return r.view

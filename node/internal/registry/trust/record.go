@@ -25,7 +25,7 @@ func weightsOf(e *ledger.Evidence) Weights {
 type Record struct {
 	Weights // of all capabilities and versions
 
-	at      int64
+	until   int64              // when the view must be computed again
 	current map[string]series  // the registered version's results by capability, and by action if it is scattered
 	earlier map[string]Weights // the other versions' results, by capability
 }
@@ -34,7 +34,9 @@ type Record struct {
 type series struct {
 	all      Weights
 	counted  Weights // all or, if degraded, the results since the change
+	ranked   Weights // counted or, if a doubtful change is due for a test, all
 	degraded bool
+	until    int64 // when counted or ranked changes without a new result; 0: never
 }
 
 // An action is scattered if its tasks rarely repeat a target, as in review:pr-4711. Its targets then say more
@@ -45,7 +47,7 @@ const (
 )
 
 func newRecord(list []ledger.Evidence, version string, now int64) *Record {
-	r := &Record{at: now, current: make(map[string]series, len(list))}
+	r := &Record{until: now + recordFreshMillis, current: make(map[string]series, len(list))}
 	type action struct {
 		Weights
 		entries []int
@@ -63,7 +65,7 @@ func newRecord(list []ledger.Evidence, version string, now int64) *Record {
 			r.earlier[e.Capability] = r.earlier[e.Capability].plus(w)
 			continue
 		}
-		r.current[e.Capability] = seriesOf(w, e.Recent, now)
+		r.put(e.Capability, seriesOf(w, e.Recent, now))
 		if len(list) >= scatteredTargets {
 			name, target, _ := strings.Cut(e.Capability, ":")
 			a := actions[name]
@@ -77,17 +79,25 @@ func newRecord(list []ledger.Evidence, version string, now int64) *Record {
 				recent = append(recent, list[i].Recent...)
 			}
 			slices.SortStableFunc(recent, func(x, y ledger.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
-			r.current[name] = seriesOf(a.Weights, recent[max(0, len(recent)-ledger.MaxRecentResults):], now)
+			r.put(name, seriesOf(a.Weights, recent[max(0, len(recent)-ledger.MaxRecentResults):], now))
 		}
 	}
 	return r
 }
 
+func (r *Record) put(name string, s series) {
+	if r.current[name] = s; s.until != 0 {
+		r.until = min(r.until, s.until)
+	}
+}
+
 // A long good record would hide that an agent has just become bad. A likelihood-ratio test therefore compares each
 // run of latest results with the results before it. If one is significantly worse, only that run counts, until a
-// probation has passed. The agent is then tried again, because the cause may be gone.
+// probation has passed. The agent is then tried again, because the cause may be gone. A doubtful change is
+// often just bad luck, so ranking tests it sooner, and drops it after one success.
 const (
 	changeThreshold    = 8  // log-likelihood ratio; four failures in a row reach it after 90 % success
+	certainChange      = 12 // a lower ratio is doubtful
 	changeFailures     = 3  // fewer failures are never a change
 	changeBaseline     = 8  // results needed before the run
 	probationResults   = 32 // the probation lasts as long as the agent took for this many results
@@ -95,12 +105,14 @@ const (
 )
 
 func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
-	s, most := series{all: all, counted: all}, float64(changeThreshold)
+	s, most := series{all: all, counted: all, ranked: all}, float64(changeThreshold)
 	if all.Bad < changeFailures || len(recent) < changeFailures {
 		return s
 	}
 	last := recent[len(recent)-1].Millis
-	if pace := (last - recent[0].Millis) / int64(len(recent)-1); now > last+max(probationResults*pace, minProbationMillis) {
+	probation := probationResults * (last - recent[0].Millis) / int64(len(recent)-1)
+	end := last + max(probation, minProbationMillis)
+	if now >= end {
 		return s
 	}
 	var run Weights
@@ -125,6 +137,15 @@ func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
 		if ratio > most {
 			s.counted, s.degraded, most = run, true, ratio
 		}
+	}
+	switch {
+	case !s.degraded:
+	case most >= certainChange:
+		s.ranked, s.until = s.counted, end
+	case recent[len(recent)-1].Bad && now <= last+probation:
+		s.ranked, s.until = s.counted, last+probation+1
+	default:
+		s.until = end
 	}
 	return s
 }
@@ -167,7 +188,7 @@ func (r *Record) Forecast(capability string, declared float64, wildcard bool) Fo
 		if old, ok := r.earlier[ledger.AnyCapability]; ok {
 			declared = (declared + Estimate(old.Good, old.Total(), declared)) / 2
 		}
-		w = s.counted
+		w = s.ranked
 	}
 	return forecastOf(w, declared)
 }
@@ -177,7 +198,7 @@ func (r *Record) ActionForecast(action string, declared float64) Forecast {
 	var w Weights
 	for _, capability := range r.Capabilities() {
 		if name, _, _ := strings.Cut(capability, ":"); name == action {
-			w = w.plus(r.current[capability].counted)
+			w = w.plus(r.current[capability].ranked)
 		}
 	}
 	if w.Total() == 0 {

@@ -58,6 +58,19 @@ func TestDegradedAgentIsTriedAgain(t *testing.T) {
 	}
 }
 
+func TestBadLuckIsTestedSoon(t *testing.T) {
+	h := new(history)
+	for range 30 {
+		h.add("a:b", "v", ledger.ResultBad, 1).add("a:b", "v", ledger.ResultGood, 9)
+	}
+	if h.add("a:b", "v", ledger.ResultBad, 4); h.bound("a:b", false) > .5 {
+		t.Fatal("four failures in a row went unnoticed")
+	}
+	if h.now += probationResults*1000 + 1; h.bound("a:b", false) < .85 || h.add("a:b", "v", ledger.ResultGood, 1).bound("a:b", false) < .85 {
+		t.Error("the agent does not get its work back")
+	}
+}
+
 func TestScatteredTargetsArePooled(t *testing.T) {
 	for _, targets := range []int{10, 1000} {
 		good, bad := new(history), new(history)
