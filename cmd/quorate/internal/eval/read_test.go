@@ -214,7 +214,7 @@ tests:
 func TestUnsupportedPromptfooIsRefusedByName(t *testing.T) {
 	const ok = "assert: [{type: equals, value: a}]"
 	lists := ""
-	for i := range 40 {
+	for i := range 14 {
 		lists += fmt.Sprintf("v%d: [a, b], ", i)
 	}
 	for file, want := range map[string]string{

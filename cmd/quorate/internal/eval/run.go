@@ -240,6 +240,9 @@ func (e *evaluation) runCase(ctx context.Context, index int, s Subject, absent *
 	o := Outcome{Name: s.Name, Case: index + 1, Source: c.Source, Expect: c.Expect, Verdict: Unanswered}
 	var t api.Task
 	for tries := 0; tries == 0 || s.Agent != "" && t.AgentID != "" && t.AgentID != s.Agent; tries++ {
+		if t.State == "completed" { // without a verdict, the other agent's result would count as good
+			e.score(ctx, c, &t, &Outcome{Case: o.Case, TaskID: t.TaskID})
+		}
 		if tries == namedAgentTries || absent.Load() {
 			absent.Store(true)
 			o.Reason = "the agent is not available for this task, and other agents took it"

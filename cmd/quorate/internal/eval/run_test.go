@@ -49,7 +49,7 @@ func (m *mockCluster) Wait(ctx context.Context, id string) (api.Task, error) {
 		if m.perform(n, t); t.State != "" {
 			t.CompletedAt = new(time.Now())
 			m.mu.Unlock()
-			m.events <- api.Event{Record: api.Record{TaskID: id, Time: time.Now(), StartedAt: time.Now().Add(-workTime)}}
+			m.events <- api.Event{Record: api.Record{TaskID: id, Time: time.Now(), AssignedAt: time.Now().Add(-2 * workTime), StartedAt: time.Now().Add(startReportDelay - workTime)}}
 			return m.Task(ctx, id, 0)
 		}
 		m.mu.Unlock()
@@ -243,8 +243,8 @@ func TestOnlyTheNamedAgentCounts(t *testing.T) {
 	s.perform = func(_ int, t *api.Task) { answers(t, "here", true) }
 	r, err := s.run(t)
 	expectScores(t, r, err, "here 10+0+0+0, gone 0+0+0+10")
-	if len(s.tasks) != 10+namedAgentTries {
-		t.Errorf("%d tasks", len(s.tasks))
+	if len(s.tasks) != 10+namedAgentTries || len(s.verdicts) != len(s.tasks) {
+		t.Errorf("%d tasks, %d verdicts", len(s.tasks), len(s.verdicts))
 	}
 }
 

@@ -1,7 +1,6 @@
 package eval
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -15,6 +14,9 @@ const (
 	streamWait = 2 * time.Second // for the stream to open, and for its last records
 	maxTimes   = 4 * MaxRuns     // the stream may include judges and other tasks
 )
+
+// startReportDelay is how long a worker runs a task before it reports the start. Shorter tasks have none.
+const startReportDelay = 50 * time.Millisecond
 
 // workTimes collects the time that agents spent on tasks, without the time in the queue.
 type workTimes struct {
@@ -50,7 +52,11 @@ func (e *evaluation) watchTimes(ctx context.Context, background *sync.WaitGroup)
 
 func (w *workTimes) add(ev api.Event) error {
 	r, seconds := &ev.Record, -1.0
-	if start := cmp.Or(r.StartedAt, r.AssignedAt); !start.IsZero() {
+	start := r.AssignedAt
+	if began := r.StartedAt.Add(-startReportDelay); began.After(start) { // the task waited at its agent
+		start = began
+	}
+	if !start.IsZero() {
 		seconds = max(r.Time.Sub(start).Seconds(), 0)
 	}
 	w.mu.Lock()
