@@ -3,7 +3,7 @@
 // TestTutorials runs each tutorial-*.md page and compares the output with the page.
 //
 // A console block holds commands after "$ ", each followed by its output. The commands run in one
-// shell and must succeed, unless the output shown is an error from quorate. A comment on the line
+// shell and must succeed, unless the output shown has an error from quorate. A comment on the line
 // before a block changes how it is used:
 //
 //	<!-- file NAME -->      write the block to a file
@@ -312,7 +312,7 @@ func (s *session) execute(st step) (got string, err error) {
 			return got, err
 		}
 		got, status, _ := strings.Cut(got, exitMarker)
-		if failed := status != "0\n"; failed == strings.HasPrefix(st.text, "quorate: ") && s.accept(st.text, got) {
+		if failed := status != "0\n"; failed == strings.Contains("\n"+st.text, "\nquorate: ") && s.accept(st.text, got) {
 			return got, nil
 		}
 		if st.kind == "repeat" {
