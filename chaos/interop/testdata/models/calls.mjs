@@ -78,7 +78,7 @@ async function unreported() {
   const { messages } = anthropic("anthropic-unreported");
   await leaveEarly(messages.create(claude("hang", { stream: true })));
   const batch = await messages.batches.create({ requests: [{ custom_id: "a", params: claude("plain") }] });
-  assert.equal((await messages.batches.retrieve(batch.id)).processing_status, "ended");
+  assert.match((await all(messages.batches.results(batch.id)))[0].custom_id, /^\*+$/); // redacted, so it came through the proxy
 
   await assert.rejects(all(google("google-unreported").models.generateContentStream(gemini("cut"))));
 }

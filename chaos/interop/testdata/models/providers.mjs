@@ -154,7 +154,8 @@ const routes = [
   [/^POST \/v1\/embeddings$/, embed],
   [/^POST \/v1\/messages$/, message],
   [/^POST \/v1\/messages\/batches$/, createBatch],
-  [/^GET \/v1\/messages\/batches\/(\w+)$/, (call, id) => json(call, { id, processing_status: "ended" })],
+  [/^GET \/v1\/messages\/batches\/(\w+)$/, (call, id) => json(call, { id, results_url: `http://${call.host}${call.url.pathname}/results` })],
+  [/^GET \/v1\/messages\/batches\/\w+\/results$/, (call) => json(call, { custom_id: call.key })],
   [/^POST \/v1(?:beta)?\/models\/(.+):(\w+)$/, generate],
   [/^POST \/v1(?:beta)?\/interactions$/, interact],
 ];
@@ -164,7 +165,7 @@ export const providers = createServer(async (req, res) => {
   let text = "";
   for await (const chunk of req) text += chunk;
   const key = req.headers["x-api-key"] ?? req.headers["x-goog-api-key"] ?? req.headers.authorization.replace("Bearer ", "");
-  const call = { res, key, url: new URL(req.url, "http://mock"), body: text && JSON.parse(text), mode: /mode:(\w+)/.exec(text)?.[1] };
+  const call = { res, key, host: req.headers.host, url: new URL(req.url, "http://mock"), body: text && JSON.parse(text), mode: /mode:(\w+)/.exec(text)?.[1] };
   if (call.mode === "reject") return json(call, { error: { message: "rejected" } }, 400);
   for (const [pattern, handle] of routes) {
     const match = pattern.exec(`${req.method} ${call.url.pathname}`);

@@ -45,6 +45,12 @@ func (c *call) relayBody(r *http.Response) error {
 		body = metering.HideUsage(body)
 		forgetLength(r)
 	}
+	if describesBatch(c.place.parts) && !stream {
+		if body, err = relativeResultsURL(body); err != nil {
+			return err
+		}
+		forgetLength(r)
+	}
 	if r.ContentLength <= 0 || r.ContentLength > chunkBytes || stream {
 		// ReverseProxy flushes each write if this field is -1. The header stays.
 		r.Body, r.ContentLength = readCloser{body, r.Body}, -1
