@@ -13,7 +13,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 )
 
 // Limits of retries.
@@ -198,23 +198,13 @@ func (x *exporter) post(ctx context.Context, body []byte) (partialSuccess, error
 	err = fmt.Errorf("the collector returned %s", resp.Status)
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return partialSuccess{}, &retryable{err, retryAfter(resp.Header.Get("Retry-After"))}
+		after, _ := dial.RetryAfter(resp.Header, time.Now())
+		return partialSuccess{}, &retryable{err, after}
 	}
 	if resp.StatusCode >= 300 {
 		return partialSuccess{}, err
 	}
 	return parseResponse(b, strings.HasPrefix(resp.Header.Get("Content-Type"), protobufType)), nil
-}
-
-// retryAfter parses a number of seconds or a date. It returns 0 for anything else.
-func retryAfter(header string) time.Duration {
-	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
-		return time.Duration(seconds) * time.Second
-	}
-	if t, err := http.ParseTime(header); err == nil {
-		return max(time.Until(t), 0)
-	}
-	return 0
 }
 
 // partialSuccess describes the spans of an accepted request that the collector has discarded.

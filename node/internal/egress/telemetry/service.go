@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -41,10 +41,8 @@ func New(r *route.Router, a *audit.Audit, cfg *Config) *Telemetry {
 	spans := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "quorate_l2_spans_total",
 		Help: "Spans by outcome: accepted by the collector (sent), discarded by it (rejected) or not delivered (dropped)."}, []string{"outcome"})
 	r.Counters.Registry.MustRegister(spans)
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.tls, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}
-	if r.Cfg.Dial != nil {
-		transport.Proxy, transport.DialContext = nil, r.Cfg.Dial
-	}
+	transport := dial.New(r.Cfg.Dial).Transport(true)
+	transport.TLSClientConfig, transport.IdleConnTimeout = cfg.tls, time.Minute
 	x := newExporter(cfg, transport, r.Cfg.Logger, spans)
 	x.scope = scope{"quorate", r.Cfg.Version}
 	x.resource = resourceOf(append([][2]string{{"service.name", "quorate"}, {"service.namespace", r.ID.Cluster}, {"service.instance.id", r.ID.NodeID}, {"service.version", r.Cfg.Version}}, cfg.resource...))
