@@ -122,6 +122,12 @@ func (c *Client) PutFleetSettings(ctx context.Context, in api.FleetSettings) (ou
 	return out, err
 }
 
+// PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to all results that arrive afterwards.
+func (c *Client) PutGate(ctx context.Context, in api.NamedGate) (out api.NamedGate, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/gates/"+segment(in.Name), in, &out)
+	return out, err
+}
+
 // Gates calls GET /v1/gates. List quality gates and the agents that check results.
 func (c *Client) Gates(ctx context.Context) (out api.GateList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/gates", nil, &out)
@@ -133,9 +139,14 @@ func (c *Client) RemoveGate(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/gates/"+segment(name), nil, nil)
 }
 
-// PutGate calls PUT /v1/gates/{name}. Create or update a quality gate that checks the results of a fleet or capability. It applies to all results that arrive afterwards.
-func (c *Client) PutGate(ctx context.Context, in api.NamedGate) (out api.NamedGate, err error) {
-	err = c.call(ctx, requestTimeout, "PUT", "/v1/gates/"+segment(in.Name), in, &out)
+// RemoveBudget calls DELETE /v1/budgets/{name}. Delete a budget.
+func (c *Client) RemoveBudget(ctx context.Context, name string) error {
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
+}
+
+// Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.
+func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)).Encode(), nil, &out)
 	return out, err
 }
 
@@ -148,17 +159,6 @@ func (c *Client) PutBudget(ctx context.Context, in api.Budget) (out api.Budget, 
 // Budgets calls GET /v1/budgets. List budgets and their usage.
 func (c *Client) Budgets(ctx context.Context) (out api.BudgetList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/budgets", nil, &out)
-	return out, err
-}
-
-// RemoveBudget calls DELETE /v1/budgets/{name}. Delete a budget.
-func (c *Client) RemoveBudget(ctx context.Context, name string) error {
-	return c.call(ctx, requestTimeout, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
-}
-
-// Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.
-func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
-	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)).Encode(), nil, &out)
 	return out, err
 }
 
