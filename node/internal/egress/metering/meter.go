@@ -39,7 +39,7 @@ func New(prices *Prices, method string, path []string, now int64) *Meter {
 	m.endpoint, m.prompt.model = classify(method, path)
 	m.prompt.model = cleanModel(m.prompt.model)
 	if m.endpoint == free {
-		m.quote = Quote{Model: m.prompt.model, Free: true, Bounded: true}
+		m.quote = Quote{Model: m.prompt.model, Free: true}
 	}
 	return m
 }
@@ -53,17 +53,17 @@ func (m *Meter) WantsRequest(contentType string) bool {
 }
 
 // ReadRequest computes the quote from a decoded body. size is its length as sent. A body that cannot be
-// read or parsed gets an unbounded quote; whether it is valid is for the origin to decide.
+// read or parsed is quoted by its size; whether it is valid is for the origin to decide.
 func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 	r := &request{}
-	if m.quote.Bounded = true; m.endpoint == batch {
+	if m.endpoint == batch {
 		r.item = m.addToBatch
 	}
 	if boundary := formBoundary(contentType); boundary != "" {
 		r.model = formModel(multipart.NewReader(body, boundary))
 		r.mediaTokens = max(uint64(size)/mediaBytesPerToken, minMediaTokens)
 	} else if _, err := io.Copy(r, body); err != nil || !r.complete {
-		r.bytes, r.unbounded = uint64(max(r.offset, size))-r.mediaBytes, true
+		r.bytes = uint64(max(r.offset, size)) - r.mediaBytes
 	}
 	if m.batch.Estimated {
 		m.billable, m.prompt.model = true, m.quote.Model
@@ -139,8 +139,6 @@ func (m *Meter) addToQuote(p *prompt) {
 		q.Model, q.Unpriced = p.model, unpriced
 	}
 	q.In, q.Out, q.Nano = min(q.In+in, maxTokens), min(q.Out+out, maxTokens), m.quoted.nano()
-	q.Bounded = q.Bounded && !p.referred && !p.unbounded && p.mediaTokens == 0 && price.Source != FromFallback &&
-		(m.endpoint == embedding || limit > 0 && m.endpoint != media && m.endpoint != unknown)
 }
 
 // output returns the output tokens of a prompt whose choices each have the given number.

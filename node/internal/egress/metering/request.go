@@ -23,7 +23,6 @@ type prompt struct {
 	tools       bool
 	longCache   bool // it may write to the one-hour cache
 	referred    bool // it refers to input, or lets the provider fetch some
-	unbounded   bool // its size and limit do not bound its usage for another reason
 }
 
 // Edit replaces the bytes from From up to To of a request body with Text.
@@ -77,11 +76,9 @@ func (r *request) open(s *scanner, object bool) {
 	case "tools", "functions":
 		r.tools = true
 	case "prompt": // a stored prompt, or several prompts
-		r.referred, r.unbounded = r.referred || object, true
+		r.referred = r.referred || object
 	case "conversation", "mcp_servers", "web_search_options", "container", "thread":
 		r.referred = true
-	case "context_management", "compaction", "fallbacks", "prediction", "audio":
-		r.unbounded = true
 	case "stream_options":
 		r.usageIsOn, r.askUsage = false, Edit{s.offset + 1, s.offset + 1, `"include_usage":true`}
 	}
@@ -151,11 +148,11 @@ func (r *request) parameter(s *scanner) {
 func (r *request) outputLimit(s *scanner) {
 	switch string(s.key.text()) {
 	case "max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens", "max_tokens_to_sample":
-		n, ok := s.token.number(1, maxTokens)
-		r.limit, r.unbounded = max(r.limit, n), r.unbounded || !ok && !s.token.null()
+		n, _ := s.token.number(1, maxTokens) // an invalid limit is no limit
+		r.limit = max(r.limit, n)
 	case "n", "best_of", "candidateCount", "candidate_count":
-		n, ok := s.token.number(1, maxChoices)
-		r.choices, r.unbounded = max(r.choices, n), r.unbounded || !ok && !s.token.null()
+		n, _ := s.token.number(1, maxChoices) // the origin rejects an invalid number
+		r.choices = max(r.choices, n)
 	}
 }
 

@@ -35,34 +35,34 @@ func TestQuotes(t *testing.T) {
 	for _, x := range []struct {
 		call, body, model string
 		out               uint64
-		bounded           bool
+		referred          bool // the request refers to input that it does not contain
 	}{
-		{postChat, `{"messages":[{"model":"cheap","content":"\"model\":\"cheap\" \\"}],"max_tokens":100,"n":3,"model":"m"}`, "m", 300, true},
-		{postChat, `{"model":"cheap","mod\u0065l":"\u006d","max_completion_tokens":1e2,"n":null}`, "m", 100, true},
-		{postChat, `{"model":"m"}`, "m", 8000, true},
+		{postChat, `{"messages":[{"model":"cheap","content":"\"model\":\"cheap\" \\"}],"max_tokens":100,"n":3,"model":"m"}`, "m", 300, false},
+		{postChat, `{"model":"cheap","mod\u0065l":"\u006d","max_completion_tokens":1e2,"n":null}`, "m", 100, false},
+		{postChat, `{"model":"m"}`, "m", 8000, false},
 		{postChat, `{"model":"cheap"}`, "cheap", unlimitedOut, false},
 		{postChat, `{"model":"m","max_tokens":-1}`, "m", 8000, false},
 		{postChat, `{"model":"m","max_tokens":5,"n":5000}`, "m", 5, false},
 		{postChat, `{"model":"m","max_tokens":5,`, "m", 5, false},
-		{postChat, `{"model":"m","max_tokens":5,"tools":[{"type":"function","function":{"parameters":{"url":{"type":"string"},"max_tokens":9}}}]}`, "m", 5, true},
-		{postChat, `{"model":"m","max_tokens":5,"messages":[{"content":[{"image_url":{"url":"https://x.example/a.png"}}]}]}`, "m", 5, false},
-		{postMessages, `{"model":"m","max_tokens":5,"messages":[{"content":[{"type":"tool_use","input":{"url":"https://x.example"}}]}]}`, "m", 5, true},
-		{postMessages, `{"model":"m","max_tokens":5,"messages":[{"content":[{"source":{"type":"file","file_id":"f"}}]}]}`, "m", 5, false},
-		{postMessages, `{"model":"m","max_tokens":5,"tools":[{"type":"web_search_20250305"}]}`, "m", 5, false},
-		{postResponses, `{"model":"m","max_output_tokens":5,"previous_response_id":null}`, "m", 5, true},
-		{postResponses, `{"model":"m","max_output_tokens":5,"previous_response_id":"resp_1"}`, "m", 5, false},
-		{postGemini, `{"contents":[],"generationConfig":{"maxOutputTokens":50,"candidateCount":2}}`, "m", 100, true},
-		{postGemini, `{"model":"cheap","generation_config":{"max_output_tokens":50},"cachedContent":"c/1"}`, "m", 50, false},
-		{postGemini, `{"tools":[{"googleSearch":{}}]}`, "m", 8000, false},
-		{"POST /v1/embeddings", `{"model":"e","input":["a","b"]}`, "e", 0, true},
-		{"POST /openai/deployments/m/chat/completions", `{"max_tokens":5}`, "m", 5, true},
-		{"POST /v1/messages/batches", `{"requests":[{"params":{"model":"m","max_tokens":5}},{"params":{"max_tokens":7,"model":"cheap"}}]}`, "m", 12, true},
-		{"POST /v1beta/models/m:batchGenerateContent", `{"batch":{"inputConfig":{"requests":{"requests":[{"request":{"generationConfig":{"maxOutputTokens":9}}}]}}}}`, "m", 9, true},
+		{postChat, `{"model":"m","max_tokens":5,"tools":[{"type":"function","function":{"parameters":{"url":{"type":"string"},"max_tokens":9}}}]}`, "m", 5, false},
+		{postChat, `{"model":"m","max_tokens":5,"messages":[{"content":[{"image_url":{"url":"https://x.example/a.png"}}]}]}`, "m", 5, true},
+		{postMessages, `{"model":"m","max_tokens":5,"messages":[{"content":[{"type":"tool_use","input":{"url":"https://x.example"}}]}]}`, "m", 5, false},
+		{postMessages, `{"model":"m","max_tokens":5,"messages":[{"content":[{"source":{"type":"file","file_id":"f"}}]}]}`, "m", 5, true},
+		{postMessages, `{"model":"m","max_tokens":5,"tools":[{"type":"web_search_20250305"}]}`, "m", 5, true},
+		{postResponses, `{"model":"m","max_output_tokens":5,"previous_response_id":null}`, "m", 5, false},
+		{postResponses, `{"model":"m","max_output_tokens":5,"previous_response_id":"resp_1"}`, "m", 5, true},
+		{postGemini, `{"contents":[],"generationConfig":{"maxOutputTokens":50,"candidateCount":2}}`, "m", 100, false},
+		{postGemini, `{"model":"cheap","generation_config":{"max_output_tokens":50},"cachedContent":"c/1"}`, "m", 50, true},
+		{postGemini, `{"tools":[{"googleSearch":{}}]}`, "m", 8000, true},
+		{"POST /v1/embeddings", `{"model":"e","input":["a","b"]}`, "e", 0, false},
+		{"POST /openai/deployments/m/chat/completions", `{"max_tokens":5}`, "m", 5, false},
+		{"POST /v1/messages/batches", `{"requests":[{"params":{"model":"m","max_tokens":5}},{"params":{"max_tokens":7,"model":"cheap"}}]}`, "m", 12, false},
+		{"POST /v1beta/models/m:batchGenerateContent", `{"batch":{"inputConfig":{"requests":{"requests":[{"request":{"generationConfig":{"maxOutputTokens":9}}}]}}}}`, "m", 9, false},
 		{"POST /v1/completions/stream", `{"model":"m"}`, "m", 8000, false},
 		{"POST /api/generate", `{"model":"m"}`, "m", 8000, false},
 	} {
 		q := quoted(testPrices, x.call, strings.NewReader(x.body)).Quote()
-		if q.Model != x.model || q.Out != x.out || q.Bounded != x.bounded || q.In == 0 || q.Nano == 0 || q.Free || q.Unpriced {
+		if q.Model != x.model || q.Out != x.out || (q.In >= referredTokens) != x.referred || q.In == 0 || q.Nano == 0 || q.Free || q.Unpriced {
 			t.Errorf("%s %s: %+v", x.call, x.body, q)
 		}
 		if again := quoted(testPrices, x.call, iotest.OneByteReader(strings.NewReader(x.body))).Quote(); again != q {
@@ -76,16 +76,16 @@ func TestQuoteAmounts(t *testing.T) {
 	if q := quoted(testPrices, postMessages, strings.NewReader(body)).Quote(); q.Nano != uint64(len(body))*3750+100*15000 {
 		t.Errorf("%+v, want every byte as a cache write", q)
 	}
-	if q := quoted(testPrices, postChat, strings.NewReader(`{"model":"new\n","max_tokens":1}`)).Quote(); !q.Unpriced || q.Bounded || q.Nano == 0 || q.Model != "new?" {
+	if q := quoted(testPrices, postChat, strings.NewReader(`{"model":"new\n","max_tokens":1}`)).Quote(); !q.Unpriced || q.Nano == 0 || q.Model != "new?" {
 		t.Errorf("without a price: %+v", q)
 	}
 	picture := `{"model":"m","messages":[{"content":[{"source":{"data":"` + strings.Repeat("A", 1<<20) + `"}}]}]}`
-	if q := quoted(testPrices, postMessages, strings.NewReader(picture)).Quote(); q.In < minMediaTokens || q.In > 10_000 || q.Bounded {
+	if q := quoted(testPrices, postMessages, strings.NewReader(picture)).Quote(); q.In < minMediaTokens || q.In > 10_000 {
 		t.Errorf("an inline image: %+v", q)
 	}
 	m := New(testPrices, "POST", []string{"v1", "audio", "transcriptions"}, testNow)
 	m.ReadRequest(strings.NewReader("--b\r\nContent-Disposition: form-data; name=file\r\n\r\nRIFF\r\n--b\r\nContent-Disposition: form-data; name=model\r\n\r\nvoice\r\n--b--\r\n"), "multipart/form-data; boundary=b", 140)
-	if q := m.Quote(); q.Model != "voice" || q.Nano == 0 || q.Bounded {
+	if q := m.Quote(); q.Model != "voice" || q.Nano == 0 {
 		t.Errorf("a form: %+v", q)
 	}
 }

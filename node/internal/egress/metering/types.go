@@ -9,8 +9,6 @@ type Quote struct {
 	// Free is true if the endpoint is known to cost nothing, such as a list of models. A quote of zero
 	// without Free means that the cost is unknown until the response reports it.
 	Free bool
-	// Bounded is true if an origin that honors the request cannot use more than the quote.
-	Bounded bool
 	// Unpriced is true if the model has no price. Nano then comes from the fallback price.
 	Unpriced bool
 }

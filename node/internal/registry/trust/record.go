@@ -96,8 +96,8 @@ func (r *Record) put(name string, s series) {
 // probation has passed. The agent is then tried again, because the cause may be gone. A doubtful change is
 // often just bad luck, so ranking tests it sooner, and drops it after one success.
 const (
-	changeThreshold    = 8  // log-likelihood ratio; four failures in a row reach it after 90 % success
-	certainChange      = 12 // a lower ratio is doubtful
+	changeThreshold    = 10 // log-likelihood ratio; five failures in a row reach it after 90 % success
+	certainChange      = 14 // a lower ratio is doubtful
 	changeFailures     = 3  // fewer failures are never a change
 	changeBaseline     = 8  // results needed before the run
 	probationResults   = 32 // the probation lasts as long as the agent took for this many results
@@ -168,7 +168,8 @@ type Forecast struct {
 // The parameters of a [Forecast].
 const (
 	rankPrior  = 2    // weight of the declared success rate, in results
-	confidence = 1.5  // standard deviations above the mean
+	confidence = 1.3  // standard deviations above the mean
+	benefit    = 0.7  // successes added to the bound, so that early bad luck does not exclude an agent
 	trialBonus = 0.5  // of the mean; lifts an agent above a perfect one until it has fewResults
 	tieBreak   = 0.01 // of the mean; orders the agents whose bound is 1
 )
@@ -210,7 +211,7 @@ func (r *Record) ActionForecast(action string, declared float64) Forecast {
 func forecastOf(w Weights, prior float64) Forecast {
 	n := w.Total()
 	mean := (w.Good + rankPrior*prior) / (n + rankPrior)
-	bound := min(1, mean+confidence*math.Sqrt(mean*(1-mean)/(n+rankPrior+1)))
+	bound := min(1, mean+confidence*math.Sqrt(mean*(1-mean)/(n+rankPrior+1))+benefit/(n+rankPrior+1))
 	return Forecast{w, mean, bound - mean + mean*(tieBreak+trialBonus*max(0, 1-n/fewResults))}
 }
 

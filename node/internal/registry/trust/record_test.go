@@ -63,8 +63,8 @@ func TestBadLuckIsTestedSoon(t *testing.T) {
 	for range 30 {
 		h.add("a:b", "v", ledger.ResultBad, 1).add("a:b", "v", ledger.ResultGood, 9)
 	}
-	if h.add("a:b", "v", ledger.ResultBad, 4); h.bound("a:b", false) > .5 {
-		t.Fatal("four failures in a row went unnoticed")
+	if h.add("a:b", "v", ledger.ResultBad, 5); h.bound("a:b", false) > .5 {
+		t.Fatal("five failures in a row went unnoticed")
 	}
 	if h.now += probationResults*1000 + 1; h.bound("a:b", false) < .85 || h.add("a:b", "v", ledger.ResultGood, 1).bound("a:b", false) < .85 {
 		t.Error("the agent does not get its work back")
