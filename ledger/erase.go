@@ -111,7 +111,7 @@ func (t *Tasks) purge(id TaskID) {
 	p.notePurged(first[:], last[:])
 }
 
-// eraseTerms deletes the gate and the salt.
+// eraseTerms deletes the gate, the salt and the keys of handoffs.
 func (e *entry) eraseTerms() {
 	x := e.x
 	if x == nil {
@@ -121,6 +121,9 @@ func (e *entry) eraseTerms() {
 		e.request = shortRequest(&e.request)
 	}
 	x.Terms.Gate, x.Terms.Salt, x.Checks = nil, [16]byte{}, nil
+	for i := range x.Handoffs {
+		x.Handoffs[i].Key = ""
+	}
 }
 
 // erasePayload clears one finished task's payloads and writes an audit record.

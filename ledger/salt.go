@@ -43,5 +43,8 @@ func (r *Record) salted(salt [16]byte) *Record {
 // most reuses of an idempotency key, and identifies nobody.
 func shortRequest(h *[32]byte) [32]byte { return [32]byte{0: h[0], 31: 1} }
 
+// IsShortRequest reports whether a task's request hash was shortened by [Erase], and is therefore no digest.
+func IsShortRequest(h [32]byte) bool { return h == shortRequest(&h) }
+
 // hasRequest reports whether the task was created by a request with the given hash.
 func (e *entry) hasRequest(h *[32]byte) bool { return e.request == *h || e.request == shortRequest(h) }

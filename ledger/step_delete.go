@@ -52,7 +52,10 @@ func (t *Tasks) eraseSteps(i uint32, e *entry) {
 	}
 	t.eachStep(e, func(s *Step) {
 		t.clearStep(e, s, t.payloads.noteErased)
-		s.Fingerprint, s.request = "", [32]byte{}
+		if s.Kind == StepSignal {
+			t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
+		}
+		s.Fingerprint, s.request, s.key = "", [32]byte{}, ""
 		t.writeStep(i, e, s)
 	})
 }

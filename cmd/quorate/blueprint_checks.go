@@ -116,7 +116,7 @@ func (c *blueprintVerifyCmd) runChecks(ctx context.Context, cl *client.Client) (
 		return "", err
 	}
 	notRun := func(format string, args ...any) error {
-		return api.Errorf(409, 6, "checks_not_allowed", api.RetryNo, format, args...).WithHint("on its host, run: quorate blueprint agent %s --id ID", c.ID)
+		return api.Errorf(403, 6, "checks_not_allowed", api.RetryNo, format, args...).WithHint("on its host, run: quorate blueprint agent %s --id ID", c.ID)
 	}
 	if a.Capabilities[0].Action != api.CheckBlueprintAction || a.State != api.AgentHealthy {
 		return "", notRun("agent %s is not waiting for blueprint checks", c.Agent)

@@ -2,16 +2,15 @@ package proxy
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
-
-// maxThrottled limits the held tasks that a node examines for one rejected call.
-const maxThrottled = 1024
 
 // A task that waits more than a day for a monthly budget is tried again after recheckMillis, because
 // raising the limit does not wake it.
@@ -62,11 +61,7 @@ func (n *Proxy) throttle(c *call, untilMillis int64, reason string) {
 
 func (n *Proxy) markThrottled(_ uint64, notice throttleNotice) {
 	q := notice.Caller
-	for _, held := range n.agents.Holds.HeldBy(n.agentsOf(q), maxThrottled) {
-		if q.Task == "" || q.Task == held.ID.String() {
-			n.agents.Holds.SetThrottle(held.ID, &notice.Limit)
-		}
-	}
+	n.agents.NoteRejection(agents.Rejection{Caller: fmt.Sprint(q), Agents: n.agentsOf(q), TaskID: q.Task, Throttle: notice.Limit})
 }
 
 // agentsOf returns a filter for the agents that a request selects. The filter takes no lock.

@@ -36,7 +36,7 @@ func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
 func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.Terms, agent string) (*ledger.Ruled, *api.Error) {
 	n.classify(s, m)
 	if ledger.Sensitive(m.Classification) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
-		_, _ = rand.Read(m.Salt[:]) // never fails
+		m.Salt = NewSalt()
 	}
 	r, record, err := n.ruleNew(id, hash, intentOf(s, m, agent), m)
 	if err != nil {
@@ -64,6 +64,12 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 	}
 	m.Approvers = uint32(need)
 	return record, nil
+}
+
+// NewSalt returns a random salt for the digests of a task.
+func NewSalt() (salt [16]byte) {
+	_, _ = rand.Read(salt[:]) // never fails
+	return salt
 }
 
 // ruleNew returns the ruling on a new task, or an error if the rules refuse the task or one of its hooks.

@@ -48,11 +48,11 @@ func statusOf(t *api.Task) a2awire.Status {
 			s.State = a2awire.StateRejected
 		}
 	case "running", "assigned":
-		if say = pendingInput(t); say == "" || t.State == "assigned" {
-			s.Message = progressMessage(t)
+		if question := pendingInput(t); question != "" && t.State == "running" {
+			s.State, say = a2awire.StateInput, question
+		} else if s.Message = progressMessage(t); s.Message != nil {
 			return s
 		}
-		s.State = a2awire.StateInput
 	}
 	if len(t.Gate) > 0 && t.LastError != "" && t.CompletedAt == nil && s.State != a2awire.StateInput { // such as the gate's reason
 		say = strings.TrimSpace("The last attempt was not accepted: " + t.LastError + "\n" + say)

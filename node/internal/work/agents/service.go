@@ -47,6 +47,7 @@ type Agents struct {
 	Counts     stealCounts
 	samples    sampler
 	router     router
+	rejections rejections
 
 	claimBatches *route.Batcher[lease.RenewRequest, claimResult] // by shard
 

@@ -130,7 +130,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	if len(list) > MaxSettle {
 		return nil, problem.BatchTooLarge.Errorf("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
-	n.deferThrottled(ctx, list)
+	n.deferThrottled(ctx, agentID, list)
 	n.Tracker.recordSettlements(agentID, list)
 	defer n.noteSettled(n.noteSettling(agentID, len(list)), len(list))
 	verdicts := make([]api.SettleVerdict, len(list))

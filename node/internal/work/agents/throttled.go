@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/quorate/quorate/ledger"
@@ -13,7 +14,11 @@ const throttleSlackMillis = 2000
 
 // throttleOf returns the budget or rate limit to blame for a failure of the given attempt, or nil.
 func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
-	if t := n.Holds.ThrottleOf(id, epoch); t != nil && n.LedgerMillis() <= t.UntilMillis+throttleSlackMillis {
+	t := n.Holds.ThrottleOf(id, epoch)
+	if t == nil {
+		t = n.rejections.blamed(id, epoch)
+	}
+	if t != nil && n.LedgerMillis() <= t.UntilMillis+throttleSlackMillis {
 		return t
 	}
 	return nil
@@ -23,7 +28,7 @@ func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
 // turns each such failure into a release that lasts until the limit resets. Only the node knows of the
 // rejection; a wrapper process sees just an exit code. The ledger still requires evidence before it repeats
 // an effect.
-func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
+func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Settlement) {
 	for i := range list {
 		s := &list[i]
 		if s.Verdict != api.VerdictFail && s.Verdict != api.VerdictUnknown || s.NoRetry || s.RetryAfterSeconds != 0 || s.Verdict == api.VerdictUnknown && s.NotDone {
@@ -31,11 +36,15 @@ func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 		}
 		id, _ := ledger.ParseTaskID(s.TaskID) // an invalid ID matches no lease
 		throttle := n.throttleOf(id, s.Epoch)
-		if throttle == nil {
+		suspects := n.rejections.of(cmp.Or(s.AgentID, agent), s.TaskID, n.LedgerMillis())
+		if throttle == nil && len(suspects) == 0 {
 			continue
 		}
 		t, err := n.tasks.Task(ctx, s.TaskID, 0)
-		if err != nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
+		if err == nil && throttle == nil { // the lease was granted through another node
+			throttle = n.rejections.blame(id, s.Epoch, &t, suspects)
+		}
+		if err != nil || throttle == nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
 			continue
 		}
 		if throttle.UntilMillis == lease.NeverResets {

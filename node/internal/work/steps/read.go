@@ -31,6 +31,7 @@ type readRequest struct {
 
 type readResponse struct {
 	api.StepPage
+	Salted      bool     `json:"salted,omitempty"` // the task's digests are salted
 	Seq         uint32   `json:"seq"`
 	Need        uint32   `json:"need,omitempty"`
 	First       []uint32 `json:"first,omitempty"` // for a read by name: each step's ledger.Step.First
@@ -94,6 +95,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 			return r, problem.Internal(err)
 		}
 		r.Session, r.Owned, r.Path = t.Spec.Session, p.Owned, p.Path[:]
+		r.Salted = t.Txn != nil && t.Txn.Terms.Salt != [16]byte{}
 		r.Traceparent, r.Tracestate, _ = spec.TraceOf(t.Spec.Context)
 	}
 	return r, nil

@@ -146,7 +146,7 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 		specs, at = append(specs, spec), append(at, i)
 	}
 	var deferred *api.Error
-	bad, err := s.tasks.SubmitChildren(ctx, specs, func(children []tasks.Child) (err error) {
+	bad, err := s.tasks.SubmitChildren(ctx, specs, have.Salted, func(children []tasks.Child) (err error) {
 		deferred = addChildren(c, at, children)
 		if len(c.Steps) > 0 {
 			o, err = s.commit(ctx, c.ID, c)

@@ -30,7 +30,8 @@ func (c *Child) Rejected() bool {
 
 // SubmitChildren is like [Tasks.Submit], but leaves the creation of the tasks to commit, because the parent's shard
 // creates them under the parent's lease. If a spec is malformed, it returns its index without calling commit.
-func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, commit func([]Child) error) (int, error) {
+// salted says that the parent's digests are salted; those of its children then are too.
+func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, salted bool, commit func([]Child) error) (int, error) {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
 		return -1, e
@@ -40,7 +41,7 @@ func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, commit
 	now, serial := n.LedgerMillis(), n.Random()>>1
 	var rulings rules.Rulings
 	for i := range specs {
-		c, ruled, err := n.taskCommand(new(ledger.Submit), &specs[i], by, now, 0, serial+uint64(i), true)
+		c, ruled, err := n.taskCommand(new(ledger.Submit), &specs[i], by, now, 0, serial+uint64(i), origin{child: true, salted: salted})
 		if err == nil {
 			err = n.admissible(ctx, c)
 		}

@@ -141,12 +141,15 @@ func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 // command even if name validation or a rule rejects the task, because the idempotency key may match a stored
 // task.
 func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64) (ledger.Command, *ledger.Ruled, *api.Error) {
-	return n.taskCommand(c, s, by, now, keyless, serial, false)
+	return n.taskCommand(c, s, by, now, keyless, serial, origin{})
 }
+
+// origin describes the parent of a task that a step creates.
+type origin struct{ child, salted bool }
 
 // taskCommand implements submitCommand. The digest of a child omits its parent and session, so that several
 // parents can find it by its key.
-func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64, child bool) (ledger.Command, *ledger.Ruled, *api.Error) {
+func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64, from origin) (ledger.Command, *ledger.Ruled, *api.Error) {
 	task := &c.Spec
 	if err := n.ParseSpecInto(task, s, now); err != nil {
 		return nil, nil, err
@@ -161,7 +164,7 @@ func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now in
 		return nil, nil, err
 	}
 	hashed := task
-	if child && task.Key != "" {
+	if from.child && task.Key != "" {
 		hashed = new(*task)
 		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
 	}
@@ -170,12 +173,15 @@ func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now in
 		return nil, nil, err
 	}
 	id := ledger.NewTaskID(shard, now, serial)
+	if from.salted {
+		terms.Salt = rules.NewSalt()
+	}
 	var ruled *ledger.Ruled
 	if err = spec.CheckNew(task, &terms, now); err == nil {
 		ruled, err = n.rules.Rule(id, hash, task, &terms, "")
 	}
 	task.Context = spec.Traced(task.Context, s.Traceparent, s.Tracestate) // added after hashing, so that the trace does not affect the digest
-	if has || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
+	if has || from.salted || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
 		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms}, ruled, err
 	}
 	c.ID, c.RequestHash = id, hash

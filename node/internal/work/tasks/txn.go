@@ -333,7 +333,7 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 	if x.Terms.Salt != ([16]byte{}) {
 		out.DigestSalt = hex.EncodeToString(x.Terms.Salt[:])
 	}
-	if t.Erased && ledger.Sensitive(x.Terms.Classification) {
+	if t.Erased && ledger.IsShortRequest(t.RequestHash) {
 		out.RequestDigest = ""
 	}
 	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000

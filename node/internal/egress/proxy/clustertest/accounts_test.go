@@ -231,3 +231,26 @@ func TestInvalidBudgets(t *testing.T) {
 		}
 	})
 }
+
+func TestFailureIsDeferredThroughEveryNode(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "b", Money: 1})
+		fail := func(n *nodetest.Node, calls, served int) api.Task {
+			id := m.Submit(api.TaskSpec{Action: "do", Target: "it", RetryPolicy: &api.RetryPolicy{MaxRetries: new(0)}})
+			l := m.Nodes[0].MustLease("w")
+			m.burst(calls, id, served, served, m.Nodes[1])
+			m.Advance(time.Second)
+			n.MustSettle("w", l, api.VerdictFail)
+			return m.Task(id)
+		}
+		fail(m.Nodes[0], 1, 1)
+		for _, n := range m.Nodes {
+			if task := fail(n, 1, 0); task.State != "submitted" || !strings.Contains(task.LastError, "deferred: ") {
+				t.Errorf("through %s: %s, %q", n.ID, task.State, task.LastError)
+			}
+			if task := fail(n, 0, 0); task.State != "failed" {
+				t.Errorf("through %s: a task that made no call is %s", n.ID, task.State)
+			}
+		}
+	})
+}

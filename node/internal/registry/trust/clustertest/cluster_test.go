@@ -161,10 +161,13 @@ func TestHistoryIsReplicated(t *testing.T) {
 		c.Advance(20*time.Second + 2*trust.BatchInterval)
 		fail(t, c, 20)
 		for _, n := range c.Nodes {
-			h, err := n.TrustHistory(api.WithStale(t.Context()), "bad")
-			if err != nil || len(h.Days) != 2 || h.Days[0].Score != .3 || h.Days[1].Score > .1 {
-				t.Errorf("%s: %+v, %v", n.ID, h, err)
-			}
+			c.Eventually("the history on "+n.ID, func() error { // a follower applies the last failure later
+				h, err := n.TrustHistory(api.WithStale(t.Context()), "bad")
+				if err != nil || len(h.Days) != 2 || h.Days[0].Score != .3 || h.Days[1].Score > .1 {
+					return fmt.Errorf("%+v, %v", h, err)
+				}
+				return nil
+			})
 		}
 	})
 }

@@ -25,7 +25,7 @@ func marker(place string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-var markedPlaces = []string{"input", "large", "description", "affinity", "gate", "approval", "checkpoint", "pack", "refusal", "message", "result", "log", "step", "child"}
+var markedPlaces = []string{"input", "large", "description", "affinity", "gate", "approval", "checkpoint", "pack", "refusal", "message", "result", "log", "step", "child", "key"}
 
 func markedJSON(place string) json.RawMessage { return fmt.Appendf(nil, `{"text":%q}`, marker(place)) }
 
@@ -80,9 +80,10 @@ func runMarkedTask(t *testing.T, c *nodetest.Cluster) []string {
 	check(cl.SaveCheckpoint(ctx, id, api.SaveRequest{AgentID: "writer", Epoch: l.Epoch, Version: 1, State: markedJSON("checkpoint")}))(t)
 	check(cl.SaveSteps(ctx, id, api.StepsRequest{AgentID: "writer", Epoch: l.Epoch, Steps: []api.StepRequest{{Name: "draft", Value: markedJSON("step")},
 		{Name: "address", Task: &api.TaskSpec{Action: "find", Target: "address", Input: markedJSON("child")}}}}))(t)
+	check(cl.Signal(ctx, id, api.SignalRequest{Name: "go", Key: marker("key")}))(t)
 	child := c.Lease("helper")
 	c.Settle("helper", child, api.Settlement{Verdict: "complete", Result: markedJSON("child")})
-	h := check(cl.Offer(ctx, api.Offer{TaskID: id, AgentID: "writer", Epoch: l.Epoch, ToPerson: "editor", Context: api.Pack{Description: marker("pack")}}))(t)
+	h := check(cl.Offer(ctx, api.Offer{TaskID: id, AgentID: "writer", Epoch: l.Epoch, ToPerson: "editor", Key: marker("key"), Context: api.Pack{Description: marker("pack")}}))(t)
 	check(cl.RefuseHandoff(ctx, h.HandoffID, api.HandoffReply{Person: "editor", Reason: marker("refusal")}))(t)
 	check(cl.SendMessage(ctx, api.Envelope{TaskID: id, Sender: api.Correspondent{AgentID: "writer"}, Recipient: api.Correspondent{AgentID: "second"},
 		Message: api.MessageBody{Payload: markedJSON("message")}}))(t)
@@ -224,7 +225,11 @@ func TestRecordsHoldNoGuessableDigest(t *testing.T) {
 		spec := api.TaskSpec{Action: "export", Target: "crm", Input: json.RawMessage(input), IdempotencyKey: "request-7", Compliance: json.RawMessage(`{"data_classification":"personal"}`)}
 		id := c.Submit(spec)
 		c.Settle("exporter", c.Lease("exporter"), api.Settlement{Verdict: "fail", Error: "customer-48213"})
-		c.Settle("exporter", c.Lease("exporter"), api.Settlement{Verdict: "complete", Result: json.RawMessage(subject)})
+		l := c.Lease("exporter")
+		check(c.Admin.SaveSteps(ctx, id, api.StepsRequest{AgentID: "exporter", Epoch: l.Epoch, Steps: []api.StepRequest{{Name: "find", Task: &api.TaskSpec{Action: "find", Target: "customer"}}}}))(t)
+		c.Register("finder", "find:customer")
+		c.Settle("finder", c.Lease("finder"), api.Settlement{Verdict: "complete", Result: json.RawMessage(subject)})
+		c.Settle("exporter", l, api.Settlement{Verdict: "complete", Result: json.RawMessage(subject)})
 		task := c.AwaitState(id, "completed")
 		digest := func(s string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(s))) }
 		_, log := c.Nodes[0].Fetch("GET", "/v1/audit?limit=1000", "", "")

@@ -1,0 +1,91 @@
+package agents
+
+import (
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// rejectionMillis is how long a node remembers a rejected call for the leases that it does not track.
+const rejectionMillis = 10 * 60_000
+
+// Rejection describes a proxied call that a budget or rate limit rejected.
+type Rejection struct {
+	Caller   string            // identifies Agents, so that a newer rejection replaces an older one
+	Agents   func(string) bool // selects the agents that may have made the call
+	TaskID   string            // empty: any task of those agents
+	Throttle lease.Throttle
+
+	millis int64
+}
+
+type attemptKey struct {
+	id    ledger.TaskID
+	epoch uint64
+}
+
+// rejections holds the latest rejected calls of the whole cluster, because an agent may report its failure to any node.
+type rejections struct {
+	mu       sync.Mutex
+	byTask   map[string]map[string]*Rejection // by TaskID, then by Caller
+	attempts map[attemptKey]*lease.Throttle
+}
+
+// NoteRejection marks the attempts that may have made a rejected call. If one of them then fails, it is deferred.
+func (n *Agents) NoteRejection(x Rejection) {
+	for _, held := range n.Holds.HeldBy(x.Agents, maxThrottled) {
+		if x.TaskID == "" || x.TaskID == held.ID.String() {
+			n.Holds.SetThrottle(held.ID, &x.Throttle)
+		}
+	}
+	r := &n.rejections
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x.millis = n.LedgerMillis()
+	r.byTask = put(r.byTask, x.TaskID, put(r.byTask[x.TaskID], x.Caller, &x))
+}
+
+// maxThrottled limits the held tasks that a node examines for one rejected call.
+const maxThrottled = 1024
+
+// of returns the current rejections that may concern an agent's task, and deletes the expired ones that it examines.
+func (r *rejections) of(agent, task string, now int64) (list []*Rejection) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, callers := range []map[string]*Rejection{r.byTask[task], r.byTask[""]} {
+		for caller, x := range callers {
+			if now > min(x.millis+rejectionMillis, x.Throttle.UntilMillis+throttleSlackMillis) {
+				delete(callers, caller)
+			} else if x.Agents(agent) {
+				list = append(list, x)
+			}
+		}
+	}
+	return list
+}
+
+// blame returns the longest limit among the suspects that rejected a call during the given attempt, or nil.
+func (r *rejections) blame(id ledger.TaskID, epoch uint64, t *api.Task, suspects []*Rejection) (longest *lease.Throttle) {
+	if t.AssignedAt == nil || t.Epoch != epoch {
+		return nil
+	}
+	for _, x := range suspects {
+		limit := &x.Throttle
+		if x.millis >= t.AssignedAt.UnixMilli() && (limit.Fleet == "" || limit.Fleet == t.FleetID) && (longest == nil || limit.UntilMillis > longest.UntilMillis) {
+			longest = limit
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.attempts = put(r.attempts, attemptKey{id, epoch}, longest)
+	return longest
+}
+
+// blamed returns the result of an earlier blame.
+func (r *rejections) blamed(id ledger.TaskID, epoch uint64) *lease.Throttle {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.attempts[attemptKey{id, epoch}]
+}
