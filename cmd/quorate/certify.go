@@ -41,7 +41,7 @@ func (f *ownerCasesFlags) readCases(con console) (*eval.Set, float64, error) {
 	if err != nil {
 		return nil, 0, usageError{fmt.Errorf("--min-score: %w", err)}
 	}
-	set, err := f.read(f.Cases, con.in)
+	set, err := f.read(f.Cases, con)
 	return set, *score, err
 }
 

@@ -46,11 +46,11 @@ var evalGates = eval.Gates{
 	},
 }
 
-// read reads a file of cases, or stdin for "-". Its errors are usage errors.
-func (f *evalSetFlags) read(path string, stdin io.Reader) (*eval.Set, error) {
+// read reads a file of cases, or stdin for "-", and prints its warnings. Its errors are usage errors.
+func (f *evalSetFlags) read(path string, con console) (*eval.Set, error) {
 	o := eval.Options{InputFields: f.InputField, ExpectField: f.ExpectField, ResultField: f.ResultField, Scorer: f.Scorer, Tolerance: f.Tolerance,
 		IgnoreCase: f.IgnoreCase, Expression: f.Expression, Judge: f.Judge, Rubric: f.Rubric, IgnorePrompts: f.IgnorePrompts, First: f.First,
-		Stdin: stdin, Gates: evalGates}
+		Stdin: con.in, Gates: evalGates}
 	if f.Schema != "" {
 		b, err := textfile.ReadFile(f.Schema)
 		if err == nil {
@@ -61,7 +61,13 @@ func (f *evalSetFlags) read(path string, stdin io.Reader) (*eval.Set, error) {
 		}
 	}
 	set, err := eval.Read(path, o)
-	return set, asUsage(err)
+	if err != nil {
+		return nil, asUsage(err)
+	}
+	for _, warning := range set.Warnings {
+		say(con.err, "warning: %s\n", warning)
+	}
+	return set, nil
 }
 
 type evalCmd struct {
@@ -79,7 +85,6 @@ type evalCmd struct {
 	Within       time.Duration `default:"1h" help:"Overall timeout. Unfinished tasks are cancelled and count as unanswered."`
 	Wait         time.Duration `placeholder:"1m" help:"Exit with 1 if no agent takes a task of some capability for this long. Default: wait until --within."`
 	Threshold    string        `env:"-" aliases:"min-score" placeholder:"0.9|90%" help:"Exit with 1 unless every candidate answers at least this share of all cases correctly."`
-	NoVerdicts   bool          `env:"-" help:"Do not report the verdicts to the cluster, where they count in trust and routing."`
 	DryRun       bool          `env:"-" help:"Print the tasks and expected values as JSON Lines, and submit nothing."`
 	Wrong        bool          `help:"Also list the wrong answers, and every error."`
 	Out          string        `env:"-" placeholder:"FILE" help:"Write each run's result and verdict to this file as JSON Lines."`
@@ -89,7 +94,7 @@ type evalCmd struct {
 
 // Run submits the cases and prints the scores.
 func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	set, err := c.read(c.File, con.in)
+	set, err := c.read(c.File, con)
 	if err != nil {
 		return err
 	}
@@ -97,7 +102,7 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 	if err != nil {
 		return usageError{fmt.Errorf("--threshold: %w", err)}
 	}
-	cfg := eval.Config{Client: cl, Fleet: c.Fleet, Repeat: c.Repeat, Parallel: c.Parallel, Timeout: c.Timeout, Stall: c.Wait, NoVerdicts: c.NoVerdicts}
+	cfg := eval.Config{Client: cl, Fleet: c.Fleet, Repeat: c.Repeat, Parallel: c.Parallel, Timeout: c.Timeout, Stall: c.Wait}
 	if cfg.Subjects, err = c.subjects(); err != nil {
 		return usageError{err}
 	}
@@ -123,6 +128,9 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 	if low := belowThreshold(report, threshold); low != nil {
 		return api.Errorf(422, 6, "below_threshold", api.RetryNo, "%s answered %d of %d correctly (%s); the threshold is %s",
 			low.Name, low.Right, low.Of, percent(low.Share), c.Threshold).WithHint("list the wrong answers and errors with --wrong")
+	}
+	if !report.Scored() {
+		return errors.New("no case got an answer that could be scored; fix the listed errors, or check the agents with quorate agent list")
 	}
 	return nil
 }

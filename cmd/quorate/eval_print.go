@@ -47,7 +47,7 @@ func (c *evalCmd) show(con console, r *eval.Report, threshold *float64) error {
 	if c.JSON {
 		var passed *bool
 		if threshold != nil {
-			passed = new(belowThreshold(r, threshold) == nil)
+			passed = new(r.Scored() && belowThreshold(r, threshold) == nil)
 		}
 		return printJSON(con.out, struct {
 			*eval.Report

@@ -16,7 +16,7 @@ func TestSchemasAndCasesInEveryEncoding(t *testing.T) {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := new(evalSetFlags).read(path, nil); err != nil || len(got.Cases) != 1 || string(got.Cases[0].Expect) != "7" {
+		if got, err := new(evalSetFlags).read(path, console{}); err != nil || len(got.Cases) != 1 || string(got.Cases[0].Expect) != "7" {
 			t.Errorf("cases %q: %v, %v", saved, got, err)
 		}
 		if g, err := (gateFlags{Schema: path}).gate(); err != nil || string(g.Schema) != cases {

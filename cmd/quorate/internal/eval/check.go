@@ -237,7 +237,7 @@ func (s *Set) score(c *Case, result json.RawMessage, judge judgeFunc) (ok bool, 
 			return false, "the result has no field " + s.resultField, nil
 		}
 	}
-	a := &answer{value: result, text: textOf(result), input: c.Task.Input, expected: c.Expect}
+	a := &answer{value: unescape(result), text: textOf(result), input: c.Task.Input, expected: c.Expect}
 	var passed, total float64
 	for _, judged := range []bool{false, true} { // a judge costs money, so it runs last
 		for i := range c.checks {

@@ -42,6 +42,10 @@ func TestScorers(t *testing.T) {
 		{Options{Tolerance: "1%"}, `-200`, `-198 | -202`, `-197.9 | 200`},
 		{Options{Scorer: "prefix"}, `["18","A"]`, `18 | "18." | "18 eggs" | "A) yes"`, `180 | 18.5 | "18,000" | "Apple" | "so 18"`},
 		{Options{Scorer: "contains"}, `"<b>"`, `"a <b> c"`, `"<B>"`},
+		{Options{Scorer: "contains"}, `"<é&😀/>"`, `{"t":"\u003c\u00E9\u0026\ud83d\ude00\/\u003e"}`, `{"t":"\\u003cé&😀/>"} | ["\ud83d"]`},
+		{Options{Scorer: "regex"}, `"R&D"`, `["R\u0026D"]`, `["RD"]`},
+		{Options{Scorer: "prefix"}, `"[\"<"`, `["\u003cb"]`, `["b"]`},
+		{Options{Scorer: "numeric"}, `5`, `{"t":"R\u0026D: 5 \u20ac"} | {"t":"so\n5"}`, `{"t":"\u0026"}`},
 		{Options{Scorer: "regex", IgnoreCase: true}, `"^ab\\d$"`, `"AB1"`, `"ab"`},
 		{Options{Scorer: "cel"}, `"yes"`, `"yes!"`, `"no"`},
 		{Options{Schema: []byte(`"a"`)}, `["a"]`, `["a"]`, `"a" | ["b"]`},
@@ -57,12 +61,38 @@ func TestAssertions(t *testing.T) {
 		{`assert: [{type: icontains-all, value: [A, b]}]`, `"B a"`, `"a"`},
 		{`assert: [{type: not-contains-any, value: 'a, "b,c"'}]`, `"b"`, `"a" | "b,c"`},
 		{`assert: [{type: not-contains-all, value: [a, b]}]`, `"a"`, `"ab"`},
+		{`assert: [{type: not-contains, value: <script>}]`, `{"t":"script"}`, `{"t":"\u003cscript\u003e"}`},
+		{`assert: [{type: is-json}]`, `["\u0022\u005c\u000a"]`, `"["`},
 		{`assert: [{type: is-json}]`, `{} | 1 | "[1]"`, `"so {}" | `},
 		{`assert: [{type: contains-json, value: {a: 1}}]`, `"{ {\"b\":1} and {\"a\":1}."`, `"{\"b\":1}" | "{"`},
 		{`assert: [{type: contains, value: a}, {type: contains, value: b, weight: 0}]`, `"a"`, `"b"`},
 		{`threshold: 0.6, assert: [{type: contains, value: a, weight: 3}, {type: contains, value: b, weight: 2}]`, `"a" | "ab"`, `"b"`},
 	} {
 		expectVerdicts(t, mustRead(t, Options{}, "c.yaml", "- {"+c[0]+"}"), c[1], c[2])
+	}
+}
+
+func TestFinalNumber(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"70000": {`\boxed{70,\!000}`, `\boxed{70\,000}`, "70 000", "70\u00a0000", "70\u2009000 €", "so 70\u202f000.", `\boxed{\$70{,}000}`, `7 \times 10^{4}`, "#### 70 000"},
+		"24": {"24 m^2", "24m²", "24 m2", `\boxed{24 \text{ cm}^{2}}`, "24 m/s^2", "24 kg of CO2", `\boxed{24^\circ}`, `\boxed{x_1 = 24}`, `\boxed{24\%}`, "**24**", "It is 24!",
+			`\boxed{\textbf{24}}`, "<answer>24</answer>", "4 * 6 = 24", "4*6 -> 24", `\(\approx 24\)`, "USD24", "$24/hour", "step 1\n- 24", "In 2020 24 came", "a 24-hour day", "答案是24。"},
+		"3/2":    {"1 1/2", `1\frac{1}{2}`, `\boxed{\dfrac32}`, `\boxed{1,5}`},
+		"-1/2":   {`-\frac{1}{2}`, `\boxed{\frac{-1}{2}}`, "–0.5"},
+		"2001/2": {"1 000,5", "1 000.5"},
+		"none": {`\boxed{2\sqrt{3}}`, `2\sqrt{3}`, `\sqrt2`, "2√3", "sqrt(3)", `\boxed{2^{10}}`, "2^10", "2^{-3}", "10²", "1½", `2\pi`, "2π", `\boxed{2 π}`, `\frac{\pi}{2}`, `\frac{2}{x}`, "5 gives x^2",
+			`\boxed{2x}`, `\boxed{3+4i}`, `\boxed{5!}`, `\boxed{(1, 2)}`, `\boxed{x} in 3 steps`, `\boxed{12`, `0.\overline{3}`, "x > 5", "2 + 3", "10-15 days", "10:30", "1.2.3",
+			"1/2/2020", "about 0,5", "5 million", "5k", "#### 2^3"},
+	} {
+		for _, s := range texts {
+			got := "none"
+			if n, _ := finalNumber(s); n != nil {
+				got = n.RatString()
+			}
+			if got != want {
+				t.Errorf("%s is read as %s, want %s", s, got, want)
+			}
+		}
 	}
 }
 

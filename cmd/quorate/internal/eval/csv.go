@@ -3,12 +3,9 @@ package eval
 import (
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/quorate/quorate/node/api/textfile"
 )
 
 const (
@@ -29,12 +26,8 @@ type table struct {
 }
 
 // tableRecords calls fn for each row of a CSV or TSV file. known recognizes the column names of a header.
-func tableRecords(in io.Reader, known func(string) bool, fn func(*record) error) error {
-	b, err := textfile.ReadAll(in)
-	if err != nil {
-		return err
-	}
-	s := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimRight(string(b), "\x1a"))
+func tableRecords(s string, known func(string) bool, fn func(*record) error) error {
+	s = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimRight(s, "\x1a"))
 	t, candidates := table{rest: s, line: 1}, delimiters
 	if m := separatorLine.FindStringSubmatch(s); m != nil {
 		t.rest, t.line, candidates = s[len(m[0]):], 2, m[1]

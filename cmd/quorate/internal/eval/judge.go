@@ -41,7 +41,8 @@ func (e *evaluation) judge(ctx context.Context, of *api.Task, k *check, a *answe
 	if len(q.Result) == 0 {
 		q.Result = nil // encodes as null
 	}
-	spec := api.TaskSpec{FleetID: e.judgeFleet(of), Description: judgeDescription, Input: encode(q), Context: encode(q), SessionID: e.session,
+	request := unescape(encode(q))
+	spec := api.TaskSpec{FleetID: e.judgeFleet(of), Description: judgeDescription, Input: request, Context: request, SessionID: e.session,
 		Compliance: of.Compliance, AttemptTimeoutSeconds: e.Timeout.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: new(int)}}
 	spec.Action, spec.Target, _ = api.SplitCapability(e.set.judge) // Read validated it
 	if err := e.avoidAuthor(&spec, of.AgentID); err != nil {

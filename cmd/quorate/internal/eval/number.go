@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"math/big"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/node/api/text"
 )
 
 const (
-	// unsigned matches 1,234.5 and 1 234 with a non-breaking space, .5, 1e-3 and 3/4. The exponent is short,
-	// because numbers are exact.
-	unsigned = `(?:(?:[1-9]\d{0,2}(?:[,\x{a0}\x{202f}]\d{3})+\b|\d+)(?:\.\d+)?|\.\d+)(?:[eE][-+]?\d{1,3}\b|/[1-9]\d*\b)?`
+	// unsigned matches 1 1/2, 1,234.5, 1 234, .5, 1e-3 and 3/4. The exponent is short, because numbers are exact.
+	unsigned = `(?:\d+ [1-9]\d?/[1-9]\d*\b|(?:(?:[1-9]\d{0,2}(?:(?:,\d{3})+|(?: \d{3})+)\b|\d+)(?:\.\d+)?|\.\d+)(?:[eE][-+]?\d{1,3}\b|/[1-9]\d*\b)?)`
 	// maxNumberBytes limits the digits that are converted, which takes quadratic time.
 	maxNumberBytes = 1024
 )
@@ -27,47 +27,75 @@ var (
 	// answerMarker precedes the final answer of a worked solution.
 	answerMarker = regexp.MustCompile(`#### *[-−]?\$?\.?\d|\\boxed\{`)
 	// decimalComma matches a value in which the comma cannot separate thousands.
-	decimalComma   = regexp.MustCompile(`^[-−]?(?:0,\d+|\d+,(?:\d{1,2}|\d{4,})|\d{4,},\d+)$`)
+	decimalComma   = regexp.MustCompile(`^[-−]?(?:0,\d+|\d+,(?:\d{1,2}|\d{4,})|\d{4,},\d+|\d{1,3}(?: \d{3})+,\d+)$`)
 	thousandsOrNot = regexp.MustCompile(`^[-−]?[1-9]\d{0,2}[,.]\d{3}$`)
 	// accounting matches the forms in which spreadsheets may mean a negative number.
-	accounting    = regexp.MustCompile(`^\([$€£¥]?[\d.,]+\)$|^[\d.,]+-$`)
-	latexFraction = regexp.MustCompile(`\\[dt]?frac\{(\d+)\}\{(\d+)\}`)
-	separators    = strings.NewReplacer(",", "", "\u00a0", "", "\u202f", "")
+	accounting  = regexp.MustCompile(`^\([$€£¥]?[\d.,]+\)$|^[\d.,]+-$`)
+	mixedNumber = regexp.MustCompile(`^(\d+) (\d\d?/\d+)$`)
+	separators  = strings.NewReplacer(",", "", " ", "")
 )
 
 // finalNumber returns the number after the last answer marker, or else the last number. ambiguous is true
-// if it was chosen among several without a marker. The number is nil if there is none.
+// if it was chosen among several without a marker. The number is nil if there is none, or if it is only
+// a part of the answer, as in 2^10.
 func finalNumber(s string) (n *big.Rat, ambiguous bool) {
-	s = strings.ReplaceAll(latexFraction.ReplaceAllString(strings.TrimSpace(s), "$1/$2"), "{,}", ",")
+	s, marked := answerText(s)
+	all := slices.DeleteFunc(number.FindAllStringSubmatchIndex(s, -1), func(m []int) bool { return inName(s, m[4]) })
+	if len(all) == 0 {
+		return nil, false
+	} else if marked {
+		all = all[:1]
+	}
+	m, ambiguous := all[len(all)-1], len(all) > 1
+	digits, start, negative := s[m[4]:m[5]], m[4], m[2] >= 0
+	if negative {
+		start = m[2]
+	}
+	if len(digits) > maxNumberBytes || !standsAlone(s, start, m[5]) {
+		return nil, ambiguous
+	}
+	if !negative && start > 0 && digits[0] == '.' && !strings.ContainsAny(s[start-1:start], " \n\t=(:${") { // a full stop or an ellipsis
+		digits = digits[1:]
+	}
+	if n = valueOf(digits); negative {
+		n.Neg(n)
+	}
+	return n, ambiguous
+}
+
+// answerText returns the part of s that has the final number, in plain notation. marked is true if it follows
+// an answer marker. It is empty for a box that holds anything but a plain number.
+func answerText(s string) (_ string, marked bool) {
+	s = plainNotation(s)
+	if marks := answerMarker.FindAllStringIndex(s, -1); marks != nil {
+		s, marked = s[marks[len(marks)-1][0]:], true
+	}
+	rest, boxed := strings.CutPrefix(s, boxStart)
+	if boxed {
+		s = boxContent(rest)
+	}
 	if decimalComma.MatchString(s) {
 		s = strings.Replace(s, ",", ".", 1)
 	}
-	limit := -1
-	if marks := answerMarker.FindAllStringIndex(s, -1); marks != nil {
-		s, limit = s[marks[len(marks)-1][0]:], 1
+	if !boxed {
+		return s, marked
+	} else if !plainBox.MatchString(s) {
+		return "", true
 	}
-	all := number.FindAllStringSubmatchIndex(s, limit)
-	if all == nil {
-		return nil, false
-	}
-	m := all[len(all)-1]
-	digits := s[m[4]:m[5]]
-	if len(digits) > maxNumberBytes {
-		return nil, false
-	}
-	if m[2] < 0 && m[4] > 0 && digits[0] == '.' && !strings.ContainsAny(s[m[4]-1:m[4]], " \n\t=(:${") { // a full stop or an ellipsis
-		digits = digits[1:]
+	return s[max(strings.LastIndex(s, "="), strings.LastIndex(s, `\approx`), 0):], true
+}
+
+// valueOf converts a match of the pattern unsigned, which matches only valid numbers.
+func valueOf(digits string) *big.Rat {
+	if m := mixedNumber.FindStringSubmatch(digits); m != nil {
+		return new(big.Rat).Add(valueOf(m[1]), valueOf(m[2]))
 	}
 	numerator, denominator, isFraction := strings.Cut(separators.Replace(digits), "/")
-	n, _ = new(big.Rat).SetString(numerator) // the pattern matches only valid numbers
+	n, _ := new(big.Rat).SetString(numerator)
 	if isFraction {
-		d, _ := new(big.Rat).SetString(denominator)
-		n.Quo(n, d)
+		n.Quo(n, valueOf(denominator))
 	}
-	if m[2] >= 0 {
-		n.Neg(n)
-	}
-	return n, len(all) > 1
+	return n
 }
 
 // tolerance is the greatest accepted difference between two numbers.
@@ -106,7 +134,7 @@ func numericMatcher(k *check, expected json.RawMessage) (matcher, error) {
 	want, ambiguous := finalNumber(textOf(expected))
 	switch {
 	case want == nil:
-		return nil, fmt.Errorf("the expected value %s has no number", text.Excerpt(expected))
+		return nil, fmt.Errorf("the expected value %s has no number that stands alone; write a plain number, or use another scorer", text.Excerpt(expected))
 	case accounting.MatchString(textOf(expected)):
 		return nil, fmt.Errorf("the expected value %s may be negative; write it with or without a leading minus sign", text.Excerpt(expected))
 	case ambiguous:
@@ -117,10 +145,10 @@ func numericMatcher(k *check, expected json.RawMessage) (matcher, error) {
 	return func(a *answer) (bool, string) {
 		got, ambiguous := finalNumber(a.text)
 		switch {
-		case got == nil:
-			return false, "the result has no number"
 		case ambiguous && (a.value[0] == '{' || a.value[0] == '['):
 			return false, "the result has several numbers; select one with --result-field"
+		case got == nil:
+			return false, "the final answer is not a plain number"
 		}
 		return within.accepts(got, want), fmt.Sprintf("the final number is %s, not %s", decimal(got), decimal(want))
 	}, nil

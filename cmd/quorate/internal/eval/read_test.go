@@ -109,6 +109,16 @@ func TestLayoutDoesNotChangeTheSet(t *testing.T) {
 	}
 }
 
+func TestWindows1252(t *testing.T) {
+	for _, name := range []string{"a.csv", "a.tsv"} {
+		want := mustRead(t, Options{}, name, "q\tanswer\n„Spaß“, «\u00a0été…\u00a0», ação, cœur\t5 €\n")
+		got := mustRead(t, Options{}, name, "q\tanswer\r\n\x84Spa\xdf\x93, \xab\xa0\xe9t\xe9\x85\xa0\xbb, a\xe7\xe3o, c\x9cur\t5 \x80\r\n")
+		if got.Digest() != want.Digest() || len(want.Warnings) != 0 || len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "save it as CSV UTF-8") {
+			t.Errorf("%s, with the warnings %q and %q", describe(got), got.Warnings, want.Warnings)
+		}
+	}
+}
+
 func TestFields(t *testing.T) {
 	const nested = `{"q":{"text":"hi","lang":"en"},"a":{"list":["x","y"]},"id":7}`
 	for _, c := range []struct {
@@ -158,7 +168,13 @@ func TestBadFilesAreRefusedWithTheCause(t *testing.T) {
 		{Options{}, "q,answer\n\"1,2\n3,4\n", "line 2: a quoted cell is not closed"},
 		{Options{}, "q,answer\n\"a\" b,2\n", "line 2: text follows a closing quote"},
 		{Options{}, "q,answer,q\n1,2,3", `the column "q" twice`},
-		{Options{}, "q,answer\nGr\xf6\xdfe,1", "save the file as UTF-8"},
+		{Options{}, "{\"input\":\"Gr\xf6\xdfe\",\"expect\":1}", "save the file as UTF-8"},
+		{Options{}, "q,answer\n\xcf\xf0\xe8\xe2\xe5\xf2,1", "other than Windows-1252: line 2"}, // Windows-1251
+		{Options{}, "q,answer\n\x93\xfa\x96\x7b\x81\x42,1", "other than Windows-1252"},         // Shift JIS
+		{Options{}, "q,answer\n\xc4\xe3\xba\xc3,1", "other than Windows-1252"},                 // GBK
+		{Options{}, "q,answer\nz\xb3oty,1", "other than Windows-1252"},                         // Windows-1250
+		{Options{}, "q,answer\ncaf\x8e,1", "other than Windows-1252"},                          // Mac Roman
+		{Options{}, "q,answer\ncafé,1\ncaf\xe9,2", "mixes UTF-8"},
 		{Options{}, "q,answer\n" + strings.Repeat("q,", maxColumns+1), "more than 16384 columns"},
 		{Options{}, "q,answer\n" + strings.Repeat("1,1\n", MaxCases+1), "more than 10000 cases"},
 		{Options{}, "PK\x03\x04", "spreadsheet"},

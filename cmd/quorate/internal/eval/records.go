@@ -73,7 +73,29 @@ func textOf(v json.RawMessage) string {
 	}
 	var b bytes.Buffer
 	_ = json.Compact(&b, v) // fails only for an absent value, whose text is empty
-	return b.String()
+	return string(unescape(b.Bytes()))
+}
+
+// jsonEscape matches one escape sequence of a JSON string. A surrogate pair counts as one.
+var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|\\u....|\\.`)
+
+// unescape returns the same JSON value with only the escapes that JSON requires. Encoders differ in whether
+// they escape <, >, &, / and non-ASCII characters, and that must not change a verdict.
+func unescape(v json.RawMessage) json.RawMessage {
+	if bytes.IndexByte(v, '\\') < 0 {
+		return v
+	}
+	return jsonEscape.ReplaceAllFunc(v, func(escape []byte) []byte {
+		s, ok := stringOf([]byte(`"` + string(escape) + `"`))
+		switch {
+		case !ok || s == "\ufffd" && !bytes.EqualFold(escape, []byte(`\ufffd`)): // half of a surrogate pair
+			return escape
+		case s[0] < ' ' || s == `"` || s == `\`:
+			quoted := encode(s)
+			return quoted[1 : len(quoted)-1]
+		}
+		return []byte(s)
+	})
 }
 
 // embedded returns the JSON value that a string contains, or else v.
@@ -131,7 +153,14 @@ func (r *reader) eachRecord(path string, fn func(*record) error) error {
 	case extension != ".csv" && extension != ".tsv" && yamlStart.Match(start):
 		return at(name, yamlRecords(decoded, visit))
 	}
-	return at(name, tableRecords(decoded, r.isKnownColumn, visit))
+	s, converted, err := readTable(decoded)
+	if err != nil {
+		return at(name, err)
+	}
+	if warning := name + " is not UTF-8, so it was read as Windows-1252; if characters look wrong, save it as CSV UTF-8"; converted && !slices.Contains(r.set.Warnings, warning) {
+		r.set.Warnings = append(r.set.Warnings, warning)
+	}
+	return at(name, tableRecords(s, r.isKnownColumn, visit))
 }
 
 func jsonRecords(in io.Reader, fn func(*record) error) error {

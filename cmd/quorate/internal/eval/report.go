@@ -67,6 +67,11 @@ func (r *Report) Candidates() []Score {
 	return r.Scores
 }
 
+// Scored reports whether any run has a result that was found correct or wrong.
+func (r *Report) Scored() bool {
+	return slices.ContainsFunc(r.Scores, func(s Score) bool { return s.Right+s.Wrong > 0 })
+}
+
 func newReport(set *Set, subjects []Subject, outcomes []Outcome, times map[string]float64) *Report {
 	r := &Report{Outcomes: outcomes, Scores: []Score{}}
 	var names []string

@@ -50,14 +50,13 @@ type Subject struct {
 
 // Config configures an evaluation. Only Client is required.
 type Config struct {
-	Client     Cluster
-	Subjects   []Subject
-	Fleet      string        // replaces the fleet of each case
-	Repeat     int           // runs of each case
-	Parallel   int           // unfinished tasks of each subject
-	Timeout    time.Duration // time limit of an attempt, unless the case has one
-	Stall      time.Duration // ends the evaluation if no agent takes a task of some capability for this long
-	NoVerdicts bool          // do not report the verdicts to the cluster
+	Client   Cluster
+	Subjects []Subject
+	Fleet    string        // replaces the fleet of each case
+	Repeat   int           // runs of each case
+	Parallel int           // unfinished tasks of each subject
+	Timeout  time.Duration // time limit of an attempt, unless the case has one
+	Stall    time.Duration // ends the evaluation if no agent takes a task of some capability for this long
 
 	Prepare   func(*api.TaskSpec) // changes the task of a case, but not of a judge
 	OnOutcome func(Outcome)       // is called for each finished run, one at a time
@@ -257,7 +256,7 @@ func (e *evaluation) runCase(ctx context.Context, index int, s Subject, absent *
 			return o
 		}
 	}
-	o.TaskID, o.AgentID, o.State, o.Result, o.Name = t.TaskID, t.AgentID, t.State, t.Result, cmp.Or(s.Name, t.AgentID)
+	o.TaskID, o.AgentID, o.State, o.Result, o.Name = t.TaskID, t.AgentID, t.State, unescape(t.Result), cmp.Or(s.Name, t.AgentID)
 	switch {
 	case t.State == "completed":
 		e.score(ctx, c, &t, &o)
@@ -321,7 +320,7 @@ func (e *evaluation) score(ctx context.Context, c *Case, t *api.Task, o *Outcome
 	default:
 		o.Verdict, o.Reason = Incorrect, why
 	}
-	if !e.NoVerdicts && !e.report(o) {
+	if !e.report(o) {
 		e.unreported.Add(1)
 	}
 }

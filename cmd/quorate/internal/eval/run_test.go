@@ -198,7 +198,7 @@ func TestErrorsAreNotWrongAnswers(t *testing.T) {
 	}
 	r, err := s.run(t)
 	expectScores(t, r, err, "a 1+1+2+1")
-	if len(r.Wrong) != 1 || r.Errors[0].Reason != "rate limit" || !near(r.Scores[0].Seconds, workTime.Seconds()) {
+	if !r.Scored() || len(r.Wrong) != 1 || r.Errors[0].Reason != "rate limit" || !near(r.Scores[0].Seconds, workTime.Seconds()) {
 		t.Errorf("%+v", r)
 	}
 	if good, bad := s.verdicts[r.Outcomes[0].TaskID], s.verdicts[r.Outcomes[1].TaskID]; len(s.verdicts) != 2 || !good.Correct || bad.Correct || bad.EvalSet != r.EvalSet {
@@ -269,8 +269,23 @@ func TestBrokenJudgeIsAnError(t *testing.T) {
 	}
 	s.agents = []string{"a"}
 	r, err = s.run(t)
-	if expectScores(t, r, err, "a 0+0+5+0"); !strings.Contains(r.Errors[0].Reason, "its own result") {
+	if expectScores(t, r, err, "a 0+0+5+0"); r.Scored() || !strings.Contains(r.Errors[0].Reason, "its own result") {
 		t.Error(r.Errors[0].Reason)
+	}
+}
+
+func TestJudgeAndReportGetCharactersNotEscapes(t *testing.T) {
+	const want = `{"t":"<é>"}`
+	s := &scenario{cases: 1, options: Options{Judge: "judge:it"}}
+	s.perform = func(_ int, t *api.Task) {
+		t.State, t.AgentID, t.Result = "completed", "a", json.RawMessage(`{"t":"\u003c\u00e9\u003e"}`)
+		if t.Action == "judge" && strings.Contains(string(t.Input), want) && strings.Contains(string(t.Context), want) {
+			t.AgentID, t.Result = "j", json.RawMessage("false")
+		}
+	}
+	r, err := s.run(t)
+	if expectScores(t, r, err, "a 0+1+0+0"); string(r.Outcomes[0].Result) != want {
+		t.Errorf("%s", r.Outcomes[0].Result)
 	}
 }
 

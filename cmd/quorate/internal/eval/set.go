@@ -49,6 +49,8 @@ type Set struct {
 	Cases []Case
 	// Notes says how the file was understood, such as the fields that were chosen.
 	Notes []string
+	// Warnings lists guesses that the user should check, such as that of a file's encoding.
+	Warnings []string
 
 	judge, resultField string
 	gates              Gates

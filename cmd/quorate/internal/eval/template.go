@@ -40,7 +40,7 @@ func render(template string, vars object, optional bool) (out string, err error)
 		case "upper":
 			return strings.ToUpper(textOf(v))
 		case "dump":
-			return string(v)
+			return string(unescape(v))
 		}
 		return textOf(v)
 	})
