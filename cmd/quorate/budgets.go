@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -11,7 +14,7 @@ import (
 )
 
 type budgetCmd struct {
-	Set    budgetSetCmd    `cmd:"" help:"Create or update a budget for proxied calls. An update keeps the usage so far."`
+	Set    budgetSetCmd    `cmd:"" help:"Create or replace a budget for proxied calls. Omitted settings are removed; usage is kept."`
 	List   budgetListCmd   `cmd:"" help:"List budgets and their usage."`
 	Costs  budgetCostsCmd  `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
 	Remove budgetRemoveCmd `cmd:"" help:"Delete budgets."`
@@ -41,7 +44,16 @@ type budgetSetCmd struct {
 func (c *budgetSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.Budget{Name: c.Name, Credential: c.Credential, FleetID: c.Fleet, Agent: c.Agent, Each: c.Each, Calls: c.Calls, Tokens: c.Tokens, Money: c.Money, Open: c.Open, FleetManaged: c.FleetManaged,
 		TaskID: c.Task, MonthTokens: c.TokensPerMonth, MonthMoney: c.MoneyPerMonth, TaskTokens: c.TokensPerTask, TaskMoney: c.MoneyPerTask}
+	before, listErr := cl.Budgets(ctx)
 	v, err := cl.PutBudget(ctx, in)
+	if err != nil {
+		return err
+	}
+	if listErr != nil {
+		err = say(con.err, "warning: cannot tell which earlier settings were removed: %v\n", listErr)
+	} else if removed := removedSettings(before.Budgets, &v); removed != "" {
+		err = say(con.err, "warning: removed from budget %s: %s; budget set replaces all settings, so repeat those that you want to keep\n", c.Name, removed)
+	}
 	if err != nil {
 		return err
 	}
@@ -49,6 +61,36 @@ func (c *budgetSetCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		return errors.Join(say(con.out, "stored budget %s\n", c.Name), say(con.err, "warning: %s\n", v.Warning))
 	}
 	return say(con.out, "budget %s is now in effect\n", c.Name)
+}
+
+// removedSettings returns, as flags, the settings that a budget had in an earlier list and no longer has.
+func removedSettings(before []api.Budget, now *api.Budget) string {
+	i := slices.IndexFunc(before, func(b api.Budget) bool { return b.Name == now.Name })
+	if i < 0 {
+		return ""
+	}
+	var removed []string
+	old := &before[i]
+	note := func(gone bool, flag string, value any) {
+		if gone {
+			removed = append(removed, strings.TrimSpace(fmt.Sprintf("--%s %v", flag, value)))
+		}
+	}
+	note(old.Credential != "" && now.Credential == "", "credential", old.Credential)
+	note(old.FleetID != "" && now.FleetID == "", "fleet", old.FleetID)
+	note(old.Agent != "" && now.Agent == "", "agent", old.Agent)
+	note(old.TaskID != "" && now.TaskID == "", "task", old.TaskID)
+	note(old.Each && !now.Each, "each", "")
+	note(old.Calls > 0 && now.Calls == 0, "calls", old.Calls)
+	note(old.Tokens > 0 && now.Tokens == 0, "tokens", old.Tokens)
+	note(old.Money > 0 && now.Money == 0, "money", budgetAmount(old.Money))
+	note(old.Open > 0 && now.Open == 0, "open", old.Open)
+	note(old.MonthTokens > 0 && now.MonthTokens == 0, "tokens-per-month", old.MonthTokens)
+	note(old.MonthMoney > 0 && now.MonthMoney == 0, "money-per-month", budgetAmount(old.MonthMoney))
+	note(old.TaskTokens > 0 && now.TaskTokens == 0, "tokens-per-task", old.TaskTokens)
+	note(old.TaskMoney > 0 && now.TaskMoney == 0, "money-per-task", budgetAmount(old.TaskMoney))
+	note(old.FleetManaged && !now.FleetManaged, "fleet-managed", "")
+	return strings.Join(removed, " ")
 }
 
 type budgetListCmd struct {
@@ -75,7 +117,7 @@ func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client)
 		}{{float64(b.Calls), "calls/min"}, {float64(b.Tokens), "tokens/day"}, {b.Money, "money/day"}, {float64(b.Open), "concurrent"},
 			{float64(b.MonthTokens), "tokens/month"}, {b.MonthMoney, "money/month"}, {float64(b.TaskTokens), "tokens/task"}, {b.TaskMoney, "money/task"}} {
 			if l.of > 0 {
-				limits = append(limits, fmt.Sprintf("%.10g %s", l.of, l.what))
+				limits = append(limits, budgetAmount(l.of)+" "+l.what)
 			}
 		}
 		scope := ""
@@ -86,28 +128,36 @@ func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client)
 	})
 }
 
-// budgetUsage describes the usage of a budget's limits. Of the tasks, it names only the few that spent most.
+// budgetUsage describes the usage of a budget's limits. Of a limit's agents or tasks, it names the one that used most.
 func budgetUsage(list []api.BudgetUse) string {
-	const maxTasks = 3
-	var used []string
-	tasks := 0
+	var top []api.BudgetUse
+	others := map[string]int{}
 	for _, u := range list {
-		if u.TaskID != "" {
-			if tasks++; tasks > maxTasks {
-				used = append(used, "more tasks with --json")
-				break
-			}
+		i := slices.IndexFunc(top, func(x api.BudgetUse) bool { return x.Limit == u.Limit })
+		if i < 0 {
+			top = append(top, u)
+		} else if others[u.Limit]++; cmp.Or(cmp.Compare(u.Percent, top[i].Percent), cmp.Compare(u.Spent, top[i].Spent)) > 0 {
+			top[i] = u
 		}
+	}
+	var used []string
+	for _, u := range top {
 		s := strings.TrimSpace(fmt.Sprintf("%d%% of %s %s", u.Percent, strings.ReplaceAll(u.Limit, "_", " "), u.AgentID+u.TaskID))
 		if u.Unaccounted > 0 {
-			s += fmt.Sprintf(" (%.10g spent and %.10g unaccounted)", u.Spent, u.Unaccounted)
+			s += fmt.Sprintf(" (%s spent and %s unaccounted)", budgetAmount(u.Spent), budgetAmount(u.Unaccounted))
 		} else if u.Spent > 0 {
-			s += fmt.Sprintf(" (%.10g spent)", u.Spent)
+			s += fmt.Sprintf(" (%s spent)", budgetAmount(u.Spent))
+		}
+		if n := others[u.Limit]; n > 0 {
+			s += fmt.Sprintf(" +%d with --json", n)
 		}
 		used = append(used, s)
 	}
 	return strings.Join(used, ", ")
 }
+
+// budgetAmount formats an amount without an exponent.
+func budgetAmount(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
 
 // managedBy names the administrators who may change a credential, budget or webhook.
 func managedBy(fleetManaged bool) string {

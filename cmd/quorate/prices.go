@@ -28,7 +28,7 @@ func readPriceTable(con console, name string) ([]string, error) {
 	for _, why := range t.Invalid[:min(len(t.Invalid), maxShownEntries)] {
 		err = errors.Join(err, say(con.err, "warning: ignoring the price of %s\n", why))
 	}
-	return t.Rules, errors.Join(err, say(con.err, "read %d prices; ignored %d invalid entries and %d that are not priced by the token\n", len(t.Rules), len(t.Invalid), t.Other))
+	return t.Rules, errors.Join(err, say(con.err, "read %d prices; ignored %d invalid entries and %d that are not priced by the token or the call\n", len(t.Rules), len(t.Invalid), t.Other))
 }
 
 // putCredential stores a credential. Nodes of earlier releases reject the field preset, and do not need it.

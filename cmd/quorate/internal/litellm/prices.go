@@ -24,7 +24,7 @@ const (
 // Table is the content of a price file.
 type Table struct {
 	Rules   []string // sorted by model
-	Other   int      // entries that are not priced by the token
+	Other   int      // entries that are not priced by the token or the call
 	Invalid []string // entries that were left out, each with the reason
 }
 
@@ -124,7 +124,7 @@ func (r rates) String() string {
 	return strings.Join(list, "/")
 }
 
-// convert returns the rule for an entry, or "" if the model is not priced by the token.
+// convert returns the rule for an entry, or "" if the model is not priced by the token or the call.
 func convert(name string, raw json.RawMessage) (string, error) {
 	e := new(entry)
 	if json.Unmarshal(raw, &e.fields) != nil {
@@ -138,6 +138,11 @@ func convert(name string, raw json.RawMessage) (string, error) {
 	mode, _ := e.fields["mode"].(string)
 	if mode == "embedding" || mode == "rerank" || mode == "moderation" || mode == "" && strings.Contains(name, "embed") {
 		standard[1] = cmp.Or(standard[1], "0")
+	}
+	if fee := e.requestFee(); fee != "" {
+		if options = append(options, "request="+fee); standard[0] == "" && cmp.Or(standard[1], "0") == "0" {
+			standard[0], standard[1] = "0", "0"
+		}
 	}
 	switch {
 	case e.err != nil:
@@ -156,10 +161,30 @@ func convert(name string, raw json.RawMessage) (string, error) {
 	return strings.Join(append([]string{name + "=" + standard.String()}, options...), " "), e.err
 }
 
-// costsOtherwise reports whether the entry has a price for something other than tokens, such as an image or a second.
+// requestFields are the fields with a price for each call.
+var requestFields = []string{"input_cost_per_request", "output_cost_per_request", "input_cost_per_query"}
+
+// requestFee returns the price of a thousand calls, or "" if there is none.
+func (e *entry) requestFee() string {
+	sum := 0.0
+	for _, name := range requestFields {
+		if v := e.fields[name]; v != nil {
+			f, ok := number(v)
+			if sum += f * 1e3; !ok || !(f >= 0 && sum <= maxPrice) {
+				e.err = cmp.Or(e.err, fmt.Errorf("%s is %.40s; it must be a price per call from 0 to %g", name, fmt.Sprint(v), maxPrice/1e3))
+			}
+		}
+	}
+	if sum == 0 {
+		return ""
+	}
+	return decimal(sum)
+}
+
+// costsOtherwise reports whether the entry has a price for something other than tokens and calls, such as an image or a second.
 func (e *entry) costsOtherwise() bool {
 	for name, v := range e.fields {
-		if f, _ := number(v); f > 0 && strings.Contains(name, "cost_per") && !strings.Contains(name, "token") {
+		if f, _ := number(v); f > 0 && strings.Contains(name, "cost_per") && !strings.Contains(name, "token") && !slices.Contains(requestFields, name) {
 			return true
 		}
 	}

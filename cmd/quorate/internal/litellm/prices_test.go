@@ -38,6 +38,16 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestFeePerRequest(t *testing.T) {
+	got, err := Parse([]byte(`{"both": {"input_cost_per_token": 0, "output_cost_per_token": 2.8e-7, "input_cost_per_request": 0.005},
+"only": {"input_cost_per_query": 0.002, "mode": "search"}, "rank": {"input_cost_per_query": 0.002, "mode": "rerank"},
+"bad": {"input_cost_per_token": 0, "output_cost_per_token": 0, "input_cost_per_request": -1}}`))
+	want := []string{"both=0/0.28 request=5", "only=0/0 request=2", "rank=0/0 request=2"}
+	if err != nil || !slices.Equal(got.Rules, want) || len(got.Invalid) != 1 {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(sample))
 	f.Fuzz(func(t *testing.T, b []byte) {

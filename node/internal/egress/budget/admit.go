@@ -152,8 +152,8 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 	now := k.Cluster.Now()
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
-	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
-		if s.take(t, need); s.runsLow() {
+	if need := s.need(t, now); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
+		if s.take(t, need, now); s.runsLow() {
 			k.prompt(s)
 		}
 		return nil

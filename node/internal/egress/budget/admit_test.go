@@ -94,6 +94,39 @@ func TestSlowFirstCallDelaysOthersOnlyBriefly(t *testing.T) {
 	})
 }
 
+func TestSlowFirstCallDoesNotCloseASmallBudget(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		runCluster(t, ledger.Format3, func(c *testCluster) {
+			c.setLimit(tokens, coldTokens/2)
+			slow := &origin{quote: 100, cost: 50, takes: 5 * time.Minute}
+			var first sync.WaitGroup
+			first.Go(func() {
+				if got := slow.burst(c, 30, nodes); got[""] != 30 {
+					t.Errorf("%d nodes: %v", nodes, got)
+				}
+			})
+			if advance((slowProbeMillis + 2000) * time.Millisecond); slow.calls.Load() != int64(nodes)+3 {
+				t.Errorf("%d nodes: %d calls began early", nodes, slow.calls.Load())
+			}
+			first.Wait()
+		})
+	}
+}
+
+func TestBoundHoldsForSlowCallsAboveTheirQuote(t *testing.T) {
+	for _, seconds := range []time.Duration{3, 8, 11, 20, 40} {
+		for _, nodes := range []int{1, 3} {
+			runCluster(t, ledger.Format3, func(c *testCluster) {
+				c.setLimit(tokens, 5000)
+				o := &origin{quote: 1, cost: 1000, takes: seconds * time.Second}
+				if got := o.burst(c, 200, nodes); got[""] < 4 || got[""] > 5+nodes {
+					t.Errorf("%d s on %d nodes: %v", seconds, nodes, got)
+				}
+			})
+		}
+	}
+}
+
 func TestColdModelsTogetherCannotOverdraw(t *testing.T) {
 	runCluster(t, ledger.Format3, func(c *testCluster) {
 		c.setLimit(tokens, 5000)

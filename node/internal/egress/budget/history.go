@@ -17,6 +17,13 @@ const (
 	coldNano     = 5_000_000_000
 )
 
+// Beside a slow probe, the minimum reservation would keep a small budget closed until calls time out. For
+// a call with a quote, it therefore falls to a part of the unspent amount as the probe gets older.
+const (
+	slowProbeMillis, slowProbePart       = 10_000, 4
+	overdueProbeMillis, overdueProbePart = 45_000, 1024 // before MaxWait
+)
+
 // maxAmount caps one call's usage, so that sums cannot overflow. It is the highest possible limit.
 const maxAmount = 1 << 50
 

@@ -38,6 +38,7 @@ func (m *Meter) Charge(sent bool) Charge {
 	if itemized {
 		u = usage{searches: u.searches}
 	}
+	u.requests = 1
 	add(price, u)
 	for _, it := range r.usage.iterations {
 		switch {
@@ -52,8 +53,21 @@ func (m *Meter) Charge(sent bool) Charge {
 		c.Nano, c.Unpriced = r.usage.counts[costNano], false
 	} else if tier == tierFast && price.ratesFor(tier, 0).Tier == "" { // it costs more than the standard price
 		c.Estimated = true
+	} else if m.omitsToolFee(r, price.Price) {
+		c.Estimated = true
 	}
 	return c
+}
+
+// omitsToolFee reports whether the call used a provider's tool whose fee is missing from the charge.
+func (m *Meter) omitsToolFee(r *response, price *Price) bool {
+	if r.paidTool || r.usage.counts[codeExecutions] > 0 {
+		return true
+	}
+	if r.usage.counts[searches] > 0 {
+		return !price.hasSearch
+	}
+	return m.prompt.webSearch && price.request == 0 // chat completions do not report their searches
 }
 
 // rejected reports whether a status says that the origin did no billable work. A gateway's error does not: the

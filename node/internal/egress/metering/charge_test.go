@@ -112,6 +112,41 @@ func TestEstimates(t *testing.T) {
 	}
 }
 
+func TestFeePerRequest(t *testing.T) {
+	const request = `{"model":"fee","max_tokens":1000}`
+	if q := quoted(testPrices, postChat, strings.NewReader(request)).Quote(); q.Nano != 5_280_000 {
+		t.Errorf("quote: %+v", q)
+	}
+	for _, usage := range []string{`{"prompt_tokens":1000,"completion_tokens":1000}`, `{"iterations":[{"output_tokens":500},{"output_tokens":500}]}`} {
+		if c := charged(t, postChat, request, 200, `{"usage":`+usage+`}`, true); c.Nano != 5_280_000 || c.Estimated {
+			t.Errorf("%s: %+v", usage, c)
+		}
+	}
+	if c := charged(t, postChat, request, 400, `{}`, true); c.Nano != 0 {
+		t.Errorf("a rejected call: %+v", c)
+	}
+}
+
+func TestUnknownToolFeesAreMarked(t *testing.T) {
+	for members, want := range map[string]bool{
+		`"output":[{"type":"image_generation_call"}]`:                          true,
+		`"output":[{"type":"file_search_call"}]`:                               true,
+		`"output":[{"type":"web_search_call"}]`:                                true,
+		`"candidates":[{"groundingMetadata":{"webSearchQueries":["q"]}}]`:      true,
+		`"model":"voice","output":[{"type":"web_search_call"}]`:                false,
+		`"tools":[{"type":"file_search"}],"output":[{"type":"function_call"}]`: false,
+		`"output":[{"type":"file_search_call"}],"usage":{"cost":0.5}`:          false,
+	} {
+		c := charged(t, postResponses, `{"model":"m"}`, 200, `{`+members+`,"usage":{"input_tokens":100,"output_tokens":10}}`, true)
+		if c.Estimated != want || c.In != 100 || c.Out != 10 {
+			t.Errorf("%s: %+v", members, c)
+		}
+	}
+	if c := charged(t, postChat, `{"model":"m","web_search_options":{}}`, 200, `{"usage":{"prompt_tokens":1,"completion_tokens":1}}`, true); !c.Estimated {
+		t.Errorf("a chat completion with web search: %+v", c)
+	}
+}
+
 func TestFailedCallsAreFree(t *testing.T) {
 	for _, status := range []int{307, 400, 401, 429, 500, 503, 529} {
 		if c := charged(t, postChat, `{"model":"m"}`, status, `{"error":{"message":"no"}}`, true); c != (Charge{Model: "m"}) {

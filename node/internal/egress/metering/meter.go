@@ -132,6 +132,7 @@ func (m *Meter) addToQuote(p *prompt) {
 		inRate = max(inRate, r.CacheWrite1h)
 	}
 	m.quoted.add(in, inRate)
+	m.quoted.add(1000, price.request)
 	m.quoted.add(out, max(r.Out, price.reasoning, price.media[image].out))
 
 	q := &m.quote
@@ -163,7 +164,7 @@ func (p *prompt) likelyInput() uint64 {
 func (m *Meter) addToBatch(p *prompt) {
 	p.model, p.tier = cmp.Or(m.prompt.model, p.model), tierBatch
 	m.addToQuote(p)
-	u := usage{in: p.likelyInput(), out: m.output(p, cmp.Or(p.limit, unseenOut))}
+	u := usage{in: p.likelyInput(), out: m.output(p, cmp.Or(p.limit, unseenOut)), requests: 1}
 	m.prices.Resolve(p.model, m.now).addCost(&m.batchCost, &u, tierBatch)
 	m.batch = Charge{Model: m.quote.Model, In: min(m.batch.In+u.in, maxTokens), Out: min(m.batch.Out+u.out, maxTokens),
 		Nano: m.batchCost.nano(), Estimated: true, Unpriced: m.quote.Unpriced}

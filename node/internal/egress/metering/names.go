@@ -35,6 +35,13 @@ func undated(name string) string { return snapshot.ReplaceAllString(name, "$1") 
 // vendorPrefixes are put before a model's name by gateways and by Google's resource names.
 var vendorPrefixes = []string{"openai/", "anthropic/", "google/", "gemini/", "models/"}
 
+// fineTuned matches OpenAI's ft:BASE:ORG:SUFFIX:ID. Price files list it as ft:BASE, which costs more than BASE.
+var fineTuned = regexp.MustCompile(`^(ft:[^:]+):`)
+
+// bedrockID matches a Bedrock model ID, alone or after a gateway's prefix or in an ARN. The ID keeps its region and
+// its vendor, because both change the price.
+var bedrockID = regexp.MustCompile(`^(?:bedrock/(?:converse/|invoke/)?)?(?:arn:aws:bedrock:[^/]*:(?:inference-profile|foundation-model)/)?((?:[a-z-]+\.)+[a-z][^/]*)$`)
+
 // spellings returns the names under which a model's price may be listed, the most specific first.
 func spellings(model string) []string {
 	name := strings.ToLower(model)
@@ -43,7 +50,13 @@ func spellings(model string) []string {
 		bare = strings.TrimPrefix(bare, prefix)
 	}
 	list := []string{model}
-	for _, s := range []string{name, bare, strings.Replace(bare, "@", "-", 1), undated(name), undated(bare)} {
+	names := []string{name, bare, strings.Replace(bare, "@", "-", 1), undated(name), undated(bare)}
+	if m := fineTuned.FindStringSubmatch(bare); m != nil {
+		names = append(names, m[1], undated(m[1]))
+	} else if m := bedrockID.FindStringSubmatch(name); m != nil {
+		names = append(names, m[1], strings.TrimPrefix(m[1], "global.")) // the global profile has no regional surcharge
+	}
+	for _, s := range names {
 		if !slices.Contains(list, s) {
 			list = append(list, s)
 		}

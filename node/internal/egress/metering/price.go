@@ -48,6 +48,8 @@ type Price struct {
 	media     [numMedia]mediaRates
 	reasoning Rate
 	search    Rate  // per thousand web searches
+	hasSearch bool  // search is set, even if to zero
+	request   Rate  // per thousand requests
 	from      int64 // Unix milliseconds at which the price takes effect
 }
 
@@ -96,7 +98,10 @@ func (p *Price) setOption(name, value string) (err error) {
 		p.reasoning = r[0]
 	case "search":
 		r, _, err = parseRates(value, 1, 1)
-		p.search = r[0]
+		p.search, p.hasSearch = r[0], true
+	case "request":
+		r, _, err = parseRates(value, 1, 1)
+		p.request = r[0]
 	case "max_output":
 		p.MaxOut, err = parseTokens(value)
 	case "from":
@@ -117,7 +122,7 @@ func (p *Price) addTier(name, value string) (err error) {
 	case tier == "above" && sized:
 		tier = ""
 	case tier != tierBatch && tier != tierFlex && tier != tierPriority && tier != tierFast:
-		return errors.New("unknown option; use above:TOKENS, batch, flex, priority, fast, audio, image, reasoning, search, max_output or from")
+		return errors.New("unknown option; use above:TOKENS, batch, flex, priority, fast, audio, image, reasoning, search, request, max_output or from")
 	}
 	var above uint64
 	if sized {
@@ -217,4 +222,5 @@ func (p *Price) addCost(sum *amount, u *usage, tier string) {
 	sum.add(u.cacheWrite, r.CacheWrite)
 	sum.add(u.cacheWrite1h, r.CacheWrite1h)
 	sum.add(u.searches*1000, p.search)
+	sum.add(u.requests*1000, p.request)
 }

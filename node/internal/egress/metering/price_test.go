@@ -122,3 +122,17 @@ func FuzzParsePrice(f *testing.F) {
 		}
 	})
 }
+
+func TestFineTunedAndBedrockNames(t *testing.T) {
+	const id = "anthropic.claude-sonnet-4-5-20250929-v1:0"
+	p := NewPrices(Settings{Preset: "anthropic", Table: "ft:gpt-4o-mini-2024-07-18=0.3/1.2\n" + id + "=3/15\nus." + id + "=3.3/16.5"})
+	for model, want := range map[string]string{
+		"ft:gpt-4o-mini-2024-07-18:acme::abc": "ft:gpt-4o-mini-2024-07-18", "openai/ft:gpt-4o-mini-2024-07-18:acme:v2:abc:ckpt-step-9": "ft:gpt-4o-mini-2024-07-18",
+		"ft:gpt-4o-2024-08-06:acme::abc": "*", "us." + id: "us." + id, "bedrock/converse/us." + id: "us." + id, "global." + id: id, "eu." + id: "*",
+		"arn:aws:bedrock:us-east-1:123456789012:inference-profile/us." + id: "us." + id, "anthropic.claude-3-5-sonnet-20241022-v2:0": "*", "bedrock/claude-sonnet-4-5": "*",
+	} {
+		if got := p.Resolve(model, testNow); got.Model != want {
+			t.Errorf("%q resolves to %q, want %q", model, got.Model, want)
+		}
+	}
+}

@@ -21,6 +21,7 @@ type prompt struct {
 	limit       uint64 // output tokens per choice; zero if the request sets none
 	choices     uint64
 	tools       bool
+	webSearch   bool // it has web_search_options
 	longCache   bool // it may write to the one-hour cache
 	referred    bool // it refers to input, or lets the provider fetch some
 }
@@ -77,7 +78,9 @@ func (r *request) open(s *scanner, object bool) {
 		r.tools = true
 	case "prompt": // a stored prompt, or several prompts
 		r.referred = r.referred || object
-	case "conversation", "mcp_servers", "web_search_options", "container", "thread":
+	case "web_search_options":
+		r.referred, r.webSearch = true, true
+	case "conversation", "mcp_servers", "container", "thread":
 		r.referred = true
 	case "stream_options":
 		r.usageIsOn, r.askUsage = false, Edit{s.offset + 1, s.offset + 1, `"include_usage":true`}

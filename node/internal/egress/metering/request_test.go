@@ -11,7 +11,7 @@ import (
 	"testing/iotest"
 )
 
-var testPrices = NewPrices(Settings{Rules: []string{"m=3/15/0.3/3.75 max_output=8000", "cheap=1/2", "e=0.02/0",
+var testPrices = NewPrices(Settings{Rules: []string{"m=3/15/0.3/3.75 max_output=8000", "cheap=1/2", "e=0.02/0", "fee=0/0.28 request=5",
 	"long=1/2/0.1 above:1000=10/20/1 flex=0.5/1", "voice=1/2 audio=10/20 image=0/30 search=10"}})
 
 // quoted returns the meter of a request such as "POST /v1/messages".

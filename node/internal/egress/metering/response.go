@@ -29,6 +29,7 @@ type response struct {
 	textBytes uint64 // of generated text
 	textParts uint64 // each has at least one token
 	searches  uint64 // OpenAI's web searches in the current chunk
+	paidTool  bool   // the provider ran a tool that has a fee, but no option in a price rule
 
 	reported bool // a usage object that may be the last one has ended
 	certain  bool // it is the last one
@@ -154,7 +155,10 @@ func (r *response) value(s *scanner) {
 		}
 	case "finish_reason", "finishReason", "stop_reason":
 		r.stopped = true
+	case "":
+		r.paidTool = r.paidTool || s.keyAt(s.depth).is("webSearchQueries") // Google's search grounding
 	case "type":
+		r.paidTool = r.paidTool || isPaidTool(t)
 		if r.stopped = r.stopped || t.is("message_stop"); t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {
 			r.searches++
 			r.usage.counts[searches] = max(r.usage.counts[searches], r.searches)
@@ -164,6 +168,16 @@ func (r *response) value(s *scanner) {
 			r.describe(s)
 		}
 	}
+}
+
+// isPaidTool reports whether the type of an output item is a tool call that is billed beside the tokens.
+func isPaidTool(t *token) bool {
+	switch string(t.text()) {
+	case "image_generation_call", "file_search_call", "code_interpreter_call", "google_search_call", "google_maps_call",
+		"code_execution_tool_result", "bash_code_execution_tool_result":
+		return true
+	}
+	return false
 }
 
 // generated reports whether a text is new output. The events of the Responses API repeat it when it is complete.

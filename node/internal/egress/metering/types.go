@@ -22,7 +22,7 @@ type Charge struct {
 	In, Out uint64 // tokens; In includes cache reads and writes
 	Nano    uint64 // cost, in billionths of a currency unit
 
-	// Estimated is true if the origin did not report the usage completely.
+	// Estimated is true if the origin did not report the usage completely, or if a fee is unknown.
 	Estimated bool
 	// Unpriced is true if the model has no price. Nano then comes from the fallback price.
 	Unpriced bool

@@ -14,7 +14,7 @@ type usage struct {
 	out                                     uint64
 	reasoning                               uint64                                        // part of out
 	media                                   [numMedia]struct{ in, out, cacheRead uint64 } // parts of the fields with these names
-	searches                                uint64
+	searches, requests                      uint64
 }
 
 func (u *usage) input() uint64 { return u.in + u.cacheRead + u.cacheWrite + u.cacheWrite1h + u.toolIn }
@@ -38,6 +38,7 @@ const (
 	reasoningBeside
 	totalTokens
 	searches
+	codeExecutions
 	costNano
 	audioIn // each audio count is followed by the one for images
 	imageIn
@@ -75,7 +76,7 @@ var nestedCounts = map[string]map[string]count{
 	"prompt_tokens_details": inputDetails, "input_tokens_details": inputDetails, "input_token_details": inputDetails,
 	"completion_tokens_details": outputDetails, "output_tokens_details": outputDetails,
 	"cache_creation": cacheDetails, "cache_creation_token_details": cacheDetails,
-	"server_tool_use": {"web_search_requests": searches},
+	"server_tool_use": {"web_search_requests": searches, "code_execution_requests": codeExecutions},
 }
 
 // modalityLists are Google's lists of tokens by modality, with the count for audio.
