@@ -202,6 +202,8 @@ const (
 	recordVersion1  = 1
 	recordVersion2  = 2
 	recordFixedSize = 49
+
+	maxEvidenceBytes = 2 << 10 // of Record.Evidence
 )
 
 // appendFixed appends the fixed-size header that both versions share.

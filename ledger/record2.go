@@ -54,7 +54,6 @@ const (
 	maxRegulations         = 16
 	maxRegulationBytes     = 128
 	maxPackBytes           = 256
-	maxEvidenceBytes       = 2 << 10
 	// MaxRecordBytes is the maximum size of a version 2 record. It sums the 49-byte header, the
 	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 3 task IDs, the
 	// classification, 16 regulations, the pack, evidence and detail. Each text adds a length prefix
