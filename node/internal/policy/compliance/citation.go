@@ -152,6 +152,17 @@ func (p *Pack) CitationsFor(action, target, class string) (list []string) {
 	return list
 }
 
+// Selects reports whether a rule of the pack applies to an action.
+func (p *Pack) Selects(action, target, class string) bool {
+	s := newSubject(action, target, class)
+	for i := range p.Rules {
+		if p.Rules[i].Trigger.fits(s) {
+			return true
+		}
+	}
+	return false
+}
+
 func appendNew(list []string, s string) []string {
 	if s == "" || slices.Contains(list, s) {
 		return list

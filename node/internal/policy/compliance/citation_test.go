@@ -45,8 +45,11 @@ func TestDecisionNamesTicketAndArticles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for id, want := range map[string]string{`"DSR-7"`: "DSR-7", `4711`: "4711", `"for-Customer-48213"`: "", `"ann@example.com"`: "", `"Ann Lee"`: ""} {
-		in := &Intent{Action: "erase", Target: "crm", Classification: "personal", Recorded: true, Input: json.RawMessage(`{"subject_ref":"customer-48213","request_id":` + id + `}`)}
+	for id, want := range map[string]string{`"DSR-7"`: "DSR-7", `4711`: "4711", `"DSR-2026-1"`: "DSR-2026-1", `" "`: "",
+		`"for-Customer-48213"`: "withheld", `"ann@example.com"`: "withheld", `"Ann Lee"`: "withheld", `"R-48213"`: "withheld",
+		`"dsar-jane.roe"`: "withheld", `"R-4417"`: "withheld", `"R-52"`: "withheld", `"X-9-1"`: "withheld"} {
+		in := &Intent{Action: "erase", Target: "crm", Classification: "personal", Recorded: true, Input: json.RawMessage(`{"subject_ref":"customer-48213",
+			"more":["jane.roe@example.org",4417,52,7,"2026-11-01","fix/x-9-1"],"request_id":` + id + `}`)}
 		d, err := Evaluate([]*Pack{p}, in)
 		if got := TicketOf(d.Evidence()); err != nil || got != want || strings.Contains(d.Evidence(), "customer") {
 			t.Errorf("%s: evidence %q, %v", id, d.Evidence(), err)

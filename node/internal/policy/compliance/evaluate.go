@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
 // Intent describes a task or action that is about to run.
@@ -63,7 +65,7 @@ type Decision struct {
 	Verdicts   []Verdict   `json:"verdicts"` // one per rule, in order; a violation of ClassRule precedes the pack's rules
 
 	Seen map[string]string `json:"-"` // digests of the fields that rules read, for the audit record
-	// Ticket is the first ticket that a rule read, for the audit record.
+	// Ticket is the first ticket that a rule read, or "withheld", for the audit record.
 	Ticket string   `json:"-"`
 	cited  []string // the articles of all triggered rules
 }
@@ -146,8 +148,8 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 					d.Seen = map[string]string{}
 				}
 				r.recordFields(task, d.Seen)
-				if d.Ticket == "" {
-					d.Ticket = r.ticket(task)
+				if d.Ticket == "" || d.Ticket == withheldTicket {
+					d.Ticket = cmp.Or(r.ticket(task), d.Ticket)
 				}
 			}
 			d.cited = appendNew(d.cited, r.citation)
@@ -264,11 +266,11 @@ func (in *Intent) fields() (map[string]any, error) {
 		if len(raw) == 0 {
 			continue
 		}
-		v, duplicates, err := decodeDocument(raw)
+		v, err := expr.Decode(raw)
 		if err != nil {
 			return nil, fmt.Errorf("%s is not JSON: %w", name, err)
 		}
-		if duplicates {
+		if expr.HasDuplicateKeys(raw, v) {
 			others, _ := task[duplicateKeys].([]string)
 			task[duplicateKeys] = append(others, name)
 		}

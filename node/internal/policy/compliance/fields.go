@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
 // finding is the result of one validation.
@@ -25,39 +23,6 @@ func malformed(format string, args ...any) finding {
 // duplicateKeys is the task field that lists the documents, input or context, in which an object repeats a key.
 // JSON parsers disagree on which value wins, so the agent may read another value than the rule.
 const duplicateKeys = "duplicate_keys"
-
-// decodeDocument parses JSON and reports whether an object in it repeats a key.
-func decodeDocument(raw []byte) (v any, duplicates bool, err error) {
-	if v, err = expr.Decode(raw); err != nil {
-		return nil, false, err
-	}
-	written, quoted := 0, false // every member has one colon outside of strings
-	for i := 0; i < len(raw); i++ {
-		switch c := raw[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case c == ':' && !quoted:
-			written++
-		}
-	}
-	return v, written != members(v), nil
-}
-
-func members(v any) (n int) {
-	switch x := v.(type) {
-	case map[string]any:
-		for _, child := range x {
-			n += 1 + members(child)
-		}
-	case []any:
-		for _, child := range x {
-			n += members(child)
-		}
-	}
-	return n
-}
 
 // keySet holds the keys that a pack's rules read. Such a key is never taken for a misspelling of another.
 type keySet map[string]bool

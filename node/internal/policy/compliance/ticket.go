@@ -17,21 +17,28 @@ var ticketForm = regexp.MustCompile(`^[A-Za-z0-9#][A-Za-z0-9#_./:-]{0,127}$`)
 // ticketPrefix starts the evidence of a record that names a ticket.
 const ticketPrefix = "ticket "
 
-// ticket returns the ticket that a rule reads from a task, or "". It is the only input that the audit log
-// stores as text, so it must look like an identifier and must not contain one that the input has elsewhere.
-func (r *Rule) ticket(task map[string]any) string {
+// withheldTicket replaces a ticket that could identify a person.
+const withheldTicket = "withheld"
+
+// ticket returns the ticket that a rule reads from a task, or "" if there is none. It is the only input that the audit
+// log stores as text, so it is withheld unless it looks like an identifier and shares none with the rest of the task.
+func (r *Rule) ticket(task map[string]any) (ticket string) {
 	for i := range r.Validations {
 		for _, path := range r.Validations[i].locations {
 			if len(path) < 2 || !slices.Contains(ticketKeys, fold(path[len(path)-1])) {
 				continue
 			}
 			value, _ := lookup(task, strings.Join(path, "."))
-			if s := identifier(value); ticketForm.MatchString(s) && !repeats(s, task["input"]) && !repeats(s, task["context"]) {
+			s := identifier(value)
+			if ticketForm.MatchString(s) && !hasValue([]any{task["input"], task["context"]}, overlaps(s)) {
 				return s
+			}
+			if strings.TrimSpace(s) != "" {
+				ticket = withheldTicket
 			}
 		}
 	}
-	return ""
+	return ticket
 }
 
 // identifier returns a string or a number as text, and "" for other values.
@@ -47,23 +54,41 @@ func identifier(v any) string {
 	return ""
 }
 
-// minIdentifierBytes is the length below which a value is a part of too many tickets by chance.
-const minIdentifierBytes = 5
+// minIdentifierBytes is the length below which a text is a part of too many others by chance.
+const minIdentifierBytes = 4
 
-// repeats reports whether a ticket contains a value of v, other than those of ticket fields.
-func repeats(ticket string, v any) bool {
+var (
+	ticketWord = regexp.MustCompile(`[a-z]+|[0-9]+`)
+	commonWord = regexp.MustCompile(`^(https?|20[0-9][0-9])$`) // a URL scheme or a year
+)
+
+// overlaps returns a function that reports whether a value contains the ticket or one of its words or numbers,
+// or is contained in the ticket. It ignores case.
+func overlaps(ticket string) func(value string) bool {
+	ticket = strings.ToLower(ticket)
+	words := append(ticketWord.FindAllString(ticket, -1), ticket)
+	parts := slices.DeleteFunc(slices.Clone(words), func(w string) bool { return len(w) < minIdentifierBytes || commonWord.MatchString(w) })
+	return func(value string) bool {
+		if value = strings.ToLower(value); len(value) < minIdentifierBytes {
+			return len(value) > 1 && slices.Contains(words, value)
+		}
+		return strings.Contains(ticket, value) || slices.ContainsFunc(parts, func(w string) bool { return strings.Contains(value, w) })
+	}
+}
+
+// hasValue reports whether a string or a number in v matches, other than those of ticket fields.
+func hasValue(v any, matches func(string) bool) bool {
 	switch v := v.(type) {
 	case []any:
-		return slices.ContainsFunc(v, func(x any) bool { return repeats(ticket, x) })
+		return slices.ContainsFunc(v, func(x any) bool { return hasValue(x, matches) })
 	case map[string]any:
 		for key, x := range v {
-			if repeats(ticket, x) && !slices.Contains(ticketKeys, fold(key)) {
+			if hasValue(x, matches) && !slices.Contains(ticketKeys, fold(key)) {
 				return true
 			}
 		}
 	}
-	s := identifier(v)
-	return len(s) >= minIdentifierBytes && len(s) <= len(ticket) && strings.Contains(strings.ToLower(ticket), strings.ToLower(s))
+	return matches(identifier(v))
 }
 
 // Evidence returns the evidence for the decision's audit record: the ticket, and what [Seen] encodes.

@@ -88,6 +88,9 @@ func (c *call) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	if err, failed := v.(*types.Err); failed && strings.HasPrefix(err.Error(), "no such overload") {
 		return c.wrongTypes(args)
 	}
+	if f, is := v.(types.Double); is && ratOf(f) == nil { // every comparison with NaN is false, so its negation would pass
+		return types.NewErr("the number is not finite")
+	}
 	return canonical(v)
 }
 

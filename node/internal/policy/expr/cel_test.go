@@ -43,6 +43,8 @@ func TestExpressions(t *testing.T) {
 		`"%d of %.1f".format([result.one, result.whole]) == "1 of 2.0"`, `result.s.split(",").all(p, size(p) == 3)`,
 		`"aa".matches(input.pattern) && !matches("b", input.pattern) && result.s.matches("^ (?!x)")`,
 		`timestamp("2026-01-02T00:00:00Z").getFullYear() == 2026.0 && timestamp(result.one) + duration("1s") == timestamp(2)`,
+		`"hello".substring(0, size("hello") / 2) == "he" && "hello".charAt(5 / 2) == "l" && "hello".substring(5 - 5 / 2) == "lo"`,
+		`"hello".indexOf("l", 7 / 2) == 3 && "a,b,c".split(",", true ? 5 / 2 : 1) == ["a", "b,c"] && result.l[3 / 2 + 1] == 30`,
 		`has(result.m.a) && !has(result.none) && (result.none == 1 || true)`,
 	} {
 		if ok, why := evaluate(t, e, result); !ok {
@@ -51,6 +53,7 @@ func TestExpressions(t *testing.T) {
 	}
 	for e, want := range map[string]string{
 		`result.one / 0 > 0`: "division by zero", `result.l[0.5] == 10`: "index", `result.s * 2 > 0`: "* cannot be applied to [string number]",
+		`!(double("NaN") > 5)`: "not finite", `double("nan" + "") != 1`: "not finite", `double("Inf") > 5`: "not finite",
 		`size(result.l) == "3"`: "(number, string)", `1 + 1`: "want bool", `result.s.matches("(")`: "missing closing", `result.s > 1`: "no such overload",
 	} {
 		if ok, why := evaluate(t, e, result); ok || !strings.Contains(why, want) {

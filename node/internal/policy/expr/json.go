@@ -28,6 +28,37 @@ func Decode(raw []byte) (v any, err error) {
 	return exactNumbers(v)
 }
 
+// HasDuplicateKeys reports whether an object in raw repeats a key, given the value v that [Decode] returned for it.
+// JSON parsers disagree on which of the values wins.
+func HasDuplicateKeys(raw []byte, v any) bool {
+	written, quoted := 0, false // every member has one colon outside of strings
+	for i := 0; i < len(raw); i++ {
+		switch c := raw[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case c == ':' && !quoted:
+			written++
+		}
+	}
+	return written != members(v)
+}
+
+func members(v any) (n int) {
+	switch x := v.(type) {
+	case map[string]any:
+		for _, child := range x {
+			n += 1 + members(child)
+		}
+	case []any:
+		for _, child := range x {
+			n += members(child)
+		}
+	}
+	return n
+}
+
 func exactNumbers(v any) (_ any, err error) {
 	switch v := v.(type) {
 	case json.Number:

@@ -95,9 +95,7 @@ func forRunning(w *rewriter, e ast.Expr) {
 	case ast.CallKind:
 		switch args := e.AsCall().Args(); e.AsCall().FunctionName() {
 		case operators.Index:
-			if isCall(args[1], operators.Divide) { // list[size(list) / 2]
-				w.wrap(args[1], overloads.TypeConvertInt)
-			}
+			w.truncateQuotients(args[1]) // list[size(list) / 2]
 			w.chargeKey(args[1])
 		case operators.Equals, operators.NotEquals:
 			for i, x := range args { // type(x) == double
@@ -105,6 +103,28 @@ func forRunning(w *rewriter, e ast.Expr) {
 					x.SetKindCase(w.NewCall(x.ID(), fnType, x.AsCall().Args()...))
 				}
 			}
+		default:
+			if slices.Contains(takesInteger, e.AsCall().FunctionName()) {
+				w.truncateQuotients(args...)
+			}
+		}
+	}
+}
+
+// truncateQuotients makes the divisions in arithmetic expressions integer divisions, as in standard CEL.
+func (w *rewriter) truncateQuotients(list ...ast.Expr) {
+	for _, e := range list {
+		if e.Kind() != ast.CallKind {
+			continue
+		}
+		switch args := e.AsCall().Args(); e.AsCall().FunctionName() {
+		case operators.Divide:
+			w.truncateQuotients(args...)
+			w.wrap(e, overloads.TypeConvertInt)
+		case operators.Add, operators.Subtract, operators.Multiply, operators.Modulo, operators.Negate:
+			w.truncateQuotients(args...)
+		case operators.Conditional:
+			w.truncateQuotients(args[1:]...)
 		}
 	}
 }

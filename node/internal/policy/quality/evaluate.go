@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/policy/expr"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/slim"
 )
@@ -69,6 +70,11 @@ func (n *Quality) failures(g *api.NamedGate, s *Subject, result []byte) (names, 
 		return "", "", e
 	case v.Invalid != "":
 		return "", "", problem.Internal(errors.New(v.Invalid))
+	}
+	if g.Check != nil && v.Names == "" { // no schema or expression has parsed the result
+		if out, err := value(result); err == nil && expr.HasDuplicateKeys(result, out) {
+			return "", duplicateKey, nil
+		}
 	}
 	return v.Names, v.Failures, nil
 }

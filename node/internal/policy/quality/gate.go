@@ -20,6 +20,9 @@ const maxSteps = 1 << 20
 // which depends on it, after the other operations, and reorder the generated client.
 var errTooManySteps = fmt.Errorf("validating this result against the schema takes more than %d steps", maxSteps)
 
+// duplicateKey is the reason for rejecting a result that a consumer could read differently than the gate.
+const duplicateKey = "the result has a duplicate key; send each key once"
+
 // compiledGate is the compiled schema and expression of a gate. It excludes the gate's check task.
 type compiledGate struct {
 	schema     *schema
@@ -63,6 +66,9 @@ func (j *compiledGate) failures(input, result json.RawMessage, more ...json.RawM
 	out, err := value(result)
 	if err != nil {
 		return "cannot parse the result: " + err.Error()
+	}
+	if expr.HasDuplicateKeys(result, out) {
+		return duplicateKey
 	}
 	var wrong []string
 	if j.schema != nil {

@@ -40,7 +40,7 @@ func (s *site) deploy(cl *client.Client, fleet, input string) string {
 }
 
 func (s *site) perform(id string) {
-	s.Settle("deployer", s.Lease("deployer"), api.Settlement{Verdict: api.VerdictComplete})
+	s.Settle("deployer", s.Lease("deployer"), api.Settlement{Verdict: api.VerdictComplete, Result: json.RawMessage(`{"ok":true}`)})
 	s.must(s.AwaitState(id, "completed"), nil)
 }
 
@@ -198,6 +198,28 @@ func TestAnyEditFailsVerification(t *testing.T) {
 					t.Errorf("it passes with byte %d changed, after %q", i, report[max(i-40, 0):i])
 				}
 			}
+		}
+	})
+}
+
+func TestReportListsActionsUnderAWeakenedPack(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		const weak = `{pack: soc2-basics, version: 1.2.0, regulation: SOC 2, rules: [
+  {id: x, regulation_ref: SOC 2 CC6.3, trigger: {verbs: ["grant:*"]}, validations: [{field: description, type: string}], message: m}]}`
+		s.must(s.Admin.PutPack(t.Context(), weak, ""))
+		s.must(s.Admin.BindFleet(t.Context(), "prod", []string{"soc2-basics@1.2.0"}, ""))
+		s.perform(s.deploy(s.Admin, "prod", `{}`))
+		s.must(s.Admin.Submit(t.Context(), api.TaskSpec{FleetID: "prod", Action: "summarize", Target: "web"})) // no version has a rule for it
+		s.must(s.Admin.BindFleet(t.Context(), "prod", []string{soc2}, ""))
+		s.deploy(s.Admin, "prod", `{"change_ref":"CHG-1002","branch":"CHG-1002"}`)
+		for _, regulation := range []string{"SOC 2", "soc2-basics", ""} {
+			c, text := s.content(s.Admin, api.ReportRequest{Regulation: regulation})
+			if len(c.Actions) != 4 || len(c.Actions[2].Findings) != 1 || c.Actions[3].Ticket != "withheld" || !strings.Contains(text, `"selected_by_removed_pack":"`+soc2) {
+				t.Errorf("%q: %s", regulation, text)
+			}
+		}
+		if page := s.report(s.Admin, api.ReportRequest{Regulation: "SOC 2"}); !strings.Contains(page, "The removed pack "+soc2) || s.verify(page) != nil {
+			t.Errorf("%v: %s", s.verify(page), page)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package wwa
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -47,6 +48,7 @@ type handoffReply struct {
 	} `json:"receiver_context"`
 	Progress json.RawMessage `json:"progress"`
 	Results  json.RawMessage `json:"results"`
+	Result   json.RawMessage `json:"result"` // the name in the native API
 
 	NotDone    bool    `json:"not_done"`
 	RetryAfter float64 `json:"retry_after_seconds"`
@@ -156,10 +158,17 @@ var verdicts = map[string]string{
 	"aborted": api.VerdictUnknown, "cancelled": api.VerdictUnknown,
 }
 
+func isNull(v json.RawMessage) bool { return len(v) == 0 || string(v) == "null" }
+
 func (f *adapter) completeHandoff(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err
+	}
+	if isNull(in.Results) && !isNull(in.Result) {
+		in.Results = in.Result
+	} else if !isNull(in.Result) && !bytes.Equal(in.Result, in.Results) {
+		return nil, problem.BadParameter.Errorf("result and results differ; send only one of them")
 	}
 	status := strings.ToLower(in.Status)
 	s := api.Settlement{TaskID: h.TaskID, AgentID: cmp.Or(in.ReceiverID, h.To), Epoch: h.Epoch, Verdict: verdicts[status],

@@ -32,3 +32,23 @@ func TestOnlyCompletedCompletesAHandoff(t *testing.T) {
 		})
 	}
 }
+
+func TestCompletionReadsResultOrResults(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"results":{"ok":true}`: "completed", `"result":{"ok":true}`: "completed", `"result":{"ok":true},"results":null`: "completed",
+		`"result":{"ok":false},"results":{"ok":true}`: "running",
+	} {
+		nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+			c.Register("sender", "review:*")
+			id := c.Submit(api.TaskSpec{Action: "review", Target: "web", Gate: []byte(`{"expression":"result.ok"}`)})
+			c.Lease("sender")
+			c.Register("receiver", "review:*")
+			c.Post("/wwa/v1/handoff/receiver/request", `{"handoff_id":"h","task_id":"`+id+`","sender":{"agent_id":"sender"},"context":{"task_description":"half done"}}`)
+			c.Post("/wwa/v1/handoff/sender/response", `{"handoff_id":"h","status":"accepted","receiver":{"agent_id":"receiver"}}`)
+			code, body := c.Post("/wwa/v1/handoff/sender/complete", `{"handoff_id":"h","status":"completed",`+fields+`}`)
+			if got := c.Task(id).State; got != want || (code == http.StatusOK) == (want == "running") {
+				t.Errorf("%s: task is %s, want %s; response %d %s", fields, got, want, code, body)
+			}
+		})
+	}
+}

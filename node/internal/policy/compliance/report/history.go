@@ -62,8 +62,9 @@ type gap struct {
 }
 
 type fleetHistory struct {
-	gaps   []*gap
-	listed bool // the actions in its gaps have rows; otherwise they are only counted
+	gaps    []*gap
+	removed []removal
+	listed  bool // the actions in its gaps have rows; otherwise they are only counted
 }
 
 // visible reports whether the report covers a fleet.
@@ -199,7 +200,7 @@ func (h *history) of(fleet string) *fleetHistory {
 	if f != nil {
 		return f
 	}
-	f = &fleetHistory{listed: h.c.Fleet != ""}
+	f = &fleetHistory{listed: h.c.Fleet != "", removed: h.removals(fleet)}
 	h.fleets[fleet] = f
 	governing, since, note := map[source]bool{}, h.from, ""
 	if h.incomplete {

@@ -118,6 +118,7 @@ type document struct {
 	sealed           bool
 	sum              Summary
 	gaps             []*gap
+	weakened         int      // the actions that only a removed pack selects
 	ruled, unchecked *rowFile // the actions in scope, and the others that ran without a pack
 }
 
@@ -163,11 +164,16 @@ func (d *document) writeRows() error {
 func (d *document) add(a *action) (err error) {
 	inScope := d.actionInScope(a)
 	g := d.history.gapOf(a, inScope)
+	removed := ""
 	if !inScope && g == nil {
-		return nil
+		if removed = d.escaped(a); removed == "" {
+			return nil
+		}
+		inScope = true
+		d.weakened++
 	}
 	r, into := a.row(), d.unchecked
-	r.Derived = d.scope.derived(a, r.Articles)
+	r.Derived, r.RemovedPack = d.scope.derived(a, r.Articles), removed
 	if g != nil {
 		g.Actions, r.Unchecked = g.Actions+1, true
 	}
@@ -176,7 +182,7 @@ func (d *document) add(a *action) (err error) {
 		d.sum.Actions++
 		d.sum.Refused += count(r.refused)
 		d.sum.Approved += count(len(r.Approvers) > 0)
-		d.sum.Lacks += count(len(r.Findings) > 0 || r.Unchecked)
+		d.sum.Lacks += count(len(r.Findings) > 0 || r.Unchecked || removed != "")
 	}
 	if d.ruled.rows+d.unchecked.rows < d.c.Proofs {
 		if r.Proofs, err = d.prove(a); err != nil {

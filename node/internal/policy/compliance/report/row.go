@@ -53,9 +53,10 @@ type row struct {
 	refused   bool
 
 	// The remaining fields do not follow from the action's records.
-	Derived   []string `json:"articles_from_packs,omitempty"`
-	Unchecked bool     `json:"without_pack,omitempty"`
-	Proofs    string   `json:"proofs,omitempty"`
+	Derived     []string `json:"articles_from_packs,omitempty"`
+	Unchecked   bool     `json:"without_pack,omitempty"`
+	RemovedPack string   `json:"selected_by_removed_pack,omitempty"`
+	Proofs      string   `json:"proofs,omitempty"`
 }
 
 func (a *action) row() row {
@@ -160,6 +161,9 @@ func (x *row) html() string {
 	}
 	if x.Unchecked {
 		b.WriteString("<i>In a period without a pack</i>")
+	}
+	if x.RemovedPack != "" {
+		b.WriteString("<i>The removed pack " + text(x.RemovedPack) + " has a rule for it</i>")
 	}
 	return b.String()
 }

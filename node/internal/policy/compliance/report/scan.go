@@ -273,7 +273,7 @@ func (s *scan) requested(id ledger.TaskID) bool {
 // selects reports whether a record shows that its action is in scope, or may fall into a period without a pack.
 func (s *scan) selects(r *ledger.Record) bool {
 	f, requested := s.history.of(r.Fleet), s.requested(r.Task)
-	if requested && s.scope.has(r) {
+	if requested && (s.scope.has(r) || r.From == 0 && s.history.removedPack(r) != "") {
 		return true
 	}
 	if !f.listed || len(f.gaps) == 0 {
