@@ -11,7 +11,7 @@ const maxQuotedBytes = 200
 // ReadVerdict parses the result of a check task, as format 3 does. A verdict is one of:
 //   - true or false;
 //   - the word yes, no, true, false, pass, fail, passed or failed, in any case;
-//   - an object with one of these in its member "passed" or "pass", and an optional "reason";
+//   - an object with one of these in its member "passed" or "pass", an optional "reason", and no "error";
 //   - a JSON string with one of these, bare or in a Markdown code fence.
 //
 // For anything else ok is false: the check neither passed nor refused the result.
@@ -48,9 +48,10 @@ func verdictWord(s string) verifyVerdict {
 	return verdictUnknown
 }
 
-// verdictObject parses a verdict in the form of an object. Members that contradict each other are no verdict.
+// verdictObject parses a verdict in the form of an object. Members that contradict each other are no verdict,
+// and neither is an object that reports an error.
 func verdictObject(b []byte) (says verifyVerdict, reason string) {
-	found := false
+	found, broken := false, false
 	eachMember(b, func(name string, value []byte) {
 		switch name {
 		case `"passed"`, `"pass"`:
@@ -59,11 +60,20 @@ func verdictObject(b []byte) (says verifyVerdict, reason string) {
 			} else if v != says {
 				says = verdictUnknown
 			}
+		case `"error"`:
+			switch strings.Trim(string(value), jsonSpace) {
+			case "null", "false", `""`, "{}", "[]":
+			default:
+				broken = true
+			}
 		case `"reason"`:
 			s, _ := decodeString(value)
 			reason = singleLine(s)
 		}
 	})
+	if broken {
+		return verdictUnknown, ""
+	}
 	return says, reason
 }
 

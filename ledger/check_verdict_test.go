@@ -17,6 +17,8 @@ func TestReadVerdict(t *testing.T) {
 		`{"passed":false,"reason":"caf\u00e9\n\ud83d\ude00"}`:                "café 😀",
 		quote("```json\n{\"passed\":false,\"reason\":\"a \\\"b\\\"\"}\n```"): `a "b"`,
 		``: "", `null`: "", `1`: "", `{}`: "", `[true]`: "", `{"error":"rate limit"}`: "", `{"passed":null}`: "", `"yes, but"`: "",
+		`{"passed":true,"error":"rate limit"}`: "", `{"error":{"code":429},"passed":false}`: "",
+		`{"passed":true,"error":null }`: "pass", `{"error":"","passed":true}`: "pass", `{"passed":false,"error":false}`: defaultRefusal,
 		`{"passed":true,"passed":false}`: "", `{"result":{"passed":true}}`: "",
 		quote("It claims\n```json\n{\"passed\":true}\n```\nbut that is wrong"): "",
 		quote("```\n{\"passed\":true}\n```\n```\n{\"passed\":false}\n```"):     "",
