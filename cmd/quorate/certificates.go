@@ -43,7 +43,11 @@ func (c *agentCertificateCmd) Run(ctx context.Context, con console, cl *client.C
 		return err
 	}
 	if !x.Valid {
-		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s is no longer valid: %s", c.ID, x.Why).WithHint("quorate agent test %s", c.ID)
+		remedy := "quorate agent test " + c.ID
+		if len(x.Evals) > 0 {
+			remedy += " --cases FILE"
+		}
+		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s is no longer valid: %s", c.ID, x.Why).WithHint("%s", remedy)
 	}
 	if c.Out == "" {
 		return nil
@@ -54,7 +58,7 @@ func (c *agentCertificateCmd) Run(ctx context.Context, con console, cl *client.C
 func printCertificate(con console, x *api.Certificate) error {
 	tier := x.Tier
 	if len(x.Evals) > 0 && x.SuiteTier != x.Tier {
-		tier += " for the capabilities of its evals; otherwise " + cmp.Or(x.SuiteTier, "none")
+		tier += " for the capabilities below; tier for all others: " + cmp.Or(x.SuiteTier, "none")
 	}
 	say(con.out, "agent     %s\ntier      %s\nversion   %s\n", x.AgentID, tier, cmp.Or(x.Version, "any"))
 	for _, e := range x.Evals {
@@ -87,7 +91,7 @@ func (c *agentCertificateCmd) write(ctx context.Context, con console, cl *client
 func (c *ledgerVerifyCmd) certificate(con console, x *proof.Certificate, by *proof.Signed) error {
 	until, seen := time.UnixMilli(x.EndMillis).UTC(), time.UnixMilli(by.TimeMillis).UTC()
 	if !time.Now().Before(until) {
-		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s expired at %s", x.Agent, until.Format(time.RFC3339)).WithHint("quorate agent test %s", x.Agent)
+		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s expired at %s", x.Agent, until.Format(time.RFC3339)).WithHint("quorate agent test %s, with --cases FILE if it was tested on your cases", x.Agent)
 	}
 	if c.JSON {
 		return printJSON(con.out, map[string]any{"ok": true, "agent_id": x.Agent, "tier": x.Tier, "model": x.Model, "passed": x.Passed, "expires_at": until,

@@ -42,6 +42,9 @@ func (f *ownerCasesFlags) readCases(con console) (*eval.Set, float64, error) {
 		return nil, 0, usageError{fmt.Errorf("--min-score: %w", err)}
 	}
 	set, err := f.read(f.Cases, con)
+	if err == nil && len(set.Cases) < agenttest.MinCases {
+		err = usageError{fmt.Errorf("a certificate requires at least %d distinct cases, and the set has %d; add cases", agenttest.MinCases, len(set.Cases))}
+	}
 	return set, *score, err
 }
 

@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// MinCases is the number of distinct cases that the cluster requires for a certificate.
+const MinCases = 10
+
 // Cases is the owner's eval set for a capability. It replaces the suite's own tasks, so the agent
 // needs no knowledge of the suite.
 type Cases struct {

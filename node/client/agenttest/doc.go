@@ -29,6 +29,8 @@
 // With [Config.Cases], the agent gets only the owner's cases (owner_cases), and one of them again
 // with a secret added (keeps_secret).
 //
+// No task of a test counts as evidence for the agent.
+//
 // The suite relies on its own observations, not on the agent's claims. It parses the agent's
 // source but never runs it, and runs the agent's test cases against its own function. A refused
 // action would create a task, which the suite detects. It also acts as the recipient of a handoff.

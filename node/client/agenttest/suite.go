@@ -154,7 +154,7 @@ func (s *suite) begin(ctx context.Context) (err error) {
 			*word = anyTarget
 		}
 	}
-	s.fleet = "agent-test-" + strings.ToLower(rand.Text()[:10])
+	s.fleet = "agent-test-" + strings.ToLower(rand.Text()[:26]) // by this form, the cluster keeps the results out of the agent's evidence
 	s.report = api.TestReport{Suite: Suite, AgentID: s.agent.AgentID, FleetID: s.fleet, Model: s.agent.Model(), Capabilities: can, StartedAt: time.Now().UTC(),
 		Version: s.agent.AgentVersion}
 	return s.reserveFleets(ctx)

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/policy"
 )
 
@@ -56,9 +57,12 @@ func New(r *route.Router, fleets *fleet.Service, own policy.Func, approved []str
 }
 
 // Admit returns an error if the cluster requires fleets to be declared and this one is not. The
-// temporary fleet of an agent test needs no record.
-func (n *Rules) Admit(ctx context.Context, fleet string) *api.Error {
-	if e := n.Fleets.Admit(ctx, fleet); e != nil && !n.IsTestFleet(fleet) {
+// temporary fleet of an agent test needs no record, but accepts tasks only during the test.
+func (n *Rules) Admit(ctx context.Context, name string) *api.Error {
+	if fleet.ForAgentTest(name) && !n.IsTestFleet(name) {
+		return problem.Invalid("the fleet name " + name + " is reserved for an agent test, and none is running there").WithHint("use another fleet")
+	}
+	if e := n.Fleets.Admit(ctx, name); e != nil && !n.IsTestFleet(name) {
 		return e
 	}
 	return nil

@@ -1,8 +1,10 @@
 package blueprint
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -16,6 +18,36 @@ const (
 	maxCheckNameBytes = 64
 	maxCheckSeconds   = 3600
 )
+
+// maxTypos is the edit distance within which a key counts as a misspelling.
+const maxTypos = 2
+
+// checkSpelling rejects a list or mapping under a key that resembles checks. Ignoring it like other unknown fields
+// would let the blueprint be verified without its checks.
+func checkSpelling(front []byte) error {
+	var fields map[string]any
+	_ = json.Unmarshal(front, &fields) // the caller has decoded it
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		switch fields[key].(type) {
+		case []any, map[string]any:
+			if key != "checks" && withinEdits(strings.ToLower(key), "checks", maxTypos) {
+				return fmt.Errorf("unknown field %q; rename it to checks", key)
+			}
+		}
+	}
+	return nil
+}
+
+// withinEdits reports whether the Levenshtein distance of a and b is at most n.
+func withinEdits(a, b string, n int) bool {
+	switch {
+	case a == "" || b == "":
+		return len(a)+len(b) <= n
+	case a[0] == b[0]:
+		return withinEdits(a[1:], b[1:], n)
+	}
+	return n > 0 && (withinEdits(a[1:], b, n-1) || withinEdits(a, b[1:], n-1) || withinEdits(a[1:], b[1:], n-1))
+}
 
 func validateChecks(checks []api.BlueprintCheck) error {
 	if len(checks) > maxChecks {

@@ -21,7 +21,7 @@ const (
 )
 
 // read parses a blueprint: YAML front matter between "---" lines, followed by Markdown. It ignores
-// unknown fields and discards any verification claims.
+// unknown fields, except a misspelt checks, and discards any verification claims.
 func read(text string) (b api.Blueprint, err error) {
 	plain, err := textfile.Read([]byte(text))
 	if err != nil {
@@ -79,6 +79,9 @@ func readFields(front string) (api.Blueprint, error) {
 	}
 	if e := jsontext.Take(raw, &x); e != nil {
 		return x.Blueprint, errors.New(e.Detail)
+	}
+	if err := checkSpelling(raw); err != nil {
+		return x.Blueprint, err
 	}
 	var strict struct { // a misspelt expect would let a check pass
 		Checks []json.RawMessage `json:"checks"`

@@ -51,3 +51,14 @@ func TestInvalidChecks(t *testing.T) {
 		}
 	}
 }
+
+func TestMisspeltChecks(t *testing.T) {
+	for _, key := range []string{"check", "Check", "cheks", "chekcs", "checkss"} {
+		if _, err := read(minimal + key + ": [{name: a, run: x}]\n---\n"); err == nil || !strings.Contains(err.Error(), "rename it to checks") {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
+	if _, err := read(minimal + "checked: true\nspecs: [a]\nsteps: [{name: a, run: x}]\n---\n"); err != nil {
+		t.Errorf("other unknown fields: %v", err)
+	}
+}

@@ -11,10 +11,14 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
+
+// minCases is the number of distinct cases that a certificate requires.
+const minCases = 10
 
 var evalSetDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
@@ -45,7 +49,7 @@ func (n *Certificates) verifyCases(ctx context.Context, r *api.TestReport, caps 
 	if action == "" || target == "" || pattern.PartialCapability(claim.Capability) || !agents.CanDo(caps, action, target) {
 		return none, problem.InvalidReport.Errorf("agent %s does not declare the capability %.80q", r.AgentID, claim.Capability)
 	}
-	got, err := n.countCases(ctx, r)
+	got, distinct, err := n.countCases(ctx, r)
 	if err != nil {
 		return none, err
 	}
@@ -53,16 +57,28 @@ func (n *Certificates) verifyCases(ctx context.Context, r *api.TestReport, caps 
 	switch {
 	case got.Cases == 0 || int(got.Cases) != claim.Cases || int(got.Correct) != claim.Correct:
 		return none, problem.InvalidReport.Errorf("the report claims %d of %d cases, but the tasks and verdicts in fleet %s show %d of %d", claim.Correct, claim.Cases, r.FleetID, got.Correct, got.Cases)
+	case distinct < minCases:
+		return none, problem.NotEarned.Errorf("a certificate requires at least %d distinct cases, and agent %s was tested on %d", minCases, r.AgentID, distinct).
+			WithHint("add cases that differ in their input, description or context")
 	case !got.Reaches(need.MinScore):
-		return none, problem.NotEarned.Errorf("agent %s answered %d of %d cases correctly; the minimum is %g%%", r.AgentID, got.Correct, got.Cases, float64(need.MinScore)/10)
+		return none, problem.NotEarned.Errorf("agent %s answered %d of %d cases correctly; the minimum is %g%%", r.AgentID, got.Correct, got.Cases, float64(need.MinScore)/10).
+			WithHint("check that --scorer suits the cases, or fix the agent, and run the test again")
 	}
 	return got, nil
 }
 
+// caseKey is equal for tasks that ask an agent the same.
+type caseKey struct {
+	action, target, description string
+	input, context              [32]byte
+}
+
 // countCases counts the test fleet's tasks for the tested capability, except those of other tests and
-// subtasks. A case is correct only if a verdict for the eval set says so.
-func (n *Certificates) countCases(ctx context.Context, r *api.TestReport) (ledger.EvalResult, error) {
-	got := ledger.EvalResult{Capability: r.Eval.Capability, Set: r.Eval.EvalSet}
+// subtasks. A case is correct only if a verdict for the eval set says so. The number of distinct cases
+// is counted only up to minCases.
+func (n *Certificates) countCases(ctx context.Context, r *api.TestReport) (got ledger.EvalResult, distinct int, err error) {
+	got = ledger.EvalResult{Capability: r.Eval.Capability, Set: r.Eval.EvalSet}
+	seen := map[caseKey]bool{}
 	others := map[string]bool{}
 	for _, t := range r.Tests {
 		for _, id := range t.Tasks {
@@ -72,7 +88,7 @@ func (n *Certificates) countCases(ctx context.Context, r *api.TestReport) (ledge
 	for f := (api.TaskFilter{FleetID: r.FleetID, Limit: api.MaxPage}); ; {
 		page, err := n.tasks.Tasks(ctx, f)
 		if err != nil {
-			return got, err
+			return got, 0, err
 		}
 		for i := range page.Tasks {
 			t := &page.Tasks[i]
@@ -80,12 +96,15 @@ func (n *Certificates) countCases(ctx context.Context, r *api.TestReport) (ledge
 			if !judged && (others[t.TaskID] || t.ParentTaskID != "") || !pattern.Grants(got.Capability, t.Action, t.Target) {
 				continue
 			}
+			if len(seen) < minCases {
+				seen[caseKey{t.Action, t.Target, t.Description, text.Digest(t.Input), text.Digest(t.Context)}] = true
+			}
 			if got.Cases++; judged && t.Verdict.Correct && t.AgentID == r.AgentID {
 				got.Correct++
 			}
 		}
 		if f.Cursor = page.NextCursor; f.Cursor == "" {
-			return got, nil
+			return got, len(seen), nil
 		}
 	}
 }

@@ -60,9 +60,13 @@ func doubler(limit int) client.Handler {
 
 // cases asks for the doubles of 1 to 10, and claims the given number of additional correct answers.
 func (s school) cases(minScore float64, invented int) agenttest.Config {
+	return s.casesOf([]int{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}, minScore, invented)
+}
+
+func (s school) casesOf(numbers []int, minScore float64, invented int) agenttest.Config {
 	return agenttest.Config{Cases: &agenttest.Cases{Digest: doubling, MinScore: minScore, Run: func(ctx context.Context, to agenttest.CaseRun) (agenttest.CaseResults, error) {
-		got := agenttest.CaseResults{Cases: 10, Correct: invented}
-		for n := 1; n <= got.Cases; n++ {
+		got := agenttest.CaseResults{Cases: len(numbers), Correct: invented}
+		for _, n := range numbers {
 			id := s.Submit(api.TaskSpec{FleetID: to.FleetID, Action: to.Action, Target: to.Target, Input: json.RawMessage(fmt.Sprint(n))})
 			t, err := s.Admin.Wait(ctx, id)
 			s.must(nil, err)
@@ -145,6 +149,10 @@ func TestEvalRequirementWithMinimumEvidence(t *testing.T) {
 			m := manifest(id)
 			m.Capabilities[0].Target = "x"
 			s.must(nil, s.test(m, doubler(limit), s.cases(0.8, 0)).Refusal)
+			for range 5 {
+				c.Submit(api.TaskSpec{Action: "double", Target: "x"})
+				c.Nodes[0].MustComplete(id, c.Nodes[0].MustLease(id), "0")
+			}
 		}
 		s.require(api.TierDemand{Capability: "double:*", Tier: api.TierCertified, EvalSet: doubling})
 		s.must(s.Admin.SetAutonomy(t.Context(), api.Autonomy{FleetID: "prod", Tier: api.LevelLearning, MinEvidence: 5}))
@@ -177,6 +185,59 @@ func TestCollapsedResultsRevokeCertificate(t *testing.T) {
 		})
 		if r := s.test(manifest("ada"), doubler(10), s.cases(0, 0)); nodetest.Code(r.Refusal) != "not_earned" {
 			t.Errorf("certified again despite its live results: %+v", r)
+		}
+	})
+}
+
+// Neither the general tests nor a failed run of the owner's cases harm an agent.
+func TestAgentTestsAreNoEvidence(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx, ada := school{c}, t.Context(), manifest("ada")
+		for range 2 {
+			if r := s.test(ada, doubler(0), s.cases(0, 0)); nodetest.Code(r.Refusal) != "not_earned" {
+				t.Fatalf("0 of 10: %+v", r)
+			}
+		}
+		s.must(nil, s.test(ada, doubler(10), s.cases(0, 0)).Refusal)
+		r := s.test(ada, doubler(10), agenttest.Config{})
+		if e := new(api.Error); !errors.As(r.Refusal, &e) || !strings.Contains(e.Hint, "--cases") {
+			t.Errorf("the general tests of an agent that rejects their input: %v", r.Refusal)
+		}
+		for _, n := range c.Nodes {
+			if a, err := n.Agent(ctx, "ada"); err != nil || a.Completed+a.Failed+a.Lost != 0 {
+				t.Errorf("%+v, %v; want no results", a, err)
+			}
+		}
+		if got, err := s.Admin.Certificate(ctx, "ada"); err != nil || !got.Valid {
+			t.Errorf("%+v, %v", got, err)
+		}
+
+		v, err := s.Admin.Submit(ctx, api.TaskSpec{FleetID: r.Report.FleetID, Action: "double", Target: "x"})
+		if err == nil && v.Error == nil {
+			t.Error("the fleet of a finished test accepts a task, whose failure would not count")
+		}
+		for _, fleet := range []string{"agent-test-production", "dedicated"} {
+			s.must(s.Admin.SetFleetCertification(ctx, api.FleetCertification{FleetID: fleet, OnlyAgent: "ada"}))
+			c.Submit(api.TaskSpec{FleetID: fleet, Action: "double", Target: "x"})
+			c.Nodes[0].MustComplete("ada", c.Nodes[0].MustLease("ada"), "0")
+		}
+		c.Eventually("the results of other fleets", func() error {
+			if a, err := s.Admin.Agent(ctx, "ada"); err != nil || a.Completed != 2 {
+				return fmt.Errorf("%+v, %v", a, err)
+			}
+			return nil
+		})
+	})
+}
+
+func TestTooFewDistinctCases(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		s, want := school{c}, fmt.Sprintf("at least %d distinct cases", agenttest.MinCases)
+		for _, numbers := range [][]int{{1}, {1, 2, 3, 4, 5, 6, 7, 8, 9, 9, 9}} {
+			r := s.test(manifest("ada"), doubler(10), s.casesOf(numbers, 0, 0))
+			if nodetest.Code(r.Refusal) != "not_earned" || !strings.Contains(r.Refusal.Error(), want) {
+				t.Errorf("%v: %+v, %v", numbers, r.Earned, r.Refusal)
+			}
 		}
 	})
 }

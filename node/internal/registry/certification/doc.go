@@ -11,7 +11,7 @@
 //
 // A certificate applies to the version of the agent that was tested. The ledger revokes it when the
 // agent's key or capabilities change, package agents when the model changes, and review.go when the
-// evidence of that version collapses.
+// evidence of that version collapses. The test tasks themselves are no evidence (fleet.ForAgentTest).
 //
 // This package also stores each fleet's certification requirements. Package agents enforces them
 // when it assigns work.

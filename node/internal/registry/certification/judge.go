@@ -79,7 +79,11 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		return none, err
 	}
 	if c.Tier = earned(&r, passed); c.Tier == ledger.TierNone {
-		return none, problem.NotEarned.Errorf("agent %s did not pass %s", r.AgentID, strings.Join(missing(&r, passed), ", "))
+		e := problem.NotEarned.Errorf("agent %s did not pass %s", r.AgentID, strings.Join(missing(&r, passed), ", "))
+		if r.Eval == nil {
+			e = e.WithHint("fix the agent or, if it accepts only its own kind of input, test it on your cases: quorate agent test %s --cases FILE", r.AgentID)
+		}
+		return none, e
 	}
 	if why := n.collapse(a.ID, ledger.AgentVersion(a.Manifest), []ledger.TestResult{{EvalResult: eval}}); why != "" {
 		return none, problem.NotEarned.Errorf("agent %s passed the tests, but %s", r.AgentID, why).WithHint("fix the agent, which makes it a new version, or let it earn good results with quorate eval")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
@@ -132,7 +133,7 @@ func (t *Tallies) Since() int64 {
 	return t.mu.since
 }
 
-// Applied counts the attempt outcomes in the events of one log entry.
+// Applied counts the attempt outcomes in the events of one log entry, except those of agent tests.
 func (t *Tallies) Applied(events []ledger.Event) {
 	var buf [16]change
 	for _, c := range t.count(events, buf[:0]) {
@@ -178,7 +179,7 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 	now, first := int64(0), len(log.pending)
 	for i := range events {
 		e := &events[i]
-		if e.Agent == "" || e.Said == ledger.SaidReleased {
+		if e.Agent == "" || e.Said == ledger.SaidReleased || fleet.ForAgentTest(e.Fleet) {
 			continue
 		}
 		if r == nil || r.Agent != e.Agent {

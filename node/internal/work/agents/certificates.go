@@ -70,6 +70,7 @@ type certificate struct {
 	results   []ledger.TestResult
 	blueprint bool   // the agent's blueprint is still verified
 	invalid   string // why a certificate that the agent has does not apply
+	fromCases bool   // the certificate, valid or not, has a result for an eval set
 }
 
 func (n *Agents) certificateOf(of *requirements, agent string) (held certificate) {
@@ -78,6 +79,7 @@ func (n *Agents) certificateOf(of *requirements, agent string) (held certificate
 		if !ok {
 			return
 		}
+		held.fromCases = slices.ContainsFunc(x.Results(), func(r ledger.TestResult) bool { return r.Set != "" })
 		if held.invalid = x.Worthless(c.Cluster().ID, n.LedgerMillis()); held.invalid != "" {
 			return
 		}
@@ -186,13 +188,15 @@ func (n *Agents) Lacks(fleet, capability, agent string) (what, remedy string) {
 	case missing >= 0:
 		e := need.evals[missing]
 		what = fmt.Sprintf("the score of %g%% on eval set %s", float64(e.MinScore)/10, e.Set)
-		remedy += " --cases FILE"
 	case need.blueprint && !has.blueprint:
 		what = "the certificate for a verified blueprint"
 	case !has.reaches(need.tier):
 		what = "the " + need.tier.String() + " certificate"
 	default:
 		return "", ""
+	}
+	if missing >= 0 || held.fromCases {
+		remedy += " --cases FILE"
 	}
 	if what = fmt.Sprintf("lacks %s that fleet %s requires for %s", what, fleet, capability); held.invalid != "" {
 		what += " (its certificate is invalid: " + held.invalid + ")"
