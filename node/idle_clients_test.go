@@ -70,9 +70,12 @@ func TestThousandIdleClients(t *testing.T) {
 		}
 		_ = answer.Body.Close()
 	}
-	if want := 2 * budget / connBytes * 3 / 4; len(conns) > want && open(conns) > want {
-		t.Errorf("%d connections of one host, the limit is %d", open(conns), want)
-	}
+	c.eventually("the rejected connection to close", func() error {
+		if got, want := open(conns), 2*budget/connBytes*3/4; got > want {
+			return fmt.Errorf("%d connections of one host, the limit is %d", got, want)
+		}
+		return nil
+	})
 	one("at the limit") // uses existing connections
 	for _, conn := range conns[len(conns)/2:] {
 		_ = conn.Close()

@@ -163,12 +163,24 @@
     }
     return last ? undefined : btoa(String.fromCharCode(...hash));
   };
-  const prove = async ({ task, shard, seq, says }, { proof, keys }) => {
+  // A record holds a caller's reason as a salted digest (docs/erasure.md). The ledger may put text before and after it.
+  const contains = async (record, s, salt) => {
+    const has = part => hexOf(record).includes(hexOf(textOf(part)));
+    const [note, digest] = new TextDecoder().decode(record).match(/\[note \d+ ([0-9a-f]{64})\]/) ?? [];
+    if (has(s) || note && has(s.replace('[erased]', note))) return true;
+    for (const from of note && salt ? [0, s.indexOf(': ') + 2] : []) {
+      for (const to of [s.length, s.lastIndexOf('; now to ')]) {
+        if (to > from && has(s.slice(0, from) + note + s.slice(to)) && hexOf(await sha(Uint8Array.from(salt.match(/../g), x => parseInt(x, 16)), textOf(s.slice(from, to)))) === digest) return true;
+      }
+    }
+    return false;
+  };
+  const prove = async ({ task, shard, seq, says, salt }, { proof, keys }) => {
     const record = bytesOf(proof.record.bytes), at = new DataView(record.buffer), all = hexOf(record);
     let id = 0n;
     for (const c of task.slice(1)) id = id * 32n + BigInt(parseInt(c, 32));
     need(at.getUint32(1) === +shard && at.getBigUint64(5) === BigInt(seq) && all.slice(58, 90) === (id >> 2n).toString(16).padStart(32, '0'), 'the proof is for a different record');
-    for (const s of JSON.parse(says)) need(all.includes(hexOf(textOf(s))), `the record does not contain “${s}”`);
+    for (const s of JSON.parse(says)) need(await contains(record, s, salt), `the record does not contain “${s}”`);
     const [head, signatures] = proof.checkpoint.split('\n\n');
     const root = await climb(await sha(Uint8Array.of(0), record), seq, proof.size, proof.path);
     need(root && head.split('\n').includes(`shard ${shard} ${proof.size} ${root}`), 'the record is not in the signed log');
