@@ -51,7 +51,7 @@ func onSite(t *testing.T, test func(*testing.T, *site)) {
 		s.must(c.Admin.PutPack(ctx, string(text), ""))
 		s.must(c.Admin.BindFleet(ctx, "prod", []string{soc2}, ""))
 		m := c.Manifest("deployer", "deploy:web")
-		m.FleetID = "prod"
+		m.FleetID, m.Dedicated = "prod", true // it must not take the task of payroll
 		s.must(c.Admin.Register(ctx, m))
 		bob := c.ClientIn("prod", "bob", api.RoleSubmitter)
 		s.approved = s.deploy(bob, "prod", `{"change_ref":"CHG-1042","customer":"Maria Muster"}`)
