@@ -174,5 +174,5 @@ func (smallest) EstimateSize(cost.AstNode) *cost.SizeEstimate {
 }
 
 func (smallest) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *cost.CallEstimate {
-	return &cost.CallEstimate{CostEstimate: cost.CostEstimate{Min: 1, Max: 1}}
+	return &cost.CallEstimate{CostEstimate: cost.Estimate{Min: 1, Max: 1}}
 }

@@ -247,7 +247,7 @@ func summer(delay time.Duration) client.Handler {
 	return func(ctx context.Context, t *client.Task) (any, error) {
 		var q struct {
 			Nonce   string
-			Seconds time.Duration
+			Seconds int
 		}
 		if err := json.Unmarshal(t.Input, &q); err != nil {
 			return nil, err
@@ -255,7 +255,7 @@ func summer(delay time.Duration) client.Handler {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(delay + q.Seconds*time.Second):
+		case <-time.After(delay + time.Duration(q.Seconds)*time.Second):
 			return map[string]any{"nonce": q.Nonce, "sum": 42}, nil
 		}
 	}
