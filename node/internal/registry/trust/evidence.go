@@ -115,16 +115,24 @@ func (l *resultLogs) finish() []ledger.ResultLog {
 
 // Record returns a view of an agent's evidence at the ledger time now, or nil if it has none.
 func (t *Tallies) Record(agent string, now int64) *Record {
+	_, view := t.Standing(agent, now)
+	return view
+}
+
+// Standing returns the results of Of and Record with one lookup.
+func (t *Tallies) Standing(agent string, now int64) (Tally, *Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.mu.agents[agent]
-	if r == nil || len(r.Evidence) == 0 {
-		return nil
-	}
-	if r.view == nil || now >= r.view.until {
+	switch {
+	case r == nil:
+		return Tally{}, nil
+	case len(r.Evidence) == 0:
+		return r.tally(), nil
+	case r.view == nil || now >= r.view.until:
 		r.view = newRecord(r.Evidence, r.version, now)
 	}
-	return r.view
+	return r.tally(), r.view
 }
 
 // Version returns the version with which an agent last registered, or "".

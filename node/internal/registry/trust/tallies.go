@@ -105,11 +105,15 @@ func (t *Tallies) Of(agent string) Tally {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.mu.agents[agent]; r != nil {
-		c := r.counts()
-		wrong := min(c.Wrong, c.Completed)
-		return Tally{c.Completed - wrong, c.Failed + wrong, c.Lost}
+		return r.tally()
 	}
 	return Tally{}
+}
+
+func (r *record) tally() Tally {
+	c := r.counts()
+	wrong := min(c.Wrong, c.Completed)
+	return Tally{c.Completed - wrong, c.Failed + wrong, c.Lost}
 }
 
 // Progress returns an agent's current run of failures and when it last completed a task. Neither is replicated.

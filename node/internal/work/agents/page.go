@@ -114,7 +114,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 			return agentPageResponse{}, problem.Internal(err)
 		}
 		if ranked {
-			x.Rank = explain(&x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter), &n.Ranker.weights)
+			x.Rank = explain(&x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter, q.Filter.Action+":"+q.Filter.Target), &n.Ranker.weights)
 		}
 		p.Agents = append(p.Agents, x)
 	}
@@ -158,19 +158,22 @@ func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trus
 	if f.FleetID != "" {
 		fleet, _ = json.Marshal(f.FleetID) // a string always marshals
 	}
+	now, capability := r.now()+r.ahead(), f.Action+":"+f.Target
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	all = make([]outline, 0, len(r.mu.view))
 	each(func(i int, a *ledger.Agent) {
 		if (f.Action != "" || f.Target != "") && !CanDo(a.Capabilities, f.Action, f.Target) || fleet != nil && !ofFleet(a.Manifest, fleet, f.FleetID) {
 			return
 		}
-		l := r.snapshot(a.ID, a.State.String())
+		tally, record := r.tallies.Standing(a.ID, now)
+		l := r.snapshot(a.ID, a.State.String(), tally)
 		if f.State != "" && f.State != l.state || q.Tier != "" && !scorer.InTier(q.Tier, a.ID) {
 			return
 		}
 		o := outline{at: i, well: l.state == api.AgentHealthy}
 		if f.Action != "" {
-			o.score = l.score(l.rated(forecastFor(r.record(a.ID), a.Capabilities, f), int(a.MaxTasks)), w)
+			o.score = l.score(l.rated(forecastFor(record, a.Capabilities, f, capability), int(a.MaxTasks)), w)
 		}
 		all = append(all, o)
 	})
@@ -202,8 +205,8 @@ type agentSnapshot struct {
 }
 
 // snapshot returns a snapshot of an agent with the given replicated state. Call with the lock held.
-func (r *tracker) snapshot(id, state string) agentSnapshot {
-	l := agentSnapshot{Tally: r.tallies.Of(id), state: state}
+func (r *tracker) snapshot(id, state string, tally trust.Tally) agentSnapshot {
+	l := agentSnapshot{Tally: tally, state: state}
 	if v := r.mu.view[id]; v != nil {
 		l.load, l.current, l.says = v.load, v.current, v.says
 		if v.backoffReason != "" && state == api.AgentHealthy {
@@ -219,7 +222,7 @@ func snapshotOf(a *api.Agent) agentSnapshot {
 
 // forecastFor returns an agent's expected success at the filter's capability. Without a target, it rests on the
 // results for all targets of the action.
-func forecastFor(r *trust.Record, caps []ledger.CapabilitySpec, f *api.AgentFilter) trust.Forecast {
+func forecastFor(r *trust.Record, caps []ledger.CapabilitySpec, f *api.AgentFilter, capability string) trust.Forecast {
 	i := slices.IndexFunc(caps, func(c ledger.CapabilitySpec) bool { return c.Action == f.Action && c.Target == f.Target })
 	exact := i >= 0
 	for k := 0; i < 0 && k < len(caps); k++ {
@@ -234,7 +237,7 @@ func forecastFor(r *trust.Record, caps []ledger.CapabilitySpec, f *api.AgentFilt
 	if f.Target == "" {
 		return r.ActionForecast(f.Action, prior)
 	}
-	return r.Forecast(f.Action+":"+f.Target, prior, !exact)
+	return r.Forecast(capability, prior, !exact)
 }
 
 func (l *agentSnapshot) rated(f trust.Forecast, maxTasks int) lease.RankInputs {
