@@ -19,8 +19,8 @@ func BenchmarkMillionCalls(b *testing.B) {
 		n := s.n
 		b.Cleanup(func() { n.Close() })
 		r := n.core.Load().Router
-		for r.FormatOf(spec.ControlShard) < ledger.Format3 {
-			time.Sleep(10 * time.Millisecond) // a new cluster raises its format in the background
+		if err := r.RequireFormat(b.Context(), ledger.Format3, "costs by model"); err != nil {
+			b.Fatal(err)
 		}
 		began := time.Now()
 		for batch := range batches {

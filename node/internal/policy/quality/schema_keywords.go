@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
-// keywords is a validator extension for the keywords that compare values. The library parses both numbers anew
+// keywords is a validator extension for the keywords that compare values. The library parses both numbers again
 // for each comparison, and searches an enum linearly.
 type keywords struct {
 	of       *schema
