@@ -1,26 +1,20 @@
 package hook
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/repopath"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -173,196 +167,4 @@ func jsonOf(v any) json.RawMessage {
 		panic(err) // callers pass only encodable values
 	}
 	return b
-}
-
-// tree returns the working tree that contains dir. A project directory without git also counts as a
-// working tree.
-func (s *session) tree(ctx context.Context, dir, project string) (w worktree.Tree, err error) {
-	for dir != filepath.Dir(dir) { // dir may not exist yet
-		if _, err := os.Stat(dir); err == nil {
-			break
-		}
-		dir = filepath.Dir(dir)
-	}
-	if real, err := filepath.EvalSymlinks(dir); err == nil {
-		dir = real
-	}
-	root := dir
-	for ; ; root = filepath.Dir(root) {
-		if _, err := os.Lstat(filepath.Join(root, ".git")); err == nil {
-			break
-		}
-		if root == filepath.Dir(root) {
-			if root, err = filepath.EvalSymlinks(project); err != nil {
-				return w, err
-			}
-			if dir != root && !strings.HasPrefix(dir, root+string(filepath.Separator)) {
-				return w, errors.New("outside the project")
-			}
-			w.Root, w.ID = root, logins.Hostname()+":"+root
-			w.Repository, err = repopath.Repository(w.ID)
-			return w, err
-		}
-	}
-	if t, ok := s.Trees[root]; ok {
-		return worktree.Tree{Repository: t.Repository, ID: t.Tree, Root: root}, nil
-	}
-	if w, err = worktree.Of(ctx, root); err != nil {
-		return w, err
-	}
-	if s.Trees == nil {
-		s.Trees = map[string]storedTree{}
-	}
-	s.Trees[root] = storedTree{w.Repository, w.ID}
-	return w, nil
-}
-
-// start registers the session as an agent and returns a short briefing for it.
-func (s *session) start(ctx context.Context, e coding.Event) (string, error) {
-	t, err := s.tree(ctx, e.Dir, e.Dir)
-	if err != nil {
-		return "", nil //nolint:nilerr // outside a project there is nothing to coordinate
-	}
-	name := filepath.Base(t.Repository)
-	var held api.ReservationPage
-	var open, left api.TaskPage
-	var pitfalls api.PitfallList
-	err = runConcurrently(func() error { return s.register(ctx, true, anyWork...) }, func() (err error) {
-		held, err = s.cl.Reservations(ctx, api.ReservationFilter{Repository: t.Repository, Limit: 20})
-		return err
-	}, func() (err error) {
-		open, err = s.cl.Tasks(ctx, api.TaskFilter{States: []string{"ready"}, Last: 50})
-		return err
-	}, func() (err error) {
-		left, err = s.abandonedTasks(ctx)
-		return err
-	}, func() (err error) {
-		pitfalls, err = s.cl.Pitfalls(ctx, api.PitfallFilter{Keyword: name, Limit: 2})
-		return err
-	})
-	if isUnavailable(err) {
-		return "", err
-	}
-	pruneSessions()
-	list := s.unfinishedIn(ctx, t, left.Tasks)
-	for i := range open.Tasks {
-		if x := &open.Tasks[i]; x.Target == name && x.Action != workAction {
-			list = append(list, *x)
-		}
-	}
-	return s.briefing(name, held.Reservations, list[:min(len(list), 3)], pitfalls.Pitfalls), nil
-}
-
-// queuedStates lists the states of tasks that can be leased now or after a delay.
-var queuedStates = []string{"ready", "submitted"}
-
-// abandonedTasks returns the tasks of sessions that ended or timed out with uncommitted changes.
-func (s *session) abandonedTasks(ctx context.Context) (api.TaskPage, error) {
-	return s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, States: queuedStates, Last: 50})
-}
-
-// unfinishedIn filters the abandoned tasks in left to those of this repository. If a task's changes in this
-// working tree have since been committed or discarded, it cancels the task and omits it.
-func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []api.Task) (list []api.Task) {
-	for i := range left {
-		if of, _, _ := strings.Cut(left[i].Target, "/"); of != filepath.Base(tree.Repository) {
-			continue
-		}
-		t, err := s.cl.Task(ctx, left[i].TaskID, 0)
-		if err != nil {
-			continue
-		}
-		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == tree.ID {
-			if changed, err := changedFiles(ctx, tree.Root, packFiles(p)); err == nil && !changed {
-				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // on failure, the next session tries again
-				continue
-			}
-		}
-		list = append(list, left[i])
-	}
-	return list
-}
-
-// cancelCommitted cancels abandoned session tasks whose changes are now committed.
-func (s *session) cancelCommitted(ctx context.Context) error {
-	t, err := s.tree(ctx, s.Dir, s.Dir)
-	if err != nil {
-		return nil //nolint:nilerr // outside a project there is nothing to coordinate
-	}
-	left, err := s.abandonedTasks(ctx)
-	if err == nil {
-		s.unfinishedIn(ctx, t, left.Tasks)
-	}
-	return err
-}
-
-// pruneSessions deletes the state files of sessions that have been inactive for takeoverWindow.
-func pruneSessions() {
-	for _, f := range sessionFiles() {
-		if st, err := os.Stat(f); err == nil && time.Since(st.ModTime()) > takeoverWindow {
-			_ = os.Remove(f)
-		}
-	}
-}
-
-// maxBriefing limits the briefing to about 300 tokens, at four characters per token.
-const maxBriefing = 1200
-
-// briefing builds the briefing shown at the start of a session. It drops lines beyond maxBriefing.
-func (s *session) briefing(name string, held []api.Reservation, open []api.Task, pitfalls []api.Pitfall) string {
-	lines := []string{fmt.Sprintf("Quorate: other agents may be working on %s. You are %s there; pass that name as the me argument to Quorate's tools. Files are reserved for you automatically when you edit them.", name, s.id)}
-	listed := map[string]bool{}
-	for _, h := range held {
-		if h.AgentID != s.id && !listed[h.AgentID] && len(listed) < 4 {
-			listed[h.AgentID] = true
-			lines = append(lines, fmt.Sprintf("- %s has reserved %s%s", h.AgentID, display.Short(strings.Join(h.Paths, " "), 60), display.Reason(redactedExcerpt(h.Reason, 60))))
-		}
-	}
-	for i := range open {
-		t := &open[i]
-		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants you to take it, call claim_task with can=[%q]", t.Action, t.Target, display.Reason(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
-	}
-	for _, p := range pitfalls {
-		lines = append(lines, fmt.Sprintf("- known problem with %s%s; fix%s", display.Short(p.Tool, 30), display.Reason(redactedExcerpt(p.Error, 80)), display.Reason(redactedExcerpt(p.Fix, 80))))
-	}
-	out := lines[0]
-	for _, l := range lines[1:] {
-		if len(out)+1+len(l) > maxBriefing {
-			break
-		}
-		out += "\n" + l
-	}
-	return out
-}
-
-// maxRedacted bounds the bytes of a prompt that are scanned for secrets. The rest is discarded.
-const maxRedacted = 16 << 10
-
-// redactedExcerpt returns at most n characters of s without its secrets.
-func redactedExcerpt(s string, n int) string {
-	if len(s) > maxRedacted { // cut at a word boundary, because a truncated secret would not be recognized
-		s = s[:max(0, strings.LastIndexAny(s[:maxRedacted], " \t\r\n"))]
-	}
-	return display.Short(text.Redact(s), n)
-}
-
-// shareable returns the part of a prompt or an answer that may be stored and shown to others.
-func (s *session) shareable(raw string) string {
-	if !s.sharesPrompts {
-		return ""
-	}
-	return redactedExcerpt(raw, MaxExcerpt)
-}
-
-// applySharing applies the current prompt sharing setting to text that an earlier hook call has stored. An
-// environment variable can disable sharing, but cannot enable it.
-func (s *session) applySharing(x *logins.Agent) {
-	s.sharesPrompts = !x.PrivatePrompts
-	if value := os.Getenv("QUORATE_SHARE_PROMPTS"); value != "" {
-		on, err := strconv.ParseBool(value)
-		s.sharesPrompts = s.sharesPrompts && err == nil && on
-	}
-	if !s.sharesPrompts || !s.Redacted {
-		s.Prompt, s.Answer, s.Redacted = s.shareable(s.Prompt), s.shareable(s.Answer), true
-	}
 }
