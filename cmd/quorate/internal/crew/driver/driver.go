@@ -1,0 +1,80 @@
+// Package driver runs one turn of a coding agent, and reports what it observed. It decides nothing
+// about retries, budgets or merges.
+package driver
+
+import (
+	"context"
+	"time"
+)
+
+// Driver runs one kind of coding agent. It is safe for concurrent use.
+type Driver interface {
+	// Check verifies that the agent is installed, logged in and able to edit files in dir. It makes no
+	// model call. Its error names the remedy.
+	Check(ctx context.Context, dir string, env []string) error
+	// Permissions describes in one line what the agent may do during a turn or a review, with the
+	// exact arguments that grant it.
+	Permissions(review bool) string
+	// Run runs one turn. It returns after all of the turn's processes have exited, also if ctx ends.
+	// The outcome is then Failed, with the conversation and the usage so far.
+	Run(ctx context.Context, t Turn) Outcome
+	// Interactive returns the command line that resumes a conversation in a terminal, or nil.
+	Interactive(conversation string) []string
+}
+
+// Turn is one prompt and the work that follows it.
+type Turn struct {
+	Dir          string   // the worktree, which is the same for all turns of a conversation
+	Env          []string // the whole environment
+	Prompt       string
+	Conversation string        // the conversation to resume; empty starts one
+	Meter        string        // Usage.Meter from the conversation's previous turn
+	Review       bool          // the agent should only read
+	MaxUSD       float64       // passed to agents that can stop themselves; 0 means no cap
+	Silence      time.Duration // the turn fails after this long without output; 0 means no limit
+	// Observe receives the turn's events one at a time, and must not block.
+	Observe func(Event)
+}
+
+// Event is news from a running turn. Zero fields are unchanged.
+type Event struct {
+	Conversation string // sent as soon as it is known
+	Activity     string // one line about a tool call, such as "Edit src/cart.js"
+	Log          string // text for the task's log
+	Usage        *Usage // sent after each model response, if the agent reports it
+}
+
+// Usage is the cost of a turn so far, without earlier turns of its conversation.
+type Usage struct {
+	USD   float64
+	Known bool   // USD covers all of the turn's model calls so far
+	Meter string // the driver's own totals for the conversation, for agents that report cumulative figures
+}
+
+// Status says how a turn ended.
+type Status int
+
+// The ways in which a turn ends.
+const (
+	Failed       Status = iota // a crash, an error, silence or an unrecognized ending
+	Finished                   // the agent ended its turn normally
+	Limited                    // the account reached a usage or rate limit
+	Capped                     // the agent stopped at Turn.MaxUSD
+	Unauthorized               // the login or API key is missing or was rejected
+	Forgotten                  // Turn.Conversation cannot be resumed, and the prompt was not sent
+)
+
+// Outcome is the result of a turn.
+type Outcome struct {
+	Status       Status
+	Conversation string
+	Usage        Usage
+	Message      string    // the agent's last message, at most MaxMessage bytes from its end
+	Question     string    // a question that the agent tried to ask through a tool
+	Denied       []string  // tool calls that the permissions did not allow, one line each
+	Reason       string    // why the turn did not finish
+	ResetsAt     time.Time // when a limit ends; zero if unknown
+}
+
+// MaxMessage limits Outcome.Message.
+const MaxMessage = 8 << 10

@@ -1,0 +1,136 @@
+// Package backlog defines the tasks of a crew: their input, checkpoint and result. The runner writes
+// them, and the command line and the console read them.
+//
+// A backlog is the set of tasks with the action [Action] and one target, which names the repository.
+package backlog
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// The actions of a backlog's tasks. All have the backlog's name as their target.
+const (
+	Action      = "crew"       // implements one item of the backlog
+	MergeAction = "crew-merge" // an exactly_once child that tests a change and moves the target branch
+	CheckAction = "crew-check" // the gate's check that a result's commit is on the target branch
+)
+
+// Input is a task's input. The task's description is its title.
+type Input struct {
+	Prompt string `json:"prompt"` // the whole request, including the title
+}
+
+// The values of [State.Phase].
+const (
+	PhaseWork   = "work"   // an agent edits the files; also the meaning of an empty phase
+	PhaseReview = "review" // a reviewer reads the change
+	PhaseMerge  = "merge"  // the change is in the merge queue
+	PhaseAsk    = "ask"    // a person must answer the step that [State.QuestionStep] names
+)
+
+// State is a task's checkpoint.
+type State struct {
+	Phase   string `json:"phase,omitempty"`
+	Round   int    `json:"round,omitempty"`   // numbers the steps
+	Repairs int    `json:"repairs,omitempty"` // times that the change was sent back since a person last acted
+
+	Agent        string `json:"agent,omitempty"`        // the agent that has the conversation, such as "claude"
+	Conversation string `json:"conversation,omitempty"` // the agent's own ID for it
+	Slot         string `json:"slot,omitempty"`         // HOST:PATH of the conversation's worktree
+	Meter        string `json:"meter,omitempty"`        // the driver's usage totals for the conversation
+
+	Branch    string   `json:"branch,omitempty"`    // holds the unmerged work
+	Commit    string   `json:"commit,omitempty"`    // the last saved commit of Branch
+	Store     string   `json:"store,omitempty"`     // the clone or remote that has Commit
+	Into      string   `json:"into,omitempty"`      // the target branch
+	Conflicts []string `json:"conflicts,omitempty"` // files that must be free of conflict markers
+
+	Feedback     string    `json:"feedback,omitempty"`      // the message for the next turn
+	Summary      string    `json:"summary,omitempty"`       // the agent's last message
+	Question     string    `json:"question,omitempty"`      // why the task needs a person
+	QuestionStep string    `json:"question_step,omitempty"` // a signal of this name with a string answers it
+	Until        time.Time `json:"until,omitzero"`          // a usage limit stopped the task, and resets then
+
+	Cost    Cost   `json:"cost,omitzero"`
+	Run     string `json:"run,omitempty"`     // the last run that worked on the task
+	RunCost Cost   `json:"run_cost,omitzero"` // the part of Cost that belongs to Run
+}
+
+// Cost is the money that agents have spent.
+type Cost struct {
+	USD float64 `json:"usd"`
+	// Unpriced counts the turns whose cost is unknown or only partly in USD. They are not free.
+	Unpriced int `json:"unpriced_turns,omitempty"`
+}
+
+// Plus returns the sum of c and d.
+func (c Cost) Plus(d Cost) Cost { return Cost{c.USD + d.USD, c.Unpriced + d.Unpriced} }
+
+// Progress is a running task's progress report.
+type Progress struct {
+	Agent    string `json:"agent"`    // the slot, such as "claude-2"
+	Activity string `json:"activity"` // one line, such as "Edit src/cart.js"
+}
+
+// Result is a completed task's result.
+type Result struct {
+	Into   string `json:"into"`
+	Commit string `json:"commit"` // the task's commit on Into
+	Cost   Cost   `json:"cost"`
+}
+
+// The values of [Item.Status].
+const (
+	Queued    = "queued"
+	Waiting   = "waiting" // for a usage limit to reset, or for other tasks
+	Working   = "working"
+	Reviewing = "reviewing"
+	Merging   = "merging"
+	NeedsYou  = "needs_you"
+	Merged    = "merged"
+	Failed    = "failed"
+	Cancelled = "cancelled"
+)
+
+// Item is a task as it appears in a report.
+type Item struct {
+	TaskID string    `json:"task_id"`
+	Title  string    `json:"title"`
+	Status string    `json:"status"`
+	Detail string    `json:"detail,omitempty"` // the activity, the question or the reason
+	Until  time.Time `json:"until,omitzero"`
+	Agent  string    `json:"agent,omitempty"`
+	Branch string    `json:"branch,omitempty"` // the target branch once merged, and before that the task's branch
+	Commit string    `json:"commit,omitempty"`
+	Cost   Cost      `json:"cost"`
+}
+
+// Spec returns the task for one item of the named backlog.
+func Spec(name, title, prompt string) api.TaskSpec {
+	retries := maxRetries
+	return api.TaskSpec{Action: Action, Target: name, Description: title, Input: mustJSON(Input{Prompt: prompt}),
+		RetryPolicy: &api.RetryPolicy{MaxRetries: &retries, Backoff: "fixed"},
+		Gate:        mustJSON(map[string]any{"check": map[string]string{"action": CheckAction, "target": name}})}
+}
+
+// maxRetries limits the crashes and git errors that a task survives. Repairs and usage limits use no attempt.
+const maxRetries = 10
+
+func mustJSON(v any) json.RawMessage {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // callers pass only strings
+	}
+	return b
+}
+
+// StateOf returns the checkpoint of t, which is zero before the first turn.
+func StateOf(t *api.Task) (s State) {
+	if t.Checkpoint != nil && json.Unmarshal(t.Checkpoint.State, &s) != nil {
+		return State{}
+	}
+	return s
+}
