@@ -34,7 +34,9 @@ func TestRead(t *testing.T) {
 		{`{"conversation_id":"s","generation_id":"g","cursor_version":"3","workspace_roots":["/w"],"hook_event_name":"preToolUse","tool_name":"Shell","tool_input":{"command":"ls","cwd":""},"cwd":""}`,
 			Event{Agent: Cursor, Kind: Command, Session: "s", Dir: "/w", Command: "ls", name: "preToolUse"}},
 	} {
-		if got, ok := Read([]byte(c.text)); !ok || !reflect.DeepEqual(got, c.want) {
+		got, ok := Read([]byte(c.text))
+		got.CommandDir, got.Call, got.Transcript, got.Source = "", "", "", "" // see TestReadToolCall
+		if !ok || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s\n  is %+v, %t\nwant %+v", c.text, got, ok, c.want)
 		}
 	}

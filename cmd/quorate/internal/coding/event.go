@@ -20,6 +20,9 @@ const (
 	Stop         // the agent finished its reply
 	Limit        // the agent hit a rate or billing limit
 	End          // the session ended
+
+	AfterEdit    // an edit tool returned
+	AfterCommand // a shell tool returned; its command may still be running
 )
 
 // Event is a hook event, normalized across coding agents.
@@ -29,9 +32,17 @@ type Event struct {
 	Session string
 	Dir     string   // working directory
 	Files   []string // files to edit, absolute or relative to Dir
-	Command string   // shell command line
+	Command string   // shell command line; also set for an Edit that a shell command makes with a patch
 	Text    string   // the user's prompt or the agent's reply
 	name    string   // the agent's own name for the event
+
+	CommandDir string  // directory in which Command runs; Dir unless the tool call names another
+	Call       string  // ID of the tool call; empty if the agent sends none
+	Background bool    // the tool call returns without waiting for Command
+	Outcome    Outcome // observed result of Command, for AfterCommand
+	Subagent   string  // ID of the subagent that made the call; empty for the main conversation
+	Transcript string  // path of the conversation's transcript, if any
+	Source     string  // why the session started: startup, resume, clear, compact or fork
 }
 
 // rawEvent is the union of the relevant fields of all agents' event formats.
@@ -55,6 +66,11 @@ type rawEvent struct {
 	Conversation  string          `json:"conversation_id"`
 	CursorVersion string          `json:"cursor_version"`
 	Roots         []string        `json:"workspace_roots"`
+	Call          string          `json:"tool_use_id"`
+	Subagent      string          `json:"agent_id"`
+	Source        string          `json:"source"`
+	Result        json.RawMessage `json:"tool_response"`
+	CursorResult  json.RawMessage `json:"tool_output"`
 
 	AgyCall *struct {
 		Name string          `json:"name"`
@@ -69,10 +85,15 @@ var kinds = map[string]Kind{
 	"SessionStart": Start, "sessionStart": Start,
 	"UserPromptSubmit": Prompt, "BeforeAgent": Prompt,
 	"PreToolUse": Edit, "BeforeTool": Edit, "preToolUse": Edit, // or Command, depending on the tool
+	"PostToolUse": AfterEdit, "AfterTool": AfterEdit, "postToolUse": AfterEdit, // or AfterCommand
+	"PostToolUseFailure": AfterEdit, "postToolUseFailure": AfterEdit,
 	"Stop": Stop, "AfterAgent": Stop,
 	"StopFailure": Limit, // or Other, depending on the error
 	"SessionEnd":  End, "sessionEnd": End,
 }
+
+// after maps the kind of a tool call to the kind of the event that follows it.
+var after = map[Kind]Kind{Edit: AfterEdit, Command: AfterCommand}
 
 // shells and editors list the tools that run commands and edit files.
 var (
@@ -102,6 +123,7 @@ func Read(b []byte) (e Event, ok bool) {
 		t.Tool, t.Input = t.AgyCall.Name, t.AgyCall.Args
 	} else {
 		e = Event{Agent: t.agent(), Kind: kinds[t.Event], Session: cmp.Or(t.Session, t.Conversation), Dir: t.Dir, name: t.Event, Text: t.Prompt}
+		e.Call, e.Subagent, e.Transcript, e.Source = t.Call, t.Subagent, t.Transcript, t.Source
 		if e.Dir == "" && len(t.Roots) > 0 {
 			e.Dir = t.Roots[0]
 		}
@@ -114,6 +136,12 @@ func Read(b []byte) (e Event, ok bool) {
 	}
 	if e.Kind == Edit {
 		e.uses(t.Tool, t.Input)
+	}
+	if e.Kind == AfterEdit {
+		e.uses(t.Tool, t.Input)
+		if e.Kind = after[e.Kind]; e.Command != "" {
+			e.Outcome = t.outcome(&e)
+		}
 	}
 	if e.Kind == Limit && t.Failure != "rate_limit" && t.Failure != "billing_error" {
 		e.Kind = Other
@@ -141,7 +169,7 @@ func (t *rawEvent) agent() string {
 		return OpenCode
 	case t.CursorVersion != "" || t.Conversation != "":
 		return Cursor
-	case t.Event == "BeforeTool" || t.Event == "BeforeAgent" || t.Event == "AfterAgent" || len(t.Timestamp) > 0:
+	case t.Event == "BeforeTool" || t.Event == "AfterTool" || t.Event == "BeforeAgent" || t.Event == "AfterAgent" || len(t.Timestamp) > 0:
 		return Gemini
 	case t.PromptID != "" || filepath.Base(project) == "projects":
 		return ClaudeCode
@@ -161,6 +189,13 @@ type input struct {
 	Cmd      string          `json:"cmd"`
 	Patch    string          `json:"patch"`
 
+	Workdir    string `json:"workdir"`
+	GeminiDir  string `json:"dir_path"`
+	CursorDir  string `json:"working_directory"`
+	Cwd        string `json:"cwd"`
+	Background bool   `json:"run_in_background"`
+	Detached   bool   `json:"is_background"`
+
 	OpenFile  string `json:"filePath"`
 	OpenPatch string `json:"patchText"`
 
@@ -179,7 +214,7 @@ func (e *Event) uses(tool string, args json.RawMessage) {
 	command := in.AgyCommand + in.Cmd + in.Patch + in.OpenPatch
 	var words []string
 	if json.Unmarshal(in.Command, &words) == nil {
-		command += strings.Join(words, " ")
+		command += shellLine(words)
 	} else {
 		var line string
 		_ = json.Unmarshal(in.Command, &line) // the command may be absent
@@ -187,6 +222,9 @@ func (e *Event) uses(tool string, args json.RawMessage) {
 	}
 	e.Dir = cmp.Or(in.AgyDir, e.Dir)
 	e.Files = patched(command)
+	if shells[tool] && command != "" {
+		e.runs(command, &in)
+	}
 	for _, f := range []string{in.File, in.Notebook, in.Path, in.Target, in.AgyFile, in.AgyPath, in.OpenFile} {
 		if f != "" && editors[tool] {
 			e.Files = append(e.Files, f)
@@ -195,9 +233,38 @@ func (e *Event) uses(tool string, args json.RawMessage) {
 	switch {
 	case len(e.Files) > 0:
 		e.Kind = Edit
-	case shells[tool] && command != "":
-		e.Kind, e.Command = Command, command
+	case e.Command != "":
+		e.Kind = Command
 	}
+}
+
+// runs records a shell tool's command. A command that applies a patch is also an edit, whose paths are
+// relative to the command's directory.
+func (e *Event) runs(command string, in *input) {
+	e.Command, e.CommandDir, e.Background = command, e.Dir, in.Background || in.Detached
+	dir := cmp.Or(in.Workdir, in.GeminiDir, in.CursorDir, in.Cwd)
+	if dir == "" {
+		return
+	}
+	if e.CommandDir = filepath.Clean(dir); !filepath.IsAbs(dir) {
+		e.CommandDir = filepath.Join(e.Dir, dir)
+	}
+	for i, f := range e.Files {
+		if !filepath.IsAbs(f) {
+			e.Files[i] = filepath.Join(e.CommandDir, f)
+		}
+	}
+}
+
+// shellLine returns a command line that a shell splits into the given words.
+func shellLine(words []string) string {
+	quoted := make([]string, len(words))
+	for i, w := range words {
+		if quoted[i] = w; w == "" || strings.ContainsAny(w, " \t\r\n'\"\\$`;&|<>()#*?[]{}~!") {
+			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
 }
 
 // patched returns the files named in an apply_patch patch.
