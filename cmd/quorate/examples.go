@@ -41,6 +41,9 @@ var examples = map[string][]string{
 		"quorate submit chat:reply --affinity conversation-42 --affinity-wait 10s",
 		"quorate submit export:data --limit export --limit-key acme",
 	},
+
+	"crew status": {"quorate crew status --json"},
+
 	"task list": {"quorate task list --state awaiting_approval", "quorate task list --last 10"},
 	"task get":  {`quorate task get "$TASK" --json`},
 	"task cancel": {

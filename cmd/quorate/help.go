@@ -25,7 +25,7 @@ var commandGroups = []struct {
 	commands []string
 }{
 	{"Get started", []string{"dev", "connect", "disconnect", "login", "console"}},
-	{"Work", []string{"submit", "task", "action", "agent", "schedule", "limit"}},
+	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "blueprint", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
+)
+
+type crewCmd struct {
+	Status crewStatusCmd `cmd:"" default:"withargs" help:"Show the merged tasks, those that need you, and the costs. The word status is optional."`
+}
+
+// crewFlags are the flags of every crew command.
+type crewFlags struct {
+	callerFlags `embed:""`
+	Backlog     string `placeholder:"NAME" help:"Name of the backlog. Default: derived from the current git repository."`
+	Fleet       string `help:"Fleet (tenant) of the backlog's tasks. Default: the token's fleet."`
+}
+
+// name returns the name of the backlog.
+func (f *crewFlags) name(ctx context.Context) (string, error) {
+	if f.Backlog != "" {
+		return f.Backlog, asUsage(board.CheckName(f.Backlog))
+	}
+	name, err := board.Name(ctx, ".")
+	return name, asUsage(err)
+}
+
+type crewStatusCmd struct {
+	crewFlags `embed:""`
+	JSON      bool `name:"json" help:"Print JSON."`
+}
+
+// crewReport is the JSON form of the report.
+type crewReport struct {
+	Backlog string         `json:"backlog"`
+	Tasks   []backlog.Item `json:"tasks"`
+	Cost    backlog.Cost   `json:"cost"`
+}
+
+func (c *crewStatusCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	name, err := c.name(ctx)
+	if err != nil {
+		return err
+	}
+	tasks, err := board.Tasks(ctx, cl, c.Fleet, name)
+	items := board.Items(tasks)
+	if err != nil || c.JSON {
+		return asJSON(con, crewReport{name, items, backlog.Total(items)}, err)
+	}
+	say(con.out, "Backlog %s\n\n", name)
+	board.Report(con.out, items)
+	return nil
+}

@@ -1,0 +1,154 @@
+package board
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/api/text"
+)
+
+// Limits of an item's detail in the report. `quorate crew --json` has all of it.
+const (
+	maxDetailLines = 12
+	maxLineRunes   = 500
+)
+
+// A section is a heading of the report and the statuses below it.
+type section struct {
+	title    string
+	statuses []string
+}
+
+// sections is in the order of the report.
+var sections = []section{
+	{"Merged", []string{backlog.Merged}},
+	{"Needs you", []string{backlog.NeedsYou}},
+	{"In progress", []string{backlog.Working, backlog.Reviewing, backlog.Merging}},
+	{"Waiting", []string{backlog.Waiting}},
+	{"Queued", []string{backlog.Queued}},
+	{"Failed", []string{backlog.Failed}},
+	{"Cancelled", []string{backlog.Cancelled}},
+}
+
+func (s section) of(items []backlog.Item) []backlog.Item {
+	return slices.DeleteFunc(slices.Clone(items), func(it backlog.Item) bool { return !slices.Contains(s.statuses, it.Status) })
+}
+
+// Report prints the items by status, with the cost of each and the total.
+func Report(w io.Writer, items []backlog.Item) {
+	var b strings.Builder
+	for _, s := range sections {
+		list := s.of(items)
+		if len(list) == 0 {
+			continue
+		}
+		fmt.Fprintf(&b, "%s (%d)\n", s.title, len(list))
+		costWidth := 0
+		for _, it := range list {
+			costWidth = max(costWidth, len(it.Cost.String()))
+		}
+		for _, it := range list {
+			fmt.Fprintf(&b, "  %s  %*s  %s\n", oneLine(it.TaskID), costWidth, it.Cost, oneLine(it.Title))
+			for _, line := range details(it) {
+				fmt.Fprintf(&b, "      %s\n", line)
+			}
+		}
+		b.WriteByte('\n')
+	}
+	_, _ = io.WriteString(w, b.String()+summary(items)+"\n") // there is nowhere to report a failure
+}
+
+// summary returns the number of items in each section, and the total cost.
+func summary(items []backlog.Item) string {
+	if len(items) == 0 {
+		return "The backlog is empty. Add tasks with `quorate crew add`."
+	}
+	var counts []string
+	for _, s := range sections {
+		if n := len(s.of(items)); n > 0 {
+			counts = append(counts, fmt.Sprintf("%d %s", n, strings.ToLower(s.title)))
+		}
+	}
+	total := backlog.Total(items)
+	line := fmt.Sprintf("%s: %s. Total cost: %s", count(len(items), "task"), strings.Join(counts, ", "), total)
+	if total.Unpriced > 0 {
+		line += " (" + count(total.Unpriced, "turn") + " without a price)"
+	}
+	return line + "."
+}
+
+// details returns the escaped lines that follow an item's title.
+func details(it backlog.Item) (lines []string) {
+	switch it.Status {
+	case backlog.NeedsYou:
+		if lines = quoted(it.Detail); it.TakesReply() {
+			lines = append(lines, "reply: quorate crew reply "+oneLine(it.TaskID)+` "TEXT"`)
+		}
+	case backlog.Failed, backlog.Cancelled:
+		if lines = quoted(it.Detail); it.Branch != "" {
+			lines = append(lines, "branch: "+oneLine(it.Branch))
+		}
+		if it.Status == backlog.Failed {
+			lines = append(lines, "retry: quorate task retry "+oneLine(it.TaskID))
+		}
+	default:
+		if line := activity(it); line != "" {
+			lines = []string{line}
+		}
+	}
+	return lines
+}
+
+// activity returns one escaped line that says where an item is, or "" if its status says all.
+func activity(it backlog.Item) string {
+	switch it.Status {
+	case backlog.Merged:
+		if it.Commit == "" {
+			return ""
+		}
+		return oneLine(fmt.Sprintf("%.10s on %s", it.Commit, it.Branch))
+	case backlog.Working, backlog.Reviewing, backlog.Merging:
+		return oneLine(strings.TrimSuffix(it.Agent+" "+it.Status+": "+it.Detail, ": "))
+	case backlog.Waiting:
+		if !it.Until.IsZero() {
+			return oneLine("until " + it.Until.In(time.Local).Format("Mon 2 Jan 15:04 MST") + ": " + it.Detail)
+		}
+	}
+	return oneLine(it.Detail)
+}
+
+// quoted returns the escaped lines of s, each marked so that it cannot pass for a line of the report. Of a
+// long text it keeps the start and the end, which is where a question or a test's verdict is.
+func quoted(s string) (lines []string) {
+	for line := range strings.Lines(s) {
+		if line = oneLine(line); line != "" {
+			lines = append(lines, "| "+line)
+		}
+	}
+	if extra := len(lines) - maxDetailLines; extra > 0 {
+		const head = maxDetailLines / 3
+		lines = slices.Replace(lines, head, head+extra+1, fmt.Sprintf("(%d more lines: quorate crew --json)", extra+1))
+	}
+	return lines
+}
+
+// oneLine returns s as one line of limited length without control characters. Unlike display.Short, it
+// also escapes a color that spans the whole text.
+func oneLine(s string) string {
+	r := []rune(strings.Join(strings.Fields(s), " "))
+	if len(r) > maxLineRunes {
+		r = slices.Replace(r, maxLineRunes/2, len(r)-maxLineRunes/2+1, '…')
+	}
+	return text.Shown(string(r))
+}
+
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}

@@ -1,0 +1,41 @@
+package board
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
+)
+
+// Tasks returns all tasks of a backlog with their checkpoints, oldest first. An empty fleet means
+// every fleet that the caller may read.
+func Tasks(ctx context.Context, c *client.Client, fleet, name string) ([]api.Task, error) {
+	var all []api.Task
+	f := api.TaskFilter{FleetID: fleet, Action: backlog.Action, Target: name, Limit: api.MaxPage}
+	for {
+		page, err := c.Tasks(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, page.Tasks...)
+		if f.Cursor = page.NextCursor; f.Cursor == "" {
+			break
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Task) int {
+		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.TaskID, b.TaskID))
+	})
+	return all, nil
+}
+
+// Items returns the report items of tasks. The result is never nil.
+func Items(tasks []api.Task) []backlog.Item {
+	items := make([]backlog.Item, len(tasks))
+	for i := range tasks {
+		items[i] = backlog.ItemOf(&tasks[i])
+	}
+	return items
+}

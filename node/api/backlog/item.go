@@ -1,0 +1,146 @@
+package backlog
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// cannotContinue begins the detail of an item that needs a person for something other than an answer.
+const cannotContinue = "Cannot continue: "
+
+// ItemOf returns t as it appears in a report. It is the only place that decides a task's status. The
+// item's title, detail, agent and branch are untrusted text.
+func ItemOf(t *api.Task) Item {
+	s := StateOf(t)
+	title, _, _ := strings.Cut(strings.TrimSpace(t.Description), "\n")
+	it := Item{TaskID: t.TaskID, Title: title, Agent: s.Agent, Branch: s.Branch, Commit: s.Commit, Cost: s.Cost}
+	if t.Erased || t.Checkpoint != nil && json.Unmarshal(t.Checkpoint.State, new(State)) != nil {
+		it.Cost.Unpriced++ // the record of the cost is gone
+	}
+	switch t.State {
+	case "completed":
+		var r Result
+		if json.Unmarshal(t.Result, &r) != nil {
+			r = Result{}
+		}
+		it.Status, it.Branch, it.Commit, it.Cost = Merged, cmp.Or(r.Into, s.Into), r.Commit, cmp.Or(r.Cost, it.Cost)
+	case "failed", "timed_out":
+		it.Status, it.Detail = Failed, cmp.Or(t.LastError, "the task's state is "+t.State)
+	case "cancelled", "rolled_back":
+		it.Status, it.Detail = Cancelled, t.LastError
+	case "awaiting_approval":
+		it.block("the task needs approval; run `quorate task approve " + t.TaskID + "`")
+	case "assigned", "running":
+		it.setHeld(t, &s)
+	case "submitted", "ready":
+		it.setUnheld(t, &s)
+	default:
+		it.block("the task's state is " + t.State + "; run `quorate task why " + t.TaskID + "`")
+	}
+	return it
+}
+
+// setHeld sets the status of a task that a runner holds.
+func (it *Item) setHeld(t *api.Task, s *State) {
+	// A checkpoint from an earlier lease has a question that was answered, which resumed the task.
+	if t.Checkpoint != nil && t.Checkpoint.Epoch >= t.Epoch && it.setQuestion(s) {
+		return
+	}
+	it.Status = activeStatus(s.Phase)
+	var p Progress
+	if json.Unmarshal(t.Progress, &p) == nil {
+		it.Agent, it.Detail = cmp.Or(p.Agent, it.Agent), p.Activity
+	}
+}
+
+// setUnheld sets the status of an unfinished task without a lease.
+func (it *Item) setUnheld(t *api.Task, s *State) {
+	// CheckTaskID remains after a check has rejected the result, so it alone does not mean that one is due.
+	checking := t.State == "submitted" && t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID)
+	switch {
+	case checking && strings.HasPrefix(t.LastError, "its check "+t.CheckTaskID):
+		it.block(t.LastError + "; run `quorate task retry " + t.CheckTaskID + "`")
+	case checking:
+		it.Status = Merging
+	case t.Suspended:
+		if !it.setQuestion(s) {
+			it.Status = activeStatus(s.Phase)
+		}
+	case len(t.WaitsFor) > 0:
+		it.Status, it.Detail = Waiting, "after "+strings.Join(t.WaitsFor, ", ")
+	case s.Until.After(time.Now()):
+		it.Status, it.Detail, it.Until = Waiting, "usage limit", s.Until
+	case t.WaitsForLimit:
+		it.Status, it.Detail = Waiting, "concurrency or rate limit"
+	default:
+		it.Status = Queued
+		if t.Attempts > 0 {
+			it.Detail = t.LastError
+		}
+	}
+}
+
+func activeStatus(phase string) string {
+	switch phase {
+	case PhaseReview:
+		return Reviewing
+	case PhaseMerge:
+		return Merging
+	}
+	return Working
+}
+
+// setQuestion reports whether the checkpoint waits for a person, and if so sets the status.
+func (it *Item) setQuestion(s *State) bool {
+	switch {
+	case s.Phase == PhaseMerge && s.Question != "":
+		it.block(s.Question)
+	case s.Phase == PhaseAsk:
+		it.Status, it.Detail = NeedsYou, s.Question
+		if !it.TakesReply() { // the agent's own words begin with the prefix
+			it.Detail = strconv.Quote(s.Question)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func (it *Item) block(reason string) { it.Status, it.Detail = NeedsYou, cannotContinue+reason }
+
+// TakesReply reports whether the item waits for the answer to a question. Other items that need a
+// person, such as for an approval, give the remedy in their detail.
+func (it Item) TakesReply() bool {
+	return it.Status == NeedsYou && !strings.HasPrefix(it.Detail, cannotContinue)
+}
+
+// Total returns the cost of all items.
+func Total(items []Item) (sum Cost) {
+	for i := range items {
+		sum = sum.Plus(items[i].Cost)
+	}
+	return sum
+}
+
+// String formats the cost, as in "$1.25", "$1.25 + unknown" or "unknown". Only a cost that is known
+// to be zero is "$0.00".
+func (c Cost) String() string {
+	known := fmt.Sprintf("$%.2f", c.USD)
+	if c.USD > 0 && known == "$0.00" {
+		known = "<$0.01"
+	}
+	switch {
+	case c.Unpriced == 0:
+		return known
+	case c.USD == 0:
+		return "unknown"
+	}
+	return known + " + unknown"
+}
