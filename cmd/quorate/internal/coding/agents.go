@@ -61,15 +61,16 @@ type File struct {
 }
 
 // hooks returns hook entries for agents whose settings group an event's handlers under a tool matcher. An
-// event written as NAME=TIMEOUT overrides the default timeout.
-func hooks(file, edits, tool string, seconds string, events ...string) (list []entry) {
-	run := func(seconds string) string {
-		return `"hooks":[{"type":"command","command":HOOK,"timeout":` + seconds + `}]}`
-	}
-	list = append(list, entry{file: file, path: "hooks." + tool, list: true, value: `{"matcher":"` + edits + `",` + run(seconds)})
+// event written as NAME:MATCHER applies to those tools, and NAME=TIMEOUT overrides the default timeout.
+func hooks(file, seconds string, events ...string) (list []entry) {
 	for _, e := range events {
 		e, own, _ := strings.Cut(e, "=")
-		list = append(list, entry{file: file, path: "hooks." + e, list: true, value: `{` + run(cmp.Or(own, seconds))})
+		e, matcher, _ := strings.Cut(e, ":")
+		if matcher != "" {
+			matcher = `"matcher":"` + matcher + `",`
+		}
+		list = append(list, entry{file: file, path: "hooks." + e, list: true,
+			value: `{` + matcher + `"hooks":[{"type":"command","command":HOOK,"timeout":` + cmp.Or(own, seconds) + `}]}`})
 	}
 	return list
 }
@@ -82,7 +83,10 @@ func from(release string, list []entry) []entry {
 
 // flat returns hook entries for agents whose settings list each event's handlers directly, without groups.
 func flat(file, edits string, events ...string) []entry {
-	list := []entry{{file: file, path: "version", value: "1"}, {file: file, path: "hooks.preToolUse", list: true, value: `{"command":HOOK,"matcher":"` + edits + `","timeout":10}`}}
+	list := []entry{{file: file, path: "version", value: "1"}}
+	for _, e := range []string{"preToolUse", "postToolUse", "postToolUseFailure"} {
+		list = append(list, entry{file: file, path: "hooks." + e, list: true, value: `{"command":HOOK,"matcher":"` + edits + `","timeout":10}`})
+	}
 	for _, e := range events {
 		list = append(list, entry{file: file, path: "hooks." + e, list: true, value: `{"command":HOOK,"timeout":10}`})
 	}
@@ -117,17 +121,27 @@ const (
 	restartIt   = "restart it"
 )
 
+// Hook registrations. Quorate's own tools have a separate entry, so that Codex keeps trusting the first one.
+var (
+	claudeHooks = hooks(".claude/settings.json", "10", "PreToolUse:"+claudeEdits, "PreToolUse:mcp__quorate__.*", "PostToolUse:"+claudeEdits,
+		"PostToolUseFailure:"+claudeEdits, "SessionStart", "UserPromptSubmit", "Stop", "SubagentStop", "SessionEnd")
+	codexHooks = hooks(".codex/hooks.json", "10", "PreToolUse:"+codexEdits, "PreToolUse:mcp__quorate__.*", "PostToolUse:"+codexEdits,
+		"SessionStart", "UserPromptSubmit", "Stop", codexEnd)
+	geminiHooks = hooks(".gemini/settings.json", "10000", "BeforeTool:"+geminiEdits, "BeforeTool:mcp_quorate_.*", "AfterTool:"+geminiEdits,
+		"SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")
+)
+
 // Agents lists the coding agents that quorate connect supports.
 var Agents = []*Agent{
 	{
 		Name: ClaudeCode, Title: "Claude Code", Program: "claude", Signs: []string{".claude", ".claude.json"}, Service: "anthropic", Confirm: restartIt + ", then check /mcp and /hooks",
-		home: slices.Concat(server(".claude.json", "mcpServers.quorate"), from("2.1.78", hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd", "StopFailure")),
+		home: slices.Concat(server(".claude.json", "mcpServers.quorate"), from("2.1.78", slices.Concat(claudeHooks, hooks(".claude/settings.json", "10", "StopFailure"))),
 			proxyEntries(".claude/settings.json", "env.ANTHROPIC_BASE_URL", `"LOCAL/v1/proxy/anthropic"`, "apiKeyHelper", `KEY`)),
-		project: slices.Concat(server(".mcp.json", "mcpServers.quorate"), hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd")),
+		project: slices.Concat(server(".mcp.json", "mcpServers.quorate"), claudeHooks),
 	}, {
 		Name: Codex, Title: "Codex", Signs: []string{".codex"}, Service: "openai", Confirm: restartIt + " and trust the hooks with /hooks; it ignores them until you do",
-		home:    slices.Concat([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, proxyEntries(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
-		project: slices.Concat([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
+		home:    slices.Concat([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, proxyEntries(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), codexHooks),
+		project: slices.Concat([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, codexHooks),
 	}, {
 		Name: Antigravity, Title: "Antigravity", Signs: []string{".gemini/config", ".gemini/antigravity-cli", ".gemini/antigravity"}, Confirm: restartIt,
 		home:    slices.Concat(server(".gemini/config/mcp_config.json", "mcpServers.quorate"), []entry{{file: ".gemini/config/hooks.json", path: "quorate.PreToolUse", list: true, value: agyHook}}),
@@ -135,8 +149,8 @@ var Agents = []*Agent{
 	}, {
 		Name: Gemini, Title: "Gemini CLI", Signs: []string{".gemini/settings.json"}, Service: "google", Confirm: restartIt,
 		Start:   `GOOGLE_GEMINI_BASE_URL=LOCAL/v1/proxy/google GEMINI_API_KEY="$(PRINT)" gemini`,
-		home:    slices.Concat(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
-		project: slices.Concat(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
+		home:    slices.Concat(server(".gemini/settings.json", "mcpServers.quorate"), geminiHooks),
+		project: slices.Concat(server(".gemini/settings.json", "mcpServers.quorate"), geminiHooks),
 	}, {
 		Name: Cursor, Title: "Cursor", Signs: []string{".cursor"}, Confirm: "enable the quorate server in the MCP settings",
 		home:    slices.Concat(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
@@ -357,6 +371,35 @@ func (f *File) Drop(text []byte) (_ []byte, err error) {
 	}
 	return text, nil
 }
+
+// MissingEvents returns the events that an agent's settings file does not send to the hook, although it
+// sends others. An earlier release wrote such a file.
+func (a *Agent) MissingEvents(path string, text []byte) (missing []string) {
+	registered := false
+	for _, e := range a.home {
+		switch {
+		case filepath.Base(e.file) != filepath.Base(path) || e.since != "":
+		case e.path == "":
+			if registered = strings.Contains(string(text), ownMark); !strings.Contains(string(text), pluginAfterEvent) {
+				missing = append(missing, pluginAfterEvent)
+			}
+		case e.list:
+			keys := strings.Split(e.path, ".")
+			if without, err := settings.Drop(text, keys, hookMark); err == nil && string(without) != string(text) {
+				registered = true
+			} else {
+				missing = append(missing, keys[len(keys)-1])
+			}
+		}
+	}
+	if !registered {
+		return nil
+	}
+	return slices.Compact(missing)
+}
+
+// pluginAfterEvent is the newest event that the opencode plugin forwards.
+const pluginAfterEvent = "tool.execute.after"
 
 // Lines describes the entries that Put adds, for display.
 func (f *File) Lines() (list []string) {

@@ -3,6 +3,7 @@ package coding
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"path/filepath"
 	"strings"
 )
@@ -23,6 +24,8 @@ const (
 
 	AfterEdit    // an edit tool returned
 	AfterCommand // a shell tool returned; its command may still be running
+	SubagentStop // a subagent finished
+	Tool         // the agent is about to call one of Quorate's MCP tools
 )
 
 // Event is a hook event, normalized across coding agents.
@@ -42,6 +45,7 @@ type Event struct {
 	Outcome    Outcome // observed result of Command, for AfterCommand
 	Subagent   string  // ID of the subagent that made the call; empty for the main conversation
 	Transcript string  // path of the conversation's transcript, if any
+	Me         string  // the agent ID that the model passes to an MCP tool, for Tool
 	Source     string  // why the session started: startup, resume, clear, compact or fork
 }
 
@@ -88,8 +92,9 @@ var kinds = map[string]Kind{
 	"PostToolUse": AfterEdit, "AfterTool": AfterEdit, "postToolUse": AfterEdit, // or AfterCommand
 	"PostToolUseFailure": AfterEdit, "postToolUseFailure": AfterEdit,
 	"Stop": Stop, "AfterAgent": Stop,
-	"StopFailure": Limit, // or Other, depending on the error
-	"SessionEnd":  End, "sessionEnd": End,
+	"SubagentStop": SubagentStop,
+	"StopFailure":  Limit, // or Other, depending on the error
+	"SessionEnd":   End, "sessionEnd": End,
 }
 
 // after maps the kind of a tool call to the kind of the event that follows it.
@@ -112,7 +117,7 @@ var (
 // unrecognized or needs no response.
 func Read(b []byte) (e Event, ok bool) {
 	var t rawEvent
-	if json.Unmarshal(b, &t) != nil {
+	if !decodeObject(b, &t) {
 		return e, false
 	}
 	if t.AgyCall != nil {
@@ -147,6 +152,14 @@ func Read(b []byte) (e Event, ok bool) {
 		e.Kind = Other
 	}
 	return e, e.Kind != Other && e.Session != ""
+}
+
+// decodeObject decodes a JSON object and skips members of an unexpected type. Otherwise one such member,
+// for example from a newer agent, would hide the whole tool call from the hook.
+func decodeObject(b []byte, v any) bool {
+	err := json.Unmarshal(b, v)
+	mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	return err == nil || ok && mismatch.Field != ""
 }
 
 // Unknown returns the name of an unrecognized event, or "" if the event is recognized.
@@ -188,6 +201,7 @@ type input struct {
 	Command  json.RawMessage `json:"command"`
 	Cmd      string          `json:"cmd"`
 	Patch    string          `json:"patch"`
+	Me       string          `json:"me"`
 
 	Workdir    string `json:"workdir"`
 	GeminiDir  string `json:"dir_path"`
@@ -208,7 +222,13 @@ type input struct {
 // uses fills in e's kind, files and command from the tool call that the event describes.
 func (e *Event) uses(tool string, args json.RawMessage) {
 	var in input
-	if e.Kind = Other; json.Unmarshal(args, &in) != nil || !shells[tool] && !editors[tool] {
+	if e.Kind = Other; !decodeObject(args, &in) {
+		return
+	}
+	if !shells[tool] && !editors[tool] {
+		if strings.HasPrefix(strings.TrimLeft(strings.TrimPrefix(tool, "mcp"), "_"), "quorate_") {
+			e.Kind, e.Me = Tool, in.Me
+		}
 		return
 	}
 	command := in.AgyCommand + in.Cmd + in.Patch + in.OpenPatch
@@ -292,6 +312,24 @@ func (e *Event) Deny(why string) string {
 		return quote(map[string]string{"permission": "deny", "agent_message": why, "user_message": why})
 	}
 	return quote(map[string]any{"hookSpecificOutput": map[string]string{"hookEventName": e.name, "permissionDecision": "deny", "permissionDecisionReason": why}})
+}
+
+// Ask returns the response that makes the agent ask its user whether to run the tool call, or "" if the
+// agent cannot do that reliably. Codex and Cursor would run the call, and a headless Gemini CLI would hang.
+func (e *Event) Ask(why string) string {
+	if e.Agent != ClaudeCode {
+		return ""
+	}
+	return quote(map[string]any{"hookSpecificOutput": map[string]string{"hookEventName": e.name, "permissionDecision": "ask", "permissionDecisionReason": why}})
+}
+
+// Denies reports whether a response denies a tool call.
+func Denies(response string) bool {
+	var r struct {
+		Decision, Permission string
+		HookSpecificOutput   struct{ PermissionDecision string }
+	}
+	return json.Unmarshal([]byte(response), &r) == nil && cmp.Or(r.Decision, r.Permission, r.HookSpecificOutput.PermissionDecision) == "deny"
 }
 
 // AddContext returns the response that adds text to the model's context, at session start or with a prompt.

@@ -18,7 +18,11 @@ func TestReadToolCall(t *testing.T) {
 			Agent: Codex, Kind: Command, Command: `sh -c 'echo '\''a'\'''`, CommandDir: "/x"},
 		`"hook_event_name":"PreToolUse","turn_id":"t","tool_name":"exec_command","tool_input":{"cmd":"*** Begin Patch\n*** Add File: a","workdir":"x"}}`: {
 			Agent: Codex, Kind: Edit, Command: "*** Begin Patch\n*** Add File: a", CommandDir: "/w/x", Files: []string{"/w/x/a"}},
-		`"hook_event_name":"PostToolUse","tool_name":"Write","tool_input":{"file_path":"a"}}`: {Agent: ClaudeCode, Kind: AfterEdit, Files: []string{"a"}},
+		`"hook_event_name":"SubagentStop","agent_id":"a"}`:                                                        {Agent: ClaudeCode, Kind: SubagentStop, Subagent: "a"},
+		`"hook_event_name":"PreToolUse","tool_name":"mcp__quorate__claim_task","tool_input":{"me":"x"}}`:          {Agent: ClaudeCode, Kind: Tool, Me: "x"},
+		`"hook_event_name":"BeforeTool","tool_name":"mcp_quorate_claim_task","tool_input":{}}`:                    {Agent: Gemini, Kind: Tool},
+		`"hook_event_name":"PreToolUse","model":{},"tool_name":"Bash","tool_input":{"workdir":7,"command":"ls"}}`: {Agent: ClaudeCode, Kind: Command, Command: "ls", CommandDir: "/w"},
+		`"hook_event_name":"PostToolUse","tool_name":"Write","tool_input":{"file_path":"a"}}`:                     {Agent: ClaudeCode, Kind: AfterEdit, Files: []string{"a"}},
 		`"hook_event_name":"PostToolUseFailure","tool_name":"Bash","tool_input":{"command":"ls"},"error":"Exit code 2"}`: {
 			Agent: ClaudeCode, Kind: AfterCommand, Command: "ls", CommandDir: "/w", Outcome: Failed},
 	} {

@@ -1,8 +1,8 @@
 // Made by `quorate connect`; `quorate disconnect` takes it away.
-// Forwards opencode's events to `quorate hook`, which blocks edits to files reserved by others.
+// Forwards opencode's events to `quorate hook`, which reserves files and checks commands.
 import { spawn, spawnSync } from "node:child_process"
 
-const changes = /^(edit|write|multiedit|patch|apply_patch|bash)$/
+const changes = /^(edit|write|multiedit|patch|apply_patch|bash|quorate_.+)$/
 
 // Fail open: a failing or missing hook never blocks the agent.
 const hook = (event) =>
@@ -30,6 +30,14 @@ export const Quorate = async ({ directory }) => {
   const event = (session, name, more) => ({ host: "opencode", session_id: session, cwd: directory, hook_event_name: name, ...more })
   const of = (id) => parents[id] ?? id
   const begin = (id) => (begun[id] ??= hook(event(id, "SessionStart")))
+  const toolEvent = async (name, { tool, sessionID, callID }, more) => {
+    if (!changes.test(tool)) return {}
+    const id = of(sessionID)
+    await begin(id)
+    const answer = await hook(event(id, name, { tool_name: tool, tool_use_id: callID, agent_id: id === sessionID ? undefined : sessionID, ...more }))
+    if (answer.additionalContext) news[id] = answer.additionalContext
+    return answer
+  }
   process.on("exit", () => {
     for (const id in begun) spawnSync(COMMAND, ["hook"], { input: JSON.stringify(event(id, "SessionEnd")), timeout: 3000 })
   })
@@ -39,6 +47,7 @@ export const Quorate = async ({ directory }) => {
       if (e.type === "session.created" && info?.parentID) parents[info.id] = of(info.parentID)
       const id = e.properties?.sessionID
       if (e.type === "session.idle" && begun[id]) await hook(event(id, "Stop"))
+      if (e.type === "session.idle" && begun[parents[id]]) await hook(event(parents[id], "SubagentStop", { agent_id: id }))
     },
     "chat.message": async ({ sessionID }, { parts }) => {
       const id = of(sessionID)
@@ -53,12 +62,13 @@ export const Quorate = async ({ directory }) => {
       if (!begun[id]) return // an internal request, such as title generation
       for (const text of [(await begun[id]).additionalContext, news[id]]) if (text) system.push(text)
     },
-    "tool.execute.before": async ({ tool, sessionID }, { args }) => {
-      if (!changes.test(tool)) return
-      const id = of(sessionID)
-      await begin(id)
-      const answer = await hook(event(id, "PreToolUse", { tool_name: tool, tool_input: args }))
+    "tool.execute.before": async (call, { args }) => {
+      const answer = await toolEvent("PreToolUse", call, { tool_input: args })
       if (answer.permissionDecision === "deny") throw new Error(answer.permissionDecisionReason)
+    },
+    "tool.execute.after": async (call, result) => {
+      if (call.tool.startsWith("quorate_")) return
+      await toolEvent("PostToolUse", call, { tool_input: call.args, tool_response: { metadata: { exit: result?.metadata?.exit } } })
     },
   }
 }
