@@ -1,0 +1,194 @@
+package shell
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// GitOp is a git command that matters to uncommitted work.
+type GitOp struct {
+	Name    string `json:"name"` // the subcommand
+	Dir     string `json:"dir"`
+	Command string `json:"command"`
+	// Paths are absolute pathspecs, which may contain wildcards. If there are none, it affects the whole tree.
+	Paths []string `json:"paths,omitempty"`
+	// Tracked and Untracked report whose uncommitted changes it discards or stashes.
+	Tracked   bool `json:"discards_tracked,omitempty"`
+	Untracked bool `json:"discards_untracked,omitempty"`
+	// Switch means that it moves HEAD to another branch or commit.
+	Switch bool `json:"switches,omitempty"`
+	// All means that it commits every changed file.
+	All bool `json:"all,omitempty"`
+}
+
+// Covers reports whether the pathspecs include the file with the given absolute path.
+func (g GitOp) Covers(file string) bool {
+	flat := strings.NewReplacer(string(filepath.Separator), "\x00") // in a pathspec, * also matches a slash
+	return len(g.Paths) == 0 || slices.ContainsFunc(g.Paths, func(p string) bool {
+		_, ok := below(p, file)
+		return ok || matchName(flat.Replace(p), flat.Replace(file)) || matchName(flat.Replace(filepath.Join(p, "*")), flat.Replace(file))
+	})
+}
+
+// gitCommand returns the subcommand of a git command, its directory and its arguments.
+func gitCommand(c *command) (name, dir string, args []word) {
+	a := leadingArgs(c.args, "-C -c --git-dir --work-tree --namespace --config-env")
+	dir = c.dir
+	for _, assignment := range c.env {
+		if tree, ok := strings.CutPrefix(assignment, "GIT_WORK_TREE="); ok && !strings.Contains(tree, "$") {
+			dir = absolute(c.dir, tree)
+		}
+	}
+	for _, d := range a.values("-C --work-tree") {
+		if !d.unknown {
+			dir = absolute(dir, d.text)
+		}
+	}
+	return a.first(), dir, a.after(1)
+}
+
+// Git returns the local git commands that commit, stash or discard changes, or that move HEAD.
+func (s *Script) Git() (list []GitOp) {
+	for _, c := range s.commands {
+		if c.remote {
+			continue
+		}
+		if c.name == "gh" && len(c.args) > 1 && c.args[0].text == "pr" && c.args[1].text == "checkout" {
+			list = append(list, GitOp{Name: "checkout", Dir: c.dir, Command: c.String(), Switch: true, Tracked: parseArgs(c.args, "").has("-f --force")})
+		}
+		if c.name != "git" {
+			continue
+		}
+		name, dir, args := gitCommand(c)
+		op := GitOp{Name: name, Dir: dir, Command: c.String()}
+		if op.classify(args) {
+			list = append(list, op)
+		}
+	}
+	return list
+}
+
+var gitValued = map[string]string{
+	"commit":   "-m --message -F --file -C -c --author --date --fixup --squash --trailer -t",
+	"stash":    "-m --message",
+	"clean":    "-e --exclude",
+	"checkout": "-b -B --orphan",
+	"switch":   "-c -C --create --force-create --orphan",
+	"restore":  "-s --source",
+}
+
+// classify fills in the operation and reports whether it matters.
+func (g *GitOp) classify(args []word) bool {
+	a := parseArgs(args, gitValued[g.Name])
+	if a.has("--help -h") {
+		return false
+	}
+	switch g.Name {
+	case "commit":
+		g.All = a.has("-a --all")
+		g.setPaths(a.operands)
+		return !a.has("--dry-run")
+	case "reset":
+		g.Tracked = a.has("--hard --merge")
+		g.Switch = a.has("--keep")
+	case "clean":
+		g.Untracked = !a.has("-n --dry-run -X")
+		g.setPaths(trees(a.operands, nil))
+	case "stash":
+		return g.stash(a)
+	case "checkout":
+		g.checkout(a)
+	case "switch":
+		g.Tracked, g.Switch = a.has("-f --force --discard-changes"), true
+	case "restore":
+		g.Tracked = !a.has("-S --staged") || a.has("-W --worktree")
+		g.setPaths(a.operands)
+	case "rm":
+		g.Tracked = a.has("-f --force") && !a.has("--cached -n --dry-run")
+		g.setPaths(a.operands)
+	case "read-tree":
+		g.Tracked = a.has("-u") && a.has("--reset") && !a.has("-n --dry-run")
+	case "checkout-index":
+		g.Tracked = a.has("-f --force") && !a.has("--prefix --temp")
+		g.setPaths(a.operands)
+	case "merge", "rebase", "cherry-pick", "revert", "am", "pull":
+		g.Tracked = a.has("--abort --skip --autostash")
+	case "bisect":
+		g.Switch = has("start good bad new old skip reset run", a.first())
+	case "worktree":
+		if a.first() == "remove" && a.has("-f --force") && len(a.operands) > 1 && !a.operands[1].unknown {
+			g.Dir, g.Tracked, g.Untracked = absolute(g.Dir, a.operands[1].text), true, true
+		}
+	}
+	return g.Tracked || g.Untracked || g.Switch
+}
+
+func (g *GitOp) stash(a arguments) bool {
+	verb, paths := a.first(), a.after(1)
+	if a.dashes == 0 || verb == "" {
+		verb, paths = "push", a.operands
+	}
+	if verb == "push" {
+		g.setPaths(paths)
+	}
+	g.Tracked = verb == "push" || verb == "save"
+	g.Untracked = g.Tracked && a.has("-u --include-untracked -a --all")
+	return !has("list show create", verb)
+}
+
+func (g *GitOp) checkout(a arguments) {
+	paths := a.after(max(a.dashes, 0))
+	if a.dashes < 0 && len(paths) > 0 && !g.looksLikePath(paths[0]) {
+		paths = paths[1:] // the first operand is a branch or commit
+	}
+	if len(paths) > 0 || a.has("-p --patch --pathspec-from-file") {
+		g.Tracked = true
+		g.setPaths(paths)
+		return
+	}
+	g.Tracked, g.Switch = a.has("-f --force"), len(a.operands) > 0 && a.first() != "HEAD" || a.has("-b -B --orphan --detach")
+}
+
+// looksLikePath reports whether the operand of git checkout is a file. Git prefers a branch of the same name.
+func (g *GitOp) looksLikePath(w word) bool {
+	if w.tree || strings.ContainsAny(w.text, "*?") || strings.HasPrefix(w.text, ":") || w.text == "." {
+		return true
+	}
+	if _, err := os.Lstat(absolute(g.Dir, w.text)); err != nil {
+		return false
+	}
+	st, err := os.Lstat(filepath.Join(repositoryRoot(g.Dir), ".git", "refs", "heads", w.text))
+	return err != nil || st.IsDir() || strings.Contains(w.text, "..") || filepath.IsAbs(w.text)
+}
+
+// setPaths sets the pathspecs. One that is unknown or uses pathspec magic stands for the whole tree.
+func (g *GitOp) setPaths(specs []word) {
+	for _, s := range specs {
+		if s.unknown || strings.HasPrefix(s.text, ":") {
+			g.Paths = nil
+			return
+		}
+		g.Paths = append(g.Paths, absolute(g.Dir, s.text))
+	}
+}
+
+// git adds the files that git rm, git mv and git apply change.
+func (t *targets) git(c *command) {
+	name, dir, args := gitCommand(c)
+	t.dir = dir
+	switch a := parseArgs(args, "-p --directory --exclude --include"); {
+	case a.has("-n --dry-run --cached"):
+	case name == "rm":
+		t.add(a.operands, true, true)
+	case name == "mv":
+		t.copy("mv", args)
+	case name == "apply" && (a.has("--apply") || !a.has("--check --stat --numstat --summary")):
+		for i, f := range a.operands {
+			a.operands[i].text = absolute(dir, f.text)
+		}
+		t.dir = repositoryRoot(dir)
+		t.patched(c, a.operands, a.values("-p"), 1)
+	}
+}

@@ -1,0 +1,445 @@
+package shell
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// walker visits the syntax tree in the order of execution and records the commands in script.
+type walker struct {
+	scope
+	script              *Script
+	depth, steps, bytes int
+	stopped             bool     // a limit was exceeded
+	recovering          bool     // the lines of an invalid script are being parsed one by one
+	calling             []string // functions that are being visited
+}
+
+// scope is the state that a subshell cannot change for its parent.
+type scope struct {
+	dir, previous     string
+	pushed            []string
+	vars              map[string][]word // an array has several words
+	exported          []string
+	params            []word
+	funcs             map[string]*syntax.Stmt
+	shared            bool // vars and funcs belong to the parent, so they are copied before a change
+	errexit, pipefail bool
+	mayExit           bool // an earlier command may have ended the shell with status 0
+}
+
+// spend counts expanded text and reports whether the analysis may continue.
+func (w *walker) spend(bytes int) bool {
+	if w.bytes += bytes; w.bytes > MaxExpandedBytes {
+		w.stop(errTooLarge)
+	}
+	return !w.stopped
+}
+
+func (w *walker) stop(err error) { w.script.Err, w.stopped = cmp.Or(w.script.Err, err), true }
+
+// enter counts a step and a level of nesting. If it returns true, the caller must call leave.
+func (w *walker) enter() bool {
+	if w.steps++; w.steps > MaxCommands {
+		w.stop(errTooMany)
+	} else if w.depth >= MaxDepth {
+		w.stop(errTooDeep)
+	}
+	if !w.stopped {
+		w.depth++
+	}
+	return !w.stopped
+}
+
+func (w *walker) leave() { w.depth-- }
+
+// subshell starts a subshell and returns the function that ends it.
+func (w *walker) subshell() (end func()) {
+	saved := w.scope
+	w.shared = true
+	return func() { w.scope = saved }
+}
+
+func (w *walker) ownScope() {
+	if w.shared || w.vars == nil {
+		vars, funcs := map[string][]word{}, map[string]*syntax.Stmt{}
+		w.spend(wordCost * (len(w.vars) + len(w.funcs)))
+		maps.Copy(vars, w.vars)
+		maps.Copy(funcs, w.funcs)
+		w.vars, w.funcs, w.shared = vars, funcs, false
+	}
+}
+
+func (w *walker) setVar(name string, value ...word) {
+	w.ownScope()
+	w.vars[name] = value
+}
+
+// source visits shell text in the current scope.
+func (w *walker) source(text string, f flow) (out output) {
+	if !w.spend(len(text) + wordCost) {
+		return out
+	}
+	file, err := parse(text)
+	switch {
+	case err == nil:
+		return w.list(file.Stmts, f)
+	case errors.Is(err, errTooDeep):
+		w.stop(errTooDeep)
+	case !w.recovering: // a shell runs the lines before the mistake, and another shell may accept them all
+		w.script.Err, w.recovering = cmp.Or(w.script.Err, err), true
+		for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune("\n;&|()`", r) }) {
+			w.source(strings.NewReplacer(`"`, "", "'", "").Replace(line), f.hidden())
+		}
+		w.recovering = false
+	}
+	return out
+}
+
+func (w *walker) list(stmts []*syntax.Stmt, f flow) (out output) {
+	for i, s := range stmts {
+		own := f
+		if i < len(stmts)-1 {
+			_, simple := s.Cmd.(*syntax.CallExpr)
+			b, _ := s.Cmd.(*syntax.BinaryCmd)
+			own.failure = false
+			own.success = f.success && w.errexit && !f.tested && (simple || b != nil && isPipe(b))
+		}
+		next := w.stmt(s, own)
+		if w.spend(wordCost * (len(next.parts) + len(next.files))) {
+			out.parts, out.files = append(out.parts, next.parts...), append(out.files, next.files...)
+			out.unknown = out.unknown || next.unknown
+		}
+	}
+	return out
+}
+
+func isPipe(b *syntax.BinaryCmd) bool { return b.Op == syntax.Pipe || b.Op == syntax.PipeAll }
+
+func (w *walker) stmt(s *syntax.Stmt, f flow) output {
+	if s == nil || !w.enter() {
+		return output{unknown: true}
+	}
+	defer w.leave()
+	if s.Negated || s.Background || s.Coprocess || s.Disown {
+		f = f.hidden()
+	}
+	if s.Background {
+		defer w.subshell()()
+	}
+	for _, r := range s.Redirs {
+		w.redirect(r, &f)
+	}
+	switch c := s.Cmd.(type) {
+	case nil:
+	case *syntax.CallExpr:
+		return w.call(c, f)
+	case *syntax.BinaryCmd:
+		return w.binary(c, f)
+	case *syntax.Block:
+		return w.list(c.Stmts, f)
+	case *syntax.Subshell:
+		defer w.subshell()()
+		return w.list(c.Stmts, f)
+	case *syntax.TimeClause:
+		return w.stmt(c.Stmt, f)
+	case *syntax.ForClause:
+		return w.forLoop(c, f.hidden())
+	case *syntax.WhileClause:
+		f = f.hidden()
+		f.repeats = true
+		w.list(c.Cond, f)
+		return w.list(c.Do, f)
+	case *syntax.FuncDecl:
+		if w.ownScope(); c.Name != nil {
+			w.funcs[c.Name.Value] = c.Body
+		} else {
+			w.stmt(c.Body, f.hidden()) // Zsh runs an anonymous function at once
+		}
+	case *syntax.DeclClause:
+		for _, a := range c.Args {
+			if text := w.assign(a, f); text != "" && c.Variant.Value == "export" {
+				w.exported = append(slices.Clip(w.exported), text)
+			}
+		}
+	default:
+		w.nested(c, f)
+	}
+	return output{unknown: true}
+}
+
+// nested visits the statements below a node that has no other meaning for the analysis, such as if and case.
+func (w *walker) nested(root syntax.Node, f flow) {
+	syntax.Walk(root, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.Stmt:
+			w.stmt(n, f.hidden())
+			return false
+		case *syntax.CmdSubst:
+			w.substitute(n.Stmts, f)
+			return false
+		}
+		return w.spend(1)
+	})
+}
+
+func (w *walker) substitute(stmts []*syntax.Stmt, f flow) output {
+	defer w.subshell()()
+	return w.list(stmts, f.hidden())
+}
+
+// binary visits a chain of &&, || or pipes. The tree leans left, and a long chain does not count as nesting.
+func (w *walker) binary(last *syntax.BinaryCmd, f flow) (out output) {
+	var stmts []*syntax.Stmt
+	var flows []flow
+	for b := last; ; {
+		right := f
+		f.failure = false
+		switch {
+		case isPipe(b):
+			right.failure = right.failure && !w.pipefail
+			f.success = f.success && w.pipefail
+		case b.Op == syntax.OrStmt:
+			right.success, f.success, f.tested = false, f.success && exitsWithFailure(b.Y), true
+		default:
+			f.tested = true
+		}
+		stmts, flows = append(stmts, b.Y), append(flows, right)
+		left, ok := b.X.Cmd.(*syntax.BinaryCmd)
+		if !ok || isPipe(left) != isPipe(last) || b.X.Negated || len(b.X.Redirs) > 0 {
+			stmts, flows = append(stmts, b.X), append(flows, f)
+			break
+		}
+		b = left
+	}
+	if !isPipe(last) {
+		for i, s := range slices.Backward(stmts) {
+			out = w.stmt(s, flows[i])
+		}
+		return out
+	}
+	out = f.stdin
+	for i, s := range slices.Backward(stmts) {
+		end := w.subshell()
+		flows[i].stdin = out
+		out = w.stmt(s, flows[i])
+		end()
+	}
+	return out
+}
+
+// exitsWithFailure reports whether s is exit with a status other than 0.
+func exitsWithFailure(s *syntax.Stmt) bool {
+	c, ok := s.Cmd.(*syntax.CallExpr)
+	return ok && len(c.Args) == 2 && c.Args[0].Lit() == "exit" && isFailure(c.Args[1].Lit())
+}
+
+func isFailure(status string) bool {
+	return status != "" && len(status) < 3 && status[0] != '0' && strings.Trim(status, "0123456789") == ""
+}
+
+// forLoop visits the body once for each word of the list.
+func (w *walker) forLoop(c *syntax.ForClause, f flow) (out output) {
+	iter, ok := c.Loop.(*syntax.WordIter)
+	if !ok {
+		f.repeats = true
+		w.nested(c, f)
+		return output{unknown: true}
+	}
+	items := w.words(iter.Items, f)
+	if !iter.InPos.IsValid() {
+		items = w.params
+	}
+	if len(items) == 0 {
+		items = []word{{text: "$" + iter.Name.Value, unknown: true}}
+	}
+	f.repeats = true
+	for _, item := range items {
+		w.setVar(iter.Name.Value, item)
+		out.parts = append(out.parts, w.list(c.Do, f).parts...)
+	}
+	out.unknown = true
+	return out
+}
+
+func (w *walker) redirect(r *syntax.Redirect, f *flow) {
+	switch r.Op {
+	case syntax.Hdoc, syntax.DashHdoc:
+		f.stdin = w.hereDocument(r, *f)
+		return
+	case syntax.WordHdoc:
+		f.stdin = textOutput(w.single(r.Word, *f))
+		return
+	}
+	for _, target := range w.words([]*syntax.Word{r.Word}, *f) {
+		switch {
+		case r.Op == syntax.RdrIn && target.content != nil:
+			f.stdin = *target.content
+		case r.Op == syntax.RdrIn:
+			f.stdin = output{unknown: true, source: w.resolve(target)}
+		case r.Op == syntax.DplIn, r.Op == syntax.DplOut && strings.Trim(target.text, "0123456789-") == "", f.remote:
+		default:
+			w.script.redirects = append(w.script.redirects, target.write(w.dir, r.Op.String()+" "+target.text))
+		}
+	}
+}
+
+// assign sets a variable and returns NAME=VALUE.
+func (w *walker) assign(a *syntax.Assign, f flow) string {
+	if a.Name == nil || a.Naked || a.Index != nil {
+		w.nested(a, f)
+		return ""
+	}
+	name := a.Name.Value
+	if a.Array != nil {
+		var list []word
+		if a.Append {
+			list = slices.Clone(w.vars[name])
+		}
+		for _, e := range a.Array.Elems {
+			list = append(list, w.words([]*syntax.Word{e.Value}, f)...)
+		}
+		w.spend(wordCost * len(list))
+		w.setVar(name, list...)
+		return ""
+	}
+	value := w.single(a.Value, f)
+	if old := w.vars[name]; a.Append && len(old) == 1 && w.spend(len(old[0].text)) {
+		value.text, value.unknown = old[0].text+value.text, old[0].unknown || value.unknown
+	}
+	w.setVar(name, value)
+	return name + "=" + value.text
+}
+
+func (w *walker) call(c *syntax.CallExpr, f flow) output {
+	if len(c.Args) == 0 {
+		for _, a := range c.Assigns {
+			w.assign(a, f)
+		}
+		return output{}
+	}
+	words, env := w.words(c.Args, f), slices.Clip(w.exported)
+	for _, a := range c.Assigns {
+		if a.Name != nil {
+			env = append(env, a.Name.Value+"="+w.single(a.Value, f).text)
+		}
+	}
+	if len(words) == 0 {
+		return output{}
+	}
+	name := words[0].text
+	body := w.funcs[name]
+	if body == nil {
+		return w.run(words, env, f)
+	}
+	if slices.Contains(w.calling, name) {
+		return output{unknown: true}
+	}
+	params := w.params
+	w.params, w.calling = words[1:], append(w.calling, name)
+	defer func() { w.params, w.calling = params, w.calling[:len(w.calling)-1] }()
+	return w.stmt(body, f)
+}
+
+// run records a command, and visits the commands that it runs in turn.
+func (w *walker) run(words []word, env []string, f flow) output {
+	if len(words) == 0 || !w.spend(size(words)+wordCost*len(env)) || !w.enter() {
+		return output{unknown: true}
+	}
+	defer w.leave()
+	f.success = f.success && !w.mayExit
+	c := &command{flow: f, name: programName(words[0]), path: words[0].text, args: words[1:], env: env, dir: w.dir}
+	w.script.commands = append(w.script.commands, c)
+	if w.spend(f.stdin.size()); w.builtin(c) {
+		c.wraps = true
+		return output{}
+	}
+	if out, ok := w.unwrap(c); ok {
+		return out
+	}
+	return w.outputOf(c)
+}
+
+// builtin applies a command that changes the shell's state. It returns false for all other commands.
+func (w *walker) builtin(c *command) bool {
+	switch c.name {
+	case "cd", "pushd":
+		operands := parseArgs(c.args, "").operands
+		if c.name == "pushd" {
+			w.pushed = append(slices.Clip(w.pushed), w.dir)
+		}
+		if len(operands) == 0 {
+			operands = []word{joinWords(w.variable("HOME"))}
+		} else if operands[0].text == "-" {
+			operands = []word{{text: w.previous}}
+		}
+		w.previous = w.dir
+		w.chdir(operands[0])
+	case "popd":
+		if n := len(w.pushed) - 1; n >= 0 {
+			w.dir, w.pushed = w.pushed[n], w.pushed[:n]
+		}
+	case "set":
+		w.setOptions(c.args)
+	case "shift":
+		w.params = w.params[min(1, len(w.params)):]
+	case "exit", "return":
+		w.mayExit = w.mayExit || len(c.args) != 1 || !isFailure(c.args[0].text)
+	case "read":
+		for _, name := range parseArgs(c.args, "-d -n -p -t -u").operands {
+			value := word{text: "$" + name.text, unknown: true}
+			if files := c.stdin.files; len(files) == 1 {
+				value = files[0]
+			}
+			w.setVar(name.text, value)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// chdir changes the directory. An unknown directory is assumed to be the current one, which protects its files.
+func (w *walker) chdir(to word) {
+	if dir := w.resolve(to); dir != "" && w.spend(len(dir)) {
+		w.dir = dir
+	}
+}
+
+// resolve returns the absolute path that a word names, or "" if it is unknown.
+func (w *walker) resolve(p word) string {
+	if p.unknown {
+		return ""
+	}
+	return absolute(w.dir, p.text)
+}
+
+func absolute(dir, p string) string {
+	if filepath.IsAbs(p) || strings.HasPrefix(p, "/") {
+		return filepath.Clean(p)
+	}
+	return filepath.Join(dir, p)
+}
+
+func (w *walker) setOptions(args []word) {
+	for i, a := range args {
+		on := strings.HasPrefix(a.text, "-")
+		switch {
+		case a.text == "--":
+			w.params = args[i+1:]
+			return
+		case i > 0 && a.text == "pipefail":
+			w.pipefail = strings.HasPrefix(args[i-1].text, "-")
+		case i > 0 && a.text == "errexit":
+			w.errexit = strings.HasPrefix(args[i-1].text, "-")
+		case (on || strings.HasPrefix(a.text, "+")) && !strings.HasPrefix(a.text, "--") && strings.Contains(a.text, "e"):
+			w.errexit = on
+		}
+	}
+}
