@@ -28,6 +28,12 @@ func (c *Client) ModelPrice(ctx context.Context, credential, model string) (api.
 	return get[api.ModelPrice](ctx, c, requestTimeout, "/v1/credentials/"+segment(credential)+"/price", url.Values{"model": {model}})
 }
 
+// BuiltInPrice returns a model's price in the built-in table, which needs no credential. Its Source is
+// [api.PriceFromFallback] if the table does not have the model.
+func (c *Client) BuiltInPrice(ctx context.Context, model string) (api.ModelPrice, error) {
+	return get[api.ModelPrice](ctx, c, requestTimeout, "/v1/prices", url.Values{"model": {model}})
+}
+
 // RemoveCredential deletes a credential.
 func (c *Client) RemoveCredential(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/credentials/"+segment(name), nil, nil)

@@ -22,6 +22,8 @@ var (
 		ops.Operate, ops.ByHandler, (*Credentials).Get)
 	_ = ops.Declare(Ops, "get_model_price", "GET /v1/credentials/{name}/price", "Get the price that applies to a model when it is called with a credential.",
 		ops.Operate, ops.ByHandler, (*Credentials).Price)
+	_ = ops.Declare(Ops, "get_built_in_price", "GET /v1/prices", "Get a model's price from the built-in table. The source is fallback if the table does not have the model.",
+		ops.View, ops.ByHandler, (*Credentials).BuiltInPrice)
 	_ = ops.Declare(Ops, "remove_credential", "DELETE /v1/credentials/{name}", "Delete a credential.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).Remove))
 	_ = ops.Declare(Ops, "put_budget", "PUT /v1/budgets/{name}", "Create or update a budget, which sets rate, concurrency, daily, monthly and per-task limits on proxied calls. Changing a limit does not reset its usage.",

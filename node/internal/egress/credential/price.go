@@ -131,8 +131,29 @@ func (n *Credentials) Price(ctx context.Context, in PriceInput) (api.ModelPrice,
 	if c := api.CallerOf(ctx); !ok || !visible(&c, x.Fleet) {
 		return api.ModelPrice{}, problem.NoCredential(in.Name)
 	}
-	p := x.Pricing.Resolve(in.Model, n.LedgerMillis())
-	v := api.ModelPrice{Credential: x.Name, Model: in.Model, Source: priceSources[p.Source], Rule: p.Rule}
+	v := priceToAPI(in.Model, x.Pricing.Resolve(in.Model, n.LedgerMillis()))
+	if v.Credential = x.Name; v.Warning != "" {
+		v.Warning += fmt.Sprintf(" and is charged %s; %s", FallbackPrice, PriceRemedy(x.Name))
+	}
+	return v, nil
+}
+
+// BuiltInPriceInput selects a model of the built-in table.
+type BuiltInPriceInput struct {
+	Model string `query:"model"`
+}
+
+// BuiltInPrice returns a model's list price. It reads no cluster state, so it needs no leader.
+func (n *Credentials) BuiltInPrice(_ context.Context, in BuiltInPriceInput) (api.ModelPrice, error) {
+	if e := spec.CheckNames("model", in.Model); e != nil {
+		return api.ModelPrice{}, e
+	}
+	prices := metering.NewPrices(metering.Settings{Preset: "openai"}) // every preset has the whole table
+	return priceToAPI(in.Model, prices.Resolve(in.Model, n.LedgerMillis())), nil
+}
+
+func priceToAPI(model string, p metering.Resolved) api.ModelPrice {
+	v := api.ModelPrice{Model: model, Source: priceSources[p.Source], Rule: p.Rule}
 	for _, r := range p.Rates {
 		v.Rates = append(v.Rates, api.TokenRates{ServiceTier: r.Tier, AboveTokens: r.Above, Input: r.In.Money(), Output: r.Out.Money(),
 			CacheRead: r.CacheRead.Money(), CacheWrite: r.CacheWrite.Money(), CacheWrite1h: r.CacheWrite1h.Money()})
@@ -141,7 +162,7 @@ func (n *Credentials) Price(ctx context.Context, in PriceInput) (api.ModelPrice,
 	case metering.FromBuiltIn:
 		v.BuiltIn = builtInPrices
 	case metering.FromFallback:
-		v.Warning = fmt.Sprintf("model %q has no price and is charged %s; %s", in.Model, FallbackPrice, PriceRemedy(x.Name))
+		v.Warning = fmt.Sprintf("model %q has no price", model)
 	}
-	return v, nil
+	return v
 }
