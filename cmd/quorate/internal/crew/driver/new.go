@@ -23,6 +23,8 @@ func New(c Config) (Driver, error) {
 	switch {
 	case c.Command != "" && c.ACP != "":
 		return nil, fmt.Errorf("agent %q has both a command and an ACP server; give one of them", c.Name)
+	case c.Command != "":
+		return newCommand(c)
 	case c.ACP == "" && !slices.Contains(Builtin(), c.Name):
 		return nil, fmt.Errorf("unknown agent %q; use one of %s, or --acp NAME=CMD, or --command CMD", c.Name, strings.Join(Builtin(), ", "))
 	case c.ACP == "" && c.Name == "claude":
@@ -30,5 +32,5 @@ func New(c Config) (Driver, error) {
 	case c.ACP == "" && c.Name == "codex":
 		return newCodex(c)
 	}
-	return nil, fmt.Errorf("agent %q has no driver", c.Name)
+	return newACP(c)
 }

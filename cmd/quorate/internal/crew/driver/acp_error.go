@@ -1,0 +1,78 @@
+package driver
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"regexp"
+	"strings"
+	"time"
+
+	acp "github.com/coder/acp-go-sdk"
+)
+
+// acpAuthRequired is ACP's error code for a missing login.
+const acpAuthRequired = -32000
+
+// ACP has no error for a usage limit, and agents pass a rejected key on as an internal error. These
+// patterns add the wording of Google's API to errorStatus.
+var (
+	acpLimitText = regexp.MustCompile(`(?i)resource.exhausted|exhausted your (\w+ )?(quota|capacity)`)
+	acpLoginText = regexp.MustCompile(`(?i)api key (is )?(not valid|missing|expired)|unauthenticated|authentication required`)
+)
+
+// acpErrorStatus classifies an error by its JSON-RPC code, which may be an HTTP status, and its text.
+func acpErrorStatus(code int, text string) Status {
+	status := errorStatus(0, text) // Gemini CLI uses the code 500 for an error without a status
+	switch {
+	case code == http.StatusTooManyRequests || status == Limited || acpLimitText.MatchString(text):
+		return Limited
+	case code == acpAuthRequired || code == http.StatusUnauthorized || acpLoginText.MatchString(text):
+		return Unauthorized
+	}
+	return status
+}
+
+// acpLimit is a usage limit that was observed outside the protocol.
+type acpLimit struct {
+	reason   string
+	resetsAt time.Time
+}
+
+func (l *acpLimit) Error() string { return l.reason }
+
+// classifyACPError returns the status of a turn that ended with an error.
+func classifyACPError(err error, stderr string, prompted bool) (status Status, reason string, resetsAt time.Time) {
+	if l, ok := errors.AsType[*acpLimit](err); ok {
+		return Limited, l.reason, l.resetsAt
+	}
+	reason = err.Error()
+	if e, ok := errors.AsType[*acp.RequestError](err); ok {
+		text := e.Message + " " + string(e.Data) // data has errorKind, codexErrorInfo or details
+		reason = strings.Replace(reason, e.Error(), shortLine(text), 1)
+		if status = acpErrorStatus(e.Code, text); status == Limited {
+			return Limited, reason, resetTime(text, time.Now())
+		}
+	} else if last := errorLine(stderr); errors.Is(err, errACPExited) && last != "" {
+		if reason += ": " + last; !prompted && acpErrorStatus(0, last) == Unauthorized {
+			status = Unauthorized
+		}
+	}
+	if errors.Is(err, errNotResumed) {
+		status = Forgotten
+	}
+	return status, reason, time.Time{}
+}
+
+// claudeACPReset returns the end of the limit that Claude Code's adapter reports in an update, if any.
+func claudeACPReset(meta acp.Meta) (at time.Time, ok bool) {
+	var limit struct {
+		Status   string
+		ResetsAt int64
+	}
+	if json.Unmarshal(meta["_claude/rateLimit"], &limit) != nil || limit.Status != "" && limit.Status != "rejected" {
+		return at, false
+	}
+	at = plausibleReset(time.Unix(limit.ResetsAt, 0), time.Now())
+	return at, !at.IsZero()
+}
