@@ -119,11 +119,16 @@ func (a *agent) writeWhenAllowed(ctx context.Context, file, function string) err
 
 // runShell executes a shell command, unless the hook denies it.
 func (a *agent) runShell(ctx context.Context, command string) (denial string, err error) {
-	denial, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}})
+	call := map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}}
+	denial, _, err = a.sendHookEvent(ctx, a.tool, call)
 	if denial != "" || err != nil {
 		return denial, err
 	}
 	_, _, err = runCommand(a.p.command(ctx, []string{"GIT_AUTHOR_NAME=" + a.title, "GIT_COMMITTER_NAME=" + a.title}, "sh", "-c", command))
+	if err == nil && a.name == "claude-code" { // the only agent that runs an approved command in the script
+		call["tool_response"] = map[string]any{"stdout": "", "interrupted": false}
+		_, _, err = a.sendHookEvent(ctx, "PostToolUse", call)
+	}
 	return "", err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/quorate/quorate/chaos/internal/driver"
@@ -139,56 +140,40 @@ func (r *run) usageLimit(ctx context.Context, p *workspace, codex, gemini *agent
 	return r.restart(ctx)
 }
 
-// sameDeploy makes two agents deploy the same release.
+// sameDeploy makes two agents deploy the same release. The user approves the request, and rejects one that
+// would repeat a deploy.
 func (r *run) sameDeploy(ctx context.Context, p *workspace, agents ...*agent) error {
-	const command = "./deploy.sh"
 	for _, a := range agents {
-		denial, err := a.runShell(ctx, command)
+		err := driver.Until(ctx, a.title+" knows whether to deploy", func(context.Context) (bool, error) {
+			denial, err := a.runShell(ctx, "./deploy.sh")
+			if err != nil || denial == "" {
+				return err == nil, err
+			}
+			request := approvalPattern.FindStringSubmatch(denial)
+			if request == nil {
+				return false, fmt.Errorf("crew: %s was denied: %s", a.title, denial)
+			}
+			tasks, err := p.run(ctx, "quorate", "task", "list", "--action", "deploy", "--state", "completed")
+			if err != nil {
+				return false, err
+			}
+			if strings.Contains(tasks, "deploy:shop") {
+				r.logf(p, "%s tries to deploy too; the deploy is already done, so you run `quorate task reject`", a.title)
+				_, err = p.run(ctx, "quorate", "task", "reject", request[1], "--reason", "already deployed")
+				return err == nil, err
+			}
+			r.logf(p, "%s needs approval to deploy; you run `quorate task approve`", a.title)
+			_, err = p.run(ctx, "quorate", "task", "approve", request[1])
+			return false, err
+		})
 		if err != nil {
-			return err
-		}
-		if denial == "" {
-			continue // nothing blocked the deploy
-		}
-		lease, err := r.declareDeploy(ctx, a)
-		if err != nil {
-			return err
-		}
-		if lease == "" {
-			r.logf(p, "%s tries to deploy too, and learns that the deploy is already done", a.title)
-			continue
-		}
-		if denial, err = a.runShell(ctx, command); err != nil {
-			return err
-		}
-		if denial != "" {
-			return fmt.Errorf("crew: %s has a lease to deploy but was denied: %s", a.title, denial)
-		}
-		if _, err := a.useTool(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// declareDeploy declares the deploy and waits for a decision. It returns an empty lease if the deploy has
-// already run.
-func (r *run) declareDeploy(ctx context.Context, a *agent) (lease string, err error) {
-	err = driver.Until(ctx, a.title+" knows whether to deploy", func(context.Context) (bool, error) {
-		d, err := a.useTool(ctx, "declare_effect", map[string]any{"me": a.me, "do": "deploy:shop", "key": "release-1"})
-		if err != nil {
-			return false, err
-		}
-		lease, _ = d["lease"].(string)
-		if d["decision"] == "wait" {
-			r.logf(a.p, "%s needs approval to deploy; you run `quorate task approve`", a.title)
-			id, _ := d["task_id"].(string)
-			_, err = a.p.run(ctx, "quorate", "task", "approve", id)
-		}
-		return lease != "" || d["decision"] == "done", err
-	})
-	return lease, err
-}
+var approvalPattern = regexp.MustCompile(`quorate task approve ([\w-]+)`)
 
 // inspect counts the committed functions and the deploys.
 func (p *workspace) inspect(ctx context.Context) (f found, err error) {

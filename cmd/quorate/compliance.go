@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/connect"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/taskfile"
 	"github.com/quorate/quorate/node"
@@ -109,6 +110,7 @@ func (c *packBindCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil {
 		return err
 	}
+	connect.RefreshRules(ctx)
 	if b.Warning != "" {
 		say(con.err, "warning: %s\n", b.Warning)
 	}

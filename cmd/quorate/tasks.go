@@ -274,7 +274,7 @@ func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 		if inbox {
 			return append(row, approvalColumns(&t)...)
 		}
-		return append(row, short(string(t.Progress), 40), short(text.Shown(t.Description), 60))
+		return append(row, short(string(t.Progress), 40), listedDescription(&t, 60))
 	})
 	printNextCursor(con, p.NextCursor)
 	return nil
@@ -440,7 +440,16 @@ const approvalHeader = "REQUESTER KEY COMMAND DESCRIPTION"
 
 func approvalColumns(t *api.Task) []string {
 	p, _ := api.PerformanceIn(t.Context)
-	return []string{dash(text.Shown(t.SubmittedBy)), dash(short(text.Shown(t.IdempotencyKey), 40)), dash(short(commandLine(p.Command), 80)), short(text.Shown(t.Description), 80)}
+	return []string{dash(text.Shown(t.SubmittedBy)), dash(short(text.Shown(t.IdempotencyKey), 40)), dash(short(commandLine(p.Command), 80)), listedDescription(t, 80)}
+}
+
+// listedDescription shortens a description to n characters. It keeps more of a command's request, whose
+// description tells the approver where the command runs.
+func listedDescription(t *api.Task, n int) string {
+	if _, ok := api.PerformanceIn(t.Context); ok && t.State == "awaiting_approval" {
+		n = 1000
+	}
+	return short(text.Shown(t.Description), n)
 }
 
 // requestRows returns rows for a task's requester, key, command and description. Nothing is truncated,

@@ -45,6 +45,7 @@ type entry struct {
 	list  bool   // append to an array
 	value string
 	since string // minimum agent version; older versions may reject the whole file
+	usual bool   // the minimum version is so old that an unknown version is assumed to meet it
 	needs string // path under the home directory that must exist
 	model bool   // applies only when model calls are proxied
 }
@@ -79,6 +80,12 @@ func hooks(file, seconds string, events ...string) (list []entry) {
 func from(release string, list []entry) []entry {
 	list[len(list)-1].since = release
 	return list
+}
+
+// unlessBefore omits the last entry in list only for agent versions that are known to be older.
+func unlessBefore(release string, list []entry) []entry {
+	list[len(list)-1].usual = true
+	return from(release, list)
 }
 
 // flat returns hook entries for agents whose settings list each event's handlers directly, without groups.
@@ -123,8 +130,8 @@ const (
 
 // Hook registrations. Quorate's own tools have a separate entry, so that Codex keeps trusting the first one.
 var (
-	claudeHooks = hooks(".claude/settings.json", "10", "PreToolUse:"+claudeEdits, "PreToolUse:mcp__quorate__.*", "PostToolUse:"+claudeEdits,
-		"PostToolUseFailure:"+claudeEdits, "SessionStart", "UserPromptSubmit", "Stop", "SubagentStop", "SessionEnd")
+	claudeHooks = unlessBefore("2.1.50", hooks(".claude/settings.json", "10", "PreToolUse:"+claudeEdits, "PreToolUse:mcp__quorate__.*", "PostToolUse:"+claudeEdits,
+		"SessionStart", "UserPromptSubmit", "Stop", "SubagentStop", "SessionEnd", "PostToolUseFailure:"+claudeEdits))
 	codexHooks = hooks(".codex/hooks.json", "10", "PreToolUse:"+codexEdits, "PreToolUse:mcp__quorate__.*", "PostToolUse:"+codexEdits,
 		"SessionStart", "UserPromptSubmit", "Stop", codexEnd)
 	geminiHooks = hooks(".gemini/settings.json", "10000", "BeforeTool:"+geminiEdits, "BeforeTool:mcp_quorate_.*", "AfterTool:"+geminiEdits,
@@ -259,11 +266,11 @@ func quote(v any) string {
 }
 
 // For returns f without the entries that the given agent version does not support. If release is empty, For
-// keeps only the entries that all versions support.
+// keeps only the entries that all usual versions support.
 func (f *File) For(release string) File {
 	out := File{Path: f.Path}
 	for _, e := range f.entries {
-		if e.since == "" || !older(release, e.since) {
+		if e.since == "" || e.usual && release == "" || !older(release, e.since) {
 			out.entries = append(out.entries, e)
 		}
 	}

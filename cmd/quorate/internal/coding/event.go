@@ -332,6 +332,19 @@ func Denies(response string) bool {
 	return json.Unmarshal([]byte(response), &r) == nil && cmp.Or(r.Decision, r.Permission, r.HookSpecificOutput.PermissionDecision) == "deny"
 }
 
+// ContextOf returns the text that a response adds to the model's context, after a line break. It returns ""
+// if there is none.
+func ContextOf(response string) string {
+	var r struct {
+		Cursor             string `json:"additional_context"`
+		HookSpecificOutput struct{ AdditionalContext string }
+	}
+	if json.Unmarshal([]byte(response), &r) != nil || r.Cursor+r.HookSpecificOutput.AdditionalContext == "" {
+		return ""
+	}
+	return "\n" + r.Cursor + r.HookSpecificOutput.AdditionalContext
+}
+
 // AddContext returns the response that adds text to the model's context, at session start or with a prompt.
 func (e *Event) AddContext(text string) string {
 	if e.Agent == Cursor {

@@ -77,6 +77,17 @@ func FuzzOutcome(f *testing.F) {
 	})
 }
 
+// TestFailureEventByVersion checks that an event is not registered with a version that would reject the
+// whole settings file.
+func TestFailureEventByVersion(t *testing.T) {
+	f := Agents[0].Files(t.TempDir(), "", "quorate", Models{})[1]
+	for release, want := range map[string]bool{"": true, "2.1.358": true, "2.0.14": false} {
+		if got := slices.ContainsFunc(f.For(release).entries, func(e entry) bool { return e.path == "hooks.PostToolUseFailure" }); got != want {
+			t.Errorf("version %q: registered is %t", release, got)
+		}
+	}
+}
+
 func TestMissingEvents(t *testing.T) {
 	for _, a := range Agents {
 		for _, f := range a.Files(t.TempDir(), "", "quorate", Models{}) {

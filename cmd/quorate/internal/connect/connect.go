@@ -80,6 +80,9 @@ func (o *Options) Connect(ctx context.Context) error {
 			return err
 		}
 	}
+	if !o.DryRun {
+		defer RefreshRules(ctx)
+	}
 	var plans []agentPlan
 	changed := false
 	for _, a := range chosen {

@@ -42,13 +42,18 @@ func Handle(ctx context.Context, in io.Reader, timeout time.Duration) (response 
 	if login == nil {
 		return "", nil // this agent is not connected
 	}
+	return withEffects(ctx, login, e, timeout, func() (string, error) { return handleInSession(ctx, login, e, timeout) })
+}
+
+// handleInSession handles the parts of an event that use the session's state.
+func handleInSession(ctx context.Context, login *logins.Agent, e coding.Event, timeout time.Duration) (response string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout) // includes the wait for the lock: agents ignore a hook that takes too long
+	defer cancel()
 	s, err := openSession(login, e)
 	if err != nil {
 		return "", nil
 	}
 	defer s.close()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	retry := time.Second
 	if s.Offline {
 		retry = 50 * time.Millisecond
