@@ -31,6 +31,20 @@ func (p Pattern) String() string {
 	return p.Match
 }
 
+// ValidateAll returns the mistakes in the patterns of one rule pack.
+func ValidateAll(list []Pattern) error {
+	if len(list) > MaxPatterns {
+		return fmt.Errorf("commands: %d patterns; the limit is %d", len(list), MaxPatterns)
+	}
+	var errs []error
+	for i, p := range list {
+		if err := p.Validate(); err != nil {
+			errs = append(errs, fmt.Errorf("command pattern %d: %w", i+1, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // Validate returns the first mistake in the pattern.
 func (p Pattern) Validate() error {
 	switch {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/node/api/cmdpattern"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 	"github.com/quorate/quorate/node/internal/yamlfile"
@@ -56,6 +57,8 @@ type Pack struct {
 	// Classes lists all valid data classes. If it is set, a task that a rule selects by class must have one of them.
 	Classes []string `yaml:"data_classes" json:"data_classes,omitempty"`
 	Rules   []Rule   `yaml:"rules" json:"rules"`
+	// Commands extends the patterns by which the coding agent hook assigns verbs to shell commands.
+	Commands []cmdpattern.Pattern `yaml:"commands" json:"commands,omitempty"`
 
 	digest             [32]byte
 	form               form
@@ -195,9 +198,10 @@ func (p *Pack) prepare() error {
 	if !versionForm.MatchString(p.Version) {
 		errs = append(errs, fmt.Errorf("version %q: want numbers and dots, such as 1.2.0", p.Version))
 	}
-	if n := len(p.Rules); n == 0 || n > MaxRules {
+	if n := len(p.Rules); n == 0 && len(p.Commands) == 0 || n > MaxRules {
 		errs = append(errs, fmt.Errorf("%d rules: want 1 to %d", n, MaxRules))
 	}
+	errs = append(errs, cmdpattern.ValidateAll(p.Commands))
 	seen := map[string]bool{}
 	for i := range p.Rules {
 		r := &p.Rules[i]
@@ -234,7 +238,7 @@ func (p *Pack) adopt(r *Rule, v *Validation) {
 func (p *Pack) Evaluable() bool { return p.omitted == nil }
 
 // NeedsFormat3 reports whether releases before ledger format 3 reject the pack or ignore a part of it.
-func (p *Pack) NeedsFormat3() bool { return p.extended || p.Classes != nil }
+func (p *Pack) NeedsFormat3() bool { return p.extended || p.Classes != nil || p.Commands != nil }
 
 // Warnings describes the parts of a stored pack that let tasks pass unchecked.
 func (p *Pack) Warnings() (list []string) {

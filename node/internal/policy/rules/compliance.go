@@ -40,7 +40,7 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 		return api.RulePack{}, e
 	}
 	if p.NeedsFormat3() {
-		if err := n.RequireFormat(ctx, ledger.Format3, "a rule pack with data_classes or type, or a manifest without enabled"); err != nil {
+		if err := n.RequireFormat(ctx, ledger.Format3, "a rule pack with data_classes, type or commands, or a manifest without enabled"); err != nil {
 			return api.RulePack{}, err
 		}
 	}
