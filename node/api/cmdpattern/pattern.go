@@ -84,6 +84,8 @@ func validateTerms(text string) error {
 		switch at := strings.IndexAny(term, "\"'`\\()[]{}^$;&<>"); {
 		case at >= 0:
 			return fmt.Errorf("term %q: %c is not supported; a pattern is neither a regular expression nor a shell line, so use * and |", term, term[at])
+		case slices.Contains(alternatives, ".*"):
+			return fmt.Errorf("term %q: a pattern is not a regular expression; write * for one operand and ... for any number", term)
 		case slices.Contains(alternatives, "") || slices.Contains(alternatives, "!"):
 			return fmt.Errorf("term %q has an empty alternative; write a|b without spaces", term)
 		case len(alternatives) > 1 && slices.Contains(alternatives, anyOperands):

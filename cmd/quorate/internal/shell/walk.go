@@ -176,14 +176,21 @@ func (w *walker) stmt(s *syntax.Stmt, f flow) output {
 
 // nested visits the statements below a node that has no other meaning for the analysis, such as if and case.
 func (w *walker) nested(root syntax.Node, f flow) {
+	depth := 0
 	syntax.Walk(root, func(n syntax.Node) bool {
 		switch n := n.(type) {
+		case nil: // Walk has finished a node
+			depth--
+			return true
 		case *syntax.Stmt:
 			w.stmt(n, f.hidden())
 			return false
 		case *syntax.CmdSubst:
 			w.substitute(n.Stmts, f)
 			return false
+		}
+		if depth++; depth > MaxCommands { // a chain of elif or of operators nests without brackets
+			w.stop(errTooDeep)
 		}
 		return w.spend(1)
 	})
@@ -284,7 +291,7 @@ func (w *walker) redirect(r *syntax.Redirect, f *flow) {
 		case r.Op == syntax.RdrIn:
 			f.stdin = output{unknown: true, source: w.resolve(target)}
 		case r.Op == syntax.DplIn, r.Op == syntax.DplOut && strings.Trim(target.text, "0123456789-") == "", f.remote:
-		default:
+		case w.spend(len(w.dir)):
 			w.script.redirects = append(w.script.redirects, target.write(w.dir, r.Op.String()+" "+target.text))
 		}
 	}

@@ -1,7 +1,6 @@
 package shell
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -12,6 +11,7 @@ type wrapper struct {
 	valued  string // options that take a value
 	chdir   string // options whose value is the command's directory
 	script  string // options whose value is a shell line
+	own     string // its own subcommands that are named like other programs
 	idle    string // options with which no command runs
 	detach  string // options with which it does not wait for the command; * means always
 	skip    int    // operands before the command, such as a host
@@ -52,7 +52,7 @@ var wrappers = map[string]wrapper{
 	"ssh":                           {valued: "-b -c -D -E -e -F -I -i -J -L -l -m -O -o -p -R -S -W -w", skip: 1, joins: true, remote: true, fails: true, detach: "-f"},
 	"npx pnpx bunx":                 {valued: nodeValued + " -w", script: "-c --call"},
 	"npm":                           {verbs: "exec x", valued: nodeValued + " -w", script: "-c --call"},
-	"pnpm yarn bun":                 {verbs: "exec dlx x run *", valued: nodeValued, chdir: "-C --dir --cwd"},
+	"pnpm yarn bun":                 {verbs: "exec dlx x run *", valued: nodeValued, chdir: "-C --dir --cwd", own: "install rm ln unlink patch set test"},
 	"bundle rbenv pyenv asdf":       {verbs: "exec"},
 	"uv":                            {verbs: "run tool+run", valued: "--with --from --python -p --project --directory --group --extra --env-file --package", chdir: "--directory"},
 	"uvx":                           {valued: "--with --from --python -p"},
@@ -134,7 +134,7 @@ func (x wrapper) afterVerb(args []word) (a arguments, ok bool) {
 
 func (w *walker) wrapped(c *command, x wrapper, f flow) (out output, ok bool) {
 	a, ok := x.afterVerb(c.args)
-	if !ok || a.has("--help") {
+	if !ok || a.has("--help") || has(x.own, a.first()) {
 		return out, false
 	}
 	if c.wraps = true; a.has(x.idle) {
@@ -178,6 +178,7 @@ func (w *walker) wrapped(c *command, x wrapper, f flow) (out output, ok bool) {
 	if c.name == "ssh" {
 		return w.sourceInput(f), true
 	}
+	c.wraps = len(words) > 0
 	return w.run(words, env, f), true
 }
 
@@ -228,9 +229,6 @@ func (w *walker) scriptFile(c *command, words []word, f flow) output {
 	return w.run(words, c.env, f)
 }
 
-// embeddedCall finds a string, or a list of strings, that inline code passes to a shell or to a database.
-const embeddedCall = `\b(system|popen|Popen|execSync|spawnSync|exec|run|call|check_call|check_output|execute|executescript|query)\s*\(\s*f?(\[[^\]]*\]|"[^"]*"|'[^']*'|` + "`[^`]*`)"
-
 func (w *walker) interpreter(c *command, name string, f flow) {
 	valued, inline, check := "-e -E -p --eval --print -r --require --import --loader --env-file -I", "-e -E -p --eval --print", "-c --check --test -l"
 	switch name {
@@ -259,18 +257,7 @@ func (w *walker) interpreter(c *command, name string, f flow) {
 	case code == "":
 		code = f.stdin.text()
 	}
-	f = f.hidden()
-	f.stdin = output{}
-	for _, m := range regexp.MustCompile(embeddedCall).FindAllStringSubmatch(code, MaxCommands+1) {
-		text := m[2][1 : len(m[2])-1]
-		if m[2][0] == '[' {
-			text = strings.ReplaceAll(text, ",", " ")
-		}
-		w.run([]word{{text: inlineSQL}, {text: text}}, nil, f)
-		if file, err := parse(text); err == nil && !has("execute executescript query", m[1]) {
-			w.substitute(file.Stmts, f)
-		}
-	}
+	w.inlineCode(code, f)
 }
 
 func (w *walker) xargs(c *command, f flow) {

@@ -120,10 +120,10 @@ func (r *repository) trackLosses(s *state, previous *Snapshot) {
 	}
 	now, older, replaced := s.byPath(), map[Path]bool{}, map[Path]bool{}
 	for _, l := range previous.Lost {
-		older[l.Path] = l.Blob != l.Base && l.Blob != ""
+		older[l.Path] = l.Blob != ""
 	}
 	for _, f := range fresh {
-		if f.Blob != "" && f.Blob != f.Base || !older[f.Path] { // uncommitted content outranks a deletion or its reversal
+		if f.Blob != "" && f.Blob != f.Base || !older[f.Path] { // a deletion, or its reversal, never replaces lost content
 			s.Lost, replaced[f.Path] = append(s.Lost, Loss{f, previous.ID, s.Time}), true
 		}
 	}
