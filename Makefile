@@ -49,7 +49,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/applications ./chaos/proc ./cmd/quorate ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/applications ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Cluster tests mostly wait, so run more of them in parallel than there are cores.
 # `make lint` runs vet, and test binaries link faster without symbol tables.

@@ -10,6 +10,8 @@ import (
 
 type crewCmd struct {
 	Status crewStatusCmd `cmd:"" default:"withargs" help:"Show the merged tasks, those that need you, and the costs. The word status is optional."`
+	Start  crewRunCmd    `cmd:"" name:"run" help:"Have coding agents work on the backlog, and merge their tested changes."`
+	Open   crewOpenCmd   `cmd:"" help:"Continue a task's conversation yourself, in its worktree."`
 }
 
 // crewFlags are the flags of every crew command.

@@ -42,6 +42,8 @@ var examples = map[string][]string{
 		"quorate submit export:data --limit export --limit-key acme",
 	},
 
+	"crew run":    {"quorate crew run --agents claude=3,codex=2 --test 'make test' --review codex --budget 40", "quorate crew run --command my-agent --test 'npm test' --setup 'npm ci' --until 07:00"},
+	"crew open":   {"quorate crew open TASK"},
 	"crew status": {"quorate crew status --json"},
 
 	"task list": {"quorate task list --state awaiting_approval", "quorate task list --last 10"},

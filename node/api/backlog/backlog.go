@@ -14,7 +14,7 @@ import (
 // The actions of a backlog's tasks. All have the backlog's name as their target.
 const (
 	Action      = "crew"       // implements one item of the backlog
-	MergeAction = "crew-merge" // an exactly_once child that tests a change and moves the target branch
+	MergeAction = "crew-merge" // a child that tests a change and moves the target branch
 	CheckAction = "crew-check" // the gate's check that a result's commit is on the target branch
 )
 
@@ -44,6 +44,7 @@ type State struct {
 
 	Branch    string   `json:"branch,omitempty"`    // holds the unmerged work
 	Commit    string   `json:"commit,omitempty"`    // the last saved commit of Branch
+	Base      string   `json:"base,omitempty"`      // the last commit of the target that was merged into Branch
 	Store     string   `json:"store,omitempty"`     // the clone or remote that has Commit
 	Into      string   `json:"into,omitempty"`      // the target branch
 	Conflicts []string `json:"conflicts,omitempty"` // files that must be free of conflict markers
@@ -54,9 +55,7 @@ type State struct {
 	QuestionStep string    `json:"question_step,omitempty"` // a signal of this name with a string answers it
 	Until        time.Time `json:"until,omitzero"`          // a usage limit stopped the task, and resets then
 
-	Cost    Cost   `json:"cost,omitzero"`
-	Run     string `json:"run,omitempty"`     // the last run that worked on the task
-	RunCost Cost   `json:"run_cost,omitzero"` // the part of Cost that belongs to Run
+	Cost Cost `json:"cost,omitzero"`
 }
 
 // Cost is the money that agents have spent.

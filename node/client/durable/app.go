@@ -3,6 +3,7 @@ package durable
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"sync"
@@ -23,6 +24,9 @@ type Config struct {
 	Patience time.Duration
 	// OnlyURLs disables failover to nodes that the cluster lists.
 	OnlyURLs bool
+	// Client, if set, is used instead of a new one. Connection's address and credentials, Patience and
+	// OnlyURLs must then be zero.
+	Client *client.Client
 }
 
 // App is a connection to a cluster, and the handlers that a worker runs. It is safe for concurrent use.
@@ -40,7 +44,21 @@ type App struct {
 }
 
 // New returns an App. It connects on first use.
-func New(cfg Config) (*App, error) {
+func New(cfg Config) (app *App, err error) {
+	app = &App{client: cfg.Client, fleet: cfg.Fleet, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
+	app.mu.performers = map[string]performer{}
+	if app.client == nil {
+		app.client, err = cfg.newClient()
+	} else if len(cfg.URLs) > 0 || cfg.Token != "" || cfg.CA != "" || cfg.Login != "" || cfg.Patience != 0 || cfg.OnlyURLs {
+		err = errors.New("durable: set either Client or the connection's settings")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return app, nil
+}
+
+func (cfg Config) newClient() (*client.Client, error) {
 	c, err := cfg.Config()
 	if err != nil {
 		return nil, err
@@ -49,12 +67,7 @@ func New(cfg Config) (*App, error) {
 		c.Patience = defaultPatience
 	}
 	c.OnlyURLs, c.StayBehindProxy = cfg.OnlyURLs, true
-	app := &App{fleet: cfg.Fleet, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
-	app.mu.performers = map[string]performer{}
-	if app.client, err = client.New(c); err != nil {
-		return nil, err
-	}
-	return app, nil
+	return client.New(c)
 }
 
 // Client returns the app's client, for the operations that this package does not wrap.

@@ -25,6 +25,7 @@ const (
 	maxHeld      = 1024             // tasks, including those whose handlers wait
 	pollWait     = 2 * time.Second  // short, because a stop waits for the poll: cancelling it could lose a lease
 	lastReport   = 10 * time.Second // after a stop, for outcomes that no node has acknowledged
+	capacityPoll = 250 * time.Millisecond
 	fencedPause  = 15 * time.Second // before taking the session back from a process with the same ID
 )
 
@@ -32,6 +33,9 @@ const (
 type RunConfig struct {
 	// Slots is how many handlers run at once; default 8. One that only waits does not count.
 	Slots int
+	// Capacity, if set, returns how many tasks the worker may hold now, including those whose handlers
+	// wait. It is for handlers that need a resource which comes and goes. It must not block.
+	Capacity func() int
 	// AgentID is a fixed ID, which only one process may use; default Name and a random suffix.
 	AgentID string
 	// Name is the prefix of the generated ID; default the host name.
@@ -162,6 +166,9 @@ func (w *worker) freeSlots() int {
 			free--
 		}
 	}
+	if w.cfg.Capacity != nil {
+		free = min(free, w.cfg.Capacity()-len(held))
+	}
 	return min(free, maxHeld-len(held))
 }
 
@@ -177,7 +184,12 @@ func (w *worker) poll(stopping, ctx context.Context, perform func(*Attempt) erro
 	for stopping.Err() == nil {
 		free := w.freeSlots()
 		if free <= 0 {
+			var again <-chan time.Time
+			if w.cfg.Capacity != nil {
+				again = time.After(capacityPoll)
+			}
 			select {
+			case <-again:
 			case <-w.changed:
 			case <-stopping.Done():
 			}

@@ -1,0 +1,298 @@
+package crew
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+const (
+	pollInterval = time.Second      // between two reads of the backlog, or longer if a read is slow
+	stopTimeout  = 30 * time.Second // for the handlers to save their work after an interrupt
+)
+
+// Agent is a coding agent that a run may use.
+type Agent struct {
+	Name   string
+	Slots  int // parallel tasks; 0 for an agent that only reviews
+	Driver driver.Driver
+	// Metered means that the agent reports its cost after each model response, so a crash leaves no
+	// whole turn unpriced.
+	Metered bool
+	// Program means that the agent is the user's own command, whose failures are about the task.
+	Program bool
+}
+
+// Config configures a run. Zero limits mean none.
+type Config struct {
+	Client  *client.Client
+	Fleet   string
+	Backlog string
+	Repo    *repo.Repo
+	Dir     string // holds the worktrees of all repositories
+
+	Agents    []Agent
+	Reviewers []string // names from Agents; the first that differs from the author reviews
+	Test      string
+	Setup     string
+	Into      string // the target branch; default crew/DATE
+
+	Budget, TaskBudget float64 // USD
+	UnpricedTurn       float64 // USD that a turn of unknown cost counts for
+	Until              time.Time
+	Silence            time.Duration // of an agent
+	TestTimeout        time.Duration // of the test command and of the setup command
+	KeepRunning        bool          // wait for new tasks and replies
+
+	Out io.Writer
+}
+
+// runner is the state of one run.
+type runner struct {
+	Config
+	home   string // this runner's worktrees
+	pool   *pool
+	budget *budget
+	merge  *durable.Declared[mergeRequest, mergeResult]
+
+	// working ends when no turn may run any longer; merges continue. Its cause is the reason.
+	working context.Context
+	halt    context.CancelCauseFunc
+	// alive ends when merges must stop too. Its cause is the error of the run, or errInterrupted.
+	alive context.Context
+	abort context.CancelCauseFunc
+
+	handlers atomic.Int32  // that work on a backlog task or a merge
+	changed  chan struct{} // capacity 1: a handler has returned
+	merging  chan struct{} // capacity 1: held with the merge worktree
+	green    string        // the last tip that passed the tests here; guarded by merging
+	printing sync.Mutex
+}
+
+var errInterrupted = errors.New("the run was interrupted")
+
+// Run checks the configuration, and works on the backlog until nothing is left that it could do. It
+// returns the tasks that were unfinished during the run, also with an error, or nil if it did not start.
+func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
+	r := &runner{Config: cfg, changed: make(chan struct{}, 1), merging: make(chan struct{}, 1)}
+	r.alive, r.abort = context.WithCancelCause(context.WithoutCancel(ctx))
+	defer r.abort(nil)
+	r.working, r.halt = context.WithCancelCause(r.alive)
+	defer context.AfterFunc(ctx, func() { r.abort(errInterrupted) })()
+	unlock, err := r.lockHome()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	before, err := r.preflight(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !r.Until.IsZero() {
+		defer time.AfterFunc(time.Until(r.Until), func() { r.halt(fmt.Errorf("it is %s (--until)", r.Until.Format("15:04"))) }).Stop()
+	}
+	err = r.serve()
+	after, listErr := board.Tasks(context.WithoutCancel(ctx), r.Client, r.Fleet, r.Backlog)
+	if err == nil {
+		err = r.budget.finish()
+	}
+	return board.Items(since(before, after)), cmp.Or(err, listErr)
+}
+
+// since returns the tasks in after, except those that had already finished in before and have not changed.
+func since(before, after []api.Task) (list []api.Task) {
+	old := map[string]time.Time{}
+	for i := range before {
+		if finished(&before[i]) {
+			old[before[i].TaskID] = before[i].UpdatedAt
+		}
+	}
+	for i := range after {
+		if at, ok := old[after[i].TaskID]; !ok || !at.Equal(after[i].UpdatedAt) {
+			list = append(list, after[i])
+		}
+	}
+	return list
+}
+
+func finished(t *api.Task) bool {
+	status := backlog.ItemOf(t).Status
+	return status == backlog.Merged || status == backlog.Failed || status == backlog.Cancelled
+}
+
+// serve runs the two workers until the run is over.
+func (r *runner) serve() error {
+	log := slog.New(slog.NewTextHandler(lineWriter{r}, &slog.HandlerOptions{Level: slog.LevelError}))
+	cfg := durable.Config{Connection: client.Connection{Logger: log}, Client: r.Client, Fleet: r.Fleet}
+	slots, err := durable.New(cfg)
+	queue, queueErr := durable.New(cfg)
+	if err = errors.Join(err, queueErr); err != nil {
+		return err
+	}
+	durable.Task(slots, backlog.Action+":"+r.Backlog, counted(r, r.perform))
+	durable.Task(queue, backlog.CheckAction+":"+r.Backlog, r.check)
+	r.merge = durable.Task(queue, backlog.MergeAction+":"+r.Backlog, counted(r, r.land), durable.Lease(mergeLease), durable.Retries(mergeRetries))
+
+	ctx, stop := context.WithCancel(context.Background())
+	var workers sync.WaitGroup
+	start := func(app *durable.App, name string, c durable.RunConfig) {
+		c.Name, c.Version, c.Drain = name+"-"+logins.Hostname(), r.Repo.TargetID(r.Into), -1
+		workers.Go(func() {
+			if err := app.Run(ctx, c); err != nil {
+				r.abort(err)
+			}
+		})
+	}
+	start(slots, backlog.Action, durable.RunConfig{Slots: len(r.pool.slots), Capacity: r.capacity})
+	start(queue, backlog.MergeAction, durable.RunConfig{Slots: len(r.pool.slots) + queueSlots})
+	r.watch()
+	err = context.Cause(r.alive)
+	r.abort(nil)
+	r.awaitHandlers()
+	stop()
+	workers.Wait()
+	if errors.Is(err, errInterrupted) {
+		return nil
+	}
+	return err
+}
+
+// queueSlots is how many tasks the merge worker takes beyond one merge per slot: checks, and merges of other hosts.
+const queueSlots = 2
+
+// counted counts a handler in r.handlers while it runs.
+func counted[In, Out any](r *runner, handler func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (Out, error) {
+		r.handlers.Add(1)
+		defer func() {
+			r.handlers.Add(-1)
+			notify(r.changed)
+		}()
+		return handler(ctx, in)
+	}
+}
+
+func notify(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// capacity returns how many backlog tasks the run can work on now.
+func (r *runner) capacity() int {
+	if r.working.Err() != nil {
+		return 0
+	}
+	return r.pool.usable()
+}
+
+func (r *runner) awaitHandlers() {
+	for timeout := time.After(stopTimeout); r.handlers.Load() > 0; {
+		select {
+		case <-r.changed:
+		case <-timeout:
+			return
+		}
+	}
+}
+
+// watch reads the backlog, which calls no model, until the run is over.
+func (r *runner) watch() {
+	defer func() {
+		if cause := context.Cause(r.working); cause != nil {
+			r.say("Stopping: %v.", cause)
+		}
+	}()
+	for reachable := true; r.alive.Err() == nil; {
+		began, idle := time.Now(), r.handlers.Load() == 0
+		tasks, err := board.Tasks(r.alive, r.Client, r.Fleet, r.Backlog)
+		idle = idle && r.handlers.Load() == 0
+		halted := r.working.Err() != nil
+		switch {
+		case err == nil:
+			r.budget.observe(tasks)
+			if pending, checks := outlook(tasks); idle && (halted && !checks || !pending && !r.KeepRunning && !r.hasApprovedMerge()) {
+				return
+			}
+		case halted && idle:
+			return
+		case reachable && r.alive.Err() == nil:
+			r.say("Cannot read the backlog, and will try again: %v", err)
+		}
+		reachable = err == nil
+		select {
+		case <-r.alive.Done():
+		case <-r.changed:
+		case <-time.After(max(pollInterval, 10*min(time.Since(began), pollInterval))):
+		}
+	}
+}
+
+// hasApprovedMerge reports whether a merge can run although its task's checkpoint still asks for the approval.
+func (r *runner) hasApprovedMerge() bool {
+	page, err := r.Client.Tasks(r.alive, api.TaskFilter{FleetID: r.Fleet, Action: backlog.MergeAction, Target: r.Backlog,
+		States: []string{"submitted", "ready", "assigned", "running"}, Limit: 1})
+	return err != nil || len(page.Tasks) > 0
+}
+
+// outlook reports whether any task can continue without a person, and whether one only awaits its gate.
+func outlook(tasks []api.Task) (pending, checks bool) {
+	blocked := map[string]bool{}
+	for i := range tasks { // a task is newer than those that it waits for
+		t := &tasks[i]
+		status := backlog.ItemOf(t).Status
+		blocked[t.TaskID] = status == backlog.NeedsYou && t.LeaseExpires == nil
+		for _, id := range t.WaitsFor {
+			blocked[t.TaskID] = blocked[t.TaskID] || blocked[id]
+		}
+		pending = pending || !finished(t) && !blocked[t.TaskID]
+		checks = checks || status == backlog.Merging && t.State == "submitted" && !t.Suspended
+	}
+	return pending, checks
+}
+
+// say prints a line of progress.
+func (r *runner) say(format string, args ...any) {
+	r.printing.Lock()
+	defer r.printing.Unlock()
+	_ = display.Say(r.Out, time.Now().Format("15:04:05  ")+format+"\n", args...) // progress is not worth stopping for
+}
+
+// lineWriter prints the workers' log records as progress.
+type lineWriter struct{ r *runner }
+
+func (w lineWriter) Write(b []byte) (int, error) {
+	w.r.say("%s", strings.TrimSpace(string(b)))
+	return len(b), nil
+}
+
+// within returns a context that ends with ctx or with other.
+func within(ctx, other context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	if other.Err() != nil {
+		cancel(context.Cause(other))
+	}
+	stop := context.AfterFunc(other, func() { cancel(context.Cause(other)) })
+	return ctx, func(cause error) {
+		stop()
+		cancel(cause)
+	}
+}

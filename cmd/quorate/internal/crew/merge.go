@@ -1,0 +1,137 @@
+package crew
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+const (
+	// mergeLease bounds how long a killed runner's merge blocks the queue.
+	mergeLease   = 20 * time.Second
+	mergeRetries = 20
+	// approvalCheck is how long a task waits for its merge before it looks whether a rule holds that back.
+	approvalCheck = time.Second
+	// maxMergeWait is the deadline that keeps a waiting task from being suspended.
+	maxMergeWait = 30 * 24 * time.Hour
+)
+
+// mergeRequest is the input of a merge.
+type mergeRequest struct {
+	repo.Work
+	Title string `json:"title"`
+	Into  string `json:"into"`
+	Key   string `json:"key,omitempty"` // the task's idempotency key
+}
+
+// itemKey matches the keys that quorate crew add generates.
+var itemKey = regexp.MustCompile(`^crew:[!-~]+$`)
+
+// trailers lets quorate crew add recognize a merged item after the cluster has deleted its task.
+func (in *mergeRequest) trailers() []string {
+	if !itemKey.MatchString(in.Key) {
+		return nil
+	}
+	return []string{"Quorate-Key: " + in.Key}
+}
+
+// mergeResult is the outcome of a merge. It is zero if the work would not change the target.
+type mergeResult struct {
+	Commit    string   `json:"commit,omitempty"` // set if the work was merged
+	Conflicts []string `json:"conflicts,omitempty"`
+	Failure   string   `json:"failure,omitempty"` // of the tests
+	Missing   bool     `json:"missing,omitempty"` // the work or the target is not in the merging clone
+}
+
+var errApproval = errors.New("the merge awaits approval")
+
+// awaitMerge queues the change for the target branch, and acts on the outcome. The task keeps its slot
+// meanwhile, so that a conflict goes straight back to its conversation.
+func (j *job) awaitMerge(ctx context.Context) error {
+	waiting, stop := within(ctx, j.alive)
+	defer stop(nil)
+	if j.Store != j.Repo.Store {
+		if err := j.Repo.Fetch(waiting, j.change()); err != nil {
+			return err
+		}
+		if err := j.publish(waiting); err != nil {
+			return err
+		}
+		if err := j.save(ctx); err != nil {
+			return err
+		}
+	}
+	approval := make(chan string, 1)
+	if j.Question == "" { // otherwise it awaits approval, and is suspended
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(waiting, maxMergeWait)
+		defer cancel()
+		defer time.AfterFunc(approvalCheck, func() { j.findApproval(waiting, approval, stop) }).Stop()
+		j.progress(ctx, j.Agent, "in the merge queue")
+	}
+	in := mergeRequest{j.change(), j.title, j.State.Into, j.attempt.Key}
+	res, err := durable.Call(waiting, fmt.Sprintf("merge-%d", j.Round), j.merge, in,
+		durable.Spec(func(s *api.TaskSpec) { s.Description = "Merge into " + in.Into + ": " + j.title }))
+	if failed, ok := errors.AsType[*durable.StepError](err); ok {
+		// A retry of the task needs a new merge.
+		return errors.Join(client.Permanent(fmt.Errorf("the merge did not finish (%s): %s", failed.Code, failed.Message)), j.enter(ctx, backlog.PhaseMerge))
+	}
+	if errors.Is(err, errApproval) {
+		j.Question = "the merge needs approval; run `quorate task approve " + <-approval + "`"
+		j.note("%s", j.Question)
+		return errors.Join(client.Release(errApproval, 0), j.save(ctx))
+	}
+	if err != nil {
+		return err
+	}
+	return j.merged(ctx, res)
+}
+
+// findApproval stops the wait if the task's merge awaits approval, and sends the merge's ID first.
+func (j *job) findApproval(ctx context.Context, id chan<- string, stop context.CancelCauseFunc) {
+	for ctx.Err() == nil {
+		page, err := j.Client.Tasks(ctx, api.TaskFilter{FleetID: j.attempt.Fleet, ParentTaskID: j.attempt.ID, States: []string{"awaiting_approval", "ready", "assigned", "running"}})
+		if err == nil && len(page.Tasks) > 0 {
+			if t := &page.Tasks[0]; t.State == "awaiting_approval" {
+				id <- t.TaskID
+				stop(errApproval)
+			}
+			return
+		}
+		select { // the child may not exist yet
+		case <-ctx.Done():
+		case <-time.After(approvalCheck):
+		}
+	}
+}
+
+// merged acts on the outcome of a merge.
+func (j *job) merged(ctx context.Context, res mergeResult) error {
+	switch {
+	case res.Commit != "":
+		j.note("merged into %s as %.12s, cost %s", j.State.Into, res.Commit, j.Cost)
+		if err := j.Repo.Delete(ctx, j.change()); err != nil {
+			j.attempt.Logf("crew: the branch %s was not deleted: %v", j.Branch, err)
+		}
+		j.result = &backlog.Result{Into: j.State.Into, Commit: res.Commit, Cost: j.Cost}
+		return nil
+	case res.Missing && j.State.Into != j.Config.Into:
+		j.State.Into = j.Config.Into
+		return j.enter(ctx, backlog.PhaseMerge)
+	case res.Missing:
+		return repo.ErrMissing
+	case len(res.Conflicts) > 0:
+		return j.sendBack(ctx, "it conflicts with the target in "+listOf(res.Conflicts), "Your change conflicts with work that was merged in the meantime.")
+	case res.Failure != "":
+		return j.sendBack(ctx, "the tests fail", "The tests fail when your change is merged into the target branch. Fix that.\n"+res.Failure)
+	}
+	return j.ask(ctx, "The target branch already has all of this task's changes, so there is nothing to merge. The agent's last message: "+j.Summary)
+}

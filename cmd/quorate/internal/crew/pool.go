@@ -1,0 +1,236 @@
+package crew
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+)
+
+const (
+	// An agent that does not say when it can work again is paused for firstPause, and then twice as
+	// long each time.
+	firstPause = 30 * time.Second
+	maxPause   = 30 * time.Minute
+	// outageTasks is the number of tasks on which an agent must fail in a row to be paused.
+	outageTasks = 3
+)
+
+// place is a worktree, and the port that its commands may use.
+type place struct {
+	name, dir string
+	port      int
+}
+
+// id identifies the worktree among those of all hosts.
+func (p place) id() string { return logins.Hostname() + ":" + p.dir }
+
+// environ returns the environment of the commands in the worktree. It has none of the runner's credentials.
+func (p place) environ(more ...string) []string {
+	set := append([]string{"PWD=" + p.dir, "PORT=" + strconv.Itoa(p.port), "QUORATE_CREW=1", "QUORATE_CREW_SLOT=" + p.name}, more...)
+	drop := []string{"QUORATE_TOKEN=", "QUORATE_CLUSTER_KEY", "QUORATE_TLS_KEY=", "QUORATE_TLS_CERT=", "QUORATE_TASK_ID=", "QUORATE_AGENT_ID="}
+	for _, v := range set {
+		drop = append(drop, v[:strings.IndexByte(v, '=')+1])
+	}
+	return append(slices.DeleteFunc(repo.Environ(), func(v string) bool {
+		return slices.ContainsFunc(drop, func(prefix string) bool { return strings.HasPrefix(v, prefix) })
+	}), set...)
+}
+
+// account is an agent and the state of its login. The pool's lock guards it.
+type account struct {
+	Agent
+	until    time.Time // paused until then
+	pause    time.Duration
+	disabled bool
+	failing  []string // the tasks of its consecutive failed turns
+}
+
+func (a *account) usable() bool { return !a.disabled && !time.Now().Before(a.until) }
+
+// slot is a worktree in which one agent works on one task at a time. The pool's lock guards its state.
+type slot struct {
+	place
+	account *account
+	busy    bool
+	wanted  int // tasks that wait for it, because their conversations are here
+}
+
+// pool assigns slots to tasks.
+type pool struct {
+	slots      []*slot
+	accounts   map[string]*account
+	mergePlace place
+
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced after each change
+}
+
+// errNoAgent means that every agent is paused or disabled.
+var errNoAgent = errors.New("no agent can work now")
+
+func newPool(home string, agents []Agent) (*pool, error) {
+	p := &pool{accounts: map[string]*account{}, changed: make(chan struct{})}
+	newPlace := func(name string) place { return place{name: name, dir: filepath.Join(home, name)} }
+	p.mergePlace = newPlace("merge")
+	places := []*place{&p.mergePlace}
+	for _, a := range agents {
+		p.accounts[a.Name] = &account{Agent: a}
+	}
+	for n, added := 1, true; added; n++ { // the agents alternate, so that a short backlog uses all of them
+		added = false
+		for _, a := range agents {
+			if n <= a.Slots {
+				s := &slot{place: newPlace(fmt.Sprintf("%s-%d", a.Name, n)), account: p.accounts[a.Name]}
+				p.slots, places, added = append(p.slots, s), append(places, &s.place), true
+			}
+		}
+	}
+	for _, at := range places {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, fmt.Errorf("cannot find a free port for %s: %w", at.name, err)
+		}
+		defer l.Close() // kept until all ports are chosen, so that they differ
+		at.port = l.Addr().(*net.TCPAddr).Port
+	}
+	return p, nil
+}
+
+// change calls f with the lock held, and wakes the tasks that wait for a slot.
+func (p *pool) change(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+// usable returns the number of slots whose agents can work now.
+func (p *pool) usable() (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.slots {
+		if s.account.usable() {
+			n++
+		}
+	}
+	return n
+}
+
+// acquire waits for the slot whose worktree has the given ID, if its agent can work, and otherwise for any slot.
+func (p *pool) acquire(ctx context.Context, id string) (*slot, error) {
+	var own *slot
+	if i := slices.IndexFunc(p.slots, func(s *slot) bool { return s.id() == id }); i >= 0 {
+		own = p.slots[i]
+		p.change(func() { own.wanted++ })
+		defer p.change(func() { own.wanted-- })
+	}
+	for {
+		s, changed, err := p.take(own)
+		if s != nil || err != nil {
+			return s, err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (p *pool) take(own *slot) (_ *slot, changed <-chan struct{}, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	err = errNoAgent
+	for _, s := range p.slots {
+		if !s.account.usable() || own != nil && own.account.usable() && s != own {
+			continue
+		}
+		if err = nil; !s.busy && (s == own || s.wanted == 0) {
+			s.busy = true
+			return s, nil, nil
+		}
+	}
+	return nil, p.changed, err
+}
+
+func (p *pool) release(s *slot) { p.change(func() { s.busy = false }) }
+
+// pausedUntil returns when a can work again, or zero if it can now.
+func (p *pool) pausedUntil(a *account) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Now().Before(a.until) {
+		return a.until
+	}
+	return time.Time{}
+}
+
+// nextUsable returns when the first paused agent with a slot can work again, or zero if none will.
+func (p *pool) nextUsable() (first time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.slots {
+		if a := s.account; !a.disabled && (first.IsZero() || a.until.Before(first)) {
+			first = a.until
+		}
+	}
+	return first
+}
+
+// pause stops using a until the given time, or for a growing delay if that is unknown or has passed.
+func (p *pool) pause(a *account, until time.Time) (end time.Time) {
+	p.change(func() {
+		if now := time.Now(); !until.After(now) && !a.until.After(now) {
+			a.pause = min(max(2*a.pause, firstPause), maxPause)
+			until = now.Add(a.pause)
+		}
+		if until.After(a.until) {
+			a.until = until
+		}
+		end = a.until
+	})
+	if d := time.Until(end); d > 0 {
+		time.AfterFunc(d, func() { p.change(func() {}) })
+	}
+	return end
+}
+
+// disable stops using a for the rest of the run. It reports whether any agent with a slot is left.
+func (p *pool) disable(a *account) (left bool) {
+	p.change(func() {
+		a.disabled = true
+		left = slices.ContainsFunc(p.slots, func(s *slot) bool { return !s.account.disabled })
+	})
+	return left
+}
+
+// succeeded notes that a has finished a turn.
+func (p *pool) succeeded(a *account) { p.change(func() { a.pause, a.failing = 0, nil }) }
+
+// failed notes a failed turn, and reports whether the agent itself seems to be down.
+func (p *pool) failed(a *account, task string) (outage bool) {
+	p.change(func() {
+		if !slices.Contains(a.failing, task) {
+			a.failing = append(a.failing, task)
+		}
+		outage = !a.Program && len(a.failing) >= outageTasks
+	})
+	return outage
+}
+
+func (p *pool) canWork(a *account) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return a.usable()
+}

@@ -1,0 +1,93 @@
+package crew
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+)
+
+const (
+	// maxReviewDiff limits the diff in a reviewer's prompt. The reviewer can read the rest with git.
+	maxReviewDiff = 100 << 10
+	// maxChanged limits the list of changed files in an author's prompt.
+	maxChanged = 4 << 10
+)
+
+// promptParts is what the preparation of a worktree has found out.
+type promptParts struct {
+	changed      string // the files that earlier turns have changed
+	setupFailure string
+}
+
+// workPrompt returns the author's prompt. Every prompt has the whole request, because an agent that was
+// killed may have saved none of its conversation.
+func (j *job) workPrompt(p promptParts) string {
+	var news []string
+	if j.Feedback != "" {
+		news = append(news, j.Feedback)
+	}
+	if len(j.Conflicts) > 0 {
+		news = append(news, "The target branch was merged into your work. Resolve the conflicts in these files, keep the intent of both sides, and remove the conflict markers:\n"+strings.Join(j.Conflicts, "\n"))
+	}
+	if p.setupFailure != "" {
+		news = append(news, "The setup of this directory did not succeed.\n"+p.setupFailure)
+	}
+	if j.Conversation != "" {
+		if len(news) == 0 {
+			news = []string{"You were interrupted. Your changes so far are in the working directory. Continue."}
+		}
+		return strings.Join(append(news, "The task, for reference:\n"+j.request), "\n\n")
+	}
+	parts := []string{j.request, fmt.Sprintf(instructions, j.Test)}
+	if p.changed != "" {
+		parts = append(parts, "Earlier work on this task is already in the working directory. Continue from it:\n"+tail(p.changed, maxChanged))
+	}
+	if j.Summary != "" {
+		parts = append(parts, "The last message from that work was:\n"+j.Summary)
+	}
+	return strings.Join(append(parts, news...), "\n\n")
+}
+
+const instructions = `---
+You work unattended in a git worktree. Change files only in the current directory. Do not commit, push, stash or switch branches: your changes are committed for you, and accepted once this command succeeds: %s
+If you cannot continue without a person's decision, end your message with a line that starts with "QUESTION:". Otherwise end with a short summary, and ask nothing.`
+
+func replyPrompt(question, answer string) string {
+	return "A person has replied:\n" + answer + "\n\nThey were shown this:\n" + question
+}
+
+// interruptedPrompt keeps the feedback that a failed turn did not get to, and replaces the last reason.
+func interruptedPrompt(feedback, reason string) string {
+	const prefix = "Your last turn ended with an error. Continue.\n"
+	if rest, ok := strings.CutPrefix(feedback, prefix); ok {
+		_, feedback, _ = strings.Cut(rest, "\n\n")
+	}
+	return prefix + strings.Join(strings.FieldsFunc(tail(reason, 2000), func(r rune) bool { return r == '\n' }), "\n") + "\n\n" + feedback
+}
+
+func (j *job) reviewPrompt(diff string) string {
+	if len(diff) > maxReviewDiff {
+		diff = strings.ToValidUTF8(diff[:maxReviewDiff], "") + fmt.Sprintf("\n[The diff is truncated. Read the rest with: git diff %s...HEAD]", j.Base)
+	}
+	return "Review a change that another agent made. It is checked out in the current directory. Do not edit any file.\n\nThe task was:\n" + j.request +
+		"\n\nThe change is:\n" + diff +
+		"\n\nCheck that it does what the task asks, has no defect, and does not weaken the tests. List what must be changed, if anything. " +
+		`Your last line must be "VERDICT: approve" or "VERDICT: changes".`
+}
+
+var questionLine = regexp.MustCompile("(?m)^[\\s*_`#]*QUESTION[*_]*:")
+
+// questionIn returns the message of a turn that needs an answer, or "".
+func questionIn(out driver.Outcome) string {
+	last := strings.TrimRight(lastLine(out.Message), `)"'`)
+	switch {
+	case questionLine.MatchString(out.Message),
+		strings.HasSuffix(last, "?"), strings.HasSuffix(last, "？"):
+		return strings.TrimSpace(out.Message)
+	case out.Question != "":
+		return strings.TrimSpace(out.Message + "\n" + out.Question)
+	}
+	return ""
+}

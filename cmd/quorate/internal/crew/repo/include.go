@@ -1,0 +1,65 @@
+package repo
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// includeFile lists, in the syntax of .gitignore, untracked files of the user's checkout that each worktree needs.
+const includeFile = ".worktreeinclude"
+
+// Include copies the files that includeFile selects into the worktree, and returns their paths. It copies
+// the content of a symbolic link, so that an agent cannot write to the user's files through it.
+func (t *Tree) Include(ctx context.Context) (copied []string, err error) {
+	list := filepath.Join(t.repo.Root, includeFile)
+	if _, err := os.Stat(list); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	out, err := t.repo.git(ctx, "ls-files", "--others", "--ignored", "--exclude-from="+list, "-z")
+	if err != nil {
+		return nil, err
+	}
+	tracked, err := t.git(ctx, "ls-files", "--cached", "--ignored", "--exclude-from="+list, "-z")
+	if err != nil {
+		return nil, err
+	}
+	root, err := os.OpenRoot(t.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	for _, p := range paths(out) {
+		from := filepath.Join(t.repo.Root, p)
+		st, err := os.Stat(from)
+		if err != nil || !st.Mode().IsRegular() || strings.Contains("\x00"+tracked, "\x00"+p+"\x00") {
+			continue
+		}
+		if err := copyFile(from, root, p, st.Mode().Perm()); err != nil {
+			return nil, err
+		}
+		copied = append(copied, p)
+	}
+	return copied, nil
+}
+
+func copyFile(from string, root *os.Root, to string, mode fs.FileMode) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	if err := errors.Join(root.MkdirAll(filepath.Dir(to), 0o755), root.RemoveAll(to)); err != nil {
+		return err
+	}
+	out, err := root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Close())
+}

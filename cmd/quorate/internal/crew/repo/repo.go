@@ -1,0 +1,165 @@
+// Package repo does a crew's git work: it keeps worktrees, saves each task's work on a branch, and
+// moves the target branch.
+//
+//   - The user's checkout is only read. No branch is moved or deleted while it is checked out.
+//   - A worktree is reset only after its changes are on a branch. A branch is deleted only after
+//     its work was merged.
+//   - The target moves only by compare-and-swap, to a commit that has passed the tests.
+package repo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/node/api/repopath"
+	"github.com/quorate/quorate/node/api/text"
+)
+
+// gitTimeout limits one git command.
+const gitTimeout = 10 * time.Minute
+
+var (
+	// ErrRemote marks a failure to reach the remote.
+	ErrRemote = errors.New("cannot reach the remote")
+	// ErrBlocked marks a failure to move the target branch that a person must correct.
+	ErrBlocked = errors.New("cannot move the target branch")
+)
+
+// Repo is the user's repository. Its methods are safe for concurrent use.
+type Repo struct {
+	Root   string // the user's checkout
+	Remote string // the remote that has the target branch, or "" for a local target
+	Clone  string // HOST:PATH of the repository
+	Store  string // Clone, or the remote's identity: where the target and the tasks' branches are
+
+	dir       string // the common git directory
+	env       []string
+	fetching  sync.Mutex // parallel fetches would fail to lock the same ref
+	worktrees sync.Mutex // git cannot list or add worktrees while it adds another
+}
+
+// Open returns the repository that contains dir.
+func Open(ctx context.Context, dir, remote string) (*Repo, error) {
+	r := &Repo{Remote: remote, env: append(Environ(), "LC_ALL=C", "GIT_TERMINAL_PROMPT=0", "GIT_OPTIONAL_LOCKS=0")}
+	out, err := r.gitIn(ctx, dir, "rev-parse", "--path-format=absolute", "--show-toplevel", "--git-common-dir")
+	if err != nil {
+		return nil, fmt.Errorf("run this command in a git checkout: %w", err)
+	}
+	r.Root, r.dir, _ = strings.Cut(out, "\n")
+	r.Clone = logins.Hostname() + ":" + r.dir
+	if r.Store = r.Clone; remote != "" {
+		url, err := r.git(ctx, "remote", "get-url", "--", remote)
+		if err != nil {
+			return nil, fmt.Errorf("the repository has no remote %q; add it with git remote add", remote)
+		}
+		if r.Store, err = repopath.Repository(url); err != nil {
+			r.Store = text.Redact(url)
+		}
+	}
+	for _, role := range []string{"AUTHOR", "COMMITTER"} {
+		if _, err := r.git(ctx, "var", "GIT_"+role+"_IDENT"); err != nil {
+			r.env = append(r.env, "GIT_"+role+"_NAME=Quorate crew", "GIT_"+role+"_EMAIL=crew@localhost")
+		}
+	}
+	return r, nil
+}
+
+// Environ returns this process's environment without the variables that would direct git to another
+// working tree or index.
+func Environ() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool {
+		name, _, _ := strings.Cut(v, "=")
+		return slices.Contains([]string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_PREFIX"}, name)
+	})
+}
+
+// settings overrides the user's configuration where it would prompt, run programs or change a merge.
+var settings = []string{"core.hooksPath=" + os.DevNull, "core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false",
+	"commit.gpgSign=false", "merge.verifySignatures=false", "merge.autoStash=false", "rerere.enabled=false",
+	"submodule.recurse=false", "log.showSignature=false", "color.ui=false"}
+
+// git runs a git command that does not use a working tree.
+func (r *Repo) git(ctx context.Context, args ...string) (string, error) {
+	return r.gitIn(ctx, r.Root, args...)
+}
+
+// gitIn runs a local git command to its end even if ctx ends, because a killed command leaves lock files.
+func (r *Repo) gitIn(ctx context.Context, dir string, args ...string) (string, error) {
+	return r.run(context.WithoutCancel(ctx), dir, "", settings, args...)
+}
+
+// network runs fetch or push. The user's hooks apply, because Git LFS uploads in one.
+func (r *Repo) network(ctx context.Context, args ...string) (string, error) {
+	return r.run(ctx, r.Root, "", settings[1:], args...)
+}
+
+func (r *Repo) run(ctx context.Context, dir, input string, config []string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
+	defer cancel()
+	var all []string
+	for _, c := range config {
+		all = append(all, "-c", c)
+	}
+	cmd := exec.CommandContext(ctx, "git", append(all, args...)...)
+	cmd.Dir, cmd.Env, cmd.Stdin, cmd.WaitDelay = dir, r.env, strings.NewReader(input), time.Second
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets git remove its lock files
+	out, err := cmd.Output()
+	if errors.Is(err, exec.ErrWaitDelay) { // git succeeded, but a helper such as ssh still has the pipe
+		err = nil
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("git %s: %w: %s", args[0], err, text.Redact(strings.TrimSpace(string(exit.Stderr))))
+	}
+	return strings.TrimSuffix(string(out), "\n"), err
+}
+
+// exitedWith reports whether err is from a command that returned the exit code.
+func exitedWith(err error, code int) bool {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	return ok && exit.ExitCode() == code
+}
+
+// resolve returns the commit that name refers to, or "" if there is none.
+func (r *Repo) resolve(ctx context.Context, name string) (string, error) {
+	commit, err := r.git(ctx, "rev-parse", "--quiet", "--verify", "--end-of-options", name+"^{commit}")
+	if exitedWith(err, 1) {
+		return "", nil
+	}
+	return commit, err
+}
+
+// Contains reports whether ancestor is in the history of commit. It returns false if either is missing.
+func (r *Repo) Contains(ctx context.Context, commit, ancestor string) bool {
+	_, err := r.git(ctx, "merge-base", "--is-ancestor", "--end-of-options", ancestor, commit)
+	return err == nil
+}
+
+// checkedOut returns the working tree in which branch is checked out, or "".
+func (r *Repo) checkedOut(ctx context.Context, branch string) (dir string, err error) {
+	r.worktrees.Lock()
+	defer r.worktrees.Unlock()
+	out, err := r.git(ctx, "worktree", "list", "--porcelain")
+	for line := range strings.SplitSeq(out, "\n") {
+		if path, ok := strings.CutPrefix(line, "worktree "); ok {
+			dir = path
+		} else if line == "branch "+heads+branch {
+			return dir, nil
+		}
+	}
+	return "", err
+}
+
+const heads = "refs/heads/"
+
+// paths splits the output of a git command with the option -z.
+func paths(out string) []string {
+	return strings.FieldsFunc(out, func(r rune) bool { return r == 0 })
+}

@@ -1,0 +1,274 @@
+package repo
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
+)
+
+// lockRetry is the pause between two attempts to lock a worktree.
+const lockRetry = 200 * time.Millisecond
+
+// Tree is a locked worktree with a detached HEAD. Only one goroutine may use it.
+type Tree struct {
+	Dir  string
+	repo *Repo
+	lock *flock.Flock
+
+	exclude []string // see claim.Exclude
+}
+
+// claim records that a worktree may have unsaved work. It is a file beside the worktree, so it survives
+// a crash and whatever an agent does inside.
+type claim struct {
+	Task    string   `json:"task"`
+	Start   string   `json:"start"`   // the commit that the files came from
+	Exclude []string `json:"exclude"` // untracked files that were there before the agent started
+}
+
+const claimSuffix = ".task"
+
+// Lock waits until no other process uses the worktree at dir, which need not exist. It then saves any
+// work that a crash has left there.
+func (r *Repo) Lock(ctx context.Context, dir string) (*Tree, error) {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return nil, err
+	}
+	t := &Tree{Dir: dir, repo: r, lock: flock.New(dir + ".lock")}
+	if _, err := t.lock.TryLockContext(ctx, lockRetry); err != nil {
+		return nil, fmt.Errorf("the worktree %s is in use: %w", dir, err)
+	}
+	if err := t.recover(context.WithoutCancel(ctx)); err != nil {
+		t.Unlock()
+		return nil, fmt.Errorf("cannot save the work that is left in %s: %w", dir, err)
+	}
+	return t, nil
+}
+
+// Unlock lets others use the worktree.
+func (t *Tree) Unlock() { _ = t.lock.Close() } // the lock also ends with the process
+
+// Recover saves the work that a crash has left in the worktrees below dir, except in those that are in use.
+func (r *Repo) Recover(ctx context.Context, dir string) error {
+	entries, _ := os.ReadDir(dir) // there are none before the first run
+	for _, e := range entries {
+		name, claimed := strings.CutSuffix(e.Name(), claimSuffix)
+		if !claimed {
+			continue
+		}
+		brief, cancel := context.WithTimeout(ctx, lockRetry)
+		t, err := r.Lock(brief, filepath.Join(dir, name))
+		cancel()
+		if err == nil {
+			t.Unlock()
+		} else if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Tree) git(ctx context.Context, args ...string) (string, error) {
+	return t.repo.gitIn(ctx, t.Dir, args...)
+}
+
+// gitDir returns the worktree's own git directory, or "" if the worktree is missing or damaged. Git
+// commands in a damaged one would apply to whichever repository contains it.
+func (t *Tree) gitDir(ctx context.Context) string {
+	out, _ := t.git(ctx, "rev-parse", "--path-format=absolute", "--git-dir", "--show-toplevel") // an error means damaged
+	dir, top, _ := strings.Cut(out, "\n")
+	if !sameFile(top, t.Dir) || !sameFile(filepath.Dir(filepath.Dir(dir)), t.repo.dir) {
+		return ""
+	}
+	return dir
+}
+
+func sameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}
+
+// recover undoes the effects of a crash. A damaged worktree is moved aside with all its files.
+func (t *Tree) recover(ctx context.Context) error {
+	if _, err := os.Lstat(t.Dir); err == nil {
+		if err := proc.KillStrays(t.Dir); err != nil {
+			return err
+		}
+		if dir := t.gitDir(ctx); dir == "" {
+			if err := os.Rename(t.Dir, t.Dir+".damaged-"+time.Now().Format("20060102-150405.000")); err != nil {
+				return err
+			}
+		} else if _, _, err := t.save(ctx, dir, true); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := os.Remove(t.Dir + claimSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Checkout discards the worktree's content and checks out commit. Ignored files, such as installed
+// dependencies, are kept unless pristine is true.
+func (t *Tree) Checkout(ctx context.Context, commit string, pristine bool) error {
+	if err := t.recover(ctx); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(t.Dir); err != nil {
+		t.repo.worktrees.Lock()
+		_, err = t.repo.git(ctx, "worktree", "add", "--force", "--force", "--detach", "--no-checkout", t.Dir, commit)
+		t.repo.worktrees.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	_, _ = t.git(ctx, "rebase", "--quit") // fails unless an agent has left a rebase unfinished
+	clean := []string{"clean", "-ffdq"}
+	if pristine {
+		clean = append(clean, "-x")
+	}
+	for _, args := range [][]string{{"update-ref", "--no-deref", "HEAD", commit}, {"reset", "--quiet", "--hard"}, clean} {
+		if _, err := t.git(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Setup calls run, which prepares the worktree, and then reverts its changes to tracked files that were
+// unchanged before. The files that it creates, and the included ones, will not be saved.
+func (t *Tree) Setup(ctx context.Context, included []string, run func() error) error {
+	before, err := t.git(ctx, "diff", "--name-only", "--no-ext-diff", "-z")
+	if err != nil {
+		return err
+	}
+	if err := run(); err != nil {
+		return err
+	}
+	after, err := t.git(ctx, "ls-files", "--modified", "-z")
+	if err != nil {
+		return err
+	}
+	if changed := slices.DeleteFunc(paths(after), func(p string) bool { return strings.Contains("\x00"+before, "\x00"+p+"\x00") }); len(changed) > 0 {
+		if _, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(changed, "\x00"), settings, "checkout-index", "--force", "-z", "--stdin"); err != nil {
+			return err
+		}
+	}
+	untracked, err := t.git(ctx, "ls-files", "--others", "--exclude-standard", "-z")
+	t.exclude = append(paths(untracked), included...)
+	return err
+}
+
+// Claim assigns the worktree to a task. Its changes then become that task's work, even after a crash.
+func (t *Tree) Claim(ctx context.Context, task string) error {
+	head, err := t.git(ctx, "rev-parse", "HEAD")
+	if err != nil {
+		return err
+	}
+	b, _ := json.Marshal(claim{task, head, t.exclude}) // has only strings
+	f, err := os.Create(t.Dir + claimSuffix + ".new")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), t.Dir+claimSuffix)
+}
+
+// Save commits the claimed worktree's files to the task's branch, and ends the claim. It completes a
+// merge that is in progress.
+func (t *Tree) Save(ctx context.Context) (branch, commit string, err error) {
+	dir := t.gitDir(ctx)
+	if dir == "" {
+		return "", "", fmt.Errorf("the worktree %s was damaged during the turn; its files are kept beside it", t.Dir)
+	}
+	return t.save(ctx, dir, false)
+}
+
+func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, commit string, err error) {
+	for _, name := range []string{"index.lock", "HEAD.lock"} {
+		_ = os.Remove(filepath.Join(gitDir, name)) // left by a killed process, if it exists
+	}
+	var c claim
+	b, err := os.ReadFile(t.Dir + claimSuffix)
+	if err == nil {
+		err = json.Unmarshal(b, &c)
+	}
+	if err != nil {
+		return "", "", err
+	}
+	if commit, err = t.commitAll(ctx, c); err != nil {
+		return "", "", fmt.Errorf("%v", err) // a missing file must not look like a missing claim
+	}
+	if !stale || commit != c.Start {
+		if branch, err = t.repo.keep(ctx, c.Task, commit, stale); err != nil {
+			return "", "", err
+		}
+	}
+	return branch, commit, os.Remove(t.Dir + claimSuffix)
+}
+
+// commitAll returns a commit with the worktree's files, which is HEAD if nothing has changed.
+func (t *Tree) commitAll(ctx context.Context, c claim) (string, error) {
+	if err := t.flattenRepositories(ctx, c); err != nil {
+		return "", err
+	}
+	if _, err := t.git(ctx, "add", "--all"); err != nil {
+		return "", err
+	}
+	if len(c.Exclude) > 0 {
+		unstage := []string{"--literal-pathspecs", "reset", "--quiet", "--pathspec-from-file=-", "--pathspec-file-nul", c.Start}
+		if _, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(c.Exclude, "\x00"), settings, unstage...); err != nil {
+			return "", err
+		}
+	}
+	tree, err := t.git(ctx, "write-tree")
+	if err != nil {
+		return "", err
+	}
+	head, headTree := c.Start, ""
+	if out, err := t.git(ctx, "rev-parse", "HEAD", "HEAD^{tree}"); err == nil { // fails on an orphan branch
+		head, headTree, _ = strings.Cut(out, "\n")
+	}
+	args := []string{"commit-tree", tree, "-m", "Work on task " + c.Task, "-p", head}
+	if merging, err := t.git(ctx, "rev-parse", "--quiet", "--verify", "MERGE_HEAD"); err == nil {
+		args = append(args, "-p", merging)
+	} else if tree == headTree {
+		return head, nil
+	}
+	return t.git(ctx, args...)
+}
+
+// flattenRepositories moves the git directories of repositories that an agent has created inside the
+// worktree out of it. Git would otherwise commit a link instead of their files.
+func (t *Tree) flattenRepositories(ctx context.Context, c claim) error {
+	out, err := t.git(ctx, "ls-files", "--others", "--exclude-standard", "-z")
+	for _, p := range paths(out) {
+		if !strings.HasSuffix(p, "/") || slices.Contains(c.Exclude, p) {
+			continue
+		}
+		aside, err := os.MkdirTemp(filepath.Dir(t.Dir), c.Task+".nested-")
+		if err != nil {
+			return err
+		}
+		if err := os.Rename(filepath.Join(t.Dir, p, ".git"), filepath.Join(aside, ".git")); err != nil {
+			return err
+		}
+		return t.flattenRepositories(ctx, c)
+	}
+	return err
+}

@@ -1,0 +1,208 @@
+package crew
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+const (
+	// maxRepairs is how often a change is sent back to its author before the task fails.
+	maxRepairs = 3
+	// remoteRetry is the delay of a task whose remote cannot be reached.
+	remoteRetry = 30 * time.Second
+	// maxQuestion limits a question, below the cluster's limit.
+	maxQuestion = 12 << 10
+)
+
+// job is one attempt at a backlog task.
+type job struct {
+	*runner
+	backlog.State
+	attempt *durable.Attempt
+	title   string
+	request string
+	slot    *slot      // nil until a phase needs one
+	tree    *repo.Tree // the slot's worktree
+	result  *backlog.Result
+}
+
+// perform is the handler of a backlog task. It continues from the task's checkpoint.
+func (r *runner) perform(ctx context.Context, in backlog.Input) (*backlog.Result, error) {
+	j := &job{runner: r, attempt: durable.Current(ctx), request: in.Prompt}
+	defer j.releaseSlot()
+	t, err := r.Client.Task(ctx, j.attempt.ID, 0)
+	if err != nil {
+		return nil, client.Release(err, time.Second)
+	}
+	if j.title = backlog.ItemOf(&t).Title; j.title == "" {
+		j.title, _, _ = strings.Cut(strings.TrimSpace(in.Prompt), "\n")
+	}
+	if strings.TrimSpace(in.Prompt) == "" {
+		return nil, client.Permanent(errors.New("the task has no prompt; create it with quorate crew add"))
+	}
+	if err := j.attempt.Checkpoint(&j.State); err != nil {
+		return nil, client.Permanent(fmt.Errorf("the task's checkpoint was not written by a crew: %w", err))
+	}
+	j.State.Until = time.Time{}
+	for err == nil && j.result == nil {
+		switch j.Phase {
+		case "", backlog.PhaseWork:
+			err = j.work(ctx)
+		case backlog.PhaseReview:
+			err = j.review(ctx)
+		case backlog.PhaseMerge:
+			err = j.awaitMerge(ctx)
+		case backlog.PhaseAsk:
+			err = j.awaitAnswer(ctx)
+		default:
+			err = client.Permanent(fmt.Errorf("the task is in the phase %q of a newer release; upgrade quorate", j.Phase))
+		}
+		if errors.Is(err, repo.ErrMissing) {
+			err = j.lost(ctx)
+		}
+	}
+	if err != nil {
+		return nil, j.outcome(ctx, err)
+	}
+	return j.result, nil
+}
+
+// outcome decides what an error means for the task. Only a fault of the task itself uses an attempt.
+func (j *job) outcome(ctx context.Context, err error) error {
+	marks := client.Failure(err, nil)
+	switch {
+	case ctx.Err() != nil:
+		if cause := context.Cause(ctx); !errors.Is(err, client.ErrSuspended) && !errors.Is(cause, client.ErrSuspended) {
+			j.note("stopped: %v", cause)
+		}
+		return err
+	case marks.NoRetry:
+		j.note("failed: %s", display.Short(err.Error(), 300))
+		return err
+	case errors.Is(err, repo.ErrRemote):
+		j.note("waits: %v", err)
+		return client.Release(err, remoteRetry)
+	case errors.Is(err, repo.ErrBlocked):
+		j.abort(err)
+		return client.Release(err, 0)
+	case errors.Is(err, errNoAgent):
+		j.State.Until = j.pool.nextUsable()
+		return errors.Join(client.Release(err, 0), j.save(ctx))
+	case marks.Verdict == api.VerdictRelease:
+		return err
+	case j.working.Err() != nil:
+		return client.Release(err, 0)
+	}
+	j.note("%v", err)
+	return err
+}
+
+// note prints a line about the task, and adds it to the task's log.
+func (j *job) note(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	j.attempt.Logf("crew: %s", line)
+	j.say("%s  %s: %s", j.attempt.ID, display.Short(j.title, 40), line)
+}
+
+func (j *job) save(ctx context.Context) error { return j.attempt.Save(ctx, j.State) }
+
+// enter saves the start of a phase.
+func (j *job) enter(ctx context.Context, phase string) error {
+	j.Phase, j.Question, j.QuestionStep = phase, "", ""
+	j.Round++
+	return j.save(ctx)
+}
+
+func (j *job) change() repo.Work {
+	return repo.Work{Task: j.attempt.ID, Branch: j.Branch, Commit: j.Commit, Base: j.Base}
+}
+
+// takeSlot makes sure that the job holds a slot whose agent can work, preferably that of its conversation.
+func (j *job) takeSlot(ctx context.Context) (err error) {
+	if j.slot != nil && j.pool.canWork(j.slot.account) {
+		return nil
+	}
+	j.releaseSlot()
+	own := ""
+	if j.Conversation != "" {
+		own = j.Slot
+	}
+	if j.slot, err = j.pool.acquire(ctx, own); err == nil {
+		j.tree, err = j.Repo.Lock(ctx, j.slot.dir)
+	}
+	return err
+}
+
+func (j *job) releaseSlot() {
+	if j.tree != nil {
+		j.tree.Unlock()
+	}
+	if j.slot != nil {
+		j.pool.release(j.slot)
+	}
+	j.slot, j.tree = nil, nil
+}
+
+// sendBack returns the change to its author. After maxRepairs, it fails the task; a retry then starts
+// with the same feedback.
+func (j *job) sendBack(ctx context.Context, reason, feedback string) error {
+	j.Feedback = text.Redact(feedback)
+	j.Repairs++
+	if j.Repairs <= maxRepairs {
+		j.note("sent back: %s", reason)
+		return j.enter(ctx, backlog.PhaseWork)
+	}
+	j.Repairs = 0
+	if err := j.enter(ctx, backlog.PhaseWork); err != nil {
+		return err
+	}
+	_, details, _ := strings.Cut(j.Feedback, "\n")
+	return client.Permanent(fmt.Errorf("%s, after %d attempts\n%s", reason, maxRepairs+1, tail(strings.TrimSpace(details), 1500)))
+}
+
+// ask suspends the task until a person answers.
+func (j *job) ask(ctx context.Context, question string) error {
+	j.Round++
+	j.Phase, j.Question, j.QuestionStep = backlog.PhaseAsk, tail(text.Redact(question), maxQuestion), fmt.Sprintf("question-%d", j.Round)
+	j.note("needs you: %s", display.Short(j.Question, 300))
+	return j.save(ctx)
+}
+
+func (j *job) awaitAnswer(ctx context.Context) error {
+	j.releaseSlot()
+	answer, err := durable.Ask[string](ctx, j.QuestionStep, j.Question, durable.Schema(`{"type":"string"}`))
+	if err != nil {
+		return err
+	}
+	if j.Commit != "" && strings.HasPrefix(j.Question, lostPrefix) && errors.Is(j.Repo.Fetch(ctx, j.change()), repo.ErrMissing) {
+		j.State = backlog.State{Round: j.Round, Cost: j.Cost}
+	}
+	j.Feedback, j.Repairs = replyPrompt(j.Question, answer), 0
+	return j.enter(ctx, backlog.PhaseWork)
+}
+
+const lostPrefix = "The task's work is not in this clone."
+
+// lost asks a person before a task whose work is elsewhere starts again.
+func (j *job) lost(ctx context.Context) error {
+	return j.ask(ctx, fmt.Sprintf("%s It was saved on the branch %s of %s. After a reply, a run that has this branch continues from it, and any other run starts the task again.", lostPrefix, j.Branch, j.Store))
+}
+
+// tail returns the last n bytes of s, or fewer, as valid UTF-8.
+func tail(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return "…" + strings.ToValidUTF8(s[len(s)-n:], "")
+}

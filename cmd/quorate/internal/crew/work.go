@@ -1,0 +1,197 @@
+package crew
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/api/text"
+)
+
+// maxConflicts limits the conflicting files that a checkpoint lists and that are checked by name.
+const maxConflicts = 500
+
+// work runs one turn of the task's author, saves its changes and chooses the next phase.
+func (j *job) work(ctx context.Context) error {
+	if err := j.checkTaskBudget(); err != nil {
+		return err
+	}
+	working, cancel := within(ctx, j.working)
+	defer cancel(nil)
+	if err := j.takeSlot(working); err != nil {
+		return err
+	}
+	author := j.slot.account
+	if j.Agent != author.Name || j.Slot != j.slot.id() {
+		j.Agent, j.Slot, j.Conversation, j.Meter = author.Name, j.slot.id(), "", ""
+	}
+	prompt, err := j.prepare(working)
+	if err != nil {
+		return err
+	}
+	// The conflicts must be on record before the worktree is claimed, or a crash would save their markers unnoticed.
+	if err := j.save(ctx); err != nil {
+		return err
+	}
+	if err := j.tree.Claim(ctx, j.attempt.ID); err != nil {
+		return err
+	}
+	out, stopped := j.turn(ctx, author, driver.Turn{Prompt: prompt, Conversation: j.Conversation, Meter: j.Meter})
+	if err := j.saveWork(ctx); err != nil {
+		return err
+	}
+	if out.Message != "" {
+		j.Summary = text.Redact(out.Message)
+	}
+	if out.Status == driver.Forgotten && j.Conversation != "" {
+		j.Conversation, j.Meter = "", ""
+		return j.save(ctx)
+	}
+	if stopped != nil || out.Status != driver.Finished {
+		return j.unfinished(ctx, author, out, stopped)
+	}
+	return j.judge(ctx, out)
+}
+
+// prepare checks out the task's work, merges the target into it, and returns the turn's prompt.
+func (j *job) prepare(ctx context.Context) (prompt string, err error) {
+	tip, err := j.Repo.ExistingTip(ctx, j.Config.Into)
+	if err != nil {
+		return "", err
+	}
+	w := j.change()
+	if w.Commit, err = j.Repo.Latest(ctx, w); err != nil {
+		return "", err
+	}
+	w.Commit, w.Base = cmp.Or(w.Commit, tip), cmp.Or(w.Base, tip)
+	var p promptParts
+	if p.changed, err = j.Repo.Diff(ctx, w, "--stat=120"); err != nil {
+		return "", err
+	}
+	if err := j.tree.Checkout(ctx, w.Commit, false); err != nil {
+		return "", err
+	}
+	// Setup runs on the merged files, so that it installs what other tasks have added.
+	conflicts, err := j.tree.Sync(ctx, w, tip)
+	if err != nil {
+		return "", err
+	}
+	included, err := j.tree.Include(ctx)
+	if err != nil {
+		return "", err
+	}
+	err = j.tree.Setup(ctx, included, func() (err error) {
+		p.setupFailure, err = j.shell(ctx, j.slot.place, j.Setup, j.attempt)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	j.Conflicts = append(conflicts, j.Conflicts...)
+	slices.Sort(j.Conflicts)
+	j.Conflicts = slices.Compact(j.Conflicts)
+	j.Conflicts = j.Conflicts[:min(len(j.Conflicts), maxConflicts)]
+	j.Base, j.State.Into, j.Store, j.Branch = tip, j.Config.Into, cmp.Or(j.Store, j.Repo.Clone), cmp.Or(j.Branch, repo.Branch(w.Task))
+	return j.workPrompt(p), nil
+}
+
+// saveWork commits the worktree to the task's branch, and pushes that if there is a remote.
+func (j *job) saveWork(ctx context.Context) error {
+	branch, commit, err := j.tree.Save(ctx)
+	if err != nil {
+		return err
+	}
+	j.Branch, j.Commit, j.Store = branch, commit, j.Repo.Clone
+	if err := j.publish(ctx); err != nil && ctx.Err() == nil {
+		j.note("its branch is only on this host for now: %v", err)
+	}
+	return nil
+}
+
+// publish makes the task's commit available to the other hosts.
+func (j *job) publish(ctx context.Context) error {
+	if j.Store == j.Repo.Store {
+		return nil
+	}
+	branch, err := j.Repo.Publish(ctx, j.change())
+	if err == nil {
+		j.Branch, j.Store = branch, j.Repo.Store
+	}
+	return err
+}
+
+// judge chooses the next phase after a turn that the agent has finished.
+func (j *job) judge(ctx context.Context, out driver.Outcome) error {
+	j.Feedback = ""
+	if question := questionIn(out); question != "" {
+		return j.ask(ctx, question)
+	}
+	unresolved, err := j.Repo.Unresolved(ctx, j.Commit, j.Conflicts)
+	if j.Conflicts = unresolved; err != nil {
+		return err
+	}
+	if len(unresolved) > 0 {
+		return j.sendBack(ctx, "conflict markers remain in "+listOf(unresolved), "Your change still has conflict markers.")
+	}
+	switch changed, err := j.Repo.Diff(ctx, j.change(), "--name-only"); {
+	case err != nil:
+		return err
+	case changed == "":
+		question := "The agent changed no files. Its last message: " + cmp.Or(strings.TrimSpace(out.Message), "(none)")
+		if len(out.Denied) > 0 {
+			question += "\nIts permissions did not allow: " + listOf(out.Denied)
+		}
+		return j.ask(ctx, question)
+	case len(j.Reviewers) > 0:
+		return j.enter(ctx, backlog.PhaseReview)
+	}
+	return j.enter(ctx, backlog.PhaseMerge)
+}
+
+// unfinished handles a turn or a review that did not end normally. stopped is why the runner stopped it.
+func (j *job) unfinished(ctx context.Context, a *account, out driver.Outcome, stopped error) error {
+	if err := j.save(ctx); err != nil || stopped != nil {
+		return cmp.Or(stopped, err)
+	}
+	reason := text.Redact(cmp.Or(out.Reason, "it gave no reason"))
+	switch {
+	case out.Status == driver.Limited:
+		j.note("%s has reached its usage limit, and is paused until %s", a.Name, j.pool.pause(a, out.ResetsAt).Local().Format("Mon 15:04:05"))
+	case out.Status == driver.Unauthorized:
+		j.note("%s is not used again in this run: %s", a.Name, reason)
+		if !j.pool.disable(a) || slices.Contains(j.Reviewers, a.Name) {
+			j.abort(fmt.Errorf("%s is not logged in: %s", a.Name, reason))
+		}
+	case out.Status == driver.Capped && j.working.Err() != nil:
+		return context.Cause(j.working)
+	case out.Status == driver.Capped && j.TaskBudget > 0:
+		return j.overBudget()
+	case j.pool.failed(a, j.attempt.ID):
+		j.note("%s fails on every task, and is paused until %s: %s", a.Name, j.pool.pause(a, out.ResetsAt).Local().Format("15:04:05"), reason)
+	case j.Phase == backlog.PhaseReview:
+		return errors.New("the review failed: " + reason)
+	default:
+		return j.sendBack(ctx, a.Name+" failed: "+firstLine(reason), interruptedPrompt(j.Feedback, reason))
+	}
+	return nil
+}
+
+// listOf joins the first few names.
+func listOf(names []string) string {
+	const shown = 10
+	if len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
+}
+
+func firstLine(s string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
+	return line
+}
