@@ -76,6 +76,8 @@ func (c *disconnectCmd) Run(ctx context.Context, con console) error {
 type hookCmd struct {
 	Event      hookEventCmd   `cmd:"" default:"1" help:"Handle a coding agent's event from standard input. Installed by quorate connect."`
 	InstallGit hookInstallCmd `cmd:"" help:"Install a git pre-commit hook that reports files reserved by others."`
+	Explain    hookExplainCmd `cmd:"" help:"Show how the hook classifies a shell line."`
+	Restore    hookRestoreCmd `cmd:"" help:"Restore lost uncommitted files from the hook's snapshots."`
 	Commit     hookCommitCmd  `cmd:"" hidden:""`
 }
 

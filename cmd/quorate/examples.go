@@ -250,6 +250,8 @@ var examples = map[string][]string{
 	"chaos run":          {"quorate chaos run --seed 1 --duration 10m", "quorate chaos run --binary ./quorate-previous"},
 	"chaos sim":          {"quorate chaos sim --seed 1 --seeds 100"},
 	"hook event":         {"quorate hook event < event.json"},
+	"hook explain":       {"quorate hook explain 'kubectl -n prod apply -f k8s/'", "quorate hook explain --patterns"},
+	"hook restore":       {"quorate hook restore", "quorate hook restore --list", "quorate hook restore --from 12 src/cart.js"},
 	"hook install-git":   {"quorate hook install-git", "quorate hook install-git --remove"},
 	"completion": {
 		"source <(quorate completion bash)",

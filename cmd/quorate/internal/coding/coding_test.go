@@ -66,36 +66,10 @@ func TestRefuse(t *testing.T) {
 	}
 }
 
-func TestForPeople(t *testing.T) {
-	for line, want := range map[string]string{
-		"quorate task approve T1": "quorate task approve", "cd x && /bin/quorate --json task resolve T": "quorate task resolve",
-		`bash -lc "quorate token create --name x"`: "quorate token", "sudo quorate credential list": "quorate credential", "quorate --config f token list": "quorate token",
-		"X=$(quorate token create)": "quorate token", "quorate task list": "", "quorate reservation list": "", "echo quorate": "", `git commit -m "quorate token"`: "", "quorate submit review:token": "",
-	} {
-		if got := HumanOnlyCommand(line); got != want {
-			t.Errorf("%s: %q, want %q", line, got, want)
-		}
-	}
-}
-
-func TestEffect(t *testing.T) {
-	for line, want := range map[string]string{
-		"git push --force origin main": "force-push", "git push origin +main": "force-push", "git push origin main": "", "git -C x push -f": "force-push",
-		"npm publish": "publish", "npm run deploy": "deploy", "make deploy": "deploy", "./deploy.sh prod": "deploy", "cat deploy.sh": "", "go test ./deploy/...": "",
-		"cd infra && terraform apply -auto-approve": "deploy", "terraform plan": "", `psql -c "drop  table users"`: "drop", `grep "DROP TABLE" x`: "", "kubectl get pods": "", "make test": "", "": "",
-	} {
-		if got := Effect(line); got != want {
-			t.Errorf("%s: %q, want %q", line, got, want)
-		}
-	}
-}
-
 func FuzzRead(f *testing.F) {
 	f.Add([]byte(`{"hook_event_name":"PreToolUse","session_id":"s","tool_name":"Bash","tool_input":{"command":"a \"b' \\"}}`))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		e, _ := Read(b)
-		HumanOnlyCommand("quorate " + e.Command)
-		Effect(e.Command)
+		Read(b)
 	})
 }
 

@@ -104,7 +104,11 @@ func fetchRules(ctx context.Context, cl *client.Client, packs []string) (r ruleC
 		if err != nil {
 			return r, err
 		}
-		r.Verbs = append(r.Verbs, triggeredVerbs(p.Rules)...)
+		patterns, err := packPatterns(p.Text)
+		if err != nil {
+			return r, err
+		}
+		r.Verbs, r.Patterns = append(r.Verbs, triggeredVerbs(p.Rules)...), append(r.Patterns, patterns...)
 	}
 	r.Verbs = slices.Compact(slices.Sorted(slices.Values(r.Verbs)))
 	return r, nil

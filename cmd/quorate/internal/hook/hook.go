@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/cmd/quorate/internal/shell"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -34,7 +35,7 @@ func Handle(ctx context.Context, in io.Reader, timeout time.Duration) (response 
 		return "", nil
 	}
 	if e.Kind == coding.Command {
-		if what := coding.HumanOnlyCommand(e.Command); what != "" {
+		if what := shell.Parse(e.Command, e.CommandDir).HumanOnly(); what != "" {
 			return e.Deny("`" + what + "` must be run by a person: ask your user to run it."), nil
 		}
 	}

@@ -36,7 +36,7 @@ func (p *planner) plan() (res Restored, err error) {
 		}
 	}
 	if p.From != 0 || p.Staged {
-		res.Files = p.newest(func(f File) bool { return p.selects(f.Path) })
+		res.Files = p.newest(func(f File) bool { return p.Selects(f.Path) })
 	} else {
 		res = p.lost()
 	}
@@ -56,8 +56,9 @@ func contains(name string, file Path) bool {
 	return name == "." || string(file) == name || strings.HasPrefix(string(file), name+"/")
 }
 
-func (p *planner) selects(file Path) bool {
-	return len(p.Paths) == 0 || slices.ContainsFunc(p.Paths, func(name string) bool { return contains(name, file) })
+// Selects reports whether Paths includes a file.
+func (o RestoreOptions) Selects(file Path) bool {
+	return len(o.Paths) == 0 || slices.ContainsFunc(o.Paths, func(name string) bool { return contains(name, file) })
 }
 
 // present reports whether the working tree already has a version.
@@ -86,7 +87,7 @@ func (p *planner) newest(keep func(File) bool) (list []Version) {
 // is named gets its lost version, or else its previous one.
 func (p *planner) lost() (res Restored) {
 	chosen := map[Path]bool{}
-	losses := slices.DeleteFunc(slices.Clone(p.now.Lost), func(l Loss) bool { return !p.selects(l.Path) || p.present(Version{File: l.File}) })
+	losses := slices.DeleteFunc(slices.Clone(p.now.Lost), func(l Loss) bool { return !p.Selects(l.Path) || p.present(Version{File: l.File}) })
 	saved, heads := p.now.byPath(), p.headBlobs(losses)
 	for _, l := range losses {
 		latest := len(p.now.Pinned) > 0 && l.From == p.now.Pinned[len(p.now.Pinned)-1]
@@ -133,7 +134,7 @@ func (p *planner) overwritten() (list []Version) {
 		after, before := p.history[i].byPath(), p.history[i+1]
 		for _, old := range before.Files {
 			f := after[old.Path]
-			if old.Blob != "" && f.Blob != "" && f.Blob != old.Blob && f.Blob == current[old.Path].Blob && p.selects(old.Path) && p.dropsAllChanges(old, f) {
+			if old.Blob != "" && f.Blob != "" && f.Blob != old.Blob && f.Blob == current[old.Path].Blob && p.Selects(old.Path) && p.dropsAllChanges(old, f) {
 				list = append(list, Version{old, before.ID})
 			}
 		}

@@ -18,6 +18,7 @@ type RestoreOptions struct {
 	Paths  []string // files or directories, relative to the top level and with slashes
 	From   int      // a snapshot's ID
 	Staged bool     // restore the content that the index had instead of the working tree's
+	DryRun bool // only choose the files
 }
 
 // Version is a file in a snapshot.
@@ -52,7 +53,7 @@ func Restore(ctx context.Context, root string, o RestoreOptions) (res Restored, 
 		history = slices.Insert(history, 0, now.Snapshot)
 	}
 	p := &planner{repository: r, RestoreOptions: o, now: now, history: history}
-	if res, err = p.plan(); err != nil || len(res.Files) == 0 {
+	if res, err = p.plan(); err != nil || len(res.Files) == 0 || o.DryRun {
 		return res, err
 	}
 	contents, err := r.prepare(&res)
@@ -158,4 +159,27 @@ func (r *repository) writeFile(root *os.Root, f File, content string) error {
 		return errors.New("a directory with files is in its place; move it away first")
 	}
 	return root.Rename(temporary, name)
+}
+
+// RelativePath converts a path that is absolute or relative to dir to the form of RestoreOptions.Paths. It resolves
+// symbolic links in the directories that still exist.
+func RelativePath(root, dir, name string) (string, error) {
+	if real, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = real
+	}
+	full := filepath.Clean(name)
+	if !filepath.IsAbs(name) {
+		full = filepath.Join(dir, name)
+	}
+	for parent := filepath.Dir(full); parent != filepath.Dir(parent); parent = filepath.Dir(parent) {
+		if real, err := filepath.EvalSymlinks(parent); err == nil {
+			full = filepath.Join(real, full[len(parent):])
+			break
+		}
+	}
+	rel, err := filepath.Rel(root, full)
+	if err != nil || name == "" || !filepath.IsLocal(rel) {
+		return "", fmt.Errorf("%q is not in the working tree %s", name, root)
+	}
+	return filepath.ToSlash(rel), nil
 }
