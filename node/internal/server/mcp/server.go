@@ -88,7 +88,7 @@ func (s *server) handler(t *tool) sdk.ToolHandler {
 		if outer, ok := ctx.Value(request{}).(context.Context); ok {
 			defer context.AfterFunc(outer, cancel)()
 		}
-		out, err := s.call(withProgress(withTrace(ctx, req), req), t, req.Params.Arguments)
+		out, err := s.call(withRelay(withProgress(withTrace(ctx, req), req), req), t, req.Params.Arguments)
 		if err != nil {
 			e := problem.From(err)
 			return &sdk.CallToolResult{IsError: true, Content: []sdk.Content{&sdk.TextContent{Text: e.Error()}},

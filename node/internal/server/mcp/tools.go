@@ -2,13 +2,16 @@ package mcp
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -151,7 +154,7 @@ const maxRows = 10
 // coordinationTools holds the tools for coordinating with other agents.
 var coordinationTools = []*tool{
 	row("reserve_files", "Reserve files before you edit them. On a conflict, returns who holds them.",
-		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string","description":"output of git remote get-url origin"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","repo","paths"]}`,
+		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string","description":"output of git remote get-url origin; default yours"},"tree":{"type":"string","description":"HOST:PATH of the working tree; default yours"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","paths"]}`,
 		[]string{"reserve"}, (*server).reserve),
 	row("release_files", "Release reserved files; without paths, all of yours.",
 		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string"},"paths":{"type":"array","items":{"type":"string"}}},"required":["me"]}`,
@@ -166,6 +169,7 @@ var coordinationTools = []*tool{
 type reserveArgs struct {
 	Me      string   `json:"me"`
 	Repo    string   `json:"repo"`
+	Tree    string   `json:"tree"`
 	Paths   []string `json:"paths"`
 	Why     string   `json:"why"`
 	Minutes int      `json:"minutes"`
@@ -175,13 +179,17 @@ type reserveArgs struct {
 const maxMinutes = 24 * 60
 
 func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
+	at, err := s.locate(ctx, in)
 	switch {
+	case err != nil:
+		return nil, err
 	case in.Minutes < 0 || in.Minutes > maxMinutes:
 		return nil, problem.BadParameter.Errorf("minutes %d is out of range: use up to %d, or omit it", in.Minutes, maxMinutes)
-	case in.Repo == "" || len(in.Paths) == 0:
+	case at.Repository == "" || len(in.Paths) == 0:
 		return nil, problem.BadParameter.Errorf("repo and paths are required")
 	}
-	r, err := reserve.CallReserve(ctx, s.table, api.NewReservation{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60})
+	r, err := reserve.CallReserve(ctx, s.table, api.NewReservation{AgentID: in.Me, Repository: at.Repository, Tree: at.Tree, TaskID: relayOf(ctx).Task,
+		Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60})
 	if err != nil {
 		return nil, err
 	}
@@ -213,11 +221,12 @@ func (s *server) release(ctx context.Context, in *reserveArgs) (any, error) {
 	if in.Me == "" {
 		return nil, problem.AgentIDMissing("me is required: give the name of the agent that reserved the files")
 	}
-	filters := []api.ReservationFilter{{AgentID: in.Me, Repository: in.Repo}}
+	task := relayOf(ctx).Task // a runner's other tasks share its name
+	filters := []api.ReservationFilter{{AgentID: in.Me, TaskID: task, Repository: in.Repo}}
 	if len(in.Paths) > 0 {
 		filters = nil
 		for _, p := range in.Paths {
-			filters = append(filters, api.ReservationFilter{AgentID: in.Me, Repository: in.Repo, Path: p})
+			filters = append(filters, api.ReservationFilter{AgentID: in.Me, TaskID: task, Repository: in.Repo, Path: p})
 		}
 	}
 	for _, f := range filters {
@@ -248,7 +257,15 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, err := handoff.OfferOp.Call(ctx, s.table, api.Offer{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, ToAgent: in.To, Key: l.String(), Context: api.Pack{Description: text.Redact(in.Summary)}})
+	o := api.Offer{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, ToAgent: in.To, Key: l.String(), Context: api.Pack{Description: text.Redact(in.Summary)}}
+	if in.To != "" { // after a refusal, the task can be offered to another agent
+		o.Key = fmt.Sprintf("%x", sha256.Sum256([]byte(o.Key+"/"+in.To)))
+	}
+	t, _ := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: l.task}) // the receiver gets the checkpoint even if this read fails
+	if saved, ok := workspace.Saved(t.Checkpoint); ok {
+		o.Context = workspace.ForOffer(o.Context, saved)
+	}
+	h, err := handoff.OfferOp.Call(ctx, s.table, o)
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +284,8 @@ func (s *server) current(ctx context.Context, agent string) (l lease, err error)
 		return l, err
 	}
 	for i := range page.Tasks {
-		if t := &page.Tasks[i]; t.Guarantee != "exactly_once" { // effects are not handed off
+		t, own := &page.Tasks[i], relayOf(ctx).Task
+		if t.Guarantee != "exactly_once" && (own == "" || own == t.TaskID) { // effects are not handed off
 			return lease{t.TaskID, agent, t.Epoch}, nil
 		}
 	}

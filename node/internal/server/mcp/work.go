@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -18,9 +17,9 @@ import (
 
 // workerTools holds the tools for performing tasks.
 var workerTools = []*tool{
-	row("claim_task", "Take the next task you can do. Keep its lease; end it with finish_task.",
-		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name, always the same"},"can":{"type":"array","items":{"type":"string"},"description":"action:target, * for any target"},"wait":{"type":"integer","description":"seconds, up to 45"}},"required":["me"]}`,
-		[]string{"register_agent", "lease", "renew"}, (*server).claim).notIdempotent(),
+	row("claim_task", "Take a task handed off to you, or else the next one you can do. Keep its lease; end it with finish_task.",
+		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name, always the same"},"task_id":{"type":"string","description":"take only this task"},"can":{"type":"array","items":{"type":"string"},"description":"action:target, * for any target"},"wait":{"type":"integer","description":"seconds, up to 45"}},"required":["me"]}`,
+		[]string{"register_agent", "lease", "renew", "accept_handoff"}, (*server).claim).notIdempotent(),
 	row("report_progress", "Call every 10 minutes to keep a lease. A checkpoint lets another agent resume if you stop.",
 		`{"type":"object","properties":{"lease":{"type":"string"},"note":{"type":"string"},"checkpoint":{"type":"object"}},"required":["lease"]}`,
 		[]string{"progress", "save_checkpoint"}, (*server).progress),
@@ -31,53 +30,6 @@ var workerTools = []*tool{
 	row("declare_effect", "Call before anything that must not happen twice (deploy, pay, send, delete). Act only on decision go, then finish_task.",
 		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"unique to this effect"},"input":{"type":"object"},`+attemptProperties+`},"required":["me","do","key"]}`,
 		[]string{"declare_action", "renew"}, (*server).declare),
-}
-
-type claimArgs struct {
-	Me   string   `json:"me"`
-	Can  []string `json:"can"`
-	Wait int      `json:"wait"`
-}
-
-func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
-	if in.Me == "" {
-		return nil, problem.AgentIDMissing("me is required: choose an agent name and use it in every call")
-	}
-	if len(in.Can) > 0 {
-		m := api.Manifest{AgentID: in.Me, Description: "by MCP", Handoffs: true}
-		for _, can := range in.Can {
-			action, target, err := capability(can)
-			if err != nil {
-				return nil, err
-			}
-			m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
-		}
-		if _, err := agents.RegisterOp.Call(ctx, s.table, m); err != nil {
-			return nil, err
-		}
-	}
-	// Redeliver an assigned task, in case the client disconnected before it received the response.
-	held, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: in.Me, States: []string{"assigned"}, Limit: maxRows})
-	if err != nil {
-		return nil, err
-	}
-	for i := range held.Tasks {
-		t := &held.Tasks[i]
-		if t.Checkpoint == nil || t.Checkpoint.Epoch != t.Epoch { // a task with a checkpoint under this lease is in use, for example by a coding agent's hook
-			return s.claimAgain(ctx, t)
-		}
-	}
-	got, err := agents.LeaseOp.Call(ctx, s.table, api.LeaseRequest{AgentID: in.Me, Max: 1, WaitSeconds: min(float64(in.Wait), maxWait.Seconds())})
-	if e := new(api.Error); errors.As(err, &e) && e.Code == "agent_not_registered" {
-		return nil, e.WithHint(`list your capabilities, for example can=["review:*"]`)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(got.Tasks) == 0 {
-		return toolOutput{Next: "no task is available: call again, with wait up to 45"}, nil
-	}
-	return s.deliver(ctx, in.Me, &got.Tasks[0], toolOutput{})
 }
 
 // claimAgain delivers a task that the agent already holds, with its newest handoff context.
@@ -114,6 +66,7 @@ func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out to
 	if t.Handoff != nil {
 		out.Handoff = t.Handoff.Context
 	}
+	combineContext(t.Checkpoint, &out)
 	l := lease{t.TaskID, agent, t.Epoch}
 	if t.AttemptTimeoutSeconds > 0 { // start the task here: the timeout runs from the start, and models never report one
 		if _, err := agents.StartOp.Call(ctx, s.table, ops.ID(l.task, l.claim())); err != nil {

@@ -194,25 +194,29 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, withheld []string) []api.Lease {
 	w := slot.worker(n.Sched, n.standing(slot))
 	defer slot.done(w)
-	if len(withheld) > 0 {
-		w.UpdateCapabilities(without(slot.caps, withheld))
+	only := selectionOf(ctx)
+	if len(withheld) > 0 || only != nil {
+		w.UpdateCapabilities(only.narrow(without(slot.caps, withheld)))
 		defer w.UpdateCapabilities(slot.caps)
+	}
+	if only != nil {
+		defer n.returnSkipped(only)
 	}
 	caller := api.CallerOf(ctx)
 	for turn := 0; ; turn++ {
 		freed := n.Holds.CapacityFreed(slot.agent, &slot.limits)
 		room, caps, alone := n.reserveCapacity(ctx, slot, limit)
-		caps = n.within(slot.home.Pool(), slot.agent, n.trusted(ctx, slot.agent, without(caps, withheld)))
+		caps = n.within(slot.home.Pool(), slot.agent, n.trusted(ctx, slot.agent, only.narrow(without(caps, withheld))))
 		denied := slot.home.Dedicated && n.mayRun(&caller, slot.agent, slot.home) != nil // a fleet was closed during the call
 		var leases []api.Lease
 		if room > 0 && !denied {
-			leases = n.withoutOwnApprovals(ctx, slot.agent, n.leaseOnce(ctx, slot, w, caps, room, alone))
+			leases = n.withoutOwnApprovals(ctx, slot.agent, n.leaseOnce(ctx, slot, w, caps, room, alone, only))
 		}
 		if slot.limits.Limited() {
 			n.Holds.Release(slot.agent, room)
 		}
 		switch {
-		case len(leases) > 0 || denied || ctx.Err() != nil || n.Closing() || slot.gone():
+		case len(leases) > 0 || denied || ctx.Err() != nil || n.Closing() || slot.gone() || only.exhausted():
 			return leases
 		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // the agent is at its concurrency limit
 			return nil
@@ -222,7 +226,7 @@ func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, wi
 
 // leaseOnce leases at most as many tasks as the room argument allows. If wait is true, it blocks until the
 // first task arrives.
-func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
+func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool, only *Selection) []api.Lease {
 	if stolen := s.takeDelivery(room); stolen != nil {
 		return stolen
 	}
@@ -240,7 +244,7 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 		got = n.park(ctx, s, w, caps, room)
 	}
 	s.seeking.Add(-1)
-	if len(got) == 0 {
+	if got = only.keep(got); len(got) == 0 {
 		return s.takeDelivery(room) // collect a delivery while its capacity is still reserved
 	}
 	return n.bodies(ctx, s.agent, got)

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -18,11 +20,13 @@ import (
 // Limits of offers.
 const (
 	AutoOfferTimeout = 30 * time.Second // response timeout for a receiver that the cluster chose
-	maxOfferTimeout  = 30 * 24 * time.Hour
-	maxKeyBytes      = 256
-	maxTools         = 64
-	choosePages      = 20 // pages of agents to search for a receiver
-	chooseFirst      = 64 // size of the first page, which usually has a match
+	// SessionOfferTimeout replaces it for a coding agent's session, which sees an offer only at its next event.
+	SessionOfferTimeout = 10 * time.Minute
+	maxOfferTimeout     = 30 * 24 * time.Hour
+	maxKeyBytes         = 256
+	maxTools            = 64
+	choosePages         = 20 // pages of agents to search for a receiver
+	chooseFirst         = 64 // size of the first page, which usually has a match
 )
 
 // Offer offers a leased task to a named agent or person, or to the best available agent.
@@ -109,14 +113,24 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 	if _, _, err := api.SplitCapability(c.Capability); err != nil {
 		return problem.InvalidHandoff.Errorf("to_%v", err)
 	}
-	to, err := n.choose(ctx, c.Capability, o.Context.Tools, []string{o.AgentID}, func(agent string) bool { return n.checkTrust(ctx, t, agent) == nil })
+	to, err := n.choose(ctx, c.Capability, o.Context.Tools, []string{o.AgentID}, func(a *api.Agent) bool {
+		return workspace.Of(a.Metadata).Admits(t) && n.checkTrust(ctx, t, a.AgentID) == nil
+	})
 	if err != nil {
 		return err
 	}
-	if c.To = to; c.AnswerByMillis == 0 {
-		c.AnswerByMillis = n.LedgerMillis() + AutoOfferTimeout.Milliseconds()
+	if c.To = to.AgentID; c.AnswerByMillis == 0 {
+		c.AnswerByMillis = n.answerBy(to)
 	}
 	return nil
+}
+
+// answerBy returns the response deadline for a receiver that the cluster chose.
+func (n *Handoffs) answerBy(a *api.Agent) int64 {
+	if workspace.Of(a.Metadata).Repository != "" {
+		return n.LedgerMillis() + SessionOfferTimeout.Milliseconds()
+	}
+	return n.LedgerMillis() + AutoOfferTimeout.Milliseconds()
 }
 
 // checkTrust returns an error if the agent does not serve the fleet or lacks a certificate that it requires,
@@ -172,35 +186,35 @@ func lacking(has, wants []string) (lacks []string) {
 
 // choose returns the best-ranked agent that accepts handoffs, is allowed by the callback may, and is not in
 // the exclusion list. It picks an agent that is at its task limit only if there is no other.
-func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []string, may func(agent string) bool) (string, error) {
+func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []string, may func(*api.Agent) bool) (*api.Agent, error) {
 	action, target, err := api.SplitCapability(capability)
 	if err != nil {
-		return "", problem.InvalidHandoff.Errorf("%v", err)
+		return nil, problem.InvalidHandoff.Errorf("%v", err)
 	}
 	ctx = api.WithCaller(ctx, api.Caller{}) // shared agents and pools are candidates, although a fleet's token cannot list them
-	full := ""
+	var full *api.Agent
 	f := api.AgentFilter{Action: action, Target: target, State: api.AgentHealthy, Limit: chooseFirst}
 	for range choosePages {
 		page, err := n.agents.Agents(ctx, f)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for i := range page.Agents {
 			a := &page.Agents[i]
 			switch {
-			case !a.Handoffs || slices.Contains(not, a.AgentID) || len(lacking(a.Tools, tools)) > 0 || !may(a.AgentID):
+			case !a.Handoffs || slices.Contains(not, a.AgentID) || len(lacking(a.Tools, tools)) > 0 || !may(a):
 			case a.MaxTasks == 0 || a.CurrentTasks < a.MaxTasks:
-				return a.AgentID, nil
-			case full == "":
-				full = a.AgentID
+				return a, nil
+			case full == nil:
+				full = a
 			}
 		}
 		if f.Cursor, f.Limit = page.NextCursor, api.MaxPage; f.Cursor == "" {
 			break
 		}
 	}
-	if full == "" {
-		return "", problem.NoReceiver.Errorf("no agent currently accepts handoffs for %s", capability)
+	if full == nil {
+		return nil, problem.NoReceiver.Errorf("no agent currently accepts handoffs for %s", capability)
 	}
 	return full, nil
 }
@@ -215,11 +229,20 @@ func (n *Handoffs) next(ctx context.Context, h *api.Handoff) (agent string, answ
 	if h.Context != nil {
 		tools = h.Context.Tools
 	}
-	agent, err := n.choose(ctx, h.Chosen, tools, append([]string{h.From, h.To}, h.Asked...), func(agent string) bool { return n.mayTake(ctx, h, agent) == nil })
+	var t api.Task
+	if strings.HasPrefix(h.Capability, workspace.Action+":") {
+		var err error
+		if t, err = n.tasks.Task(ctx, h.TaskID, 0); err != nil {
+			return "", 0
+		}
+	}
+	a, err := n.choose(ctx, h.Chosen, tools, append([]string{h.From, h.To}, h.Asked...), func(a *api.Agent) bool {
+		return workspace.Of(a.Metadata).Admits(&t) && n.mayTake(ctx, h, a.AgentID) == nil
+	})
 	if err != nil {
 		return "", 0
 	}
-	return agent, n.LedgerMillis() + AutoOfferTimeout.Milliseconds()
+	return a.AgentID, n.answerBy(a)
 }
 
 // encodeContext validates an offer and encodes its handoff context.
