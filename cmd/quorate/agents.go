@@ -53,6 +53,7 @@ type agentRunCmd struct {
 	Source     []string      `sep:"none" placeholder:"PATH" help:"File or directory that is part of the agent's version, such as a prompt or imported modules. The program and the scripts in its arguments always are."`
 	Revision   string        `placeholder:"TEXT" help:"Text that is part of the agent's version, such as the digest of a container image."`
 	Handoffs   bool          `help:"Accept handoffs when the cluster picks the receiver. The task's JSON includes the handoff context."`
+	LastLine   bool          `help:"Use only the last line of standard output as the result, and write the earlier lines to the task log."`
 	logsFlag   `embed:""`
 	Command    []string `arg:"" passthrough:"" help:"Command to run, after --. It reads the task's JSON on standard input, writes the result to standard output, and exits with 0 on success. It has no terminal, so it cannot prompt for a password."`
 	logFlags   `embed:""`
@@ -86,10 +87,13 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		return usageError{err}
 	}
 	a, err := execagent.New(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
-		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes(), Sources: c.Source, Revision: c.Revision})
+		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes(), Sources: c.Source, Revision: c.Revision,
+		LastLine: c.LastLine, Env: taskHeaderEnv()})
 	if err != nil {
 		return usageError{err}
 	}
+	warnOfCodingAgent(con, c.Command)
+	defer c.delegate(ctx, con, cl, &m)()
 	defer reapOrphans()()
 	over, end := context.WithCancel(context.Background())
 	defer end()

@@ -23,7 +23,7 @@ type connectCmd struct {
 	whichAgents  `embed:""`
 	Fleet        string `help:"Fleet that the agents belong to; their tokens are restricted to it. Default: the previous choice, or the fleet of your own token."`
 	Yes          bool   `short:"y" help:"Do not ask for confirmation."`
-	SharePrompts *bool  `negatable:"" help:"Show other agents a redacted excerpt of prompts and answers. Default: the previous choice, initially on."`
+	SharePrompts *bool  `negatable:"" help:"Share redacted prompts, the last answer and uncommitted diffs with the cluster, for handoffs. Default: the previous choice, initially on."`
 
 	throughProxy `embed:""`
 }

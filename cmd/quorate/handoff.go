@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/hook"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -84,16 +83,24 @@ func (c *handoffGiveCmd) Run(ctx context.Context, con console, cl *client.Client
 	if err != nil {
 		return usageError{err}
 	}
+	release, err := c.holdStopped(ctx, cl, c.TaskID)
+	if err != nil {
+		return err
+	}
 	if err := c.fill(ctx, cl, c.TaskID); err != nil {
 		return err
 	}
 	o.AgentID, o.Epoch = c.AgentID, c.Epoch
 	if c.Context == "" {
 		if err := mergeSavedPack(ctx, cl, c.TaskID, &o.Context); err != nil {
+			release()
 			return err
 		}
 	}
 	h, err := cl.Offer(ctx, o)
+	if err != nil {
+		release()
+	}
 	for err == nil && c.Wait && h.Open() && ctx.Err() == nil {
 		h, err = cl.Handoff(ctx, h.HandoffID, time.Minute)
 	}
@@ -128,24 +135,6 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 		p.Memory.Pending = append(p.Memory.Pending, notes(c.Pending)...)
 	}
 	return o, nil
-}
-
-// mergeSavedPack merges the handoff context from the task's checkpoint into p. A coding agent's hook
-// saves that context, so a person can hand off the work of an agent that has stopped.
-func mergeSavedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
-	t, err := cl.Task(ctx, task, 0)
-	saved, ok := hook.SavedPack(t.Checkpoint)
-	if err != nil || !ok { // any other checkpoint is passed unchanged to the task's next holder
-		return err
-	}
-	p.Description, p.Workspace, p.Snapshot = cmp.Or(p.Description, saved.Description), saved.Workspace, saved.Snapshot
-	if m := p.Memory; m != nil {
-		saved.Memory.Decisions = append(saved.Memory.Decisions, m.Decisions...)
-		saved.Memory.Pitfalls = append(saved.Memory.Pitfalls, m.Pitfalls...)
-		saved.Memory.Pending = append(saved.Memory.Pending, m.Pending...)
-	}
-	p.Memory = saved.Memory
-	return nil
 }
 
 func notes(list []string) (out []api.Note) {

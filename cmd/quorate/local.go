@@ -28,6 +28,7 @@ type localCmd struct {
 // HTTP callers must send their own tokens. An MCP client on standard input gets the saved login's token,
 // because that client runs as the user who owns the login.
 func (c *localCmd) Run(ctx context.Context, con console) error {
+	task := c.joinRunner()
 	if c.Key {
 		if c.Token == "" {
 			return usageError{errors.New("this login has no token")}
@@ -48,7 +49,7 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 	}
 	if c.MCP {
 		defer refreshNodes(ctx, cl)()
-		return relayMCP(ctx, con, cl, c.Token)
+		return relayMCP(ctx, con, cl, c.Token, task)
 	}
 	if c.bySocket() { // proxying the admin socket would give every local program admin rights
 		x, err := logins.PublicEndpoints(ctx, cl)

@@ -63,15 +63,15 @@ type unclosed struct {
 
 func (unclosed) Close() error { return nil }
 
-// relayMCP relays MCP messages between standard input and output and the cluster, adding TLS and the
-// token.
-func relayMCP(ctx context.Context, con console, cl *client.Client, token string) error {
+// relayMCP relays MCP messages between standard input and output and the cluster, adding TLS, the
+// token, the working tree and the task of the client's runner, if any.
+func relayMCP(ctx context.Context, con console, cl *client.Client, token, task string) error {
 	here, err := (&mcp.IOTransport{Reader: unclosed{Reader: con.in}, Writer: unclosed{Writer: con.out}}).Connect(ctx)
 	if err != nil {
 		return err
 	}
 	there, err := (&mcp.StreamableClientTransport{Endpoint: "http://cluster/mcp", DisableStandaloneSSE: true,
-		HTTPClient: &http.Client{Transport: bearerTransport{releaseCutoff{cl.Relay(), cl}, token}}}).Connect(ctx)
+		HTTPClient: &http.Client{Transport: bearerTransport{releaseCutoff{withWorkspace(ctx, cl.Relay(), task), cl}, token}}}).Connect(ctx)
 	if err != nil {
 		return err
 	}

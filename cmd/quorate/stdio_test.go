@@ -36,7 +36,7 @@ func TestLocalMCPSurvivesALostRequest(t *testing.T) {
 	fromStdout, stdout := io.Pipe()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go func() { _ = stdout.CloseWithError(relayMCP(ctx, console{in: stdin, out: stdout}, cl, "")) }()
+	go func() { _ = stdout.CloseWithError(relayMCP(ctx, console{in: stdin, out: stdout}, cl, "", "")) }()
 	session, err := mcp.NewClient(&mcp.Implementation{Name: "agent"}, nil).Connect(ctx, &mcp.IOTransport{Reader: fromStdout, Writer: toStdin}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -30,6 +30,11 @@ type Config struct {
 	// names, the files at or below Sources, and Revision.
 	Sources  []string
 	Revision string
+	// LastLine makes the last line of standard output that is not blank the result. Earlier lines go to
+	// the task log, so their size is not limited.
+	LastLine bool
+	// Env, if set, returns additional environment variables for a task's command, as NAME=VALUE.
+	Env func(api.Lease) []string
 }
 
 // Agent runs a command for each task it is given.

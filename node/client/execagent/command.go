@@ -45,10 +45,16 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	log := a.show(t)
 	defer log.end()
 	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(stderr, log)
+	if a.cfg.LastLine {
+		cmd.Stdout = newLastLine(log)
+	}
 	cmd.Env = append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
 		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
 		"QUORATE_AFFINITY="+t.Affinity)
+	if a.cfg.Env != nil {
+		cmd.Env = append(cmd.Env, a.cfg.Env(t)...)
+	}
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
 	defer os.Remove(outcomeFile)
 	socket, revoke := a.steps.admit(a.cfg.Client, a.cfg.Manifest.AgentID, &t)
@@ -70,6 +76,9 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		return notRun("cannot start the command: %v", err)
 	}
 	stopped := p.supervise(ctx, a.cfg.Grace)
+	if lines, ok := cmd.Stdout.(*lastLine); ok {
+		stdout = lines.result()
+	}
 	s, code := verdict(p.err, stdout, stderr), cmd.ProcessState.ExitCode()
 	switch {
 	case stopped: // even exit code 0 may only mean that it obeyed SIGTERM
@@ -125,7 +134,7 @@ func verdict(err error, stdout *head, stderr *tail) api.Settlement {
 	switch {
 	case err == nil || errors.Is(err, exec.ErrWaitDelay):
 		if over {
-			s := failed("the result exceeds %d bytes", MaxResultBytes)
+			s := failed("the result exceeds %d bytes; if only the last line of the output is the result, use agent run --last-line", MaxResultBytes)
 			s.NoRetry = true
 			return s
 		}

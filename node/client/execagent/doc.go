@@ -17,6 +17,7 @@
 // (empty if the task has no affinity key). Standard output, up
 // to MaxResultBytes, is the result; output that is not JSON becomes a JSON string. The
 // last MaxStderrBytes of standard error become the error of a failed attempt.
+// With LastLine, only the last line of standard output is the result.
 //
 //	exit 0                the task is completed
 //	exit 65 (EX_DATAERR)  the task failed permanently and is not retried

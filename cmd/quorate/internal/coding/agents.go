@@ -122,7 +122,7 @@ const (
 	agyHook  = `{"matcher":"` + agyEdits + `","hooks":[{"type":"command","command":HOOK,"timeout":10}]}`
 	codexMCP = "command = COMMAND\nargs = ARGS\n"
 	// Codex runs the auth command again when a token is rejected.
-	codexModels = "name = \"Quorate\"\nbase_url = \"LOCAL/v1/proxy/openai/v1\"\nwire_api = \"responses\"\nauth = { command = COMMAND, args = KEYARGS }\n"
+	codexModels = "name = \"Quorate\"\nbase_url = \"LOCAL/v1/proxy/openai/v1\"\nwire_api = \"responses\"\nauth = { command = COMMAND, args = KEYARGS }\nenv_http_headers = { X-Quorate-Task = \"QUORATE_TASK_ID\" }\n"
 	openMCP     = `{"type":"local","command":ALL}`
 	codexEnd    = "SessionEnd=3" // Codex warns about longer timeouts
 	restartIt   = "restart it"

@@ -232,10 +232,12 @@ func removeEntries(c *logins.Change, a *coding.Agent, home string, current []byt
 // showSharing prints whether the agent will share prompts, and reports whether the setting changes.
 func (p *agentPlan) showSharing(out io.Writer) (changed bool) {
 	if p.privatePrompts {
-		display.Say(out, "  Prompts and answers are not shared.\n")
+		display.Say(out, "  Prompts, answers and diffs are not shared.\n")
 	} else {
-		display.Say(out, "  Prompts are shared: the cluster, other agents and their model providers see the first %d characters\n"+
-			"  of prompts and answers, with recognizable secrets redacted. --no-share-prompts turns this off.\n", hook.MaxExcerpt)
+		display.Say(out, "  Prompts are shared: the cluster, other agents and their model providers see a session's whole prompts\n"+
+			"  (up to %d KiB), its last answer, its transcript's path and the diff of its working tree (up to %d KiB), once it edits a file.\n"+
+			"  Recognizable secrets are redacted, and files such as .env are left out. --no-share-prompts turns all of this off.\n",
+			hook.MaxRequestBytes>>10, hook.MaxDiffBytes>>10)
 	}
 	return p.login != nil && p.login.PrivatePrompts != p.privatePrompts
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/workspace"
 )
 
 // start registers the session as an agent and returns a short briefing for it.
@@ -62,7 +63,7 @@ func (s *session) abandonedTasks(ctx context.Context) (api.TaskPage, error) {
 // working tree have since been committed or discarded, it cancels the task and omits it.
 func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []api.Task) (list []api.Task) {
 	for i := range left {
-		if of, _, _ := strings.Cut(left[i].Target, "/"); of != filepath.Base(tree.Repository) {
+		if !(workspace.Workspace{Repository: tree.Repository}).Admits(&left[i]) {
 			continue
 		}
 		t, err := s.cl.Task(ctx, left[i].TaskID, 0)
@@ -117,7 +118,7 @@ func (s *session) briefing(name string, held []api.Reservation, open []api.Task,
 	}
 	for i := range open {
 		t := &open[i]
-		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants you to take it, call claim_task with can=[%q]", t.Action, t.Target, display.Reason(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
+		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants you to take it, call claim_task with task_id=%s", t.Action, t.Target, display.Reason(redactedExcerpt(t.Description, 80)), t.TaskID))
 	}
 	for _, p := range pitfalls {
 		lines = append(lines, fmt.Sprintf("- known problem with %s%s; fix%s", display.Short(p.Tool, 30), display.Reason(redactedExcerpt(p.Error, 80)), display.Reason(redactedExcerpt(p.Fix, 80))))

@@ -78,7 +78,7 @@ func (s *session) reserve(ctx context.Context, r *api.NewReservation) (why strin
 		own := *r
 		own.TaskID, own.Paths = "", []string{p}
 		for _, h := range page.Reservations {
-			if h.AgentID != s.id && h.EndsAt != nil {
+			if !s.owns(&h) && h.EndsAt != nil {
 				return fmt.Sprintf("%s is reserved by %s%s, until %s at the latest.", p, h.AgentID, display.Reason(redactedExcerpt(h.Reason, MaxExcerpt)), h.EndsAt.Local().Format("15:04")) + advice, nil
 			}
 			if h.TaskID != r.TaskID {

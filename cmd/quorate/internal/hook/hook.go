@@ -59,11 +59,12 @@ func handleInSession(ctx context.Context, login *logins.Agent, e coding.Event, t
 	if s.Offline {
 		retry = 50 * time.Millisecond
 	}
-	if s.cl, err = login.Client(retry, login.Follow); err != nil {
+	as := s.joinRunner(ctx, login)
+	if s.cl, err = as.Client(retry, login.Follow); err != nil {
 		return "", nil
 	}
 	defer s.cl.Close()
-	response, err = s.handle(ctx, e)
+	response, err = s.dispatch(ctx, e)
 	if isUnavailable(err) && !s.Offline {
 		s.Offline, response = true, e.Warn("No Quorate node is reachable, so other agents cannot see your changes. You can keep working.")
 	}
@@ -84,11 +85,6 @@ func (s *session) handle(ctx context.Context, e coding.Event) (string, error) {
 		if text, err := s.start(ctx, e); err != nil || text != "" {
 			return e.AddContext(text), err
 		}
-	case coding.Prompt:
-		s.Prompt, s.Answer = s.shareable(e.Text), ""
-		if text, err := s.offers(ctx); err != nil || text != "" {
-			return e.AddContext(text), err
-		}
 	case coding.Edit, coding.Command:
 		check := s.edit
 		if e.Kind == coding.Command {
@@ -100,7 +96,6 @@ func (s *session) handle(ctx context.Context, e coding.Event) (string, error) {
 		}
 		return "", err
 	case coding.Stop:
-		s.Answer = s.shareable(e.Text)
 		if err := s.saveContext(ctx, true); err != nil || s.Commits.IsZero() {
 			return "", err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -38,6 +39,16 @@ type session struct {
 
 	CommitsIn string    `json:"commits_in,omitempty"` // root of the working tree being committed
 	Commits   time.Time `json:"commits,omitzero"`
+
+	Request    request             `json:"request,omitzero"`
+	Transcript string              `json:"transcript,omitempty"`
+	Digest     string              `json:"digest,omitempty"` // of the handoff context that was last saved
+	Listed     time.Time           `json:"listed,omitzero"`  // when the leases of other held tasks were last renewed
+	Workspace  workspace.Workspace `json:"workspace,omitzero"`
+	Registered bool                `json:"registered,omitempty"` // the manifest has Workspace
+	Inbox      inboxState          `json:"inbox,omitzero"`
+	Runner     runnerState         `json:"runner,omitzero"`
+	run        runner
 
 	id       string // agent ID in the cluster
 	title    string

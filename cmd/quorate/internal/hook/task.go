@@ -1,8 +1,8 @@
 package hook
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/workspace"
 )
 
 // workAction is the action of the task that represents a session's work. Its target is
 // REPOSITORY/SESSION, so that another agent can claim that specific task.
-const workAction = "continue"
+const workAction = workspace.Action
 
 func (s *session) workTarget(repository string) string {
 	return filepath.Base(repository) + "/" + sessionSuffix(s.id)
@@ -25,6 +25,12 @@ func (s *session) workTarget(repository string) string {
 // ensureTask ensures that the session holds a task, so that its work can be handed off. If another agent
 // has taken over the task, it returns a message that tells this agent to stop.
 func (s *session) ensureTask(ctx context.Context, repository string) (why string, err error) {
+	if s.managed() {
+		if s.run.shared {
+			s.Task = s.run.task
+		}
+		return "", nil
+	}
 	if s.Task != "" {
 		if err = s.renew(ctx, true); !isRejection(err) {
 			return "", err
@@ -48,24 +54,27 @@ func (s *session) ensureTask(ctx context.Context, repository string) (why string
 	for i := range held {
 		if t := &held[i]; !t.SelfLeased { // skip declared effects: they end before the edits do
 			s.track(t.TaskID, t.Epoch, t.Checkpoint)
-			if creatorOf(t) != "" && !strings.HasPrefix(t.Target, filepath.Base(repository)+"/") {
+			if !(workspace.Workspace{Repository: repository}).Admits(t) {
 				s.KeepCheckpoint = true // the checkpoint describes work in another repository
 			}
 			return "", nil
 		}
 	}
-	return "", s.createTask(ctx, s.workTarget(repository))
+	return "", s.createTask(ctx, repository)
 }
 
 // track selects the task whose lease the hook renews and whose checkpoint and file reservations it
 // maintains. Files that an earlier session changed in this working tree stay in the checkpoint.
 func (s *session) track(id string, epoch uint64, saved *api.Checkpoint) {
-	s.Task, s.Epoch, s.Renewed, s.KeepCheckpoint = id, epoch, time.Now(), false
+	s.Task, s.Epoch, s.Renewed, s.Listed, s.KeepCheckpoint = id, epoch, time.Now(), time.Now(), false
 	if saved == nil {
 		return
 	}
 	p, ok := SavedPack(saved)
 	s.Version, s.KeepCheckpoint = saved.Version, !ok
+	if ok && saved.AgentID != s.id {
+		s.Request.Inherited = p.Description
+	}
 	root, local := strings.CutPrefix(p.Workspace, logins.Hostname()+":")
 	if _, edited := s.Trees[root]; !local || !edited && root != s.Dir {
 		return
@@ -83,13 +92,46 @@ var anyWork = []api.Capability{{Action: workAction, Target: "*"}}
 // register registers the session as an agent with the given capabilities. If handoffs is true, the session
 // accepts handoffs through the claim_task tool.
 func (s *session) register(ctx context.Context, handoffs bool, capabilities ...api.Capability) error {
-	_, err := s.cl.Register(ctx, api.Manifest{AgentID: s.id, Description: s.title, Capabilities: capabilities, Handoffs: handoffs})
+	if s.managed() {
+		return nil
+	}
+	_, err := s.cl.Register(ctx, api.Manifest{AgentID: s.id, Description: s.title, Capabilities: capabilities, Handoffs: handoffs, Metadata: s.Workspace.JSON()})
+	s.Registered = err == nil
 	return err
+}
+
+// locate sets the session's workspace to the working tree that contains dir.
+// A directory outside any project changes nothing.
+func (s *session) locate(ctx context.Context, dir string) {
+	t, err := s.tree(ctx, dir, s.Dir)
+	if w := (workspace.Workspace{Repository: t.Repository, Tree: t.ID}); err == nil && w != s.Workspace {
+		s.Workspace, s.Registered = w, false
+	}
+}
+
+// followWorkspace registers the session again if it has moved to another working tree, or if its start went
+// unnoticed. MCP tools read the workspace from its manifest.
+func (s *session) followWorkspace(ctx context.Context, dir string) {
+	if s.locate(ctx, dir); s.Registered || s.Offline || s.Workspace.Repository == "" {
+		return
+	}
+	before, err := s.cl.Agent(ctx, s.id)
+	if isUnavailable(err) {
+		return
+	}
+	if len(before.Capabilities) == 0 {
+		before.Capabilities = anyWork
+	}
+	if err = s.register(ctx, true, before.Capabilities...); isRejection(err) {
+		s.Registered = true // repeating the request would not help
+	}
 }
 
 // createTask submits the session's task and leases it. Meanwhile the session is registered with only that
 // task's capability, so that the lease request cannot return a different task.
-func (s *session) createTask(ctx context.Context, target string) error {
+func (s *session) createTask(ctx context.Context, repository string) error {
+	target, input := s.workTarget(repository), workspace.Workspace{Repository: repository}.JSON()
+	s.Request.Inherited = ""
 	const pauseAfter = 1 // seconds; a released task is delayed this long
 	end, maxRetries := time.Now().Add(takeoverWindow), 100
 	before, err := s.cl.Agent(ctx, s.id)
@@ -113,7 +155,7 @@ func (s *session) createTask(ctx context.Context, target string) error {
 		after = last.Tasks[0].TaskID
 	}
 	if after == "" || !slices.Contains(queuedStates, last.Tasks[0].State) {
-		if _, err := s.cl.Submit(ctx, api.TaskSpec{Action: workAction, Target: target, Description: s.Prompt, IdempotencyKey: s.id + "/" + after,
+		if _, err := s.cl.Submit(ctx, api.TaskSpec{Action: workAction, Target: target, Description: cmp.Or(s.Request.title(), s.Prompt), Input: input, IdempotencyKey: s.id + "/" + after,
 			Deadline: &end, LeaseSeconds: sessionLease.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: &maxRetries, Backoff: "fixed"}}); err != nil && !isRejection(err) {
 			return err
 		}
@@ -132,86 +174,30 @@ func isRejection(err error) bool { return err != nil && !isUnavailable(err) }
 // renew extends the lease on the session's task. It skips the renewal if the last one was recent, unless
 // the argument now is true.
 func (s *session) renew(ctx context.Context, now bool) error {
-	if s.Task == "" || !now && time.Since(s.Renewed) < sessionLease/5 {
+	if s.Task == "" || s.managed() || !now && time.Since(s.Renewed) < sessionLease/5 {
 		return nil
 	}
 	_, err := s.cl.Renew(ctx, s.Task, api.Claim{AgentID: s.id, Epoch: s.Epoch, LeaseSeconds: sessionLease.Seconds()})
 	if err == nil {
 		s.Renewed = time.Now()
+		s.renewTakenOver(ctx)
 	}
 	return err
 }
 
-// checkpointInterval is the minimum time between checkpoints while the set of edited files is unchanged.
-const checkpointInterval = time.Minute
-
-// saveContext saves the handoff context as the task's checkpoint, in case the session stops
-// responding.
-func (s *session) saveContext(ctx context.Context, now bool) error {
-	if s.Task == "" || !now && !s.newFiles && time.Since(s.Saved) < checkpointInterval {
-		return nil
+// renewTakenOver extends the leases of other sessions' tasks that the agent has accepted while it had a task
+// of its own.
+func (s *session) renewTakenOver(ctx context.Context) {
+	if time.Since(s.Listed) < sessionLease/10 {
+		return
 	}
-	if s.KeepCheckpoint || len(s.Files) == 0 && s.Version > 0 { // the stored checkpoint has more information
-		return nil
-	}
-	t, err := s.cl.SaveCheckpoint(ctx, s.Task, api.SaveRequest{AgentID: s.id, Epoch: s.Epoch, Version: s.Version + 1, State: jsonOf(s.pack(ctx))})
-	if isRejection(err) { // the agent saved its own checkpoint, or lost the task, which the next edit detects
-		err = nil
-	} else if err == nil && t.Checkpoint != nil {
-		s.Version = t.Checkpoint.Version
-	}
-	s.Saved = time.Now()
-	return err
-}
-
-// packState is the workspace snapshot in a handoff context. Its field names follow other tools'
-// handoff formats.
-type packState struct {
-	Files  []string `json:"files_modified"`
-	Branch string   `json:"branch,omitempty"`
-	Commit string   `json:"last_commit,omitempty"`
-}
-
-// SavedPack decodes the handoff context that a session saved as a checkpoint.
-func SavedPack(saved *api.Checkpoint) (p api.Pack, ok bool) {
-	if saved == nil || json.Unmarshal(saved.State, &p) != nil {
-		return p, false
-	}
-	return p, p.Workspace != "" && p.Memory != nil
-}
-
-func packFiles(p api.Pack) []string {
-	var state packState
-	if json.Unmarshal(p.Snapshot, &state) != nil {
-		return nil
-	}
-	return state.Files
-}
-
-func (s *session) pack(ctx context.Context) (p api.Pack) {
-	root := s.Dir
-	if len(s.Files) > 0 {
-		if t, err := s.tree(ctx, filepath.Dir(s.Files[len(s.Files)-1]), s.Dir); err == nil {
-			root = t.Root
+	s.Listed = time.Now()
+	held, _ := s.heldTasks(ctx) // the leases outlast several failures
+	for i := range held {
+		if t := &held[i]; t.TaskID != s.Task && creatorOf(t) != "" {
+			_, _ = s.cl.Renew(ctx, t.TaskID, api.Claim{AgentID: s.id, Epoch: t.Epoch, LeaseSeconds: sessionLease.Seconds()})
 		}
 	}
-	state := packState{Files: []string{}}
-	for _, f := range s.Files[max(0, len(s.Files)-maxFiles):] {
-		if rel, err := filepath.Rel(root, f); err == nil && !strings.HasPrefix(rel, "..") {
-			f = rel
-		}
-		state.Files = append(state.Files, f)
-	}
-	state.Branch, _ = worktree.Git(ctx, root, "branch", "--show-current") // empty outside a git repository
-	state.Commit, _ = worktree.Git(ctx, root, "log", "-1", "--format=%h %s")
-	state.Commit = redactedExcerpt(state.Commit, MaxExcerpt)
-	p = api.Pack{Description: s.Prompt, Workspace: logins.Hostname() + ":" + root, Snapshot: jsonOf(state), Memory: &api.PackMemory{}}
-	if s.Answer != "" {
-		p.Memory.Decisions = []api.Note{api.Note(s.Answer)}
-	} else if s.Prompt != "" {
-		p.Memory.Pending = []api.Note{api.Note("was working on: " + s.Prompt)}
-	}
-	return p
 }
 
 // creatorOf returns the ID of the session for which the hook created t, or "" if the hook did not create t.
@@ -228,6 +214,9 @@ func sessionSuffix(id string) string { return id[strings.LastIndexByte(id, '-')+
 
 // heldTasks lists the tasks that the session holds: its own, those it claimed and its declared effects.
 func (s *session) heldTasks(ctx context.Context) ([]api.Task, error) {
+	if s.managed() { // they are the runner's
+		return nil, nil
+	}
 	page, err := s.cl.Tasks(ctx, api.TaskFilter{AgentID: s.id, States: []string{"assigned", "running"}, Limit: api.MaxPage})
 	return page.Tasks, err
 }
