@@ -45,8 +45,10 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	log := a.show(t)
 	defer log.end()
 	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(stderr, log)
+	var lines *lastLine
 	if a.cfg.LastLine {
-		cmd.Stdout = newLastLine(log)
+		lines = newLastLine(log)
+		cmd.Stdout = lines
 	}
 	cmd.Env = append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
@@ -76,7 +78,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		return notRun("cannot start the command: %v", err)
 	}
 	stopped := p.supervise(ctx, a.cfg.Grace)
-	if lines, ok := cmd.Stdout.(*lastLine); ok {
+	if lines != nil {
 		stdout = lines.result()
 	}
 	s, code := verdict(p.err, stdout, stderr), cmd.ProcessState.ExitCode()
