@@ -20,7 +20,7 @@ type State struct {
 
 	Request    string    `json:"request,omitempty"`         // the prompts, if a summary has replaced them as the description
 	Transcript string    `json:"transcript_path,omitempty"` // on the host of the workspace
-	Restore    string    `json:"snapshot,omitempty"`        // ID of the uncommitted files for quorate hook restore
+	Ref        string    `json:"snapshot_ref,omitempty"`    // git ref with the exact uncommitted files, in the repository of the workspace
 	Captured   time.Time `json:"captured_at,omitzero"`      // time of Diff; zero if sharing is off
 	Omitted    []string  `json:"diff_omits,omitempty"`      // changed files that are not in Diff, each with the reason
 	Diff       string    `json:"diff,omitempty"`            // uncommitted changes, as a patch against Commit

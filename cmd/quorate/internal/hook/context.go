@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/cmd/quorate/internal/snapshot"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
@@ -42,7 +43,7 @@ func (s *session) saveContext(ctx context.Context, now bool) error {
 		return ctx.Err()
 	}
 	if s.sharesPrompts {
-		addDiff(&p, &state, changes)
+		addDiff(ctx, &p, &state, changes)
 	}
 	p.Snapshot = state.JSON()
 	save := api.SaveRequest{AgentID: s.id, Epoch: s.Epoch, Version: s.Version + 1, State: jsonOf(p)}
@@ -145,10 +146,15 @@ func editedInSessions(root string) func(name string) bool {
 	}
 }
 
-// addDiff puts as many changes into state as the rest of the context leaves room for.
-func addDiff(p *api.Pack, state *workspace.State, changes []change) {
+// addDiff puts as many changes into state as the rest of the context leaves room for, and names the
+// snapshot that has all of them.
+func addDiff(ctx context.Context, p *api.Pack, state *workspace.State, changes []change) {
 	const omittedBytes = maxOmitted * 160
-	state.Diff, state.Omitted, state.Captured = "", nil, time.Now().UTC()
+	state.Diff, state.Omitted, state.Ref, state.Captured = "", nil, "", time.Now().UTC()
+	if len(changes) > 0 {
+		saved, _ := snapshot.Save(ctx, strings.TrimPrefix(p.Workspace, logins.Hostname()+":"), "handoff context") // the diff does not depend on it
+		state.Ref = saved.Ref
+	}
 	p.Snapshot = state.JSON()
 	state.Diff, state.Omitted = renderDiff(changes, min(MaxDiffBytes, maxContextBytes-omittedBytes-len(jsonOf(p))))
 }
@@ -165,7 +171,7 @@ func Refresh(ctx context.Context, p api.Pack) api.Pack {
 	if len(changes) == 1 && changes[0].name == "all files" { // the tree is gone
 		return p
 	}
-	addDiff(&p, &state, changes)
+	addDiff(ctx, &p, &state, changes)
 	p.Snapshot = state.JSON()
 	return p
 }

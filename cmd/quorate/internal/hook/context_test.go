@@ -24,7 +24,7 @@ func TestRequestKeepsTheFirstAndNewestPrompts(t *testing.T) {
 		r := request{Inherited: "inherited"}
 		r.add(first)
 		for i := range 20 {
-			r.add(fmt.Sprint("number ", i, strings.Repeat(" word", 400)))
+			r.add(fmt.Sprint("number ", i, strings.Repeat(" <>", 140)))
 		}
 		got := r.String()
 		if encodedLen(got) > MaxRequestBytes+promptOverhead || !strings.Contains(got, "\nfirst") || !strings.Contains(got, "[cut: prompts 2 to ") ||

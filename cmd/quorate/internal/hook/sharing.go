@@ -28,7 +28,10 @@ func redactedExcerpt(s string, n int) string {
 func redactedHead(s string, n int) (head string, cut int) {
 	head = s
 	if len(s) > n { // cut at a word boundary, because a truncated secret would not be recognized
-		at := strings.LastIndexFunc(s[:n], func(r rune) bool { return r <= ' ' || r > unicode.MaxASCII && r != utf8.RuneError })
+		at := strings.LastIndexAny(s[:n], " \t\r\n")
+		if at < n/2 { // some scripts have no spaces
+			at = max(at, strings.LastIndexFunc(s[:n], func(r rune) bool { return r > unicode.MaxLatin1 && r != utf8.RuneError }))
+		}
 		head = s[:max(0, at)]
 	}
 	return strings.ToValidUTF8(text.Redact(head), "\uFFFD"), len(s) - len(head)

@@ -47,7 +47,7 @@ func (s *server) locate(ctx context.Context, in *reserveArgs) (workspace.Workspa
 
 // nextAfterTakeover tells a model how to use the context of a coding agent's session.
 const nextAfterTakeover = "continue this work. If workspace_path is your working tree, the changes are already there. " +
-	"If not, apply state_snapshot.diff, or copy the files from that tree if you can read it: the diff has secrets redacted and lacks diff_omits"
+	"If not, apply state_snapshot.diff. It has secrets redacted and lacks diff_omits; in a worktree of the same clone, `git show SNAPSHOT_REF:PATH` prints the exact file"
 
 // combineContext merges a hook's checkpoint into the handoff context, so that the model reads the request and
 // the diff once, in their newest version.
