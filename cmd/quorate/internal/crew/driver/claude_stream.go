@@ -117,7 +117,7 @@ func (s *claudeStream) parse(line []byte) bool {
 		}
 		s.retrying(errorStatus(l.RetryCode, l.Error), fmt.Sprintf("the request failed with status %d (%s)", l.RetryCode, l.Error), at)
 	case l.Type == "rate_limit_event" && l.Limit.Status == "rejected" && !l.Limit.IsUsingOverage:
-		s.out.ResetsAt = plausibleReset(time.Unix(int64(min(l.Limit.ResetsAt, 1e12)), 0), time.Now())
+		s.limitEnds = plausibleReset(time.Unix(int64(min(l.Limit.ResetsAt, 1e12)), 0), time.Now())
 		s.fail(Limited, "the usage limit was reached")
 		s.giveUpAt = time.Now().Add(limitWait)
 	case l.Type == "stream_event" && l.Event.Type == "message_start":
@@ -208,7 +208,7 @@ func (s *claudeStream) poll() {
 	if s.out.Status != Limited {
 		s.giveUpAt = time.Time{}
 	} else if !s.giveUpAt.IsZero() && time.Now().After(s.giveUpAt) {
-		s.stop()
+		s.giveUp()
 	}
 }
 

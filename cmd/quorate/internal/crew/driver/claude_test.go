@@ -8,7 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
 )
 
 const (
@@ -71,6 +74,8 @@ func TestClaudeEndings(t *testing.T) {
 		"limit in prose":   {failure(`"result":"You've hit your weekly limit, resets in 3h"`), Limited, "weekly", 3 * time.Hour},
 		"limit on stderr":  {"echo 'Usage limit reached. Try again in 5 minutes' >&2; exit 1", Limited, "Usage", 5 * time.Minute},
 		"sleeps on limit":  {printLines(`{"type":"system","subtype":"api_retry","retry_delay_ms":7200000,"error_status":429}`) + sleepForever, Limited, "429", 2 * time.Hour},
+		"retried in vain":  {printLines(`{"type":"system","subtype":"api_retry","retry_delay_ms":5,"error_status":429}`) + failure(`"api_error_status":429`), Limited, "429", 0},
+		"killed":           {"echo MCP server: Unauthorized >&2; kill -9 $$", Failed, "killed", 0},
 		"retries bad key":  {printLines(claudeBadKey, claudeBadKey, claudeBadKey) + sleepForever, Unauthorized, "401", 0},
 		"logged out":       {failure(`"result":"Not logged in · Please run /login"`), Unauthorized, "/login", 0},
 		"forgotten":        {failure(`"errors":["No conversation found with session ID: c1"]`), Forgotten, "c1", 0},
@@ -134,6 +139,29 @@ func TestClaudeChargesEachTurnOnce(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", title, got, c.want)
 		}
 	}
+}
+
+func TestClaudeThatDoesNotExit(t *testing.T) {
+	s := newClaudeStream(t.Context(), Turn{}, nil)
+	s.parse([]byte(claudeSuccess))
+	if out := s.conclude(proc.ErrSilent, s.total(), ""); out.Status != Finished {
+		t.Errorf("silent after its result: %+v", out)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s, stopped := newClaudeStream(t.Context(), Turn{}, nil), false
+		s.stop = func() { stopped = true }
+		s.parse([]byte(`{"type":"rate_limit_event","rate_limit_info":{"status":"rejected"}}`))
+		for _, want := range []bool{false, true} {
+			time.Sleep(limitWait * 2 / 3) // virtual time
+			if s.poll(); stopped != want {
+				t.Errorf("stopped = %v, want %v", stopped, want)
+			}
+		}
+		s.parse([]byte(`{"type":"result","is_error":true,"api_error_status":500}`))
+		if out := s.conclude(errGaveUp, s.total(), ""); out.Status != Limited {
+			t.Errorf("silent after a limit: %+v", out)
+		}
+	})
 }
 
 func TestClaudeIsStopped(t *testing.T) {

@@ -62,7 +62,10 @@ func (s *codexStream) parse(line []byte) bool {
 		}
 	case "turn.failed":
 		text := cmp.Or(l.Error.Message, s.out.Reason)
-		s.fail(errorStatus(0, text), text)
+		status, earlier := errorStatus(0, text), s.out.ResetsAt
+		if s.fail(status, text); s.out.ResetsAt.IsZero() && earlier.After(time.Now()) {
+			s.out.ResetsAt = earlier // from the preceding error line
+		}
 		s.ended = true
 	case "turn.completed":
 		s.progress()

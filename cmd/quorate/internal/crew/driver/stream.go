@@ -44,13 +44,15 @@ type stream struct {
 	Turn
 	program string
 	events  eventSink
-	stop    func() // ends the process, whose outcome is then out
+	stop    func() // ends the process
 
 	// out is the outcome if the agent stopped now. Its Status is Finished only if ended is set.
 	out        Outcome
 	ended      bool // the agent's final line was read, and no work followed it
 	worked     bool // the model has responded
 	rejections int
+	limitEnds  time.Time // from an event about the limit itself
+	gaveUp     Outcome   // out at the time of giveUp; the agent may report the signal as another error
 }
 
 // errGaveUp is the cause with which a driver stops an agent that would only wait.
@@ -74,7 +76,7 @@ func (s *stream) run(ctx context.Context, args []string, p streamParser) Outcome
 		mu.Lock()
 		defer mu.Unlock()
 		if !p.parse(line) && line[0] != '{' {
-			_, _ = fmt.Fprintf(&plain, "%s\n", line)
+			_, _ = plain.Write(append(line, '\n'))
 		}
 	}}
 	exited := make(chan error, 1)
@@ -100,11 +102,13 @@ func (s *stream) run(ctx context.Context, args []string, p streamParser) Outcome
 // conclude combines the stream with the way in which the process ended, and with its other output.
 func (s *stream) conclude(err error, usage Usage, other string) Outcome {
 	out, last := s.out, errorLine(other)
-	_, crashed := errors.AsType[*exec.ExitError](err)
+	exit, crashed := errors.AsType[*exec.ExitError](err)
 	_, missing := errors.AsType[*exec.Error](err)
 	silent := errors.Is(err, proc.ErrSilent)
 	switch {
-	case errors.Is(err, errGaveUp):
+	case s.gaveUp.Status != Failed && out.Status != Finished:
+		out.Status, out.Reason, out.ResetsAt = s.gaveUp.Status, s.gaveUp.Reason, s.gaveUp.ResetsAt
+	case errors.Is(err, errGaveUp): // it recovered in time
 	case err != nil && !crashed && !silent: // cancelled, or not started
 		out.Status, out.Reason = Failed, fmt.Sprintf("%s: %v", s.program, err)
 	case out.Status == Finished && crashed:
@@ -116,7 +120,9 @@ func (s *stream) conclude(err error, usage Usage, other string) Outcome {
 	case silent:
 		out.Reason = joinReason(fmt.Sprintf("%s: %v", s.program, err), out.Reason)
 	default:
-		out.Status = errorStatus(0, last)
+		if !crashed || exit.Exited() { // the last words of a killed process are not its reason
+			out.Status = errorStatus(0, last)
+		}
 		out.Reason = joinReason(fmt.Sprintf("%s ended without a result (%v)", s.program, cmp.Or(err, errors.New("exit status 0"))), cmp.Or(out.Reason, last))
 		out.ResetsAt = resetTime(last, time.Now())
 	}
@@ -159,7 +165,7 @@ func (s *stream) setConversation(id string) {
 // progress records a model response, which makes earlier errors and endings obsolete.
 func (s *stream) progress() {
 	s.worked, s.ended, s.rejections = true, false, 0
-	s.out.Status, s.out.Reason, s.out.ResetsAt = Failed, "", time.Time{}
+	s.out.Status, s.out.Reason, s.limitEnds = Failed, "", time.Time{}
 }
 
 func (s *stream) say(text string) {
@@ -186,21 +192,28 @@ func (s *stream) deny(call string) {
 // fail records an error. The turn ends with it, unless the agent recovers.
 func (s *stream) fail(status Status, text string) {
 	s.out.Status, s.out.Reason = status, cmp.Or(shortLine(text), s.program+" reported an error")
-	if s.out.ResetsAt.IsZero() {
-		s.out.ResetsAt = resetTime(text, time.Now())
-	}
+	s.out.ResetsAt = cmp.Or(s.limitEnds, resetTime(text, time.Now()))
 }
 
 // retrying records an error that the agent may retry at a given time, which is zero if unknown. It stops
 // an agent that would hold its slot in vain.
 func (s *stream) retrying(status Status, text string, at time.Time) {
-	s.out.ResetsAt = at
-	s.fail(status, text)
+	if s.fail(status, text); at.After(s.out.ResetsAt) {
+		s.out.ResetsAt = at
+	}
 	s.events.log(s.out.Reason)
 	if s.rejections++; status != Unauthorized {
 		s.rejections = 0
 	}
 	if s.rejections >= maxRejections || status != Failed && time.Until(s.out.ResetsAt) >= maxRetryWait {
-		s.stop()
+		s.giveUp()
 	}
+}
+
+// giveUp stops the agent, and keeps the current error as the outcome.
+func (s *stream) giveUp() {
+	if s.gaveUp.Status == Failed {
+		s.gaveUp = s.out
+	}
+	s.stop()
 }

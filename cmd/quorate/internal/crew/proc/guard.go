@@ -1,10 +1,10 @@
 package proc
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"strconv"
 )
 
 // guardScript reads a process group ID and waits for EOF, which means that the runner has died. It
@@ -39,7 +39,7 @@ func startGuard(marker string) (*guard, error) {
 }
 
 func (g *guard) watch(group int) {
-	_, _ = fmt.Fprintln(g.hold, group) // fails only if the guard was killed
+	_, _ = io.WriteString(g.hold, strconv.Itoa(group)+"\n") // fails only if the guard was killed
 }
 
 // stop ends the guard without running its cleanup.
