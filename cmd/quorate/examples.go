@@ -44,7 +44,9 @@ var examples = map[string][]string{
 
 	"crew run":    {"quorate crew run --agents claude=3,codex=2 --test 'make test' --review codex --budget 40", "quorate crew run --command my-agent --test 'npm test' --setup 'npm ci' --until 07:00"},
 	"crew open":   {"quorate crew open TASK"},
-	"crew status": {"quorate crew status --json"},
+	"crew status": {"quorate crew status --watch", "quorate crew status --json"},
+	"crew add":    {"quorate crew add --file backlog.md", `quorate crew add "Round totals to cents" --after "$TASK"`},
+	"crew reply":  {`quorate crew reply "$TASK" "Use euros"`},
 
 	"task list": {"quorate task list --state awaiting_approval", "quorate task list --last 10"},
 	"task get":  {`quorate task get "$TASK" --json`},

@@ -165,7 +165,14 @@ func (s *screen) size() (columns, rows int) {
 	return columns, rows
 }
 
-func (s *screen) show(g *statusSnapshot) error {
+// A view renders itself as at most rows lines of the given width.
+type view interface {
+	lines(to io.Writer, columns, rows int, now time.Time) []string
+}
+
+func (s *screen) show(g *statusSnapshot) error { return s.draw(g) }
+
+func (s *screen) draw(g view) error {
 	var b bytes.Buffer
 	if !s.open {
 		s.open = true
@@ -185,7 +192,7 @@ func (s *screen) show(g *statusSnapshot) error {
 }
 
 // close restores the terminal and prints the final status.
-func (s *screen) close(g *statusSnapshot) {
+func (s *screen) close(g view) {
 	if !s.open {
 		return
 	}

@@ -69,6 +69,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 
 		"tasks/{id}/steps/{seq}": {"list_steps", (*visit).step},
 		"costs":                  {"list_costs", (*visit).costPage},
+		"crew":                   {"list_tasks", (*visit).crew},
 		"submit":                 {"submit", (*visit).submitForm},
 		"schedules":              {"list_schedules", (*visit).schedules},
 		"schedules/{id}":         {"get_schedule", (*visit).schedule},

@@ -169,7 +169,7 @@ func open(f *fake, d ops.Authenticator) http.Handler {
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",
 	"bulk?do=cancel", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
-	"submit", "costs", "costs?by=task&days=7", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
+	"submit", "crew", "costs", "costs?by=task&days=7", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
 
 var (
 	elements  = regexp.MustCompile(`(?i)<(script|img|iframe|object|embed|style|base)\b[^>]*>`)
@@ -211,7 +211,7 @@ func TestUserInputIsEscaped(t *testing.T) {
 func TestUnavailableIsNotShownAsEmpty(t *testing.T) {
 	h := open(&fake{state: "ready", down: true}, nil)
 	for path, want := range map[string]string{"": "Tasks awaiting approval could not be loaded", "tasks": "The list of tasks could not be loaded", "agents": "The list of agents could not be loaded",
-		"schedules": "Limits could not be loaded", "tasks/" + id + "?show=open": "The steps could not be loaded",
+		"crew": "The backlogs could not be loaded", "schedules": "Limits could not be loaded", "tasks/" + id + "?show=open": "The steps could not be loaded",
 		"reservations": "Handoffs could not be loaded", "cluster": "Cluster status could not be loaded", "tasks/" + id: "The records could not be loaded"} {
 		page := ask(h, "GET", Prefix+path, nil).Body.String()
 		if !strings.Contains(page, want) {

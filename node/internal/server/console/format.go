@@ -27,7 +27,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	read(read(read(base, "frame"), "parts"), "steps")
 	out := map[string]*template.Template{}
 	for _, name := range []string{"home", "tasks", "task", "agents", "agent", "reservations", "cluster", "problem", "signin", "again", "bulk",
-		"step", "submit", "schedules", "schedule", "costs"} {
+		"step", "submit", "schedules", "schedule", "costs", "crew"} {
 		out[name] = read(template.Must(base.Clone()), name)
 	}
 	return out

@@ -35,6 +35,7 @@ type frame struct {
 	Schedules    int
 	SchedulesErr *api.Error
 	Needs        needs
+	recentCrew   bool
 }
 
 // needs lists the items that need a person's attention.
@@ -65,7 +66,7 @@ type failure struct {
 
 const (
 	frameFor   = time.Second      // cache lifetime of a frame
-	doctorFor  = 10 * time.Second // cache lifetime of the doctor's report
+	doctorFor  = 10 * time.Second // cache lifetime of the doctor's report, and of recentCrew
 	maxFrames  = 64               // fleets with a cached frame
 	needShown  = 50               // items listed per category
 	stuckAfter = 10               // seconds that a task may wait without a capable agent
@@ -125,9 +126,10 @@ func (s *slot) load(v *visit) *frame {
 	var all contain.Group
 	all.Go(func() { f.Cluster, f.ClusterErr = load(v, health.ClusterOp, ops.None{}) })
 	if old := s.last; old != nil && time.Since(s.checked) < doctorFor {
-		f.Doctor, f.DoctorErr = old.Doctor, old.DoctorErr
+		f.Doctor, f.DoctorErr, f.recentCrew = old.Doctor, old.DoctorErr, old.recentCrew
 	} else {
 		s.checked = time.Now()
+		all.Go(func() { f.recentCrew = recentCrew(v) })
 		all.Go(func() {
 			f.Doctor, f.DoctorErr = part(v, &health.DoctorOp.Operation, func(ctx context.Context) (api.Doctor, error) {
 				return health.DoctorOp.Call(api.WithStale(ctx), v.table, ops.None{})

@@ -1,6 +1,7 @@
-// Package board is a person's side of a crew: it names a repository's backlog, reads its tasks and
-// prints the report.
+// Package board is a person's side of a crew: it names a repository's backlog, parses backlog files,
+// adds tasks, answers their questions and prints the report.
 //
 // [backlog.ItemOf] decides the status of a task. Text from tasks and agents is untrusted, and is
-// escaped before it reaches a terminal.
+// escaped before it reaches a terminal. [Parse] drops no text without listing it, and [Add] may be repeated:
+// the idempotency key of a task is a digest of its text.
 package board

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/api/text"
 )
@@ -46,26 +47,26 @@ func Report(w io.Writer, items []backlog.Item) {
 		if len(list) == 0 {
 			continue
 		}
-		fmt.Fprintf(&b, "%s (%d)\n", s.title, len(list))
+		display.Say(&b, "%s (%d)\n", s.title, len(list))
 		costWidth := 0
 		for _, it := range list {
 			costWidth = max(costWidth, len(it.Cost.String()))
 		}
 		for _, it := range list {
-			fmt.Fprintf(&b, "  %s  %*s  %s\n", oneLine(it.TaskID), costWidth, it.Cost, oneLine(it.Title))
+			display.Say(&b, "  %s  %*s  %s\n", oneLine(it.TaskID), costWidth, it.Cost, oneLine(it.Title))
 			for _, line := range details(it) {
-				fmt.Fprintf(&b, "      %s\n", line)
+				display.Say(&b, "      %s\n", line)
 			}
 		}
 		b.WriteByte('\n')
 	}
-	_, _ = io.WriteString(w, b.String()+summary(items)+"\n") // there is nowhere to report a failure
+	_, _ = io.WriteString(w, b.String()+strings.Join(summary(items), " ")+"\n") // there is nowhere to report a failure
 }
 
-// summary returns the number of items in each section, and the total cost.
-func summary(items []backlog.Item) string {
+// summary returns two sentences: the number of items in each section, and the total cost.
+func summary(items []backlog.Item) []string {
 	if len(items) == 0 {
-		return "The backlog is empty. Add tasks with `quorate crew add`."
+		return []string{"The backlog is empty.", "Add tasks with `quorate crew add`."}
 	}
 	var counts []string
 	for _, s := range sections {
@@ -74,11 +75,11 @@ func summary(items []backlog.Item) string {
 		}
 	}
 	total := backlog.Total(items)
-	line := fmt.Sprintf("%s: %s. Total cost: %s", count(len(items), "task"), strings.Join(counts, ", "), total)
+	line := "Total cost: " + total.String()
 	if total.Unpriced > 0 {
 		line += " (" + count(total.Unpriced, "turn") + " without a price)"
 	}
-	return line + "."
+	return []string{count(len(items), "task") + ": " + strings.Join(counts, ", ") + ".", line + "."}
 }
 
 // details returns the escaped lines that follow an item's title.

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/node/client"
+)
+
+type crewAddCmd struct {
+	crewFlags `embed:""`
+	Text      *string  `arg:"" optional:"" help:"One task. Its first line is the title."`
+	File      string   `short:"f" env:"-" placeholder:"FILE" help:"Markdown or text file with tasks, or - for standard input."`
+	Split     string   `env:"-" enum:"auto,list,headings,lines" default:"auto" help:"What a task is in the file: auto, list (a list item), headings (a heading with its body) or lines."`
+	After     []string `env:"-" placeholder:"TASK" help:"Start only after these tasks are merged."`
+	Again     bool     `env:"-" help:"Add tasks even if identical ones were added before."`
+	DryRun    bool     `env:"-" help:"Show the tasks without adding them."`
+	JSON      bool     `name:"json" help:"Print JSON."`
+}
+
+func (*crewAddCmd) Help() string {
+	return `Only new tasks are added, so you can edit a file and add it again. "quorate help crew-backlog" describes the file.`
+}
+
+func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	name, err := c.name(ctx)
+	if err != nil {
+		return err
+	}
+	file, err := c.read(con)
+	if err != nil {
+		return usageError{err}
+	}
+	a, err := board.Add(ctx, cl, file, board.AddOptions{Fleet: c.Fleet, Backlog: name, Dir: ".", After: c.After, Again: c.Again, DryRun: c.DryRun})
+	switch {
+	case err != nil && len(a.Tasks) == 0:
+		return err
+	case c.JSON:
+		return errors.Join(err, printJSON(con.out, a))
+	}
+	if a.Print(con.out, con.err); err != nil && !c.Again {
+		say(con.err, "The other tasks were not added. Run the command again to add only those.\n")
+	}
+	return err
+}
+
+// read returns the tasks that the command line gives.
+func (c *crewAddCmd) read(con console) (board.File, error) {
+	switch {
+	case (c.Text == nil) == (c.File == ""):
+		return board.File{}, errors.New("give either the text of one task or --file FILE")
+	case c.Text == nil:
+		b, err := readText(con.in, c.File)
+		if err != nil {
+			return board.File{}, err
+		}
+		f, err := board.Parse(b, c.Split)
+		if err != nil && c.File == "-" {
+			return f, fmt.Errorf("standard input: %w", err)
+		} else if err != nil {
+			return f, fmt.Errorf("%s: %w", c.File, err)
+		}
+		return f, nil
+	case c.Split != board.SplitAuto:
+		return board.File{}, errors.New("--split applies only to --file")
+	}
+	text := strings.TrimSpace(*c.Text)
+	if st, err := os.Stat(text); text == "-" || err == nil && st.Mode().IsRegular() {
+		return board.File{}, fmt.Errorf("%s names a file, not a task; add its tasks with --file %[1]s", text)
+	}
+	if err := board.CheckText(text); err != nil {
+		return board.File{}, fmt.Errorf("the task %w", err)
+	}
+	return board.File{Entries: []board.Entry{{Text: text}}}, nil
+}
+
+type crewReplyCmd struct {
+	crewFlags `embed:""`
+	ID        string `arg:"" name:"task" help:"Task ID."`
+	Text      string `arg:"" help:"The answer, or - for standard input."`
+	byFlag    `embed:""`
+	JSON      bool `name:"json" help:"Print JSON."`
+}
+
+func (c *crewReplyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	text := c.Text
+	if text == "-" {
+		b, err := readText(con.in, text)
+		if err != nil {
+			return usageError{err}
+		}
+		text = strings.TrimSpace(string(b))
+	}
+	if err := board.CheckText(text); err != nil {
+		return usageError{fmt.Errorf("the answer %w", err)}
+	}
+	t, err := cl.Task(ctx, c.ID, 0)
+	if err != nil {
+		return err
+	}
+	if c.Backlog != "" && c.Backlog != t.Target || c.Fleet != "" && c.Fleet != t.FleetID {
+		return fmt.Errorf("task %s is in the backlog %s of the fleet %s; omit --backlog and --fleet to answer it", t.TaskID, t.Target, t.FleetID)
+	}
+	step, err := board.Reply(ctx, cl, t, text, c.byFlag.name())
+	if err != nil || c.JSON {
+		return asJSON(con, step, err)
+	}
+	return say(con.out, "answered %s; it continues in `quorate crew run`\n", t.TaskID)
+}

@@ -1,0 +1,215 @@
+package board
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
+)
+
+// KeyTrailer is the trailer of a task's commit that holds the task's idempotency key. It identifies a
+// merged item after retention has deleted its task.
+const KeyTrailer = "Quorate-Key"
+
+// submitInterval separates the creation times of tasks, which have a resolution of a millisecond and
+// order the report.
+const submitInterval = 2 * time.Millisecond
+
+// AddOptions says where and how to add tasks.
+type AddOptions struct {
+	Fleet, Backlog string
+	Dir            string   // a directory of the repository; outside one, only the cluster is searched for earlier tasks
+	After          []string // tasks that must be merged first
+	Again          bool     // add items that were added before
+	DryRun         bool
+}
+
+// Addition is the outcome of [Add].
+type Addition struct {
+	Backlog string    `json:"backlog"`
+	DryRun  bool      `json:"dry_run,omitempty"`
+	Split   string    `json:"split,omitempty"`
+	Tasks   []Added   `json:"tasks"`
+	Skipped []Skipped `json:"skipped"`
+}
+
+// Added is the outcome for one entry.
+type Added struct {
+	TaskID string `json:"task_id,omitempty"` // absent for a new task in a dry run, and if only Commit remains
+	Title  string `json:"title"`
+	Prompt string `json:"prompt"`
+	Line   int    `json:"line,omitempty"`
+	New    bool   `json:"new"`
+	Status string `json:"status,omitempty"` // of a task that was added before
+	Commit string `json:"commit,omitempty"`
+	// AfterIgnored reports that an earlier task lacks a requested dependency, which cannot be added.
+	AfterIgnored bool `json:"after_ignored,omitempty"`
+}
+
+// Add submits the entries that the backlog does not have yet. It submits them one at a time, because a
+// batch is spread over the shards and would be queued in their order. After an error, the result lists the
+// entries that came before it, and a repeated call adds the rest.
+func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition, error) {
+	out := Addition{Backlog: o.Backlog, DryRun: o.DryRun, Split: f.Split, Tasks: []Added{}, Skipped: append([]Skipped{}, f.Skipped...)}
+	if err := checkAfter(ctx, c, o.After); err != nil {
+		return out, err
+	}
+	merged, err := mergedKeys(ctx, o.Dir)
+	if err != nil {
+		return out, err
+	}
+	pace := time.NewTicker(submitInterval)
+	defer pace.Stop()
+	keys := keyring{backlog: o.Backlog, first: map[string]Entry{}}
+	for _, e := range f.Entries {
+		key, twin := keys.of(e)
+		if key == "" {
+			out.Skipped = append(out.Skipped, Skipped{Line: e.Line, LastLine: e.Line + strings.Count(e.Text, "\n"), Reason: fmt.Sprintf("same as line %d", twin), Text: e.Title()})
+			continue
+		}
+		a := Added{Title: e.Title(), Prompt: e.Prompt(), Line: e.Line}
+		if err := a.find(ctx, c, key, merged[key], &o); err != nil {
+			return out, err
+		}
+		if !a.New && o.Again {
+			a, key = Added{Title: a.Title, Prompt: a.Prompt, Line: a.Line, New: true}, key+":"+rand.Text()
+		}
+		if a.New && !o.DryRun {
+			spec := backlog.Spec(o.Backlog, a.Title, a.Prompt)
+			spec.FleetID, spec.After, spec.IdempotencyKey = o.Fleet, o.After, key
+			v, err := c.Submit(ctx, spec)
+			if err != nil {
+				return out, err
+			}
+			a.TaskID = v.TaskID
+			pace.Reset(submitInterval)
+			<-pace.C
+		}
+		out.Tasks = append(out.Tasks, a)
+	}
+	return out, nil
+}
+
+// find fills in the earlier task with the key, or else its commit, or else sets New.
+func (a *Added) find(ctx context.Context, c *client.Client, key, commit string, o *AddOptions) error {
+	page, err := c.Tasks(ctx, api.TaskFilter{FleetID: o.Fleet, IdempotencyKey: key})
+	switch {
+	case err != nil:
+		return err
+	case len(page.Tasks) > 0:
+		t := &page.Tasks[0]
+		a.TaskID, a.Status = t.TaskID, backlog.ItemOf(t).Status
+		a.AfterIgnored = slices.ContainsFunc(o.After, func(id string) bool { return id != t.TaskID && !slices.Contains(t.After, id) })
+	case commit != "":
+		a.Status, a.Commit = backlog.Merged, commit
+	default:
+		a.New = true
+	}
+	return nil
+}
+
+// checkAfter rejects dependencies that would make the new tasks fail at once.
+func checkAfter(ctx context.Context, c *client.Client, after []string) error {
+	for _, id := range after {
+		t, err := c.Task(ctx, id, 0)
+		if err != nil {
+			return err
+		}
+		if s := backlog.ItemOf(&t).Status; s == backlog.Failed || s == backlog.Cancelled {
+			return fmt.Errorf("--after %s: the task is %s, so no task can follow it; run `quorate task retry %[1]s` first", t.TaskID, t.State)
+		}
+	}
+	return nil
+}
+
+// keyring derives idempotency keys from the text of entries. An entry keeps its key when it is moved,
+// renumbered or wrapped, and when a heading above it is renamed.
+type keyring struct {
+	backlog string
+	first   map[string]Entry // by key
+}
+
+// of returns the entry's key, or else the line of an earlier entry with the same text and section.
+func (k *keyring) of(e Entry) (key string, twin int) {
+	for _, text := range []string{e.Text, e.Text + "\x00" + e.Section} {
+		words := norm.NFC.String(strings.Join(strings.Fields(text), " "))
+		key = fmt.Sprintf("crew:%.16x", sha256.Sum256([]byte(k.backlog+"\x00"+words)))
+		earlier, taken := k.first[key]
+		if !taken {
+			k.first[key] = e
+			return key, 0
+		}
+		if twin = earlier.Line; earlier.Section == e.Section {
+			break
+		}
+	}
+	return "", twin
+}
+
+// mergedKeys maps the keys of the tasks that are on a branch of the repository to their commits.
+func mergedKeys(ctx context.Context, dir string) (map[string]string, error) {
+	if _, err := commonDir(ctx, dir); err != nil {
+		return nil, ctx.Err() // --backlog needs no repository
+	}
+	log, err := worktree.Git(ctx, dir, "log", "--branches", "--remotes", "--no-show-signature", "--grep=^"+KeyTrailer+": ",
+		"--format=%H %(trailers:key="+KeyTrailer+",valueonly,separator=%x20)", "--")
+	if err != nil {
+		return nil, fmt.Errorf("cannot search the repository for merged tasks: %w", err)
+	}
+	commits := map[string]string{}
+	for line := range strings.Lines(log) {
+		commit, keys, _ := strings.Cut(line, " ")
+		for _, key := range strings.Fields(keys) {
+			commits[key] = commit
+		}
+	}
+	return commits, nil
+}
+
+// Print writes one line for each task to out. The skipped text and a summary go to notes.
+func (a *Addition) Print(out, notes io.Writer) {
+	added, verb := 0, "added"
+	if a.DryRun {
+		verb = "would add"
+	}
+	for _, t := range a.Tasks {
+		if t.New {
+			added++
+			display.Say(out, "%s  %s\n", strings.TrimSpace(verb+" "+oneLine(t.TaskID)), oneLine(t.Title))
+			continue
+		}
+		id, status := t.TaskID, statusWord(t.Status)
+		if id == "" {
+			id = fmt.Sprintf("as commit %.10s", t.Commit)
+		}
+		if t.AfterIgnored {
+			status += "; --after does not apply to it"
+		}
+		display.Say(out, "exists %s  %s (%s)\n", oneLine(id), oneLine(t.Title), status)
+	}
+	for _, s := range a.Skipped {
+		where := fmt.Sprintf("line %d", s.Line)
+		if s.LastLine > s.Line {
+			where = fmt.Sprintf("lines %d-%d", s.Line, s.LastLine)
+		}
+		display.Say(notes, "skipped %s (%s): %s\n", where, s.Reason, oneLine(s.Text))
+	}
+	display.Say(notes, "%s %s to the backlog %s%s.\n", strings.ToUpper(verb[:1])+verb[1:], count(added, "task"), oneLine(a.Backlog), splitNotes[a.Split])
+	if old := len(a.Tasks) - added; old > 0 {
+		display.Say(notes, "Already added: %s. Use --again to add an identical task, or `quorate task retry TASK` for a failed one.\n", count(old, "task"))
+	}
+}
+
+var splitNotes = map[string]string{SplitList: ", one per list item (see --split)", SplitHeadings: ", one per heading (see --split)", SplitLines: ", one per line (see --split)"}

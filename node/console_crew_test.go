@@ -1,0 +1,50 @@
+package node
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+)
+
+// The crew page keeps showing progress while a person types a reply, and then sends the reply.
+func TestCrewInABrowser(t *testing.T) {
+	t.Parallel()
+	b := startBrowser(t)
+	c := startSecureCluster(t, 1)
+	ctx, s := t.Context(), &scene{t, c.admin, map[string]string{}}
+	s.agent(researcher, "crew:shop")
+	begin := func(title string, state backlog.State) api.Lease {
+		spec := backlog.Spec("shop", title, title)
+		spec.LeaseSeconds = 3600
+		s.must(s.cl.Submit(ctx, spec))
+		l := s.begin(researcher)
+		saved, _ := json.Marshal(state)
+		s.must(s.cl.SaveCheckpoint(ctx, l.TaskID, api.SaveRequest{AgentID: researcher, Epoch: l.Epoch, State: saved}))
+		return l
+	}
+	asks := begin("Round totals", backlog.State{Phase: backlog.PhaseAsk, Question: "Which currency?", QuestionStep: "ask/1"})
+	s.save(asks, api.StepRequest{Name: "ask/1", Question: &api.Question{Text: "Which currency?"}})
+	s.must(s.cl.Suspend(ctx, asks.TaskID, api.SuspendRequest{AgentID: researcher, Epoch: asks.Epoch, Names: []string{"ask/1"}}))
+	works := begin("Add coupons", backlog.State{Agent: "codex", Cost: backlog.Cost{USD: 1.25}})
+
+	_, token := c.as(0, api.NewToken{Name: "ann", Roles: []string{api.RoleSubmitter}})
+	at := "https://" + c.nodes[0].APIAddr()
+	b.open(at + "/ui/crew")
+	b.await("the login form", "document.activeElement.name === 'token'")
+	b.press(token.Token, "Enter")
+	b.shows("#crew-needs", "Which currency?")
+	b.walk(at, []string{"/ui/crew"})
+
+	b.open(at + "/ui/crew")
+	b.fill("text:", "Euros")
+	s.must(s.cl.Progress(ctx, works.TaskID, api.Claim{AgentID: researcher, Epoch: works.Epoch, Progress: json.RawMessage(`{"agent":"codex-1","activity":"Edit <cart>.js"}`)}))
+	s.must(s.cl.Submit(ctx, backlog.Spec("shop", "Fix search", "Fix search"))) // progress alone is shown at the next periodic update
+	b.shows("#crew-active", "Edit <cart>.js")
+	b.click("button", "Send the answer", true)
+	b.shows("#crew-rest", "Round totals")
+	if steps, err := s.cl.AllSteps(ctx, asks.TaskID); err != nil || len(steps) != 1 || string(steps[0].Value) != `"Euros"` {
+		t.Errorf("%+v, %v", steps, err)
+	}
+}
