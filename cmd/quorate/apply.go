@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/connect"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/configfile"
@@ -33,6 +34,9 @@ func (c *applyCmd) Run(ctx context.Context, con console, cl *client.Client) erro
 			say(con.err, "some changes may have been applied; --dry-run lists the remaining ones, and applying again makes them\n")
 		}
 		return err
+	}
+	if !c.DryRun {
+		connect.RefreshRules(ctx)
 	}
 	if c.JSON {
 		return errors.Join(err, printJSON(con.out, result))

@@ -9,11 +9,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/cmd/quorate/internal/shell"
@@ -163,6 +165,9 @@ func (g *effectGate) request(ctx context.Context, x *commandEffect) (obstacle st
 		if series.Number < x.number {
 			g.store.saveSeries(x.series, effectSeries{Number: x.number})
 		}
+		if t.State == "running" && t.InstanceID != "" && t.InstanceID == g.sharedInstance(x) {
+			t.State = "ready"
+		}
 		switch t.State {
 		case "ready":
 			if len(t.ApprovedBy) >= x.approvers || !x.secret { // otherwise the rules now require more approvers
@@ -247,8 +252,29 @@ func (g *effectGate) newAttempt(x *commandEffect) *effectAttempt {
 	e := &g.event
 	a := &effectAttempt{Agent: g.agent, Call: e.Call, Line: lineDigest(e.Command), Dir: e.CommandDir, Subagent: e.Subagent, Transcript: e.Transcript,
 		Provable: x.provable, Request: x.request}
-	a.Request.InstanceID = rand.Text() // the cluster grants the lease to one instance only
+	a.Request.InstanceID = cmp.Or(g.sharedInstance(x), rand.Text()) // the cluster grants the lease to one instance only
 	return a
+}
+
+// sharedInstance returns the instance ID that all hook processes for one tool call use, if the agent starts
+// several. Otherwise the second process would deny the command that the first has started. It returns "" if
+// there is only one registration, so that a repeated event never passes twice.
+func (g *effectGate) sharedInstance(x *commandEffect) string {
+	e := &g.event
+	home, err := os.UserHomeDir()
+	if err != nil || e.Call == "" {
+		return ""
+	}
+	registered := 0
+	for _, path := range coding.HookFiles(e.Agent, home, e.Dir) {
+		if settings, err := os.ReadFile(path); err == nil && coding.RunsHook(settings) {
+			registered++
+		}
+	}
+	if registered < 2 {
+		return ""
+	}
+	return lineDigest(g.agent + "\n" + e.Call + "\n" + x.request.IdempotencyKey)[:32]
 }
 
 // start takes the leases of all approved effects of the command, or of none.

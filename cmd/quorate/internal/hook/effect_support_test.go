@@ -87,7 +87,8 @@ func startEffectNode(t *testing.T) (*url.URL, *client.Client) {
 func newEffectWorld(t *testing.T, at *url.URL, admin *client.Client) *effectWorld {
 	home := resolvedDir(t.TempDir())
 	w := &effectWorld{T: t, admin: admin, fleet: api.DefaultFleet, repo: filepath.Join(home, "shop-"+lineDigest(t.Name())[:8]), timeout: time.Minute}
-	for name, value := range map[string]string{"HOME": home, "XDG_CONFIG_HOME": home + "/config", "XDG_CACHE_HOME": home + "/cache", "GIT_CONFIG_NOSYSTEM": "1"} {
+	for name, value := range map[string]string{"HOME": home, "XDG_CONFIG_HOME": home + "/config", "XDG_CACHE_HOME": home + "/cache", "GIT_CONFIG_NOSYSTEM": "1",
+		"CLAUDE_CONFIG_DIR": "", "CODEX_HOME": ""} {
 		t.Setenv(name, value)
 	}
 	w.check(os.MkdirAll(filepath.Join(w.repo, "sub"), 0o700))

@@ -23,7 +23,7 @@ func TestEffects(t *testing.T) {
 	for name, scenario := range map[string]func(*effectWorld){
 		"exact command": approvalCoversExactCommand, "once": approvalPassesOnce, "secrets": secretsAreBoundButNotStored,
 		"rejection": rejectionIsExplained, "several effects": eachEffectIsApproved, "own declaration": ownDeclarationOpensNothing,
-		"unknown outcomes": onlySuccessCompletes, "codex": codexStatusIsInTranscript, "gemini": geminiHasNoCallID,
+		"unknown outcomes": onlySuccessCompletes, "codex": codexStatusIsInTranscript, "gemini": geminiHasNoCallID, "two hooks": twoHooksPassOneCall,
 		"lost responses": lostResponsesKeepApproval, "unavailable": unavailableClusterAsks, "allowed offline": offlineRunUsesApproval, "no rules": noRulesNoNoise,
 	} {
 		t.Run(name, func(t *testing.T) { scenario(newEffectWorld(t, at, admin)) })
@@ -83,6 +83,21 @@ func approvalPassesOnce(w *effectWorld) {
 	w.expect(w.call("make deploy"), "deny", "already run successfully", "task approve")
 	w.send(w.started(w.call("make deploy")).succeeded())
 	w.tasks("completed", 2)
+}
+
+// twoHooksPassOneCall checks an agent that runs the hook from both the user's and the project's settings.
+func twoHooksPassOneCall(w *effectWorld) {
+	for _, dir := range []string{filepath.Dir(w.repo), w.repo} {
+		w.check(logins.ReplaceFile(filepath.Join(dir, ".codex", "hooks.json"), []byte(`{"command":"quorate hook"}`), 0o600, 0o700))
+	}
+	e := w.started(w.call("make deploy").with("turn_id", "t"))
+	w.expect(e, "")
+	w.expect(e.with("tool_use_id", "another"), "deny", "already started")
+	for range 2 {
+		w.send(e.after(map[string]any{"exit_code": 0}))
+	}
+	w.tasks("completed", 1)
+	w.expect(e, "deny", "task approve")
 }
 
 func secretsAreBoundButNotStored(w *effectWorld) {
