@@ -19,6 +19,9 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
+// effectRetry is how long the gate retries a request, and how long a node may delay one. Tests increase it.
+var effectRetry = time.Second
+
 // effectGate checks commands with side effects against the fleet's rules, and reports their outcomes. It
 // does not use the session's state or lock, so no failure there lets a command through. The cluster alone
 // decides whether a command may run: the gate's files only help to find requests and to report outcomes.
@@ -95,7 +98,7 @@ func (g *effectGate) connect() error {
 	if g.cl != nil {
 		return nil
 	}
-	cl, err := g.login.Client(time.Second, g.login.Follow)
+	cl, err := g.login.Client(effectRetry, g.login.Follow)
 	if err == nil {
 		g.cl = cl
 	}

@@ -180,18 +180,11 @@ func (g *effectGate) report(ctx context.Context, a *effectAttempt) error {
 			return err
 		}
 		a.Request.Approval = t.Approval
-		verdicts, err := g.cl.DeclareBatch(ctx, []api.ActionRequest{a.Request}) // unlike Declare, it does not wait for another holder
-		switch {
-		case err != nil:
+		v, err := g.declare(ctx, a)
+		if err != nil || v.Decision != api.DecisionGo {
 			return err
-		case len(verdicts) != 1:
-			return errInvalidResponse
-		case verdicts[0].Decision == api.DecisionRefused && verdicts[0].Error != nil:
-			return verdicts[0].Error
-		case verdicts[0].Decision != api.DecisionGo:
-			return nil
 		}
-		a.TaskID, a.Epoch = verdicts[0].TaskID, verdicts[0].Epoch
+		a.TaskID, a.Epoch = v.TaskID, v.Epoch
 	}
 	end := *a.Report
 	end.TaskID, end.Epoch = a.TaskID, a.Epoch

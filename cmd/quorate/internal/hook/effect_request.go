@@ -219,7 +219,7 @@ func (g *effectGate) findOrDeclare(ctx context.Context, x *commandEffect) (api.T
 		return t, err
 	}
 	a := g.newAttempt(x)
-	v, err := g.cl.Declare(ctx, a.Request)
+	v, err := g.declare(ctx, a)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Task != "" && e.State != "" { // created meanwhile, or only its key is retained
 		return api.Task{TaskID: e.Task, State: e.State}, nil
 	}
@@ -234,6 +234,21 @@ func (g *effectGate) findOrDeclare(ctx context.Context, x *commandEffect) (api.T
 		v.State = "submitted"
 	}
 	return api.Task{TaskID: v.TaskID, State: v.State}, nil
+}
+
+// declare declares an attempt's request, and returns a refusal as an error. It sends a batch, because the
+// client retries a single declaration while another instance holds the lease.
+func (g *effectGate) declare(ctx context.Context, a *effectAttempt) (v api.ActionVerdict, err error) {
+	verdicts, err := g.cl.DeclareBatch(ctx, []api.ActionRequest{a.Request})
+	switch {
+	case err != nil:
+		return v, err
+	case len(verdicts) != 1:
+		return v, errInvalidResponse
+	case verdicts[0].Decision == api.DecisionRefused && verdicts[0].Error != nil:
+		return v, verdicts[0].Error
+	}
+	return verdicts[0], nil
 }
 
 // taskByKey returns the task with an idempotency key, or the zero task if there is none.
@@ -284,7 +299,7 @@ func (g *effectGate) start(ctx context.Context, effects []*commandEffect) effect
 		a := g.newAttempt(x)
 		attempts = append(attempts, a)
 		g.store.save(a) // first, because the agent runs the command if this process is killed
-		v, err := g.cl.Declare(ctx, a.Request)
+		v, err := g.declare(ctx, a)
 		if err == nil && v.Decision == api.DecisionGo && v.TaskID != "" {
 			a.TaskID, a.Epoch = v.TaskID, v.Epoch
 			g.store.save(a)
@@ -294,7 +309,7 @@ func (g *effectGate) start(ctx context.Context, effects []*commandEffect) effect
 			g.store.saveSeries(x.series, effectSeries{Number: x.number + 1})
 		}
 		g.giveBack(ctx, attempts...)
-		cause := "it is " + v.State
+		cause := "it is now " + v.State
 		if err != nil {
 			cause = display.Short(err.Error(), 2*MaxExcerpt)
 		}

@@ -64,7 +64,7 @@ func (s effectStore) rulesAreStale() bool {
 func RefreshRules(ctx context.Context, x *logins.Agent) {
 	s := effectStoreOf(x)
 	s.write(refreshedFile, time.Now())
-	cl, err := x.Client(50*time.Millisecond, nil)
+	cl, err := x.Client(effectRetry, nil)
 	if err != nil {
 		return
 	}

@@ -19,6 +19,8 @@ import (
 
 // TestEffects checks the approval of commands against a real node.
 func TestEffects(t *testing.T) {
+	defer func(retry time.Duration) { effectRetry = retry }(effectRetry)
+	effectRetry = time.Minute
 	at, admin := startEffectNode(t)
 	for name, scenario := range map[string]func(*effectWorld){
 		"exact command": approvalCoversExactCommand, "once": approvalPassesOnce, "secrets": secretsAreBoundButNotStored,
@@ -158,6 +160,16 @@ func ownDeclarationOpensNothing(w *effectWorld) {
 	w.check(err)
 	w.tasks("running", 1)
 	w.expect(w.call("make deploy"), "deny", "task approve")
+
+	// An approved task that only has the key of the hook's next request is not that request.
+	_, err = w.admin.Cancel(w.Context(), hooks.TaskID, "")
+	w.check(err)
+	own.IdempotencyKey = strings.TrimSuffix(hooks.IdempotencyKey, "1") + "2"
+	v, err = w.admin.Declare(w.Context(), own)
+	w.check(err)
+	w.approve(&api.Task{TaskID: v.TaskID}, "ann")
+	w.expect(w.call("make deploy ENV=staging"), "deny", "could not be started")
+	w.expect(w.call("make deploy ENV=staging"), "deny", "task approve")
 }
 
 func onlySuccessCompletes(w *effectWorld) {
