@@ -37,6 +37,10 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
+	return serialFixture(t)
+}
+
+func serialFixture(t *testing.T) *fixture {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("needs git") // a crew cannot run without it
 	}

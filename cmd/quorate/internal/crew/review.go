@@ -2,6 +2,7 @@ package crew
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -28,7 +30,7 @@ func (j *job) review(ctx context.Context) error {
 			if err := j.save(ctx); err != nil {
 				return err
 			}
-			return client.Release(fmt.Errorf("the reviewer has reached its usage limit until %s", until.Format(time.RFC3339)), time.Until(until))
+			return client.Release(fmt.Errorf("the reviewer is paused until %s", until.Format(time.RFC3339)), time.Until(until))
 		}
 		out, stopped, err := j.readChange(ctx, a)
 		if err != nil {
@@ -41,6 +43,8 @@ func (j *job) review(ctx context.Context) error {
 			continue
 		}
 		switch approved, ok := verdictIn(out.Message); {
+		case out.Status == driver.Failed && j.pauseIfDown(a):
+			return errors.New("the review failed: " + text.Redact(out.Reason))
 		case out.Status == driver.Failed:
 			last = out.Reason
 		case !ok:

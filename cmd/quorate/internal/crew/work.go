@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
@@ -172,14 +173,23 @@ func (j *job) unfinished(ctx context.Context, a *account, out driver.Outcome, st
 		return context.Cause(j.working)
 	case out.Status == driver.Capped && j.TaskBudget > 0:
 		return j.overBudget()
-	case j.pool.failed(a, j.attempt.ID):
-		j.note("%s fails on every task, and is paused until %s: %s", a.Name, j.pool.pause(a, out.ResetsAt).Local().Format("15:04:05"), reason)
 	case j.Phase == backlog.PhaseReview:
 		return errors.New("the review failed: " + reason)
 	default:
+		j.pauseIfDown(a)
 		return j.sendBack(ctx, a.Name+" failed: "+firstLine(reason), interruptedPrompt(j.Feedback, reason))
 	}
 	return nil
+}
+
+// pauseIfDown notes a failed turn. It pauses the agent if its failures are not about one task, so that an
+// outage of its model does not fail the whole backlog.
+func (j *job) pauseIfDown(a *account) bool {
+	down := j.pool.failed(a, j.attempt.ID)
+	if down {
+		j.note("%s fails on every task, and is paused until %s", a.Name, j.pool.pause(a, time.Time{}).Format(time.TimeOnly))
+	}
+	return down
 }
 
 // listOf joins the first few names.

@@ -1,0 +1,29 @@
+package crew
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/quorate/quorate/node/api/backlog"
+)
+
+func TestOpenSavesAPersonsChanges(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "shell")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\necho person >> file\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("SHELL", script)
+	f := serialFixture(t)
+	f.agent("a", 1, f.obey)
+	id := f.add("echo agent > file; echo 'Go on?'")
+	f.run()
+	task, err := f.Client.Task(t.Context(), id, 0)
+	f.must(err)
+	_, err = Open(t.Context(), f.Repo, &task, true)
+	f.must(err)
+	f.reply(id, "Yes")
+	f.run()
+	f.expectItem(id, backlog.Merged, "")
+	f.expect("git show night:file", "agent\nperson")
+}

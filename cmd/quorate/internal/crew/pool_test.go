@@ -1,0 +1,35 @@
+package crew
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestAgentThatFailsOnEveryTaskIsPausedForLonger(t *testing.T) {
+	p, err := newPool(t.TempDir(), []Agent{{Name: "a", Slots: 2}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		a := p.accounts["a"]
+		if p.failed(a, "1") || p.failed(a, "1") || p.failed(a, "2") || !p.failed(a, "3") {
+			t.Error("an outage is failures on three different tasks")
+		}
+		for _, want := range []time.Duration{firstPause, 2 * firstPause} {
+			p.pause(a, time.Time{}) // both slots report it
+			if got := time.Until(p.pause(a, time.Time{})); got != want {
+				t.Errorf("paused for %s, want %s", got, want)
+			}
+			if _, err := p.acquire(t.Context(), ""); !errors.Is(err, errNoAgent) || p.usable() != 0 {
+				t.Errorf("a paused agent has a slot: %v", err)
+			}
+			time.Sleep(want) // virtual time
+			synctest.Wait()
+		}
+		if p.succeeded(a); p.usable() != 2 || p.failed(a, "4") {
+			t.Error("a success does not end the outage")
+		}
+	})
+}
