@@ -155,6 +155,13 @@ func (r *runner) checkBase(ctx context.Context, base string) error {
 	if err := tree.Checkout(ctx, base, true); err != nil {
 		return err
 	}
+	// The setup comes first, because it may install an agent.
+	failure, err := r.setUp(ctx, tree, place, nil)
+	if failure != "" {
+		return fmt.Errorf("the setup command fails on the base %.12s, so no task was started.\n%s", base, failure)
+	} else if err != nil {
+		return err
+	}
 	for _, a := range r.Agents {
 		if checkErr := a.Driver.Check(ctx, tree.Dir, place.environ()); checkErr != nil {
 			err = errors.Join(err, fmt.Errorf("the agent %s is not ready: %w", a.Name, checkErr))
@@ -164,7 +171,7 @@ func (r *runner) checkBase(ctx context.Context, base string) error {
 		return err
 	}
 	r.say("Testing the base: %s", r.Test)
-	failure, err := r.test(ctx, tree, nil)
+	failure, err = r.shell(ctx, place, r.Test, nil)
 	if failure != "" {
 		return fmt.Errorf("the base %.12s does not pass the tests, so no task was started. The tests ran in a new worktree, without your uncommitted and ignored files; use --setup or .worktreeinclude for those.\n%s", base, failure)
 	}

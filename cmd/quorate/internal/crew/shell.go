@@ -18,18 +18,24 @@ const maxOutput = 8 << 10
 
 // test runs the setup and the tests in the merge worktree. It returns a description of their failure, or "".
 func (r *runner) test(ctx context.Context, tree *repo.Tree, a *durable.Attempt) (failure string, err error) {
+	if failure, err = r.setUp(ctx, tree, r.pool.mergePlace, a); failure != "" || err != nil {
+		return failure, err
+	}
+	return r.shell(ctx, r.pool.mergePlace, r.Test, a)
+}
+
+// setUp copies the included files into a worktree and runs the setup command. It returns a description
+// of that command's failure, or "".
+func (r *runner) setUp(ctx context.Context, tree *repo.Tree, at place, a *durable.Attempt) (failure string, err error) {
 	included, err := tree.Include(ctx)
 	if err != nil {
 		return "", err
 	}
 	err = tree.Setup(ctx, included, func() (err error) {
-		failure, err = r.shell(ctx, r.pool.mergePlace, r.Setup, a)
+		failure, err = r.shell(ctx, at, r.Setup, a)
 		return err
 	})
-	if failure != "" || err != nil {
-		return failure, err
-	}
-	return r.shell(ctx, r.pool.mergePlace, r.Test, a)
+	return failure, err
 }
 
 // shell runs a command line, if it is not empty, and returns a description of its failure, or "". The end

@@ -83,15 +83,7 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 	if err != nil {
 		return "", err
 	}
-	included, err := j.tree.Include(ctx)
-	if err != nil {
-		return "", err
-	}
-	err = j.tree.Setup(ctx, included, func() (err error) {
-		p.setupFailure, err = j.shell(ctx, j.slot.place, j.Setup, j.attempt)
-		return err
-	})
-	if err != nil {
+	if p.setupFailure, err = j.setUp(ctx, j.tree, j.slot.place, j.attempt); err != nil {
 		return "", err
 	}
 	j.Conflicts = append(conflicts, j.Conflicts...)
