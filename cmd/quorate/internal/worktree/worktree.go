@@ -47,6 +47,7 @@ func Of(ctx context.Context, dir string) (w Tree, err error) {
 func Git(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "GIT_OPTIONAL_LOCKS=0") // locking the index could make the user's git command fail
 	out, err := cmd.Output()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
@@ -55,22 +56,19 @@ func Git(ctx context.Context, dir string, args ...string) (string, error) {
 	return strings.TrimRight(string(out), "\r\n"), err
 }
 
-// Path converts p, which is absolute or relative to dir, to a path relative to the tree's root. An
-// existing directory gets a trailing slash.
+// Path converts p, which is absolute or relative to dir, to a path relative to the tree's root. It
+// follows symbolic links. An existing directory gets a trailing slash.
 func (w *Tree) Path(dir, p string) (string, error) {
-	at := p
-	if !filepath.IsAbs(at) {
-		at = filepath.Join(dir, at)
+	at := Resolve(dir, p)
+	rel, inside := Rel(w.Root, at)
+	if !inside { // a link in the tree may point elsewhere
+		rel, inside = Rel(w.Root, ResolveParent(dir, p))
 	}
-	if real, err := filepath.EvalSymlinks(dir); err == nil && !filepath.IsAbs(p) { // git resolves symlinks in the root too
-		at = filepath.Join(real, p)
-	}
-	rel, err := filepath.Rel(w.Root, at)
-	if err != nil || rel == ".." || strings.HasPrefix(rel, ".."+string(filepath.Separator)) {
+	if !inside {
 		return "", fmt.Errorf("%s is not in the working tree %s", p, w.Root)
 	}
 	if st, err := os.Stat(at); err == nil && st.IsDir() || strings.HasSuffix(p, "/") {
 		rel += "/"
 	}
-	return filepath.ToSlash(rel), nil
+	return rel, nil
 }
