@@ -60,13 +60,20 @@ func (a *agent) sendHookEvent(ctx context.Context, event string, more map[string
 	return denial, addedContext, err
 }
 
-var agentIDPattern = regexp.MustCompile(`You are (\S+) there`)
+var agentIDPattern = regexp.MustCompile(`You are (\S+) `)
 
-// startSession starts the agent's session and reads its agent ID from the hook's response.
+// startSession starts the agent's session and reads its agent ID from the hook's response. The first agent
+// gets no briefing, and learns its ID from its first tool call.
 func (a *agent) startSession(ctx context.Context) error {
 	_, addedContext, err := a.sendHookEvent(ctx, "SessionStart", map[string]any{"source": "startup"})
 	if err != nil || !a.p.quorate {
 		return err
+	}
+	if addedContext == "" {
+		call := map[string]any{"tool_name": "mcp__quorate__release_files", "tool_input": map[string]any{"me": a.name}}
+		if addedContext, _, err = a.sendHookEvent(ctx, a.tool, call); err != nil {
+			return err
+		}
 	}
 	m := agentIDPattern.FindStringSubmatch(addedContext)
 	if m == nil {
@@ -132,12 +139,13 @@ func (a *agent) runShell(ctx context.Context, command string) (denial string, er
 	return "", err
 }
 
-// commitChanges commits all changes. If the git hook rejects the commit because it includes other agents'
+// commitChanges commits all changes. If a hook rejects the commit because it includes other agents'
 // files, the agent commits only its own files.
 func (a *agent) commitChanges(ctx context.Context, message string, own ...string) (rejected bool, err error) {
 	commit := fmt.Sprintf("git diff --quiet HEAD || git commit -q -m %q ", message)
 	var exit *exitError
-	if _, err = a.runShell(ctx, commit+"-a"); errors.As(err, &exit) && a.p.quorate {
+	denial, err := a.runShell(ctx, commit+"-a")
+	if denial != "" || errors.As(err, &exit) && a.p.quorate {
 		_, err = a.runShell(ctx, commit+strings.Join(own, " "))
 		return true, err
 	}

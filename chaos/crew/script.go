@@ -79,7 +79,7 @@ func (r *run) sameFile(ctx context.Context, p *workspace, claude, codex, gemini 
 		return err
 	}
 	if rejected {
-		r.logf(p, "%s tries to commit all changes; the git hook rejects other agents' files, so it commits only its own", claude.title)
+		r.logf(p, "%s tries to commit all changes; the hook rejects other agents' files, so it commits only its own", claude.title)
 	}
 	if p.quorate {
 		if _, err := claude.useTool(ctx, "release_files", map[string]any{"me": claude.me}); err != nil {

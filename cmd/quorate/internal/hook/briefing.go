@@ -2,26 +2,32 @@ package hook
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 )
 
-// start registers the session as an agent and returns a short briefing for it.
+// start registers the session as an agent and returns a short briefing for it. The briefing is empty if
+// there is nothing to coordinate.
 func (s *session) start(ctx context.Context, e coding.Event) (string, error) {
 	t, err := s.tree(ctx, e.Dir, e.Dir)
 	if err != nil {
 		return "", nil //nolint:nilerr // outside a project there is nothing to coordinate
 	}
 	name := filepath.Base(t.Repository)
+	peers := s.peers()
+	s.sweep(ctx, peers)
 	var held api.ReservationPage
 	var open, left api.TaskPage
 	var pitfalls api.PitfallList
@@ -43,12 +49,30 @@ func (s *session) start(ctx context.Context, e coding.Event) (string, error) {
 	}
 	pruneSessions()
 	list := s.unfinishedIn(ctx, t, left.Tasks)
+	if s.Named = false; len(list) == 0 && !isGitRoot(t.Root) {
+		return "", nil
+	}
 	for i := range open.Tasks {
 		if x := &open.Tasks[i]; x.Target == name && x.Action != workAction {
 			list = append(list, *x)
 		}
 	}
-	return s.briefing(name, held.Reservations, list[:min(len(list), 3)], pitfalls.Pitfalls), nil
+	others := slices.DeleteFunc(held.Reservations, func(r api.Reservation) bool { return s.owns(&r) || s.abandoned(readPeer(r.AgentID)) })
+	if len(others)+len(list)+len(pitfalls.Pitfalls) == 0 && !slices.ContainsFunc(peers, func(p *session) bool { return p.worksIn(t.Repository) && s.active(p) }) {
+		return "", nil
+	}
+	s.Named = true
+	return s.briefing(name, others, list[:min(len(list), 3)], pitfalls.Pitfalls), nil
+}
+
+// introduce tells a model that got no briefing its agent ID, when it first calls an MCP tool under another name.
+// Otherwise the files and tasks that it takes through tools would conflict with its own edits.
+func (s *session) introduce(e coding.Event) (why string) {
+	if e.Me == "" || e.Me == s.id || s.Named || s.managed() {
+		return ""
+	}
+	s.Named = e.Subagent == "" // a subagent's context ends with it
+	return fmt.Sprintf("You are %s in Quorate. Call the tool again with me=%s. Files are reserved for you automatically when you edit them.", s.id, s.id)
 }
 
 // queuedStates lists the states of tasks that can be leased now or after a delay.
@@ -59,8 +83,8 @@ func (s *session) abandonedTasks(ctx context.Context) (api.TaskPage, error) {
 	return s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, States: queuedStates, Last: 50})
 }
 
-// unfinishedIn filters the abandoned tasks in left to those of this repository. If a task's changes in this
-// working tree have since been committed or discarded, it cancels the task and omits it.
+// unfinishedIn filters the abandoned tasks in left to those of this repository. If a task's changes on this
+// host have since been committed or discarded, it cancels the task and omits it.
 func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []api.Task) (list []api.Task) {
 	for i := range left {
 		if !(workspace.Workspace{Repository: tree.Repository}).Admits(&left[i]) {
@@ -70,15 +94,39 @@ func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []a
 		if err != nil {
 			continue
 		}
-		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == tree.ID {
-			if changed, err := changedFiles(ctx, tree.Root, packFiles(p)); err == nil && !changed {
-				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // on failure, the next session tries again
-				continue
-			}
+		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && nothingLeft(ctx, tree, p) {
+			_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // on failure, the next session tries again
+			continue
 		}
 		list = append(list, left[i])
 	}
 	return list
+}
+
+// nothingLeft reports whether the files of a handoff context certainly have no uncommitted changes. They may be in
+// any working tree on this host, including one that has been removed.
+func nothingLeft(ctx context.Context, from worktree.Tree, p api.Pack) bool {
+	root, local := strings.CutPrefix(p.Workspace, logins.Hostname()+":")
+	if !local || !filepath.IsAbs(root) {
+		return false
+	}
+	if _, err := os.Stat(root); errors.Is(err, os.ErrNotExist) {
+		siblings, err := worktree.Siblings(ctx, from.Root)
+		return err == nil && !slices.Contains(siblings, root) // git still lists a tree on an unmounted disk
+	}
+	if root != from.Root { // any agent can write a checkpoint, so its path must be a tree of this repository
+		if t, err := worktree.Of(ctx, root); err != nil || t.Repository != from.Repository {
+			return false
+		}
+	}
+	var files []string
+	for _, f := range packFiles(p) {
+		if filepath.IsLocal(f) {
+			files = append(files, filepath.Join(root, f))
+		}
+	}
+	changed, err := changedFiles(ctx, root, files)
+	return err == nil && !changed
 }
 
 // cancelCommitted cancels abandoned session tasks whose changes are now committed.

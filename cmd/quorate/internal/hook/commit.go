@@ -1,23 +1,20 @@
 package hook
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
-
-// maxCheckedFiles limits how many staged files are checked, at one request each.
-const maxCheckedFiles = 1000
 
 // CheckCommit reports staged files that another agent has reserved. It blocks an agent's commit but only
 // warns a person. If the cluster is unreachable, the commit proceeds.
@@ -26,46 +23,52 @@ func CheckCommit(ctx context.Context, out io.Writer, newClient func() (*client.C
 	if err != nil {
 		return err
 	}
-	staged, err := worktree.Git(ctx, t.Root, "diff", "--cached", "--name-only", "-z")
-	if err != nil || staged == "" {
+	staged, err := worktree.Git(ctx, t.Root, "diff", "--cached", "--name-only", "--no-renames", "-z")
+	if err != nil || staged == "" || os.Getenv("QUORATE_CREW") == "1" {
 		return err
 	}
-	me := cmp.Or(os.Getenv("QUORATE_AGENT_ID"), committingSession(t.Root))
-	var found []string
-	cl, err := newClient()
-	if err == nil {
-		defer cl.Close()
-		found, err = reservedByOthers(ctx, cl, t.Repository, me, strings.Split(strings.Trim(staged, "\x00"), "\x00"))
+	var files []string
+	for name := range strings.SplitSeq(strings.Trim(staged, "\x00"), "\x00") {
+		files = append(files, filepath.Join(t.Root, name))
+	}
+	s := committer(t.Root)
+	own := s.id // under a runner, a session may have reserved files in its own name or in the runner's
+	if agent := os.Getenv("QUORATE_AGENT_ID"); agent != "" {
+		task := os.Getenv("QUORATE_TASK_ID")
+		s.id, s.run = agent, runner{task: task, shared: task != ""}
+	}
+	var list []conflict
+	if s.cl, err = newClient(); err == nil {
+		defer s.cl.Close()
+		list, err = s.conflicts(ctx, t, committing, exactly(files))
 	}
 	if err != nil {
 		return display.Say(out, "quorate: cannot check reservations: %v\n", err)
 	}
-	for _, f := range found {
-		display.Say(out, "%s\n", f)
+	list = slices.DeleteFunc(list, func(c conflict) bool { return c.reservation.AgentID == own })
+	for _, c := range list {
+		display.Say(out, "%s\n", c.String())
 	}
-	if len(found) > 0 && me != "" {
-		return errors.New("leave these files out of the commit: git restore --staged FILE")
+	if len(list) > 0 && s.id != "" {
+		return errors.New("leave these files out of the commit: git restore --staged FILE. If their holder is no longer working, your user can run `" + releaseCommand(list) + "`")
 	}
 	return nil
 }
 
-// reservedByOthers describes the exclusive reservations on paths that are held by any agent except the one
-// whose ID is in me.
-func reservedByOthers(ctx context.Context, cl *client.Client, repository, me string, paths []string) (list []string, err error) {
-	f := api.ReservationFilter{Repository: repository, State: api.ReservationHeld, Limit: api.MaxPage}
-	all, err := cl.Reservations(ctx, f)
-	if err != nil || !slices.ContainsFunc(all.Reservations, func(r api.Reservation) bool { return r.AgentID != me }) {
-		return nil, err
-	}
-	for _, f.Path = range paths[:min(len(paths), maxCheckedFiles)] {
-		if all, err = cl.Reservations(ctx, f); err != nil {
-			return nil, err
-		}
-		for _, r := range all.Reservations {
-			if r.AgentID != me && r.Mode != api.ModeShared {
-				list = append(list, fmt.Sprintf("%s is reserved by %s%s, until %s", f.Path, r.AgentID, display.Reason(r.Reason), r.EndsAt.Local().Format("15:04")))
-			}
+// commitWindow is how long after the start of its command a session counts as the author of a commit.
+const commitWindow = time.Minute
+
+// committer returns the saved state of the session that is committing in a working tree. If a person is
+// committing, it returns a session without an ID.
+func committer(root string) *session {
+	s, newest := &session{}, time.Now().Add(-commitWindow)
+	for _, p := range s.peers() {
+		if p.CommitsIn == root && p.Commits.After(newest) {
+			s, newest = p, p.Commits
 		}
 	}
-	return list, nil
+	if login := logins.OfAgent(s.Program); login != nil {
+		s.fleet = fleetOf(login)
+	}
+	return s
 }

@@ -1,7 +1,11 @@
 // Package hook handles the hook events of coding agents and git's pre-commit hook. It reserves the
-// files that a session edits, checks its commands against the fleet's rules, and represents its
-// work as a task that can be handed off.
+// files that a session edits, protects other agents' uncommitted work from its commands, checks
+// those commands against the fleet's rules, and represents its work as a task that can be handed off.
 //
 // Each event runs in a new process, so a session's state is in a locked file in the user's cache
-// directory. The hook fails open: an error or an unreachable cluster never blocks the agent.
+// directory. The hook fails open: an error or an unreachable cluster never blocks an edit.
+//
+// One function, conflicts, decides whether a file is held by someone else. A session takes a file from
+// another one only with proof, read under that session's lock, that it is dead or that the file has no
+// uncommitted change and expects none. A dead session's files are saved in a snapshot first.
 package hook

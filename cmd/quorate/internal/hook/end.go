@@ -4,11 +4,20 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"path/filepath"
+	"slices"
+	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 )
+
+// verifyDelay is how long an effect may still happen after its agent has reached a usage limit or was killed.
+const verifyDelay = 15 * time.Minute
 
 // releaseTasks ends every lease of a session that has stopped. If the session has ended, the hook can
 // finish the task that it created itself, because it sees the edits and commits. It cannot tell whether any
@@ -24,21 +33,20 @@ func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) e
 		switch {
 		case t.SelfLeased || api.ExactlyOnce(t.Guarantee):
 			end.Verdict = api.VerdictUnknown
-			// At a usage limit the session's background commands keep running. Delay verification,
+			// At a usage limit or after a kill, the session's background commands keep running. Delay verification,
 			// which could otherwise report "not done" too early.
 			var verify api.Hook
-			if !ended && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
-				end.RetryAfterSeconds = sessionLease.Seconds()
+			if (!ended || s.successor != nil) && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
+				end.RetryAfterSeconds = verifyDelay.Seconds()
 			}
 		case !ended || creatorOf(t) != s.id: // keep the verdict "release"
-		case len(s.Files) == 0:
-			if _, err := s.cl.Cancel(ctx, t.TaskID, "the session changed no files"); err == nil {
-				continue
-			}
-		case s.hasUncommittedChanges(ctx):
-			end.Error = "the session ended with uncommitted changes"
 		default:
-			end.Verdict, end.Error = api.VerdictComplete, ""
+			if end.Verdict, end.Error = s.outcome(ctx); end.Verdict == verdictCancel {
+				if _, err := s.cl.Cancel(ctx, t.TaskID, end.Error); err == nil {
+					continue
+				}
+				end.Verdict = api.VerdictRelease
+			}
 		}
 		err = errors.Join(err, s.settle(ctx, end))
 	}
@@ -64,6 +72,57 @@ func (s *session) settle(ctx context.Context, end api.Settlement) error {
 	return err
 }
 
+// verdictCancel is the outcome of a session task that is neither completed nor left for another agent.
+const verdictCancel = "cancel"
+
+// outcome returns the verdict for the task of a session that has ended, and its reason.
+func (s *session) outcome(ctx context.Context) (verdict, reason string) {
+	if len(s.Files) == 0 {
+		return verdictCancel, "the session changed no files"
+	}
+	s.Idle = true
+	for _, w := range s.Work {
+		w.Pending = false
+	}
+	s.review(ctx)
+	switch {
+	case s.hasUncommittedChanges(ctx):
+		if s.needsSuccessor(ctx) {
+			return api.VerdictRelease, ""
+		}
+		return verdictCancel, "" // the user reviews the changes and commits them
+	case len(s.Lost) > 0:
+		return verdictCancel, "the changes to " + display.Short(filepath.Base(s.Lost[0]), 80) + " were discarded; `quorate hook restore` recovers them"
+	case s.Edited && !s.Committed:
+		return verdictCancel, "the session left no changes"
+	}
+	return api.VerdictComplete, ""
+}
+
+// needsSuccessor reports whether the uncommitted work of a session that has ended should be offered to other agents.
+func (s *session) needsSuccessor(ctx context.Context) bool {
+	// Only Claude Code reports its usage limit. For other agents, the sign is a reply that never finished.
+	if s.Limited || s.Unanswered && s.Program != coding.ClaudeCode && len(logins.Agents()) > 1 {
+		return true
+	}
+	// The user's next conversation with the same agent is not another agent.
+	other := func(p *session) bool { return p == nil || s.active(p) && !p.follows(&s.presence) }
+	peers := s.peers()
+	if s.successor != nil { // its saved state is out of date
+		peers = append(slices.DeleteFunc(peers, func(p *session) bool { return p.id == s.successor.id }), s.successor)
+	}
+	for _, t := range s.Trees {
+		if slices.ContainsFunc(peers, func(p *session) bool { return p.worksIn(t.Repository) && other(p) }) {
+			return true
+		}
+		held, err := s.reservations(ctx, api.ReservationFilter{Repository: t.Repository})
+		if err != nil || slices.ContainsFunc(held, func(r api.Reservation) bool { return !s.owns(&r) && other(readPeer(r.AgentID)) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // end releases the session's tasks and reservations, and deregisters its agent.
 func (s *session) end(ctx context.Context) error {
 	settleErr := s.releaseTasks(ctx, "the session ended before the agent reported an outcome", true)
@@ -75,24 +134,55 @@ func (s *session) end(ctx context.Context) error {
 	}
 	s.ended = true
 	// A task that this session took over is now queued again. Cancel it if its changes are committed.
-	return errors.Join(settleErr, s.cl.Deregister(ctx, s.id), s.cancelCommitted(ctx))
+	return errors.Join(settleErr, ignoreRejection(s.cl.Deregister(ctx, s.id)), s.cancelExpired(ctx), s.cancelCommitted(ctx))
 }
 
-// hasUncommittedChanges reports whether any file that the session edited has uncommitted changes.
+// cancelExpired cancels the session's own task if its lease expired while the session was idle, unless another
+// agent should continue it.
+func (s *session) cancelExpired(ctx context.Context) error {
+	if s.Task == "" || s.Limited || time.Since(s.Renewed) < sessionLease {
+		return nil
+	}
+	t, err := s.cl.Task(ctx, s.Task, 0)
+	if err != nil || creatorOf(&t) != s.id || !slices.Contains(queuedStates, t.State) {
+		return ignoreRejection(err)
+	}
+	if verdict, reason := s.outcome(ctx); verdict != api.VerdictRelease {
+		_, err = s.cl.Cancel(ctx, s.Task, reason)
+	}
+	return err
+}
+
+// hasUncommittedChanges reports whether the session's work may have uncommitted changes.
 func (s *session) hasUncommittedChanges(ctx context.Context) bool {
-	for _, f := range s.Files {
-		if changed, err := changedFiles(ctx, filepath.Dir(f), []string{f}); err == nil && changed {
+	files := append(slices.Collect(maps.Keys(s.Work)), s.Lost...)
+	if !s.Edited { // the session began under an earlier release, or outside git
+		files = s.Files
+	}
+	byRoot := map[string][]string{}
+	for _, f := range files {
+		if root := gitRoot(filepath.Dir(f)); root != "" {
+			byRoot[root] = append(byRoot[root], f)
+		}
+	}
+	for root, files := range byRoot {
+		if changed, err := changedFiles(ctx, root, files); changed || err != nil {
 			return true
 		}
 	}
 	return false
 }
 
-// changedFiles reports whether any of the files has uncommitted changes.
-func changedFiles(ctx context.Context, dir string, files []string) (bool, error) {
+// changedFiles reports whether any of the files, which are absolute paths in a working tree, has uncommitted changes.
+func changedFiles(ctx context.Context, root string, files []string) (bool, error) {
 	if len(files) == 0 {
 		return false, nil
 	}
-	out, err := worktree.Git(ctx, dir, append([]string{"status", "--porcelain", "--"}, files...)...)
-	return out != "", err
+	states, err := worktree.Status(ctx, root, files...)
+	for _, state := range states {
+		if state != worktree.Ignored {
+			return true, err
+		}
+	}
+	return false, err
 }

@@ -1,6 +1,8 @@
 package hook
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -14,6 +16,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/cmd/quorate/internal/shell"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/client"
@@ -50,6 +53,19 @@ type session struct {
 	Runner     runnerState         `json:"runner,omitzero"`
 	run        runner
 
+	presence
+	progress
+	Managed       bool `json:"managed,omitempty"`        // a runner started the agent
+	Named         bool `json:"named,omitempty"`          // the model has been told its agent ID
+	Unsaved       bool `json:"unsaved,omitempty"`        // the agent was warned that a snapshot failed
+	SharedPrompts bool `json:"shared_prompts,omitempty"` // sharesPrompts, for a peer that ends this session
+
+	fleet     string
+	subagent  string        // the subagent that sent the current event
+	script    *shell.Script // the current event's command, if any
+	timeout   time.Duration // for the current event's cluster requests
+	successor *session      // the peer that is ending this session
+
 	id       string // agent ID in the cluster
 	title    string
 	cl       *client.Client
@@ -67,8 +83,8 @@ const (
 	MaxExcerpt = 200
 	// maxFiles limits the files listed in a handoff context. The newest are kept.
 	maxFiles = 200
-	// sessionLease is the lease duration of a session's task.
-	sessionLease = 15 * time.Minute
+	// sessionLease is the lease duration of a session's task. Its reservations end with the lease.
+	sessionLease = fileReservationTTL
 	// takeoverWindow is how long a session's unfinished task stays available for other agents to take over.
 	takeoverWindow = 7 * 24 * time.Hour
 )
@@ -121,54 +137,67 @@ func Check() (list []api.DoctorCheck) {
 	return list
 }
 
-// committingSession returns the ID of the session that started a commit in the working tree within the last
-// minute. It returns "" if there is none, which means that a person is committing.
-func committingSession(root string) (id string) {
-	newest := time.Now().Add(-time.Minute)
-	for _, f := range sessionFiles() {
-		var s session
-		if b, err := os.ReadFile(f); err == nil && json.Unmarshal(b, &s) == nil && s.CommitsIn == root && s.Commits.After(newest) {
-			newest, id = s.Commits, strings.TrimSuffix(filepath.Base(f), ".json")
-		}
-	}
-	return id
-}
-
 // openSession locks and loads a session's state. It blocks while another hook call holds the lock.
 func openSession(x *logins.Agent, e coding.Event) (*session, error) {
-	dir, err := sessionsDir()
-	if err != nil {
-		return nil, err
-	}
 	sum := sha256.Sum256([]byte(e.Session))
-	s := &session{id: x.Name + "-" + hex.EncodeToString(sum[:4]), title: e.Agent}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	s := &session{id: x.Name + "-" + hex.EncodeToString(sum[:4]), title: e.Agent, fleet: fleetOf(x), subagent: e.Subagent}
+	if err := s.load(os.O_CREATE, lockFile); err != nil {
 		return nil, err
-	}
-	if s.file, err = os.OpenFile(filepath.Join(dir, s.id+".json"), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
-		return nil, err
-	}
-	if err := lockFile(s.file); err != nil {
-		return nil, errors.Join(err, s.file.Close())
-	}
-	if b, err := io.ReadAll(s.file); err == nil {
-		_ = json.Unmarshal(b, s) // a file truncated by a crash yields an empty session
 	}
 	s.applySharing(x)
+	s.SharedPrompts = s.sharesPrompts
 	if s.Dir == "" {
 		s.Dir = e.Dir
 	}
 	return s, nil
 }
 
+func fleetOf(x *logins.Agent) string { return cmp.Or(x.Fleet, "default") }
+
+// load opens the session's file with an additional flag, locks it and reads it.
+func (s *session) load(flag int, lock func(*os.File) error) error {
+	dir, err := sessionsDir()
+	if err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	for err == nil {
+		if s.file, err = os.OpenFile(filepath.Join(dir, s.id+".json"), os.O_RDWR|flag, 0o600); err != nil {
+			break
+		}
+		if err = lock(s.file); err == nil && !wasDeleted(s.file) {
+			if b, err := io.ReadAll(s.file); err == nil {
+				_ = json.Unmarshal(b, s) // a file truncated by a crash yields an empty session
+			}
+			return nil
+		}
+		err = errors.Join(err, s.file.Close())
+	}
+	return err
+}
+
+// wasDeleted reports whether the previous holder of the lock has ended the session.
+func wasDeleted(f *os.File) bool {
+	named, err := os.Stat(f.Name())
+	if err != nil {
+		return errors.Is(err, os.ErrNotExist)
+	}
+	opened, err := f.Stat()
+	return err == nil && !os.SameFile(opened, named)
+}
+
 func (s *session) close() {
 	defer s.file.Close()
-	if s.ended {
-		_ = os.Remove(s.file.Name())
+	if s.ended && os.Remove(s.file.Name()) == nil {
 		return
 	}
-	if b := jsonOf(s); s.file.Truncate(0) == nil {
-		_, _ = s.file.WriteAt(b, 0) // best effort: shared state is in the cluster
+	// Peers read the file without the lock, so it is padded instead of emptied.
+	b := jsonOf(s)
+	size := len(b)
+	if st, err := s.file.Stat(); err == nil && st.Size() > int64(size) {
+		b = append(b, bytes.Repeat([]byte(" "), int(st.Size())-size)...)
+	}
+	if _, err := s.file.WriteAt(b, 0); err == nil && len(b) > size { // best effort: shared state is in the cluster
+		_ = s.file.Truncate(int64(size))
 	}
 }
 

@@ -57,7 +57,7 @@ func (s *session) ensureTask(ctx context.Context, repository string) (why string
 			if !(workspace.Workspace{Repository: repository}).Admits(t) {
 				s.KeepCheckpoint = true // the checkpoint describes work in another repository
 			}
-			return "", nil
+			return "", s.renew(ctx, true) // its lease may be shorter than the reservations
 		}
 	}
 	return "", s.createTask(ctx, repository)

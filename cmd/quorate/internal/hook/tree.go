@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
@@ -15,31 +14,17 @@ import (
 // tree returns the working tree that contains dir. A project directory without git also counts as a
 // working tree.
 func (s *session) tree(ctx context.Context, dir, project string) (w worktree.Tree, err error) {
-	for dir != filepath.Dir(dir) { // dir may not exist yet
-		if _, err := os.Stat(dir); err == nil {
-			break
-		}
-		dir = filepath.Dir(dir)
-	}
-	if real, err := filepath.EvalSymlinks(dir); err == nil {
-		dir = real
-	}
-	root := dir
-	for ; ; root = filepath.Dir(root) {
-		if _, err := os.Lstat(filepath.Join(root, ".git")); err == nil {
-			break
-		}
-		if root == filepath.Dir(root) {
-			if root, err = filepath.EvalSymlinks(project); err != nil {
-				return w, err
-			}
-			if dir != root && !strings.HasPrefix(dir, root+string(filepath.Separator)) {
-				return w, errors.New("outside the project")
-			}
-			w.Root, w.ID = root, logins.Hostname()+":"+root
-			w.Repository, err = repopath.Repository(w.ID)
+	root := gitRoot(dir)
+	if root == "" {
+		if root, err = filepath.EvalSymlinks(project); err != nil {
 			return w, err
 		}
+		if !within(root, worktree.Resolve("", dir)) {
+			return w, errors.New("outside the project")
+		}
+		w.Root, w.ID = root, logins.Hostname()+":"+root
+		w.Repository, err = repopath.Repository(w.ID)
+		return w, err
 	}
 	if t, ok := s.Trees[root]; ok {
 		return worktree.Tree{Repository: t.Repository, ID: t.Tree, Root: root}, nil
@@ -52,4 +37,24 @@ func (s *session) tree(ctx context.Context, dir, project string) (w worktree.Tre
 	}
 	s.Trees[root] = storedTree{w.Repository, w.ID}
 	return w, nil
+}
+
+// gitRoot returns the root of the git working tree that contains dir, or "". The directory need not exist.
+func gitRoot(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	for root := worktree.Resolve("", dir); ; root = filepath.Dir(root) {
+		if isGitRoot(root) {
+			return root
+		}
+		if root == filepath.Dir(root) {
+			return ""
+		}
+	}
+}
+
+func isGitRoot(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, ".git"))
+	return dir != "" && err == nil
 }

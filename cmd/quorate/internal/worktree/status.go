@@ -89,31 +89,59 @@ func Head(ctx context.Context, root string) string {
 	return id
 }
 
-// CommittedSince returns the files that later commits than base have changed. It searches the current branch,
-// and the commits that other branches have gained since the given time. An empty base means no commit.
+// maxCommits limits the recent commits that are searched.
+const maxCommits = 200
+
+// CommittedSince returns the files that this working tree has committed since the given time, at which base was
+// its HEAD. An empty base means that it had no commit.
 func CommittedSince(ctx context.Context, root, base string, since time.Time, files []string) (map[string]bool, error) {
+	commits, err := commitsSince(ctx, root, base, since)
+	if err != nil || len(commits) == 0 {
+		return nil, err
+	}
 	committed := map[string]bool{}
-	for _, revisions := range [][]string{{"HEAD"}, {"--branches", fmt.Sprintf("--max-age=%d", since.Unix())}} {
-		args := append([]string{"log", "--ignore-missing", "--no-show-signature", "--format=", "--name-only", "--no-renames", "-z"}, revisions...)
-		if base != "" {
-			args = append(args, "^"+base)
+	args := append([]string{"log", "--no-walk", "--no-show-signature", "--root", "-m", "--format=", "--name-only", "--no-renames", "-z"}, commits...)
+	for chunk := range slices.Chunk(files, maxPathspecs) {
+		out, err := Git(ctx, root, append(args, pathspecs(root, chunk)...)...)
+		if err != nil {
+			return nil, err
 		}
-		for chunk := range slices.Chunk(files, maxPathspecs) {
-			out, err := Git(ctx, root, append(args, pathspecs(root, chunk)...)...)
-			if err != nil {
-				return nil, err
+		for name := range strings.SplitSeq(out, "\x00") {
+			if name != "" {
+				committed[filepath.Join(root, name)] = true
 			}
-			for name := range strings.SplitSeq(out, "\x00") {
-				if name != "" {
-					committed[filepath.Join(root, name)] = true
-				}
-			}
-		}
-		if len(committed) >= len(files) {
-			break
 		}
 	}
 	return committed, nil
+}
+
+// commitsSince returns the commits that were made in this working tree after base, on any branch. The reflog
+// distinguishes them from commits that were merged or checked out.
+func commitsSince(ctx context.Context, root, base string, since time.Time) ([]string, error) {
+	limit := fmt.Sprint("--max-count=", maxCommits)
+	list := func(revisions ...string) ([]string, error) {
+		if base != "" {
+			revisions = append(revisions, "^"+base)
+		}
+		out, err := Git(ctx, root, append([]string{"rev-list", "--ignore-missing", limit}, revisions...)...)
+		return strings.Fields(out), err
+	}
+	onBranch, err := list("HEAD")
+	reflog, _ := Git(ctx, root, "log", "--walk-reflogs", "--no-show-signature", limit, "--format=%H %gs", "HEAD", "--")
+	if err != nil || reflog == "" {
+		return onBranch, err
+	}
+	var own []string
+	for line := range strings.SplitSeq(reflog, "\n") {
+		if id, action, _ := strings.Cut(line, " "); strings.HasPrefix(action, "commit") || strings.HasPrefix(action, "rebase (continue)") || action == "" {
+			own = append(own, id)
+		}
+	}
+	if len(own) == 0 {
+		return nil, nil
+	}
+	recent, err := list(append([]string{fmt.Sprint("--max-age=", since.Unix())}, own...)...)
+	return slices.DeleteFunc(own, func(id string) bool { return !slices.Contains(onBranch, id) && !slices.Contains(recent, id) }), err
 }
 
 // Siblings returns the roots of the other working trees that share root's git directory, and so its stash.

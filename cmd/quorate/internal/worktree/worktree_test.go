@@ -66,7 +66,12 @@ func TestStatusAndCommits(t *testing.T) {
 	must(t, os.WriteFile(page, nil, 0o644))
 	git("commit", "-qam", "two")
 	git("checkout", "-q", "main")
+	tree := filepath.Join(t.TempDir(), "tree")
+	git("worktree", "add", "-q", tree)
+	must(t, os.WriteFile(tree+"/i.ts", nil, 0o644))
+	git("-C", tree, "commit", "-qam", "another agent")
+	git("merge", "-q", "tree")
 	if got, err := CommittedSince(ctx, root, base, began, []string{page, other}); err != nil || !maps.Equal(got, map[string]bool{page: true}) {
-		t.Errorf("committed on another branch: %v, %v", got, err)
+		t.Errorf("committed on another branch, and merged from another tree: %v, %v", got, err)
 	}
 }
