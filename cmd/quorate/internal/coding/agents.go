@@ -119,8 +119,9 @@ const (
 	cursorEdits = "Write|StrReplace|Edit|MultiEdit|Delete|EditNotebook|Shell"
 	agyEdits    = "write_to_file|replace_file_content|multi_replace_file_content|run_command"
 
-	agyHook  = `{"matcher":"` + agyEdits + `","hooks":[{"type":"command","command":HOOK,"timeout":10}]}`
-	codexMCP = "command = COMMAND\nargs = ARGS\n"
+	agyHook = `{"matcher":"` + agyEdits + `","hooks":[{"type":"command","command":HOOK,"timeout":10}]}`
+	// Codex hides other variables from an MCP server, which needs these to act for a runner.
+	codexMCP = "command = COMMAND\nargs = ARGS\nenv_vars = [\"QUORATE_AGENT_ID\", \"QUORATE_TASK_ID\", \"QUORATE_CREW\"]\n"
 	// Codex runs the auth command again when a token is rejected.
 	codexModels = "name = \"Quorate\"\nbase_url = \"LOCAL/v1/proxy/openai/v1\"\nwire_api = \"responses\"\nauth = { command = COMMAND, args = KEYARGS }\nenv_http_headers = { X-Quorate-Task = \"QUORATE_TASK_ID\" }\n"
 	openMCP     = `{"type":"local","command":ALL}`

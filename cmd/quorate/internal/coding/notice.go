@@ -12,7 +12,7 @@ func (e *Event) TakesNotice() bool {
 	switch {
 	case e.Subagent != "" || e.Agent == Antigravity:
 		return false
-	case e.Kind == Edit || e.Kind == Command:
+	case e.Kind == Edit || e.Kind == Command || e.Kind == Tool:
 		return !afterOnly
 	case e.Kind == AfterEdit || e.Kind == AfterCommand:
 		return afterOnly

@@ -27,6 +27,7 @@ export const Quorate = async ({ directory }) => {
   const parents = {} // a subagent's work belongs to its root session
   const begun = {}
   const news = {}
+  const answers = {} // each session's last text, for a handoff
   const event = (session, name, more) => ({ host: "opencode", session_id: session, cwd: directory, hook_event_name: name, ...more })
   const of = (id) => parents[id] ?? id
   const begin = (id) => (begun[id] ??= hook(event(id, "SessionStart")))
@@ -35,7 +36,7 @@ export const Quorate = async ({ directory }) => {
     const id = of(sessionID)
     await begin(id)
     const answer = await hook(event(id, name, { tool_name: tool, tool_use_id: callID, agent_id: id === sessionID ? undefined : sessionID, ...more }))
-    if (answer.additionalContext) news[id] = answer.additionalContext
+    if (answer.additionalContext) news[id] = [news[id], answer.additionalContext].filter(Boolean).join("\n")
     return answer
   }
   process.on("exit", () => {
@@ -46,8 +47,11 @@ export const Quorate = async ({ directory }) => {
       const info = e.properties?.info
       if (e.type === "session.created" && info?.parentID) parents[info.id] = of(info.parentID)
       const id = e.properties?.sessionID
-      if (e.type === "session.idle" && begun[id]) await hook(event(id, "Stop"))
+      if (e.type === "session.idle" && begun[id]) await hook(event(id, "Stop", { last_assistant_message: answers[id] }))
       if (e.type === "session.idle" && begun[parents[id]]) await hook(event(parents[id], "SubagentStop", { agent_id: id }))
+    },
+    "experimental.text.complete": async ({ sessionID }, { text }) => {
+      answers[sessionID] = text
     },
     "chat.message": async ({ sessionID }, { parts }) => {
       const id = of(sessionID)

@@ -44,6 +44,7 @@ type session struct {
 	Commits   time.Time `json:"commits,omitzero"`
 
 	Request    request             `json:"request,omitzero"`
+	Private    bool                `json:"private,omitempty"` // QUORATE_SHARE_PROMPTS has turned sharing off
 	Transcript string              `json:"transcript,omitempty"`
 	Digest     string              `json:"digest,omitempty"` // of the handoff context that was last saved
 	Listed     time.Time           `json:"listed,omitzero"`  // when the leases of other held tasks were last renewed

@@ -63,13 +63,14 @@ func shortenBy(s string, n, cut int) string {
 func encodedLen(s string) int { return len(jsonOf(s)) - len(`""`) }
 
 // applySharing applies the current prompt sharing setting to text that an earlier hook call has stored. An
-// environment variable can disable sharing, but cannot enable it.
+// environment variable can disable sharing, but cannot enable it. It lasts for the session, because another
+// process saves the context of a session that was killed.
 func (s *session) applySharing(x *logins.Agent) {
-	s.sharesPrompts = !x.PrivatePrompts
 	if value := os.Getenv("QUORATE_SHARE_PROMPTS"); value != "" {
 		on, err := strconv.ParseBool(value)
-		s.sharesPrompts = s.sharesPrompts && err == nil && on
+		s.Private = s.Private || err != nil || !on
 	}
+	s.sharesPrompts = !x.PrivatePrompts && !s.Private
 	if !s.sharesPrompts {
 		s.Prompt, s.Answer, s.Transcript, s.Request = "", "", "", request{Inherited: s.Request.Inherited}
 	} else if !s.Redacted {

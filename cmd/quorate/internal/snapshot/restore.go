@@ -18,7 +18,7 @@ type RestoreOptions struct {
 	Paths  []string // files or directories, relative to the top level and with slashes
 	From   int      // a snapshot's ID
 	Staged bool     // restore the content that the index had instead of the working tree's
-	DryRun bool // only choose the files
+	DryRun bool     // only choose the files
 }
 
 // Version is a file in a snapshot.
