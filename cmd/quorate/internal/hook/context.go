@@ -36,9 +36,7 @@ func (s *session) saveContext(ctx context.Context, now bool) error {
 		return nil
 	}
 	p, state, changes := s.pack(ctx)
-	sum := sha256.New()
-	fmt.Fprint(sum, s.Task, s.Epoch, string(jsonOf(p)), state, changes)
-	digest := fmt.Sprintf("%x", sum.Sum(nil)[:16])
+	digest := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(jsonOf(p), s.Task, s.Epoch, state, changes)))
 	if digest == s.Digest || ctx.Err() != nil {
 		return ctx.Err()
 	}

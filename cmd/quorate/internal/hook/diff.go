@@ -163,16 +163,15 @@ func newFilePatch(root, name string) (patch, omitted string) {
 	if st.Mode()&0o100 != 0 {
 		mode = "100755"
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "diff --git %s %s\nnew file mode %s\n", gitName("a/", name), gitName("b/", name), mode)
+	patch = fmt.Sprintf("diff --git %s %s\nnew file mode %s\n", gitName("a/", name), gitName("b/", name), mode)
 	lines := slices.Collect(strings.Lines(string(content)))
 	if len(lines) > 0 {
-		fmt.Fprintf(&b, "--- /dev/null\n+++ %s\n@@ -0,0 +1,%d @@\n+%s", gitName("b/", name), len(lines), strings.Join(lines, "+"))
+		patch += fmt.Sprintf("--- /dev/null\n+++ %s\n@@ -0,0 +1,%d @@\n+%s", gitName("b/", name), len(lines), strings.Join(lines, "+"))
 		if !bytes.HasSuffix(content, []byte("\n")) {
-			b.WriteString("\n\\ No newline at end of file\n")
+			patch += "\n\\ No newline at end of file\n"
 		}
 	}
-	return b.String(), ""
+	return patch, ""
 }
 
 // secretFiles are the patterns of file names, in lower case, whose content is never shared.

@@ -70,17 +70,17 @@ func (r *request) trim() {
 
 // own returns the session's prompts as one text.
 func (r *request) own() string {
-	var b strings.Builder
+	var b []byte
 	for i, p := range r.Prompts {
 		if i == 1 && r.Dropped > 0 {
-			fmt.Fprintf(&b, "\n\n[cut: prompts 2 to %d, because the request exceeds %d KiB; see the transcript]", r.Dropped+1, MaxRequestBytes>>10)
+			b = fmt.Appendf(b, "\n\n[cut: prompts 2 to %d, because the request exceeds %d KiB; see the transcript]", r.Dropped+1, MaxRequestBytes>>10)
 		}
 		if i > 0 {
-			fmt.Fprintf(&b, "\n\n[prompt %d]\n", i+1+r.Dropped)
+			b = fmt.Appendf(b, "\n\n[prompt %d]\n", i+1+r.Dropped)
 		}
-		b.WriteString(p)
+		b = append(b, p...)
 	}
-	return b.String()
+	return string(b)
 }
 
 // String returns the whole request, starting with the inherited one.
