@@ -185,7 +185,8 @@ func (w *Workload) abandon(ctx context.Context, t task) {
 	if err != nil {
 		why.Summary = err.Error()
 	}
-	w.log.Task(t.key, func(t *oracle.Task) { t.Why = why.State + ": " + why.Summary })
+	summary := strings.Join(append([]string{why.Summary}, why.Details...), "; ")
+	w.log.Task(t.key, func(t *oracle.Task) { t.Why = why.State + ": " + summary })
 	_, _ = w.admin.Cancel(ctx, t.id, "stalled") // the stall is reported even if this fails
 }
 

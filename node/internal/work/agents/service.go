@@ -116,6 +116,7 @@ func (n *Agents) Run() {
 	n.Loop(n.connectLoop)
 	n.Loop(n.depthLoop)
 	n.Loop(n.renewLoop)
+	n.Loop(n.overdueLoop)
 	n.Loop(n.stealLoop)
 	n.Loop(n.laneLoop)
 	n.Loop(n.witnessLoop)

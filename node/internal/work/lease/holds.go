@@ -50,6 +50,7 @@ type hold struct {
 	epoch       uint64
 	leaseMillis int64  // 0: unknown
 	renewAt     int64  // next automatic renewal, in ms
+	checkAt     int64  // when the lease becomes overdue, in ms; see [Holdings.Overdue]
 	capability  string // "": unknown or not needed
 
 	action, target string     // empty: unknown
@@ -103,7 +104,7 @@ func (h *Holdings) addLocked(id ledger.TaskID, agent, capability string, epoch u
 	if leaseMillis != 0 {
 		x.leaseMillis = leaseMillis
 	}
-	x.renewAt = nowMillis + x.leaseMillis/renewParts
+	x.renewAt, x.checkAt = nowMillis+x.leaseMillis/renewParts, nowMillis+x.leaseMillis+OverdueMillis
 	x.by = h.holder(agent)
 	if x.prev, x.next = nil, x.by.first; x.next != nil {
 		x.next.prev = x

@@ -8,6 +8,8 @@ import (
 const (
 	MinRenewMillis = 20   // prevents a busy loop on very short leases
 	MaxRenewals    = 4096 // per request
+	// OverdueMillis is how long after its last known expiry a lease is checked with the shard leader.
+	OverdueMillis = 5_000
 )
 
 // Renewed records a renewal, if the task is still held.
@@ -16,7 +18,25 @@ func (h *Holdings) Renewed(id ledger.TaskID, agent string, epoch uint64, leaseMi
 	defer h.mu.Unlock()
 	if x := h.of(id); x != nil && x.epoch == epoch && x.agent == agent {
 		x.leaseMillis, x.renewAt = leaseMillis, nowMillis+max(leaseMillis/renewParts, MinRenewMillis)
+		x.checkAt = nowMillis + leaseMillis + OverdueMillis
 	}
+}
+
+// Overdue returns the leases that should have expired unless they were renewed through another node, and
+// schedules their next check. It leaves out the connected agents, whose leases this node renews.
+func (h *Holdings) Overdue(connected map[string]struct{}, nowMillis int64) (list []Report) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id, x := range h.mu.byTask.all() {
+		if x.checkAt > nowMillis {
+			continue
+		}
+		if _, ok := connected[x.agent]; !ok {
+			list = append(list, Report{ID: id, Agent: x.agent, Epoch: x.epoch})
+			x.checkAt = nowMillis + x.leaseMillis + OverdueMillis
+		}
+	}
+	return list
 }
 
 // RenewNow makes all leases due for renewal.
