@@ -89,7 +89,7 @@ func (c *hookRestoreCmd) report(con console, res snapshot.Restored, name func(sn
 		}
 	}
 	for _, v := range res.Kept {
-		say(con.out, "Kept %s, which changed after it was lost. Snapshot %d has the lost version.\n", name(v.Path), v.From)
+		say(con.out, "Kept %s, which has newer content. Snapshot %d has the version that disappeared.\n", name(v.Path), v.From)
 	}
 	if res.Undo != 0 {
 		say(con.out, "The replaced content is in snapshot %d: quorate hook restore --from %d\n", res.Undo, res.Undo)

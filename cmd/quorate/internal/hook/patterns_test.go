@@ -24,7 +24,7 @@ func TestPatternsOfBoundPacks(t *testing.T) {
 	}
 	w.expect(w.call("make deploy-docs"), "")
 	w.expect(w.call("shipit --region eu go"), "deny", "quorate task approve")
-	w.expect(w.call("echo 'unclosed"), "deny")
+	w.expect(w.call("echo 'unclosed"), "ask", "cannot analyze")
 
 	w.inject(func(out http.ResponseWriter, _ *http.Request, _ http.Handler) { out.WriteHeader(http.StatusForbidden) })
 	w.expect(w.call("shipit go"), "ask")

@@ -27,10 +27,11 @@ type Effect struct {
 // Effects returns the effects of the line in order, by the built-in patterns and the extra ones. If the line has an
 // error, it adds an unknown effect for every other verb.
 func (s *Script) Effects(extra ...cmdpattern.Pattern) (list []Effect) {
-	patterns := slices.Concat(extra, builtin)
+	patterns, files := slices.Concat(extra, builtin), &sqlFiles{created: s.created, left: MaxFileBytes}
 	verbs := map[*command][]string{} // the verbs of a command and its wrappers that are reported or exempt; "" means all
 	for _, c := range s.commands {
 		form, settled := c.form(), slices.Clip(verbs[c.parent])
+		form.Statements = sync.OnceValue(func() [][]string { return c.statements(files) })
 		for _, p := range extra {
 			if p.Exempt && p.Matches(form) {
 				settled = append(settled, p.Verb)
@@ -65,7 +66,7 @@ func (s *Script) Effects(extra ...cmdpattern.Pattern) (list []Effect) {
 // form returns the command as patterns see it.
 func (c *command) form() *cmdpattern.Command {
 	valued, _ := lookup(valuedOptions, c.name)
-	form := &cmdpattern.Command{Program: c.name, Path: c.path, Env: c.env, Statements: sync.OnceValue(c.statements)}
+	form := &cmdpattern.Command{Program: c.name, Path: c.path, Env: c.env}
 	for i := 0; i < len(c.args); i++ {
 		switch arg := c.args[i].text; {
 		case !strings.HasPrefix(arg, "-") || valued == "":
@@ -82,9 +83,30 @@ func (c *command) form() *cmdpattern.Command {
 	return form
 }
 
-// statements reads the standard input and every argument as database statements.
-func (c *command) statements() [][]string {
-	list := cmdpattern.Statements(c.stdin.text())
+// sqlFiles reads the files that a line gives to database clients, up to MaxFileBytes in total.
+type sqlFiles struct {
+	created map[string]output
+	left    int
+}
+
+func (f *sqlFiles) statements(path string) [][]string {
+	text := f.created[path].text()
+	if text == "" {
+		text = readRegular(path, int64(f.left))
+	}
+	text = text[:min(len(text), f.left)]
+	f.left -= len(text)
+	return cmdpattern.Statements(strings.TrimPrefix(text, "\ufeff"))
+}
+
+// statements reads the standard input, every argument and the SQL files that they name as database statements.
+func (c *command) statements(files *sqlFiles) [][]string {
+	list := append(cmdpattern.Statements(c.stdin.text()), files.statements(c.stdin.source)...)
+	for _, name := range parseArgs(c.args, "-f --file -i").values("-f --file -i") {
+		if !c.remote && !name.unknown {
+			list = append(list, files.statements(absolute(c.dir, name.text))...)
+		}
+	}
 	for _, a := range c.args {
 		text := a.text
 		if name, value, ok := strings.Cut(text, "="); ok && strings.HasPrefix(name, "--") && !strings.ContainsAny(name, " \n") {

@@ -1,22 +1,28 @@
 package shell
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 	"sync"
 )
 
-// literal matches a string literal of Python, JavaScript, Ruby or PHP.
-const literal = `"[^"]*"|'[^']*'|` + "`[^`]*`"
+// String literals and variables of Python, JavaScript, Ruby and PHP.
+const (
+	literal = `"[^"]*"|'[^']*'|` + "`[^`]*`"
+	operand = literal + `|\w+`
+)
 
-// Calls in inline code whose first argument is a literal. They are compiled only for a line with such code.
+// These expressions are compiled only for a line that has inline code.
 var (
 	embeddedCommand = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`\b(system|popen|Popen|execSync|exec|run|call|check_call|check_output|execute|executescript|query)\s*\(\s*f?(\[[^\]]*\]|` + literal + `)`)
+		return regexp.MustCompile(`\b(system|popen|Popen|execSync|exec|subprocess\.\w+|check_call|check_output|run|execute|executescript|query)\s*\(\s*f?(\[[^\]]*\]|` + literal + `)`)
 	})
+	// The first two groups are an assignment, and the others are a file that is written.
 	embeddedWrite = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`\bopen\(\s*(` + literal + `)\s*,\s*(?:mode=)?["'](?:[wa]|r\+)|\bPath\((` + literal + `)\)\.(?:write_|unlink)|` +
-			`\b(?:writeFile|appendFile|unlink|os\.remove|File\.write|file_put_contents)(?:Sync)?\(\s*(` + literal + `)`)
+		return regexp.MustCompile(`\b(\w+)\s*=\s*(?:(?:pathlib\.)?Path\()?(` + literal + `)\)?[ \t]*(?:[;\r\n]|$)|` +
+			`\bopen\(\s*(` + operand + `)\s*,\s*(?:mode=)?["'](?:[wa]|r\+)|\b(?:Path\((` + operand + `)\)|(\w+))\.(?:write_text|write_bytes|unlink\(\))|` +
+			`\b(?:writeFile|appendFile|unlink|os\.remove|File\.write|file_put_contents)(?:Sync)?\(\s*(` + operand + `)\s*[,)]`)
 	})
 )
 
@@ -25,20 +31,29 @@ func (w *walker) inlineCode(code string, f flow) {
 	f = f.hidden()
 	f.stdin = output{}
 	for _, m := range embeddedCommand().FindAllStringSubmatch(code, MaxCommands+1) {
-		text := m[2][1 : len(m[2])-1]
-		if m[2][0] == '[' {
-			text = strings.ReplaceAll(text, ",", " ")
+		text, isList := m[2][1:len(m[2])-1], m[2][0] == '['
+		if isList {
+			text = strings.NewReplacer(",", " ", "\n", " ").Replace(text)
 		}
-		if has("exec execute executescript query run", m[1]) && m[2][0] != '[' {
+		if has("exec execute executescript query run", m[1]) && !isList {
 			w.run([]word{{text: inlineSQL}, {text: text}}, nil, f)
 		}
-		if file, err := parse(text); err == nil && !has("execute executescript query", m[1]) {
+		if file, err := parse(text); err == nil && (isList || !has("execute executescript query run", m[1])) {
 			w.substitute(file.Stmts, f)
 		}
 	}
-	for _, m := range embeddedWrite().FindAllStringSubmatch(code, MaxCommands+1) {
-		if name := m[1] + m[2] + m[3]; !f.remote && w.spend(len(w.dir)) {
-			w.script.redirects = append(w.script.redirects, word{text: name[1 : len(name)-1]}.write(w.dir, f.parent.String()))
+	if f.remote {
+		return
+	}
+	vars, by := map[string]string{}, f.parent.String()
+	for _, m := range embeddedWrite().FindAllStringSubmatch(code, -1) {
+		vars[m[1]] = m[2]
+		name := m[3] + m[4] + m[5] + m[6]
+		if name == "" {
+			continue
+		}
+		if name = cmp.Or(vars[name], name); strings.ContainsAny(name[:1], "\"'`") && w.spend(len(w.dir)+len(name)) {
+			w.script.redirects = append(w.script.redirects, word{text: name[1 : len(name)-1]}.write(w.dir, by))
 		}
 	}
 }

@@ -39,6 +39,15 @@ func (o output) words() []word {
 	return []word{{text: text, unknown: o.unknown}}
 }
 
+// fileContent returns the content of a file if the line has written it, and otherwise its name.
+func (w *walker) fileContent(name word) output {
+	path := w.resolve(name)
+	if content, ok := w.script.created[path]; ok {
+		return content
+	}
+	return output{unknown: true, source: path}
+}
+
 const grepValued = "-e -f -g -t -m -A -B -C --regexp --file --glob --type --include --exclude --exclude-dir --max-count"
 
 // outputOf predicts the output of the commands that commonly feed a shell, a database client or xargs.
@@ -58,7 +67,7 @@ func (w *walker) outputOf(c *command) output {
 		if len(a.operands) == 0 || a.first() == "-" {
 			return c.stdin
 		}
-		return output{unknown: true, source: w.resolve(a.operands[0])}
+		return w.fileContent(a.operands[0])
 	case "tee", "sort", "uniq", "head", "tail", "tr", "envsubst":
 		return c.stdin
 	case "pwd":

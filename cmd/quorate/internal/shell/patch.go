@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// MaxPatchBytes limits the bytes of patch files that are read to find their targets, per command.
-const MaxPatchBytes = 4 << 20
+// MaxFileBytes limits the bytes that are read from the patch files of one command, and from the SQL files of a line.
+const MaxFileBytes = 4 << 20
 
 func (t *targets) patch(c *command) {
 	a := parseArgs(c.args, "-p --strip -i --input -d --directory -o --output -r -F -B -z")
@@ -37,7 +37,7 @@ func (t *targets) patched(c *command, files, option []word, strip int) {
 	if len(files) == 0 && c.stdin.source != "" {
 		files = []word{{text: c.stdin.source}}
 	}
-	diffs, left := []string{c.stdin.text()}, int64(MaxPatchBytes)
+	diffs, left := []string{c.stdin.text()}, int64(MaxFileBytes)
 	for _, f := range files {
 		text := readRegular(absolute(t.dir, f.text), left)
 		diffs, left = append(diffs, text), left-int64(len(text))

@@ -36,9 +36,9 @@ const (
 	notChecks = "|!test*|!*-test|!*_test|!*:test|!*_test.*|!*-test.*|!*.test.*|!*.spec.*|!*_spec.*|!*check*|!*lint*|!*dry*|!*status*|!*plan|!*diff*|!*validate*|!*verify*|!*help*|!*logs|!*notes*|!*=*"
 	deploys   = "deploy|deploy-*|deploy_*|deploy:*|deploy.*|*-deploy|*_deploy|*:deploy|*-deploy.*|*_deploy.*|*:deploy:*|redeploy|redeploy.*|undeploy|deployprod*|deploystag*" + notChecks
 	publishes = "publish|publish-*|publish_*|publish:*|publish.*|*-publish|*_publish|*:publish|*-publish.*|release|release.*|release:*|docker-push|docker:push|push-image*" + notChecks
-	drops     = "db:drop*|db:reset*|db:purge*|db:wipe|db:truncate_all|db:schema:load|db:migrate:reset|db:setup|db:seed:replant|db-drop|db-reset|drop-db*|drop_db*|reset-db*|reset_db*|dropdb|resetdb|migrate:fresh|migrate:reset|migrate:refresh|schema:drop|ecto.drop|ecto.reset|doctrine:database:drop|doctrine:schema:drop"
+	drops     = "db:drop*|db:reset*|db:purge*|db:wipe|db:truncate_all|db:schema:load|db:migrate:reset|db:seed:replant|db-drop|db-reset|drop-db*|drop_db*|reset-db*|reset_db*|dropdb|resetdb|migrate:fresh|migrate:reset|migrate:refresh|schema:drop|ecto.drop|ecto.reset|doctrine:database:drop|doctrine:schema:drop"
 	runners   = "make|gmake|just|task|rake|mage|invoke|inv|fab|nox|tox|gulp|grunt|turbo|lerna|nx|moon|npm-run-all|run-s|run-p|poe"
-	notPrint  = " !-n|!--just-print|!--recon|!--dry|!--list|!--show|!--summary|!--question"
+	notPrint  = " !-n|!--just-print|!--recon|!--dry|!--list|!--show|!--summary|!--question|!-T|!--tasks"
 	scripts   = "npm|composer|deno|mise|bazel|lerna run|run-script|task "
 	databases = "psql|pgcli|mysql|mariadb|mycli|sqlite3|sqlite|litecli|duckdb|sqlcmd|sqlplus|cqlsh|clickhouse|clickhouse-client|cockroach|usql|snowsql|snow|bq|trino|presto|" +
 		"beeline|spark-sql|influx|turso|wrangler|prisma|supabase|pscale|heroku|manage.py|rails|" + inlineSQL
@@ -59,8 +59,8 @@ var builtin = slices.Concat(
 		"mongorestore --drop",
 		"redis-cli|valkey-cli|keydb-cli flushall|flushdb",
 		"prisma migrate reset",
-		"prisma db push",
-		"drizzle-kit push|push:*|drop",
+		"prisma db push --force-reset|--accept-data-loss",
+		"drizzle-kit push|push:* --force",
 		"supabase db reset",
 		"rails|rake|artisan|sail|mix|console|sequelize|sequelize-cli|typeorm|typeorm-ts-node-*|ace ... "+drops,
 		"sequelize|sequelize-cli db:migrate:undo:all",
@@ -84,6 +84,7 @@ var builtin = slices.Concat(
 		"wrangler d1|kv|r2 ... delete",
 		"firebase firestore:delete|database:remove",
 		"bq rm",
+		"gh|glab repo delete",
 		"aws rds|dynamodb|redshift|docdb|elasticache delete-db-*|delete-table|delete-cluster|delete-cache-cluster",
 		"aws s3 rb",
 		"aws s3 rm --recursive",
@@ -131,6 +132,9 @@ var builtin = slices.Concat(
 		"goreleaser release !--snapshot|!--skip=*publish*|!--skip-publish",
 		"goreleaser --clean|--rm-dist !--snapshot|!--skip=*publish*|!--skip-publish !build",
 		"eas submit|update",
+		"expo|wasm-pack|melos|fern|forge publish",
+		"az acr build|import",
+		"gcloud builds submit",
 		"fastlane ... release|beta|deliver|pilot|supply|upload_*",
 	),
 	withVerb("deploy",
@@ -175,6 +179,9 @@ var builtin = slices.Concat(
 		"aws deploy|apigateway|amplify|apprunner create-deployment|start-deployment",
 		"aws elasticbeanstalk update-environment",
 		"aws s3 sync * s3://*",
+		"aws s3 cp * s3://* --recursive",
+		"sf|databricks|hardhat project|bundle|ignition deploy",
+		"forge script --broadcast",
 		"gcloud ... deploy !list|!describe|!help",
 		"gcloud run services update|update-traffic|replace|delete",
 		"az webapp|functionapp|containerapp|staticwebapp|spring up|deploy|update|delete",
@@ -188,12 +195,15 @@ var builtin = slices.Concat(
 		"mkdocs gh-deploy",
 		"gh workflow run "+deploys,
 		"cdk|aws-cdk|cdktf|sst|serverless|sls|sam|wrangler|fly|flyctl|netlify|netlify-cli|ntl|firebase|firebase-tools|vercel|vc|eb|copilot|azd|kamal|dep|"+
-			"skaffold|kapp|garden|devspace|modal|convex|deployctl|deno|chalice|zappa|hugo|docusaurus|ng|shopify|forge|fastlane|okteto|dagger|mix deploy !list",
+			"skaffold|kapp|garden|devspace|modal|convex|deployctl|deno|chalice|zappa|hugo|docusaurus|ng|shopify|forge|fastlane|okteto|dagger|mix|"+
+			"hardhat|truffle|anchor|prefect|eas|amplify|nuxthub|nuxi|trigger.dev|sanity|clasp|werf|waypoint|kraft|ecs|ecspresso|cargo|composer|lein deploy !list !--build-only",
 		"gradle|gradlew|sbt|ant ... deploy* !-m",
 		"nx|turbo|lerna -t=deploy|--target=deploy|--targets=deploy",
 		runners+" ... "+deploys+notPrint,
 		scripts+deploys,
 		"*.sh|*.py|*.js|*.mjs|*.ts|*.rb|!*test* deploy",
+		"*/*|!/bin/*|!/usr/*|!*venv/*|!.bin/*|!vendor/*|!*test* deploy",
+		"*|!echo|!printf|!grep|!rg|!git|!gh|!env|!*test* deploy --prod|--production|--env|--environment|--stage",
 		deploys,
 	),
 	withVerb("publish", runners+" ... "+publishes+notPrint, scripts+publishes, publishes),

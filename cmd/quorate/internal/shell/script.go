@@ -34,6 +34,7 @@ type Script struct {
 	line, dir string
 	commands  []*command
 	redirects []Write
+	created   map[string]output // the content that the line writes to files, by absolute path
 }
 
 // command is a simple command. A wrapper and the command that it runs are separate commands.
@@ -64,7 +65,7 @@ func (f flow) hidden() flow {
 
 // Parse analyses a line that starts in the directory dir.
 func Parse(line, dir string) *Script {
-	s := &Script{line: line, dir: dir}
+	s := &Script{line: line, dir: dir, created: map[string]output{}}
 	w := &walker{script: s, scope: scope{dir: dir}}
 	if len(line) > MaxLineBytes {
 		s.Err = errTooLong

@@ -133,10 +133,22 @@ func (w *walker) stmt(s *syntax.Stmt, f flow) output {
 	if s.Background {
 		defer w.subshell()()
 	}
+	known := len(w.script.redirects)
 	for _, r := range s.Redirs {
 		w.redirect(r, &f)
 	}
-	switch c := s.Cmd.(type) {
+	targets := w.script.redirects[known:]
+	out := w.compound(s.Cmd, f)
+	for _, t := range targets {
+		if old := w.script.created[t.Path]; len(out.parts) > 0 && t.Path != "" && w.spend(old.size()) {
+			w.script.created[t.Path] = output{parts: slices.Concat(old.parts, out.parts)}
+		}
+	}
+	return out
+}
+
+func (w *walker) compound(cmd syntax.Command, f flow) output {
+	switch c := cmd.(type) {
 	case nil:
 	case *syntax.CallExpr:
 		return w.call(c, f)
@@ -289,7 +301,7 @@ func (w *walker) redirect(r *syntax.Redirect, f *flow) {
 		case r.Op == syntax.RdrIn && target.content != nil:
 			f.stdin = *target.content
 		case r.Op == syntax.RdrIn:
-			f.stdin = output{unknown: true, source: w.resolve(target)}
+			f.stdin = w.fileContent(target)
 		case r.Op == syntax.DplIn, r.Op == syntax.DplOut && strings.Trim(target.text, "0123456789-") == "", f.remote:
 		case w.spend(len(w.dir)):
 			w.script.redirects = append(w.script.redirects, target.write(w.dir, r.Op.String()+" "+target.text))

@@ -80,6 +80,11 @@ func (w *walker) unwrap(c *command) (out output, ok bool) {
 	f := c.flow
 	f.parent, out.unknown = c, true
 	switch name := strings.TrimRight(c.name, "0123456789."); {
+	case strings.Contains(c.path, "/") && w.isCreatedScript(c.path):
+		defer w.subshell()()
+		w.params, w.errexit, w.pipefail = c.args, false, false
+		f.stdin = w.fileContent(word{text: c.path})
+		return w.sourceInput(f), true
 	case has("sh bash zsh dash ksh ash fish", name):
 		return w.shell(c, f), true
 	case c.name == "eval":
@@ -220,11 +225,21 @@ func (w *walker) shell(c *command, f flow) output {
 	return w.scriptFile(c, a.operands, f)
 }
 
+// isCreatedScript reports whether the line has written a shell script to a file.
+func (w *walker) isCreatedScript(name string) bool {
+	text := w.script.created[absolute(w.dir, name)].text()
+	first, _, _ := strings.Cut(text, "\n")
+	return w.spend(len(text)) && text != "" && (strings.HasSuffix(name, ".sh") || strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "sh"))
+}
+
 // scriptFile treats a script as a program of that name, unless it is a process substitution.
 func (w *walker) scriptFile(c *command, words []word, f flow) output {
 	if len(words) > 0 && words[0].content != nil {
 		f.stdin = *words[0].content
 		return w.sourceInput(f)
+	}
+	if len(words) > 0 && !strings.Contains(words[0].text, "/") && !words[0].unknown {
+		words = append([]word{{text: "./" + words[0].text}}, words[1:]...)
 	}
 	return w.run(words, c.env, f)
 }

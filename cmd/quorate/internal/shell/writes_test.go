@@ -49,7 +49,8 @@ func TestWrites(t *testing.T) {
 			"for f in src/*.js; do sed -i s/a/b/ \"$f\"; done", "find src -name '*.js' | while read -r f; do rm \"$f\"; done", "rm $(find src -name '*.js')",
 			"patch -p1 < fix.diff", "patch src/x.js fix.diff", "git apply fix.diff", "git apply <<EOF\n--- a/src/x.js\n+++ /dev/null\nEOF",
 			"npx prettier --write src", "eslint --fix 'src/**/*.js'", "tar -xf a.tar src/x.js", "unzip -o a.zip x.js -d src",
-			`python3 -c "open('src/x.js', 'w').write('')"`, `node -e 'fs.writeFileSync("src/x.js", "")'`, "python3 - <<EOF\nPath('src/x.js').write_text('')\nEOF",
+			`python3 -c "open('src/x.js', 'w').write('')"`, "python3 - <<EOF\np = 'a.go'\ns = open(p).read()\np = 'src/x.js'\nopen(p, 'w').write(s)\nEOF",
+			`python3 -c "p = Path('src/x.js'); p.write_text('')"`, `node -e 'fs.writeFileSync("src/x.js", "")'`, "python3 - <<EOF\nPath('src/x.js').write_text('')\nEOF",
 		},
 		"src/x.js,src/y.go": {"rm -rf src", "rm src/*", "mv src old", "rsync -a --delete new/ src/", "rm src/{x.js,y.go}", "git rm -r src"},
 		"a.go,src/y.go":     {"gofmt -l -w .", "go fmt ./...", "git ls-files '*.go' | xargs gofmt -w", "find . -path ./v -prune -o -name '*.go' -exec rm {} ;"},
@@ -80,6 +81,20 @@ func TestWildcardOverTheLimitCoversItsDirectory(t *testing.T) {
 	list := (&globber{left: 1}).expand(Write{Path: filepath.Join(dir, "*", "*.js"), glob: true})
 	if len(list) != 1 || covered(dir, list[0].Covers) != "new/x.js,src/x.js" {
 		t.Errorf("%+v", list)
+	}
+}
+
+func TestSQLFiles(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "m.sql"), []byte("\ufeffDROP TABLE x;\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"psql -f m.sql": "drop", "mysql shop < m.sql": "drop", "cat m.sql | docker exec -i db psql": "drop", "psql -f other.sql": "", "wc < m.sql": "",
+	} {
+		if got := verbsOf(Parse(line, dir).Effects()); got != want {
+			t.Errorf("%s: %q, want %q", line, got, want)
+		}
 	}
 }
 

@@ -49,7 +49,8 @@ func open(ctx context.Context, root string) (*repository, error) {
 
 func (r *repository) command(args ...string) *exec.Cmd {
 	// The user's hooks must not run for hidden refs, and a git hook's environment must not select another index.
-	cmd := exec.CommandContext(r.ctx, "git", append([]string{"--no-optional-locks", "-c", "core.hooksPath=" + os.DevNull, "-c", "core.fsync=objects,reference"}, args...)...)
+	options := []string{"--no-optional-locks", "-c", "core.hooksPath=" + os.DevNull, "-c", "core.fsync=objects,reference", "-c", "core.compression=1"}
+	cmd := exec.CommandContext(r.ctx, "git", append(options, args...)...)
 	cmd.Dir = r.root
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
@@ -77,7 +78,7 @@ func quote(path string) string {
 // blobID returns the ID that git gives to a blob.
 func (r *repository) blobID(content []byte) string {
 	h := r.hash()
-	fmt.Fprintf(h, "blob %d\x00", len(content))
+	h.Write(fmt.Appendf(nil, "blob %d\x00", len(content)))
 	h.Write(content)
 	return hex.EncodeToString(h.Sum(nil))
 }

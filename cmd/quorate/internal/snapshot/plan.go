@@ -94,6 +94,7 @@ func (p *planner) lost() (res Restored) {
 		changed := saved[l.Path].Size > 0 || heads[l.Path] != l.Base
 		recent := p.now.Lost[0].Time.Sub(l.Time) < LossWindow
 		named := slices.Contains(p.Paths, string(l.Path))
+		latest = latest && (!changed || time.Since(l.Time) < LossWindow) // an old discard must not replace days of work
 		switch v := (Version{l.File, l.From}); {
 		case l.Blob == "" && (changed || !latest):
 		case latest || !changed && (recent || len(p.Paths) > 0) || named && saved[l.Path].Size == 0:
@@ -107,6 +108,8 @@ func (p *planner) lost() (res Restored) {
 	})...)
 	if len(res.Files) == 0 {
 		res.Files = p.overwritten()
+	} else if len(p.Paths) == 0 { // it may be an ordinary edit, so it is only reported
+		res.Kept = append(res.Kept, slices.DeleteFunc(p.overwritten(), func(v Version) bool { return chosen[v.Path] || v.From < p.now.Lost[0].From })...)
 	}
 	return res
 }

@@ -81,17 +81,17 @@ func (r *repository) write(s *state) error {
 	if err != nil {
 		return err
 	}
-	var b strings.Builder
-	data := func(content []byte) { fmt.Fprintf(&b, "data %d\n%s\n", len(content), content) }
+	var b []byte
+	data := func(content []byte) { b = fmt.Appendf(b, "data %d\n%s\n", len(content), content) }
 	add := func(mode, blob, path string) {
 		if content, read := s.contents[blob]; read {
-			fmt.Fprintf(&b, "M %s inline %s\n", mode, quote(path))
+			b = fmt.Appendf(b, "M %s inline %s\n", mode, quote(path))
 			data(content)
 		} else if blob != "" {
-			fmt.Fprintf(&b, "M %s %s %s\n", mode, blob, quote(path))
+			b = fmt.Appendf(b, "M %s %s %s\n", mode, blob, quote(path))
 		}
 	}
-	fmt.Fprintf(&b, "commit %s\ncommitter Quorate <quorate@localhost> %d +0000\n", s.Ref, s.Time.Unix())
+	b = fmt.Appendf(b, "commit %s\ncommitter Quorate <quorate@localhost> %d +0000\n", s.Ref, s.Time.Unix())
 	data([]byte("Quorate snapshot of uncommitted files\n"))
 	for _, f := range s.Files {
 		add(f.Mode, f.Blob, string(f.Path))
@@ -102,9 +102,9 @@ func (r *repository) write(s *state) error {
 			add(regular, l.Blob, metaDir+"lost/"+l.Blob)
 		}
 	}
-	fmt.Fprintf(&b, "M %s inline %smanifest.json\n", regular, metaDir)
+	b = fmt.Appendf(b, "M %s inline %smanifest.json\n", regular, metaDir)
 	data(manifest)
-	_, err = r.git(b.String()+"done\n", "fast-import", "--quiet", "--done")
+	_, err = r.git(string(b)+"done\n", "fast-import", "--quiet", "--done")
 	return err
 }
 
@@ -144,7 +144,7 @@ func (r *repository) lostSince(s *state, previous *Snapshot) (lost []File) {
 	for _, f := range s.Files {
 		if _, existed := before[f.Path]; !existed && f.Blob == "" && f.Base != "" {
 			others = append(others, File{Path: f.Path, Blob: f.Base, Base: f.Base})
-		} else if !existed && f.Size > 0 {
+		} else if !existed && f.Size > 0 && f.Base == "" {
 			moved[f.Blob] = true
 		}
 	}

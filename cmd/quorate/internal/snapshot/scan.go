@@ -27,7 +27,7 @@ const timestampGranularity = 3 * time.Second
 type state struct {
 	Snapshot
 	dirty    map[Path]bool     // every file that differs from HEAD, saved or not
-	contents map[string][]byte // the blobs that were read, by ID
+	contents map[string][]byte // the new blobs, by ID
 }
 
 // status returns the ID of HEAD and the files that differ from it, with Base and Staged set.
@@ -100,8 +100,9 @@ func (r *repository) scan(previous *Snapshot, also []File) (*state, error) {
 				s.Skipped++
 				continue
 			}
-			f.Blob = r.blobID(content)
-			s.contents[f.Blob] = content
+			if f.Blob = r.blobID(content); f.Blob != old.Blob {
+				s.contents[f.Blob] = content
+			}
 		}
 		if f.Staged == f.Blob || f.Staged == f.Base {
 			f.Staged = ""

@@ -152,20 +152,20 @@ func (r *repository) objects(names []string) (map[string]string, error) {
 
 // prune deletes the snapshots in older, which precede s, that are neither recent nor pinned.
 func (r *repository) prune(s *Snapshot, older []int) error {
-	var commands strings.Builder
+	var commands []byte
 	for _, id := range older[min(MaxRecent-1, len(older)):] {
 		if !slices.Contains(s.Pinned, id) {
-			fmt.Fprintf(&commands, "delete %s\n", r.ref(id))
+			commands = fmt.Appendf(commands, "delete %s\n", r.ref(id))
 		}
 	}
 	if s.ID%MaxRecent == 1 {
 		for _, ref := range r.abandoned(s.Time.Add(-MaxAge)) {
-			fmt.Fprintf(&commands, "delete %s\n", ref)
+			commands = fmt.Appendf(commands, "delete %s\n", ref)
 		}
 	}
-	if commands.Len() == 0 {
+	if len(commands) == 0 {
 		return nil
 	}
-	_, err := r.git(commands.String(), "update-ref", "--stdin")
+	_, err := r.git(string(commands), "update-ref", "--stdin")
 	return err
 }

@@ -132,6 +132,30 @@ func TestRestoreWithoutArguments(t *testing.T) {
 	}
 }
 
+func TestOverwriteAfterLossIsReported(t *testing.T) {
+	x := newTree(t, committed)
+	good := x.then("echo 1 > tmp", "rm tmp; echo 1 > src/a")
+	x.then("echo junk > src/a")
+	if res := x.restore(RestoreOptions{DryRun: true}); len(res.Files) != 1 || len(res.Kept) != 1 || res.Kept[0].From != good.ID {
+		t.Errorf("%+v", res)
+	}
+	x.restore(RestoreOptions{Paths: []string{"src/a"}})
+	x.want("ls; cat src/a", "src 1")
+}
+
+func TestRelativePath(t *testing.T) {
+	x := newTree(t, committed+"ln -s src lib")
+	root, err := filepath.EvalSymlinks(x.root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"a": "src/a", "..": ".", "../lib/gone/x": "src/gone/x", filepath.Join(x.root, "lib"): "lib", "../../x": "", "": ""} {
+		if got, err := RelativePath(root, filepath.Join(x.root, "lib"), name); got != want || (err == nil) != (want != "") {
+			t.Errorf("%q: %q, %v; want %q", name, got, err, want)
+		}
+	}
+}
+
 func TestRestoreLosesNothing(t *testing.T) {
 	x := newTree(t, committed)
 	first := x.then("echo 1 > src/a; echo 1 > src/b; echo 1 > f")
