@@ -11,7 +11,7 @@ import (
 )
 
 // wordCost is the number of bytes that a word counts against MaxExpandedBytes in addition to its text.
-const wordCost = 32
+const wordCost = 128
 
 // word is an argument after expansion.
 type word struct {
