@@ -21,7 +21,7 @@ func crewAsk(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	defer c.Close()
 	must := func(_ any, err error) { ts.Check(err) }
-	must(c.Register(ctx, api.Manifest{AgentID: "runner", FleetID: api.DefaultFleet, Capabilities: []api.Capability{{Action: backlog.Action, Target: args[0]}}}))
+	must(c.Register(ctx, api.Manifest{AgentID: "runner", Capabilities: []api.Capability{{Action: backlog.Action, Target: args[0]}}}))
 	leases, err := c.Lease(ctx, api.LeaseRequest{AgentID: "runner", WaitSeconds: 60})
 	if ts.Check(err); len(leases.Tasks) != 1 || leases.Tasks[0].Description != args[1] {
 		ts.Fatalf("leased %+v, want %s", leases, args[1])
