@@ -109,11 +109,27 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 		defer time.AfterFunc(time.Until(r.Until), func() { r.halt(fmt.Errorf("it is %s (--until)", r.Until.Format("15:04"))) }).Stop()
 	}
 	err = r.serve()
+	r.deregisterDead(context.WithoutCancel(ctx))
 	after, listErr := board.Tasks(context.WithoutCancel(ctx), r.Client, r.Fleet, r.Backlog)
 	if err == nil {
 		err = r.budget.finish()
 	}
 	return board.Items(since(before, after)), cmp.Or(err, listErr)
+}
+
+// deregisterDead removes the agents of this host's killed runners, which quorate doctor would report.
+func (r *runner) deregisterDead(ctx context.Context) {
+	for _, action := range []string{backlog.Action, backlog.MergeAction} {
+		page, err := r.Client.Agents(ctx, api.AgentFilter{Action: action, Target: r.Backlog, FleetID: r.Fleet, State: "offline"})
+		if err != nil {
+			return // the next run tries again
+		}
+		for i := range page.Agents {
+			if id := page.Agents[i].AgentID; strings.HasPrefix(id, action+"-"+logins.Hostname()+"-") {
+				_ = r.Client.Deregister(ctx, id) // as above
+			}
+		}
+	}
 }
 
 // since returns the tasks in after, except those that had already finished in before and have not changed.

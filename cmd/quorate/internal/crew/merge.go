@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -40,7 +41,7 @@ func (in *mergeRequest) trailers() []string {
 	if !itemKey.MatchString(in.Key) {
 		return nil
 	}
-	return []string{"Quorate-Key: " + in.Key}
+	return []string{board.KeyTrailer + ": " + in.Key}
 }
 
 // mergeResult is the outcome of a merge. It is zero if the work would not change the target.
