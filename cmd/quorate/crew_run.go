@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -57,9 +56,6 @@ func (c *crewRunCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	}
 	say(con.out, "\n")
 	board.Report(con.out, items)
-	if err == nil && slices.ContainsFunc(items, func(it backlog.Item) bool { return it.Status == backlog.Failed }) {
-		return errors.New("some tasks failed")
-	}
 	return err
 }
 

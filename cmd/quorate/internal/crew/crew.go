@@ -86,10 +86,14 @@ type runner struct {
 	printing sync.Mutex
 }
 
-var errInterrupted = errors.New("the run was interrupted")
+var (
+	errInterrupted = errors.New("the run was interrupted")
+	// ErrTasksFailed means that the run ended normally, but a task failed during it.
+	ErrTasksFailed = errors.New("some tasks failed")
+)
 
 // Run checks the configuration, and works on the backlog until nothing is left that it could do. It
-// returns the tasks that were unfinished during the run, also with an error, or nil if it did not start.
+// returns the backlog's tasks, also with an error, or nil if it did not start or cannot read them.
 func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 	r := &runner{Config: cfg, changed: make(chan struct{}, 1), merging: make(chan struct{}, 1)}
 	r.alive, r.abort = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -114,7 +118,10 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 	if err == nil {
 		err = r.budget.finish()
 	}
-	return board.Items(since(before, after)), cmp.Or(err, listErr)
+	if listErr != nil {
+		return nil, cmp.Or(err, listErr)
+	}
+	return board.Items(after), cmp.Or(err, failures(before, after))
 }
 
 // deregisterDead removes the agents of this host's killed runners, which quorate doctor would report.
@@ -132,20 +139,18 @@ func (r *runner) deregisterDead(ctx context.Context) {
 	}
 }
 
-// since returns the tasks in after, except those that had already finished in before and have not changed.
-func since(before, after []api.Task) (list []api.Task) {
-	old := map[string]time.Time{}
+// failures returns ErrTasksFailed if a task has failed between two reads of the backlog.
+func failures(before, after []api.Task) error {
+	updated := map[string]time.Time{}
 	for i := range before {
-		if finished(&before[i]) {
-			old[before[i].TaskID] = before[i].UpdatedAt
-		}
+		updated[before[i].TaskID] = before[i].UpdatedAt
 	}
 	for i := range after {
-		if at, ok := old[after[i].TaskID]; !ok || !at.Equal(after[i].UpdatedAt) {
-			list = append(list, after[i])
+		if t := &after[i]; backlog.ItemOf(t).Status == backlog.Failed && !t.UpdatedAt.Equal(updated[t.TaskID]) {
+			return ErrTasksFailed
 		}
 	}
-	return list
+	return nil
 }
 
 func finished(t *api.Task) bool {

@@ -64,7 +64,9 @@ func TestFailingTestsFailTheTaskAndKeepItsWork(t *testing.T) {
 		return f.obey(ctx, turn)
 	})
 	id := f.add("echo BROKEN > file")
-	f.run()
+	if first, second := f.try(), f.try(); first != ErrTasksFailed || second != nil {
+		t.Errorf("the run with the failure returned %v, and the next %v", first, second)
+	}
 	it := f.expectItem(id, backlog.Failed, "file:BROKEN")
 	f.expect("git show "+it.Branch+":file; git rev-list --count main..night", "BROKEN\n0")
 	if n := len(a.seen()); n != maxRepairs+1 {

@@ -2,6 +2,7 @@ package crew
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -110,7 +111,9 @@ func (f *fixture) try() error {
 
 func (f *fixture) run() {
 	f.Helper()
-	f.must(f.try())
+	if err := f.try(); !errors.Is(err, ErrTasksFailed) {
+		f.must(err)
+	}
 }
 
 // start runs a crew in the background. The returned function interrupts it and waits.

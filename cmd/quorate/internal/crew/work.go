@@ -32,6 +32,7 @@ func (j *job) work(ctx context.Context) error {
 	if j.Agent != author.Name || j.Slot != j.slot.id() {
 		j.Agent, j.Slot, j.Conversation, j.Meter = author.Name, j.slot.id(), "", ""
 	}
+	j.progress(ctx, j.slot.name, "preparing the worktree")
 	prompt, err := j.prepare(working)
 	if err != nil {
 		return err
