@@ -35,7 +35,7 @@ func Handle(ctx context.Context, in io.Reader, timeout time.Duration) (response 
 		recordUnknownEvent(coding.Unknown(b))
 		return "", nil
 	}
-	if e.Kind == coding.Command {
+	if e.Command != "" && (e.Kind == coding.Command || e.Kind == coding.Edit) { // a shell line with a patch is an edit
 		if what := shell.Parse(e.Command, e.CommandDir).HumanOnly(); what != "" {
 			return e.Deny("`" + what + "` must be run by a person: ask your user to run it."), nil
 		}
