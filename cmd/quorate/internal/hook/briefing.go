@@ -94,7 +94,7 @@ func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []a
 		if err != nil {
 			continue
 		}
-		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && nothingLeft(ctx, tree, p) {
+		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && !awaitsReceiver(&t) && nothingLeft(ctx, tree, p) {
 			_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // on failure, the next session tries again
 			continue
 		}

@@ -39,7 +39,7 @@ func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) e
 			if (!ended || s.successor != nil) && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
 				end.RetryAfterSeconds = verifyDelay.Seconds()
 			}
-		case !ended || creatorOf(t) != s.id: // keep the verdict "release"
+		case !ended || creatorOf(t) != s.id || awaitsReceiver(t): // keep the verdict "release"
 		default:
 			if end.Verdict, end.Error = s.outcome(ctx); end.Verdict == verdictCancel {
 				if _, err := s.cl.Cancel(ctx, t.TaskID, end.Error); err == nil {
@@ -144,7 +144,7 @@ func (s *session) cancelExpired(ctx context.Context) error {
 		return nil
 	}
 	t, err := s.cl.Task(ctx, s.Task, 0)
-	if err != nil || creatorOf(&t) != s.id || !slices.Contains(queuedStates, t.State) {
+	if err != nil || creatorOf(&t) != s.id || awaitsReceiver(&t) || !slices.Contains(queuedStates, t.State) {
 		return ignoreRejection(err)
 	}
 	if verdict, reason := s.outcome(ctx); verdict != api.VerdictRelease {

@@ -134,6 +134,16 @@ func (s *session) openOffers(ctx context.Context) (list []openOffer) {
 	return list
 }
 
+// awaitsReceiver reports whether the last offer of a task is unanswered, even if its sender has stopped. Such
+// a task has work left, whatever the state of its files.
+func awaitsReceiver(t *api.Task) bool {
+	if len(t.Handoffs) == 0 {
+		return false
+	}
+	last := &t.Handoffs[len(t.Handoffs)-1]
+	return last.Open() || last.State == api.HandoffEnded && t.Checkpoint != nil && t.Checkpoint.AgentID == strings.TrimSuffix(last.From, "-stopped")
+}
+
 // announceRelease tells the receivers of offers where to find the task. An offer ends with its sender's
 // lease, and a sender typically stops right after it has made one.
 func (s *session) announceRelease(ctx context.Context, offers []openOffer) {
