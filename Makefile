@@ -15,7 +15,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package check-platforms test-slim test-cross smoke-cross test e2e kills race race-virtual race-real lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build release package check-platforms test-slim test-cross smoke-cross test e2e kills crew-agents race race-virtual race-real lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -49,7 +49,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/applications ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/applications ./chaos/backlog ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Cluster tests mostly wait, so run more of them in parallel than there are cores.
 # `make lint` runs vet, and test binaries link faster without symbol tables.
@@ -66,6 +66,15 @@ e2e:
 KILLS ?= 100
 kills: build
 	$(TEST) -count=1 -v -run '^TestKills$$' $(ARGS) ./chaos/applications -args -kills $(KILLS) -quorate '$(CURDIR)/bin/quorate'
+
+# Runs the crew's scenario with the real Claude Code, Codex, Gemini CLI and opencode against a scripted
+# model, in a loopback-only network namespace. `make e2e` runs it with stand-ins. Needs Linux, Node.js 22,
+# git, unshare and ip. AGENTS names an npm project that has the agents, instead of the pinned versions.
+AGENTS ?=
+crew-agents: build
+	$(if $(AGENTS),,chaos/backlog/install-agents.sh)
+	$(TEST) -timeout 30m -count=1 -v -exec '"$(CURDIR)/chaos/backlog/isolate.sh"' ./chaos/backlog $(ARGS) \
+		-args -quorate '$(CURDIR)/bin/quorate' -agents '$(or $(abspath $(AGENTS)),$(CURDIR)/chaos/backlog/testdata/agents)'
 
 # Slim nodes alone, and in a cluster with a full node.
 test-slim: build

@@ -27,16 +27,12 @@ func (anthropic) parse(body []byte, r *Request) error {
 		r.Tools = append(r.Tools, t.Name)
 	}
 	for _, m := range in.Messages {
-		role := User
-		if m.Role == Assistant {
-			role = Assistant
-		}
 		var blocks []struct {
 			Type, Text, Name string
 			Input, Content   json.RawMessage
 		}
 		if json.Unmarshal(m.Content, &blocks) != nil {
-			r.add(role, textOf(m.Content))
+			r.add(m.Role, textOf(m.Content))
 		}
 		for _, b := range blocks {
 			switch b.Type {
@@ -45,7 +41,7 @@ func (anthropic) parse(body []byte, r *Request) error {
 			case "tool_result":
 				r.add(Result, textOf(b.Content))
 			default:
-				r.add(role, b.Text)
+				r.add(m.Role, b.Text)
 			}
 		}
 	}

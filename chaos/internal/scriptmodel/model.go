@@ -1,8 +1,3 @@
-// Package scriptmodel is a scripted language model for tests of coding agents. It serves the
-// Anthropic Messages, OpenAI Responses and Google Gemini APIs, as far as Claude Code, Codex,
-// Gemini CLI and opencode need them.
-//
-// A test supplies one function from a [Request] to a [Reply]. Both are the same for all vendors.
 package scriptmodel
 
 import (
@@ -31,6 +26,7 @@ type Request struct {
 
 // The values of [Message.Role].
 const (
+	System    = "system"    // instructions from the agent or its hooks
 	User      = "user"      // a prompt, or context that the agent added
 	Assistant = "assistant" // the model's text
 	Call      = "call"      // the model's tool call; Text holds its name and arguments

@@ -32,10 +32,10 @@ func (openAI) parse(body []byte, r *Request) error {
 			r.add(Result, textOf(item.Output))
 		case strings.HasSuffix(item.Type, "_call"):
 			r.add(Call, item.Name+" "+textOf(item.Arguments)+textOf(item.Input))
-		case item.Role == Assistant:
-			r.add(Assistant, textOf(item.Content))
+		case item.Role == Assistant, item.Role == User:
+			r.add(item.Role, textOf(item.Content))
 		default:
-			r.add(User, textOf(item.Content))
+			r.add(System, textOf(item.Content))
 		}
 	}
 	return nil
