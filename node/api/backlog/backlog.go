@@ -45,6 +45,10 @@ type State struct {
 	Into      string   `json:"into,omitempty"`      // the target branch
 	Conflicts []string `json:"conflicts,omitempty"` // files that must be free of conflict markers
 
+	// Unmarked maps each conflict that has no markers, as in a binary or deleted file, to the git object
+	// that the merge left there. The author must change the file, or say that it stays.
+	Unmarked map[string]string `json:"unmarked,omitempty"`
+
 	Feedback     string    `json:"feedback,omitempty"`      // the message for the next turn
 	Summary      string    `json:"summary,omitempty"`       // the agent's last message
 	Question     string    `json:"question,omitempty"`      // why the task needs a person

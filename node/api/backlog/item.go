@@ -84,6 +84,9 @@ func (it *Item) setUnheld(t *api.Task, s *State) {
 		if t.Attempts > 0 {
 			it.Detail = t.LastError
 		}
+		if it.Detail == "agent_lost" {
+			it.Detail = "its run was interrupted"
+		}
 	}
 }
 

@@ -79,10 +79,11 @@ type runner struct {
 	alive context.Context
 	abort context.CancelCauseFunc
 
-	handlers atomic.Int32  // that work on a backlog task or a merge
-	changed  chan struct{} // capacity 1: a handler has returned
-	merging  chan struct{} // capacity 1: held with the merge worktree
-	green    string        // the last tip that passed the tests here; guarded by merging
+	handlers atomic.Int32           // that work on a backlog task or a merge
+	agentID  atomic.Pointer[string] // of the slots' worker, once it has had a task
+	changed  chan struct{}          // capacity 1: a handler has returned
+	merging  chan struct{}          // capacity 1: held with the merge worktree
+	green    string                 // the last tip that passed the tests here; guarded by merging
 	printing sync.Mutex
 }
 
@@ -250,7 +251,7 @@ func (r *runner) watch() {
 		switch {
 		case err == nil:
 			r.budget.observe(tasks)
-			if pending, checks := outlook(tasks); idle && (halted && !checks || !pending && !r.KeepRunning && !r.hasApprovedMerge()) {
+			if pending, checks := outlook(tasks, r.agentID.Load()); idle && (halted && !checks || !pending && !r.KeepRunning && !r.hasApprovedMerge()) {
 				return
 			}
 		case halted && idle:
@@ -274,8 +275,9 @@ func (r *runner) hasApprovedMerge() bool {
 	return err != nil || len(page.Tasks) > 0
 }
 
-// outlook reports whether any task can continue without a person, and whether one only awaits its gate.
-func outlook(tasks []api.Task) (pending, checks bool) {
+// outlook reports whether any task can continue without a person, and whether one only awaits its gate, or
+// the settlement of the given agent.
+func outlook(tasks []api.Task, agent *string) (pending, checks bool) {
 	blocked := map[string]bool{}
 	for i := range tasks { // a task is newer than those that it waits for
 		t := &tasks[i]
@@ -285,7 +287,8 @@ func outlook(tasks []api.Task) (pending, checks bool) {
 			blocked[t.TaskID] = blocked[t.TaskID] || blocked[id]
 		}
 		pending = pending || !finished(t) && !blocked[t.TaskID]
-		checks = checks || status == backlog.Merging && t.State == "submitted" && !t.Suspended
+		checks = checks || status == backlog.Merging && t.State == "submitted" && !t.Suspended ||
+			agent != nil && t.AgentID == *agent && t.LeaseExpires != nil
 	}
 	return pending, checks
 }

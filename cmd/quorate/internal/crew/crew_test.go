@@ -1,6 +1,7 @@
 package crew
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -167,13 +168,61 @@ func TestUnknownCostIsNotFree(t *testing.T) {
 		return out
 	})
 	f.Agents[0].Metered, f.Budget = false, 2
+	var ids []string
 	for i := range 5 {
-		f.add(fmt.Sprintf("touch %d", i))
+		ids = append(ids, f.add(fmt.Sprintf("touch %d", i)))
 	}
 	if f.run(); len(a.seen()) != 2 {
 		t.Errorf("%d turns", len(a.seen()))
 	}
 	f.expect("git rev-list --count main..night", "2")
+	if ids = slices.DeleteFunc(ids, func(id string) bool { return f.item(id).Status == backlog.Queued }); len(ids) != 2 {
+		t.Fatalf("not queued: %v", ids)
+	}
+	f.expectItem(ids[0], backlog.Merged, "")
+	f.expectItem(ids[1], backlog.Merged, "")
+}
+
+func TestConflictWithoutMarkersNeedsADecision(t *testing.T) {
+	f := newFixture(t)
+	f.sh(f.root, `printf 'a\0' | tee binary > kept; git add .; git commit -qm binary`)
+	f.agent("a", 1, func(ctx context.Context, turn driver.Turn) driver.Outcome {
+		if strings.Contains(turn.Prompt, "renamed them: kept.") {
+			return finish("KEPT: `kept`", 0)
+		}
+		return f.obey(ctx, turn)
+	})
+	const pause = "; echo 'Go on?'"
+	binary, deleted, kept := f.add(`printf 'b\0' > binary`+pause), f.add("echo two >> shared"+pause), f.add(`printf 'b\0' > kept`+pause)
+	f.run()
+	f.add(`printf 'c\0' | tee binary > kept; rm shared`)
+	f.run()
+	for _, id := range []string{binary, deleted, kept} {
+		f.reply(id, "Yes")
+	}
+	f.run()
+	f.expectItem(binary, backlog.NeedsYou, "as it was: binary.")
+	f.expectItem(deleted, backlog.NeedsYou, "as it was: shared.")
+	f.expectItem(kept, backlog.Merged, "")
+	f.expect("git show night:binary | tr -d '\\0'; git ls-tree night shared", "c")
+}
+
+func TestLongOutputIsTruncatedAndRedacted(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, func(ctx context.Context, turn driver.Turn) driver.Outcome {
+		for range 1 << 20 {
+			turn.Observe(driver.Event{Log: "a line of a build log\n"})
+		}
+		turn.Observe(driver.Event{Log: "postgres://app:Zq7Zq7Zq7@db/last"})
+		return finish("Go on?", 0)
+	})
+	id := f.add("task")
+	f.run()
+	log, err := f.Client.Log(t.Context(), id, "", 0)
+	f.must(err)
+	if b, _ := json.Marshal(log); !bytes.Contains(b, []byte("@db/last")) || bytes.Contains(b, []byte("Zq7")) {
+		t.Errorf("the log ends with %s", b[max(0, len(b)-500):])
+	}
 }
 
 func TestOnlyAnApprovalPassesAReview(t *testing.T) {
@@ -221,12 +270,12 @@ func TestRunChecksTheBaseFirst(t *testing.T) {
 
 func TestSetupAndIncludedFilesAreNotMerged(t *testing.T) {
 	f := newFixture(t)
-	f.sh(f.root, "echo KEY=1 > .env; echo .env > .worktreeinclude")
-	f.Setup, f.Test = `test -z "$QUORATE_TOKEN" && echo $PORT > port && echo changed > shared`, "test -s port && test -s .env"
+	f.sh(f.root, "echo KEY=1 > .env; echo .env > .worktreeinclude; echo '*.o' >> .gitignore; git commit -qam ignore")
+	f.Setup, f.Test = `test -z "$QUORATE_TOKEN" && mkdir out && touch -t 200001010000 out/a.o && echo $PORT > port && echo changed > shared`, "test -s port && test -s .env"
 	a := f.agent("a", 1, f.obey)
-	f.add("test -s port && test -s .env && : > .gitignore && mkdir lib && cd lib && git init -q && touch nested")
+	f.add("test -s port && test -s .env && : > .gitignore && touch out/new && mkdir lib && cd lib && git init -q && touch nested")
 	f.run()
-	f.expect("git diff --name-only main night", ".gitignore\nlib/nested")
+	f.expect("git diff --name-only main night", ".gitignore\nlib/nested\nout/new")
 	if slices.ContainsFunc(a.seen()[0].Env, func(v string) bool { return strings.HasPrefix(v, "QUORATE_TOKEN=") }) {
 		t.Error("the agent got the runner's token")
 	}

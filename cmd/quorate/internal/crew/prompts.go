@@ -18,6 +18,7 @@ const (
 // promptParts is what the preparation of a worktree has found out.
 type promptParts struct {
 	changed      string // the files that earlier turns have changed
+	mergeReport  string
 	setupFailure string
 }
 
@@ -29,7 +30,7 @@ func (j *job) workPrompt(p promptParts) string {
 		news = append(news, j.Feedback)
 	}
 	if len(j.Conflicts) > 0 {
-		news = append(news, "The target branch was merged into your work. Resolve the conflicts in these files, keep the intent of both sides, and remove the conflict markers:\n"+strings.Join(j.Conflicts, "\n"))
+		news = append(news, j.conflictPrompt(p.mergeReport))
 	}
 	if p.setupFailure != "" {
 		news = append(news, "The setup of this directory did not succeed.\n"+p.setupFailure)

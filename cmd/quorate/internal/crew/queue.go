@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
@@ -42,7 +43,7 @@ func (r *runner) land(ctx context.Context, in mergeRequest) (res mergeResult, er
 		r.abort(err)
 		err = client.Release(err, 0)
 	case errors.Is(err, repo.ErrRemote):
-		r.say("%s  cannot be merged now: %v", in.Task, err)
+		r.say("%s  cannot be merged now: %s", in.Task, display.Short(err.Error(), 300))
 		err = client.Release(err, remoteRetry)
 	case r.alive.Err() != nil:
 		err = client.Release(err, time.Second)
@@ -78,7 +79,7 @@ func (r *runner) testAndMove(ctx context.Context, in mergeRequest) (res mergeRes
 		}
 		commit, conflicts, err := tree.Squash(ctx, in.Work, tip, in.Title, in.trailers()...)
 		if commit == "" {
-			return mergeResult{Conflicts: conflicts[:min(len(conflicts), maxConflicts)]}, err
+			return mergeResult{Conflicts: conflicts}, err
 		}
 		r.say("%s  testing %.12s", in.Task, commit)
 		if failure, err := r.test(ctx, tree, a); err != nil {

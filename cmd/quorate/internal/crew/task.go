@@ -41,6 +41,7 @@ type job struct {
 func (r *runner) perform(ctx context.Context, in backlog.Input) (*backlog.Result, error) {
 	j := &job{runner: r, attempt: durable.Current(ctx), request: in.Prompt}
 	defer j.releaseSlot()
+	r.agentID.Store(&j.attempt.AgentID)
 	t, err := r.Client.Task(ctx, j.attempt.ID, 0)
 	if err != nil {
 		return nil, client.Release(err, time.Second)
@@ -91,7 +92,7 @@ func (j *job) outcome(ctx context.Context, err error) error {
 		j.note("failed: %s", display.Short(err.Error(), 300))
 		return err
 	case errors.Is(err, repo.ErrRemote):
-		j.note("waits: %v", err)
+		j.note("waits: %s", display.Short(err.Error(), 300))
 		return client.Release(err, remoteRetry)
 	case errors.Is(err, repo.ErrBlocked):
 		j.abort(err)

@@ -1,6 +1,7 @@
 package crew
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -20,6 +21,8 @@ import (
 const (
 	// reportInterval is the shortest time between two reports of a running turn to the cluster.
 	reportInterval = 500 * time.Millisecond
+	// maxLogChunk limits an agent's output that is logged in one such interval.
+	maxLogChunk = 32 << 10
 	// printInterval is the shortest time between two lines about a running turn on the terminal.
 	printInterval = 10 * time.Second
 )
@@ -36,7 +39,9 @@ type meter struct {
 	mu       sync.Mutex
 	state    backlog.State
 	activity string
-	active   bool // the agent has done something
+	active   bool   // the agent has done something
+	log      []byte // whole lines that are not in the task's log yet
+	omitted  int    // bytes that were dropped from the start of log
 }
 
 // turn runs a turn or a review within the budgets, and adds its cost and conversation to the job's
@@ -90,14 +95,14 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 
 // observe receives the driver's events.
 func (m *meter) observe(e driver.Event) {
-	if e.Log != "" {
-		m.attempt.Logf("%s", text.Redact(strings.TrimSuffix(e.Log, "\n")))
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if e.Log != "" {
+		m.addLog(e.Log)
+	}
 	if e.Activity != "" {
 		m.activity, m.active = display.Short(text.Redact(e.Activity), 200), true
-		m.attempt.Logf("> %s", m.activity)
+		m.addLog("> " + m.activity)
 	}
 	if m.record(e.Conversation, e.Usage); e.Usage != nil {
 		cost := m.before.Plus(backlog.Cost{USD: e.Usage.USD})
@@ -107,6 +112,30 @@ func (m *meter) observe(e driver.Event) {
 		}
 	}
 	notify(m.news)
+}
+
+// addLog queues a line for the task's log. Redaction is slower than an agent can write, so only the last
+// maxLogChunk bytes of each interval are kept. Call with the lock held.
+func (m *meter) addLog(line string) {
+	m.log = append(append(m.log, strings.TrimSuffix(line, "\n")...), '\n')
+	if extra := len(m.log) - maxLogChunk; extra > 0 {
+		extra += bytes.IndexByte(m.log[extra:], '\n') + 1
+		m.log, m.omitted = m.log[extra:], m.omitted+extra
+	}
+}
+
+// flushLog redacts the queued lines, and adds them to the task's log.
+func (m *meter) flushLog() {
+	m.mu.Lock()
+	log, omitted := string(m.log), m.omitted
+	m.log, m.omitted = nil, 0
+	m.mu.Unlock()
+	if omitted > 0 {
+		m.attempt.Logf("[%d bytes omitted]", omitted)
+	}
+	if log != "" {
+		m.attempt.Logf("%s", strings.TrimSuffix(text.Redact(log), "\n"))
+	}
 }
 
 func (m *meter) record(conversation string, u *driver.Usage) {
@@ -127,6 +156,7 @@ func (m *meter) record(conversation string, u *driver.Usage) {
 // report sends the turn's news to the cluster and the terminal until done is closed.
 func (m *meter) report(ctx context.Context, name string, done <-chan struct{}) {
 	saved, reported, printed := m.State, "", time.Now()
+	defer m.flushLog()
 	m.progress(ctx, name, "")
 	for {
 		select {
@@ -134,6 +164,7 @@ func (m *meter) report(ctx context.Context, name string, done <-chan struct{}) {
 		case <-done:
 			return
 		}
+		m.flushLog()
 		m.mu.Lock()
 		state, activity := m.state, m.activity
 		m.mu.Unlock()

@@ -15,9 +15,6 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// maxConflicts limits the conflicting files that a checkpoint lists and that are checked by name.
-const maxConflicts = 500
-
 // work runs one turn of the task's author, saves its changes and chooses the next phase.
 func (j *job) work(ctx context.Context) error {
 	if err := j.checkTaskBudget(); err != nil {
@@ -45,8 +42,10 @@ func (j *job) work(ctx context.Context) error {
 		return err
 	}
 	out, stopped := j.turn(ctx, author, driver.Turn{Prompt: prompt, Conversation: j.Conversation, Meter: j.Meter})
-	if err := j.saveWork(ctx); err != nil {
-		return err
+	if err := j.saveWork(ctx); errors.Is(err, repo.ErrDamaged) {
+		return j.sendBack(ctx, err.Error(), "Your last turn damaged the git repository, and its changes are lost. Do not change .git.")
+	} else if err != nil {
+		return errors.Join(err, j.save(ctx)) // for the turn's cost
 	}
 	if out.Message != "" {
 		j.Summary = text.Redact(out.Message)
@@ -87,10 +86,8 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 	if p.setupFailure, err = j.setUp(ctx, j.tree, j.slot.place, j.attempt); err != nil {
 		return "", err
 	}
-	j.Conflicts = append(conflicts, j.Conflicts...)
-	slices.Sort(j.Conflicts)
-	j.Conflicts = slices.Compact(j.Conflicts)
-	j.Conflicts = j.Conflicts[:min(len(j.Conflicts), maxConflicts)]
+	j.noteConflicts(conflicts)
+	p.mergeReport = conflicts.Report
 	j.Base, j.State.Into, j.Store, j.Branch = tip, j.Config.Into, cmp.Or(j.Store, j.Repo.Clone), cmp.Or(j.Branch, repo.Branch(w.Task))
 	return j.workPrompt(p), nil
 }
@@ -103,7 +100,7 @@ func (j *job) saveWork(ctx context.Context) error {
 	}
 	j.Branch, j.Commit, j.Store = branch, commit, j.Repo.Clone
 	if err := j.publish(ctx); err != nil && ctx.Err() == nil {
-		j.note("its branch is only on this host for now: %v", err)
+		j.note("its branch is only on this host for now: %s", firstLine(err.Error()))
 	}
 	return nil
 }
@@ -126,12 +123,8 @@ func (j *job) judge(ctx context.Context, out driver.Outcome) error {
 	if question := questionIn(out); question != "" {
 		return j.ask(ctx, question)
 	}
-	unresolved, err := j.Repo.Unresolved(ctx, j.Commit, j.Conflicts)
-	if j.Conflicts = unresolved; err != nil {
+	if resolved, err := j.checkConflicts(ctx, out.Message); !resolved {
 		return err
-	}
-	if len(unresolved) > 0 {
-		return j.sendBack(ctx, "conflict markers remain in "+listOf(unresolved), "Your change still has conflict markers.")
 	}
 	switch changed, err := j.Repo.Diff(ctx, j.change(), "--name-only"); {
 	case err != nil:
@@ -170,7 +163,7 @@ func (j *job) unfinished(ctx context.Context, a *account, out driver.Outcome, st
 		return errors.New("the review failed: " + reason)
 	default:
 		j.pauseIfDown(a)
-		return j.sendBack(ctx, a.Name+" failed: "+firstLine(reason), interruptedPrompt(j.Feedback, reason))
+		return j.sendBack(ctx, "the turn of "+a.Name+" ended with an error: "+firstLine(reason), interruptedPrompt(j.Feedback, reason))
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -72,7 +73,10 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 	}
 	pace := time.NewTicker(submitInterval)
 	defer pace.Stop()
-	keys := keyring{backlog: o.Backlog, first: map[string]Entry{}}
+	keys := keyring{backlog: o.Backlog, first: map[string]Entry{}, owner: map[string]string{}}
+	if err := keys.findOwners(ctx, c, f.Entries, o.Fleet); err != nil {
+		return out, err
+	}
 	for _, e := range f.Entries {
 		key, twin := keys.of(e)
 		if key == "" {
@@ -138,14 +142,47 @@ func checkAfter(ctx context.Context, c *client.Client, after []string) error {
 // renumbered or wrapped, and when a heading above it is renamed.
 type keyring struct {
 	backlog string
-	first   map[string]Entry // by key
+	first   map[string]Entry  // by key
+	owner   map[string]string // by the key of a text that is in several sections: the section whose task has it
+}
+
+func (k *keyring) key(text string) string {
+	words := norm.NFC.String(strings.Join(strings.Fields(text), " "))
+	return fmt.Sprintf("crew:%.16x", sha256.Sum256([]byte(k.backlog+"\x00"+words)))
+}
+
+// findOwners keeps a new entry from taking the key of an identical text in a later section.
+func (k *keyring) findOwners(ctx context.Context, c *client.Client, entries []Entry, fleet string) error {
+	twins := map[string][]Entry{}
+	for _, e := range entries {
+		twins[k.key(e.Text)] = append(twins[k.key(e.Text)], e)
+	}
+	for key, list := range twins {
+		if len(list) == 1 {
+			continue
+		}
+		page, err := c.Tasks(ctx, api.TaskFilter{FleetID: fleet, IdempotencyKey: key})
+		if err != nil {
+			return err
+		}
+		var in backlog.Input
+		if len(page.Tasks) == 0 || json.Unmarshal(page.Tasks[0].Input, &in) != nil {
+			continue
+		}
+		if i := slices.IndexFunc(list, func(e Entry) bool { return e.Prompt() == in.Prompt }); i >= 0 {
+			k.owner[key] = list[i].Section
+		}
+	}
+	return nil
 }
 
 // of returns the entry's key, or else the line of an earlier entry with the same text and section.
 func (k *keyring) of(e Entry) (key string, twin int) {
 	for _, text := range []string{e.Text, e.Text + "\x00" + e.Section} {
-		words := norm.NFC.String(strings.Join(strings.Fields(text), " "))
-		key = fmt.Sprintf("crew:%.16x", sha256.Sum256([]byte(k.backlog+"\x00"+words)))
+		key = k.key(text)
+		if section, owned := k.owner[key]; owned && section != e.Section {
+			continue
+		}
 		earlier, taken := k.first[key]
 		if !taken {
 			k.first[key] = e
@@ -163,7 +200,7 @@ func mergedKeys(ctx context.Context, dir string) (map[string]string, error) {
 	if _, err := commonDir(ctx, dir); err != nil {
 		return nil, ctx.Err() // --backlog needs no repository
 	}
-	log, err := worktree.Git(ctx, dir, "log", "--branches", "--remotes", "--no-show-signature", "--grep=^"+KeyTrailer+": ",
+	log, err := worktree.Git(ctx, dir, "-c", "trailer.separators=:", "log", "--encoding=UTF-8", "--branches", "--remotes", "--no-show-signature", "--grep=^"+KeyTrailer+": ",
 		"--format=%H %(trailers:key="+KeyTrailer+",valueonly,separator=%x20)", "--")
 	if err != nil {
 		return nil, fmt.Errorf("cannot search the repository for merged tasks: %w", err)

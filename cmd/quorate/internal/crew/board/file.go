@@ -60,7 +60,7 @@ var (
 	taskHeading   = regexp.MustCompile(`(?i)^\W*(?:\d+\W+)?(?:(?:add|allow|change|convert|create|delete|fix|handle|implement|improve|make|migrate|move|refactor|remove|rename|replace|show|support|update|upgrade|use|write)\s|task\W+\d)`)
 	detailHeading = regexp.MustCompile(`(?i)^\W*(?:acceptance|background|context|description|details|done when|requirements|steps)\b`)
 	listHeading   = regexp.MustCompile(`(?i)^(?:[\w'-]+ ){0,2}(?:backlog|to[ -]?dos?|tasks|tonight)\W*$`)
-	doneHeading   = regexp.MustCompile(`(?i)^\W*(?:done|completed|finished)\W*$`)
+	doneHeading   = regexp.MustCompile(`(?i)^\W*(?:done|completed|finished|won\W?t (?:do|fix)|rejected|cancell?ed)\W*$`)
 )
 
 // An outline is a heading with everything below it. The root has no heading.

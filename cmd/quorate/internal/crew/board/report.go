@@ -70,7 +70,9 @@ func summary(items []backlog.Item) []string {
 	}
 	var counts []string
 	for _, s := range sections {
-		if n := len(s.of(items)); n > 0 {
+		if n := len(s.of(items)); n > 1 && s.statuses[0] == backlog.NeedsYou {
+			counts = append(counts, fmt.Sprintf("%d need you", n))
+		} else if n > 0 {
 			counts = append(counts, fmt.Sprintf("%d %s", n, strings.ToLower(s.title)))
 		}
 	}

@@ -74,7 +74,7 @@ func (r *Repo) Publish(ctx context.Context, w Work) (branch string, err error) {
 	}
 	branch = sideBranch(w.Task, w.Commit)
 	if err = r.push(ctx, branch, w.Commit); err != nil && !errors.Is(err, ErrRemote) {
-		err = errors.Join(ErrBlocked, err)
+		err = r.rejection(err)
 	}
 	return branch, err
 }

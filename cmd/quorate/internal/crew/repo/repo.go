@@ -13,9 +13,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
@@ -27,8 +29,8 @@ import (
 const gitTimeout = 10 * time.Minute
 
 var (
-	// ErrRemote marks a failure to reach the remote.
-	ErrRemote = errors.New("cannot reach the remote")
+	// ErrRemote marks a failure of the remote that may pass.
+	ErrRemote = errors.New("the remote is unavailable")
 	// ErrBlocked marks a failure to move the target branch that a person must correct.
 	ErrBlocked = errors.New("cannot move the target branch")
 )
@@ -42,8 +44,9 @@ type Repo struct {
 
 	dir       string // the common git directory
 	env       []string
-	fetching  sync.Mutex // parallel fetches would fail to lock the same ref
-	worktrees sync.Mutex // git cannot list or add worktrees while it adds another
+	rejected  atomic.Pointer[time.Time] // since when the remote has rejected pushes; reset by a merge
+	fetching  sync.Mutex                // parallel fetches would fail to lock the same ref
+	worktrees sync.Mutex                // git cannot list or add worktrees while it adds another
 }
 
 // Open returns the repository that contains dir.
@@ -84,7 +87,8 @@ func Environ() []string {
 // settings overrides the user's configuration where it would prompt, run programs or change a merge.
 var settings = []string{"core.hooksPath=" + os.DevNull, "core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false",
 	"commit.gpgSign=false", "merge.verifySignatures=false", "merge.autoStash=false", "rerere.enabled=false",
-	"submodule.recurse=false", "log.showSignature=false", "color.ui=false"}
+	"submodule.recurse=false", "log.showSignature=false", "color.ui=false", "trailer.separators=:",
+	"i18n.logOutputEncoding=UTF-8", "i18n.commitEncoding=UTF-8"}
 
 // git runs a git command that does not use a working tree.
 func (r *Repo) git(ctx context.Context, args ...string) (string, error) {
@@ -142,7 +146,8 @@ func (r *Repo) Contains(ctx context.Context, commit, ancestor string) bool {
 	return err == nil
 }
 
-// checkedOut returns the working tree in which branch is checked out, or "".
+// checkedOut returns the working tree in which branch is checked out, or the git directory in which it is
+// being rebased or bisected, or "".
 func (r *Repo) checkedOut(ctx context.Context, branch string) (dir string, err error) {
 	r.worktrees.Lock()
 	defer r.worktrees.Unlock()
@@ -152,6 +157,18 @@ func (r *Repo) checkedOut(ctx context.Context, branch string) (dir string, err e
 			dir = path
 		} else if line == "branch "+heads+branch {
 			return dir, nil
+		}
+	}
+	gitDirs := []string{r.dir}
+	linked, _ := os.ReadDir(filepath.Join(r.dir, "worktrees")) // there may be none
+	for _, e := range linked {
+		gitDirs = append(gitDirs, filepath.Join(r.dir, "worktrees", e.Name()))
+	}
+	for _, dir := range gitDirs {
+		for _, name := range []string{"rebase-merge/head-name", "rebase-apply/head-name", "BISECT_START"} {
+			if b, err := os.ReadFile(filepath.Join(dir, name)); err == nil && strings.TrimPrefix(strings.TrimSpace(string(b)), heads) == branch {
+				return dir, nil
+			}
 		}
 	}
 	return "", err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // trailer names the task in each commit that a crew puts on the target branch.
@@ -81,6 +82,7 @@ func (r *Repo) Move(ctx context.Context, branch, old, commit string) (moved bool
 		refused = !errors.Is(err, ErrRemote)
 	}
 	if err == nil {
+		r.rejected.Store(nil)
 		return true, nil
 	}
 	switch tip, tipErr := r.Tip(ctx, branch); {
@@ -89,9 +91,21 @@ func (r *Repo) Move(ctx context.Context, branch, old, commit string) (moved bool
 	case tip != old:
 		return false, nil
 	case refused:
-		return false, fmt.Errorf("%w: %w", ErrBlocked, err)
+		return false, r.rejection(err)
 	}
 	return false, err
+}
+
+// maxRejection is how long a remote may reject pushes before that counts as permanent.
+const maxRejection = 45 * time.Second
+
+// rejection classifies an update of a branch that was refused.
+func (r *Repo) rejection(err error) error {
+	r.rejected.CompareAndSwap(nil, new(time.Now()))
+	if since := r.rejected.Load(); r.Remote != "" && (since == nil || time.Since(*since) < maxRejection) {
+		return fmt.Errorf("%w: %w", ErrRemote, err)
+	}
+	return fmt.Errorf("%w: %w", ErrBlocked, err)
 }
 
 // push sets a branch of the remote. An empty commit deletes it.

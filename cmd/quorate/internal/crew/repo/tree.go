@@ -26,15 +26,17 @@ type Tree struct {
 	repo *Repo
 	lock *flock.Flock
 
-	exclude []string // see claim.Exclude
+	exclude, ignored []string // see claim
 }
 
 // claim records that a worktree may have unsaved work. It is a file beside the worktree, so it survives
 // a crash and whatever an agent does inside.
 type claim struct {
 	Task    string   `json:"task"`
-	Start   string   `json:"start"`   // the commit that the files came from
+	Start   string   `json:"start"` // the commit that the files came from
+	GitDir  string   `json:"git_dir"`
 	Exclude []string `json:"exclude"` // untracked files that were there before the agent started
+	Ignored []string `json:"ignored"` // likewise for ignored files, and directories that had only those
 }
 
 const claimSuffix = ".task"
@@ -94,6 +96,34 @@ func (t *Tree) gitDir(ctx context.Context) string {
 	return dir
 }
 
+// ErrDamaged means that a worktree is no longer part of the repository.
+var ErrDamaged = errors.New("the agent damaged its worktree")
+
+// repairedGitDir is like gitDir, but first restores a claimed worktree's .git if that was deleted or replaced.
+func (t *Tree) repairedGitDir(ctx context.Context) string {
+	if dir := t.gitDir(ctx); dir != "" {
+		return dir
+	}
+	c, err := t.readClaim()
+	if _, statErr := os.Stat(c.GitDir); err != nil || statErr != nil {
+		return ""
+	}
+	link := filepath.Join(t.Dir, ".git")
+	_ = os.Rename(link, t.Dir+".git-"+timestamp())                  // it may not exist
+	_ = os.WriteFile(link, []byte("gitdir: "+c.GitDir+"\n"), 0o644) // after a failure, the worktree is still damaged
+	return t.gitDir(ctx)
+}
+
+func timestamp() string { return time.Now().Format("20060102-150405.000") }
+
+func (t *Tree) readClaim() (c claim, err error) {
+	b, err := os.ReadFile(t.Dir + claimSuffix)
+	if err == nil {
+		err = json.Unmarshal(b, &c)
+	}
+	return c, err
+}
+
 func sameFile(a, b string) bool {
 	x, errX := os.Stat(a)
 	y, errY := os.Stat(b)
@@ -106,8 +136,8 @@ func (t *Tree) recover(ctx context.Context) error {
 		if err := proc.KillStrays(t.Dir); err != nil {
 			return err
 		}
-		if dir := t.gitDir(ctx); dir == "" {
-			if err := os.Rename(t.Dir, t.Dir+".damaged-"+time.Now().Format("20060102-150405.000")); err != nil {
+		if dir := t.repairedGitDir(ctx); dir == "" {
+			if err := os.Rename(t.Dir, t.Dir+".damaged-"+timestamp()); err != nil {
 				return err
 			}
 		} else if _, _, err := t.save(ctx, dir, true); !errors.Is(err, fs.ErrNotExist) {
@@ -167,7 +197,11 @@ func (t *Tree) Setup(ctx context.Context, included []string, run func() error) e
 		}
 	}
 	untracked, err := t.git(ctx, "ls-files", "--others", "--exclude-standard", "-z")
-	t.exclude = append(paths(untracked), included...)
+	if err != nil {
+		return err
+	}
+	ignored, err := t.git(ctx, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
+	t.exclude, t.ignored = append(paths(untracked), included...), paths(ignored)
 	return err
 }
 
@@ -177,7 +211,7 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 	if err != nil {
 		return err
 	}
-	b, _ := json.Marshal(claim{task, head, t.exclude}) // has only strings
+	b, _ := json.Marshal(claim{task, head, t.gitDir(ctx), t.exclude, t.ignored}) // has only strings
 	f, err := os.Create(t.Dir + claimSuffix + ".new")
 	if err != nil {
 		return err
@@ -187,88 +221,4 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 		return err
 	}
 	return os.Rename(f.Name(), t.Dir+claimSuffix)
-}
-
-// Save commits the claimed worktree's files to the task's branch, and ends the claim. It completes a
-// merge that is in progress.
-func (t *Tree) Save(ctx context.Context) (branch, commit string, err error) {
-	dir := t.gitDir(ctx)
-	if dir == "" {
-		return "", "", fmt.Errorf("the worktree %s was damaged during the turn; its files are kept beside it", t.Dir)
-	}
-	return t.save(ctx, dir, false)
-}
-
-func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, commit string, err error) {
-	for _, name := range []string{"index.lock", "HEAD.lock"} {
-		_ = os.Remove(filepath.Join(gitDir, name)) // left by a killed process, if it exists
-	}
-	var c claim
-	b, err := os.ReadFile(t.Dir + claimSuffix)
-	if err == nil {
-		err = json.Unmarshal(b, &c)
-	}
-	if err != nil {
-		return "", "", err
-	}
-	if commit, err = t.commitAll(ctx, c); err != nil {
-		return "", "", fmt.Errorf("%v", err) // a missing file must not look like a missing claim
-	}
-	if !stale || commit != c.Start {
-		if branch, err = t.repo.keep(ctx, c.Task, commit, stale); err != nil {
-			return "", "", err
-		}
-	}
-	return branch, commit, os.Remove(t.Dir + claimSuffix)
-}
-
-// commitAll returns a commit with the worktree's files, which is HEAD if nothing has changed.
-func (t *Tree) commitAll(ctx context.Context, c claim) (string, error) {
-	if err := t.flattenRepositories(ctx, c); err != nil {
-		return "", err
-	}
-	if _, err := t.git(ctx, "add", "--all"); err != nil {
-		return "", err
-	}
-	if len(c.Exclude) > 0 {
-		unstage := []string{"--literal-pathspecs", "reset", "--quiet", "--pathspec-from-file=-", "--pathspec-file-nul", c.Start}
-		if _, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(c.Exclude, "\x00"), settings, unstage...); err != nil {
-			return "", err
-		}
-	}
-	tree, err := t.git(ctx, "write-tree")
-	if err != nil {
-		return "", err
-	}
-	head, headTree := c.Start, ""
-	if out, err := t.git(ctx, "rev-parse", "HEAD", "HEAD^{tree}"); err == nil { // fails on an orphan branch
-		head, headTree, _ = strings.Cut(out, "\n")
-	}
-	args := []string{"commit-tree", tree, "-m", "Work on task " + c.Task, "-p", head}
-	if merging, err := t.git(ctx, "rev-parse", "--quiet", "--verify", "MERGE_HEAD"); err == nil {
-		args = append(args, "-p", merging)
-	} else if tree == headTree {
-		return head, nil
-	}
-	return t.git(ctx, args...)
-}
-
-// flattenRepositories moves the git directories of repositories that an agent has created inside the
-// worktree out of it. Git would otherwise commit a link instead of their files.
-func (t *Tree) flattenRepositories(ctx context.Context, c claim) error {
-	out, err := t.git(ctx, "ls-files", "--others", "--exclude-standard", "-z")
-	for _, p := range paths(out) {
-		if !strings.HasSuffix(p, "/") || slices.Contains(c.Exclude, p) {
-			continue
-		}
-		aside, err := os.MkdirTemp(filepath.Dir(t.Dir), c.Task+".nested-")
-		if err != nil {
-			return err
-		}
-		if err := os.Rename(filepath.Join(t.Dir, p, ".git"), filepath.Join(aside, ".git")); err != nil {
-			return err
-		}
-		return t.flattenRepositories(ctx, c)
-	}
-	return err
 }

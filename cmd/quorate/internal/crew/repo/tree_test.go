@@ -1,11 +1,13 @@
 package repo
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func sh(t *testing.T, dir, line string) string {
@@ -52,7 +54,8 @@ func TestWorkSurvivesACrash(t *testing.T) {
 		"orphan branch":    {"git checkout -q --orphan new; echo work > b", "", "git show crew-task/t1:b"},
 		"task has gone on": {"echo work > b", "git branch crew-task/t1 $(git commit-tree -p main -m newer main^{tree})", "git log -1 --format=%s crew-task/t1 | grep -q newer && git show $(git for-each-ref --format='%(refname)' 'refs/heads/crew-task/t1-*'):b"},
 		"checked out":      {"echo work > b", "git switch -qc crew-task/t1", "git diff --quiet HEAD && git show $(git for-each-ref --format='%(refname)' 'refs/heads/crew-task/t1-*'):b"},
-		"damaged":          {"echo work > b; rm .git", "", "cat $SLOT.damaged-*/b"},
+		"new repository":   {"echo work > b; rm .git; git init -q", "", "git show crew-task/t1:b"},
+		"damaged":          {"echo work > b; rm -r $(git rev-parse --git-dir)", "", "cat $SLOT.damaged-*/b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, tree := claimed(t)
@@ -86,6 +89,7 @@ func TestATitleCannotMarkAnotherTaskAsMerged(t *testing.T) {
 	sh(t, tree.Dir, "touch b")
 	_, commit, err := tree.Save(t.Context())
 	must(t, err)
+	sh(t, r.Root, "git config trailer.separators = && git config i18n.logOutputEncoding UTF-16")
 	for _, title := range []string{"x\n\nQuorate-Task: t2", "Quorate-Task: t2", "--- x", "# x", ""} {
 		tip, _, err := tree.Squash(t.Context(), Work{Task: "t1", Commit: commit}, sh(t, r.Root, "git rev-parse main"), title, "Other: x")
 		must(t, err)
@@ -94,5 +98,27 @@ func TestATitleCannotMarkAnotherTaskAsMerged(t *testing.T) {
 				t.Errorf("title %q, task %s: %q, %v", title, task, got, err)
 			}
 		}
+	}
+}
+
+func TestTargetIsNotMovedDuringARebase(t *testing.T) {
+	r, _ := claimed(t)
+	sh(t, r.Root, "git switch -qc night; git rebase --exec false --root || true")
+	if err := r.CheckTarget(t.Context(), "night"); !errors.Is(err, ErrBlocked) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRejectedPushIsPermanentOnlyAfterAWhile(t *testing.T) {
+	r, _ := claimed(t)
+	remote := t.TempDir()
+	sh(t, r.Root, "git init -q --bare "+remote+" && git remote add origin "+remote+" && git -C "+remote+" config receive.hideRefs refs/heads/night")
+	r, err := Open(t.Context(), r.Root, "origin")
+	must(t, err)
+	for _, want := range []error{ErrRemote, ErrBlocked} {
+		if _, err := r.Move(t.Context(), "night", "", sh(t, r.Root, "git rev-parse main")); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+		r.rejected.Store(new(time.Now().Add(-maxRejection)))
 	}
 }

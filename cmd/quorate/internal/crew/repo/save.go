@@ -1,0 +1,108 @@
+package repo
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Save commits the claimed worktree's files to the task's branch, and ends the claim. It completes a
+// merge that is in progress.
+func (t *Tree) Save(ctx context.Context) (branch, commit string, err error) {
+	dir := t.repairedGitDir(ctx)
+	if dir == "" {
+		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*", ErrDamaged, t.Dir)
+	}
+	return t.save(ctx, dir, false)
+}
+
+func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, commit string, err error) {
+	for _, name := range []string{"index.lock", "HEAD.lock"} {
+		_ = os.Remove(filepath.Join(gitDir, name)) // left by a killed process, if it exists
+	}
+	c, err := t.readClaim()
+	if err != nil {
+		return "", "", err
+	}
+	if commit, err = t.commitAll(ctx, c); err != nil {
+		return "", "", fmt.Errorf("%v", err) // a missing file must not look like a missing claim
+	}
+	if !stale || commit != c.Start {
+		if branch, err = t.repo.keep(ctx, c.Task, commit, stale); err != nil {
+			return "", "", err
+		}
+	}
+	return branch, commit, os.Remove(t.Dir + claimSuffix)
+}
+
+// commitAll returns a commit with the worktree's files, which is HEAD if nothing has changed.
+func (t *Tree) commitAll(ctx context.Context, c claim) (string, error) {
+	if err := t.flattenRepositories(ctx, c); err != nil {
+		return "", err
+	}
+	if _, err := t.git(ctx, "add", "--all"); err != nil {
+		return "", err
+	}
+	uncovered, err := t.uncovered(ctx, c)
+	if err != nil {
+		return "", err
+	}
+	if exclude := append(uncovered, c.Exclude...); len(exclude) > 0 {
+		unstage := []string{"--literal-pathspecs", "reset", "--quiet", "--pathspec-from-file=-", "--pathspec-file-nul", c.Start}
+		if _, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(exclude, "\x00"), settings, unstage...); err != nil {
+			return "", err
+		}
+	}
+	tree, err := t.git(ctx, "write-tree")
+	if err != nil {
+		return "", err
+	}
+	head, headTree := c.Start, ""
+	if out, err := t.git(ctx, "rev-parse", "HEAD", "HEAD^{tree}"); err == nil { // fails on an orphan branch
+		head, headTree, _ = strings.Cut(out, "\n")
+	}
+	args := []string{"commit-tree", tree, "-m", "Work on task " + c.Task, "-p", head}
+	if merging, err := t.git(ctx, "rev-parse", "--quiet", "--verify", "MERGE_HEAD"); err == nil {
+		args = append(args, "-p", merging)
+	} else if tree == headTree {
+		return head, nil
+	}
+	return t.git(ctx, args...)
+}
+
+// uncovered returns the staged files that are new only because the agent has stopped ignoring them.
+func (t *Tree) uncovered(ctx context.Context, c claim) ([]string, error) {
+	claimed, err := os.Stat(t.Dir + claimSuffix)
+	if err != nil || len(c.Ignored) == 0 {
+		return nil, err
+	}
+	added, err := t.git(ctx, "diff", "--cached", "--name-only", "--no-renames", "--diff-filter=A", "-z", c.Start, "--")
+	return slices.DeleteFunc(paths(added), func(p string) bool {
+		wasIgnored := slices.ContainsFunc(c.Ignored, func(i string) bool { return p == i || strings.HasSuffix(i, "/") && strings.HasPrefix(p, i) })
+		st, err := os.Lstat(filepath.Join(t.Dir, p))
+		return !wasIgnored || err != nil || !st.ModTime().Before(claimed.ModTime())
+	}), err
+}
+
+// flattenRepositories moves the git directories of repositories that an agent has created inside the
+// worktree out of it. Git would otherwise commit a link instead of their files.
+func (t *Tree) flattenRepositories(ctx context.Context, c claim) error {
+	out, err := t.git(ctx, "ls-files", "--others", "--exclude-standard", "-z")
+	for _, p := range paths(out) {
+		if !strings.HasSuffix(p, "/") || slices.Contains(c.Exclude, p) {
+			continue
+		}
+		aside, err := os.MkdirTemp(filepath.Dir(t.Dir), c.Task+".nested-")
+		if err != nil {
+			return err
+		}
+		if err := os.Rename(filepath.Join(t.Dir, p, ".git"), filepath.Join(aside, ".git")); err != nil {
+			return err
+		}
+		return t.flattenRepositories(ctx, c)
+	}
+	return err
+}
