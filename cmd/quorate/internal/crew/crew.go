@@ -251,7 +251,7 @@ func (r *runner) watch() {
 		switch {
 		case err == nil:
 			r.budget.observe(tasks)
-			if pending, checks := outlook(tasks, r.agentID.Load()); idle && (halted && !checks || !pending && !r.KeepRunning && !r.hasApprovedMerge()) {
+			if pending, checks := outlook(tasks, r.agentID.Load()); idle && (halted && !checks || !pending && !r.KeepRunning && r.drained()) {
 				return
 			}
 		case halted && idle:
@@ -268,11 +268,17 @@ func (r *runner) watch() {
 	}
 }
 
-// hasApprovedMerge reports whether a merge can run although its task's checkpoint still asks for the approval.
-func (r *runner) hasApprovedMerge() bool {
+// drained confirms that nothing is left to do. A merge may have been approved although its task's
+// checkpoint still asks for that. The merges are read first, because the end of one resumes its task.
+func (r *runner) drained() bool {
 	page, err := r.Client.Tasks(r.alive, api.TaskFilter{FleetID: r.Fleet, Action: backlog.MergeAction, Target: r.Backlog,
 		States: []string{"submitted", "ready", "assigned", "running"}, Limit: 1})
-	return err != nil || len(page.Tasks) > 0
+	if err != nil || len(page.Tasks) > 0 {
+		return false
+	}
+	tasks, err := board.Tasks(r.alive, r.Client, r.Fleet, r.Backlog)
+	pending, _ := outlook(tasks, nil)
+	return err == nil && !pending
 }
 
 // outlook reports whether any task can continue without a person, and whether one only awaits its gate, or

@@ -271,7 +271,7 @@ func TestRunChecksTheBaseFirst(t *testing.T) {
 func TestSetupAndIncludedFilesAreNotMerged(t *testing.T) {
 	f := newFixture(t)
 	f.sh(f.root, "echo KEY=1 > .env; echo .env > .worktreeinclude; echo '*.o' >> .gitignore; git commit -qam ignore")
-	f.Setup, f.Test = `test -z "$QUORATE_TOKEN" && mkdir out && touch -t 200001010000 out/a.o && echo $PORT > port && echo changed > shared`, "test -s port && test -s .env"
+	f.Setup, f.Test = `test -z "$QUORATE_TOKEN" && mkdir -p out && touch -t 200001010000 out/a.o && echo $PORT > port && echo changed > shared`, "test -s port && test -s .env"
 	a := f.agent("a", 1, f.obey)
 	f.add("test -s port && test -s .env && : > .gitignore && touch out/new && mkdir lib && cd lib && git init -q && touch nested")
 	f.run()
