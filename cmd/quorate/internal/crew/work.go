@@ -43,7 +43,9 @@ func (j *job) work(ctx context.Context) error {
 	}
 	out, stopped := j.turn(ctx, author, driver.Turn{Prompt: prompt, Conversation: j.Conversation, Meter: j.Meter})
 	if err := j.saveWork(ctx); errors.Is(err, repo.ErrDamaged) {
-		return j.sendBack(ctx, err.Error(), "Your last turn damaged the git repository, and its changes are lost. Do not change .git.")
+		return j.sendBack(ctx, err.Error(), "The changes of your last turn could not be saved, and are no longer in the working directory.")
+	} else if errors.Is(err, repo.ErrSubmodule) {
+		return j.ask(ctx, "The task's other changes are saved, but "+err.Error()+". Push them to the submodule's remote, or say how to do without them.")
 	} else if err != nil {
 		return errors.Join(err, j.save(ctx)) // for the turn's cost
 	}
@@ -94,15 +96,15 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 
 // saveWork commits the worktree to the task's branch, and pushes that if there is a remote.
 func (j *job) saveWork(ctx context.Context) error {
-	branch, commit, err := j.tree.Save(ctx)
-	if err != nil {
-		return err
+	branch, commit, saveErr := j.tree.Save(ctx)
+	if commit == "" {
+		return saveErr
 	}
 	j.Branch, j.Commit, j.Store = branch, commit, j.Repo.Clone
 	if err := j.publish(ctx); err != nil && ctx.Err() == nil {
 		j.note("its branch is only on this host for now: %s", firstLine(err.Error()))
 	}
-	return nil
+	return saveErr
 }
 
 // publish makes the task's commit available to the other hosts.

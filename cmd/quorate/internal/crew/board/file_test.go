@@ -27,6 +27,7 @@ var layouts = []struct {
 	{name: "one task", file: "# Login breaks\nIt does.\n## Steps\n1. a\n## Expected\nb", prompts: []string{"Login breaks\nIt does.\n## Steps\n1. a\n## Expected\nb"}},
 	{name: "only headings", file: "One\n===\n\nTwo\n===\n", prompts: []string{"One", "Two"}},
 	{name: "plain lines", file: "# To do\nOne\n  more\n#12 is broken\n\n---\nThree", prompts: []string{"One\nmore", "#12 is broken", "Three"}, skipped: "1 heading"},
+	{name: "wrapped paragraph", file: "The checkout page, which we rewrote in the spring,\nis broken.\nFix it\nadd tests", prompts: []string{"The checkout page, which we rewrote in the spring,\nis broken.", "Fix it", "add tests"}},
 	{name: "hidden text", file: "---\ntitle: x\n---\n- One\n<!--\n- Two\n-->\n\n| a |\n", prompts: []string{"One"}, skipped: "1 not a task, 5 not a task, 9 not a task"},
 	{name: "colors", file: "\x1b[31m- One\x1b[0m\n- Two", prompts: []string{"One", "Two"}},
 	{name: "all done", file: "- [X] One", skipped: "1 done"},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // The kinds of a block.
@@ -156,11 +157,23 @@ func continues(last *block, b block, lines []string) bool {
 		return false
 	case indent >= last.level+2:
 		return true
-	case last.kind == textBlock || b.kind != textBlock || b.from != last.to:
+	case b.kind != textBlock || b.from != last.to:
 		return false
+	case last.kind == textBlock:
+		return wrapsSentence(last.text, lines[b.from-1], rest)
 	}
 	// A wrapped line needs no indentation, but "Later:" between two lists is not one.
 	return !labelLine.MatchString(rest)
+}
+
+// minWrapped is the length from which a line may have been wrapped.
+const minWrapped = 50
+
+// wrapsSentence reports whether next continues a sentence that begins in first and was wrapped after previous.
+func wrapsSentence(first, previous, next string) bool {
+	begin, _ := utf8.DecodeRuneInString(first)
+	resume, _ := utf8.DecodeRuneInString(next)
+	return unicode.IsUpper(begin) && unicode.IsLower(resume) && len(previous) >= minWrapped
 }
 
 // body returns the lines of b after the first, without their common indentation.

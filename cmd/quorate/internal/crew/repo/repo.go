@@ -87,7 +87,7 @@ func Environ() []string {
 // settings overrides the user's configuration where it would prompt, run programs or change a merge.
 var settings = []string{"core.hooksPath=" + os.DevNull, "core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false",
 	"commit.gpgSign=false", "merge.verifySignatures=false", "merge.autoStash=false", "rerere.enabled=false",
-	"submodule.recurse=false", "log.showSignature=false", "color.ui=false", "trailer.separators=:",
+	"submodule.recurse=false", "log.showSignature=false", "color.ui=false", "trailer.separators=:", "core.sparseCheckout=false",
 	"i18n.logOutputEncoding=UTF-8", "i18n.commitEncoding=UTF-8"}
 
 // git runs a git command that does not use a working tree.

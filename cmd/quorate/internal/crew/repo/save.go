@@ -2,6 +2,7 @@ package repo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,7 +11,7 @@ import (
 )
 
 // Save commits the claimed worktree's files to the task's branch, and ends the claim. It completes a
-// merge that is in progress.
+// merge that is in progress. After ErrDamaged or ErrSubmodule, the next Checkout starts with a new worktree.
 func (t *Tree) Save(ctx context.Context) (branch, commit string, err error) {
 	dir := t.repairedGitDir(ctx)
 	if dir == "" {
@@ -28,14 +29,28 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 		return "", "", err
 	}
 	if commit, err = t.commitAll(ctx, c); err != nil {
-		return "", "", fmt.Errorf("%v", err) // a missing file must not look like a missing claim
+		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
 	}
 	if !stale || commit != c.Start {
 		if branch, err = t.repo.keep(ctx, c.Task, commit, stale); err != nil {
 			return "", "", err
 		}
 	}
+	if changed := slices.DeleteFunc(t.changedSubmodules(ctx), func(s string) bool { return slices.Contains(c.Submodules, s) }); len(changed) > 0 {
+		err = fmt.Errorf("%w (%s); they are kept in %s.damaged-*", ErrSubmodule, strings.Join(changed, ", "), t.Dir)
+		return branch, commit, errors.Join(err, os.Rename(t.Dir, t.Dir+".damaged-"+timestamp()), os.Remove(t.Dir+claimSuffix))
+	}
 	return branch, commit, os.Remove(t.Dir + claimSuffix)
+}
+
+// changedSubmodules returns the submodules that have uncommitted changes, or commits that their remotes lack.
+func (t *Tree) changedSubmodules(ctx context.Context) []string {
+	if _, err := os.Lstat(filepath.Join(t.Dir, ".gitmodules")); err != nil {
+		return nil
+	}
+	const script = `test -z "$(git status --porcelain; git rev-list -1 HEAD --not --remotes --tags)" || printf '%s\0' "$displaypath"`
+	out, _ := t.git(ctx, "submodule", "foreach", "--quiet", "--recursive", script) // one that git cannot read has no checkout
+	return paths(out)
 }
 
 // commitAll returns a commit with the worktree's files, which is HEAD if nothing has changed.

@@ -26,17 +26,18 @@ type Tree struct {
 	repo *Repo
 	lock *flock.Flock
 
-	exclude, ignored []string // see claim
+	exclude, ignored, submodules []string // see claim
 }
 
 // claim records that a worktree may have unsaved work. It is a file beside the worktree, so it survives
 // a crash and whatever an agent does inside.
 type claim struct {
-	Task    string   `json:"task"`
-	Start   string   `json:"start"` // the commit that the files came from
-	GitDir  string   `json:"git_dir"`
-	Exclude []string `json:"exclude"` // untracked files that were there before the agent started
-	Ignored []string `json:"ignored"` // likewise for ignored files, and directories that had only those
+	Task       string   `json:"task"`
+	Start      string   `json:"start"` // the commit that the files came from
+	GitDir     string   `json:"git_dir"`
+	Exclude    []string `json:"exclude"`    // untracked files that were there before the agent started
+	Ignored    []string `json:"ignored"`    // likewise for ignored files, and directories that had only those
+	Submodules []string `json:"submodules"` // those that already had changes
 }
 
 const claimSuffix = ".task"
@@ -96,8 +97,12 @@ func (t *Tree) gitDir(ctx context.Context) string {
 	return dir
 }
 
-// ErrDamaged means that a worktree is no longer part of the repository.
-var ErrDamaged = errors.New("the agent damaged its worktree")
+var (
+	// ErrDamaged means that git cannot save a worktree.
+	ErrDamaged = errors.New("git cannot save the worktree")
+	// ErrSubmodule means that a worktree was saved, except for changes inside a submodule.
+	ErrSubmodule = errors.New("a crew cannot merge changes inside a submodule")
+)
 
 // repairedGitDir is like gitDir, but first restores a claimed worktree's .git if that was deleted or replaced.
 func (t *Tree) repairedGitDir(ctx context.Context) string {
@@ -130,17 +135,20 @@ func sameFile(a, b string) bool {
 	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
-// recover undoes the effects of a crash. A damaged worktree is moved aside with all its files.
+// recover undoes the effects of a crash. A worktree that cannot be saved is moved aside with all its files.
 func (t *Tree) recover(ctx context.Context) error {
 	if _, err := os.Lstat(t.Dir); err == nil {
 		if err := proc.KillStrays(t.Dir); err != nil {
 			return err
 		}
-		if dir := t.repairedGitDir(ctx); dir == "" {
-			if err := os.Rename(t.Dir, t.Dir+".damaged-"+timestamp()); err != nil {
-				return err
-			}
-		} else if _, _, err := t.save(ctx, dir, true); !errors.Is(err, fs.ErrNotExist) {
+		dir, err := t.repairedGitDir(ctx), ErrDamaged
+		if dir != "" {
+			_, _, err = t.save(ctx, dir, true)
+		}
+		if errors.Is(err, ErrDamaged) {
+			err = os.Rename(t.Dir, t.Dir+".damaged-"+timestamp())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrSubmodule) {
 			return err
 		}
 	}
@@ -201,7 +209,7 @@ func (t *Tree) Setup(ctx context.Context, included []string, run func() error) e
 		return err
 	}
 	ignored, err := t.git(ctx, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
-	t.exclude, t.ignored = append(paths(untracked), included...), paths(ignored)
+	t.exclude, t.ignored, t.submodules = append(paths(untracked), included...), paths(ignored), t.changedSubmodules(ctx)
 	return err
 }
 
@@ -211,7 +219,7 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 	if err != nil {
 		return err
 	}
-	b, _ := json.Marshal(claim{task, head, t.gitDir(ctx), t.exclude, t.ignored}) // has only strings
+	b, _ := json.Marshal(claim{task, head, t.gitDir(ctx), t.exclude, t.ignored, t.submodules}) // has only strings
 	f, err := os.Create(t.Dir + claimSuffix + ".new")
 	if err != nil {
 		return err

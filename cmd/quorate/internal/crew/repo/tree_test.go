@@ -54,6 +54,8 @@ func TestWorkSurvivesACrash(t *testing.T) {
 		"orphan branch":    {"git checkout -q --orphan new; echo work > b", "", "git show crew-task/t1:b"},
 		"task has gone on": {"echo work > b", "git branch crew-task/t1 $(git commit-tree -p main -m newer main^{tree})", "git log -1 --format=%s crew-task/t1 | grep -q newer && git show $(git for-each-ref --format='%(refname)' 'refs/heads/crew-task/t1-*'):b"},
 		"checked out":      {"echo work > b", "git switch -qc crew-task/t1", "git diff --quiet HEAD && git show $(git for-each-ref --format='%(refname)' 'refs/heads/crew-task/t1-*'):b"},
+		"cannot be added":  {"echo work > b; echo '* filter=x' > .gitattributes; git config filter.x.required true", "", "cat $SLOT.damaged-*/b"},
+		"sparse":           {"git sparse-checkout set d; mkdir e; echo work > e/b", "", "git show crew-task/t1:e/b"},
 		"new repository":   {"echo work > b; rm .git; git init -q", "", "git show crew-task/t1:b"},
 		"damaged":          {"echo work > b; rm -r $(git rev-parse --git-dir)", "", "cat $SLOT.damaged-*/b"},
 	} {
@@ -120,5 +122,17 @@ func TestRejectedPushIsPermanentOnlyAfterAWhile(t *testing.T) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 		r.rejected.Store(new(time.Now().Add(-maxRejection)))
+	}
+}
+
+func TestChangesInsideASubmoduleAreReportedAndKept(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, tree.Dir, "git -c protocol.file.allow=always submodule add -q "+r.Root+" lib && echo work > lib/a")
+	if _, commit, err := tree.Save(t.Context()); commit == "" || !errors.Is(err, ErrSubmodule) {
+		t.Fatalf("got %q, %v", commit, err)
+	}
+	must(t, tree.Checkout(t.Context(), sh(t, r.Root, "git rev-parse main"), false))
+	if got := sh(t, tree.Dir, "ls; cat $PWD.damaged-*/lib/a"); got != "a\nwork" {
+		t.Errorf("got %q", got)
 	}
 }
