@@ -132,7 +132,7 @@ func (h *host) leaveUncommittedWork() (check func()) {
 	before := h.checkoutState()
 	return func() {
 		after := h.checkoutState()
-		for name := range maps.Keys(after) {
+		for name := range after {
 			before[name] += "" // compare new files too
 		}
 		for name, text := range before {
