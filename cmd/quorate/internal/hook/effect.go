@@ -98,7 +98,7 @@ func (g *effectGate) connect() error {
 	if g.cl != nil {
 		return nil
 	}
-	cl, err := g.login.Client(effectRetry, g.login.Follow)
+	cl, err := clusterClient(g.login, g.login.Login, effectRetry)
 	if err == nil {
 		g.cl = cl
 	}

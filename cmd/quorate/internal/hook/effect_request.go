@@ -37,9 +37,9 @@ const (
 // different approvals for each.
 type commandEffect struct {
 	verb, target string
-	dir, commit  string // commit is empty outside a repository
-	provable     bool   // exit status 0 of the line proves that the effect happened
-	uncertain    bool   // the line could not be analyzed
+	source       effectSource
+	provable     bool // exit status 0 of the line proves that the effect happened
+	uncertain    bool // the line could not be analyzed
 
 	decision  string // of the rules; empty if they were not evaluated
 	approvers int
@@ -59,21 +59,24 @@ func (x *commandEffect) allowed() bool { return x.decision == "allow" || x.decis
 func (g *effectGate) describe(ctx context.Context, found []shell.Effect) (list []*commandEffect) {
 	for _, f := range found {
 		dir := resolvedDir(cmp.Or(f.Dir, g.event.CommandDir))
-		if i := slices.IndexFunc(list, func(x *commandEffect) bool { return x.verb == f.Verb && x.dir == dir }); i >= 0 {
+		if i := slices.IndexFunc(list, func(x *commandEffect) bool { return x.verb == f.Verb && x.source.Directory == dir }); i >= 0 {
 			list[i].provable = list[i].provable && f.Success
+			list[i].source.add(ctx, &f)
 			continue
 		}
-		x := &commandEffect{verb: f.Verb, target: filepath.Base(dir), dir: dir, provable: f.Success, uncertain: f.Unknown}
+		x := &commandEffect{verb: f.Verb, target: filepath.Base(dir), provable: f.Success, uncertain: f.Unknown}
 		// The line may create the directory, or leave the repository to deploy its files from elsewhere.
 		for _, in := range []string{dir, g.event.CommandDir} {
 			if t, err := worktree.Of(ctx, in); t.Root != "" {
 				if x.target = filepath.Base(t.Root); err == nil {
 					x.target = filepath.Base(t.Repository)
 				}
-				x.commit, _ = worktree.Git(ctx, in, "rev-parse", "--verify", "HEAD") // empty before the first commit
+				x.source.revision = revisionOf(ctx, in)
 				break
 			}
 		}
+		x.source.Directory, x.source.Files = dir, map[string]string{}
+		x.source.add(ctx, &f)
 		list = append(list, x)
 	}
 	return list
@@ -89,28 +92,23 @@ func resolvedDir(dir string) string {
 // spec returns the effect's task. It has no retries, so that each run needs its own approval.
 func (x *commandEffect) spec(command string) api.TaskSpec {
 	input := struct {
-		Commit    string `json:"commit,omitempty"`
-		Directory string `json:"directory"`
-		Host      string `json:"host"`
-		Command   string `json:"command"`
-	}{x.commit, x.dir, logins.Hostname(), command}
-	commit := "with no commit"
-	if x.commit != "" {
-		commit = "at commit " + x.commit[:min(len(x.commit), 12)]
-	}
+		effectSource
+		Host    string `json:"host"`
+		Command string `json:"command"`
+	}{x.source, logins.Hostname(), command}
 	return api.TaskSpec{Action: x.verb, Target: x.target, Guarantee: "exactly_once", Input: jsonOf(input),
-		Description: fmt.Sprintf("`%s` in %s %s on %s", display.Short(command, MaxExcerpt), x.dir, commit, input.Host),
+		Description: fmt.Sprintf("`%s` in %s on %s%s", display.Short(command, MaxExcerpt), x.source.revision, input.Host, x.source.details()),
 		Verify:      jsonOf(api.Hook{Person: "*"}), LeaseSeconds: effectLease.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: new(int)}}
 }
 
-// identify builds the effect's request. All requests for the same verb, unredacted line, directories, commit
+// identify builds the effect's request. All requests for the same verb, unredacted line, directory, source
 // and host form a series, whichever session makes them. The idempotency key is the series and a number.
 func (g *effectGate) identify(x *commandEffect) (err error) {
 	if x.series != "" {
 		return nil
 	}
 	line, shown := g.event.Command, text.Redact(g.event.Command)
-	place := jsonOf([]string{x.verb, x.target, x.dir, resolvedDir(g.event.CommandDir), x.commit, logins.Hostname()})
+	place := jsonOf([]any{x.verb, x.target, x.source, resolvedDir(g.event.CommandDir), logins.Hostname()})
 	rounds := 1
 	if x.secret = shown != line; x.secret {
 		rounds = secretDigestRounds
@@ -199,9 +197,11 @@ func (g *effectGate) obstacle(x *commandEffect, t *api.Task, earlier string) str
 			hint = " This line does not report the effect's exit status, so a person must also confirm the outcome afterwards."
 		}
 		return fmt.Sprintf("This fleet's rules require human approval for %s: %s.%s Task %s requests it; do not call declare_effect. Ask your user to run `quorate task approve %[4]s`, "+
-			"then run exactly the same command line again, in the same directory and at the same commit.%s", x, x.rules, earlier, t.TaskID, hint)
+			"then run exactly the same command line again, in the same directory and at the same commit and branch, without changing its scripts or SQL files.%s", x, x.rules, earlier, t.TaskID, hint)
 	case "assigned", "running":
-		return fmt.Sprintf("%s has already started this command under its approval (task %s), so it must not run again. If it is no longer running, ask your user to run `quorate task cancel %[2]s` and to resolve the outcome.", t.AgentID, t.TaskID)
+		return fmt.Sprintf("%s holds the approval of this command (task %s) and may have already started it, so it must not run again. "+
+			"If that session was told that the command was not run, the approval is free again when its turn ends. "+
+			"If the session is gone, ask your user to run `quorate task cancel %[2]s` and to resolve the outcome.", t.AgentID, t.TaskID)
 	case "unknown":
 		return fmt.Sprintf("The outcome of an earlier run of this command is unknown (task %s): %s. %s", t.TaskID, display.Short(t.LastError, MaxExcerpt), resolveAdvice(t.TaskID))
 	}

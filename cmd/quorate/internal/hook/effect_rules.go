@@ -64,7 +64,7 @@ func (s effectStore) rulesAreStale() bool {
 func RefreshRules(ctx context.Context, x *logins.Agent) {
 	s := effectStoreOf(x)
 	s.write(refreshedFile, time.Now())
-	cl, err := x.Client(effectRetry, nil)
+	cl, err := clusterClient(x, x.Login, effectRetry)
 	if err != nil {
 		return
 	}

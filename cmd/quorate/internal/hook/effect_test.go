@@ -27,6 +27,7 @@ func TestEffects(t *testing.T) {
 		"rejection": rejectionIsExplained, "several effects": eachEffectIsApproved, "own declaration": ownDeclarationOpensNothing,
 		"unknown outcomes": onlySuccessCompletes, "codex": codexStatusIsInTranscript, "gemini": geminiHasNoCallID, "two hooks": twoHooksPassOneCall,
 		"lost responses": lostResponsesKeepApproval, "unavailable": unavailableClusterAsks, "allowed offline": offlineRunUsesApproval, "no rules": noRulesNoNoise,
+		"source": approvalCoversSource, "frozen node": frozenNodeIsSkipped,
 	} {
 		t.Run(name, func(t *testing.T) { scenario(newEffectWorld(t, at, admin)) })
 	}
@@ -59,6 +60,69 @@ func approvalCoversExactCommand(w *effectWorld) {
 	w.expect(w.call("dropdb shop"), "deny", "forbid", "keep the data")
 	w.expect(w.call(line+" X="+strings.Repeat("x", maxEffectCommand)), "deny", "too long to review")
 	w.expect(w.call("make deploy 'ENV=prod"), "ask", "cannot analyze")
+}
+
+func approvalCoversSource(w *effectWorld) {
+	w.git("worktree", "add", "-q", "-b", "other", "../wt")
+	write := func(name, text string) func() {
+		return func() { w.check(os.WriteFile(filepath.Join(w.repo, name), []byte(text), 0o600)) }
+	}
+	write("../wt/deploy.sh", "")()
+	write("deploy.py", "staging")()
+	commit := func() { w.git("-C", "../wt", "commit", "-q", "--allow-empty", "-m", "change") }
+	_, err := w.admin.PutPack(w.Context(), strings.NewReplacer("pack: effects", "pack: drops", "publish:*", "drop:*", `["drop:*"]`, `["other:*"]`).Replace(effectPack), "ann")
+	w.check(err)
+	w.bind("drops@1")
+	write("m.sql", "select 1; drop table tmp;")()
+	for _, c := range []struct {
+		line, shown string
+		change      func()
+	}{
+		{"make -C ../wt deploy", "wt at commit", commit},
+		{"../wt/deploy.sh", "(branch other)", commit},
+		{"make deploy", "(branch ", func() { w.git("checkout", "-q", "-b", "feature") }},
+		{"python deploy.py", "(branch feature)", write("deploy.py", "production")},
+		{"psql -f m.sql", "runs `drop table tmp`", write("m.sql", "select 1; drop table tmp; drop table users;")},
+	} {
+		w.approved(w.call(c.line))
+		old := w.tasks("ready", 1)[0]
+		if !strings.Contains(old.Description, c.shown) {
+			w.Errorf("the approver does not see %q in %q", c.shown, old.Description)
+		}
+		c.change()
+		w.send(w.started(w.call(c.line)).succeeded()) // needs its own approval
+		_, err := w.admin.Cancel(w.Context(), old.TaskID, "")
+		w.check(err)
+	}
+}
+
+func frozenNodeIsSkipped(w *effectWorld) {
+	defer func(d time.Duration) { nodeSilence = d }(nodeSilence)
+	var requests atomic.Int64
+	frozen := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/tasks" || r.URL.Query().Get("limit") != "1" { // not the ping
+			requests.Add(1)
+		}
+		_, _ = io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+	}))
+	defer frozen.Close()
+	login := logins.OfAgent(coding.ClaudeCode)
+	login.API = append([]string{frozen.URL}, login.API...)
+	w.check(login.Save())
+
+	nodeSilence = 50 * time.Millisecond
+	cl, err := clusterClient(login, login.Login, time.Minute)
+	w.check(err)
+	defer cl.Close()
+	w.check(logins.Ping(w.Context(), cl))
+
+	nodeSilence = time.Hour
+	w.started(w.call("make deploy"))
+	w.expect(effectEvent{"hook_event_name": "PreToolUse", "tool_name": "Write", "tool_input": map[string]any{"file_path": "a.go"}}, "")
+	if n := requests.Load(); n > 0 {
+		w.Errorf("later events sent %d requests to the frozen node", n)
+	}
 }
 
 func approvalPassesOnce(w *effectWorld) {

@@ -82,7 +82,7 @@ func (s *session) callCluster(ctx context.Context, login *logins.Agent, e coding
 	}
 	as := s.joinRunner(ctx, login)
 	s.Managed = s.managed()
-	if s.cl, err = as.Client(retry, login.Follow); err != nil {
+	if s.cl, err = clusterClient(login, as, retry); err != nil {
 		return "", nil
 	}
 	defer s.cl.Close()

@@ -102,7 +102,7 @@ func (s *session) asPeer(ctx context.Context, saved *session, do func(p *session
 	defer p.close()
 	p.sharesPrompts = p.SharedPrompts && !login.PrivatePrompts
 	var err error
-	if p.cl, err = login.Client(time.Second, login.Follow); err != nil {
+	if p.cl, err = clusterClient(login, login.Login, time.Second); err != nil {
 		return err
 	}
 	defer p.cl.Close()

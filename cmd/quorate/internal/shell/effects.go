@@ -12,8 +12,14 @@ import (
 type Effect struct {
 	Verb    string `json:"verb"`
 	Command string `json:"command"` // for display; a long command is truncated
-	Dir     string `json:"dir"`
+	Dir     string `json:"dir"`     // where it acts, after options such as make -C
 	Pattern string `json:"pattern,omitempty"`
+	// Files are the local scripts and SQL files that the command names. They may not exist.
+	Files []string `json:"files,omitempty"`
+	// Repositories are the working trees, other than that of Dir, in which the command names a path.
+	Repositories []string `json:"repositories,omitempty"`
+	// Statement has the words of the first database statement that matched.
+	Statement string `json:"statement,omitempty"`
 	// Unknown means that the line could not be analysed, so it may have this effect.
 	Unknown bool `json:"unknown,omitempty"`
 	// Repeats means that the command may run several times, as in a loop.
@@ -29,9 +35,11 @@ type Effect struct {
 func (s *Script) Effects(extra ...cmdpattern.Pattern) (list []Effect) {
 	patterns, files := slices.Concat(extra, builtin), &sqlFiles{created: s.created, left: MaxFileBytes}
 	verbs := map[*command][]string{} // the verbs of a command and its wrappers that are reported or exempt; "" means all
+	found := effectList{variants: map[variantEffect][]int{}}
 	for _, c := range s.commands {
 		form, settled := c.form(), slices.Clip(verbs[c.parent])
-		form.Statements = sync.OnceValue(func() [][]string { return c.statements(files) })
+		sql := sync.OnceValue(func() *sqlInput { return c.sql(files) })
+		form.Statements = func() [][]string { return sql().statements }
 		for _, p := range extra {
 			if p.Exempt && p.Matches(form) {
 				settled = append(settled, p.Verb)
@@ -39,19 +47,27 @@ func (s *Script) Effects(extra ...cmdpattern.Pattern) (list []Effect) {
 		}
 		harmless := harmlessOption(form)
 		for i, p := range patterns {
+			if i == len(extra) {
+				form = c.withoutChecks(form)
+			}
 			if p.Exempt || slices.Contains(settled, p.Verb) || slices.Contains(settled, "") ||
 				harmless != "" && !has(strings.ReplaceAll(p.Match, "|", " "), harmless) || !p.Matches(form) {
 				continue
 			}
 			settled = append(settled, p.Verb)
-			list = append(list, Effect{Verb: p.Verb, Command: c.String(), Dir: c.dir, Pattern: p.String(), Repeats: c.repeats,
-				Success: c.success && s.Err == nil, Failure: c.failure && s.Err == nil})
-			if i >= len(extra) {
+			dir := c.actsIn()
+			e := Effect{Verb: p.Verb, Command: c.String(), Dir: dir, Pattern: p.String(), Repeats: c.repeats, Files: c.scripts(dir),
+				Repositories: c.otherRepositories(dir), Success: c.success && s.Err == nil, Failure: c.failure && s.Err == nil}
+			if strings.TrimSpace(p.SQL) != "" {
+				e.Files, e.Statement = append(e.Files, sql().files...), sql().firstMatch(p, *form)
+			}
+			if found.add(e, c.variant); i >= len(extra) {
 				break // the built-in patterns are ordered, and the first one decides
 			}
 		}
 		verbs[c] = settled
 	}
+	list = found.finish()
 	if s.Err == nil {
 		return list
 	}
@@ -63,6 +79,40 @@ func (s *Script) Effects(extra ...cmdpattern.Pattern) (list []Effect) {
 	return list
 }
 
+// effectList collects effects. It merges those that one command has with different values of its variables.
+type effectList struct {
+	list     []Effect
+	variants map[variantEffect][]int // the index in list, once for each pass that has the effect
+}
+
+type variantEffect struct {
+	variant
+	verb, dir string
+}
+
+func (l *effectList) add(e Effect, v variant) {
+	key := variantEffect{v, e.Verb, e.Dir}
+	if passes := l.variants[key]; len(passes) > 0 {
+		first := &l.list[passes[0]]
+		first.Files, first.Repositories = append(first.Files, e.Files...), append(first.Repositories, e.Repositories...)
+		first.Success, l.variants[key] = first.Success && e.Success, append(passes, passes[0])
+		return
+	}
+	if v.of != nil {
+		l.variants[key] = []int{len(l.list)}
+	}
+	l.list = append(l.list, e)
+}
+
+func (l *effectList) finish() []Effect {
+	for key, passes := range l.variants {
+		if len(passes) < key.of.passes { // with other values, the line succeeds without this effect
+			l.list[passes[0]].Success = false
+		}
+	}
+	return l.list
+}
+
 // form returns the command as patterns see it.
 func (c *command) form() *cmdpattern.Command {
 	valued, _ := lookup(valuedOptions, c.name)
@@ -71,7 +121,7 @@ func (c *command) form() *cmdpattern.Command {
 		switch arg := c.args[i].text; {
 		case !strings.HasPrefix(arg, "-") || valued == "":
 			form.Args = append(form.Args, arg)
-		case has(valued, arg) && i+1 < len(c.args):
+		case i+1 < len(c.args) && (has(valued, arg) || has("make gmake", c.name) && has("-j -l --jobs", arg) && strings.Trim(c.args[i+1].text, "0123456789") == ""):
 			i++
 			form.Args = append(form.Args, arg+"="+c.args[i].text)
 		case len(arg) > 2 && has(valued, arg[:2]):
@@ -81,44 +131,6 @@ func (c *command) form() *cmdpattern.Command {
 		}
 	}
 	return form
-}
-
-// sqlFiles reads the files that a line gives to database clients, up to MaxFileBytes in total.
-type sqlFiles struct {
-	created map[string]output
-	left    int
-}
-
-func (f *sqlFiles) statements(path string) [][]string {
-	text := f.created[path].text()
-	if text == "" {
-		text = readRegular(path, int64(f.left))
-	}
-	text = text[:min(len(text), f.left)]
-	f.left -= len(text)
-	return cmdpattern.Statements(strings.TrimPrefix(text, "\ufeff"))
-}
-
-// statements reads the standard input, every argument and the SQL files that they name as database statements.
-func (c *command) statements(files *sqlFiles) [][]string {
-	list := append(cmdpattern.Statements(c.stdin.text()), files.statements(c.stdin.source)...)
-	for _, name := range parseArgs(c.args, "-f --file -i").values("-f --file -i") {
-		if !c.remote && !name.unknown {
-			list = append(list, files.statements(absolute(c.dir, name.text))...)
-		}
-	}
-	for _, a := range c.args {
-		text := a.text
-		if name, value, ok := strings.Cut(text, "="); ok && strings.HasPrefix(name, "--") && !strings.ContainsAny(name, " \n") {
-			text = value
-		} else if len(text) > 2 && has("-c -e -q -Q", text[:2]) {
-			text = text[2:]
-		} else if a.content != nil {
-			text = a.content.text()
-		}
-		list = append(list, cmdpattern.Statements(text)...)
-	}
-	return list
 }
 
 // harmlessOption returns the option with which a command only prints its help or simulates its work, or "".
@@ -151,7 +163,7 @@ func harmlessOption(c *cmdpattern.Command) (found string) {
 var humanOnly = []string{
 	"token", "credential", "task approve", "task reject", "task resolve", "task judge", "task answer", "crew reply",
 	"compliance put", "compliance bind", "compliance remove", "gate put", "gate remove", "budget set", "budget remove",
-	"apply", "disconnect",
+	"apply", "connect", "disconnect", "login", "fleet put", "fleet close", "fleet remove", "webhook allow", "node add", "cluster rotate-key",
 }
 
 // HumanOnly returns the first quorate command of the line that agents must not run, or "".
@@ -162,7 +174,7 @@ func (s *Script) HumanOnly() string {
 		at := slices.IndexFunc(c.args, func(a word) bool { return programName(a) == "quorate" })
 		if c.name == "quorate" {
 			forms = append(forms, c.form())
-		} else if at >= 0 && !c.wraps && !has(readers, c.name) && !has("git gh", c.name) && !c.writesOnlyNamedFiles() {
+		} else if at >= 0 && !c.wraps && !has(readers, c.name) && !has("git gh go", c.name) && !c.writesOnlyNamedFiles() {
 			forms = append(forms, (&command{name: "quorate", args: c.args[at+1:]}).form())
 		}
 	}
@@ -178,7 +190,7 @@ func (s *Script) HumanOnly() string {
 	for _, form := range forms {
 		harmless := harmlessOption(form)
 		for _, name := range humanOnly {
-			simulated := harmless == "--dry-run" && has("apply disconnect", name)
+			simulated := harmless == "--dry-run" && has("apply connect disconnect", name)
 			if !simulated && (s.Err != nil || !has("--help -h", harmless)) && (cmdpattern.Pattern{Match: "quorate " + name}).Matches(form) {
 				return "quorate " + name
 			}

@@ -2,6 +2,8 @@ package shell
 
 import (
 	"errors"
+	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -68,6 +70,8 @@ func TestExtraPatterns(t *testing.T) {
 		"make deploy-docs": "", "make deploy-docs deploy": "deploy", "make -k deploy deploy-docs": "deploy", "make deploy-docs && make deploy": "deploy",
 		"make deploy ENV=dev": "", "ENV=dev make deploy": "", "ENV=dev make deploy ENV=prod": "deploy", "make deploy ENV=$E": "deploy",
 		"kubectl --context kind-a apply -f x": "", "kubectl --context kind-a apply --context prod": "deploy", "kubectl --context=kind-a delete namespace x": "teardown",
+		"C=prod; test -f l && C=kind-a; kubectl --context $C apply": "deploy", "kubectl --context ${C:-kind-a} apply": "deploy", "make -j 4 deploy-docs": "",
+		"a && export ENV=dev; make deploy": "deploy", "export ENV=dev; ENV=prod; make deploy": "deploy", "export ENV=dev; make deploy": "",
 		"ssh sandbox 'make deploy'": "", "ssh prod 'make deploy'": "deploy",
 	} {
 		if got := verbsOf(Parse(line, "/repo").Effects(extra...)); got != want {
@@ -81,6 +85,7 @@ func TestExitStatus(t *testing.T) {
 	for line, want := range map[string]string{
 		"X": both, "cd a && X": both, "a; X": both, "(X) 2>&1": both, "a | X": both, "sudo bash -c 'X'": both, "cd a || exit 1; X": both, "f() { X; }; f": both,
 		"X && a": success, "set -e; X; a": success, "set -o pipefail; X | tail": success, "timeout 5 X": success, "X || exit 1": success, "bash -ec 'X; a'": success,
+		"a && F=--dry-run; X $F": failure, "X ENV=${ENV:-dev}": both,
 		"a || X": failure, "a || exit 0; X": failure, "trap 'exit 0' EXIT; X": failure,
 		"X; a": neither, "X | tail": neither, "X || true": neither, "X &": neither, "! X": neither, "echo $(X)": neither, "if a; then X; fi": neither,
 		"X && a || b": neither, "set -e; X && a; b": neither, "set -e; a && X; b": neither, "set -e; (X; a) && b": neither, "set -e; set +e; X; a": neither,
@@ -93,6 +98,40 @@ func TestExitStatus(t *testing.T) {
 	}
 	for line, want := range map[string]bool{"until X; do :; done": true, "ls | xargs X": true, "watch X": true, "X": false} {
 		if e := Parse(strings.ReplaceAll(line, "X", "make deploy"), "/repo").Effects(); len(e) != 1 || e[0].Repeats != want {
+			t.Errorf("%s: %+v", line, e)
+		}
+	}
+}
+
+func TestValuesAreLimited(t *testing.T) {
+	line := "T=deploy"
+	for i := range MaxValues - 1 {
+		line += fmt.Sprintf("; a && T=test%d", i)
+	}
+	if s := Parse(line+"; make $T", "/repo"); verbsOf(s.Effects()) != "deploy" || s.Err != nil {
+		t.Errorf("at the limit: %+v, %v", s.Effects(), s.Err)
+	}
+	if got := Parse(line+"; a && T=more; make $T", "/repo").Commands(); got[len(got)-1] != "make $T" {
+		t.Errorf("above the limit, no value is unknown: %q", got)
+	}
+}
+
+func TestIncludedSQLFilesAreLimited(t *testing.T) {
+	for files, want := range map[int]string{MaxSQLFiles: "drop", MaxSQLFiles + 1: ""} {
+		line := "echo 'drop table t' > f1; psql"
+		for i := files; i > 0; i-- {
+			line += fmt.Sprint(" -f f", i)
+		}
+		if got := verbsOf(Parse(line, t.TempDir()).Effects()); got != want {
+			t.Errorf("%d files: %q, want %q", files, got, want)
+		}
+	}
+}
+
+func TestEffectDirectory(t *testing.T) {
+	for _, line := range []string{"git -C ../wt push -f", "make -C ../wt deploy", "make -C.. -C wt deploy", "npm --prefix ../wt publish", "npm run deploy --prefix=../wt",
+		"pnpm -C ../wt publish", "yarn --cwd ../wt deploy", "terraform -chdir=../wt apply", "env -C ../wt make deploy"} {
+		if e := Parse(line, "/a/repo").Effects(); len(e) != 1 || e[0].Dir != filepath.FromSlash("/a/wt") {
 			t.Errorf("%s: %+v", line, e)
 		}
 	}
@@ -135,6 +174,8 @@ func TestHumanOnly(t *testing.T) {
 		"# it's mine\nquorate task --api x reject T": "task reject", "Q=quorate; $Q task approve T": "task approve", "ls | xargs quorate task approve": "task approve",
 		"go run ./cmd/quorate task approve T": "task approve", "unknown-wrapper quorate task approve T": "task approve", "quorate task approve T 'x": "task approve",
 		"quorate crew reply T yes": "crew reply", "quorate task answer T yes": "task answer", "quorate compliance bind default": "compliance bind", "quorate apply f.yaml": "apply",
+		"quorate connect codex --fleet other --yes": "connect", "quorate login n1": "login", "quorate fleet put shop": "fleet put", "quorate fleet remove shop": "fleet remove",
+		"quorate connect --dry-run": "", "quorate --login prod fleet list": "", "go test ./cmd/quorate -run Login": "",
 		"quorate task list": "", "echo quorate token": "", `git commit -m "quorate token"`: "", "quorate submit review:token": "", "quorate help token": "",
 		"quorate task approve --help": "", "grep quorate token": "", "cat <<EOF\nquorate token\nEOF": "", "quorate apply --dry-run f.yaml": "",
 		"quorate message send token hi": "", "quorate hook explain 'quorate token'": "", "quorate compliance list": "", "quorate hook restore": "",

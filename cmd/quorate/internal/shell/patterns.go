@@ -33,9 +33,9 @@ const inlineSQL = "inline-sql"
 
 // Terms that several patterns share.
 const (
-	notChecks = "|!test*|!*-test|!*_test|!*:test|!*_test.*|!*-test.*|!*.test.*|!*.spec.*|!*_spec.*|!*check*|!*lint*|!*dry*|!*status*|!*plan|!*diff*|!*validate*|!*verify*|!*help*|!*logs|!*notes*|!*=*"
-	deploys   = "deploy|deploy-*|deploy_*|deploy:*|deploy.*|*-deploy|*_deploy|*:deploy|*-deploy.*|*_deploy.*|*:deploy:*|redeploy|redeploy.*|undeploy|deployprod*|deploystag*" + notChecks
-	publishes = "publish|publish-*|publish_*|publish:*|publish.*|*-publish|*_publish|*:publish|*-publish.*|release|release.*|release:*|docker-push|docker:push|push-image*" + notChecks
+	notTests  = "|!test|!test.*|!test-*|!test_*|!*-test|!*-test.*|!*_test.*|!*tests.*|!pytest|!py.test|!unittest|!vitest|!ctest"
+	deploys   = "deploy|deploy-*|deploy_*|deploy:*|deploy.*|*-deploy|*_deploy|*:deploy|*-deploy.*|*_deploy.*|*:deploy:*|redeploy|redeploy.*|undeploy|deployprod*|deploystag*|!*=*"
+	publishes = "publish|publish-*|publish_*|publish:*|publish.*|*-publish|*_publish|*:publish|*-publish.*|release|release.*|release:*|docker-push|docker:push|push-image*|!*=*"
 	drops     = "db:drop*|db:reset*|db:purge*|db:wipe|db:truncate_all|db:schema:load|db:migrate:reset|db:seed:replant|db-drop|db-reset|drop-db*|drop_db*|reset-db*|reset_db*|dropdb|resetdb|migrate:fresh|migrate:reset|migrate:refresh|schema:drop|ecto.drop|ecto.reset|doctrine:database:drop|doctrine:schema:drop"
 	runners   = "make|gmake|just|task|rake|mage|invoke|inv|fab|nox|tox|gulp|grunt|turbo|lerna|nx|moon|npm-run-all|run-s|run-p|poe"
 	notPrint  = " !-n|!--just-print|!--recon|!--dry|!--list|!--show|!--summary|!--question|!-T|!--tasks"
@@ -44,12 +44,14 @@ const (
 		"beeline|spark-sql|influx|turso|wrangler|prisma|supabase|pscale|heroku|manage.py|rails|" + inlineSQL
 )
 
-// builtin is ordered: the first pattern that matches a command decides its verb.
+// builtin is ordered: the first pattern that matches a command decides its verb. See also withoutChecks.
 var builtin = slices.Concat(
 	withVerb("force-push",
 		"git push -f|--force|--force-with-lease|--mirror|--delete|-d|--prune !-n",
 		"git push ... +*|:*|!: !-n",
 		"gh repo sync --force",
+		"gh api *git/refs/* force=true",
+		"gh api *git/refs/* -X=DELETE|--method=DELETE",
 		"hg push -f|--force",
 	),
 	withVerb("drop",
@@ -98,6 +100,7 @@ var builtin = slices.Concat(
 		{Verb: "drop", Match: databases, SQL: "truncate *"},
 		{Verb: "drop", Match: databases, SQL: "alter table ... drop column|partition"},
 		{Verb: "drop", Match: databases, SQL: "delete from * !where"},
+		{Verb: "drop", Match: databases, SQL: "delete from ... where 1|true !and"},
 		{Verb: "drop", Match: "mongo|mongosh", SQL: "... db ... drop|dropdatabase"},
 		{Verb: "drop", Match: "redis-cli|valkey-cli|keydb-cli !get|!set|!keys|!help|!command|!acl", SQL: "flushall|flushdb"},
 	},
@@ -201,12 +204,13 @@ var builtin = slices.Concat(
 		"nx|turbo|lerna -t=deploy|--target=deploy|--targets=deploy",
 		runners+" ... "+deploys+notPrint,
 		scripts+deploys,
-		"*.sh|*.py|*.js|*.mjs|*.ts|*.rb|!*test* deploy",
-		"*/*|!/bin/*|!/usr/*|!*venv/*|!.bin/*|!vendor/*|!*test* deploy",
-		"*|!echo|!printf|!grep|!rg|!git|!gh|!env|!*test* deploy --prod|--production|--env|--environment|--stage",
+		"cargo xtask|make "+deploys,
+		"*.sh|*.py|*.js|*.mjs|*.ts|*.rb"+notTests+" deploy",
+		"*/*|!/bin/*|!/usr/*|!*venv/*|!.bin/*|!vendor/*"+notTests+" deploy",
+		"*|!echo|!printf|!grep|!rg|!git|!gh|!env"+notTests+" deploy --prod|--production|--env|--environment|--stage",
 		deploys,
 	),
-	withVerb("publish", runners+" ... "+publishes+notPrint, scripts+publishes, publishes),
+	withVerb("publish", runners+" ... "+publishes+notPrint, scripts+publishes, "cargo xtask|make "+publishes, publishes),
 )
 
 func withVerb(verb string, matches ...string) []cmdpattern.Pattern {

@@ -45,6 +45,7 @@ type command struct {
 	env        []string
 	dir        string
 	wraps      bool // it only runs other commands, which are listed too
+	variant    variant
 }
 
 // flow describes the position of a command in its line.
@@ -55,6 +56,7 @@ type flow struct {
 	remote           bool     // it runs on another host or in a container
 	stdin            output   // its standard input
 	parent           *command // the wrapper that runs it
+	choices          *choices // the values of variables in this pass; see eachValue
 }
 
 // hidden returns f for a command whose exit status does not reach the line's.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -25,8 +24,8 @@ type walker struct {
 type scope struct {
 	dir, previous     string
 	pushed            []string
-	vars              map[string][]word // an array has several words
-	exported          []string
+	vars              variables
+	exported          []string // names
 	params            []word
 	funcs             map[string]*syntax.Stmt
 	shared            bool // vars and funcs belong to the parent, so they are copied before a change
@@ -68,17 +67,13 @@ func (w *walker) subshell() (end func()) {
 
 func (w *walker) ownScope() {
 	if w.shared || w.vars == nil {
-		vars, funcs := map[string][]word{}, map[string]*syntax.Stmt{}
-		w.spend(wordCost * (len(w.vars) + len(w.funcs)))
+		vars, funcs := variables{}, map[string]*syntax.Stmt{}
+		const entryCost = 16
+		w.spend(entryCost * (len(w.vars) + len(w.funcs)))
 		maps.Copy(vars, w.vars)
 		maps.Copy(funcs, w.funcs)
 		w.vars, w.funcs, w.shared = vars, funcs, false
 	}
-}
-
-func (w *walker) setVar(name string, value ...word) {
-	w.ownScope()
-	w.vars[name] = value
 }
 
 // source visits shell text in the current scope.
@@ -133,6 +128,20 @@ func (w *walker) stmt(s *syntax.Stmt, f flow) output {
 	if s.Background {
 		defer w.subshell()()
 	}
+	switch c := s.Cmd.(type) {
+	case *syntax.BinaryCmd:
+		if !isPipe(c) {
+			return w.redirected(s, f)
+		}
+	case *syntax.CallExpr, *syntax.DeclClause, nil:
+	default:
+		return w.redirected(s, f)
+	}
+	return w.eachValue(f, func(f flow) output { return w.redirected(s, f) })
+}
+
+// redirected visits a statement's redirections and its command.
+func (w *walker) redirected(s *syntax.Stmt, f flow) output {
 	known := len(w.script.redirects)
 	for _, r := range s.Redirs {
 		w.redirect(r, &f)
@@ -164,10 +173,11 @@ func (w *walker) compound(cmd syntax.Command, f flow) output {
 	case *syntax.ForClause:
 		return w.forLoop(c, f.hidden())
 	case *syntax.WhileClause:
-		f = f.hidden()
-		f.repeats = true
-		w.list(c.Cond, f)
-		return w.list(c.Do, f)
+		return w.whileLoop(c, f.hidden())
+	case *syntax.IfClause:
+		w.ifClause(c, f.hidden())
+	case *syntax.CaseClause:
+		w.caseClause(c, f.hidden())
 	case *syntax.FuncDecl:
 		if w.ownScope(); c.Name != nil {
 			w.funcs[c.Name.Value] = c.Body
@@ -176,8 +186,8 @@ func (w *walker) compound(cmd syntax.Command, f flow) output {
 		}
 	case *syntax.DeclClause:
 		for _, a := range c.Args {
-			if text := w.assign(a, f); text != "" && c.Variant.Value == "export" {
-				w.exported = append(slices.Clip(w.exported), text)
+			if w.assign(a, f); a.Name != nil && c.Variant.Value == "export" {
+				w.export(a.Name.Value)
 			}
 		}
 	default:
@@ -217,6 +227,7 @@ func (w *walker) substitute(stmts []*syntax.Stmt, f flow) output {
 func (w *walker) binary(last *syntax.BinaryCmd, f flow) (out output) {
 	var stmts []*syntax.Stmt
 	var flows []flow
+	var ors []bool // the statement follows ||
 	for b := last; ; {
 		right := f
 		f.failure = false
@@ -229,19 +240,16 @@ func (w *walker) binary(last *syntax.BinaryCmd, f flow) (out output) {
 		default:
 			f.tested = true
 		}
-		stmts, flows = append(stmts, b.Y), append(flows, right)
+		stmts, flows, ors = append(stmts, b.Y), append(flows, right), append(ors, b.Op == syntax.OrStmt)
 		left, ok := b.X.Cmd.(*syntax.BinaryCmd)
 		if !ok || isPipe(left) != isPipe(last) || b.X.Negated || len(b.X.Redirs) > 0 {
-			stmts, flows = append(stmts, b.X), append(flows, f)
+			stmts, flows, ors = append(stmts, b.X), append(flows, f), append(ors, false)
 			break
 		}
 		b = left
 	}
 	if !isPipe(last) {
-		for i, s := range slices.Backward(stmts) {
-			out = w.stmt(s, flows[i])
-		}
-		return out
+		return w.andOr(stmts, flows, ors)
 	}
 	out = f.stdin
 	for i, s := range slices.Backward(stmts) {
@@ -265,20 +273,25 @@ func isFailure(status string) bool {
 
 // forLoop visits the body once for each word of the list.
 func (w *walker) forLoop(c *syntax.ForClause, f flow) (out output) {
+	defer w.join(w.saveVars()) // the list may be empty
 	iter, ok := c.Loop.(*syntax.WordIter)
 	if !ok {
 		f.repeats = true
 		w.nested(c, f)
 		return output{unknown: true}
 	}
-	items := w.words(iter.Items, f)
+	var items []word
+	w.eachValue(f, func(f flow) output {
+		items = append(items, w.words(iter.Items, f)...)
+		return output{}
+	})
 	if !iter.InPos.IsValid() {
 		items = w.params
 	}
 	if len(items) == 0 {
 		items = []word{{text: "$" + iter.Name.Value, unknown: true}}
 	}
-	f.repeats = true
+	f.repeats, f.choices = true, nil
 	for _, item := range items {
 		w.setVar(iter.Name.Value, item)
 		out.parts = append(out.parts, w.list(c.Do, f).parts...)
@@ -309,31 +322,31 @@ func (w *walker) redirect(r *syntax.Redirect, f *flow) {
 	}
 }
 
-// assign sets a variable and returns NAME=VALUE.
-func (w *walker) assign(a *syntax.Assign, f flow) string {
+func (w *walker) assign(a *syntax.Assign, f flow) {
 	if a.Name == nil || a.Naked || a.Index != nil {
 		w.nested(a, f)
-		return ""
+		return
 	}
 	name := a.Name.Value
 	if a.Array != nil {
 		var list []word
 		if a.Append {
-			list = slices.Clone(w.vars[name])
+			list = slices.Clone(w.variable(name, f))
 		}
 		for _, e := range a.Array.Elems {
 			list = append(list, w.words([]*syntax.Word{e.Value}, f)...)
 		}
 		w.spend(wordCost * len(list))
 		w.setVar(name, list...)
-		return ""
+		return
 	}
 	value := w.single(a.Value, f)
-	if old := w.vars[name]; a.Append && len(old) == 1 && w.spend(len(old[0].text)) {
-		value.text, value.unknown = old[0].text+value.text, old[0].unknown || value.unknown
+	if a.Append && w.vars[name] != nil {
+		if old := joinWords(w.variable(name, f)); w.spend(len(old.text)) {
+			value.text, value.unknown = old.text+value.text, old.unknown || value.unknown
+		}
 	}
 	w.setVar(name, value)
-	return name + "=" + value.text
 }
 
 func (w *walker) call(c *syntax.CallExpr, f flow) output {
@@ -343,7 +356,13 @@ func (w *walker) call(c *syntax.CallExpr, f flow) output {
 		}
 		return output{}
 	}
-	words, env := w.words(c.Args, f), slices.Clip(w.exported)
+	words := w.words(c.Args, f)
+	var env []string
+	for _, name := range w.exported {
+		if value := joinWords(w.variable(name, f)).text; w.spend(len(value)) {
+			env = append(env, name+"="+value)
+		}
+	}
 	for _, a := range c.Assigns {
 		if a.Name != nil {
 			env = append(env, a.Name.Value+"="+w.single(a.Value, f).text)
@@ -352,6 +371,7 @@ func (w *walker) call(c *syntax.CallExpr, f flow) output {
 	if len(words) == 0 {
 		return output{}
 	}
+	f.choices = nil // the statements of a function or a nested shell are repeated one by one
 	name := words[0].text
 	body := w.funcs[name]
 	if body == nil {
@@ -360,6 +380,7 @@ func (w *walker) call(c *syntax.CallExpr, f flow) output {
 	if slices.Contains(w.calling, name) {
 		return output{unknown: true}
 	}
+	defer w.join(w.saveVars()) // the function may return early, or declare local variables
 	params := w.params
 	w.params, w.calling = words[1:], append(w.calling, name)
 	defer func() { w.params, w.calling = params, w.calling[:len(w.calling)-1] }()
@@ -383,82 +404,4 @@ func (w *walker) run(words []word, env []string, f flow) output {
 		return out
 	}
 	return w.outputOf(c)
-}
-
-// builtin applies a command that changes the shell's state. It returns false for all other commands.
-func (w *walker) builtin(c *command) bool {
-	switch c.name {
-	case "cd", "pushd":
-		operands := parseArgs(c.args, "").operands
-		if c.name == "pushd" {
-			w.pushed = append(slices.Clip(w.pushed), w.dir)
-		}
-		if len(operands) == 0 {
-			operands = []word{joinWords(w.variable("HOME"))}
-		} else if operands[0].text == "-" {
-			operands = []word{{text: w.previous}}
-		}
-		w.previous = w.dir
-		w.chdir(operands[0])
-	case "popd":
-		if n := len(w.pushed) - 1; n >= 0 {
-			w.dir, w.pushed = w.pushed[n], w.pushed[:n]
-		}
-	case "set":
-		w.setOptions(c.args)
-	case "shift":
-		w.params = w.params[min(1, len(w.params)):]
-	case "exit", "return":
-		w.mayExit = w.mayExit || len(c.args) != 1 || !isFailure(c.args[0].text)
-	case "read":
-		for _, name := range parseArgs(c.args, "-d -n -p -t -u").operands {
-			value := word{text: "$" + name.text, unknown: true}
-			if files := c.stdin.files; len(files) == 1 {
-				value = files[0]
-			}
-			w.setVar(name.text, value)
-		}
-	default:
-		return false
-	}
-	return true
-}
-
-// chdir changes the directory. An unknown directory is assumed to be the current one, which protects its files.
-func (w *walker) chdir(to word) {
-	if dir := w.resolve(to); dir != "" && w.spend(len(dir)) {
-		w.dir = dir
-	}
-}
-
-// resolve returns the absolute path that a word names, or "" if it is unknown.
-func (w *walker) resolve(p word) string {
-	if p.unknown {
-		return ""
-	}
-	return absolute(w.dir, p.text)
-}
-
-func absolute(dir, p string) string {
-	if filepath.IsAbs(p) || strings.HasPrefix(p, "/") {
-		return filepath.Clean(p)
-	}
-	return filepath.Join(dir, p)
-}
-
-func (w *walker) setOptions(args []word) {
-	for i, a := range args {
-		on := strings.HasPrefix(a.text, "-")
-		switch {
-		case a.text == "--":
-			w.params = args[i+1:]
-			return
-		case i > 0 && a.text == "pipefail":
-			w.pipefail = strings.HasPrefix(args[i-1].text, "-")
-		case i > 0 && a.text == "errexit":
-			w.errexit = strings.HasPrefix(args[i-1].text, "-")
-		case (on || strings.HasPrefix(a.text, "+")) && !strings.HasPrefix(a.text, "--") && strings.Contains(a.text, "e"):
-			w.errexit = on
-		}
-	}
 }

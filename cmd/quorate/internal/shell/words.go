@@ -133,7 +133,7 @@ func (w *walker) single(x *syntax.Word, f flow) word {
 	out := w.parts(x.Parts, "", f)
 	if len(x.Parts) > 0 {
 		if lit, ok := x.Parts[0].(*syntax.Lit); ok && (lit.Value == "~" || strings.HasPrefix(lit.Value, "~/")) && out.text != "" {
-			home := joinWords(w.variable("HOME"))
+			home := joinWords(w.variable("HOME", f))
 			out.text, out.unknown = home.text+out.text[1:], out.unknown || home.unknown
 		}
 	}
@@ -208,14 +208,18 @@ func (w *walker) hereDocument(r *syntax.Redirect, f flow) output {
 
 func (w *walker) parameter(p *syntax.ParamExp, f flow) []word {
 	if p.Param != nil && !p.Excl && !p.Length && p.Slice == nil && p.Repl == nil {
-		value := w.variable(p.Param.Value)
+		value := w.variable(p.Param.Value, f)
 		index, _ := p.Index.(*syntax.Word)
 		switch {
 		case p.Exp == nil && (p.Index == nil || index != nil && (index.Lit() == "@" || index.Lit() == "*")):
 			return value
 		case p.Exp != nil && p.Index == nil && has(":- - := = :? ?", p.Exp.Op.String()):
 			fallback := w.single(p.Exp.Word, f)
-			if v := joinWords(value); (v.unknown || v.text == "") && fallback.text != "" && !strings.HasSuffix(p.Exp.Op.String(), "?") {
+			v, op := joinWords(value), p.Exp.Op.String()
+			if fallback.text == "" || strings.HasSuffix(op, "?") {
+				return value
+			}
+			if v.text == "" && op[0] == ':' || (v.unknown || v.text == "") && f.choices.pick(p.Param.Value+"-", 2) == 0 {
 				return []word{fallback}
 			}
 			return value
@@ -225,12 +229,9 @@ func (w *walker) parameter(p *syntax.ParamExp, f flow) []word {
 	return []word{{text: "$_", unknown: true}}
 }
 
-// variable returns the value of a variable. Of the environment it trusts only the directories that the hook and
-// the agent's shell have in common.
-func (w *walker) variable(name string) []word {
-	if v, ok := w.vars[name]; ok {
-		return v
-	}
+// inherited returns the value of a variable that the line has not set. Of the environment it trusts only the
+// directories that the hook and the agent's shell have in common.
+func (w *walker) inherited(name string) []word {
 	n, _ := strconv.Atoi(name)
 	switch {
 	case name == "@" || name == "*":

@@ -11,6 +11,7 @@ type wrapper struct {
 	valued  string // options that take a value
 	chdir   string // options whose value is the command's directory
 	script  string // options whose value is a shell line
+	starts  string // options that the command follows
 	own     string // its own subcommands that are named like other programs
 	idle    string // options with which no command runs
 	detach  string // options with which it does not wait for the command; * means always
@@ -66,6 +67,10 @@ var wrappers = map[string]wrapper{
 	"dotenv env-cmd":                {verbs: "run *", valued: "-e -f -v -c"},
 	"aws-vault mise doppler op":     {verbs: "exec x run", dashes: true},
 	"dotenvx infisical chamber":     {verbs: "exec run", dashes: true},
+	"nix":                           {verbs: "develop shell", starts: "-c --command"},
+	"tmux":                          {verbs: "new new-session new-window neww split-window splitw send-keys send", valued: "-s -n -t -c -e -x -y -L -S -F", chdir: "-c", joins: true, detach: "*"},
+	"screen":                        {valued: "-S -c -t -T -h -p -Logfile", idle: "-r -x -X -l", detach: "*"},
+	"gcloud":                        {verbs: "compute+ssh", valued: "--command --project --zone", script: "--command", dashes: true, remote: true, fails: true},
 	"nix-shell":                     {valued: "--run --command", script: "--run --command", dashes: true},
 	"docker podman nerdctl":         {verbs: "exec run container+exec container+run compose+exec compose+run", valued: dockerValued, skip: 1, remote: true, detach: "-d --detach"},
 	"docker-compose podman-compose": {verbs: "exec run", valued: dockerValued, skip: 1, remote: true, detach: "-d --detach"},
@@ -137,6 +142,40 @@ func (x wrapper) afterVerb(args []word) (a arguments, ok bool) {
 	return a, false
 }
 
+// imagePrograms maps container images to the program that is their entry point.
+var imagePrograms = map[string]string{"terraform": "terraform", "opentofu": "tofu", "kubectl": "kubectl", "helm": "helm", "aws-cli": "aws", "flyway": "flyway"}
+
+// commandIn returns the words of the wrapped command. It adds the wrapper's remaining options to a.
+func (x wrapper) commandIn(c *command, a *arguments) []word {
+	if x.starts != "" {
+		if i := slices.IndexFunc(c.args, func(w word) bool { return has(x.starts, w.text) }); i >= 0 {
+			return c.args[i+1:]
+		}
+		return nil
+	}
+	if x.dashes {
+		all := parseArgs(c.args, x.valued)
+		if a.options = all.options; all.dashes < 0 {
+			return nil
+		}
+		return all.after(all.dashes)
+	}
+	if x.skip == 0 {
+		return a.operands
+	}
+	if x.valued == dockerValued {
+		image, _, _ := strings.Cut(programName(word{text: a.first()}), ":")
+		if entry := a.values("--entrypoint"); len(entry) > 0 && entry[0].text != "" {
+			return append(entry[:1], a.after(1)...)
+		} else if name := imagePrograms[image]; name != "" && len(entry) == 0 && strings.Contains(a.first(), "/") {
+			return append([]word{{text: name}}, a.after(1)...)
+		}
+	}
+	rest := leadingArgs(a.after(x.skip), x.valued) // options may also follow the host or container
+	a.options = slices.Concat(a.options, rest.options)
+	return rest.operands
+}
+
 func (w *walker) wrapped(c *command, x wrapper, f flow) (out output, ok bool) {
 	a, ok := x.afterVerb(c.args)
 	if !ok || a.has("--help") || has(x.own, a.first()) {
@@ -145,17 +184,7 @@ func (w *walker) wrapped(c *command, x wrapper, f flow) (out output, ok bool) {
 	if c.wraps = true; a.has(x.idle) {
 		return textOutput(word{text: a.first()}), true
 	}
-	words := a.operands
-	if x.skip > 0 { // options may also follow the host or container
-		rest := leadingArgs(a.after(x.skip), x.valued)
-		a.options, words = slices.Concat(a.options, rest.options), rest.operands
-	}
-	if x.dashes {
-		all := parseArgs(c.args, x.valued)
-		if a.options, words = all.options, nil; all.dashes >= 0 {
-			words = all.after(all.dashes)
-		}
-	}
+	words := x.commandIn(c, &a)
 	f.remote, f.repeats, f.failure = f.remote || x.remote, f.repeats || x.repeats, f.failure && !x.fails
 	if x.repeats || x.detach == "*" || a.has(x.detach) {
 		f = f.hidden()
@@ -209,10 +238,11 @@ func (w *walker) shell(c *command, f flow) output {
 		return output{unknown: true}
 	}
 	defer w.subshell()()
-	w.errexit, w.pipefail, w.exported = a.has("-e"), slices.Contains(texts(a.values("-o")), "pipefail"), c.env
+	w.errexit, w.pipefail, w.exported = a.has("-e"), slices.Contains(texts(a.values("-o")), "pipefail"), nil
 	for _, assignment := range c.env {
 		name, value, _ := strings.Cut(assignment, "=")
 		w.setVar(name, word{text: value, unknown: strings.Contains(value, "$")})
+		w.export(name)
 	}
 	switch {
 	case a.has("-c"):
