@@ -98,7 +98,9 @@ func (j *job) outcome(ctx context.Context, err error) error {
 		j.abort(err)
 		return client.Release(err, 0)
 	case errors.Is(err, errNoAgent):
-		j.State.Until = j.pool.nextUsable()
+		if j.State.Until = j.pool.nextUsable(); !j.State.Until.IsZero() {
+			err = fmt.Errorf("a usage limit or an outage has paused every agent until %s", j.State.Until.Format(time.RFC3339))
+		}
 		return errors.Join(client.Release(err, 0), j.save(ctx))
 	case marks.Verdict == api.VerdictRelease:
 		return err
