@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -81,19 +84,30 @@ func (c *localCmd) joinRunner() (task string) {
 type workspaceTransport struct {
 	next   http.RoundTripper
 	header string
+	tree   worktree.Tree
 }
 
 func withWorkspace(ctx context.Context, next http.RoundTripper, task string) http.RoundTripper {
 	w := workspace.Workspace{Task: task}
-	if t, err := worktree.Of(ctx, ""); err == nil {
+	t, err := worktree.Of(ctx, "")
+	if err == nil {
 		w.Repository, w.Tree = t.Repository, t.ID
 	}
-	return workspaceTransport{next, w.Encode()}
+	return workspaceTransport{next, w.Encode(), t}
 }
 
 func (w workspaceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Set(workspace.Header, w.header)
+	if r.Body != nil && w.tree.Root != "" {
+		body, err := io.ReadAll(r.Body)
+		if err = errors.Join(err, r.Body.Close()); err != nil {
+			return nil, err
+		}
+		body = coding.ResolveToolPaths(body, w.tree.LinkTarget)
+		r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	}
 	return w.next.RoundTrip(r)
 }
 

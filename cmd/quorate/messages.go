@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
+	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
@@ -20,7 +23,7 @@ type messageCmd struct {
 // agent.
 type correspondent struct {
 	AgentID string `name:"agent-id" env:"QUORATE_AGENT_ID" help:"Act as this agent instead of as a person."`
-	By      string `env:"QUORATE_ACTOR" help:"Act as this person. Default: the current user."`
+	By      string `env:"QUORATE_ACTOR" help:"Act as this person. Default: the current user, or the name of the token."`
 }
 
 func (c *correspondent) identity() api.Correspondent {
@@ -28,6 +31,19 @@ func (c *correspondent) identity() api.Correspondent {
 		return api.Correspondent{AgentID: c.AgentID}
 	}
 	return api.Correspondent{Person: cmp.Or(c.By, logins.User())}
+}
+
+// adoptTokenName switches from the default person to the token's name, and reports true, if err says that they differ.
+func (c *correspondent) adoptTokenName(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	if !ok || e.Code != "agent_not_yours" || c.AgentID != "" || c.By != "" {
+		return false
+	}
+	name, ok := strings.CutSuffix(e.Detail, fmt.Sprintf(" may not act as agent %q", logins.User()))
+	if ok {
+		c.By = name
+	}
+	return ok
 }
 
 type messageSendCmd struct {
@@ -52,6 +68,9 @@ func (c *messageSendCmd) Run(ctx context.Context, con console, cl *client.Client
 		m.Recipient = api.Correspondent{Person: c.To}
 	}
 	sent, err := cl.SendMessage(ctx, m)
+	if c.adoptTokenName(err) {
+		return c.Run(ctx, con, cl)
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, sent, err)
 	}
@@ -71,6 +90,9 @@ type messageReadCmd struct {
 func (c *messageReadCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	me := c.identity()
 	list, err := cl.Messages(ctx, api.MessageFilter{Recipient: me.Name(), TaskID: c.Task, Limit: api.MaxPage, FleetID: c.Fleet})
+	if c.adoptTokenName(err) {
+		return c.Run(ctx, con, cl)
+	}
 	if err != nil {
 		return err
 	}

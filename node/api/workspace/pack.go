@@ -23,6 +23,7 @@ type State struct {
 	Ref        string    `json:"snapshot_ref,omitempty"`    // git ref with the exact uncommitted files, in the repository of the workspace
 	Captured   time.Time `json:"captured_at,omitzero"`      // time of Diff; zero if sharing is off
 	Omitted    []string  `json:"diff_omits,omitempty"`      // changed files that are not in Diff, each with the reason
+	Altered    []string  `json:"diff_alters,omitempty"`     // files whose patch in Diff is not exact, because of redaction
 	Diff       string    `json:"diff,omitempty"`            // uncommitted changes, as a patch against Commit
 }
 

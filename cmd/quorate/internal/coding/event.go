@@ -47,6 +47,7 @@ type Event struct {
 	Transcript string  // path of the conversation's transcript, if any
 	Me         string  // the agent ID that the model passes to an MCP tool, for Tool
 	Source     string  // why the session started: startup, resume, clear, compact or fork
+	Quit       bool    // the user ended the session, for End
 }
 
 // rawEvent is the union of the relevant fields of all agents' event formats.
@@ -73,6 +74,7 @@ type rawEvent struct {
 	Call          string          `json:"tool_use_id"`
 	Subagent      string          `json:"agent_id"`
 	Source        string          `json:"source"`
+	Reason        string          `json:"reason"`
 	Result        json.RawMessage `json:"tool_response"`
 	CursorResult  json.RawMessage `json:"tool_output"`
 
@@ -135,6 +137,9 @@ func Read(b []byte) (e Event, ok bool) {
 	}
 	if _, prompt, ok := strings.Cut(e.Text, "</hook_context>"); ok { // strip context added by an earlier hook
 		e.Text = strings.TrimSpace(prompt)
+	}
+	if e.Kind == End && e.Agent == ClaudeCode { // the other agents give the same reasons after a usage limit
+		e.Quit = t.Reason == "prompt_input_exit" || t.Reason == "clear" || t.Reason == "logout" || t.Reason == "resume"
 	}
 	if e.Kind == Stop {
 		e.Text = t.Last + t.Response

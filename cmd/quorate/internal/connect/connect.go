@@ -51,6 +51,7 @@ type agentPlan struct {
 	login             *logins.Agent // nil if the agent has no login yet
 	hasToken          bool          // the cluster accepts the login's token
 	missingDependency bool          // a dependency of the hooks is missing
+	unknownRelease    bool          // the hooks depend on the agent's version, which is unknown
 	files             []filePlan
 
 	fleet          string
@@ -135,6 +136,7 @@ func (o *Options) plan(ctx context.Context, home, root string, a *coding.Agent) 
 		p.privatePrompts = !*o.SharePrompts
 	}
 	release := o.release(ctx, a)
+	p.unknownRelease = release == "" && a.Program != "" && !o.Project
 	for _, f := range a.Files(home, root, program(), p.models) {
 		p.files = append(p.files, planFile(home, root, f, release, p.login))
 	}
@@ -309,6 +311,10 @@ func (p *agentPlan) connect(out io.Writer) error {
 	display.Say(out, "%s is connected as %s. Next, in %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
 	if line := p.StartLine(program(), p.models); line != "" && p.models.Local != "" {
 		display.Say(out, "This agent has no setting for the model URL, so start it like this: %s\n", line)
+	}
+	if p.unknownRelease {
+		display.Say(out, "`%s --version` did not run, so the hook for usage limits was left out: a limit is noticed only when the session ends. "+
+			"Add %[1]s to PATH, then run `quorate connect %s` again.\n", p.Program, p.Name)
 	}
 	if p.missingDependency {
 		display.Say(out, "Its hooks need packages that it installs on first use. Run it once, then run `quorate connect %s` again.\n", p.Name)

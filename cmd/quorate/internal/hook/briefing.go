@@ -94,7 +94,7 @@ func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []a
 		if err != nil {
 			continue
 		}
-		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && !awaitsReceiver(&t) && nothingLeft(ctx, tree, p) {
+		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && !awaitsReceiver(&t) && nothingLeft(ctx, tree, p) && !stoppedAfterCommit(ctx, &t, p) {
 			_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // on failure, the next session tries again
 			continue
 		}
@@ -129,6 +129,15 @@ func nothingLeft(ctx context.Context, from worktree.Tree, p api.Pack) bool {
 	return err == nil && !changed
 }
 
+// stoppedAfterCommit reports whether an agent reached its usage limit with everything committed, and nobody has
+// committed since. Its work is unfinished although its files are clean.
+func stoppedAfterCommit(ctx context.Context, t *api.Task, p api.Pack) bool {
+	state := workspace.StateOf(p)
+	commit, _, _ := strings.Cut(state.Commit, " ")
+	return t.LastError == limitReason && !state.Captured.IsZero() && state.Diff == "" && len(state.Omitted) == 0 && commit != "" &&
+		strings.HasPrefix(worktree.Head(ctx, strings.TrimPrefix(p.Workspace, logins.Hostname()+":")), commit)
+}
+
 // cancelCommitted cancels abandoned session tasks whose changes are now committed.
 func (s *session) cancelCommitted(ctx context.Context) error {
 	t, err := s.tree(ctx, s.Dir, s.Dir)
@@ -144,7 +153,8 @@ func (s *session) cancelCommitted(ctx context.Context) error {
 
 // pruneSessions deletes the state files of sessions that have been inactive for takeoverWindow.
 func pruneSessions() {
-	for _, f := range sessionFiles() {
+	markers, _ := filepath.Glob(limitMarker("*"))
+	for _, f := range append(sessionFiles(), markers...) {
 		if st, err := os.Stat(f); err == nil && time.Since(st.ModTime()) > takeoverWindow {
 			_ = os.Remove(f)
 		}

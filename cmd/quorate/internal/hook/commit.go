@@ -45,7 +45,9 @@ func CheckCommit(ctx context.Context, out io.Writer, newClient func() (*client.C
 	if err != nil {
 		return display.Say(out, "quorate: cannot check reservations: %v\n", err)
 	}
-	list = slices.DeleteFunc(list, func(c conflict) bool { return c.reservation.AgentID == own })
+	list = slices.DeleteFunc(list, func(c conflict) bool {
+		return c.reservation.AgentID == own || s.id == "" && s.awaitsReview(c.reservation.AgentID, t)
+	})
 	for _, c := range list {
 		display.Say(out, "%s\n", c.String())
 	}
@@ -53,6 +55,15 @@ func CheckCommit(ctx context.Context, out io.Writer, newClient func() (*client.C
 		return errors.New("leave these files out of the commit: git restore --staged FILE. If their holder is no longer working, your user can run `" + releaseCommand(list) + "`")
 	}
 	return nil
+}
+
+// awaitsReview reports whether a holder has finished its reply and is the user's only agent in the repository. A
+// person is expected to commit its files.
+func (s *session) awaitsReview(holder string, t worktree.Tree) bool {
+	p := readPeer(holder)
+	return p != nil && p.Idle && !slices.ContainsFunc(s.peers(), func(other *session) bool {
+		return other.id != holder && other.worksIn(t.Repository) && s.active(other)
+	})
 }
 
 // commitWindow is how long after the start of its command a session counts as the author of a commit.

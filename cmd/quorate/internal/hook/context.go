@@ -148,13 +148,13 @@ func editedInSessions(root string) func(name string) bool {
 // snapshot that has all of them.
 func addDiff(ctx context.Context, p *api.Pack, state *workspace.State, changes []change) {
 	const omittedBytes = maxOmitted * 160
-	state.Diff, state.Omitted, state.Ref, state.Captured = "", nil, "", time.Now().UTC()
+	state.Diff, state.Omitted, state.Altered, state.Ref, state.Captured = "", nil, nil, "", time.Now().UTC()
 	if len(changes) > 0 {
 		saved, _ := snapshot.Save(ctx, strings.TrimPrefix(p.Workspace, logins.Hostname()+":"), "handoff context") // the diff does not depend on it
 		state.Ref = saved.Ref
 	}
 	p.Snapshot = state.JSON()
-	state.Diff, state.Omitted = renderDiff(changes, min(MaxDiffBytes, maxContextBytes-omittedBytes-len(jsonOf(p))))
+	state.Diff, state.Omitted, state.Altered = renderDiff(changes, min(MaxDiffBytes, maxContextBytes-omittedBytes-len(jsonOf(p))))
 }
 
 // Refresh updates the diff of a saved handoff context from its working tree, if that is on this host. The

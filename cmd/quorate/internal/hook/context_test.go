@@ -68,9 +68,12 @@ func TestDiffAppliesAndHasNoSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	diff, omitted := renderDiff(changes, MaxDiffBytes)
+	diff, omitted, altered := renderDiff(changes, MaxDiffBytes)
 	if strings.Contains(diff, "Zq7") || !strings.Contains(diff, "+kept") || len(omitted) != 4 {
 		t.Errorf("omitted %q from\n%s", omitted, diff)
+	}
+	if len(altered) != 1 || altered[0] != "config.js" {
+		t.Errorf("altered files: %q", altered)
 	}
 	apply := exec.Command("git", "apply")
 	apply.Dir, apply.Stdin = clone, strings.NewReader(diff)

@@ -195,14 +195,21 @@ func isSecretFile(name string) bool {
 	return data && (strings.Contains(name, "secret") || strings.Contains(name, "credential") || strings.Contains(base, "password"))
 }
 
-// renderDiff joins the redacted patches that fit into room bytes of JSON, and names the other files.
-func renderDiff(changes []change, room int) (diff string, omitted []string) {
+// renderDiff joins the redacted patches that fit into room bytes of JSON, and names the other files and
+// those that redaction has altered.
+func renderDiff(changes []change, room int) (diff string, omitted, altered []string) {
 	more := 0
 	for _, c := range changes {
 		if c.omitted == "" && len(c.patch) <= room {
 			patch := redactPatch(c.patch)
-			if n := encodedLen(patch); n <= room {
-				diff, room = diff+patch, room-n
+			n, exact := encodedLen(patch), patch == c.patch
+			if !exact {
+				n += encodedLen(c.name) + len(`"",`)
+			}
+			if n <= room {
+				if diff, room = diff+patch, room-n; !exact {
+					altered = append(altered, c.name)
+				}
 				continue
 			}
 		}
@@ -218,7 +225,7 @@ func renderDiff(changes []change, room int) (diff string, omitted []string) {
 	if more > 0 {
 		omitted = append(omitted, fmt.Sprintf("%d more files", more))
 	}
-	return diff, omitted
+	return diff, omitted, altered
 }
 
 // redactPatch redacts a patch line by line, which preserves its structure.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
@@ -20,7 +19,7 @@ import (
 const verifyDelay = 15 * time.Minute
 
 // releaseTasks ends every lease of a session that has stopped. If the session has ended, the hook can
-// finish the task that it created itself, because it sees the edits and commits. It cannot tell whether any
+// finish a session task, because it sees the edits and commits. It cannot tell whether any
 // other task was done, so it reports an effect's outcome as unknown and requeues a claimed task.
 func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) error {
 	if err := s.saveContext(ctx, true); err != nil {
@@ -39,7 +38,11 @@ func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) e
 			if (!ended || s.successor != nil) && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
 				end.RetryAfterSeconds = verifyDelay.Seconds()
 			}
-		case !ended || creatorOf(t) != s.id || awaitsReceiver(t): // keep the verdict "release"
+		case !ended || creatorOf(t) == "" || awaitsReceiver(t): // keep the verdict "release"
+		case creatorOf(t) != s.id:
+			if s.finishedTakeover(ctx, t) {
+				end.Verdict, end.Error = api.VerdictComplete, ""
+			}
 		default:
 			if end.Verdict, end.Error = s.outcome(ctx); end.Verdict == verdictCancel {
 				if _, err := s.cl.Cancel(ctx, t.TaskID, end.Error); err == nil {
@@ -51,6 +54,16 @@ func (s *session) releaseTasks(ctx context.Context, reason string, ended bool) e
 		err = errors.Join(err, s.settle(ctx, end))
 	}
 	return err
+}
+
+// finishedTakeover reports whether the session has committed all its work on another session's task, including the
+// files that it inherited in the same working tree.
+func (s *session) finishedTakeover(ctx context.Context, t *api.Task) bool {
+	if t.TaskID != s.Task || s.KeepCheckpoint || s.Unanswered {
+		return false
+	}
+	verdict, _ := s.outcome(ctx)
+	return verdict == api.VerdictComplete && s.Committed && !anyUncommitted(ctx, s.Files)
 }
 
 // settle reports the end of one attempt. If an older node rejects the verdict "release", settle reports a
@@ -101,8 +114,8 @@ func (s *session) outcome(ctx context.Context) (verdict, reason string) {
 
 // needsSuccessor reports whether the uncommitted work of a session that has ended should be offered to other agents.
 func (s *session) needsSuccessor(ctx context.Context) bool {
-	// Only Claude Code reports its usage limit. For other agents, the sign is a reply that never finished.
-	if s.Limited || s.Unanswered && s.Program != coding.ClaudeCode && len(logins.Agents()) > 1 {
+	// A reply that never finished is the sign of a crash, or of a usage limit that was not reported.
+	if s.detectLimit(); s.Limited || s.Unanswered && !s.Quit && len(logins.Agents()) > 1 {
 		return true
 	}
 	// The user's next conversation with the same agent is not another agent.
@@ -125,7 +138,11 @@ func (s *session) needsSuccessor(ctx context.Context) bool {
 
 // end releases the session's tasks and reservations, and deregisters its agent.
 func (s *session) end(ctx context.Context) error {
-	settleErr := s.releaseTasks(ctx, "the session ended before the agent reported an outcome", true)
+	reason := "the session ended before the agent reported an outcome"
+	if s.detectLimit(); s.Limited {
+		reason = limitReason
+	}
+	settleErr := s.releaseTasks(ctx, reason, !s.Limited)
 	if isUnavailable(settleErr) {
 		return settleErr
 	}
@@ -159,6 +176,11 @@ func (s *session) hasUncommittedChanges(ctx context.Context) bool {
 	if !s.Edited { // the session began under an earlier release, or outside git
 		files = s.Files
 	}
+	return anyUncommitted(ctx, files)
+}
+
+// anyUncommitted reports whether one of the files, in any working tree, may have uncommitted changes.
+func anyUncommitted(ctx context.Context, files []string) bool {
 	byRoot := map[string][]string{}
 	for _, f := range files {
 		if root := gitRoot(filepath.Dir(f)); root != "" {

@@ -120,7 +120,7 @@ func (s *session) handle(ctx context.Context, e coding.Event) (string, error) {
 	case coding.Stop:
 		return "", s.stop(ctx)
 	case coding.Limit:
-		return "", s.releaseTasks(ctx, "the agent reached its usage limit", false)
+		return "", s.releaseTasks(ctx, limitReason, false)
 	case coding.End:
 		return "", s.end(ctx)
 	}

@@ -27,6 +27,9 @@ type presence struct {
 	Unanswered bool `json:"unanswered,omitempty"` // the agent has not finished its reply to the last prompt
 	Limited    bool `json:"limited,omitempty"`    // the agent stopped at its usage limit
 	Closed     bool `json:"closed,omitempty"`     // the session ended, but the cluster may not know that yet
+	Quit       bool `json:"quit,omitempty"`       // the user ended the session
+
+	Log string `json:"log,omitempty"` // path of Claude Code's transcript, for detectLimit; never shared
 }
 
 // processNames lists the names of each agent's process.
@@ -38,6 +41,10 @@ var processNames = map[string][]string{
 // observe updates the presence for a new event.
 func (p *presence) observe(e coding.Event) {
 	p.Program, p.Closed = e.Agent, e.Kind == coding.End
+	p.Quit = p.Closed && e.Quit
+	if e.Agent == coding.ClaudeCode && e.Subagent == "" && e.Transcript != "" {
+		p.Log = e.Transcript
+	}
 	if p.Closed {
 		return
 	}

@@ -38,6 +38,11 @@ func (s *session) protect(ctx context.Context, e coding.Event) (why string, err 
 	if s.run.crew {
 		return "", nil
 	}
+	if err == nil && s.script != nil {
+		if why, err = s.checkRestores(ctx, e); why != "" {
+			return why, err
+		}
+	}
 	if err == nil {
 		if why, err = s.checkWrites(ctx, e, writes); why != "" {
 			return why, err
@@ -57,11 +62,11 @@ func (s *session) protect(ctx context.Context, e coding.Event) (why string, err 
 	return why, err
 }
 
-// resolveWrites resolves symbolic links. Deleting a link does not affect its target.
+// resolveWrites resolves symbolic links. Deleting or replacing a link does not affect its target.
 func resolveWrites(writes []shell.Write) []shell.Write {
 	writes = slices.Clone(writes)
 	for i := range writes {
-		if w := &writes[i]; w.Delete {
+		if w := &writes[i]; w.Delete || w.Replace {
 			w.Path = worktree.ResolveParent("", w.Path)
 		} else {
 			w.Path = worktree.Resolve("", w.Path)
@@ -233,6 +238,11 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 // touchedFiles returns the uncommitted files that a git operation affects. If git cannot list them, it returns none,
 // because the operation would fail too.
 func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp) (files []string) {
+	if op.Branch != "" && !op.Tracked {
+		if current, _ := worktree.Git(ctx, t.Root, "branch", "--show-current"); current == op.Branch {
+			return nil
+		}
+	}
 	states, _ := worktree.Status(ctx, t.Root)
 	for f, state := range states {
 		if op.Switch || op.Covers(f) && (state == worktree.Modified && (op.Tracked || op.All) || state == worktree.Untracked && op.Untracked) {

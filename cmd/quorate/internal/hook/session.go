@@ -142,6 +142,12 @@ func Check() (list []api.DoctorCheck) {
 func openSession(x *logins.Agent, e coding.Event) (*session, error) {
 	sum := sha256.Sum256([]byte(e.Session))
 	s := &session{id: x.Name + "-" + hex.EncodeToString(sum[:4]), title: e.Agent, fleet: fleetOf(x), subagent: e.Subagent}
+	switch e.Kind {
+	case coding.Limit:
+		markLimit(s.id)
+	case coding.Edit, coding.Command, coding.Tool:
+		clearLimit(s.id)
+	}
 	if err := s.load(os.O_CREATE, lockFile); err != nil {
 		return nil, err
 	}
@@ -188,6 +194,9 @@ func wasDeleted(f *os.File) bool {
 
 func (s *session) close() {
 	defer s.file.Close()
+	if s.ended || s.Limited {
+		defer clearLimit(strings.TrimSuffix(filepath.Base(s.file.Name()), ".json"))
+	}
 	if s.ended && os.Remove(s.file.Name()) == nil {
 		return
 	}

@@ -87,8 +87,9 @@ func (s *session) saveSnapshots(ctx context.Context, roots []string, reason stri
 	defer cancel()
 	for i, root := range roots {
 		if isGitRoot(root) && !slices.Contains(roots[:i], root) {
-			_, saveErr := snapshot.Save(ctx, root, reason)
-			err = errors.Join(err, saveErr)
+			if _, saveErr := snapshot.Save(ctx, root, reason); saveErr != nil && isGitRoot(root) { // a command may have removed it
+				err = errors.Join(err, saveErr)
+			}
 		}
 	}
 	return err

@@ -55,6 +55,9 @@ func gitRoot(dir string) string {
 }
 
 func isGitRoot(dir string) bool {
-	_, err := os.Lstat(filepath.Join(dir, ".git"))
+	st, err := os.Stat(filepath.Join(dir, ".git"))
+	if err == nil && st.IsDir() { // git ignores the empty directories that some sandboxes leave
+		_, err = os.Lstat(filepath.Join(dir, ".git", "HEAD"))
+	}
 	return dir != "" && err == nil
 }

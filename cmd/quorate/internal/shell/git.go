@@ -19,6 +19,8 @@ type GitOp struct {
 	Untracked bool `json:"discards_untracked,omitempty"`
 	// Switch means that it moves HEAD to another branch or commit.
 	Switch bool `json:"switches,omitempty"`
+	// Branch is the operand of a plain switch, which changes nothing if that branch is checked out.
+	Branch string `json:"-"`
 	// All means that it commits every changed file.
 	All bool `json:"all,omitempty"`
 }
@@ -121,6 +123,9 @@ func (g *GitOp) classify(args []word) bool {
 		if a.first() == "remove" && a.has("-f --force") && len(a.operands) > 1 && !a.operands[1].unknown {
 			g.Dir, g.Tracked, g.Untracked = absolute(g.Dir, a.operands[1].text), true, true
 		}
+	}
+	if has("checkout switch", g.Name) && len(a.operands) == 1 && !a.operands[0].unknown && !a.has("-b -B -c -C -d --create --force-create --orphan --detach") {
+		g.Branch = a.first()
 	}
 	return g.Tracked || g.Untracked || g.Switch
 }

@@ -359,7 +359,9 @@ func (w *walker) find(c *command, f flow) []word {
 	for i := n; i < len(args) && !w.stopped; i++ {
 		switch args[i].text {
 		case "-delete":
-			w.run(append([]word{{text: "rm"}, {text: "--"}}, files...), nil, f)
+			if !findsOnlyDirectories(args[n:i]) { // -delete removes a directory only if it is empty
+				w.run(append([]word{{text: "rm"}, {text: "--"}}, files...), nil, f)
+			}
 		case "-exec", "-execdir", "-ok", "-okdir":
 			start := i + 1
 			for i < len(args) && args[i].text != ";" && args[i].text != "+" {
@@ -369,6 +371,17 @@ func (w *walker) find(c *command, f flow) []word {
 		}
 	}
 	return files
+}
+
+// findsOnlyDirectories reports whether a find expression certainly selects no file.
+func findsOnlyDirectories(args []word) (only bool) {
+	for i, a := range args {
+		if a.unknown || a.text != "" && has("-o -or , ( -exec -execdir", a.text) {
+			return false
+		}
+		only = only || a.text == "-type" && i+1 < len(args) && args[i+1].text == "d" && (i == 0 || !has("! -not", args[i-1].text))
+	}
+	return only
 }
 
 // findNames returns the -name patterns of which every selected file matches one, or nil if there are none.

@@ -17,6 +17,7 @@ type Write struct {
 	Tree    bool     `json:"tree,omitempty"`   // also the files below Path
 	Names   []string `json:"names,omitempty"`  // with Tree: only files with a name or directory that matches one of these patterns
 	Delete  bool     `json:"delete,omitempty"` // the file is deleted or moved away
+	Replace bool     `json:"-"`                // a symbolic link at Path is replaced, not followed
 	Command string   `json:"command"`
 
 	glob bool
@@ -283,6 +284,7 @@ func (t *targets) copy(name string, args []word) {
 				}
 			}
 			if to.Tree || name == "ln" || !contents && !isDir(from.Path) {
+				to.Replace = !to.Tree && has("ln mv install", name)
 				t.list = append(t.list, to)
 			} else {
 				t.copyDirectory(from.Path, to, a.has("--delete --delete-before --delete-after --delete-during") || !isDir(from.Path))

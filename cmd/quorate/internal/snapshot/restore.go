@@ -135,6 +135,11 @@ func (r *repository) writeFile(root *os.Root, f File, content string) error {
 		}
 	}
 	if err := root.MkdirAll(path.Dir(name), 0o777); err != nil {
+		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+			if st, err := root.Lstat(dir); err == nil && !st.IsDir() {
+				return fmt.Errorf("%q is not a directory; move it away first", dir)
+			}
+		}
 		return err
 	}
 	perm := fs.FileMode(0o666)

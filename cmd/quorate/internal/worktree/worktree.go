@@ -72,3 +72,17 @@ func (w *Tree) Path(dir, p string) (string, error) {
 	}
 	return rel, nil
 }
+
+// LinkTarget returns the path from the tree's root to which p leads through symbolic links. p is absolute or
+// relative to the root. If it has no link or leads out of the tree, LinkTarget returns it unchanged.
+func (w *Tree) LinkTarget(p string) string {
+	at := Resolve(w.Root, p)
+	rel, inside := Rel(w.Root, at)
+	if !inside || at == filepath.Clean(join(w.Root, p)) {
+		return p
+	}
+	if strings.HasSuffix(p, "/") {
+		rel += "/"
+	}
+	return rel
+}

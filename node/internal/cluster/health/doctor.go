@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -68,7 +69,7 @@ func (n *Health) checkAllFleets(ctx context.Context, add route.AddCheck) error {
 func (n *Health) checkExecution(c *api.Cluster, add route.AddCheck) {
 	var orphans []string
 	for _, q := range c.Queue {
-		if q.Queued > 0 && q.Workers == 0 {
+		if q.Queued > 0 && q.Workers == 0 && !strings.HasPrefix(q.Capability, workspace.Action+":") { // a session task waits for a person to start an agent
 			orphans = append(orphans, fmt.Sprintf("%s (%d waiting)", q.Capability, q.Queued))
 		}
 	}

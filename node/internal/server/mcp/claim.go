@@ -181,6 +181,7 @@ func (s *server) accept(ctx context.Context, me string, h *api.Handoff) (any, er
 	}
 	if w := workspace.Of(got.Task.Input); got.Task.Action == workspace.Action && w.Repository != "" {
 		s.releaseSender(ctx, h, w)
+		s.moveReservations(ctx, me, h, w.Repository)
 	}
 	return s.deliver(ctx, me, got.Task, toolOutput{})
 }

@@ -118,3 +118,32 @@ func TestReserveFilesUsesTheCallersTree(t *testing.T) {
 		}
 	})
 }
+
+func TestHandoffMovesReservationsToTheReceiversTree(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 4, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		cl, bots := c.Nodes[0].ClientAs(api.NewToken{Name: "bots", Roles: []string{api.RoleAgent}})
+		m := connectMCP(c, 0, bots.Token)
+		for id, at := range map[string]workspace.Workspace{"sender": shop, "stays": shop, "receiver": shopTwo, "beside": shopTwo} {
+			startSession(t, cl, id, at)
+		}
+		id := leftover(c, "sender", shop)
+		m.call("claim_task", `{"me":"sender"}`)
+		held, err := cl.ReserveMany(t.Context(), []api.NewReservation{{AgentID: "sender", Repository: shop.Repository, Tree: shop.Tree, Paths: []string{"a.go"}, TaskID: id}}, 0)
+		if err != nil || held[0].Error != nil {
+			t.Fatal(held, err)
+		}
+		m.call("hand_off", `{"me":"sender","to":"receiver","summary":"go on"}`)
+		if x := m.call("claim_task", `{"me":"receiver"}`); x["task_id"] != id {
+			t.Fatal(x)
+		}
+		if x := m.call("reserve_files", `{"me":"stays","paths":["/shop/a.go"]}`); x["until"] == nil {
+			t.Errorf("the sender's tree is not free: %v", x)
+		}
+		if x := m.call("reserve_files", `{"me":"beside","paths":["a.go"]}`); x["held"] == nil {
+			t.Errorf("the receiver's tree is not protected: %v", x)
+		}
+		if x := m.call("release_files", `{"me":"stays","paths":["/shop/a.go"]}`); x["released"] != 1.0 {
+			t.Errorf("release by absolute path: %v", x)
+		}
+	})
+}

@@ -189,7 +189,7 @@ func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 		return nil, problem.BadParameter.Errorf("repo and paths are required")
 	}
 	r, err := reserve.CallReserve(ctx, s.table, api.NewReservation{AgentID: in.Me, Repository: at.Repository, Tree: at.Tree, TaskID: relayOf(ctx).Task,
-		Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60})
+		Paths: relativePaths(at.Tree, in.Paths), Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60})
 	if err != nil {
 		return nil, err
 	}
@@ -224,8 +224,12 @@ func (s *server) release(ctx context.Context, in *reserveArgs) (any, error) {
 	task := relayOf(ctx).Task // a runner's other tasks share its name
 	filters := []api.ReservationFilter{{AgentID: in.Me, TaskID: task, Repository: in.Repo}}
 	if len(in.Paths) > 0 {
+		at, err := s.locate(ctx, in)
+		if err != nil {
+			return nil, err
+		}
 		filters = nil
-		for _, p := range in.Paths {
+		for _, p := range relativePaths(at.Tree, in.Paths) {
 			filters = append(filters, api.ReservationFilter{AgentID: in.Me, TaskID: task, Repository: in.Repo, Path: p})
 		}
 	}
