@@ -23,7 +23,7 @@ type messageCmd struct {
 // agent.
 type correspondent struct {
 	AgentID string `name:"agent-id" env:"QUORATE_AGENT_ID" help:"Act as this agent instead of as a person."`
-	By      string `env:"QUORATE_ACTOR" help:"Act as this person. Default: the current user, or the name of the token."`
+	By      string `env:"QUORATE_ACTOR" help:"Act as this person. Default: the current user; a sender with a token has its name."`
 }
 
 func (c *correspondent) identity() api.Correspondent {
@@ -90,9 +90,6 @@ type messageReadCmd struct {
 func (c *messageReadCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	me := c.identity()
 	list, err := cl.Messages(ctx, api.MessageFilter{Recipient: me.Name(), TaskID: c.Task, Limit: api.MaxPage, FleetID: c.Fleet})
-	if c.adoptTokenName(err) {
-		return c.Run(ctx, con, cl)
-	}
 	if err != nil {
 		return err
 	}
