@@ -308,13 +308,13 @@ func (p *agentPlan) connect(out io.Writer) error {
 			return err
 		}
 	}
-	display.Say(out, "%s is connected as %s. Next, in %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
-	if line := p.StartLine(program(), p.models); line != "" && p.models.Local != "" {
-		display.Say(out, "This agent has no setting for the model URL, so start it like this: %s\n", line)
-	}
 	if p.unknownRelease {
 		display.Say(out, "`%s --version` did not run, so the hook for usage limits was left out: a limit is noticed only when the session ends. "+
 			"Add %[1]s to PATH, then run `quorate connect %s` again.\n", p.Program, p.Name)
+	}
+	display.Say(out, "%s is connected as %s. Next, in %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
+	if line := p.StartLine(program(), p.models); line != "" && p.models.Local != "" {
+		display.Say(out, "This agent has no setting for the model URL, so start it like this: %s\n", line)
 	}
 	if p.missingDependency {
 		display.Say(out, "Its hooks need packages that it installs on first use. Run it once, then run `quorate connect %s` again.\n", p.Name)
