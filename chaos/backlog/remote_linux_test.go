@@ -22,7 +22,9 @@ func TestTwoHostsShareABacklog(t *testing.T) {
 	second.add([]*ticket{red})
 	// This task needs the results of both hosts.
 	last := newTicket("last")
-	last.work = func(c *call) reply { return c.do(shell("grep -q cherry src/fruit && grep -q damson src/fruit && echo done > %s", last.path())) }
+	last.work = func(c *call) reply {
+		return c.do(shell("grep -q cherry src/fruit && grep -q damson src/fruit && echo done > %s", last.path()))
+	}
 	second.add([]*ticket{last}, "--after", left.id, "--after", right.id, "--after", red.id)
 	w.write(server.repo+"/hooks/post-receive", "#!/bin/sh\n"+
 		"if grep -q refs/heads/"+target+" && git cat-file -e "+target+":"+last.path()+" 2>/dev/null; then hang push; fi\n")
