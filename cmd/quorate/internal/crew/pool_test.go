@@ -14,7 +14,7 @@ func TestAgentThatFailsOnEveryTaskIsPausedForLonger(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		a := p.accounts["a"]
-		if p.failed(a, "1") || p.failed(a, "1") || p.failed(a, "2") || !p.failed(a, "3") {
+		if p.failed(a, "1") || p.failed(a, "2") || p.failed(a, "1") || !p.failed(a, "3") {
 			t.Error("an outage is failures on three different tasks")
 		}
 		for _, want := range []time.Duration{firstPause, 2 * firstPause} {

@@ -35,7 +35,7 @@ func resolve(path string, links *int) string {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
 	}
-	parent, name := filepath.Split(strings.TrimRight(path, "/"+string(filepath.Separator)))
+	parent, name := filepath.Split(strings.TrimRight(filepath.FromSlash(path), string(filepath.Separator)))
 	if parent == "" || name == "" {
 		return filepath.Clean(path)
 	}
