@@ -50,6 +50,7 @@ type State struct {
 	Unmarked map[string]string `json:"unmarked,omitempty"`
 
 	Feedback     string    `json:"feedback,omitempty"`      // the message for the next turn
+	Denied       []string  `json:"denied,omitempty"`        // the author's tool calls that its permissions did not allow
 	Summary      string    `json:"summary,omitempty"`       // the agent's last message
 	Question     string    `json:"question,omitempty"`      // why the task needs a person
 	QuestionStep string    `json:"question_step,omitempty"` // a signal of this name with a string answers it

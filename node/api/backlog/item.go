@@ -31,10 +31,15 @@ func ItemOf(t *api.Task) Item {
 			r = Result{}
 		}
 		it.Status, it.Branch, it.Commit, it.Cost = Merged, cmp.Or(r.Into, s.Into), r.Commit, cmp.Or(r.Cost, it.Cost)
+		if len(s.Denied) > 0 {
+			it.Detail = "denied: " + strings.Join(s.Denied, "; ")
+		}
 	case "failed", "timed_out":
 		it.Status, it.Detail = Failed, cmp.Or(t.LastError, "the task's state is "+t.State)
 	case "cancelled", "rolled_back":
-		it.Status, it.Detail = Cancelled, t.LastError
+		if it.Status, it.Detail = Cancelled, t.LastError; s.Phase == PhaseMerge {
+			it.Detail = strings.TrimSpace(it.Detail + "\nIt was in the merge queue, so it may have reached " + s.Into + "; search its log for the task's ID.")
+		}
 	case "awaiting_approval":
 		it.block("the task needs approval; run `quorate task approve " + t.TaskID + "`")
 	case "assigned", "running":

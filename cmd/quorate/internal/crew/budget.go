@@ -50,12 +50,25 @@ func openBudget(r *runner, tasks []api.Task) (*budget, error) {
 		b.start = runStart{time.Now(), map[string]backlog.Cost{}}
 	}
 	for i := range tasks {
-		cost := backlog.StateOf(&tasks[i]).Cost
+		cost := settledCost(&tasks[i])
 		if b.costs[tasks[i].TaskID] = cost; !b.resumed {
 			b.start.Costs[tasks[i].TaskID] = cost
 		}
 	}
 	return b, nil
+}
+
+// join counts the whole cost of each task that another run has worked on since it began, because the
+// cost at that time is unknown here. It returns the run's charge.
+func (b *budget) join(tasks []api.Task, began time.Time) float64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range tasks {
+		if t := &tasks[i]; t.LeaseExpires != nil || !t.UpdatedAt.Before(began) {
+			delete(b.start.Costs, t.TaskID)
+		}
+	}
+	return b.spent()
 }
 
 // begin records the start of the run, so that a restart after a crash does not get a new budget.
@@ -113,16 +126,22 @@ func (b *budget) exhausted() bool {
 	return reaches(spent, b.limit)
 }
 
+// settledCost returns a task's cost without the unpriced turn that may still report its cost.
+func settledCost(t *api.Task) backlog.Cost {
+	s := backlog.StateOf(t)
+	if t.LeaseExpires != nil && s.Phase != backlog.PhaseMerge && s.Cost.Unpriced > 0 {
+		s.Cost.Unpriced--
+	}
+	return s.Cost
+}
+
 // observe takes the costs of other hosts from the tasks' checkpoints.
 func (b *budget) observe(tasks []api.Task) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range tasks {
-		id, cost := tasks[i].TaskID, backlog.StateOf(&tasks[i]).Cost
+		id, cost := tasks[i].TaskID, settledCost(&tasks[i])
 		_, local := b.running[id]
-		if held := tasks[i].LeaseExpires != nil; held && cost.Unpriced > b.costs[id].Unpriced {
-			cost.Unpriced-- // a running turn is unpriced only until it reports its cost
-		}
 		if !local && b.charge(cost) > b.charge(b.costs[id]) {
 			b.costs[id] = cost
 		}

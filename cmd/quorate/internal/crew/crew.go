@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
@@ -68,6 +67,7 @@ type Config struct {
 type runner struct {
 	Config
 	home   string // this runner's worktrees
+	merger string // the agent ID of the merge queue, once it is registered
 	pool   *pool
 	budget *budget
 	merge  *durable.Declared[mergeRequest, mergeResult]
@@ -106,6 +106,7 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 		return nil, err
 	}
 	defer unlock()
+	defer r.deregister(context.WithoutCancel(ctx))
 	before, err := r.preflight(ctx)
 	if err != nil {
 		return nil, err
@@ -114,7 +115,6 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 		defer time.AfterFunc(time.Until(r.Until), func() { r.halt(fmt.Errorf("it is %s (--until)", r.Until.Format("15:04"))) }).Stop()
 	}
 	err = r.serve()
-	r.deregisterDead(context.WithoutCancel(ctx))
 	after, listErr := board.Tasks(context.WithoutCancel(ctx), r.Client, r.Fleet, r.Backlog)
 	if err == nil {
 		err = r.budget.finish()
@@ -123,21 +123,6 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 		return nil, cmp.Or(err, listErr)
 	}
 	return board.Items(after), cmp.Or(err, failures(before, after))
-}
-
-// deregisterDead removes the agents of this host's killed runners, which quorate doctor would report.
-func (r *runner) deregisterDead(ctx context.Context) {
-	for _, action := range []string{backlog.Action, backlog.MergeAction} {
-		page, err := r.Client.Agents(ctx, api.AgentFilter{Action: action, Target: r.Backlog, FleetID: r.Fleet, State: "offline"})
-		if err != nil {
-			return // the next run tries again
-		}
-		for i := range page.Agents {
-			if id := page.Agents[i].AgentID; strings.HasPrefix(id, action+"-"+logins.Hostname()+"-") {
-				_ = r.Client.Deregister(ctx, id) // as above
-			}
-		}
-	}
 }
 
 // failures returns ErrTasksFailed if a task has failed between two reads of the backlog.
@@ -174,16 +159,16 @@ func (r *runner) serve() error {
 
 	ctx, stop := context.WithCancel(context.Background())
 	var workers sync.WaitGroup
-	start := func(app *durable.App, name string, c durable.RunConfig) {
-		c.Name, c.Version, c.Drain = name+"-"+logins.Hostname(), r.Repo.TargetID(r.Into), -1
+	start := func(app *durable.App, c durable.RunConfig) {
+		c.Version, c.Drain = r.Repo.TargetID(r.Into), -1
 		workers.Go(func() {
 			if err := app.Run(ctx, c); err != nil {
 				r.abort(err)
 			}
 		})
 	}
-	start(slots, backlog.Action, durable.RunConfig{Slots: len(r.pool.slots), Capacity: r.capacity})
-	start(queue, backlog.MergeAction, durable.RunConfig{Slots: len(r.pool.slots) + queueSlots})
+	start(slots, durable.RunConfig{Name: agentPrefix(backlog.Action), Slots: len(r.pool.slots), Capacity: r.capacity})
+	start(queue, durable.RunConfig{AgentID: r.merger, Slots: len(r.pool.slots) + queueSlots})
 	r.watch()
 	err = context.Cause(r.alive)
 	r.abort(nil)

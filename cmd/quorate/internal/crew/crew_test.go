@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -395,4 +396,56 @@ func TestRestartKeepsAnUnmergedDefaultTarget(t *testing.T) {
 	f.reply(id, "Yes")
 	f.run()
 	f.expect("git branch --list --format='%(refname:short)' 'crew/*'; git diff --name-only main crew/2001-02-03", "crew/2001-02-03\nfirst\nsecond")
+}
+
+func TestSecondRunSharesTheBudget(t *testing.T) {
+	f := newFixture(t)
+	f.Budget = 1
+	f.agent("a", 1, func(context.Context, driver.Turn) driver.Outcome { return finish("Go on?", 0.75) })
+	first := f.Config
+	first.KeepRunning, first.Budget = true, 0
+	var hold sync.Once
+	held := make(chan struct{})
+	first.Agents = []Agent{{Name: "a", Slots: 1, Metered: true, Driver: &agent{do: func(ctx context.Context, turn driver.Turn) driver.Outcome {
+		if strings.HasPrefix(turn.Prompt, "long") {
+			hold.Do(func() { close(held) })
+			<-ctx.Done()
+		}
+		return finish("Go on?", 0.75)
+	}}}}
+	f.start(first)
+	f.await(f.add("spent before"), backlog.NeedsYou)
+	f.add("long")
+	<-held
+	one, other := f.add("one"), f.add("other")
+	f.run()
+	if cost := f.item(one).Cost.Plus(f.item(other).Cost); cost.USD != 0.75 {
+		t.Errorf("the second run spent %v", cost)
+	}
+}
+
+func TestRunsThatStartTogetherNeverSplitABacklog(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, f.obey)
+	errs := make(chan error)
+	for _, into := range []string{"one", "two"} {
+		r := &runner{Config: f.Config, budget: &budget{}}
+		r.Into = into
+		go func() { errs <- r.joinRunners(t.Context()) }()
+	}
+	if err := errors.Join(<-errs, <-errs); err == nil || !strings.Contains(err.Error(), "already merges") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestDeniedCallsAreReported(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, func(ctx context.Context, turn driver.Turn) driver.Outcome {
+		out := f.obey(ctx, turn)
+		out.Denied = []string{"Edit main.go"}
+		return out
+	})
+	id := f.add("touch notes")
+	f.run()
+	f.expectItem(id, backlog.Merged, "Edit main.go")
 }

@@ -58,7 +58,8 @@ func TestVerdictAndQuestion(t *testing.T) {
 			t.Errorf("%q: %t, %t", message, approved, ok)
 		}
 	}
-	for message, want := range map[string]bool{"Done.": false, "Why? Because.": false, "**Euros or dollars?**\n": true,
+	for message, want := range map[string]bool{"Done.": false, "Why?\nBecause.": false, "Used `a ? b : c` and /x?y=1.": false,
+		"?? new.go": false, "?   \tshop\t[no test files]": false, "Use `x`?": true, "Which one? Let me know.": true, "Which one?\n\n1. Euros\n2. Dollars": true, "Done:\n- a\n- b": false, "**Euros or dollars?**\n": true,
 		"QUESTION: which one\n- a\n- b": true, instructions: false} {
 		if got := questionIn(driver.Outcome{Message: message}); (got != "") != want {
 			t.Errorf("%q: %q", message, got)

@@ -82,8 +82,8 @@ func (j *job) awaitMerge(ctx context.Context) error {
 	res, err := durable.Call(waiting, fmt.Sprintf("merge-%d", j.Round), j.merge, in,
 		durable.Spec(func(s *api.TaskSpec) { s.Description = "Merge into " + in.Into + ": " + j.title }))
 	if failed, ok := errors.AsType[*durable.StepError](err); ok {
-		// A retry of the task needs a new merge.
-		return errors.Join(client.Permanent(fmt.Errorf("the merge did not finish (%s): %s", failed.Code, failed.Message)), j.enter(ctx, backlog.PhaseMerge))
+		_ = j.enter(ctx, backlog.PhaseMerge) // gives a retry a new merge; it is rejected if the task was cancelled
+		return client.Permanent(fmt.Errorf("the merge did not finish (%s): %s", failed.Code, failed.Message))
 	}
 	if errors.Is(err, errApproval) {
 		j.Question = "the merge needs approval; run `quorate task approve " + <-approval + "`"

@@ -73,7 +73,7 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 	if err := r.checkBase(ctx, base); err != nil {
 		return nil, err
 	}
-	if err := r.checkOtherRunners(ctx); err != nil {
+	if err := r.joinRunners(ctx); err != nil {
 		return nil, err
 	}
 	if tip == "" {
@@ -180,28 +180,4 @@ func (r *runner) checkBase(ctx context.Context, base string) error {
 		r.say("The base passes the tests.")
 	}
 	return err
-}
-
-// deadRunnerWait is how long the cluster may take to notice that a runner was killed.
-const deadRunnerWait = 10 * time.Second
-
-// checkOtherRunners rejects a second run that would merge the same backlog into another branch or clone.
-func (r *runner) checkOtherRunners(ctx context.Context) error {
-	for end := time.Now().Add(deadRunnerWait); ; {
-		page, err := r.Client.Agents(ctx, api.AgentFilter{Action: backlog.MergeAction, Target: r.Backlog, FleetID: r.Fleet, State: "healthy", Limit: api.MaxPage})
-		i := slices.IndexFunc(page.Agents, func(a api.Agent) bool {
-			return strings.HasPrefix(a.AgentID, backlog.MergeAction+"-") && a.Version != r.Repo.TargetID(r.Into)
-		})
-		if i < 0 {
-			return err
-		}
-		if time.Now().After(end) {
-			return fmt.Errorf("%s already runs this backlog, and merges it somewhere else; to share a backlog, give every run the same --remote and --into", page.Agents[i].AgentID)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pollInterval):
-		}
-	}
 }

@@ -3,6 +3,7 @@ package crew
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
@@ -72,23 +73,45 @@ func (j *job) reviewPrompt(diff string) string {
 	if len(diff) > maxReviewDiff {
 		diff = strings.ToValidUTF8(diff[:maxReviewDiff], "") + fmt.Sprintf("\n[The diff is truncated. Read the rest with: git diff %s...HEAD]", j.Base)
 	}
+	if len(j.Denied) > 0 {
+		diff += "\n\nThe author was not allowed to do this: " + listOf(j.Denied)
+	}
 	return "Review a change that another agent made. It is checked out in the current directory. Do not edit any file.\n\nThe task was:\n" + j.request +
 		"\n\nThe change is:\n" + diff +
 		"\n\nCheck that it does what the task asks, has no defect, and does not weaken the tests. List what must be changed, if anything. " +
 		`Your last line must be "VERDICT: approve" or "VERDICT: changes".`
 }
 
-var questionLine = regexp.MustCompile("(?m)^[\\s*_`#]*QUESTION[*_]*:")
+var (
+	questionLine = regexp.MustCompile("(?m)^[\\s*_`#]*QUESTION[*_]*:")
+	questionMark = regexp.MustCompile(`[^\s?]\?+[)"'*_]*(\s|$)|\pL \?$|？`)
+	optionLine   = regexp.MustCompile(`^\s*([-*+•]|\(?\w{1,2}[.)])\s`)
+	inlineCode   = regexp.MustCompile("`[^`]*`")
+)
 
 // questionIn returns the message of a turn that needs an answer, or "".
 func questionIn(out driver.Outcome) string {
-	last := strings.TrimRight(lastLine(out.Message), `)"'`)
+	message := strings.TrimSpace(out.Message)
 	switch {
-	case questionLine.MatchString(out.Message),
-		strings.HasSuffix(last, "?"), strings.HasSuffix(last, "？"):
-		return strings.TrimSpace(out.Message)
+	case questionLine.MatchString(message) || endsWithQuestion(message):
+		return message
 	case out.Question != "":
-		return strings.TrimSpace(out.Message + "\n" + out.Question)
+		return strings.TrimSpace(message + "\n" + out.Question)
 	}
 	return ""
+}
+
+// endsWithQuestion reports whether the last line asks something, or the line before a final list does.
+func endsWithQuestion(message string) bool {
+	lines := strings.Split(message, "\n")
+	for i, line := range slices.Backward(lines) {
+		listed := optionLine.MatchString(line) || strings.TrimSpace(line) == ""
+		if (i == len(lines)-1 || !listed) && questionMark.MatchString(inlineCode.ReplaceAllString(line, "code")) {
+			return true
+		}
+		if !listed {
+			break
+		}
+	}
+	return false
 }

@@ -92,6 +92,9 @@ func (r *runner) testAndMove(ctx context.Context, in mergeRequest) (res mergeRes
 			return res, err
 		}
 		if moved, err := r.Repo.Move(ctx, in.Into, tip, commit); moved || err != nil {
+			if moved && ctx.Err() != nil {
+				r.say("%s  reached %s as %.12s while its merge was stopped", in.Task, in.Into, commit)
+			}
 			return mergeResult{Commit: commit}, err
 		}
 	}

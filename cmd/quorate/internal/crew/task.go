@@ -171,7 +171,10 @@ func (j *job) sendBack(ctx context.Context, reason, feedback string) error {
 		return err
 	}
 	_, details, _ := strings.Cut(j.Feedback, "\n")
-	return client.Permanent(fmt.Errorf("%s, after %d attempts\n%s", reason, maxRepairs+1, tail(strings.TrimSpace(details), 1500)))
+	if details = strings.TrimSpace(details); strings.Contains(reason, details) {
+		details = ""
+	}
+	return client.Permanent(errors.New(strings.TrimSpace(fmt.Sprintf("%s, after %d attempts\n%s", reason, maxRepairs+1, tail(details, 1500)))))
 }
 
 // ask suspends the task until a person answers.

@@ -52,6 +52,7 @@ func (j *job) work(ctx context.Context) error {
 	if out.Message != "" {
 		j.Summary = text.Redact(out.Message)
 	}
+	j.noteDenials(out.Denied)
 	if out.Status == driver.Forgotten && j.Conversation != "" {
 		j.Conversation, j.Meter = "", ""
 		return j.save(ctx)
@@ -117,6 +118,20 @@ func (j *job) publish(ctx context.Context) error {
 		j.Branch, j.Store = branch, j.Repo.Store
 	}
 	return err
+}
+
+// maxDenied limits the denied tool calls that a checkpoint lists.
+const maxDenied = 10
+
+// noteDenials records denied tool calls for the reviewer and the report. They do not stop a task, because
+// agents routinely work around them.
+func (j *job) noteDenials(calls []string) {
+	for _, call := range calls {
+		if call = text.Redact(call); len(j.Denied) < maxDenied && !slices.Contains(j.Denied, call) {
+			j.Denied = append(j.Denied, call)
+			j.note("denied by the agent's permissions: %s", call)
+		}
+	}
 }
 
 // judge chooses the next phase after a turn that the agent has finished.

@@ -102,6 +102,9 @@ func details(it backlog.Item) (lines []string) {
 		if line := activity(it); line != "" {
 			lines = []string{line}
 		}
+		if it.Status == backlog.Merged {
+			lines = append(lines, quoted(it.Detail)...)
+		}
 	}
 	return lines
 }

@@ -159,10 +159,15 @@ func (x *codexCost) settle(total *codexUsage) {
 		return
 	}
 	t := total.tokens()
-	if x.main.path == "" && t.input() <= x.charged.input() {
+	if x.main.path == "" && !t.continues(x.charged) {
 		x.charged = Tokens{} // the total did not grow, so this version counts each run from zero
 	}
 	x.charge(x.model, x.charged.advance(t), 0)
+}
+
+// continues reports whether t can be a running total that was at earlier before.
+func (t Tokens) continues(earlier Tokens) bool {
+	return t.input() >= earlier.input() && t.Out >= earlier.Out && t.input()+t.Out > earlier.input()+earlier.Out
 }
 
 func (x *codexCost) usage() Usage {

@@ -127,3 +127,13 @@ func FuzzStreams(f *testing.F) {
 		}
 	})
 }
+
+func TestCodexTotalsWithoutASessionFile(t *testing.T) {
+	for total, want := range map[codexUsage]float64{{In: 10, Out: 30}: 10, {In: 15, Out: 25}: 10, {In: 10, Out: 20}: 30, {In: 50, Out: 5}: 55} {
+		perToken := func(_ context.Context, _ string, t Tokens) (float64, bool) { return float64(t.In + t.Out), true }
+		x := newCodexCost(t.Context(), Turn{Conversation: "c", Meter: "10 20 0 0", Env: []string{"CODEX_HOME=" + t.TempDir()}}, codexConfig{Model: "m"}, perToken)
+		if x.settle(&total); x.usage().USD != want {
+			t.Errorf("%+v after 10 and 20 tokens: %+v, want %v", total, x.usage(), want)
+		}
+	}
+}

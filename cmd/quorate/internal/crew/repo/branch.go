@@ -30,8 +30,14 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// TargetID returns a short name for a target branch, which is the same in all clones that share it.
-func (r *Repo) TargetID(branch string) string { return digest(r.Store, branch) }
+// TargetID describes a target branch in the same way in all clones that share it. It leaves out the
+// remote's URL, which can differ between hosts.
+func (r *Repo) TargetID(branch string) string {
+	if r.Remote != "" {
+		return "remote:" + branch
+	}
+	return "clone-" + r.CloneID() + ":" + branch
+}
 
 // CloneID returns a short name for this clone.
 func (r *Repo) CloneID() string { return digest(r.Clone) }

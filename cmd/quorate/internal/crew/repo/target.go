@@ -74,7 +74,7 @@ func (r *Repo) Move(ctx context.Context, branch, old, commit string) (moved bool
 	if err := r.CheckTarget(ctx, branch); err != nil {
 		return false, err
 	}
-	refused := true
+	ctx, refused := context.WithoutCancel(ctx), true // an abandoned push could still arrive
 	if r.Remote == "" {
 		_, err = r.git(ctx, "update-ref", "--create-reflog", "-m", "quorate crew", heads+branch, commit, old)
 	} else {
