@@ -17,6 +17,10 @@ import (
 // deadRunnerWait is how long the cluster may take to notice that a runner was killed.
 const deadRunnerWait = 10 * time.Second
 
+// announcement is the heartbeat interval of a run that has not started its workers. It sends none, so it
+// counts as lost after three intervals if it is killed before then.
+const announcement = 30 * time.Second
+
 // agentPrefix begins the IDs of this host's agents for an action.
 func agentPrefix(action string) string { return action + "-" + logins.Hostname() }
 
@@ -25,6 +29,7 @@ func agentPrefix(action string) string { return action + "-" + logins.Hostname()
 func (r *runner) joinRunners(ctx context.Context) error {
 	id, target := agentPrefix(backlog.MergeAction)+"-"+strings.ToLower(rand.Text()[:12]), r.Repo.TargetID(r.Into)
 	_, err := r.Client.Register(ctx, api.Manifest{AgentID: id, Version: target, FleetID: r.Fleet, Dedicated: r.Fleet != "",
+		Heartbeat:    announcement.Seconds(),
 		Capabilities: []api.Capability{{Action: backlog.MergeAction, Target: r.Backlog}}})
 	if err != nil {
 		return err
