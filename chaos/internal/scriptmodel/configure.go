@@ -21,7 +21,8 @@ func Configure(home, url, trusted string) (env []string, err error) {
 	files := map[string]string{
 		".codex/config.toml": "model = \"" + CodexModel + "\"\nmodel_provider = \"scripted\"\n\n" +
 			"[model_providers.scripted]\nname = \"scripted\"\nbase_url = \"" + url + "/codex/v1\"\n" +
-			"wire_api = \"responses\"\nenv_key = \"OPENAI_API_KEY\"\n",
+			"wire_api = \"responses\"\nenv_key = \"OPENAI_API_KEY\"\n\n" +
+			"[sandbox_workspace_write]\nexclude_slash_tmp = true\n", // a killed sandbox leaves mount points such as /tmp/.git
 		".gemini/settings.json": marshal(object{
 			"security": object{"auth": object{"selectedType": "gemini-api-key"}},
 			"model":    object{"name": GeminiModel},
