@@ -254,7 +254,7 @@ func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	n, duty := w.given, w.wokenFor
 	n += s.collect(w, w.sets, &w.mask, buf[n:], &w.shares)
 	if duty != nil && (duty.queued() || duty.stealable()) {
-		s.wakeWorkers(duty, 1) // reports a backlog if nobody else is waiting
+		s.wakeWorkers(duty, 1) // reports a backlog if no other worker is waiting
 	}
 	return n, err
 }

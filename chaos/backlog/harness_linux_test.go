@@ -42,7 +42,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("git is not installed") // needs git
+		t.Skip("git is not installed") // a crew cannot run without it, and the build does not need it
 	}
 	path, err := quorateBinary()
 	must(t, err)

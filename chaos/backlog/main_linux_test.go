@@ -96,6 +96,6 @@ func eventually(t *testing.T, what string, done func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
-		time.Sleep(50 * time.Millisecond) // the polling interval
+		time.Sleep(50 * time.Millisecond) // files, git refs and other processes send no event
 	}
 }

@@ -127,10 +127,11 @@ func mustJSON(v any) json.RawMessage {
 	return b
 }
 
-// StateOf returns the checkpoint of t, which is zero before the first turn.
+// StateOf returns the checkpoint of t, which is zero before the first turn. If it was erased or is
+// unreadable, the cost is unknown.
 func StateOf(t *api.Task) (s State) {
-	if t.Checkpoint != nil && json.Unmarshal(t.Checkpoint.State, &s) != nil {
-		return State{}
+	if t.Erased || t.Checkpoint != nil && json.Unmarshal(t.Checkpoint.State, &s) != nil {
+		return State{Cost: Cost{Unpriced: 1}}
 	}
 	return s
 }

@@ -21,9 +21,6 @@ func ItemOf(t *api.Task) Item {
 	s := StateOf(t)
 	title, _, _ := strings.Cut(strings.TrimSpace(t.Description), "\n")
 	it := Item{TaskID: t.TaskID, Title: title, Agent: s.Agent, Branch: s.Branch, Commit: s.Commit, Cost: s.Cost}
-	if t.Erased || t.Checkpoint != nil && json.Unmarshal(t.Checkpoint.State, new(State)) != nil {
-		it.Cost.Unpriced++ // the record of the cost is gone
-	}
 	switch t.State {
 	case "completed":
 		var r Result

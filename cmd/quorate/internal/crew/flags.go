@@ -3,7 +3,6 @@ package crew
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"mvdan.cc/sh/v3/shell"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // MaxSlots limits the slots of one run.
@@ -29,7 +29,7 @@ type Roster struct {
 	Command, ReviewCommand    string
 }
 
-var agentName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,31}$`)
+var agentName = lazyregexp.New(`^[a-z][a-z0-9_-]{0,31}$`)
 
 // Build returns the agents and the names of the reviewers. A flag that would have no effect is an error.
 func (f Roster) Build(price driver.PriceFunc) (agents []Agent, reviewers []string, err error) {
@@ -90,7 +90,7 @@ func (f Roster) configs() (configs map[string]driver.Config, custom []string, er
 	}
 	for _, s := range f.ACP {
 		name, line, _ := strings.Cut(s, "=")
-		if _, taken := configs[name]; taken || !agentName.MatchString(name) || strings.TrimSpace(line) == "" {
+		if _, taken := configs[name]; taken || !agentName().MatchString(name) || strings.TrimSpace(line) == "" {
 			return nil, nil, fmt.Errorf("--acp %q: use NAME=CMD, with a new name of lowercase letters, digits and hyphens", s)
 		}
 		configs[name], custom = driver.Config{ACP: line}, append(custom, name)

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
@@ -34,11 +34,11 @@ type mergeRequest struct {
 }
 
 // itemKey matches the keys that quorate crew add generates.
-var itemKey = regexp.MustCompile(`^crew:[!-~]+$`)
+var itemKey = lazyregexp.New(`^crew:[!-~]+$`)
 
 // trailers lets quorate crew add recognize a merged item after the cluster has deleted its task.
 func (in *mergeRequest) trailers() []string {
-	if !itemKey.MatchString(in.Key) {
+	if !itemKey().MatchString(in.Key) {
 		return nil
 	}
 	return []string{board.KeyTrailer + ": " + in.Key}

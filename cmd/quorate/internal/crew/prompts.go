@@ -2,11 +2,11 @@ package crew
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 const (
@@ -83,17 +83,17 @@ func (j *job) reviewPrompt(diff string) string {
 }
 
 var (
-	questionLine = regexp.MustCompile("(?m)^[\\s*_`#]*QUESTION[*_]*:")
-	questionMark = regexp.MustCompile(`[^\s?]\?+[)"'*_]*(\s|$)|\pL \?$|？`)
-	optionLine   = regexp.MustCompile(`^\s*([-*+•]|\(?\w{1,2}[.)])\s`)
-	inlineCode   = regexp.MustCompile("`[^`]*`")
+	questionLine = lazyregexp.New("(?m)^[\\s*_`#]*QUESTION[*_]*:")
+	questionMark = lazyregexp.New(`[^\s?]\?+[)"'*_]*(\s|$)|\pL \?$|？`)
+	optionLine   = lazyregexp.New(`^\s*([-*+•]|\(?\w{1,2}[.)])\s`)
+	inlineCode   = lazyregexp.New("`[^`]*`")
 )
 
 // questionIn returns the message of a turn that needs an answer, or "".
 func questionIn(out driver.Outcome) string {
 	message := strings.TrimSpace(out.Message)
 	switch {
-	case questionLine.MatchString(message) || endsWithQuestion(message):
+	case questionLine().MatchString(message) || endsWithQuestion(message):
 		return message
 	case out.Question != "":
 		return strings.TrimSpace(message + "\n" + out.Question)
@@ -105,8 +105,8 @@ func questionIn(out driver.Outcome) string {
 func endsWithQuestion(message string) bool {
 	lines := strings.Split(message, "\n")
 	for i, line := range slices.Backward(lines) {
-		listed := optionLine.MatchString(line) || strings.TrimSpace(line) == ""
-		if (i == len(lines)-1 || !listed) && questionMark.MatchString(inlineCode.ReplaceAllString(line, "code")) {
+		listed := optionLine().MatchString(line) || strings.TrimSpace(line) == ""
+		if (i == len(lines)-1 || !listed) && questionMark().MatchString(inlineCode().ReplaceAllString(line, "code")) {
 			return true
 		}
 		if !listed {

@@ -100,7 +100,7 @@ func (r *runner) testAndMove(ctx context.Context, in mergeRequest) (res mergeRes
 	}
 }
 
-// checkTip stops the run if somebody else has moved the target to a commit that fails the tests. Every
+// checkTip stops the run if an external update has left the target at a commit that fails the tests. Every
 // task would otherwise be blamed for it.
 func (r *runner) checkTip(ctx context.Context, tree *repo.Tree, tip string) error {
 	if tip == r.green || r.Repo.FromCrew(ctx, tip) {
@@ -111,7 +111,7 @@ func (r *runner) checkTip(ctx context.Context, tree *repo.Tree, tip string) erro
 	}
 	failure, err := r.test(ctx, tree, nil)
 	if failure != "" {
-		return fmt.Errorf("%w: somebody moved %s to %.12s, which does not pass the tests.\n%s", repo.ErrBlocked, r.Into, tip, failure)
+		return fmt.Errorf("%w: %s was updated outside the crew to %.12s, which fails the tests; fix or reset the branch, and start the run again.\n%s", repo.ErrBlocked, r.Into, tip, failure)
 	}
 	if err == nil {
 		r.green = tip

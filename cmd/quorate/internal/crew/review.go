@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
@@ -104,11 +104,11 @@ func (j *job) readChange(ctx context.Context, a *account) (out driver.Outcome, s
 	return out, stopped, nil
 }
 
-var verdictLine = regexp.MustCompile(`(?i)^(?:verdict:[\s*_` + "`" + `]*)?(approved?|lgtm|changes|changes requested|request changes|reject(?:ed)?)$`)
+var verdictLine = lazyregexp.New(`(?i)^(?:verdict:[\s*_` + "`" + `]*)?(approved?|lgtm|changes|changes requested|request changes|reject(?:ed)?)$`)
 
 // verdictIn returns the verdict in the last line of a review.
 func verdictIn(message string) (approved, ok bool) {
-	m := verdictLine.FindStringSubmatch(strings.TrimRight(lastLine(message), ".!*_` "))
+	m := verdictLine().FindStringSubmatch(strings.TrimRight(lastLine(message), ".!*_` "))
 	if m == nil {
 		return false, false
 	}

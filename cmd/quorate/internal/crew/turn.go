@@ -54,7 +54,13 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	}
 	m := &meter{job: j, review: t.Review, before: j.Cost, stop: stop, news: make(chan struct{}, 1), state: j.State}
 	defer func() { j.budget.end(j.attempt.ID, m.before, j.Cost, &a.Agent) }()
-	if !a.Metered {
+	idle := func() bool { return !m.active }
+	if !a.Metered { // it may work without reporting a tool call
+		before, beforeErr := j.tree.Status(ctx)
+		idle = func() bool {
+			after, err := j.tree.Status(ctx)
+			return !m.active && after == before && cmp.Or(beforeErr, err) == nil
+		}
 		m.state.Cost.Unpriced++
 		if err := j.attempt.Save(ctx, m.state); err != nil {
 			return out, err
@@ -75,7 +81,7 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	reporter.Wait()
 
 	refused := out.Status == driver.Limited || out.Status == driver.Unauthorized || out.Status == driver.Forgotten
-	if refused && !m.active && out.Usage.USD == 0 { // the model did nothing
+	if refused && out.Usage.USD == 0 && idle() { // the model did nothing
 		out.Usage.Known = true
 	}
 	m.record(out.Conversation, &out.Usage)

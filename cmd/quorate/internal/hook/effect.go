@@ -2,8 +2,6 @@ package hook
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,8 +34,7 @@ type effectGate struct {
 // withEffects handles the effects of an event, and calls rest for everything else. The gate has its own
 // timeout, so that the whole event takes at most twice as long.
 func withEffects(ctx context.Context, login *logins.Agent, e coding.Event, timeout time.Duration, rest func() (string, error)) (string, error) {
-	sum := sha256.Sum256([]byte(e.Session))
-	g := &effectGate{login: login, event: e, agent: login.Name + "-" + hex.EncodeToString(sum[:4]), store: effectStoreOf(login)}
+	g := &effectGate{login: login, event: e, agent: sessionID(login, e), store: effectStoreOf(login)}
 	defer g.close()
 	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()

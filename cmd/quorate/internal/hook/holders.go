@@ -25,18 +25,18 @@ const (
 	committing               // the pre-commit check
 )
 
-// conflict is a file that someone else holds.
+// conflict is a file that another agent holds.
 type conflict struct {
 	path        string           // relative to the root of the working tree
 	reservation *api.Reservation // nil if the holder is a subagent of the same session
 	subagent    string
 }
 
-// conflicts decides which files are held by someone else. It is the only such decision: edits, shell writes, git
+// conflicts decides which files other agents hold. It is the only such decision: edits, shell writes, git
 // commands and the pre-commit check all use it. Reservations of dead holders and of committed files do not count.
 //
 // The argument files returns resolved, absolute paths. It receives the reservations of other agents that apply to
-// the working tree, and is not called if nobody else can hold a file.
+// the working tree, and is not called if no other agent can hold a file.
 func (s *session) conflicts(ctx context.Context, t worktree.Tree, how access, files func(held []api.Reservation) []string) ([]conflict, error) {
 	held, err := s.heldByOthers(ctx, t, how)
 	if len(held) == 0 && s.subagent == "" {
@@ -116,17 +116,19 @@ func (s *session) heldByOthers(ctx context.Context, t worktree.Tree, how access)
 }
 
 // maxPatternChecks limits the requests that compare files with reserved wildcard patterns, at one request a file.
+// Any further file that a pattern could match counts as reserved.
 const maxPatternChecks = 1000
 
 // match pairs files with the reservations that cover them. Only the cluster can evaluate wildcards.
 func (s *session) match(ctx context.Context, t worktree.Tree, held []api.Reservation, files []string) (list []conflict, err error) {
 	plain, patterns := map[string]*api.Reservation{}, map[string]*api.Reservation{}
 	var prefixes []string
+	var owners []*api.Reservation // of prefixes
 	for i := range held {
 		for _, p := range held[i].Paths {
 			key := strings.TrimSuffix(pathKey(p), "/**")
 			if wildcard := strings.IndexAny(key, "*?"); wildcard >= 0 {
-				patterns[held[i].ReservationID], prefixes = &held[i], append(prefixes, key[:wildcard])
+				patterns[held[i].ReservationID], prefixes, owners = &held[i], append(prefixes, key[:wildcard]), append(owners, &held[i])
 			} else {
 				plain[key] = &held[i]
 			}
@@ -140,7 +142,11 @@ func (s *session) match(ctx context.Context, t worktree.Tree, held []api.Reserva
 		for dir := key; r == nil && strings.Contains(dir, "/"); r = plain[dir] {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
 		}
-		if r == nil && key != "" && checks < maxPatternChecks && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {
+		switch i := slices.IndexFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) }); {
+		case r != nil || key == "" || i < 0:
+		case checks == maxPatternChecks:
+			r = owners[i]
+		default:
 			checks++
 			overlapping, err := s.reservations(ctx, api.ReservationFilter{Repository: t.Repository, Path: rel})
 			if err != nil {

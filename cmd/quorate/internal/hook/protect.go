@@ -3,6 +3,7 @@ package hook
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -184,24 +185,26 @@ func writtenFiles(ctx context.Context, t worktree.Tree, writes []shell.Write, he
 	if len(dirs) == 0 {
 		return files
 	}
-	candidates, _ := worktree.Status(ctx, t.Root) // nil outside git
-	if candidates == nil {
-		candidates = map[string]worktree.State{}
-	}
-	for i := range held {
-		for _, p := range held[i].Paths {
-			if p = strings.TrimSuffix(p, "/**"); !strings.ContainsAny(p, "*?") {
-				candidates[filepath.Join(t.Root, p)] = worktree.Modified
-			}
-		}
-	}
-	for f := range candidates {
+	uncommitted, _ := worktree.Status(ctx, t.Root) // nil outside git
+	for _, f := range slices.AppendSeq(reservedFiles(t, held), maps.Keys(uncommitted)) {
 		if slices.ContainsFunc(dirs, func(w shell.Write) bool { return w.Covers(f) }) {
 			files = append(files, f)
 		}
 	}
 	slices.Sort(files)
 	return slices.Compact(files)
+}
+
+// reservedFiles returns the files and directories that reservations name without wildcards.
+func reservedFiles(t worktree.Tree, held []api.Reservation) (files []string) {
+	for i := range held {
+		for _, p := range held[i].Paths {
+			if p = strings.TrimSuffix(p, "/**"); !strings.ContainsAny(p, "*?") {
+				files = append(files, filepath.Join(t.Root, p))
+			}
+		}
+	}
+	return files
 }
 
 // checkGit refuses a git command that would discard, move or commit another holder's uncommitted files. If an
@@ -221,7 +224,7 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 	if failed != nil || s.run.crew || !op.Tracked && !op.Untracked && !op.Switch && !op.All {
 		return "", failed
 	}
-	list, err := s.conflicts(ctx, t, discarding, func([]api.Reservation) []string { return touchedFiles(ctx, t, op) })
+	list, err := s.conflicts(ctx, t, discarding, func(held []api.Reservation) []string { return touchedFiles(ctx, t, op, held) })
 	if len(list) == 0 {
 		return "", err
 	}
@@ -235,15 +238,18 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 	return fmt.Sprintf("%s would %s another agent's uncommitted work: %s", command, verb, refusal(list, advice)), err
 }
 
-// touchedFiles returns the uncommitted files that a git operation affects. If git cannot list them, it returns none,
-// because the operation would fail too.
-func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp) (files []string) {
+// touchedFiles returns the uncommitted files that a git operation affects. If git cannot list them in
+// time, every reserved file counts as uncommitted.
+func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp, held []api.Reservation) (files []string) {
 	if op.Branch != "" && !op.Tracked {
 		if current, _ := worktree.Git(ctx, t.Root, "branch", "--show-current"); current == op.Branch {
 			return nil
 		}
 	}
-	states, _ := worktree.Status(ctx, t.Root)
+	states, err := worktree.Status(ctx, t.Root)
+	if err != nil {
+		return slices.DeleteFunc(reservedFiles(t, held), func(f string) bool { return !op.Switch && !op.Covers(f) })
+	}
 	for f, state := range states {
 		if op.Switch || op.Covers(f) && (state == worktree.Modified && (op.Tracked || op.All) || state == worktree.Untracked && op.Untracked) {
 			files = append(files, f)

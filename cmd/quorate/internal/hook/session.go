@@ -138,10 +138,15 @@ func Check() (list []api.DoctorCheck) {
 	return list
 }
 
+// sessionID returns the agent ID of the session that sent e.
+func sessionID(x *logins.Agent, e coding.Event) string {
+	sum := sha256.Sum256([]byte(e.Session))
+	return x.Name + "-" + hex.EncodeToString(sum[:4])
+}
+
 // openSession locks and loads a session's state. It blocks while another hook call holds the lock.
 func openSession(x *logins.Agent, e coding.Event) (*session, error) {
-	sum := sha256.Sum256([]byte(e.Session))
-	s := &session{id: x.Name + "-" + hex.EncodeToString(sum[:4]), title: e.Agent, fleet: fleetOf(x), subagent: e.Subagent}
+	s := &session{id: sessionID(x, e), title: e.Agent, fleet: fleetOf(x), subagent: e.Subagent}
 	switch e.Kind {
 	case coding.Limit:
 		markLimit(s.id)

@@ -3,10 +3,11 @@ package board
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // Limits of a backlog file.
@@ -57,10 +58,10 @@ type File struct {
 
 // Headings whose wording tells their role.
 var (
-	taskHeading   = regexp.MustCompile(`(?i)^\W*(?:\d+\W+)?(?:(?:add|allow|change|convert|create|delete|fix|handle|implement|improve|make|migrate|move|refactor|remove|rename|replace|show|support|update|upgrade|use|write)\s|task\W+\d)`)
-	detailHeading = regexp.MustCompile(`(?i)^\W*(?:acceptance|background|context|description|details|done when|requirements|steps)\b`)
-	listHeading   = regexp.MustCompile(`(?i)^(?:[\w'-]+ ){0,2}(?:backlog|to[ -]?dos?|tasks|tonight)\W*$`)
-	doneHeading   = regexp.MustCompile(`(?i)^\W*(?:done|completed|finished|won\W?t (?:do|fix)|rejected|cancell?ed)\W*$`)
+	taskHeading   = lazyregexp.New(`(?i)^\W*(?:\d+\W+)?(?:(?:add|allow|change|convert|create|delete|fix|handle|implement|improve|make|migrate|move|refactor|remove|rename|replace|show|support|update|upgrade|use|write)\s|task\W+\d)`)
+	detailHeading = lazyregexp.New(`(?i)^\W*(?:acceptance|background|context|description|details|done when|requirements|steps)\b`)
+	listHeading   = lazyregexp.New(`(?i)^(?:[\w'-]+ ){0,2}(?:backlog|to[ -]?dos?|tasks|tonight)\W*$`)
+	doneHeading   = lazyregexp.New(`(?i)^\W*(?:done|completed|finished|won\W?t (?:do|fix)|rejected|cancell?ed)\W*$`)
 )
 
 // An outline is a heading with everything below it. The root has no heading.
@@ -101,10 +102,10 @@ func hasList(blocks []block) bool {
 
 // namesTask reports whether the wording of the heading or its subheadings shows that it is a task.
 func (o *outline) namesTask() bool {
-	return taskHeading.MatchString(o.head.text) || len(o.children) > 0 && detailHeading.MatchString(o.children[0].head.text)
+	return taskHeading().MatchString(o.head.text) || len(o.children) > 0 && detailHeading().MatchString(o.children[0].head.text)
 }
 
-func (o *outline) done() bool { return o.head.done || doneHeading.MatchString(o.head.text) }
+func (o *outline) done() bool { return o.head.done || doneHeading().MatchString(o.head.text) }
 
 // groups reports whether o contains tasks, even if the file's other headings are tasks.
 func (o *outline) groups(split string) bool {
@@ -114,9 +115,9 @@ func (o *outline) groups(split string) bool {
 	case o.namesTask():
 		return false
 	case o.title:
-		return len(o.children) > 0 || split == SplitAuto && (hasList(o.blocks) || listHeading.MatchString(o.head.text))
+		return len(o.children) > 0 || split == SplitAuto && (hasList(o.blocks) || listHeading().MatchString(o.head.text))
 	}
-	return listHeading.MatchString(o.head.text) || len(o.children) > 0 && len(o.blocks) == 0
+	return listHeading().MatchString(o.head.text) || len(o.children) > 0 && len(o.blocks) == 0
 }
 
 // votes counts the headings that look like tasks, like sections of a list, and like neither.
@@ -216,7 +217,7 @@ func (p *parser) walk(o *outline, section string) {
 		p.add(o.head, p.lines[o.head.to:o.end], section)
 		return
 	}
-	named := o.head.text != "" && !o.title && !listHeading.MatchString(o.head.text)
+	named := o.head.text != "" && !o.title && !listHeading().MatchString(o.head.text)
 	if named {
 		section = strings.TrimPrefix(section+" > "+shorten(o.head.text), " > ")
 	}

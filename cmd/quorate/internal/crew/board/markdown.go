@@ -2,11 +2,12 @@ package board
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // The kinds of a block.
@@ -27,22 +28,22 @@ type block struct {
 }
 
 var (
-	headingLine = regexp.MustCompile(`^(#{1,6})(?:[\t\pZ]+(.*?))?(?:[\t\pZ]+#+)?$`)
-	listMarker  = regexp.MustCompile(`^(?:[-*+•◦▪–]|[0-9]{1,9}[.)])(?:[\t\pZ]+|$)`)
-	checkbox    = regexp.MustCompile(`^\[([\pZxX✓✔-]?)\](?:[\t\pZ]+|$)`)
-	struck      = regexp.MustCompile(`^~~[^~]+~~$`)
-	fenceLine   = regexp.MustCompile("^(?:(`{3,})[^`]*|(~{3,}).*)$")
-	ruleLine    = regexp.MustCompile(`^(?:(?:- *){3,}|(?:\* *){3,}|(?:_ *){3,}|={3,})$`)
-	underline   = regexp.MustCompile(`^(?:={2,}|-{2,})$`)
-	labelLine   = regexp.MustCompile(`:$|^\*\*[^*]+\*\*$`)
-	colorCode   = regexp.MustCompile(`\x1b\[[0-9;]*[mK]`)
-	yamlKey     = regexp.MustCompile(`^[a-z_-]+:`)
+	headingLine = lazyregexp.New(`^(#{1,6})(?:[\t\pZ]+(.*?))?(?:[\t\pZ]+#+)?$`)
+	listMarker  = lazyregexp.New(`^(?:[-*+•◦▪–]|[0-9]{1,9}[.)])(?:[\t\pZ]+|$)`)
+	checkbox    = lazyregexp.New(`^\[([\pZxX✓✔-]?)\](?:[\t\pZ]+|$)`)
+	struck      = lazyregexp.New(`^~~[^~]+~~$`)
+	fenceLine   = lazyregexp.New("^(?:(`{3,})[^`]*|(~{3,}).*)$")
+	ruleLine    = lazyregexp.New(`^(?:(?:- *){3,}|(?:\* *){3,}|(?:_ *){3,}|={3,})$`)
+	underline   = lazyregexp.New(`^(?:={2,}|-{2,})$`)
+	labelLine   = lazyregexp.New(`:$|^\*\*[^*]+\*\*$`)
+	colorCode   = lazyregexp.New(`\x1b\[[0-9;]*[mK]`)
+	yamlKey     = lazyregexp.New(`^[a-z_-]+:`)
 )
 
 // splitLines splits text at any line ending, and removes trailing white space and the color codes of text
 // that was copied from a terminal.
 func splitLines(s string) []string {
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(colorCode.ReplaceAllString(s, "")), "\n")
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(colorCode().ReplaceAllString(s, "")), "\n")
 	for i, line := range lines {
 		// Concatenated files have a byte-order mark in the middle.
 		lines[i] = strings.TrimRightFunc(strings.TrimPrefix(line, "\ufeff"), unicode.IsSpace)
@@ -80,7 +81,7 @@ func scan(lines []string) (blocks []block, err error) {
 		switch i = b.to; {
 		case open && continues(&blocks[len(blocks)-1], b, lines):
 			blocks[len(blocks)-1].to = b.to
-		case indent < 4 && ruleLine.MatchString(rest):
+		case indent < 4 && ruleLine().MatchString(rest):
 			open = false
 		default:
 			blocks = append(blocks, b)
@@ -92,7 +93,7 @@ func scan(lines []string) (blocks []block, err error) {
 
 // frontMatter returns the number of lines of YAML front matter.
 func frontMatter(lines []string) int {
-	if len(lines) < 3 || lines[0] != "---" || !yamlKey.MatchString(lines[1]) {
+	if len(lines) < 3 || lines[0] != "---" || !yamlKey().MatchString(lines[1]) {
 		return 0
 	}
 	if end := slices.Index(lines[1:], "---"); end >= 0 {
@@ -105,9 +106,9 @@ func frontMatter(lines []string) int {
 func blockAt(lines []string, i int) (b block, err error) {
 	indent, rest := unindent(lines[i])
 	b = block{kind: textBlock, from: i, to: i + 1, text: rest, level: indent}
-	heading := headingLine.FindStringSubmatch(rest)
-	switch marker := listMarker.FindString(rest); {
-	case fenceLine.MatchString(rest):
+	heading := headingLine().FindStringSubmatch(rest)
+	switch marker := listMarker().FindString(rest); {
+	case fenceLine().MatchString(rest):
 		b.kind = otherBlock
 		b.to, err = fenceEnd(lines, i, rest)
 	case strings.HasPrefix(rest, "<!--"):
@@ -115,29 +116,29 @@ func blockAt(lines []string, i int) (b block, err error) {
 		if b.kind, b.to = otherBlock, i+n+1; n < 0 {
 			err = fmt.Errorf("line %d: the comment is not closed; add -->", i+1)
 		}
-	case rest[0] == '|' || rest[0] == '>' || ruleLine.MatchString(rest):
+	case rest[0] == '|' || rest[0] == '>' || ruleLine().MatchString(rest):
 		b.kind = otherBlock
 	case heading != nil:
 		b.kind, b.level, b.text = headingBlock, len(heading[1]), heading[2]
-	case marker != "" || checkbox.MatchString(rest):
-		if b.kind, b.text = itemBlock, rest[len(marker):]; fenceLine.MatchString(b.text) {
+	case marker != "" || checkbox().MatchString(rest):
+		if b.kind, b.text = itemBlock, rest[len(marker):]; fenceLine().MatchString(b.text) {
 			b.to, err = fenceEnd(lines, i, b.text)
 		}
-	case i+1 < len(lines) && underline.MatchString(lines[i+1]) && (i == 0 || lines[i-1] == ""):
+	case i+1 < len(lines) && underline().MatchString(lines[i+1]) && (i == 0 || lines[i-1] == ""):
 		if b.kind, b.level, b.to = headingBlock, 1, i+2; lines[i+1][0] == '-' {
 			b.level = 2
 		}
 	}
-	if m := checkbox.FindStringSubmatch(b.text); m != nil {
+	if m := checkbox().FindStringSubmatch(b.text); m != nil {
 		b.text, b.done = b.text[len(m[0]):], strings.TrimSpace(m[1]) != ""
 	}
-	b.done = b.done || struck.MatchString(b.text)
+	b.done = b.done || struck().MatchString(b.text)
 	return b, err
 }
 
 // fenceEnd returns the index of the line after the code fence that opening begins at line i.
 func fenceEnd(lines []string, i int, opening string) (int, error) {
-	m := fenceLine.FindStringSubmatch(opening)
+	m := fenceLine().FindStringSubmatch(opening)
 	fence := m[1] + m[2]
 	for k := i + 1; k < len(lines); k++ {
 		if _, rest := unindent(lines[k]); strings.HasPrefix(rest, fence) && strings.Trim(rest, fence[:1]) == "" {
@@ -151,7 +152,7 @@ func fenceEnd(lines []string, i int, opening string) (int, error) {
 func continues(last *block, b block, lines []string) bool {
 	indent, rest := unindent(lines[b.from])
 	switch {
-	case fenceLine.MatchString(rest):
+	case fenceLine().MatchString(rest):
 		return true
 	case last.kind == textBlock && b.kind == itemBlock: // an indented list below an introduction
 		return false
@@ -163,7 +164,7 @@ func continues(last *block, b block, lines []string) bool {
 		return wrapsSentence(last.text, lines[b.from-1], rest)
 	}
 	// A wrapped line needs no indentation, but "Later:" between two lists is not one.
-	return !labelLine.MatchString(rest)
+	return !labelLine().MatchString(rest)
 }
 
 // minWrapped is the length from which a line may have been wrapped.

@@ -81,7 +81,7 @@ func (a *acpAgent) Permissions(review bool) string {
 
 func (a *acpAgent) Interactive(conversation string) []string {
 	switch {
-	case !conversationID.MatchString(conversation):
+	case !conversationID().MatchString(conversation):
 	case a.vendor == "gemini":
 		return []string{"gemini", "--resume", conversation}
 	case a.vendor == "opencode":

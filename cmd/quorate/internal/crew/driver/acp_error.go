@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
@@ -14,20 +13,14 @@ import (
 // acpAuthRequired is ACP's error code for a missing login.
 const acpAuthRequired = -32000
 
-// ACP has no error for a usage limit, and agents pass a rejected key on as an internal error. These
-// patterns add the wording of Google's API to errorStatus.
-var (
-	acpLimitText = regexp.MustCompile(`(?i)resource.exhausted|exhausted your (\w+ )?(quota|capacity)`)
-	acpLoginText = regexp.MustCompile(`(?i)api key (is )?(not valid|missing|expired)|unauthenticated|authentication required`)
-)
-
-// acpErrorStatus classifies an error by its JSON-RPC code, which may be an HTTP status, and its text.
+// acpErrorStatus classifies an error by its JSON-RPC code, which may be an HTTP status, and its text. ACP
+// has no code for a usage limit, and agents pass a rejected key on as an internal error.
 func acpErrorStatus(code int, text string) Status {
 	status := errorStatus(0, text) // Gemini CLI uses the code 500 for an error without a status
 	switch {
-	case code == http.StatusTooManyRequests || status == Limited || acpLimitText.MatchString(text):
+	case code == http.StatusTooManyRequests || status == Limited:
 		return Limited
-	case code == acpAuthRequired || code == http.StatusUnauthorized || acpLoginText.MatchString(text):
+	case code == acpAuthRequired || code == http.StatusUnauthorized:
 		return Unauthorized
 	}
 	return status

@@ -158,7 +158,7 @@ func (s *acpTurn) open() error {
 			return fmt.Errorf("%w: %w", errNotResumed, err)
 		}
 	}
-	if s.session, s.resumable = id, s.resumable && conversationID.MatchString(string(id)); s.resumable {
+	if s.session, s.resumable = id, s.resumable && conversationID().MatchString(string(id)); s.resumable {
 		s.Conversation = string(id)
 		s.events.send(Event{Conversation: s.Conversation})
 	}

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
@@ -29,7 +29,7 @@ var (
 	// claudeScopes are the other flags that affect permissions.
 	claudeScopes = []string{"--disallowedTools", "--add-dir", "--settings", "--setting-sources", "--strict-mcp-config", "--restricted", "--bare", "--safe-mode"}
 	// claudeLoginSetting matches the project settings that can supply a login.
-	claudeLoginSetting = regexp.MustCompile(`apiKeyHelper|ANTHROPIC_(API_KEY|AUTH_TOKEN)|CLAUDE_CODE_(USE_|OAUTH_TOKEN)`)
+	claudeLoginSetting = lazyregexp.New(`apiKeyHelper|ANTHROPIC_(API_KEY|AUTH_TOKEN)|CLAUDE_CODE_(USE_|OAUTH_TOKEN)`)
 )
 
 func newClaude(c Config) (Driver, error) {
@@ -95,7 +95,7 @@ func (d *claude) Check(ctx context.Context, dir string, env []string) error {
 		return err
 	}
 	for _, name := range []string{"settings.json", "settings.local.json"} {
-		if b, err := textfile.ReadFile(filepath.Join(dir, ".claude", name)); err == nil && claudeLoginSetting.Match(b) {
+		if b, err := textfile.ReadFile(filepath.Join(dir, ".claude", name)); err == nil && claudeLoginSetting().Match(b) {
 			return nil
 		}
 	}
@@ -103,7 +103,7 @@ func (d *claude) Check(ctx context.Context, dir string, env []string) error {
 }
 
 func (d *claude) Interactive(conversation string) []string {
-	if !conversationID.MatchString(conversation) {
+	if !conversationID().MatchString(conversation) {
 		return nil
 	}
 	return []string{"claude", "--resume", conversation}

@@ -104,7 +104,7 @@ func (d *codex) Check(ctx context.Context, dir string, env []string) error {
 }
 
 func (d *codex) Interactive(conversation string) []string {
-	if !conversationID.MatchString(conversation) {
+	if !conversationID().MatchString(conversation) {
 		return nil
 	}
 	return []string{"codex", "resume", conversation}

@@ -52,7 +52,7 @@ type codexSession struct {
 
 // read parses the new part of the file. Errors leave it unread, which makes the cost unknown.
 func (f *codexSession) read(home string, final bool) {
-	if f.path == "" && conversationID.MatchString(f.thread) && (final || f.searches < maxSearches) {
+	if f.path == "" && conversationID().MatchString(f.thread) && (final || f.searches < maxSearches) {
 		f.searches++
 		if found, _ := fs.Glob(os.DirFS(home), "sessions/*/*/*/rollout-*-"+f.thread+".jsonl"); len(found) > 0 {
 			f.path = filepath.Join(home, found[len(found)-1])
@@ -120,7 +120,7 @@ func (x *codexCost) addSubagents(threads []string) {
 		if x.subagents[id] != nil || id == x.main.thread {
 			continue
 		}
-		if len(x.subagents) >= maxSubagents || !conversationID.MatchString(id) {
+		if len(x.subagents) >= maxSubagents || !conversationID().MatchString(id) {
 			x.incomplete = true
 			continue
 		}

@@ -3,9 +3,10 @@ package driver
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // codexLine holds the fields that the driver reads, for all types of lines.
@@ -28,9 +29,9 @@ type codexItem struct {
 
 var (
 	// codexShell matches the shell that Codex puts around a command.
-	codexShell = regexp.MustCompile(`(?s)^\S*sh -l?c (?:'(.*)'|"(.*)"|(\S+))$`)
+	codexShell = lazyregexp.New(`(?s)^\S*sh -l?c (?:'(.*)'|"(.*)"|(\S+))$`)
 	// codexSandboxError matches the output of a command that the sandbox stopped, or could not start.
-	codexSandboxError = regexp.MustCompile(`(?m)Read-only file system|Operation not permitted|^bwrap: `)
+	codexSandboxError = lazyregexp.New(`(?m)Read-only file system|Operation not permitted|^bwrap: `)
 )
 
 // codexStream parses `codex exec --json`.
@@ -85,8 +86,8 @@ func (s *codexStream) item(it *codexItem, completed bool) {
 	case "agent_message":
 		s.say(it.Text)
 	case "command_execution":
-		call = s.describe("Run", codexShell.ReplaceAllString(it.Command, "$1$2$3"))
-		denied = denied || it.Status == "failed" && codexSandboxError.MatchString(it.Output)
+		call = s.describe("Run", codexShell().ReplaceAllString(it.Command, "$1$2$3"))
+		denied = denied || it.Status == "failed" && codexSandboxError().MatchString(it.Output)
 	case "file_change":
 		call = "Edit"
 		for _, c := range it.Changes {

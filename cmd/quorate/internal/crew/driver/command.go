@@ -9,13 +9,13 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 const (
@@ -154,7 +154,7 @@ func (l shellLine) String() string {
 }
 
 // plainProgram matches a line that starts with the literal name of a program.
-var plainProgram = regexp.MustCompile(`^\s*([\w./][\w./+@-]*)(?:\s*$|\s+[^\s(])`)
+var plainProgram = lazyregexp.New(`^\s*([\w./][\w./+@-]*)(?:\s*$|\s+[^\s(])`)
 
 // check verifies the line's syntax and finds its first program, without running either.
 func (l shellLine) check(ctx context.Context, dir string, env []string) error {
@@ -164,7 +164,7 @@ func (l shellLine) check(ctx context.Context, dir string, env []string) error {
 	if _, exited := errors.AsType[*exec.ExitError](err); exited {
 		return fmt.Errorf("%q is not valid for /bin/sh: %s; correct its syntax", l, finalLine(stderr.String()))
 	}
-	m := plainProgram.FindStringSubmatch(l.line)
+	m := plainProgram().FindStringSubmatch(l.line)
 	if err != nil || m == nil || strings.Contains(l.line, "||") { // the line may handle a missing program
 		return err
 	}

@@ -1,27 +1,30 @@
 package driver
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // maxReset is the latest believable end of a usage limit. Quotas last a month at most.
 const maxReset = 40 * 24 * time.Hour
 
 var (
-	limitText = regexp.MustCompile(`(?i)(usage|rate|weekly|monthly|session|hour|spend|spending)[ _-]?(limit|cap\b)|hit your [\w -]*limit|too many requests|` +
-		`(status|error|http)\W{1,3}429\b|\(429\)|quota exceeded|(insufficient_|current )quota|credit balance is too low|out of (credits|extra usage)`)
-	loginText = regexp.MustCompile(`(?i)(status|error|http)\W{1,3}401\b|\bunauthorized\b|authentication[ _](failed|error)|not logged in|run /login|codex login|` +
-		`(invalid|incorrect)[ _](x-)?api[ _-]key|(sign|log) in again|missing environment variable`)
-	forgottenText = regexp.MustCompile(`(?i)no (conversation|rollout|saved session) found|(thread|session|conversation) not found|requires a valid session ID`)
+	limitText = lazyregexp.New(`(?i)(usage|rate|weekly|monthly|session|hour|spend|spending)[ _-]?(limit|cap\b)|hit your [\w -]*limit|too many requests|` +
+		`(status|error|http)\W{1,3}429\b|\(429\)|quota exceeded|(insufficient_|current )quota|credit balance is too low|out of (credits|extra usage)|` +
+		`resource.exhausted|exhausted your (\w+ )?(quota|capacity)`)
+	loginText = lazyregexp.New(`(?i)(status|error|http)\W{1,3}401\b|\bunauthorized\b|authentication[ _](failed|error)|not logged in|run /login|codex login|` +
+		`(invalid|incorrect)[ _](x-)?api[ _-]key|(sign|log) in again|missing environment variable|` +
+		`api key (is )?(not valid|missing|expired)|unauthenticated|authentication required`)
+	forgottenText = lazyregexp.New(`(?i)no (conversation|rollout|saved session) found|(thread|session|conversation) not found|requires a valid session ID`)
 
-	resetEpoch = regexp.MustCompile(`(?i)(?:\||resets_?at"?[:= ]+)(\d{10})\b`)
-	resetStamp = regexp.MustCompile(`(?i)(?:again|resets?|until) (?:at |on |after )?(\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d))`)
-	resetDelay = regexp.MustCompile(`(?i)(?:again|retry|resets?)[ -](?:in|after):? ((?:\d[\d.]* ?[a-z]*[ ,]*(?:and )?)+)`)
-	delayPart  = regexp.MustCompile(`(\d+(?:\.\d+)?) ?(ms|milli|mo|[dhms]|$)`)
-	resetClock = regexp.MustCompile(`(?i)(?:again|resets?|until) (?:at |on |after )?(?:([a-z]{3})[a-z]* (\d{1,2})(?:st|nd|rd|th)?,? (?:(\d{4}),? )?(?:at )?)?` +
+	resetEpoch = lazyregexp.New(`(?i)(?:\||resets_?at"?[:= ]+)(\d{10})\b`)
+	resetStamp = lazyregexp.New(`(?i)(?:again|resets?|until) (?:at |on |after )?(\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d))`)
+	resetDelay = lazyregexp.New(`(?i)(?:again|retry|resets?)[ -](?:in|after):? ((?:\d[\d.]* ?[a-z]*[ ,]*(?:and )?)+)`)
+	delayPart  = lazyregexp.New(`(\d+(?:\.\d+)?) ?(ms|milli|mo|[dhms]|$)`)
+	resetClock = lazyregexp.New(`(?i)(?:again|resets?|until) (?:at |on |after )?(?:([a-z]{3})[a-z]* (\d{1,2})(?:st|nd|rd|th)?,? (?:(\d{4}),? )?(?:at )?)?` +
 		`(\d{1,2})(?::(\d\d))?[ \x{202f}]?([ap]m)?(?: \(([\w/+-]+)\)| (UTC))?`)
 	delayUnits = map[string]time.Duration{"ms": time.Millisecond, "milli": time.Millisecond, "": time.Second, "s": time.Second,
 		"m": time.Minute, "h": time.Hour, "d": 24 * time.Hour, "mo": 30 * 24 * time.Hour}
@@ -37,9 +40,9 @@ func errorStatus(status int, text string) Status {
 		return Unauthorized
 	case status >= 500:
 		return Failed
-	case limitText.MatchString(text):
+	case limitText().MatchString(text):
 		return Limited
-	case loginText.MatchString(text):
+	case loginText().MatchString(text):
 		return Unauthorized
 	}
 	return Failed
@@ -48,17 +51,17 @@ func errorStatus(status int, text string) Status {
 // resetTime finds the end of a usage limit in an error's text, or returns zero. A time of day without
 // a zone is in the location of now.
 func resetTime(text string, now time.Time) time.Time {
-	if m := resetEpoch.FindStringSubmatch(text); m != nil {
+	if m := resetEpoch().FindStringSubmatch(text); m != nil {
 		seconds, _ := strconv.ParseInt(m[1], 10, 64)
 		return plausibleReset(time.Unix(seconds, 0), now)
 	}
-	if m := resetStamp.FindStringSubmatch(text); m != nil {
+	if m := resetStamp().FindStringSubmatch(text); m != nil {
 		t, _ := time.Parse(time.RFC3339, m[1])
 		return plausibleReset(t, now)
 	}
-	if m := resetDelay.FindStringSubmatch(text); m != nil {
+	if m := resetDelay().FindStringSubmatch(text); m != nil {
 		var delay float64
-		for _, part := range delayPart.FindAllStringSubmatch(strings.ToLower(m[1]), -1) {
+		for _, part := range delayPart().FindAllStringSubmatch(strings.ToLower(m[1]), -1) {
 			n, _ := strconv.ParseFloat(part[1], 64)
 			delay += n * float64(delayUnits[part[2]])
 		}
@@ -66,7 +69,7 @@ func resetTime(text string, now time.Time) time.Time {
 			return now.Add(time.Duration(delay))
 		}
 	}
-	if m := resetClock.FindStringSubmatch(text); m != nil {
+	if m := resetClock().FindStringSubmatch(text); m != nil {
 		return plausibleReset(clockTime(m, now), now)
 	}
 	return time.Time{}

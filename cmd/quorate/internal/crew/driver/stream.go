@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 )
 
 // conversationID matches the IDs that are safe as an argument and in a file pattern.
-var conversationID = regexp.MustCompile(`^\w[\w.:-]{0,127}$`)
+var conversationID = lazyregexp.New(`^\w[\w.:-]{0,127}$`)
 
 // streamParser interprets the output of one agent. Its methods are never called concurrently.
 type streamParser interface {
@@ -64,7 +64,7 @@ func newStream(program string, t Turn) *stream {
 
 // run runs the agent's program.
 func (s *stream) run(ctx context.Context, args []string, p streamParser) Outcome {
-	if s.Conversation != "" && !conversationID.MatchString(s.Conversation) {
+	if s.Conversation != "" && !conversationID().MatchString(s.Conversation) {
 		return Outcome{Status: Forgotten, Reason: fmt.Sprintf("%.64q is not a conversation ID", s.Conversation), Usage: Usage{Known: true}}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -114,7 +114,7 @@ func (s *stream) conclude(err error, usage Usage, other string) Outcome {
 	case out.Status == Finished && crashed:
 		out.Status, out.Reason = Failed, joinReason(fmt.Sprintf("%s failed after its result (%v)", s.program, err), last)
 	case out.Status != Failed: // includes an agent that did not exit after its final line
-	case s.Conversation != "" && !s.worked && forgottenText.MatchString(out.Reason+"\n"+last):
+	case s.Conversation != "" && !s.worked && forgottenText().MatchString(out.Reason+"\n"+last):
 		out.Status, out.Reason = Forgotten, cmp.Or(last, out.Reason)
 	case s.ended:
 	case silent:
@@ -156,7 +156,7 @@ func joinReason(reason, detail string) string {
 }
 
 func (s *stream) setConversation(id string) {
-	if conversationID.MatchString(id) {
+	if conversationID().MatchString(id) {
 		s.out.Conversation = id
 		s.events.send(Event{Conversation: id})
 	}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
+	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // loginTimeout limits an agent's command that shows its login.
@@ -80,13 +80,13 @@ func (all options) args() (args []string) {
 	return args
 }
 
-var plainArgument = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+var plainArgument = lazyregexp.New(`^[\w@%+=:,./-]+$`)
 
 // String returns the options as they would be typed in a shell.
 func (all options) String() string {
 	args := all.args()
 	for i, arg := range args {
-		if !plainArgument.MatchString(arg) {
+		if !plainArgument().MatchString(arg) {
 			args[i] = "'" + strings.ReplaceAll(strings.ReplaceAll(arg, "\n", " "), "'", `'\''`) + "'"
 		}
 	}
@@ -94,7 +94,7 @@ func (all options) String() string {
 }
 
 // loggedOut matches the output of `claude auth status` and `codex login status` without a login.
-var loggedOut = regexp.MustCompile(`(?im)"loggedIn":\s*false|^not logged in`)
+var loggedOut = lazyregexp.New(`(?im)"loggedIn":\s*false|^not logged in`)
 
 // checkInstalled returns an error if a program is not on the PATH.
 func checkInstalled(program, npmPackage string, env []string) error {
@@ -126,5 +126,5 @@ func askLogin(ctx context.Context, env []string, args ...string) (missing bool, 
 	case err != nil && !exited && limited.Err() == nil:
 		return false, fmt.Errorf("%s cannot start: %w; repair its installation", args[0], err)
 	}
-	return loggedOut.MatchString(out.String()), nil
+	return loggedOut().MatchString(out.String()), nil
 }

@@ -42,7 +42,7 @@ func sweep(session int, marked func(variable string) bool) error {
 		if time.Now().After(deadline) && len(found) > 0 {
 			return fmt.Errorf("processes %v still run %s after SIGKILL", found, sweepTimeout)
 		}
-		time.Sleep(sweepInterval)
+		time.Sleep(sweepInterval) // these are not our children, so no wait call reports their exit
 	}
 }
 

@@ -49,7 +49,10 @@ func (t *Tree) changedSubmodules(ctx context.Context) []string {
 		return nil
 	}
 	const script = `test -z "$(git status --porcelain; git rev-list -1 HEAD --not --remotes --tags)" || printf '%s\0' "$displaypath"`
-	out, _ := t.git(ctx, "submodule", "foreach", "--quiet", "--recursive", script) // one that git cannot read has no checkout
+	out, err := t.git(ctx, "submodule", "foreach", "--quiet", "--recursive", script)
+	if err != nil {
+		return append(paths(out), "a submodule that git cannot read")
+	}
 	return paths(out)
 }
 

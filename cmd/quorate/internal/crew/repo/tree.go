@@ -213,6 +213,11 @@ func (t *Tree) Setup(ctx context.Context, included []string, run func() error) e
 	return err
 }
 
+// Status returns a text that changes with HEAD and with the set of changed files.
+func (t *Tree) Status(ctx context.Context) (string, error) {
+	return t.git(ctx, "status", "--porcelain=v2", "--branch", "--untracked-files=all", "-z")
+}
+
 // Claim assigns the worktree to a task. Its changes then become that task's work, even after a crash.
 func (t *Tree) Claim(ctx context.Context, task string) error {
 	head, err := t.git(ctx, "rev-parse", "HEAD")

@@ -136,3 +136,11 @@ func TestChangesInsideASubmoduleAreReportedAndKept(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestUnreadableSubmoduleIsNotTakenAsUnchanged(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, tree.Dir, "git -c protocol.file.allow=always submodule add -q "+r.Root+" lib && echo work > lib/a && : > .gitmodules")
+	if _, _, err := tree.Save(t.Context()); !errors.Is(err, ErrSubmodule) {
+		t.Errorf("got %v", err)
+	}
+}
