@@ -38,7 +38,7 @@ release:
 
 # Type-checks every platform and the slim build, which takes seconds instead of minutes each.
 check-platforms:
-	$(GO) test -count=1 ./chaos/tidy -run '^TestPlatforms$$' -args -platforms '$(PLATFORMS) windows/amd64 linux/arm/quorate_slim'
+	$(GO) test -count=1 ./chaos/checks/tidy -run '^TestPlatforms$$' -args -platforms '$(PLATFORMS) windows/amd64 linux/arm/quorate_slim'
 
 # Debian packages for both architectures, and dist/image, the build context for
 # package/Containerfile. Needs dpkg-deb. An untagged commit gets a date-based version.
@@ -49,7 +49,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/applications ./chaos/backlog ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Cluster tests mostly wait, so run more of them in parallel than there are cores.
 # `make lint` runs vet, and test binaries link faster without symbol tables.
@@ -57,7 +57,7 @@ TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
 
 # Unit tests, simulations and whole clusters in virtual time.
 test:
-	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/tidy)"))
+	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/checks/tidy)"))
 
 e2e:
 	$(TEST) $(ARGS) $(E2E)
@@ -65,16 +65,16 @@ e2e:
 # Kills SDK workers and nodes under load. No saved step, payment or scheduled time may be repeated.
 KILLS ?= 100
 kills: build
-	$(TEST) -count=1 -v -run '^TestKills$$' $(ARGS) ./chaos/applications -args -kills $(KILLS) -quorate '$(CURDIR)/bin/quorate'
+	$(TEST) -count=1 -v -run '^TestKills$$' $(ARGS) ./chaos/e2e/applications -args -kills $(KILLS) -quorate '$(CURDIR)/bin/quorate'
 
 # Runs the crew's scenario with the real Claude Code, Codex, Gemini CLI and opencode against a scripted
 # model, in a loopback-only network namespace. `make e2e` runs it with stand-ins. Needs Linux, Node.js 22,
 # git, unshare and ip. AGENTS names an npm project that has the agents, instead of the pinned versions.
 AGENTS ?=
 crew-agents: build
-	$(if $(AGENTS),,chaos/backlog/install-agents.sh)
-	$(TEST) -timeout 30m -count=1 -v -exec '"$(CURDIR)/chaos/backlog/isolate.sh"' ./chaos/backlog $(ARGS) \
-		-args -quorate '$(CURDIR)/bin/quorate' -agents '$(or $(abspath $(AGENTS)),$(CURDIR)/chaos/backlog/testdata/agents)'
+	$(if $(AGENTS),,chaos/e2e/backlog/install-agents.sh)
+	$(TEST) -timeout 30m -count=1 -v -exec '"$(CURDIR)/chaos/e2e/backlog/isolate.sh"' ./chaos/e2e/backlog $(ARGS) \
+		-args -quorate '$(CURDIR)/bin/quorate' -agents '$(or $(abspath $(AGENTS)),$(CURDIR)/chaos/e2e/backlog/testdata/agents)'
 
 # Slim nodes alone, and in a cluster with a full node.
 test-slim: build
@@ -91,7 +91,7 @@ test-cross: smoke-cross
 smoke-cross: build
 	@$(MAKE) release PLATFORMS='$(addprefix linux/,$(CROSS))'
 	@set -ex; for arch in $(CROSS); do \
-		$(TEST) -count=1 ./chaos/smoke -args -emulator $(QEMU) -foreign '$(CURDIR)'/dist/quorate-linux-$$arch -native '$(CURDIR)/bin/quorate'; \
+		$(TEST) -count=1 ./chaos/e2e/smoke -args -emulator $(QEMU) -foreign '$(CURDIR)'/dist/quorate-linux-$$arch -native '$(CURDIR)/bin/quorate'; \
 	done
 
 # Only the concurrency-critical packages. End-to-end tests run nodes as separate
@@ -120,11 +120,11 @@ lint:
 
 # Source checks: import graph, ledger purity, size limits and banned words.
 tidy:
-	$(GO) test -count=1 ./chaos/tidy/...
+	$(GO) test -count=1 ./chaos/checks/tidy/...
 
 # Compares the API and the golden lists with the release commits.
 apidiff:
-	cd chaos/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -mod=mod -vet=all -count=1 .
+	cd chaos/checks/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -mod=mod -vet=all -count=1 .
 
 # make demo LIMIT=20 processes 20 packages. The default, 0, runs for about a minute.
 demo: build

@@ -63,7 +63,7 @@
 // # Files
 //
 // Files named control* implement [Control]. Apart from the shared files listed in
-// chaos/tidy, the rest implement [Tasks].
+// chaos/checks/tidy, the rest implement [Tasks].
 //
 //	apply.go                        task commands; start here
 //	declare.go, doubt.go, links.go  transactions

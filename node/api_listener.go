@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api/socket"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/auth/authn"
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/ops"
 )

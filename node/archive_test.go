@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"golang.org/x/mod/sumdb/tlog"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/quorate/quorate/node/internal/cluster/backups"
+	"github.com/quorate/quorate/node/internal/admin/backups"
 	"github.com/quorate/quorate/raftstore"
 )
 

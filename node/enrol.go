@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/client"
-	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
 )

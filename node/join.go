@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
-	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // A node that discovers an existing cluster acts as a gateway and keeps requesting membership until

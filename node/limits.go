@@ -3,12 +3,12 @@ package node
 import (
 	"slices"
 
+	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/node/policy"
 )

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/admin/members"
 )
 
 func quickHealth(c *Config) { c.healthyFor = 100 * time.Millisecond }

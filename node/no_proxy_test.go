@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/admin/members"
 )
 
 // targetEnv passes a node's address to the child process of this test.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 

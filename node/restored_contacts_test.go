@@ -6,8 +6,8 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // A restored replica lists the old cluster's nodes until the new cluster's first command is

@@ -7,8 +7,8 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // An in-memory lease survives a restart: the holder keeps its task and epoch.

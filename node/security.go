@@ -2,10 +2,10 @@ package node
 
 import (
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/auth/keyring"
-	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/auth/security"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/files"
 )
 

@@ -12,11 +12,11 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/line"
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/liveness"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
-	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/server/catalog"
 	"github.com/quorate/quorate/node/internal/server/limiter"
-	"github.com/quorate/quorate/node/internal/server/liveness"
 	"github.com/quorate/quorate/node/internal/server/streaming"
 	"github.com/quorate/quorate/node/internal/server/web"
 )

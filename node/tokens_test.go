@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/server/catalog"
 )
 
 // secureCluster is a cluster with a cluster key, whose callers need tokens.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/client"

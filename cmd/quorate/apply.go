@@ -8,7 +8,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/configfile"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/connect"
-	"github.com/quorate/quorate/cmd/quorate/internal/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/taskfile"
 	"github.com/quorate/quorate/node"

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/connect"
-	"github.com/quorate/quorate/cmd/quorate/internal/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
 	"github.com/quorate/quorate/node/client"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/client"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/shell"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
-	"github.com/quorate/quorate/cmd/quorate/internal/shell"
 	"github.com/quorate/quorate/node/api/cmdpattern"
 	"github.com/quorate/quorate/node/api/textfile"
 )

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/snapshot"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/snapshot"
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 )
 
 type hookRestoreCmd struct {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/manual"
 	"github.com/quorate/quorate/node/api"

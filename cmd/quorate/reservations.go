@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )

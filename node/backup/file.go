@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/raftstore"
 )
 

@@ -15,12 +15,12 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"golang.org/x/mod/sumdb/tlog"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
 )

@@ -9,10 +9,10 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/cluster/transfer"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"golang.org/x/mod/sumdb/tlog"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"

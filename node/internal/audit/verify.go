@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"golang.org/x/mod/sumdb/tlog"
 )
 

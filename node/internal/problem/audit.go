@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/merkle"
 )
 
 var (

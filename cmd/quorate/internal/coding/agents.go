@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/settings"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/settings"
 )
 
 // Agent names, as used in logins, tokens and docs.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 )
 
 func TestToolPathsFollowLinks(t *testing.T) {

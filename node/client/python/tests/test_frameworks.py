@@ -1,4 +1,4 @@
-"""Tests with the real packages pydantic and openai-agents. chaos/applications runs them against a cluster."""
+"""Tests with the real packages pydantic and openai-agents. chaos/e2e/applications runs them against a cluster."""
 
 import asyncio
 import json

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 )
 
 // Options are the operator's settings for one start.

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/files"
 )
 

@@ -1,6 +1,6 @@
 package security
 
-import "github.com/quorate/quorate/node/internal/auth/pki"
+import "github.com/quorate/quorate/node/internal/cluster/pki"
 
 // linksFile caches the cross-signed CA certificates of past key rotations. The control shard has the
 // originals, but the API accepts connections before a restarted node has read them.

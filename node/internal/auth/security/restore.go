@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 )
 
 // Restored returns the security state of a restored data directory. c is the source's control shard, mode is

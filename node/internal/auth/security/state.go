@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/files"
 )
 

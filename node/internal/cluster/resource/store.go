@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"

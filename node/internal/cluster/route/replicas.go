@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 // replicas is a copy-on-write table of the task shards hosted on this node.

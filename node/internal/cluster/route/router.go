@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/raftstore"
 	"github.com/quorate/quorate/sched"
 )

@@ -2,7 +2,7 @@ package route
 
 import (
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 // stepClaim returns the lease and the verb of a holder's step command, or nil for any other command.

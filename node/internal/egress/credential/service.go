@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/auth/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/problem"
 )

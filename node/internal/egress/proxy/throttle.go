@@ -7,9 +7,9 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/agents"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // A task that waits more than a day for a monthly budget is tried again after recheckMillis, because

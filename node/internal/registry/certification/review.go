@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
-	"github.com/quorate/quorate/node/internal/registry/blueprint"
-	"github.com/quorate/quorate/node/internal/registry/trust"
+	"github.com/quorate/quorate/node/internal/policy/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 

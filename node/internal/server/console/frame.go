@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"

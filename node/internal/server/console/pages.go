@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/node/api/line"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/server/liveness"
 )
 
 // lingerTimeout is how long a client has to read a connection's final frame.

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/server/limiter"
-	"github.com/quorate/quorate/node/internal/server/liveness"
 )
 
 // writeTimeout is the default time limit for each write to a client.

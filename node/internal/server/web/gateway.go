@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/client"
-	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 

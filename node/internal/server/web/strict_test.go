@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/server/catalog"
 )
 
 var openAPIFile = flag.String("openapi", "", "write the OpenAPI document to this file, for a linter")

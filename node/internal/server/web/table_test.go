@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/server/catalog"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )

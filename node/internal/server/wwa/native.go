@@ -1,9 +1,9 @@
 package wwa
 
 import (
-	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/registry/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/blueprint"
 	"github.com/quorate/quorate/node/internal/registry/certification"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/registry/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/blueprint"
 )
 
 // underBlueprint adds a copy of each capability in the form action@ID:target. A task that requires a

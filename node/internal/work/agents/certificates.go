@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
-	"github.com/quorate/quorate/node/internal/registry/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/blueprint"
 	"github.com/quorate/quorate/sched"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // A contest record is short, and omits only candidates that cannot win under any weights.

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // These rules keep leases consistent across lost messages, node failures and failovers:

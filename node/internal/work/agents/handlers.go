@@ -1,8 +1,8 @@
 package agents
 
 import (
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // registerHandlers registers the peer RPC and notification handlers.

@@ -3,8 +3,8 @@ package agents
 import (
 	"math"
 
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // Most heartbeats barely differ from the previous one. Only significant changes are broadcast

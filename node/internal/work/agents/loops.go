@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/sched"
 )
 

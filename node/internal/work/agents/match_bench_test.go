@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/registry/trust"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/sched"
 )
 

@@ -11,13 +11,13 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 

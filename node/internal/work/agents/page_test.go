@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 // A page past the end is empty, and no agent has a tier yet.

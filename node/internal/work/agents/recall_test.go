@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 func TestPickVictim(t *testing.T) {

@@ -3,8 +3,8 @@ package agents
 import (
 	"slices"
 
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/sched"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/policy/rules"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // The audit log shows which agent got a task, but not the other candidates, because most leases never reach

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // saveLoop saves the local leases periodically and on shutdown.

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/sorting"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // stealCounts counts the steals that this node has committed as a shard leader since it started.

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/sched"
 )
 

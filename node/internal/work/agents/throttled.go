@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 // throttleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/registry/trust"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 )
 
 // The declared success rate is a prior that attempts outweigh. Lost leases reduce trust. A losing

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // witnessAfter is the delay before a lease is copied to the peers. Most short tasks finish sooner

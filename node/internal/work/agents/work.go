@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/address"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/server/liveness"
 	"github.com/quorate/quorate/node/internal/stream"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // work is an agent's work session on this node. The stream server or an embedding program drives

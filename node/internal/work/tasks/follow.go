@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 // Leases and progress exist only in the memory of a shard's leader, which sends no notifications

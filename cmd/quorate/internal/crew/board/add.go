@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"

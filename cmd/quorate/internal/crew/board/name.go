@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/node/api/repopath"
 	"github.com/quorate/quorate/node/api/text"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/server/catalog"
 )
 
 // inert lists the operations that neither create, requeue, lease nor complete a task.

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/nodetest"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // contenders is a cluster with the agents "here" and "there", and the roles of its nodes.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // An idle agent steals another's unstarted tasks, on the same node and across nodes. The audit log,

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
-	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 

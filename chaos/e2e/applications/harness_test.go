@@ -1,0 +1,278 @@
+package applications
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/chaos/proc"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+var binary = flag.String("quorate", "", "absolute path of the quorate binary; default a new build")
+
+// timeout limits each wait. It is long enough for a heavily loaded machine.
+const timeout = 4 * time.Minute
+
+// A cluster is secure and has three nodes.
+type cluster struct {
+	*proc.Cluster
+	admin     *client.Client
+	access    client.Config // of admin
+	authority string
+}
+
+func startCluster(t *testing.T, args ...string) (c cluster) {
+	path, err := *binary, error(nil)
+	if path == "" {
+		path, err = proc.Build(t.Context(), t.TempDir())
+		must(t, err)
+	}
+	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: path, Secure: true, Shards: 2, Args: args})
+	must(t, err)
+	t.Cleanup(c.Close)
+	c.access, err = c.Client(t.Context(), "operator", "admin")
+	must(t, err)
+	c.admin, err = client.New(c.access)
+	must(t, err)
+	t.Cleanup(func() { c.admin.Close() })
+	view, err := c.admin.Cluster(t.Context())
+	must(t, err)
+	c.authority = view.Authority
+	return c
+}
+
+// environment returns the variables of an application, with a new token for the fleet.
+func (c cluster) environment(t *testing.T, fleet string) []string {
+	token, err := c.admin.CreateToken(t.Context(), api.NewToken{Name: "app-" + fleet, Roles: []string{"agent", "submitter"}, FleetID: fleet})
+	must(t, err)
+	return []string{
+		"QUORATE_API=" + strings.Join(c.URLs(), ","), "QUORATE_TOKEN=" + token.Token, "QUORATE_TLS_CA=" + c.authority,
+		"HOME=" + t.TempDir(), "PYTHONPATH=" + absolute(t, "../../../node/client/python"), "PYTHONDONTWRITEBYTECODE=1",
+	}
+}
+
+// get returns the body of a successful response. It retries, as after a change of leader.
+func (c cluster) get(t *testing.T, path string) (body []byte) {
+	t.Helper()
+	transport := &http.Transport{TLSClientConfig: c.access.TLS.Clone()}
+	defer transport.CloseIdleConnections()
+	eventually(t, "GET "+path, func() bool {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, c.URLs()[0]+path, nil)
+		must(t, err)
+		request.Header.Set("Authorization", "Bearer "+c.access.Token)
+		response, err := transport.RoundTrip(request)
+		if err != nil {
+			return false
+		}
+		defer response.Body.Close()
+		body, err = io.ReadAll(response.Body)
+		return err == nil && response.StatusCode == http.StatusOK
+	})
+	return body
+}
+
+func (c cluster) submit(t *testing.T, spec api.TaskSpec) string {
+	t.Helper()
+	verdict, err := c.admin.Submit(t.Context(), spec)
+	must(t, err)
+	return verdict.TaskID
+}
+
+// result waits for a task, which must complete.
+func (c cluster) result(t *testing.T, id string) api.Task {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	for {
+		task, err := c.admin.Task(ctx, id, 10*time.Second)
+		if err != nil {
+			t.Fatalf("task %s has not finished: %v\n%s", id, err, c.get(t, "/v1/tasks/"+id+"/why"))
+		}
+		if task.CompletedAt != nil {
+			if task.State != "completed" {
+				t.Fatalf("task %s (%s:%s) is %s: %s", id, task.Action, task.Target, task.State, task.LastError)
+			}
+			return task
+		}
+	}
+}
+
+func (c cluster) tasks(t *testing.T, filter api.TaskFilter) (tasks []api.Task) {
+	t.Helper()
+	for {
+		page, err := c.admin.Tasks(t.Context(), filter)
+		must(t, err)
+		if tasks, filter.Cursor = append(tasks, page.Tasks...), page.NextCursor; filter.Cursor == "" {
+			return tasks
+		}
+	}
+}
+
+// A language turns the named programs of a directory into commands.
+type language func(t *testing.T, source string, names ...string) map[string][]string
+
+var languages = map[string]language{
+	"python": func(t *testing.T, source string, names ...string) map[string][]string {
+		python := findPython(t)
+		return commands(names, func(name string) []string { return []string{python, absolute(t, filepath.Join(source, name+".py"))} })
+	},
+	"typescript": buildTypeScript,
+	"go": func(t *testing.T, source string, names ...string) map[string][]string {
+		dir := t.TempDir()
+		argv := []string{"go", "build", "-o", dir}
+		for _, name := range names {
+			argv = append(argv, absolute(t, filepath.Join(source, name)))
+		}
+		run(t, ".", nil, argv...)
+		return commands(names, func(name string) []string { return []string{filepath.Join(dir, name)} })
+	},
+}
+
+func commands(names []string, command func(name string) []string) map[string][]string {
+	all := map[string][]string{}
+	for _, name := range names {
+		all[name] = command(name)
+	}
+	return all
+}
+
+func findPython(t *testing.T) string {
+	out, err := exec.Command("python3", "-c", "import sys, tomllib; print(sys.executable, end='')").Output()
+	if err != nil {
+		t.Skip("needs Python 3.11") // not part of the Go toolchain
+	}
+	return string(out)
+}
+
+// buildTypeScript compiles the SDK into a directory of its own, because other tests rebuild the checkout's copy.
+func buildTypeScript(t *testing.T, source string, names ...string) map[string][]string {
+	sdk, dir := absolute(t, "../../../node/client/typescript/quorate"), t.TempDir()
+	tsc, installed := filepath.Join(sdk, "node_modules/.bin/tsc"), filepath.Join(dir, "node_modules/quorate")
+	if _, err := os.Stat(tsc); err != nil {
+		t.Skip("needs npm ci in node/client/typescript/quorate") // Node.js is not part of the Go toolchain
+	}
+	copyFile := func(from, to string) {
+		b, err := os.ReadFile(from)
+		must(t, err)
+		must(t, os.WriteFile(to, b, 0o600))
+	}
+	run(t, sdk, nil, tsc, "--noCheck", "--outDir", filepath.Join(installed, "dist"))
+	copyFile(filepath.Join(sdk, "package.json"), filepath.Join(installed, "package.json"))
+	must(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte(`{"type":"module"}`), 0o600))
+	argv := []string{tsc, "--strict", "--skipLibCheck", "--module", "nodenext", "--typeRoots", filepath.Join(sdk, "node_modules/@types"), "--types", "node"}
+	files, err := filepath.Glob(filepath.Join(source, "*.ts"))
+	must(t, err)
+	for _, file := range files {
+		copyFile(file, filepath.Join(dir, filepath.Base(file)))
+		argv = append(argv, filepath.Base(file))
+	}
+	run(t, dir, nil, argv...)
+	return commands(names, func(name string) []string { return []string{"node", filepath.Join(dir, name+".js")} })
+}
+
+// A process is a running worker. Its output is logged if the test fails.
+type process struct {
+	cmd    *exec.Cmd
+	exited chan struct{}
+}
+
+func start(t *testing.T, argv, env []string) *process {
+	var output bytes.Buffer
+	p := &process{cmd: exec.Command(argv[0], argv[1:]...), exited: make(chan struct{})}
+	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = env, &output, &output
+	must(t, p.cmd.Start())
+	go func() {
+		_ = p.cmd.Wait() // every worker is killed
+		close(p.exited)
+	}()
+	t.Cleanup(func() {
+		p.kill()
+		if t.Failed() && output.Len() > 0 {
+			t.Logf("output of %q:\n%.4000s", argv, output.Bytes())
+		}
+	})
+	return p
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // fails if it has exited
+	<-p.exited
+}
+
+// run runs a command that must succeed. A nil environment is inherited.
+func run(t *testing.T, dir string, env []string, argv ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, env, time.Second
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%q: %v\n%s", argv, err, out)
+	}
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(timeout); !done(); {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+		time.Sleep(50 * time.Millisecond) // polls a state that has no notification
+	}
+}
+
+func receive[T any](t *testing.T, what string, c <-chan T) T {
+	t.Helper()
+	select {
+	case v := <-c:
+		return v
+	case <-time.After(timeout):
+		t.Fatalf("timed out waiting for %s", what)
+		panic("unreachable")
+	}
+}
+
+func decode[T any](t *testing.T, b []byte) (v T) {
+	t.Helper()
+	if err := json.Unmarshal(b, &v); err != nil {
+		t.Fatalf("%v: %.200s", err, b)
+	}
+	return v
+}
+
+func encode(v any) json.RawMessage {
+	b, _ := json.Marshal(v) // the tests pass only plain values
+	return b
+}
+
+func equal[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func with(env []string, more ...string) []string { return slices.Concat(env, more) }
+
+func absolute(t *testing.T, path string) string {
+	path, err := filepath.Abs(path)
+	must(t, err)
+	return path
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

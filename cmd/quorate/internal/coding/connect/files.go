@@ -1,0 +1,285 @@
+package connect
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+)
+
+// filePlan describes the planned change to one settings file.
+type filePlan struct {
+	coding.File
+	current []byte // current contents; nil if the file does not exist
+	planned []byte // planned contents
+	base    []byte // contents without Quorate's entries
+	problem error  // why the file cannot be changed
+}
+
+func planFile(home, project string, f coding.File, release string, x *logins.Agent) (p filePlan) {
+	p.File = f.For(release)
+	if p.problem = writable(home, project, f.Path); p.problem != nil {
+		return p
+	}
+	var err error
+	if p.current, err = os.ReadFile(f.Path); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if err == nil {
+		if ch := changeTo(x, f.Path); ch != nil && ch.SHA256 == digest(p.current) {
+			p.base, err = original(ch)
+		} else {
+			p.base, err = f.Drop(p.current)
+		}
+	}
+	if err == nil {
+		p.planned, err = p.Put(p.base)
+	}
+	p.problem = err
+	return p
+}
+
+func (p *filePlan) differs() bool { return !bytes.Equal(p.current, p.planned) }
+
+// writable returns an error if path goes through a symlink or belongs to another user. A symlink usually
+// points into a dotfiles repository, which must not be modified.
+func writable(home, project, path string) error {
+	top := home
+	if project != "" {
+		top = project
+	}
+	if !strings.HasPrefix(path, top+string(filepath.Separator)) {
+		top = filepath.Dir(path) // an environment variable moved the agent's directory
+	}
+	for at := path; len(at) > len(top); at = filepath.Dir(at) {
+		st, err := os.Lstat(at)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if st.Mode()&fs.ModeSymlink != 0 {
+			return fmt.Errorf("%s is a symlink", at)
+		}
+		if err := checkOwner(at, st); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// show prints the planned changes and reports whether there are any.
+func (p *agentPlan) show(out io.Writer) (changed bool) {
+	display.Say(out, "%s\n", p.Title)
+	for _, f := range p.files {
+		switch {
+		case f.problem != nil:
+			display.Say(out, "  %s cannot be updated: %v. Add this manually:\n", f.Path, f.problem)
+		case !f.differs():
+			display.Say(out, "  %s is up to date\n", f.Path)
+			continue
+		default:
+			changed = true
+			display.Say(out, "  %s\n", f.Path)
+		}
+		for _, l := range f.Lines() {
+			display.Say(out, "    + %s\n", l)
+		}
+	}
+	return changed
+}
+
+func digest(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}
+
+// changeTo returns the recorded change to path, or nil.
+func changeTo(x *logins.Agent, path string) *logins.Change {
+	if x == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(x.Changes, func(c logins.Change) bool { return c.Path == path }); i >= 0 {
+		return &x.Changes[i]
+	}
+	return nil
+}
+
+// original returns the file's original contents, or nil if it did not exist.
+func original(c *logins.Change) ([]byte, error) {
+	if c.Backup == "" {
+		return nil, nil
+	}
+	return os.ReadFile(c.Backup)
+}
+
+// write backs up the file and records the change before modifying it, then reads the file back to
+// verify it.
+func (p *filePlan) write(x *logins.Agent) error {
+	ch := logins.Change{Path: p.Path, SHA256: digest(p.planned)}
+	if p.base != nil {
+		var err error
+		if ch.Backup, err = logins.AgentFile(x.Program, "."+digest([]byte(p.Path))[:12]+".backup"); err != nil {
+			return err
+		}
+		if err := logins.ReplaceFile(ch.Backup, p.base, 0o600, 0o700); err != nil {
+			return err
+		}
+	}
+	for dir := filepath.Dir(p.Path); ; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(dir); err == nil {
+			break
+		}
+		ch.CreatedDirs = append(ch.CreatedDirs, dir)
+	}
+	if old := changeTo(x, p.Path); old != nil {
+		ch.CreatedDirs = old.CreatedDirs
+		*old = ch
+	} else {
+		x.Changes = append(x.Changes, ch)
+	}
+	if err := x.Save(); err != nil {
+		return err
+	}
+	if err := replace(p.Path, p.planned); err != nil {
+		return err
+	}
+	if b, err := os.ReadFile(p.Path); err != nil || !bytes.Equal(b, p.planned) {
+		return fmt.Errorf("%s does not contain the data just written: %w", p.Path, errors.Join(err, replace(p.Path, p.base)))
+	}
+	return nil
+}
+
+// replace writes a file atomically and keeps its permissions. A new file gets mode 0600.
+func replace(path string, b []byte) error {
+	mode := fs.FileMode(0o600)
+	if st, err := os.Stat(path); err == nil {
+		mode = st.Mode().Perm()
+	}
+	return logins.ReplaceFile(path, b, mode, 0o755)
+}
+
+// undo restores a file's original contents. If the file was edited since connect, undo removes only
+// Quorate's entries.
+func undo(c *logins.Change, a *coding.Agent, home string, dry bool) (result string, err error) {
+	current, err := os.ReadFile(c.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "already deleted", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	old, err := original(c)
+	if err != nil {
+		return "", err
+	}
+	result = "restored"
+	if digest(current) != c.SHA256 && !bytes.Equal(current, old) {
+		result = "edited since connect; removed only Quorate's entries"
+		if old, err = removeEntries(c, a, home, current); err != nil {
+			return "", fmt.Errorf("the file was edited since connect; remove the quorate entries manually, or restore %s: %w", c.Backup, err)
+		}
+	}
+	if dry {
+		return result, nil
+	}
+	if err := writable(home, "", c.Path); err != nil {
+		return "", err
+	}
+	if old == nil {
+		err = os.Remove(c.Path)
+		for _, dir := range c.CreatedDirs {
+			_ = os.Remove(dir) // fails if the directory is not empty
+		}
+	} else {
+		err = replace(c.Path, old)
+	}
+	if err == nil && c.Backup != "" {
+		err = os.Remove(c.Backup)
+	}
+	return result, err
+}
+
+// removeEntries returns current with Quorate's entries removed.
+func removeEntries(c *logins.Change, a *coding.Agent, home string, current []byte) ([]byte, error) {
+	for _, root := range []string{"", c.Path} {
+		for _, f := range a.Files(home, root, "quorate", coding.Models{Local: "any"}) {
+			if f.Path == c.Path || root != "" && strings.HasSuffix(c.Path, strings.TrimPrefix(f.Path, root)) {
+				return f.Drop(current)
+			}
+		}
+	}
+	return nil, errors.New("not a settings file of " + a.Title)
+}
+
+// showSharing prints whether the agent will share prompts, and reports whether the setting changes.
+func (p *agentPlan) showSharing(out io.Writer) (changed bool) {
+	if p.privatePrompts {
+		display.Say(out, "  Prompts, answers and diffs are not shared.\n")
+	} else {
+		display.Say(out, "  Prompts are shared: the cluster, other agents and their model providers see a session's whole prompts\n"+
+			"  (up to %d KiB), its last answer, its transcript's path and the diff of its working tree (up to %d KiB), once it edits a file.\n"+
+			"  Recognizable secrets are redacted, and files such as .env are left out. --no-share-prompts turns all of this off.\n",
+			hook.MaxRequestBytes>>10, hook.MaxDiffBytes>>10)
+	}
+	return p.login != nil && p.login.PrivatePrompts != p.privatePrompts
+}
+
+// gitHookLines matches the block that Quorate adds to the pre-commit hook, including older releases'
+// version.
+var gitHookLines = regexp.MustCompile(`(?s)# quorate: (check for reserved files|files that somebody else has reserved)\n.*?# quorate: end\n`)
+
+// gitHook is the format string of the pre-commit block. Its argument is the program to run.
+const gitHook = `# quorate: check for reserved files
+if command -v %[1]s >/dev/null; then %[1]s hook commit || exit 1; fi
+# quorate: end
+`
+
+// InstallGitHook adds the reservation check to the top of the current repository's pre-commit hook, or removes
+// it.
+func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
+	path, err := worktree.Git(ctx, "", "rev-parse", "--path-format=absolute", "--git-path", "hooks/pre-commit")
+	if err != nil {
+		return UsageError{err}
+	}
+	current, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	text := gitHookLines.ReplaceAllString(string(current), "")
+	const shell = "#!/bin/sh\n"
+	if remove {
+		if strings.TrimSpace(text) == strings.TrimSpace(shell) || text == "" {
+			if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			return nil
+		}
+		return replace(path, []byte(text))
+	}
+	first, rest, _ := strings.Cut(cmp.Or(text, shell), "\n")
+	if !strings.HasPrefix(first, "#!") || !strings.HasSuffix(first, "sh") {
+		return fmt.Errorf("%s is not a shell script; edit it to run `quorate hook commit` and fail if that command fails", path)
+	}
+	if err := logins.ReplaceFile(path, []byte(first+"\n"+fmt.Sprintf(gitHook, program())+rest), 0o755, 0o755); err != nil {
+		return err
+	}
+	return display.Say(out, "installed %s: it reports files reserved by others before each commit\nbypass it with `git commit --no-verify`, or uninstall it with --remove\n", path)
+}

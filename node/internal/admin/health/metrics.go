@@ -1,0 +1,139 @@
+package health
+
+import (
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/meter"
+)
+
+// Metrics serves the node's metrics in the Prometheus text format.
+func (n *Health) Metrics() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		promhttp.HandlerFor(meter.Visible(n.Counters.Registry, api.CallerOf(r.Context())), promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	})
+}
+
+// gauges is a Prometheus collector that reads the node's state at scrape time.
+type gauges struct{ n *Health }
+
+type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
+
+var (
+	descLeader   = prometheus.NewDesc("quorate_l5_shard_leader", "1 if this node leads the shard.", []string{"shard"}, nil)
+	descTerm     = prometheus.NewDesc("quorate_l5_shard_term", "Raft term.", []string{"shard"}, nil)
+	descCommit   = prometheus.NewDesc("quorate_l5_shard_commit_index", "Highest log index known to be committed.", []string{"shard"}, nil)
+	descApplied  = prometheus.NewDesc("quorate_l5_shard_applied_index", "Highest log index applied on this node.", []string{"shard"}, nil)
+	descJournal  = prometheus.NewDesc("quorate_l7_audit_journal_bytes", "Size of the audit journal.", []string{"shard"}, nil)
+	descTree     = prometheus.NewDesc("quorate_l7_audit_tree_bytes", "Size of the audit record hashes and of their index.", []string{"shard", "kind"}, nil)
+	descRecords  = prometheus.NewDesc("quorate_l7_audit_records", "Records in the audit chain.", []string{"shard"}, nil)
+	descTasks    = prometheus.NewDesc("quorate_l5_tasks", "Tasks in the shards that this node leads, by state.", []string{"state"}, nil)
+	descAgreed   = prometheus.NewDesc("quorate_l5_shard_agreed_index", "Last log index at which a majority of replicas had matching state digests.", []string{"shard"}, nil)
+	descDiffer   = prometheus.NewDesc("quorate_l5_shard_replicas_differing", "Replicas whose state digest differs from this node's.", []string{"shard"}, nil)
+	descEqual    = prometheus.NewDesc("quorate_l5_shard_digests_equal_total", "State digests from other replicas that matched this node's.", []string{"shard"}, nil)
+	descFree     = prometheus.NewDesc("quorate_l5_disk_free_bytes", "Free space on the data directory's disk; -1 if unknown.", nil, nil)
+	descUsed     = prometheus.NewDesc("quorate_l5_disk_used_bytes", "Disk usage by component: log, state, journal, hashes, index, archive, other.", []string{"part"}, nil)
+	descReserve  = prometheus.NewDesc("quorate_l5_disk_reserve_bytes", "Free disk space below which new tasks are rejected.", nil, nil)
+	descLow      = prometheus.NewDesc("quorate_l5_disk_low", "1 while new tasks are rejected for lack of disk space.", nil, nil)
+	descRefused  = prometheus.NewDesc("quorate_l5_disk_full_refused_total", "Submissions rejected for lack of disk space.", nil, nil)
+	descStalled  = prometheus.NewDesc("quorate_l5_disk_stalled", "1 while log writes are stalled, and for ten seconds afterwards.", nil, nil)
+	descStalls   = prometheus.NewDesc("quorate_l5_disk_stalls_total", "Number of times that log writes stalled.", nil, nil)
+	descPending  = prometheus.NewDesc("quorate_l5_log_write_pending_seconds", "Age of the log write in progress.", nil, nil)
+	descStuck    = prometheus.NewDesc("quorate_l7_rollbacks_unsettled", "Unresolved failed rollbacks in the shards that this node leads.", nil, nil)
+	descSteals   = prometheus.NewDesc("quorate_l5_steals_total", "Tasks stolen by idle agents in the shards that this node leads, by the nodes of the previous and the new agent.", []string{"from", "to"}, nil)
+	descOthers   = prometheus.NewDesc("quorate_l2_peers", "Number of other nodes in the cluster.", nil, nil)
+	descPeers    = prometheus.NewDesc("quorate_l2_peers_connected", "Number of connected peers.", nil, nil)
+	descClock    = prometheus.NewDesc("quorate_l5_clock_ahead_seconds", "How far ledger time, which follows the majority of clocks, is ahead of this node's clock; 0 if they agree.", nil, nil)
+	descMemory   = prometheus.NewDesc("quorate_l5_live_tasks_bytes", "Approximate memory used by live tasks.", nil, nil)
+	descFull     = prometheus.NewDesc("quorate_l5_memory_full", "1 while the shards that this node leads reject new tasks for lack of memory.", nil, nil)
+	descSessions = prometheus.NewDesc("quorate_l3_agent_sessions", "Agents connected to this node.", nil, nil)
+
+	descLaneHits   = prometheus.NewDesc("quorate_sched_lane_hits_total", "L5: tasks that their preferred agent took from its lane, in the shards that this node leads.", nil, nil)
+	descLaneSteals = prometheus.NewDesc("quorate_sched_lane_steals_total", "L5: tasks that another agent stole from their preferred agent's lane, in the shards that this node leads.", nil, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (g gauges) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(g, ch) }
+
+// Collect implements prometheus.Collector.
+func (g gauges) Collect(ch chan<- prometheus.Metric) {
+	var gauge gaugeFunc = func(d *prometheus.Desc, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	n := g.n
+	var states stateCounts
+	leads := false
+	queue := map[string]*lease.TableCounts{}
+	stuck := 0
+	for _, s := range n.Store.Status() {
+		shard := ShardName(s.Shard)
+		led := 0.0
+		if s.Leader == n.ID.RaftID {
+			led = 1
+			if m := n.TaskShard(s.Shard); m != nil {
+				leads = true
+				m.View(func(t *ledger.Tasks) {
+					states.add(t)
+					stuck += len(t.Stuck())
+				})
+				n.LeaseTable(s.Shard).Counts(queue)
+			}
+		}
+		gauge(descLeader, led, shard)
+		gauge(descTerm, float64(s.Term), shard)
+		gauge(descCommit, float64(s.Commit), shard)
+		gauge(descApplied, float64(s.Applied), shard)
+		gauge(descJournal, float64(s.JournalBytes-s.JournalStart), shard)
+		gauge(descAgreed, float64(s.AgreedIndex), shard)
+		gauge(descDiffer, float64(len(s.Differ)), shard)
+		ch <- prometheus.MustNewConstMetric(descEqual, prometheus.CounterValue, float64(s.DigestsEqual), shard)
+		hashes, index := n.audit.MerkleLogs.Bytes(s.Shard)
+		gauge(descTree, float64(hashes), shard, "hashes")
+		gauge(descTree, float64(index), shard, "index")
+		gauge(descRecords, float64(n.audit.Head(s.Shard).Seq), shard)
+	}
+	states.overlay(queue)
+	for s := 1; leads && s < len(states); s++ { // export zero counts too, so that alerts clear
+		gauge(descTasks, float64(states[s]), ledger.State(s).String())
+	}
+	g.waits(gauge, queue)
+	g.disk(ch)
+	up := 0
+	for _, v := range n.Others() {
+		if n.Peers.Up(v.RaftID) {
+			up++
+		}
+	}
+	steals := n.agents.Counts.List()
+	ch <- prometheus.MustNewConstMetric(descLaneHits, prometheus.CounterValue, float64(steals.LaneHits))
+	ch <- prometheus.MustNewConstMetric(descLaneSteals, prometheus.CounterValue, float64(steals.LaneSteals))
+	for _, s := range steals.Nodes {
+		ch <- prometheus.MustNewConstMetric(descSteals, prometheus.CounterValue, float64(s.Tasks), s.From, s.To)
+	}
+	gauge(descStuck, float64(stuck))
+	gauge(descOthers, float64(len(n.Others())))
+	gauge(descPeers, float64(up))
+	gauge(descClock, n.Cfg.Clock.Skew().Seconds())
+	gauge(descMemory, float64(n.LiveBytes()))
+	gauge(descFull, map[bool]float64{true: 1}[n.MemoryFull()])
+	gauge(descSessions, float64(n.agents.Sessions.Count()))
+}
+
+func (g gauges) disk(ch chan<- prometheus.Metric) {
+	h := g.n.Store.DiskHealth()
+	truth := map[bool]float64{true: 1}
+	for d, v := range map[*prometheus.Desc]float64{descFree: float64(h.FreeBytes), descReserve: float64(h.ReserveBytes), descLow: truth[h.Low], descStalled: truth[h.Stalled], descPending: h.Pending.Seconds()} {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v)
+	}
+	p := g.n.diskParts()
+	for part, v := range map[string]int64{"log": p.Log, "state": p.State, "journal": p.Journal, "hashes": p.Hashes, "index": p.Index, "archive": p.Archive, "other": p.Other} {
+		ch <- prometheus.MustNewConstMetric(descUsed, prometheus.GaugeValue, float64(v), part)
+	}
+	for d, v := range map[*prometheus.Desc]uint64{descRefused: h.Refused, descStalls: h.Stalls} {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
+	}
+}

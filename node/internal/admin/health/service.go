@@ -1,0 +1,54 @@
+package health
+
+import (
+	"context"
+	"sync"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/steps"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Health reports the state of this node, the cluster and individual tasks.
+type Health struct {
+	Steps *steps.Service // set before the node starts
+	*route.Router
+	audit    *audit.Audit
+	tasks    *tasks.Tasks
+	agents   *agents.Agents
+	members  *members.Members
+	handoffs *handoff.Handoffs
+	named    capabilityLabels // capability labels in metrics
+	ledger   ledgerCheckCache
+	fleets   *fleet.Service
+	censuses sync.Map // shard → *census
+
+	// These fields are set before the node starts.
+	Checkers    []Checker
+	Certificate *pki.Server // nil unless the API has certificate files
+	WhyLimited  func(context.Context, *api.Task) (summary string, details []string)
+}
+
+// Checker is a service that adds its own checks to the health report.
+type Checker interface {
+	Check(context.Context, route.AddCheck)
+}
+
+// New returns a Health that reads from the given services.
+func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
+	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
+	n.registerRPCs()
+	return n
+}
+
+// RegisterMetrics registers the metrics collector. Call it after the store is open.
+func (n *Health) RegisterMetrics() {
+	n.Counters.Registry.MustRegister(gauges{n}, CertificateGauge(n.Certificate))
+}

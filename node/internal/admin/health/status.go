@@ -1,0 +1,324 @@
+package health
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"sort"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+)
+
+// ShardName formats a shard number for responses and metric labels.
+func ShardName(s uint32) string { return strconv.FormatUint(uint64(s), 10) }
+
+// stats is one node's contribution to the cluster status.
+type stats struct {
+	NodeID   string                `json:"node_id"`
+	Version  string                `json:"version"`
+	Sessions int                   `json:"sessions"`
+	Led      []api.ShardStatus     `json:"led"`
+	Tasks    map[string]int        `json:"tasks"`
+	Queue    map[string]queueStats `json:"queue"`
+	Disk     api.DiskStatus        `json:"disk"`
+	Steals   api.Steals            `json:"steals"`
+
+	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
+}
+
+// queueStats is sent between nodes as JSON without tags, so its field names must not change.
+type queueStats struct {
+	Queued, Leased, Delayed int
+	Oldest                  int64
+}
+
+// stateCounts holds task counts by state.
+type stateCounts [ledger.NumStates]uint64
+
+// add adds the counts of one shard's ledger.
+func (c *stateCounts) add(t *ledger.Tasks) {
+	for state, k := range t.Counts() {
+		c[state] += k
+	}
+}
+
+// overlay recounts tasks that have an in-memory lease as assigned or running instead of ready, as the task
+// API does. The lease counts may be out of date, so overlay never subtracts more tasks than are ready.
+func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
+	move := func(to ledger.State, tasks int) {
+		k := min(uint64(tasks), c[ledger.StateReady])
+		c[ledger.StateReady] -= k
+		c[to] += k
+	}
+	for _, q := range leases {
+		move(ledger.StateRunning, q.Running)
+		move(ledger.StateAssigned, q.Assigned)
+	}
+}
+
+// nodeStats returns the part of this node's stats that is not about tasks or agents.
+func (n *Health) nodeStats() stats {
+	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
+	s.CertificateExpiresAt = n.Certificate.Expiry()
+	for _, st := range n.Store.Status() {
+		if st.Leader == n.ID.RaftID {
+			s.Led = append(s.Led, n.ShardStatus(st.Shard))
+		}
+	}
+	return s
+}
+
+// setTasks sets the task counts and the queues from the counts of ledgers and lease tables.
+func (s *stats) setTasks(states *stateCounts, leases map[string]*lease.TableCounts) {
+	states.overlay(leases)
+	for state, k := range states {
+		if k > 0 {
+			s.Tasks[ledger.State(state).String()] = int(k)
+		}
+	}
+	for c, q := range leases {
+		declared := q.Queued - q.Offered // these actions wait for their own agent to declare them again, and need no worker
+		s.Queue[c] = queueStats{Queued: q.Offered, Leased: q.Leased, Delayed: q.Delayed + declared}
+	}
+}
+
+func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
+	s := n.nodeStats()
+	s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Counts.List()
+	var states stateCounts
+	counts := map[string]*lease.TableCounts{}
+	for _, st := range s.Led {
+		if m := n.TaskShard(st.Shard); m != nil {
+			m.View(states.add)
+			n.LeaseTable(st.Shard).Counts(counts)
+		}
+	}
+	s.setTasks(&states, counts)
+	for _, d := range n.Sched.Depths() {
+		capability := agents.CapabilityOf(d.Capability)
+		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
+			q.Oldest = d.OldestMillis
+			s.Queue[capability] = q
+		}
+	}
+	return s, nil
+}
+
+// ShardStatus returns this node's view of a shard.
+func (n *Health) ShardStatus(shard uint32) api.ShardStatus {
+	out := api.ShardStatus{Shard: shard, Kind: "tasks", Voters: []string{}, Placed: []string{}}
+	if shard == spec.ControlShard {
+		out.Kind = "control"
+	}
+	for _, st := range n.Store.Status() {
+		if st.Shard != shard {
+			continue
+		}
+		h := n.audit.Head(shard)
+		out.Leader, out.Term, out.Commit, out.Applied = n.NodeName(st.Leader), st.Term, st.Commit, st.Applied
+		out.Checkpoint, out.JournalBytes = st.CheckpointIndex, st.JournalBytes-st.JournalStart
+		if st.LastIndex >= st.FirstIndex {
+			out.LogEntries = st.LastIndex - st.FirstIndex + 1
+		}
+		out.AgreedIndex = st.AgreedIndex
+		for _, id := range st.Differ {
+			out.Diverged = append(out.Diverged, n.NodeName(id))
+		}
+		for _, id := range n.members.Laggards.Stuck(shard, n.Cfg.Now()) {
+			out.Stuck = append(out.Stuck, n.NodeName(id))
+		}
+		out.LedgerSize, out.LedgerHead = h.Seq, hex.EncodeToString(h.Hash[:])
+		for _, v := range st.Learners {
+			out.Learners = append(out.Learners, n.NodeName(v))
+		}
+		for _, v := range st.Voters {
+			out.Voters = append(out.Voters, n.NodeName(v))
+			if st.Leader == n.ID.RaftID && v != n.ID.RaftID && (!n.Peers.Up(v) || !members.CaughtUp(&st, v)) {
+				out.Lagging = append(out.Lagging, n.NodeName(v))
+			}
+		}
+	}
+	n.placeStatus(&out)
+	return out
+}
+
+// placeStatus adds a shard's intended placement, and whether its replicas are still moving.
+func (n *Health) placeStatus(out *api.ShardStatus) {
+	p, ok := n.Placement(out.Shard)
+	if !ok {
+		return
+	}
+	out.Epoch = p.Epoch
+	for _, v := range p.Voters {
+		out.Placed = append(out.Placed, n.NodeName(v))
+	}
+	want, have := slices.Sorted(slices.Values(out.Placed)), slices.Sorted(slices.Values(out.Voters))
+	out.Moving = !slices.Equal(want, have)
+}
+
+// gather collects stats from every node, including this one.
+func (n *Health) gather(ctx context.Context, of scope) (map[uint64]stats, error) {
+	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
+	defer cancel()
+	all := map[uint64]stats{}
+	var mu sync.Mutex
+	var wg contain.Group
+	for _, v := range n.Others() {
+		wg.Go(func() {
+			s, err := n.statsOf(ctx, v.RaftID, of)
+			if err != nil {
+				return // shown as unreachable
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all[v.RaftID] = s
+		})
+	}
+	own, err := n.statsOf(ctx, n.ID.RaftID, of)
+	wg.Wait()
+	all[n.ID.RaftID] = own
+	return all, err
+}
+
+// Cluster returns the cluster's status, merged from all nodes' stats. It counts only the tasks and
+// agents that the caller may access.
+func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
+	caller := api.CallerOf(ctx)
+	of := scope{caller.Fleet, caller.Hidden()}
+	all, err := n.gather(ctx, of)
+	if err != nil {
+		return api.Cluster{}, err
+	}
+	c := api.Cluster{Cluster: n.ID.Cluster, ClusterID: hex.EncodeToString(n.ID.ClusterID[:]), NodeID: n.ID.NodeID, Phase: "member",
+		Version: n.Cfg.Version, Nodes: []api.NodeStatus{}, Shards: []api.ShardStatus{}, Queue: []api.QueueStatus{}, Tasks: map[string]int{}, Agents: map[string]int{}}
+	led := map[uint32]api.ShardStatus{}
+	queue := map[string]queueStats{}
+	for _, s := range all {
+		c.Steals = agents.AddSteals(c.Steals, s.Steals)
+		for _, sh := range s.Led {
+			if old, ok := led[sh.Shard]; !ok || old.Term < sh.Term {
+				led[sh.Shard] = sh
+			}
+		}
+		for st, k := range s.Tasks {
+			c.Tasks[st] += k
+		}
+		for name, q := range s.Queue {
+			sum := queue[name]
+			sum.Queued, sum.Leased, sum.Delayed = sum.Queued+q.Queued, sum.Leased+q.Leased, sum.Delayed+q.Delayed
+			if q.Oldest > 0 && (sum.Oldest == 0 || q.Oldest < sum.Oldest) {
+				sum.Oldest = q.Oldest
+			}
+			queue[name] = sum
+		}
+	}
+	for shard := range n.Shards {
+		s, ok := led[shard]
+		if !ok {
+			s = n.ShardStatus(shard)
+		}
+		c.Shards = append(c.Shards, s)
+	}
+	n.clusterNodes(&c, all)
+	factor, _ := n.members.Replication()
+	c.Replication = replicationOf(&c, factor)
+	n.clusterQueue(&c, queue, of.caller())
+	return c, nil
+}
+
+func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
+	known, roles := map[uint64]ledger.Node{}, map[uint64]string{}
+	n.Control.View(func(ctl *ledger.Control) {
+		for _, m := range ctl.Members() {
+			roles[m.RaftID] = m.State.String()
+		}
+		for _, x := range ctl.Nodes() {
+			known[x.RaftID] = x
+		}
+	})
+	for _, v := range n.Members() {
+		x := known[v.RaftID]
+		s, alive := all[v.RaftID]
+		ns := api.NodeStatus{NodeID: v.NodeID, RaftID: fmt.Sprintf("%016x", v.RaftID), APIAddr: x.APIAddr, PeerAddr: x.PeerAddr,
+			GossipAddr: x.GossipAddr, State: "unreachable", Role: "member", Version: x.Version}
+		if role := roles[v.RaftID]; role != "" {
+			ns.Role = role
+		}
+		if alive {
+			ns.Disk, ns.CertificateExpiresAt = &s.Disk, s.CertificateExpiresAt
+			ns.State, ns.Leads, ns.Agents, ns.Version = "alive", len(s.Led), s.Sessions, s.Version
+		}
+		c.Nodes = append(c.Nodes, ns)
+	}
+}
+
+func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, caller *api.Caller) {
+	now := n.LedgerMillis()
+	var all []ledger.Agent
+	n.Control.View(func(ctl *ledger.Control) { all = ctl.Agents() })
+	confined := caller.Confined()
+	all = slices.DeleteFunc(all, func(a ledger.Agent) bool { // keeps the agents that can work for the caller
+		if !confined {
+			c.Agents[a.State.String()]++
+			return false
+		}
+		home := n.fleets.HomeOf(&a)
+		if home.VisibleTo(caller) {
+			c.Agents[a.State.String()]++
+		}
+		if caller.Fleet == "" {
+			return !home.VisibleTo(caller)
+		}
+		return !n.fleets.Serves(home.Pool(), caller.Fleet)
+	})
+	for name, q := range queue {
+		s := api.QueueStatus{Capability: name, Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
+		if q.Oldest > 0 && now > q.Oldest {
+			s.OldestSeconds = float64(now-q.Oldest) / 1000
+		}
+		action, target, _ := api.SplitCapability(name)
+		for i := range all {
+			if all[i].State == ledger.AgentHealthy && agents.CanDo(all[i].Capabilities, action, target) {
+				s.Workers++
+			}
+		}
+		c.Queue = append(c.Queue, s)
+	}
+	sort.Slice(c.Queue, func(i, j int) bool { return c.Queue[i].Capability < c.Queue[j].Capability })
+}
+
+// Ready returns nil if this node can serve requests: it knows a leader for every shard and, in a
+// new cluster, all shards have the newest format.
+func (n *Health) Ready() error {
+	if n.Draining.Load() {
+		return problem.Draining()
+	}
+	for shard := range n.Shards {
+		if id, _ := n.Leaders.Of(shard); id == 0 {
+			return n.NoLeader(shard)
+		}
+	}
+	if n.Bootstrapping() {
+		return problem.NotFormed("the shards are being upgraded to this release's format")
+	}
+	return nil
+}
+
+// registerRPCs registers the package's peer RPC handlers.
+func (n *Health) registerRPCs() {
+	route.Handle(n.Router, route.MethodStats, n.statsHere)
+	route.Handle(n.Router, route.MethodFleetStats, n.fleetStatsHere)
+	route.Handle(n.Router, route.MethodWhy, n.whyHere)
+}

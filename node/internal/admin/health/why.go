@@ -1,0 +1,349 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/sched"
+)
+
+// Why explains a task's state and why it is waiting.
+func (n *Health) Why(ctx context.Context, id string) (api.Why, error) {
+	tid, err := n.TaskID(id)
+	if err != nil {
+		return api.Why{}, err
+	}
+	return route.QueryLeader(ctx, n.Router, tid.Shard(), route.MethodWhy, tid, n.whyHere)
+}
+
+func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error) {
+	t, err := n.tasks.TaskHere(ctx, id)
+	if err != nil {
+		return api.Why{}, err
+	}
+	w := api.Why{TaskID: t.TaskID, State: t.State, Controls: n.tasks.Controls(ctx, id)}
+	switch t.State {
+	case "submitted":
+		if t.Suspended {
+			err = n.whySuspended(ctx, &w, id)
+			return w, err
+		}
+		if t.WaitsForLimit {
+			w.Summary, w.Details = n.WhyLimited(ctx, &t)
+			break
+		}
+		if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {
+			n.whyChecked(ctx, &w, &t)
+			break
+		}
+		if len(t.WaitsFor) > 0 {
+			w.Summary, w.Details = "waits for "+countOf(len(t.WaitsFor))+" to complete", t.WaitsFor
+			break
+		}
+		w.Summary = "waits until " + t.NotBefore.Format(time.RFC3339)
+		if t.Attempts > 0 {
+			w.Summary += fmt.Sprintf(" (backoff after attempt %d: %s)", t.Attempts, t.LastError)
+		} else if t.AgentID != "" && t.LastError != "" {
+			w.Summary += fmt.Sprintf(" (deferred by %s: %s)", t.AgentID, t.LastError)
+		}
+	case "awaiting_approval":
+		w.Summary = fmt.Sprintf("waits for approval: %d of %d", len(t.ApprovedBy), t.ApproversNeeded)
+		if t.Rule != "" {
+			w.Summary += fmt.Sprintf(", required by rule %s (%s)", t.Rule, t.RulePack)
+		}
+		w.Details = append(w.Details, "quorate task approve "+t.TaskID)
+		for _, a := range t.ApprovedBy {
+			w.Details = append(w.Details, "approved by "+a.By)
+		}
+	case "unknown":
+		n.whyUnknown(ctx, &w, &t, id)
+	case "rolling_back":
+		w.Summary = "is being rolled back by " + t.RollbackTaskID
+		if t.Role == "saga" {
+			w.Summary = fmt.Sprintf("is rolling back its session: %d of %d steps", t.StepsDone, len(t.Steps))
+		}
+	case "ready":
+		if t.SelfLeased {
+			w.Summary = "waits for its agent to declare it again"
+			break
+		}
+		w.Summary, w.Details = n.whyWaiting(ctx, t.FleetID, t.Action+":"+t.Target, id, t.ApprovedBy)
+		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
+		n.whyDistrusted(ctx, &w, &t)
+		n.whyInLane(&w, id)
+	case "assigned", "running":
+		n.whyAssigned(&w, &t, id)
+	default:
+		w.Summary = "ended: " + t.State
+		if t.LastError != "" {
+			w.Summary += ": " + t.LastError
+		}
+		if t.State == "failed" && t.StepCount > 0 {
+			w.Details = append(w.Details, "every attempt reuses the saved steps; quorate task retry "+t.TaskID+" --from-step NAME computes them again")
+		}
+	}
+	return w, nil
+}
+
+// whyChecked explains a task whose result awaits a quality check.
+func (n *Health) whyChecked(ctx context.Context, w *api.Why, t *api.Task) {
+	w.Summary = fmt.Sprintf("the result of %s waits for its check, %s", t.AgentID, t.CheckTaskID)
+	n.whyUnchecked(ctx, w, t)
+}
+
+// whyUnchecked adds a detail if the check task ended without a verdict.
+func (n *Health) whyUnchecked(ctx context.Context, w *api.Why, t *api.Task) {
+	if t.CheckTaskID == "" {
+		return
+	}
+	check, err := n.tasks.Task(ctx, t.CheckTaskID, 0) // on error, omit the detail
+	if err == nil && slices.Contains([]string{"cancelled", "failed", "timed_out"}, check.State) {
+		w.Details = append(w.Details, "the check is "+check.State+"; quorate task retry "+t.CheckTaskID+" runs it again")
+	}
+	if err == nil && check.State != "completed" && check.LastError != "" {
+		w.Details = append(w.Details, fmt.Sprintf("attempt %d of the check: %s", check.Attempts, check.LastError))
+	}
+}
+
+// whyUnjudged explains a task whose effect happened, but whose result has not passed its quality
+// gate.
+func (n *Health) whyUnjudged(ctx context.Context, w *api.Why, t *api.Task) {
+	if t.LastError == "" {
+		n.whyChecked(ctx, w, t)
+	} else {
+		w.Summary = fmt.Sprintf("%s performed it, but the result failed the quality gate: %s", t.AgentID, t.LastError)
+		n.whyUnchecked(ctx, w, t)
+	}
+	w.Details = append(w.Details, "its agent may report a better result; or run: quorate task resolve "+t.TaskID)
+}
+
+// whyAssigned explains why a task's holder was chosen, using the scores saved at assignment.
+func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
+	w.Summary = "given to " + t.AgentID
+	var c *lease.Choice
+	if d := n.LeaseTable(id.Shard()); d != nil {
+		c = d.ChoiceOf(id)
+	}
+	var stolen string
+	var given, term uint64 // raft terms of the lease and of this node's lease table
+	if d := n.LeaseTable(id.Shard()); d != nil {
+		l, _, _ := d.Overlay(id)
+		stolen, given, term = l.ExplainSteal(), l.Epoch>>lease.EpochTermShift, d.LeaderTerm()
+	}
+	here := term != 0 && given == term
+	if c == nil && !t.SelfLeased && here {
+		// The agent registered too recently to have been rated at assignment.
+		n.agents.Ranker.Refresh()
+		if c = n.agents.Ranker.Choose(n.agents.Scoped(t.FleetID, t.Action+":"+t.Target), t.AgentID); c == nil {
+			w.Details = append(w.Details, "the agent had just registered and is not rated yet")
+		} else {
+			w.Details = append(w.Details, "the agent had just registered and was rated after the assignment")
+		}
+	}
+	if c != nil {
+		w.Summary = c.Explain(t.AgentID, n.ID.NodeID)
+		w.Details = append(w.Details, c.Evidence(t.AgentID)...)
+	} else if !t.SelfLeased && stolen == "" && !here {
+		w.Details = append(w.Details, "it was assigned before this node led its shard, so the ranking is no longer available")
+	}
+	if stolen != "" {
+		w.Details = append(w.Details, w.Summary)
+		w.Summary = stolen
+	} else if d := n.LeaseTable(id.Shard()); d != nil {
+		p, _ := d.TaskPreference(id)
+		w.Summary = cmp.Or(p.ExplainLease(t.AgentID), w.Summary)
+	}
+	if t.LeaseExpires != nil {
+		w.Details = append(w.Details, fmt.Sprintf("epoch %d, lease until %s", t.Epoch, t.LeaseExpires.Format(time.RFC3339)))
+	}
+}
+
+// whyInLane explains a ready task that waits for its preferred agent.
+func (n *Health) whyInLane(w *api.Why, id ledger.TaskID) {
+	d := n.LeaseTable(id.Shard())
+	if d == nil {
+		return
+	}
+	p, _ := d.TaskPreference(id)
+	if text, reserved := p.ExplainWait(n.LedgerMillis()); text != "" {
+		if !reserved {
+			w.Details = append(w.Details, w.Summary)
+		}
+		w.Summary = text
+	}
+}
+
+// whyWaiting explains why a ready task is not assigned.
+func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
+	approved := func(a *ledger.Agent) bool {
+		return slices.ContainsFunc(approvers, func(c api.Consent) bool { return ledger.SameActor(c.By, a.ID) })
+	}
+	var could []ledger.Agent
+	well := 0
+	for _, a := range n.agents.Serving(fleet) {
+		if able(a.Capabilities, capability) {
+			if could = append(could, a); a.State == ledger.AgentHealthy && !approved(&a) {
+				well++
+			}
+		}
+	}
+	var details []string
+	full := 0
+	for i := range could {
+		switch a := &could[i]; {
+		case len(details) == maxWhyDetails:
+		case approved(a):
+			details = append(details, fmt.Sprintf("%s could, but approved it: an approver cannot perform the task", a.ID))
+		case a.State != ledger.AgentHealthy:
+			details = append(details, fmt.Sprintf("%s could, but is %s: %s", a.ID, a.State, a.Reason))
+		default:
+			if limit := n.atLimit(ctx, a, capability); limit != "" {
+				full++
+				details = append(details, fmt.Sprintf("%s could, but %s", a.ID, limit))
+			}
+		}
+	}
+	if well == 0 {
+		if n.agents.IsClosed(fleet) {
+			details = append(details, "fleet "+fleet+" is closed, so only its own agents and those of its pools receive its tasks")
+		}
+		return fmt.Sprintf("waits: no worker can do %s%s", capability, states(could)), details
+	}
+	workers := fmt.Sprintf("%d healthy workers", well)
+	if well == 1 {
+		workers = "1 healthy worker"
+	}
+	if full == well {
+		workers += " at the concurrency limit"
+	}
+	var q lease.QueueAhead
+	if d := n.LeaseTable(id.Shard()); d != nil {
+		q = d.Ahead(id, n.LedgerMillis())
+	}
+	if q.OtherFleets > 0 {
+		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability in this shard: workers are shared among fleets by weight, regardless of priority", q.OtherFleets))
+	}
+	switch {
+	case q.Leasing:
+		return "waits: its lease is being committed to the log", details
+	case q.ShelvedTill > 0:
+		return fmt.Sprintf("waits until %s, when it is offered again: the last lease request was refused, or its class had no queue",
+			spec.TimeOf(q.ShelvedTill).Format(time.RFC3339)), details
+	case q.Count > 0:
+		return fmt.Sprintf("waits: behind %d in its queue, for %s", q.Count, workers), details
+	}
+	return fmt.Sprintf("waits: next in its queue, for %s", workers), details
+}
+
+// atLimit describes the manifest limit that prevents an agent from taking another task with this
+// capability, or returns "". It counts the agent's leases on all nodes.
+func (n *Health) atLimit(ctx context.Context, a *ledger.Agent, capability string) string {
+	limits := agents.LimitsOf(a)
+	if !limits.Limited() {
+		return ""
+	}
+	held, unlisted := n.heldAnywhere(ctx, a.ID)
+	if k := len(held) + unlisted; limits.All > 0 && k >= limits.All {
+		return fmt.Sprintf("holds %s, its max_concurrent_tasks", countOf(k))
+	}
+	for i := range limits.Caps {
+		c := &limits.Caps[i]
+		if !sched.Matches([]string{c.Pattern}, capability) {
+			continue
+		}
+		k := unlisted
+		for _, of := range held {
+			if c.Covers(of) {
+				k++
+			}
+		}
+		if k >= c.Most {
+			return fmt.Sprintf("holds %s of %s, its max_concurrent", countOf(k), c.Pattern)
+		}
+	}
+	return ""
+}
+
+func countOf(tasks int) string {
+	if tasks == 1 {
+		return "1 task"
+	}
+	return fmt.Sprintf("%d tasks", tasks)
+}
+
+// heldAnywhere returns an agent's leases across the cluster, with their capabilities where known.
+// It skips nodes that do not respond.
+func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledger.TaskID]string, unlisted int) {
+	held = map[ledger.TaskID]string{}
+	q := lease.UsageRequest{Agent: agent, Node: n.ID.RaftID, Look: true}
+	ctx, cancel := n.WithPeerTimeout(ctx, agents.UsageTimeout)
+	defer cancel()
+	enter := func(x lease.UsageReport, err error) {
+		if err != nil {
+			return
+		}
+		unlisted += x.More
+		for _, t := range x.Held {
+			held[t.ID] = t.Capability
+		}
+	}
+	enter(n.agents.UsageHere(ctx, q))
+	for _, v := range n.Others() {
+		if n.Peers.Up(v.RaftID) {
+			enter(route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, v.RaftID, route.MethodAgentUsage, q))
+		}
+	}
+	return held, unlisted
+}
+
+// maxWhyDetails limits the agents that are listed individually.
+const maxWhyDetails = 16
+
+// able reports whether any of caps matches the given capability, using the scheduler's rules.
+func able(caps []ledger.CapabilitySpec, capability string) bool {
+	for _, c := range caps {
+		if sched.Matches([]string{c.Action + ":" + c.Target}, capability) {
+			return true
+		}
+	}
+	return false
+}
+
+// states summarizes the capable agents and their states, for example "(2 could, both offline)".
+func states(could []ledger.Agent) string {
+	if len(could) == 0 {
+		return ""
+	}
+	var names []string
+	count := map[string]int{}
+	for i := range could {
+		s := could[i].State.String()
+		if count[s]++; count[s] == 1 {
+			names = append(names, s)
+		}
+	}
+	out := fmt.Sprintf(" (%d could, ", len(could))
+	if len(names) > 1 {
+		for i, s := range names {
+			names[i] = fmt.Sprintf("%d %s", count[s], s)
+		}
+		return out + strings.Join(names, ", ") + ")"
+	}
+	switch len(could) {
+	case 1:
+		return out + names[0] + ")"
+	case 2:
+		return out + "both " + names[0] + ")"
+	}
+	return out + "all " + names[0] + ")"
+}

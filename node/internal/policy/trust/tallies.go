@@ -1,0 +1,389 @@
+package trust
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+)
+
+// Limits on a shard's pending attempts. Consecutive attempts by one agent, with the same outcome and in the
+// same log entry, count as one.
+const (
+	flushPending = 1 << 15 // triggers an early batch
+	maxPending   = 1 << 18 // 10 MiB; above this limit, the older half of the attempts is never replicated
+)
+
+// Tallies counts the outcomes of attempts per agent. It is safe for concurrent use.
+type Tallies struct {
+	now  func() int64
+	wake chan struct{} // capacity 1; requests an early batch
+	// Changed is called, with no lock of Tallies held, after an agent's evidence has changed. worse is false if
+	// the change was a completion. Set it before the replicas start.
+	Changed func(agent string, worse bool)
+
+	mu struct {
+		sync.Mutex
+		agents     map[string]*record
+		shards     map[uint32]*shardLog
+		since      int64  // ledger time when counting began
+		replicated bool   // the control shard holds the counts
+		loads      uint64 // number of calls of load
+		unsaved    bool   // some counts have not been saved to the file
+	}
+}
+
+type record struct {
+	ledger.Tally               // the replicated counts or, until they exist, this node's own measurements
+	pending      ledger.Counts // the sum of the agent's attempts that are not replicated yet
+	forgotten    bool
+
+	// Tally.Evidence includes the pending attempts. It aliases stored until one is added.
+	stored   *ledger.Tally
+	modified bool
+	version  string   // of its last registration; empty if this node has seen none
+	subject  *subject // of its last attempt
+	view     *Record  // cached; nil after a change
+	loaded   uint64   // the last call of load that found it in the control shard
+
+	last   int64   // last completion seen by this process, in ms; 0: none
+	streak *Streak // failures since that completion; nil if there are none
+}
+
+func (r *record) counts() ledger.Counts { return r.Plus(r.pending) }
+
+// shardLog holds a task shard's attempts that are not replicated yet.
+type shardLog struct {
+	applied uint64    // index of the last entry seen
+	upto    uint64    // index of the last entry in the replicated counts
+	pending []attempt // in log order
+}
+
+type attempt struct {
+	index   uint64
+	millis  int64
+	agent   *record
+	of      *subject
+	outcome outcome
+	n       uint32
+}
+
+// outcome selects a field of ledger.Counts. The values are stored in the counts file.
+type outcome uint8
+
+const (
+	completed outcome = iota
+	failed
+	lost
+	passed
+	refused
+	wrong
+)
+
+func (o outcome) of(c *ledger.Counts) *uint64 {
+	return [...]*uint64{&c.Completed, &c.Failed, &c.Lost, &c.Passed, &c.Refused, &c.Wrong}[o]
+}
+
+// Streak is an agent's run of failed attempts, counted from the log.
+type Streak struct {
+	Length int
+	Recent [api.RestAfter]string // capabilities of the latest failed attempts
+}
+
+// NewTallies returns empty tallies. now returns the node's monotonic time in milliseconds.
+func NewTallies(now func() int64) *Tallies {
+	t := &Tallies{now: now, wake: make(chan struct{}, 1), Changed: func(string, bool) {}}
+	t.mu.agents, t.mu.shards = map[string]*record{}, map[uint32]*shardLog{}
+	return t
+}
+
+// Of returns an agent's attempt counts. A completion that was judged wrong counts as a failure.
+func (t *Tallies) Of(agent string) Tally {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.mu.agents[agent]; r != nil {
+		return r.tally()
+	}
+	return Tally{}
+}
+
+func (r *record) tally() Tally {
+	c := r.counts()
+	wrong := min(c.Wrong, c.Completed)
+	return Tally{c.Completed - wrong, c.Failed + wrong, c.Lost}
+}
+
+// Progress returns an agent's current run of failures and when it last completed a task. Neither is replicated.
+func (t *Tallies) Progress(agent string) (s Streak, completedMillis int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.mu.agents[agent]
+	if r == nil {
+		return s, 0
+	}
+	if r.streak != nil {
+		s = *r.streak
+	}
+	return s, r.last
+}
+
+// Since returns the ledger time at which counting began.
+func (t *Tallies) Since() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.since
+}
+
+// Applied counts the attempt outcomes in the events of one log entry, except those of agent tests.
+func (t *Tallies) Applied(events []ledger.Event) {
+	var buf [16]change
+	for _, c := range t.count(events, buf[:0]) {
+		t.Changed(c.agent, c.worse)
+	}
+}
+
+// change is the argument list of a call of Changed.
+type change struct {
+	agent string
+	worse bool
+}
+
+// outcomeOf returns how an event ends an attempt. ok is false if it ends none that counts.
+func outcomeOf(e *ledger.Event) (o outcome, ok bool) {
+	switch {
+	case e.Said == ledger.SaidWrong:
+		return wrong, true
+	case e.Said == ledger.SaidWait: // a result that is being checked
+	case e.Settled && e.State == ledger.StateCompleted:
+		return completed, true
+	case e.Excused:
+	case e.Settled:
+		return failed, true
+	case e.From == ledger.StateReady || e.From == ledger.StateRunning:
+		switch e.State {
+		case ledger.StateReady, ledger.StateSubmitted, ledger.StateFailed, ledger.StateUnknown:
+			return lost, true
+		}
+	}
+	return 0, false
+}
+
+func (t *Tallies) count(events []ledger.Event, changes []change) []change {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	log, index := t.shard(events[0].ID.Shard()), events[0].Index
+	if index <= log.applied {
+		return nil // the entry was already counted and is being reapplied after a restart
+	}
+	log.applied = index
+	var r *record
+	now, first := int64(0), len(log.pending)
+	for i := range events {
+		e := &events[i]
+		if e.Agent == "" || e.Said == ledger.SaidReleased || fleet.ForAgentTest(e.Fleet) {
+			continue
+		}
+		if r == nil || r.Agent != e.Agent {
+			if r = t.recordOf(e.Agent); r == nil {
+				continue
+			}
+		}
+		a := attempt{index, e.Millis, r, r.subjectOf(e.Capability), passed, 1}
+		if t.mu.unsaved = true; e.Said == ledger.SaidYes || e.Said == ledger.SaidNo {
+			if e.Said == ledger.SaidNo {
+				a.outcome = refused
+			}
+			log.add(a)
+		}
+		var ok bool
+		if a.outcome, ok = outcomeOf(e); !ok {
+			continue
+		}
+		switch log.add(a); a.outcome {
+		case completed:
+			if now == 0 {
+				now = t.now()
+			}
+			r.last, r.streak = now, nil
+		case failed:
+			r.extendStreak(e.Capability)
+		}
+	}
+	for i := first; i < len(log.pending); i++ {
+		a := &log.pending[i]
+		a.weigh()
+		changes = append(changes, change{a.agent.Agent, a.outcome != completed})
+	}
+	if len(log.pending) > maxPending {
+		log.drop(log.pending[maxPending/2].index, true)
+	}
+	if len(log.pending) >= flushPending {
+		t.requestBatch()
+	}
+	return changes
+}
+
+func (r *record) extendStreak(capability string) {
+	if r.streak == nil {
+		r.streak = &Streak{}
+	}
+	r.streak.Recent[r.streak.Length%len(r.streak.Recent)] = capability
+	r.streak.Length++
+}
+
+func (t *Tallies) requestBatch() {
+	select {
+	case t.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (l *shardLog) add(a attempt) {
+	if a.index <= l.upto { // this replica lags, and a replicated batch already includes the attempt
+		return
+	}
+	*a.outcome.of(&a.agent.pending) += uint64(a.n)
+	if k := len(l.pending) - 1; k >= 0 {
+		if last := &l.pending[k]; last.index == a.index && last.agent == a.agent && last.outcome == a.outcome && last.of == a.of && last.millis == a.millis {
+			last.n += a.n
+			return
+		}
+	}
+	l.pending = append(l.pending, a)
+}
+
+// drop removes the pending attempts up to a log index. If keep is true, it adds them to the node's own counts.
+func (l *shardLog) drop(upto uint64, keep bool) {
+	n := 0
+	for ; n < len(l.pending) && l.pending[n].index <= upto; n++ {
+		a := &l.pending[n]
+		if *a.outcome.of(&a.agent.pending) -= uint64(a.n); keep {
+			*a.outcome.of(&a.agent.Counts) += uint64(a.n)
+		}
+	}
+	if l.pending = slices.Delete(l.pending, 0, n); n == 0 && len(l.pending) == 0 {
+		l.pending = nil // an idle shard releases its buffer
+	}
+}
+
+// shard returns a shard's log. Call with the lock held.
+func (t *Tallies) shard(id uint32) *shardLog {
+	if t.mu.shards[id] == nil {
+		t.mu.shards[id] = &shardLog{}
+	}
+	return t.mu.shards[id]
+}
+
+// recordOf returns an agent's record, creating it if necessary. It returns nil if the agent limit
+// is reached. Call with the lock held.
+func (t *Tallies) recordOf(agent string) *record {
+	r := t.mu.agents[agent]
+	if r == nil && len(t.mu.agents) < lease.MaxAgents {
+		r = &record{Tally: ledger.Tally{Agent: agent}}
+		t.mu.agents[agent] = r
+	}
+	return r
+}
+
+// forget deletes an agent's record. Call with the lock held.
+func (t *Tallies) forget(agent string) {
+	if r := t.mu.agents[agent]; r != nil {
+		r.forgotten, t.mu.unsaved = true, true
+		delete(t.mu.agents, agent)
+	}
+}
+
+// load replaces the counts and evidence with those of the control shard, and drops the pending attempts that
+// they include. It returns the agents whose stored tally has changed.
+func (t *Tallies) load(c *ledger.Control) (changed []string) {
+	state := c.TallyLog()
+	if state == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.replicated, t.mu.since = true, state.SinceMillis
+	t.mu.loads++
+	for id, upto := range state.Upto {
+		log := t.shard(uint32(id))
+		log.upto = upto
+		log.drop(upto, false)
+	}
+	for stored := range c.TallyCounts {
+		r := t.mu.agents[stored.Agent]
+		if stored.LeftMillis == 0 {
+			r = t.recordOf(stored.Agent)
+		}
+		if r == nil {
+			continue
+		}
+		if counts := r.Counts; r.reset(stored) && counts != r.Counts {
+			changed = append(changed, r.Agent)
+		}
+		if r.loaded = t.mu.loads; stored.LeftMillis != 0 && r.pending == (ledger.Counts{}) {
+			delete(t.mu.agents, r.Agent) // only the control shard remembers it now
+		}
+	}
+	for _, r := range t.mu.agents {
+		if r.loaded == t.mu.loads {
+			continue
+		}
+		if r.reset(nil); r.version == "" && r.pending == (ledger.Counts{}) { // the name of an action's performer
+			delete(t.mu.agents, r.Agent)
+		}
+	}
+	for _, log := range t.mu.shards {
+		for i := range log.pending {
+			log.pending[i].weigh()
+		}
+	}
+	return changed
+}
+
+// batch returns the command that replicates a shard's oldest pending attempts, or nil if there are none. The
+// batch ends after the log entry with which it reaches maxBatchAgents agents, or as many capabilities.
+func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	log := t.shard(shard)
+	if len(log.pending) == 0 {
+		return nil
+	}
+	c, at := &ledger.TalliesAdd{Shard: shard, From: log.upto}, map[*record]int{}
+	logs := resultLogs{at: map[resultKey]int{}}
+	for _, a := range log.pending {
+		if max(len(c.Tallies), len(logs.list)) >= maxBatchAgents && a.index != c.To {
+			break
+		}
+		if c.To = a.index; a.agent.forgotten {
+			continue
+		}
+		i, ok := at[a.agent]
+		if !ok {
+			i, at[a.agent] = len(c.Tallies), len(c.Tallies)
+			c.Tallies = append(c.Tallies, ledger.Tally{Agent: a.agent.Agent})
+		}
+		*a.outcome.of(&c.Tallies[i].Counts) += uint64(a.n)
+		logs.add(&a)
+	}
+	c.Results = logs.finish()
+	return c
+}
+
+// measurements returns an agent's uptime and daily scores. It uses the replicated values or, before the
+// import into the control shard, the values in the node's files.
+func (t *Tallies) measurements(c *ledger.Control, agent string, now int64) (m ledger.Tally) {
+	if c.TallyLog() != nil {
+		m, _ = c.Tally(agent, now)
+		return m
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.mu.agents[agent]; r != nil {
+		m = r.Tally
+	}
+	return m
+}
