@@ -3,62 +3,80 @@ package tidy
 import (
 	"fmt"
 	"go/ast"
+	"slices"
+	"strings"
 	"testing"
 )
 
-// services lists the node's service packages in dependency order. A service must not import a later
-// one, an API package or package node.
-var services = []string{
-	"cluster/address", "cluster/clock", "problem", "spec", "ops", "work/lease", "cluster/route", "cluster/transfer",
-	"auth/keyring", "cluster/resource", "cluster/fleet", "cluster/meter", "work/quota", "work/limit", "egress/credential", "registry/identity", "registry/trust",
-	"collab/pitfall", "collab/message", "collab/election",
-	"audit", "egress/telemetry",
-	"policy/rules", "policy/quality", "policy/reporting", "registry/blueprint",
-	"work/tasks", "work/steps", "work/streams", "work/taskfile", "egress/webhook", "egress/remote", "work/agents", "work/handoff", "work/schedule",
-	"registry", "registry/certification", "egress/budget", "egress/proxy", "collab/reserve",
-	"cluster/members", "cluster/health", "cluster/backups", "cluster/prune", "auth/authn", "cluster/apply", "ops/catalog",
+// folders lists the folders of node/internal in layers, from the bottom up. A folder may import only
+// itself and lower layers, and none may import package node.
+var folders = [][]string{
+	{"contain", "files", "pattern", "slim", "sorting", "stream", "testhook", "yamlfile"},
+	{"merkle"},
+	{"problem"},
+	{"a2awire", "ops", "spec"},
+	{"cluster"},
+	{"audit", "auth", "collab"},
+	{"policy"},
+	{"work"},
+	{"admin", "egress", "registry"},
+	{"server"},
 }
-
-// apiPackages lists the API packages, which expose the services.
-var apiPackages = []string{"server/web", "server/streaming", "server/mcp", "server/a2a", "server/console", "server/wwa"}
 
 // maxCoreMethods is the maximum number of methods on node's core type. Logic belongs in the service
 // packages.
 const maxCoreMethods = 8
 
-func TestRoomsAreInOrder(t *testing.T) { report(t, serviceOrder(load(t, root))) }
+func TestFoldersAreLayers(t *testing.T) { report(t, folderOrder(load(t, root))) }
 
-func serviceOrder(tr *tree) (found []finding) {
-	place := map[string]int{"node": len(services) + 1}
-	for i, r := range services {
-		place["node/internal/"+r] = i
-	}
-	for _, r := range apiPackages {
-		place["node/internal/"+r] = len(services)
-	}
+func TestCoreStaysSmall(t *testing.T) {
 	methods := 0
-	for _, f := range tr.files {
-		if f.test() {
-			continue
-		}
-		if f.dir() == "node" {
+	for _, f := range load(t, root).files {
+		if f.dir() == "node" && !f.test() {
 			methods += coreMethods(f)
-			continue
-		}
-		own, ok := place[f.dir()]
-		if !ok || own == len(services) {
-			continue
-		}
-		for _, spec := range f.ast.Imports {
-			if to, is := ours(spec); is && to != "node/internal/server/streaming" {
-				if at, room := place[to]; room && at > own {
-					found = append(found, finding{text: fmt.Sprintf("%s:%d: %s may not import the higher-level package %s", f.name, f.line(spec.Pos()), f.dir(), to)})
-				}
-			}
 		}
 	}
 	if methods > maxCoreMethods {
-		found = append(found, finding{text: fmt.Sprintf("node: core has %d methods, the limit is %d; move logic to a service package", methods, maxCoreMethods)})
+		t.Errorf("node: core has %d methods, the limit is %d; move logic to a service package", methods, maxCoreMethods)
+	}
+}
+
+// folderOf returns the folder of node/internal that contains a package, or "" for other packages.
+func folderOf(dir string) string {
+	rest, ok := strings.CutPrefix(dir, "node/internal/")
+	if !ok {
+		return ""
+	}
+	folder, _, _ := strings.Cut(rest, "/")
+	return folder
+}
+
+// layerOf returns a folder's index in folders, or -1.
+func layerOf(folder string) int {
+	return slices.IndexFunc(folders, func(layer []string) bool { return slices.Contains(layer, folder) })
+}
+
+// folderOrder finds imports that go upwards or sideways, and folders without a layer.
+func folderOrder(tr *tree) (found []finding) {
+	for _, f := range tr.files {
+		own := folderOf(f.dir())
+		if own == "" || own == "nodetest" || f.test() { // nodetest runs whole nodes for tests
+			continue
+		}
+		if layerOf(own) < 0 {
+			found = append(found, finding{text: fmt.Sprintf("%s: folder %s has no layer; add it to folders", f.name, own)})
+			continue
+		}
+		for _, spec := range f.ast.Imports {
+			to, ok := ours(spec)
+			other := folderOf(to)
+			if !ok || other == own {
+				continue
+			}
+			if to == "node" || other == "nodetest" || layerOf(other) >= layerOf(own) {
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: %s may not import %s, which is not in a lower layer", f.name, f.line(spec.Pos()), f.dir(), to)})
+			}
+		}
 	}
 	return found
 }

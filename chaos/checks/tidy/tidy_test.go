@@ -107,7 +107,7 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 			"raftstore may not import node",
 			"extra/extra.go: package is outside",
 		}},
-		{"rooms", serviceOrder, []string{"node/internal/cluster/lease may not import the higher-level package node/internal/work/tasks"}},
+		{"folders", folderOrder, []string{"node/internal/cluster/lease may not import node/internal/work/tasks"}},
 		{"pure", pure, []string{
 			"import of time", "import of math/rand/v2", "import of os", "import of sync/atomic", "import of net/http",
 			"no go statement", "no select statement", "no channel", "no float64", "no float 0.5",
