@@ -136,3 +136,48 @@ func (x *Document) append(dst []byte) []byte {
 }
 
 func (x *Document) read(r *reader) { *x = Document{r.string(), r.bytes(), r.string(), r.int()} }
+
+// DocumentSwap replaces or deletes a document if it has not changed since it was read. Otherwise
+// the outcome is [Exists].
+type DocumentSwap struct {
+	Name string
+	Was  [32]byte // SHA-256 of the stored text; zero: the document must not exist
+	Text []byte   // empty: delete the document
+	By   string
+}
+
+func (*DocumentSwap) kind() kind { return kindDocumentSwap }
+
+// Append implements Command.
+func (c *DocumentSwap) Append(dst []byte) []byte {
+	dst = appendHash(appendString(appendHead(dst, kindDocumentSwap), c.Name), &c.Was)
+	return appendString(appendBytes(dst, c.Text), c.By)
+}
+
+func (c *DocumentSwap) read(r *reader) {
+	c.Name = r.string()
+	r.hash(&c.Was)
+	c.Text, c.By = r.bytes(), r.string()
+}
+
+func (c *Control) documentSwap(x *DocumentSwap) Outcome {
+	old, _ := c.documents.value(x.Name)
+	switch {
+	case len(x.Text) > 0 && string(old.Text) == string(x.Text):
+		return Outcome{Replayed: true}
+	case digest(old.Text) != x.Was:
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("%s was changed by another request", cut(x.Name, maxNameBytes))}
+	case len(x.Text) == 0:
+		return c.documentRemove(&DocumentRemove{Name: x.Name, By: x.By})
+	}
+	return c.documentPut(&DocumentPut{Name: x.Name, Text: x.Text, By: x.By})
+}
+
+// gateScope returns the fleet and the capability that a gate applies to, for its audit records.
+func gateScope(text []byte) (fleet, capability string) {
+	fleet, _ = decodeString(memberOf(text, `"fleet_id"`))
+	if capability, _ = decodeString(memberOf(text, `"capability"`)); capability == "" {
+		capability = "*:*"
+	}
+	return fleet, capability
+}

@@ -1,5 +1,7 @@
 package ledger
 
+import "fmt"
+
 // policy is a per-fleet setting, such as [Retention] or [Autonomy]. Its key is the fleet.
 type policy[T any] interface {
 	controlRow[T]
@@ -38,4 +40,381 @@ func setPolicy[T any, P policy[T]](t *controlTable[T, P], p P, x policyChange) O
 	}
 	t.c.record(Record{Verb: x.verb, Actor: x.by, Fleet: fleet, Detail: p.detail(x.remove)})
 	return Outcome{}
+}
+
+// EveryFleet is the fleet name of a default policy, which applies to fleets without their own.
+const EveryFleet = "*"
+
+// Retention limits. The minimum is longer than any request, including its retries. The maximum
+// keeps time arithmetic from overflowing.
+const (
+	MinRetentionMillis = 60_000
+	MaxRetentionMillis = 100 * 365 * 24 * 3600 * 1000
+	MaxRetentionFleets = 1 << 10
+)
+
+// Retention sets how long a fleet's finished tasks are kept. A repeated idempotency key returns the
+// stored result, so a task with a key is kept for the longer of TaskMillis and KeyMillis.
+type Retention struct {
+	Fleet      string // or EveryFleet
+	TaskMillis int64  // measured from when the task finished; 0: forever
+	KeyMillis  int64  // measured the same way; 0: forever
+	By         string
+	SetMillis  int64
+}
+
+// FleetRetention sets or removes a fleet's [Retention]. A fleet without one uses the [EveryFleet]
+// policy, or else the shard leader's default.
+type FleetRetention struct {
+	Fleet      string
+	Remove     bool
+	TaskMillis int64
+	KeyMillis  int64
+	By         string
+}
+
+func (*FleetRetention) kind() kind { return kindFleetRetention }
+
+// Append implements Command.
+func (c *FleetRetention) Append(dst []byte) []byte {
+	dst = appendBool(appendString(appendHead(dst, kindFleetRetention), c.Fleet), c.Remove)
+	return appendString(appendInt(appendInt(dst, c.TaskMillis), c.KeyMillis), c.By)
+}
+
+func (c *FleetRetention) read(r *reader) {
+	c.Fleet, c.Remove = r.string(), r.bool()
+	c.TaskMillis, c.KeyMillis, c.By = r.int(), r.int(), r.string()
+}
+
+// Retentions returns the task retention policies, sorted by fleet.
+func (c *Control) Retentions() []Retention { return c.retentions.values() }
+
+// KeepMillis returns how long a finished task is kept. 0 means forever.
+func (p *Retention) KeepMillis(keyed bool) int64 {
+	switch {
+	case p.TaskMillis == 0 || keyed && p.KeyMillis == 0:
+		return 0
+	case keyed:
+		return max(p.TaskMillis, p.KeyMillis)
+	}
+	return p.TaskMillis
+}
+
+func (c *Control) fleetRetention(x *FleetRetention) Outcome {
+	p := Retention{Fleet: x.Fleet, TaskMillis: x.TaskMillis, KeyMillis: x.KeyMillis, By: x.By, SetMillis: c.now}
+	return setPolicy(&c.retentions, &p, policyChange{"a retention policy", VerbFleetRetention, x.By, x.Remove})
+}
+
+func (p *Retention) key() string { return p.Fleet }
+
+func (p *Retention) validate() string {
+	bad := func(ms int64) bool { return ms != 0 && (ms < MinRetentionMillis || ms > MaxRetentionMillis) }
+	if bad(p.TaskMillis) || bad(p.KeyMillis) {
+		return fmt.Sprintf("the task retention is %d ms and the key retention %d ms; each must be 0 (forever) or %d to %d ms", p.TaskMillis, p.KeyMillis, MinRetentionMillis, int64(MaxRetentionMillis))
+	}
+	return ""
+}
+
+func (p *Retention) detail(removed bool) string {
+	if removed {
+		return "removed"
+	}
+	return fmt.Sprintf("tasks %d ms, keys %d ms", p.TaskMillis, p.KeyMillis)
+}
+
+func (p *Retention) append(dst []byte) []byte {
+	dst = appendInt(appendInt(appendString(dst, p.Fleet), p.TaskMillis), p.KeyMillis)
+	return appendInt(appendString(dst, p.By), p.SetMillis)
+}
+
+func (p *Retention) read(r *reader) {
+	p.Fleet, p.TaskMillis, p.KeyMillis = r.string(), r.int(), r.int()
+	p.By, p.SetMillis = r.string(), r.int()
+}
+
+// MinRecordMillis is the minimum retention of audit records. It is short because requests in flight
+// do not read records. The other retention limits apply unchanged.
+const MinRecordMillis = 1000
+
+// RecordRetention sets how long replicas keep a fleet's audit records. Journals are truncated from
+// the front, so a record is kept until all earlier records have expired too.
+type RecordRetention struct {
+	Fleet     string // or EveryFleet, which also covers records without a fleet
+	Millis    int64  // measured from when the record was written; 0: forever
+	Drop      bool   // delete without archiving
+	By        string
+	SetMillis int64
+}
+
+// FleetRecords sets or removes a fleet's [RecordRetention]. A fleet without one uses the
+// [EveryFleet] policy, or else keeps its records forever.
+type FleetRecords struct {
+	Fleet  string
+	Remove bool
+	Millis int64
+	Drop   bool
+	By     string
+}
+
+func (*FleetRecords) kind() kind { return kindFleetRecords }
+
+// Append implements Command.
+func (c *FleetRecords) Append(dst []byte) []byte {
+	dst = appendBool(appendString(appendHead(dst, kindFleetRecords), c.Fleet), c.Remove)
+	return appendString(appendBool(appendInt(dst, c.Millis), c.Drop), c.By)
+}
+
+func (c *FleetRecords) read(r *reader) {
+	c.Fleet, c.Remove = r.string(), r.bool()
+	c.Millis, c.Drop, c.By = r.int(), r.bool(), r.string()
+}
+
+// RecordRetentions returns the audit retention policies, sorted by fleet.
+func (c *Control) RecordRetentions() []RecordRetention { return c.recordRetentions.values() }
+
+func (c *Control) fleetRecords(x *FleetRecords) Outcome {
+	p := RecordRetention{Fleet: x.Fleet, Millis: x.Millis, Drop: x.Drop, By: x.By, SetMillis: c.now}
+	return setPolicy(&c.recordRetentions, &p, policyChange{"a record retention policy", VerbFleetRetention, x.By, x.Remove})
+}
+
+func (p *RecordRetention) key() string { return p.Fleet }
+
+func (p *RecordRetention) validate() string {
+	switch {
+	case p.Millis != 0 && (p.Millis < MinRecordMillis || p.Millis > MaxRetentionMillis):
+		return fmt.Sprintf("the record retention is %d ms; it must be 0 (forever) or %d to %d ms", p.Millis, MinRecordMillis, int64(MaxRetentionMillis))
+	case p.Drop && p.Millis == 0:
+		return "dropping records without an archive requires a finite record retention"
+	}
+	return ""
+}
+
+func (p *RecordRetention) detail(removed bool) string {
+	switch {
+	case removed:
+		return "records: removed"
+	case p.Drop:
+		return fmt.Sprintf("records %d ms, dropped without an archive", p.Millis)
+	}
+	return fmt.Sprintf("records %d ms", p.Millis)
+}
+
+func (p *RecordRetention) append(dst []byte) []byte {
+	dst = appendBool(appendInt(appendString(dst, p.Fleet), p.Millis), p.Drop)
+	return appendInt(appendString(dst, p.By), p.SetMillis)
+}
+
+func (p *RecordRetention) read(r *reader) {
+	p.Fleet, p.Millis, p.Drop = r.string(), r.int(), r.bool()
+	p.By, p.SetMillis = r.string(), r.int()
+}
+
+const (
+	kindFleetAutonomy         kind = 135
+	kindFleetAutonomyEvidence kind = 81 // since Format3
+)
+
+// MaxMinEvidence limits [Autonomy.MinEvidence].
+const MaxMinEvidence = EvidenceWindow / 2
+
+// Autonomy is the minimum trust score that a fleet requires before giving an agent unapproved
+// tasks.
+type Autonomy struct {
+	Fleet     string // or EveryFleet
+	Score     uint32 // in thousandths
+	By        string
+	SetMillis int64
+	// MinEvidence is the number of results that an agent's version needs for the task's capability. They
+	// must reach Score too. 0: only the agent's overall score counts.
+	MinEvidence uint32
+}
+
+// FleetAutonomy sets or removes a fleet's [Autonomy] policy. A fleet without one uses the
+// [EveryFleet] policy. If neither exists, any agent may take any task.
+type FleetAutonomy struct {
+	Fleet  string
+	Remove bool
+	Score  uint32
+	By     string
+}
+
+func (*FleetAutonomy) kind() kind { return kindFleetAutonomy }
+
+// Append implements Command.
+func (c *FleetAutonomy) Append(dst []byte) []byte {
+	dst = appendBool(appendString(appendHead(dst, kindFleetAutonomy), c.Fleet), c.Remove)
+	return appendString(appendUint(dst, uint64(c.Score)), c.By)
+}
+
+func (c *FleetAutonomy) read(r *reader) {
+	c.Fleet, c.Remove, c.Score, c.By = r.string(), r.bool(), r.uint32(), r.string()
+}
+
+// FleetAutonomyEvidence is a [FleetAutonomy] with a minimum of evidence.
+type FleetAutonomyEvidence struct {
+	Fleet              string
+	Score, MinEvidence uint32
+	By                 string
+}
+
+func (*FleetAutonomyEvidence) kind() kind { return kindFleetAutonomyEvidence }
+
+// Append implements Command.
+func (c *FleetAutonomyEvidence) Append(dst []byte) []byte {
+	dst = appendUint(appendString(appendHead(dst, kindFleetAutonomyEvidence), c.Fleet), uint64(c.Score))
+	return appendString(appendUint(dst, uint64(c.MinEvidence)), c.By)
+}
+
+func (c *FleetAutonomyEvidence) read(r *reader) {
+	*c = FleetAutonomyEvidence{r.string(), r.uint32(), r.uint32(), r.string()}
+}
+
+func (c *Control) fleetAutonomyEvidence(x *FleetAutonomyEvidence) Outcome {
+	p := &Autonomy{Fleet: x.Fleet, Score: x.Score, By: x.By, SetMillis: c.now, MinEvidence: x.MinEvidence}
+	return setPolicy(&c.autonomies, p, policyChange{"an autonomy policy", VerbFleetAutonomy, x.By, false})
+}
+
+// Autonomies returns the autonomy policies, sorted by fleet.
+func (c *Control) Autonomies() []Autonomy { return c.autonomies.values() }
+
+func (c *Control) fleetAutonomy(x *FleetAutonomy) Outcome {
+	p := &Autonomy{Fleet: x.Fleet, Score: x.Score, By: x.By, SetMillis: c.now}
+	return setPolicy(&c.autonomies, p, policyChange{"an autonomy policy", VerbFleetAutonomy, x.By, x.Remove})
+}
+
+const maxScore = 1000
+
+func (p *Autonomy) key() string { return p.Fleet }
+
+func (p *Autonomy) validate() string {
+	if p.Score > maxScore {
+		return fmt.Sprintf("the score must not exceed %d (in thousandths)", maxScore)
+	}
+	if p.MinEvidence > MaxMinEvidence {
+		return fmt.Sprintf("the minimum evidence must not exceed %d results", MaxMinEvidence)
+	}
+	return ""
+}
+
+func (p *Autonomy) detail(removed bool) string {
+	if removed {
+		return "autonomy: off"
+	}
+	if p.MinEvidence > 0 {
+		return fmt.Sprintf("autonomy: from a trust of %d thousandths, and %d results for the capability", p.Score, p.MinEvidence)
+	}
+	return fmt.Sprintf("autonomy: from a trust of %d thousandths", p.Score)
+}
+
+func (p *Autonomy) append(dst []byte) []byte {
+	dst = appendInt(appendString(appendUint(appendString(dst, p.Fleet), uint64(p.Score)), p.By), p.SetMillis)
+	if p.MinEvidence > 0 {
+		dst = appendUint(dst, uint64(p.MinEvidence))
+	}
+	return dst
+}
+
+func (p *Autonomy) read(r *reader) {
+	p.Fleet, p.Score, p.By, p.SetMillis = r.string(), r.uint32(), r.string(), r.int()
+	if r.err == nil && len(r.rest()) > 0 {
+		p.MinEvidence = r.uint32()
+	}
+}
+
+// Strictness is a fleet's policy for reservation conflicts.
+type Strictness struct {
+	Fleet     string // or EveryFleet
+	Strict    bool   // reservations also conflict across working trees
+	Across    bool   // reservations also conflict with those of other fleets that set Across
+	By        string
+	SetMillis int64
+}
+
+// FleetReservations sets or removes the [Strictness] for a fleet's new reservations. A fleet
+// without one uses the [EveryFleet] policy. If neither exists, both options are off.
+type FleetReservations struct {
+	Fleet  string
+	Remove bool
+	Strict bool
+	Across bool
+	By     string
+}
+
+func (*FleetReservations) kind() kind { return kindFleetReservations }
+
+// Append implements Command.
+func (c *FleetReservations) Append(dst []byte) []byte {
+	dst = appendBool(appendString(appendHead(dst, kindFleetReservations), c.Fleet), c.Remove)
+	return appendString(append(dst, strictnessFlags(c.Strict, c.Across)), c.By)
+}
+
+func (c *FleetReservations) read(r *reader) {
+	c.Fleet, c.Remove = r.string(), r.bool()
+	c.Strict, c.Across = readStrictness(r)
+	c.By = r.string()
+}
+
+func strictnessFlags(strict, across bool) (flags uint8) {
+	if strict {
+		flags = 1
+	}
+	if across {
+		flags |= 2
+	}
+	return flags
+}
+
+func readStrictness(r *reader) (strict, across bool) {
+	flags := r.u8()
+	if flags > 3 {
+		r.fail("unknown reservation policy flags")
+	}
+	return flags&1 != 0, flags&2 != 0
+}
+
+// Strictnesses returns the reservation policies, sorted by fleet.
+func (c *Control) Strictnesses() []Strictness { return c.strictness.values() }
+
+// StrictnessOf returns the policy that applies to a fleet's new reservations.
+func (c *Control) StrictnessOf(fleet string) Strictness {
+	p, known := c.strictness.value(fleet)
+	if !known {
+		p, _ = c.strictness.value(EveryFleet)
+	}
+	return p
+}
+
+// Strict reports whether a fleet's new reservations conflict across working trees.
+func (c *Control) Strict(fleet string) bool { return c.StrictnessOf(fleet).Strict }
+
+func (c *Control) fleetReservations(x *FleetReservations) Outcome {
+	p := Strictness{Fleet: x.Fleet, Strict: x.Strict, Across: x.Across, By: x.By, SetMillis: c.now}
+	return setPolicy(&c.strictness, &p, policyChange{"a reservation policy", VerbFleetReservations, x.By, x.Remove})
+}
+
+func (p *Strictness) key() string      { return p.Fleet }
+func (p *Strictness) validate() string { return "" }
+
+func (p *Strictness) detail(removed bool) string {
+	if removed {
+		return "reservations: removed"
+	}
+	what := "reservations: not strict"
+	if p.Strict {
+		what = "reservations: strict"
+	}
+	if p.Across {
+		what += ", across fleets"
+	}
+	return what
+}
+
+func (p *Strictness) append(dst []byte) []byte {
+	return appendInt(appendString(append(appendString(dst, p.Fleet), strictnessFlags(p.Strict, p.Across)), p.By), p.SetMillis)
+}
+
+func (p *Strictness) read(r *reader) {
+	p.Fleet = r.string()
+	p.Strict, p.Across = readStrictness(r)
+	p.By, p.SetMillis = r.string(), r.int()
 }

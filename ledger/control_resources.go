@@ -210,3 +210,106 @@ func (c *Control) recordResource(verb string, x *Resource, by, note string) {
 	c.record(Record{Verb: verb, Actor: by, Fleet: x.Fleet, Epoch: x.Revision, ResultDigest: digest(x.JSON), Pack: pinnedPacks(x),
 		Detail: cut(c.journal.recordText(x.Kind+"/"+x.Name+note), maxDetailBytes)})
 }
+
+// ScheduleResource is the kind of the resources that define cron schedules. Submitters write them, so they have
+// limits of their own and cannot use up the space of the administrators' configuration.
+const ScheduleResource = "schedule"
+
+// Limits of the resources of kind [ScheduleResource].
+const (
+	MaxSchedules          = 1 << 14  // per fleet
+	MaxFleetScheduleBytes = 16 << 20 // per fleet
+	MaxScheduleTotalBytes = 64 << 20 // per cluster
+)
+
+// exceedsResourceLimit names the limit that storing next would exceed, if any. The flag known says that it
+// replaces a resource.
+func (c *Control) exceedsResourceLimit(next *Resource, known bool) string {
+	schedule := next.Kind == ScheduleResource
+	count, own, total := 0, next.size(), next.size()
+	for _, other := range c.resources.rows {
+		if (other.Kind == ScheduleResource) != schedule {
+			continue
+		}
+		if other.Kind == next.Kind && other.Fleet == next.Fleet {
+			if other.Name == next.Name {
+				continue
+			}
+			count, own = count+1, own+other.size()
+		}
+		total += other.size()
+	}
+	switch {
+	case !schedule && !known && count >= MaxResources:
+		return fmt.Sprintf("the limit is %d per kind and fleet", MaxResources)
+	case !schedule && total > MaxResourceTotalBytes:
+		return fmt.Sprintf("all resources together may take %d bytes", MaxResourceTotalBytes)
+	case schedule && (count >= MaxSchedules || own > MaxFleetScheduleBytes):
+		return fmt.Sprintf("a fleet may have %d schedules, which may take %d bytes together", MaxSchedules, MaxFleetScheduleBytes)
+	case schedule && total > MaxScheduleTotalBytes:
+		return fmt.Sprintf("all schedules together may take %d bytes", MaxScheduleTotalBytes)
+	}
+	return ""
+}
+
+// FleetResource is the resource kind of a fleet's record.
+const FleetResource = "fleet"
+
+// pinnedPacks returns the comma-separated packs that a fleet's record pins. Its audit record names them, so
+// that the log alone shows which packs applied at any time.
+func pinnedPacks(x *Resource) string {
+	if x.Kind != FleetResource {
+		return ""
+	}
+	var names []string
+	for b := memberOf(x.JSON, `"pinned_packs"`); len(b) > 1; {
+		b = skipSpace(b[1:]) // after the bracket or a comma
+		n := jsonLength(b)
+		name, ok := decodeString(b[:n])
+		if !ok {
+			break
+		}
+		names, b = append(names, name), skipSpace(b[n:])
+	}
+	return strings.Join(names, ",")
+}
+
+// Since Format3.
+const kindBackupReport kind = 219
+
+// BackupResource is the kind of the resources that [BackupReport] stores.
+const BackupResource = "backup"
+
+// BackupReport records that a backup succeeded or failed. It writes an audit record, and stores the
+// report as a resource, in place of the earlier one with that name.
+type BackupReport struct {
+	Name    string // of the resource
+	Request uint64 // see ResourcePut
+	JSON    []byte
+	By      string
+	Failed  bool
+	Detail  string // for the audit record
+}
+
+func (*BackupReport) kind() kind { return kindBackupReport }
+
+// Append implements Command.
+func (c *BackupReport) Append(dst []byte) []byte {
+	dst = appendBytes(appendUint(appendString(appendHead(dst, kindBackupReport), c.Name), c.Request), c.JSON)
+	return appendString(appendBool(appendString(dst, c.By), c.Failed), c.Detail)
+}
+
+func (c *BackupReport) read(r *reader) {
+	*c = BackupReport{r.string(), r.uint(), r.bytes(), r.string(), r.bool(), r.string()}
+}
+
+func (c *Control) backupReport(x *BackupReport) Outcome {
+	put := &ResourcePut{ResourceID: ResourceID{Kind: BackupResource, Name: x.Name}, Expect: AnyRevision, Request: x.Request, JSON: x.JSON, By: x.By}
+	return c.storeResource(put, func(stored *Resource) {
+		verb := VerbBackup
+		if x.Failed {
+			verb = VerbBackupFailed
+		}
+		c.record(Record{Verb: verb, Actor: x.By, ResultDigest: digest(stored.JSON), Detail: cut(c.journal.recordText(x.Detail), maxDetailBytes)})
+	})
+}

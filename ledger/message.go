@@ -1,5 +1,13 @@
 package ledger
 
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+)
+
 // Message is a message to an agent or a person, stored until it is read or expires. It lives in the
 // recipient's task shard, which orders concurrent senders. A recipient has a separate inbox, with its
 // own IDs and limits, in each fleet.
@@ -160,4 +168,317 @@ func (m *Message) read(r *reader) {
 	if v == messageRowInFleet {
 		m.Fleet = r.string()
 	}
+}
+
+// mail holds a shard's messages. All of them are in memory as well as in the checkpoint.
+type mail struct {
+	boxes map[string]*mailbox
+	last  uint64 // highest message number assigned
+	count int
+	bytes int   // total envelope size
+	next  int64 // lower bound on the next expiry; 0: no messages
+
+	fleets map[string]mailUsage
+
+	news    []string // recipients of new messages since the last TakeMailNews
+	changed []uint64 // numbers of the messages changed since the last Freeze
+}
+
+// mailUsage is a fleet's part of a shard's messages.
+type mailUsage struct{ count, bytes int }
+
+// use adds to the number and size of a fleet's messages.
+func (s *mail) use(fleet string, count, bytes int) {
+	s.count, s.bytes = s.count+count, s.bytes+bytes
+	u := s.fleets[fleet]
+	if u.count, u.bytes = u.count+count, u.bytes+bytes; u.count == 0 {
+		delete(s.fleets, fleet)
+	} else {
+		s.fleets[fleet] = u
+	}
+}
+
+// full reports whether the shard has no room for a fleet's message of the given size.
+func (s *mail) full(fleet string, size int) bool {
+	count, bytes := maxShardMessages, maxShardMail
+	if u := s.fleets[fleet]; fleet != "" && u.count < count/smallFleetPart && u.bytes+size <= bytes/smallFleetPart {
+		count, bytes = count+count/spareMailPart, bytes+bytes/spareMailPart
+	}
+	return s.count >= count || s.bytes+size > bytes
+}
+
+// mailbox holds one recipient's messages of all fleets, sorted by number.
+type mailbox struct {
+	list   []*Message
+	unread int
+}
+
+func (b *mailbox) at(fleet, id string) int {
+	return slices.IndexFunc(b.list, func(m *Message) bool { return m.ID == id && m.Fleet == fleet })
+}
+
+func (b *mailbox) from(fleet, sender string, now int64) (n int) {
+	for _, m := range b.list {
+		if m.From == sender && m.Fleet == fleet && !m.Read && m.EndMillis > now {
+			n++
+		}
+	}
+	return n
+}
+
+// waiting returns an upper bound on a fleet's unread messages, which is exact if it reaches the limit.
+func (b *mailbox) waiting(fleet string, now int64) (n int) {
+	if b.unread < MaxMailbox {
+		return b.unread
+	}
+	for _, m := range b.list {
+		if m.Fleet == fleet && !m.Read && m.EndMillis > now {
+			n++
+		}
+	}
+	return n
+}
+
+// TakeMailNews returns the recipients of new messages since the last call. It requires exclusive
+// access.
+func (t *Tasks) TakeMailNews() []string {
+	if len(t.mail.news) == 0 {
+		return nil
+	}
+	news := t.mail.news
+	t.mail.news = nil
+	return news
+}
+
+// MessagesEnd returns a lower bound on the next message expiry, or 0 if there are no messages. It
+// also returns their approximate total size in bytes.
+func (t *Tasks) MessagesEnd() (millis int64, size int) {
+	return t.mail.next, t.mail.bytes + t.mail.count*messageFixed
+}
+
+// Messages calls fn for each of a recipient's unread messages in all fleets, oldest first, until
+// fn returns false.
+func (t *Tasks) Messages(to string, fn func(*Message) bool) {
+	if b := t.mail.boxes[to]; b != nil {
+		for _, m := range b.list {
+			if !m.Read && m.EndMillis > t.now && !fn(m) {
+				return
+			}
+		}
+	}
+}
+
+// MailboxRoom returns [MailboxFull] if the message would exceed a limit, and OK otherwise.
+func (t *Tasks) MailboxRoom(c *MessageSend) Outcome {
+	b := t.mail.boxes[c.To]
+	switch {
+	case b != nil && b.at(c.Fleet, c.ID) >= 0:
+		return Outcome{}
+	case b != nil && b.waiting(c.Fleet, t.now) >= MaxMailbox:
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages is reached for %s", MaxMailbox, c.To)}
+	case b != nil && b.unread >= MaxFromOne && b.from(c.Fleet, c.From, t.now) >= MaxFromOne:
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages from %s is reached for %s", MaxFromOne, c.From, c.To)}
+	case t.mail.full(c.Fleet, len(c.Envelope)):
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("shard %d is full: it holds %d messages", t.shard, t.mail.count)}
+	}
+	return Outcome{}
+}
+
+func (t *Tasks) messageSend(c *MessageSend) Outcome {
+	if detail := c.validate(); detail != "" {
+		return Outcome{Code: Invalid, Detail: detail}
+	}
+	if o := t.MailboxRoom(c); o.Code != OK {
+		return o
+	}
+	m := &Message{ID: c.ID, To: c.To, From: c.From, Task: c.Task, Envelope: c.Envelope, Number: t.mail.last + 1, SentMillis: t.now, EndMillis: t.now + c.Millis, Fleet: c.Fleet}
+	if b := t.mail.boxes[c.To]; b != nil {
+		if i := b.at("", c.ID); i >= 0 && c.Fleet != "" && b.list[i].From == c.From {
+			return Outcome{Replayed: true} // first sent before the upgrade to Format3
+		}
+		if i := b.at(c.Fleet, c.ID); i >= 0 {
+			if old := b.list[i]; old.From == m.From && (old.Read || bytes.Equal(old.Envelope, m.Envelope)) {
+				return Outcome{Replayed: true}
+			}
+			return Outcome{Code: Exists, Detail: fmt.Sprintf("%s already has a different message with the ID %s", c.To, c.ID)}
+		}
+	}
+	t.mail.last++
+	t.mail.enter(m)
+	t.mail.news = append(t.mail.news, m.To)
+	t.noteMessage(m, VerbMessage)
+	return Outcome{}
+}
+
+func (s *mail) enter(m *Message) {
+	if s.boxes == nil {
+		s.boxes, s.fleets = map[string]*mailbox{}, map[string]mailUsage{}
+	}
+	b := s.boxes[m.To]
+	if b == nil {
+		b = new(mailbox)
+		s.boxes[m.To] = b
+	}
+	b.list = append(b.list, m)
+	if !m.Read {
+		b.unread++
+	}
+	s.use(m.Fleet, 1, len(m.Envelope))
+	s.soon(m.EndMillis)
+}
+
+func (s *mail) soon(end int64) {
+	if s.next == 0 || end < s.next {
+		s.next = end
+	}
+}
+
+func (t *Tasks) noteMessage(m *Message, verb string) {
+	t.mail.changed = append(t.mail.changed, m.Number)
+	t.changes = mix(mix(t.changes, m.Number), uint64(m.EndMillis))
+	t.rec = Record{Verb: verb, Index: t.index, TimeMillis: t.now, Fleet: m.Fleet, Agent: m.From, Parent: m.Task, Detail: cut("to "+m.To+": "+m.ID, maxDetailBytes)}
+	switch verb {
+	case VerbMessage:
+		t.rec.RequestDigest = digest(m.Envelope)
+	case VerbMessageRead:
+		t.rec.Actor = m.To
+	}
+	t.journal.write(&t.rec)
+}
+
+func (t *Tasks) messageRead(c *MessageRead) Outcome {
+	if len(c.To) > maxNameBytes || len(c.IDs) > MaxEnded {
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("more than %d messages, or a name is too long", MaxEnded)}
+	}
+	o, b := Outcome{Replayed: true}, t.mail.boxes[c.To]
+	if b == nil {
+		return o
+	}
+	for _, id := range c.IDs {
+		i := b.at(c.Fleet, id)
+		if i < 0 || b.list[i].Read {
+			continue
+		}
+		m := *b.list[i] // copy: readers may hold the old message
+		t.mail.use(m.Fleet, 0, -len(m.Envelope))
+		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageDedupMillis)
+		b.list[i] = &m
+		b.unread--
+		t.mail.soon(m.EndMillis)
+		t.noteMessage(&m, VerbMessageRead)
+		o.Replayed = false
+	}
+	return o
+}
+
+func (t *Tasks) messagesDue() Outcome {
+	var over []*Message
+	next := int64(math.MaxInt64)
+	for _, b := range t.mail.boxes {
+		for _, m := range b.list {
+			if m.EndMillis <= t.now {
+				over = append(over, m)
+			} else {
+				next = min(next, m.EndMillis)
+			}
+		}
+	}
+	if len(over) == 0 {
+		t.mail.setNext(next)
+		return Outcome{Code: NotDue}
+	}
+	slices.SortFunc(over, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
+	if len(over) > MaxEnded {
+		next, over = t.now, over[:MaxEnded]
+	}
+	for _, m := range over {
+		t.mail.drop(m)
+		if m.Read {
+			t.mail.changed = append(t.mail.changed, m.Number)
+			t.changes = mix(t.changes, m.Number)
+		} else {
+			t.noteMessage(m, VerbMessageEnd)
+		}
+	}
+	t.mail.setNext(next)
+	return Outcome{}
+}
+
+func (s *mail) setNext(next int64) {
+	if s.next = next; s.count == 0 {
+		s.next = 0
+	}
+}
+
+func (s *mail) drop(m *Message) {
+	b := s.boxes[m.To]
+	b.list = slices.DeleteFunc(b.list, func(x *Message) bool { return x.Number == m.Number })
+	if !m.Read {
+		b.unread--
+	}
+	if len(b.list) == 0 {
+		delete(s.boxes, m.To)
+	}
+	s.use(m.Fleet, -1, -len(m.Envelope))
+}
+
+// freezeMail encodes the rows that changed.
+func (t *Tasks) freezeMail() {
+	s := &t.mail
+	if len(s.changed) == 0 {
+		return
+	}
+	slices.Sort(s.changed)
+	s.changed = slices.Compact(s.changed)
+	there := make(map[uint64]*Message, len(s.changed))
+	for _, b := range s.boxes {
+		for _, m := range b.list {
+			if _, ok := slices.BinarySearch(s.changed, m.Number); ok {
+				there[m.Number] = m
+			}
+		}
+	}
+	for _, number := range s.changed {
+		name := seqRowName(number)
+		key := appendRowKey(nil, prefixMessage, &name)
+		if m := there[number]; m != nil {
+			t.rows.puts = append(t.rows.puts, KV{key, m.appendRow(nil)})
+		} else {
+			t.rows.deletes = append(t.rows.deletes, key)
+		}
+	}
+	t.rows.puts = append(t.rows.puts, KV{appendRowKey(nil, prefixMessage, new([16]byte)), appendUint(nil, s.last)})
+	s.changed = s.changed[:0]
+}
+
+func (t *Tasks) restoreMessage(name [16]byte, r *reader) {
+	if name == ([16]byte{}) {
+		t.mail.last = r.uint()
+		return
+	}
+	m := new(Message)
+	if m.read(r); seqRowName(m.Number) != name || m.Number > t.mail.last {
+		r.fail("not a message of this shard")
+	}
+	if r.err == nil {
+		t.mail.enter(m)
+	}
+}
+
+// digest adds the messages to the shard's digest.
+func (s *mail) digest(h uint64) uint64 {
+	if s.last == 0 {
+		return h
+	}
+	var sum uint64
+	for _, b := range s.boxes { // a sum, because map order is not deterministic
+		for _, m := range b.list {
+			one := hashBytes(m.Number, m.Envelope)
+			if m.Fleet != "" {
+				one = hashBytes(one, []byte(m.Fleet))
+			}
+			sum += mix(one, uint64(m.EndMillis))
+		}
+	}
+	return mix(mix(h, s.last), sum)
 }

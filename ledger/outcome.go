@@ -37,3 +37,69 @@ func DecodeOutcome(b []byte) (Outcome, error) {
 	}
 	return o, nil
 }
+
+// Code is a command's result: OK or the reason for its rejection. The values are part of the
+// encoding and must not change.
+type Code uint8
+
+// The codes.
+const (
+	OK                 Code = iota
+	KeyReused               // the idempotency key belongs to another request
+	NotFound                // no such task or agent
+	StaleLease              // the lease with this epoch has ended
+	BadState                // not allowed in the current state
+	NotDue                  // no effect: the command is early or out of date
+	Invalid                 // invalid in any state; see Detail
+	Exists                  // the ID or the cluster already exists
+	NodeIDTaken             // the node ID belongs to another raft ID
+	NodeRemoved             // the raft ID was permanently removed
+	NotYetSupported         // this command does not support the feature
+	InProgress              // another holder is running the task
+	DigestMismatch          // the digest does not match the task's request
+	SelfApproval            // the submitter or the agent cannot also be an approver
+	AlreadyApproved         // this person has already approved
+	NotApprover             // the caller is not an allowed approver
+	DeadlinePassed          // the task's deadline has passed
+	Irreversible            // the task declares no rollback
+	ResultDiffers           // already completed with a different result
+	CheckpointStale         // a newer task checkpoint exists
+	DependencyMissing       // a task named in after does not exist
+	NotAdmitted             // the node was not admitted to the cluster
+	MembersBusy             // another node is leaving, or too many joins are pending
+	LastMembers             // too few nodes would remain
+	ComplianceRefused       // the request violates a rule pack bound to the fleet
+	TooManyDependents       // the dependency has the maximum number of dependents
+	UpgradeNotFinished      // the shard's format is older than this command
+	HandoffOpen             // the task already has an open offer; Detail has its ID
+	HandoffOver             // the offer is no longer open
+	NotReceiver             // the offer is addressed to someone else
+	InLine                  // the reservation is queued
+	Reserved                // another owner holds the resource, and Reserve.Now is set
+	CircularWait            // waiting would deadlock
+	ReservationsFull        // the shard has the maximum number of reservations
+	MailboxFull             // a mailbox, document or outlet limit was reached
+	NotJudged               // the result must pass the task's gate; see Judged
+	NotVerifier             // the task names another person as its verifier; Detail has the name
+	StepDiffers             // the task has a different step of that name
+	StepTooLarge            // a value or file exceeds a size limit
+	TooManySteps            // the task has the maximum number of steps or unread signals
+	TaskFinished            // a finished task receives no signal or answer
+	AlreadyAnswered         // the question was answered or has timed out
+	IsQuestion              // the signal's name is a question, which needs an AnswerStep
+
+	codeEnd
+)
+
+var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lease", "bad_state", "not_due", "invalid", "exists",
+	"node_id_taken", "node_removed", "not_yet_supported", "in_progress", "digest_mismatch", "self_approval", "already_approved", "not_an_approver",
+	"deadline_passed", "irreversible", "result_differs", "checkpoint_stale", "dependency_missing",
+	"not_admitted", "membership_change_under_way", "too_few_nodes_left", "compliance_refused",
+	"too_many_dependents", "upgrade_not_finished",
+	"duplicate", "handoff_over", "not_the_receiver",
+	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
+	"not_the_verifier",
+	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question"}
+
+// String returns the stable name used in errors and records.
+func (c Code) String() string { return word(codeNames, uint8(c)) }

@@ -2,6 +2,9 @@ package ledger
 
 import (
 	"cmp"
+	"container/heap"
+	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -120,4 +123,527 @@ func (r *Reservation) validate(shard uint32) string {
 		return "the duration is not positive or exceeds the limit"
 	}
 	return ""
+}
+
+// Reserve requests a reservation, which is either granted immediately or queued. Repeating a
+// request extends the existing reservation. The ledger sets Epoch and the later fields of
+// [Reservation], so they are not encoded.
+type Reserve struct {
+	Reservation
+	Now bool // fail instead of queueing
+}
+
+func (*Reserve) kind() kind { return kindReserve }
+
+// Append implements Command.
+func (c *Reserve) Append(dst []byte) []byte {
+	return appendBool(c.Reservation.appendRequest(appendHead(dst, kindReserve)), c.Now)
+}
+
+func (c *Reserve) read(r *reader) {
+	c.readRequest(r)
+	c.Now = r.bool()
+}
+
+// Prolong extends a held or queued reservation to Millis from now.
+type Prolong struct {
+	ID     TaskID
+	Millis int64
+}
+
+func (*Prolong) kind() kind { return kindProlong }
+
+// Append implements Command.
+func (c *Prolong) Append(dst []byte) []byte {
+	return appendInt(append(appendHead(dst, kindProlong), c.ID[:]...), c.Millis)
+}
+
+func (c *Prolong) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Millis = r.int()
+}
+
+// Unreserve releases reservations.
+type Unreserve struct {
+	IDs    []TaskID // at most 1,024
+	By     string
+	Reason string
+}
+
+func (*Unreserve) kind() kind { return kindUnreserve }
+
+// Append implements Command.
+func (c *Unreserve) Append(dst []byte) []byte {
+	return appendString(appendString(appendIDs(appendHead(dst, kindUnreserve), c.IDs), c.By), c.Reason)
+}
+
+func (c *Unreserve) read(r *reader) { c.IDs, c.By, c.Reason = readIDs(r), r.string(), r.text() }
+
+// ReservationsDue releases up to 1,024 expired reservations. The shard leader proposes it.
+type ReservationsDue struct{}
+
+func (*ReservationsDue) kind() kind { return kindReservationsDue }
+
+// Append implements Command.
+func (*ReservationsDue) Append(dst []byte) []byte { return appendHead(dst, kindReservationsDue) }
+
+func (*ReservationsDue) read(*reader) {}
+
+const (
+	reservationShared = 1 << iota
+	reservationStrict
+	reservationTask // a 16-byte task ID is present
+	reservationAcross
+	reservationEnd
+)
+
+// appendRequest appends the request fields: ID (16 bytes), flags u8, fleet, repository, tree, agent,
+// session, reason, optional task (16 bytes), duration, trust, and each Thing's name and key. A key
+// equal to its name is encoded as empty.
+func (x *Reservation) appendRequest(dst []byte) []byte {
+	var flags uint8
+	for i, on := range []bool{x.Shared, x.Strict, !x.Task.IsZero(), x.Across} {
+		if on {
+			flags |= 1 << i
+		}
+	}
+	dst = append(append(dst, x.ID[:]...), flags)
+	for _, s := range [...]string{x.Fleet, x.Repository, x.Tree, x.Agent, x.Session, x.Reason} {
+		dst = appendString(dst, s)
+	}
+	if !x.Task.IsZero() {
+		dst = append(dst, x.Task[:]...)
+	}
+	dst = appendUint(appendUint(appendInt(dst, x.Millis), uint64(x.Trust)), uint64(len(x.Things)))
+	for i := range x.Things {
+		key := x.Things[i].Key
+		if key == x.Things[i].Name {
+			key = ""
+		}
+		dst = appendString(appendString(dst, x.Things[i].Name), key)
+	}
+	return dst
+}
+
+func (x *Reservation) readRequest(r *reader) {
+	r.fixed(x.ID[:])
+	flags := r.u8()
+	if flags >= reservationEnd {
+		r.fail("unknown reservation flags")
+	}
+	x.Shared, x.Strict, x.Across = flags&reservationShared != 0, flags&reservationStrict != 0, flags&reservationAcross != 0
+	for _, s := range [...]*string{&x.Fleet, &x.Repository, &x.Tree, &x.Agent, &x.Session} {
+		*s = r.string()
+	}
+	x.Reason = r.text()
+	if flags&reservationTask != 0 {
+		if r.fixed(x.Task[:]); x.Task.IsZero() {
+			r.fail("empty task")
+		}
+	}
+	x.Millis, x.Trust = r.int(), r.uint32()
+	if n := r.count(2); n > 0 {
+		x.Things = make([]Thing, n)
+	}
+	for i := range x.Things {
+		t := &x.Things[i]
+		t.Name, t.Key = r.string(), r.string()
+		if t.Key == t.Name && t.Key != "" {
+			r.fail("the key repeats the name")
+		} else if t.Key == "" {
+			t.Key = t.Name
+		}
+	}
+}
+
+// reservations holds a shard's reservations. All of them are in memory as well as in the
+// checkpoint. A released reservation leaves only its audit records.
+type reservations struct {
+	byID   map[TaskID]*booking
+	spaces map[spaceName]*space
+	ends   bookingEnds
+	epoch  uint64 // highest epoch granted
+	place  uint64 // highest Place assigned
+
+	ofTasks int // number of reservations tied to a task
+
+	changes uint64     // see ReservationChanges
+	dirty   []*booking // changed since the last Freeze; may include released ones
+	gone    []TaskID   // released since the last Freeze; their rows must be deleted
+	raised  bool       // a restore raised epoch since the last Freeze
+}
+
+// booking is a reservation with its in-memory bookkeeping.
+type booking struct {
+	Reservation
+	at    *space
+	index int // position in ends
+	dirty bool
+	row   bool // has a checkpoint row
+
+	revision uint64 // see as_of.go
+}
+
+// bookingEnds is a min-heap ordered by expiry time.
+type bookingEnds []*booking
+
+func (h bookingEnds) Len() int { return len(h) }
+func (h bookingEnds) Less(i, k int) bool {
+	return h[i].EndMillis < h[k].EndMillis || h[i].EndMillis == h[k].EndMillis && h[i].ID.Compare(h[k].ID) < 0
+}
+func (h bookingEnds) Swap(i, k int) { h[i], h[k] = h[k], h[i]; h[i].index, h[k].index = i, k }
+func (h *bookingEnds) Push(x any)   { b := x.(*booking); b.index = len(*h); *h = append(*h, b) }
+func (h *bookingEnds) Pop() any {
+	b := (*h)[len(*h)-1]
+	(*h)[len(*h)-1] = nil
+	*h = (*h)[:len(*h)-1]
+	return b
+}
+
+func (t *Tasks) decideReservation(c Command) Outcome {
+	switch c := c.(type) {
+	case *Reserve:
+		return t.reserve(c)
+	case *Prolong:
+		return t.prolong(c)
+	case *Unreserve:
+		return t.unreserve(c)
+	case *UnreserveAsOf:
+		return t.unreserveAsOf(c)
+	case *PassReservations:
+		return t.passReservations(c)
+	}
+	return t.reservationsDue()
+}
+
+func (t *Tasks) reserve(c *Reserve) Outcome {
+	if detail := c.validate(t.shard); detail != "" {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: detail}
+	}
+	s := &t.booked
+	if s.byID == nil {
+		s.byID, s.spaces = map[TaskID]*booking{}, map[spaceName]*space{}
+	}
+	if b := s.byID[c.ID]; b != nil { // a retried command
+		return t.reservationOutcome(b, true)
+	}
+	x := c.Reservation
+	x.Epoch, x.HeldMillis, x.AskedMillis, x.Place = 0, 0, t.now, s.place+1
+	x.EndMillis = t.now + x.Millis
+	at := s.spaces[x.space()]
+	near := at.candidates(&x)
+	if i := slices.IndexFunc(near, func(b *booking) bool { return b.same(&x) }); i >= 0 {
+		b := near[i]
+		t.reviseBooking(b)
+		t.prolongBooking(b, x.Millis)
+		return t.reservationOutcome(b, true)
+	}
+	barred := t.isBlocked(at, &x)
+	switch {
+	case barred && c.Now:
+		t.recordBooking(VerbRefused, &x, "", "", Reserved)
+		return Outcome{Code: Reserved, ID: c.ID}
+	case barred && at.wouldDeadlock(&x):
+		t.recordBooking(VerbRefused, &x, "", "", CircularWait)
+		return Outcome{Code: CircularWait, ID: c.ID}
+	case len(s.byID) >= MaxReservations:
+		return Outcome{Code: ReservationsFull, ID: c.ID, Detail: fmt.Sprintf("there are %d reservations in shard %d", len(s.byID), t.shard)}
+	}
+	b := &booking{Reservation: x, revision: t.journal.revision(t.index)}
+	s.place++
+	s.enter(b)
+	if barred {
+		t.touchBooking(b)
+		t.recordBooking(VerbReserveLine, &b.Reservation, "", "", OK)
+		return t.reservationOutcome(b, false)
+	}
+	t.grantReservation(b)
+	return t.reservationOutcome(b, false)
+}
+
+func (s *reservations) enter(b *booking) {
+	s.byID[b.ID], b.at = b, s.spaceOf(&b.Reservation)
+	b.at.enter(b)
+	heap.Push(&s.ends, b)
+	if !b.Task.IsZero() {
+		s.ofTasks++
+	}
+}
+
+func (h *bookingEnds) fix(b *booking) { heap.Fix(h, b.index) }
+
+func (b *booking) order(o *Reservation) int { return b.compare(o) }
+
+// BesideOthers is the outcome detail when another owner holds the same paths in a different working
+// tree.
+const BesideOthers = "others are there in another working tree"
+
+// reservationOutcome returns the outcome that describes b.
+func (t *Tasks) reservationOutcome(b *booking, replayed bool) Outcome {
+	o := Outcome{ID: b.ID, Epoch: b.Epoch, Replayed: replayed}
+	if !b.Held() {
+		o.Code = InLine
+	} else if b.at.heldInOtherTree(&b.Reservation) {
+		o.Detail = BesideOthers
+	}
+	return o
+}
+
+// isBlocked reports whether x must wait. It first releases any expired reservations that block x.
+func (t *Tasks) isBlocked(at *space, x *Reservation) bool {
+	for {
+		near := at.candidates(x)
+		i := slices.IndexFunc(near, func(b *booking) bool { return at.blocks(&b.Reservation, x) })
+		if i < 0 {
+			return false
+		}
+		if near[i].EndMillis > t.now {
+			return true
+		}
+		t.endBooking(near[i], VerbReserveExpire, "", "")
+	}
+}
+
+func (t *Tasks) grantReservation(b *booking) {
+	b.at.queued--
+	t.booked.epoch++
+	b.Epoch, b.HeldMillis, b.EndMillis = t.booked.epoch, t.now, t.now+b.Millis
+	heap.Fix(&t.booked.ends, b.index)
+	t.touchBooking(b)
+	t.recordBooking(VerbReserve, &b.Reservation, "", "", OK)
+	if b.at.queued > 0 { // the owner's other requests may now skip waiters that b blocks
+		t.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+	}
+}
+
+// grantWaiters grants each queued reservation in list that matches fn and is not blocked.
+func (t *Tasks) grantWaiters(at *space, list []*booking, fn func(w *booking) bool) {
+	for _, w := range list {
+		if !w.Held() && w.EndMillis > t.now && fn(w) && at.free(w) {
+			t.grantReservation(w)
+		}
+	}
+}
+
+func (t *Tasks) prolong(c *Prolong) Outcome {
+	b := t.booked.byID[c.ID]
+	switch {
+	case c.Millis <= 0 || c.Millis > maxHoldMillis:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the duration is not positive or exceeds the limit"}
+	case b == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	t.prolongBooking(b, c.Millis)
+	return t.reservationOutcome(b, false)
+}
+
+// prolongBooking extends a reservation. It never shortens one, so a repeated request is harmless.
+func (t *Tasks) prolongBooking(b *booking, millis int64) {
+	if end := t.now + millis; end > b.EndMillis {
+		late := b.EndMillis <= t.now
+		b.Millis, b.EndMillis = millis, end
+		heap.Fix(&t.booked.ends, b.index)
+		t.touchBooking(b)
+		t.recordBooking(VerbReserveProlong, &b.Reservation, "", "", OK)
+		if late && !b.Held() && b.at.free(b) { // it was skipped while expired
+			t.grantReservation(b)
+		}
+	}
+}
+
+func (t *Tasks) unreserve(c *Unreserve) Outcome {
+	if len(c.IDs) > MaxEnded || len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("more than %d reservations, or a name or the reason is too long", MaxEnded)}
+	}
+	o := Outcome{Replayed: true}
+	for _, id := range c.IDs {
+		if b := t.booked.byID[id]; b != nil {
+			t.endBooking(b, VerbReserveEnd, c.By, c.Reason)
+			o.Replayed = false
+		}
+	}
+	return o
+}
+
+func (t *Tasks) reservationsDue() Outcome {
+	o := Outcome{Code: NotDue}
+	for range MaxEnded {
+		ends := t.booked.ends
+		if len(ends) == 0 || ends[0].EndMillis > t.now {
+			break
+		}
+		t.endBooking(ends[0], VerbReserveExpire, "", "")
+		o.Code = OK
+	}
+	return o
+}
+
+// endBooking releases a reservation and grants the waiters that only it was blocking.
+func (t *Tasks) endBooking(b *booking, verb, by, why string) {
+	s, at := &t.booked, b.at
+	delete(s.byID, b.ID)
+	heap.Remove(&s.ends, b.index)
+	if !b.Task.IsZero() {
+		s.ofTasks--
+	}
+	if at.leave(b); len(at.list) == 0 {
+		delete(s.spaces, at.name)
+	}
+	if b.row {
+		s.gone = append(s.gone, b.ID)
+	}
+	b.at = nil
+	t.noteBooking(b)
+	t.recordBooking(verb, &b.Reservation, by, why, OK)
+	if at.queued > 0 {
+		t.grantWaiters(at, at.candidates(&b.Reservation), func(w *booking) bool { return !w.inSeparateTrees(&b.Reservation) && b.conflicts(&w.Reservation) })
+	}
+}
+
+func (t *Tasks) touchBooking(b *booking) {
+	if !b.dirty {
+		b.dirty = true
+		t.booked.dirty = append(t.booked.dirty, b)
+	}
+	t.noteBooking(b)
+}
+
+func (t *Tasks) noteBooking(b *booking) {
+	t.booked.changes++
+	t.changes = mix(mix(t.changes^binary.BigEndian.Uint64(b.ID[8:]), b.Epoch), uint64(b.EndMillis))
+}
+
+// UnreserveAsOf releases a reservation unless it was requested or transferred after log index AsOf.
+type UnreserveAsOf struct {
+	ID         TaskID
+	AsOf       uint64
+	Epoch      uint64 // if not 0, the reservation must also have this epoch
+	By, Reason string
+}
+
+func (*UnreserveAsOf) kind() kind { return kindUnreserveAsOf }
+
+// Append implements Command.
+func (c *UnreserveAsOf) Append(dst []byte) []byte {
+	dst = appendUint(appendUint(append(appendHead(dst, kindUnreserveAsOf), c.ID[:]...), c.AsOf), c.Epoch)
+	return appendString(appendString(dst, c.By), c.Reason)
+}
+
+func (c *UnreserveAsOf) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.AsOf, c.Epoch, c.By, c.Reason = r.uint(), r.uint(), r.string(), r.text()
+}
+
+func (t *Tasks) unreserveAsOf(c *UnreserveAsOf) Outcome {
+	if b := t.booked.byID[c.ID]; b != nil && (b.revision > c.AsOf || c.Epoch != 0 && c.Epoch != b.Epoch) {
+		return Outcome{Replayed: true}
+	}
+	return t.unreserve(&Unreserve{IDs: []TaskID{c.ID}, By: c.By, Reason: c.Reason})
+}
+
+// reviseBooking notes that the current command requests or transfers b.
+func (t *Tasks) reviseBooking(b *booking) {
+	if revision := t.journal.revision(t.index); revision != b.revision {
+		b.revision = revision
+		t.touchBooking(b)
+	}
+}
+
+const kindPassReservations kind = 133
+
+// PassReservations transfers a task's reservations to the receiver of a handoff. Held reservations
+// stay held with a higher epoch, and queued ones keep their position. If the sender holds a
+// conflicting reservation of its own, the receiver's is queued instead.
+//
+// In the task's shard, [HandoffAccept] does the transfer. For other shards, a node that observes
+// the handoff proposes this command. The sender keeps the reservations until then.
+type PassReservations struct {
+	Task     TaskID
+	From, To string
+	Millis   int64 // minimum remaining duration
+}
+
+func (*PassReservations) kind() kind { return kindPassReservations }
+
+// Append implements Command.
+func (c *PassReservations) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindPassReservations), c.Task[:]...)
+	return appendInt(appendString(appendString(dst, c.From), c.To), c.Millis)
+}
+
+func (c *PassReservations) read(r *reader) {
+	r.fixed(c.Task[:])
+	c.From, c.To, c.Millis = r.string(), r.string(), r.int()
+}
+
+func (t *Tasks) passReservations(c *PassReservations) Outcome {
+	if c.Task.IsZero() || c.From == "" || c.To == "" || max(len(c.From), len(c.To)) > maxNameBytes || c.Millis < 0 || c.Millis > maxHoldMillis {
+		return Outcome{Code: Invalid, ID: c.Task, Detail: "the task or an agent is missing, a name is too long, or the time is out of range"}
+	}
+	return Outcome{ID: c.Task, Replayed: !t.pass(c)}
+}
+
+// pass transfers the reservations and reports whether there were any.
+func (t *Tasks) pass(c *PassReservations) bool {
+	if t.booked.ofTasks == 0 || c.From == c.To {
+		return false
+	}
+	var list []*booking
+	for _, b := range t.booked.ends {
+		if b.Task == c.Task && b.Agent == c.From && b.EndMillis > t.now {
+			list = append(list, b)
+		}
+	}
+	slices.SortFunc(list, func(a, b *booking) int { return cmp.Compare(a.Place, b.Place) }) // heap order differs between replicas
+	for _, b := range list {
+		b.Agent = c.To
+		t.reviseBooking(b)
+	}
+	for _, b := range list {
+		switch {
+		case !b.Held():
+		case b.at.taken(b): // the sender keeps a conflicting reservation of its own
+			b.Epoch, b.HeldMillis = 0, 0
+			b.at.queued++
+		default:
+			t.booked.epoch++
+			b.Epoch, b.HeldMillis = t.booked.epoch, t.now
+		}
+		t.renewAtLeast(b, c.Millis)
+		t.touchBooking(b)
+		t.recordBooking(VerbReservePass, &b.Reservation, c.From, "", OK)
+	}
+	for _, b := range list {
+		t.recheckOwnerQueue(b)
+	}
+	return len(list) > 0
+}
+
+// taken reports whether a held reservation conflicts with b.
+func (at *space) taken(b *booking) bool {
+	return slices.ContainsFunc(at.candidates(&b.Reservation), func(o *booking) bool {
+		return o != b && o.Held() && !o.inSeparateTrees(&b.Reservation) && o.conflicts(&b.Reservation)
+	})
+}
+
+// renewAtLeast renews a reservation for its own duration or millis, whichever is longer.
+func (t *Tasks) renewAtLeast(b *booking, millis int64) {
+	b.Millis = max(b.Millis, millis)
+	b.EndMillis = max(b.EndMillis, t.now+b.Millis)
+	t.booked.ends.fix(b)
+}
+
+// recheckOwnerQueue runs after b changes owner. It grants the new owner's queued reservations that are no
+// longer blocked, and cancels those that would now deadlock.
+func (t *Tasks) recheckOwnerQueue(b *booking) {
+	at := b.at
+	if at == nil || at.queued == 0 {
+		return
+	}
+	t.grantWaiters(at, slices.Clone(at.list), func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+	for _, w := range slices.Clone(at.list) {
+		if w.Agent == b.Agent && !w.Held() && at.wouldDeadlock(&w.Reservation) {
+			t.endBooking(w, VerbReserveEnd, "", "it waited for who waits for its agent")
+		}
+	}
 }

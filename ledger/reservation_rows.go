@@ -1,8 +1,6 @@
 package ledger
 
-import (
-	"slices"
-)
+import "slices"
 
 // Text returns the reservation's ID as shown to users.
 func (r *Reservation) Text() string {

@@ -1,6 +1,12 @@
 package ledger
 
-import "fmt"
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
 
 // A task's steps are named results that are written once. They exist since format 3.
 //
@@ -196,4 +202,473 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 		return nil, fmt.Errorf("step %d: %w", seq, err)
 	}
 	return s, nil
+}
+
+// Steps have rows of their own, so that a change costs the same however many steps the task has, and a
+// waiting task keeps only its open steps in memory. The rows are written through the payload store's
+// batches, whose keys have a fixed size.
+//
+//	'A' task ID, Step.Seq u32, 8 zeros  a step; see Step.appendRow
+//	'B' task ID, 12 bytes of a hash     an index entry: one number
+//	'C' 28 zeros                        the ledger time of the latest restore from a backup
+//	'F' 28 bytes of a hash              the bytes that a fleet's steps take; see step_usage.go
+const (
+	prefixStep      = 'A'
+	prefixStepIndex = 'B'
+	prefixRestored  = 'C'
+)
+
+// The kinds of index entries. The kind is hashed with the name.
+const (
+	indexName      = 'n' // a step's name → its Seq
+	indexSignalKey = 'k' // a signal's name and idempotency key → the Seq of its step
+	indexSignals   = 's' // a signal's name → n, such that name#1 to name#n are finished
+)
+
+// stepSet summarizes a task's steps and lists the parents that wait for it. It is stored in the task's row.
+type stepSet struct {
+	seq       uint32 // highest Step.Seq assigned
+	count     uint32
+	unread    uint32 // signals that the holder has not waited for
+	slots     uint32 // payload slots assigned
+	rewinds   uint32 // retries from a step
+	need      uint32 // awaited steps that must still finish; 0: the task is not suspended
+	forgiven  uint32 // attempts that ended before the newest step
+	restored  bool   // see Spawn.Restored
+	bytes     int64  // see Step.size
+	fileBytes int64
+	epoch     uint64    // highest epoch that wrote a step
+	sum       uint64    // hash of all row changes
+	path      *[16]byte // see StepSummary.Path; set if a parent's step created this task
+	open      []openStep
+	parents   []parentStep
+
+	// These fields are derived.
+	due    int64     // earliest due time among the open steps; 0: none
+	filter [2]uint64 // Bloom filter over the index entries, which saves most checkpoint reads of a short task
+}
+
+// openStep is the part of an open step that stays in memory.
+type openStep struct {
+	due      int64 // overrides the row's due time
+	seq      uint32
+	kind     StepKind
+	awaited  bool
+	relative bool // due is the end of a duration, so a clock step postpones it
+}
+
+// parentStep is a step of another task that waits for this one.
+type parentStep struct {
+	StepRef
+	released bool
+}
+
+// hasSteps reports whether the task has, or has had, a step.
+func (e *entry) hasSteps() bool { return e.steps != nil && e.steps.seq > 0 }
+
+// suspended reports whether the task waits for its steps.
+func (e *entry) suspended() bool { return e.steps != nil && e.steps.need > 0 }
+
+func (e *entry) stepSet() *stepSet {
+	if e.steps == nil {
+		e.steps = new(stepSet)
+	}
+	return e.steps
+}
+
+func (x *stepSet) findOpen(seq uint32) *openStep {
+	if k, ok := slices.BinarySearchFunc(x.open, seq, compareOpen); ok {
+		return &x.open[k]
+	}
+	return nil
+}
+
+func compareOpen(o openStep, seq uint32) int { return cmp.Compare(o.seq, seq) }
+
+// addOpen adds a step whose seq is the highest.
+func (x *stepSet) addOpen(o openStep) {
+	x.open, x.due = append(x.open, o), earlier(x.due, o.due)
+}
+
+// removeOpen removes and returns an open step, or returns the zero value.
+func (x *stepSet) removeOpen(seq uint32) (o openStep) {
+	k, ok := slices.BinarySearchFunc(x.open, seq, compareOpen)
+	if !ok {
+		return o
+	}
+	if o = x.open[k]; k == 0 { // steps mostly finish in order
+		x.open = x.open[1:]
+	} else {
+		x.open = slices.Delete(x.open, k, k+1)
+	}
+	if len(x.open) == 0 {
+		x.open = nil
+	}
+	if o.due != 0 && o.due == x.due {
+		x.updateDue()
+	}
+	return o
+}
+
+func (x *stepSet) updateDue() {
+	x.due = 0
+	for i := range x.open {
+		x.due = earlier(x.due, x.open[i].due)
+	}
+}
+
+// earlier returns the earlier of two times, where 0 means never.
+func earlier(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
+
+// stopWaiting ends the task's suspension.
+func (x *stepSet) stopWaiting() {
+	x.need = 0
+	for i := range x.open {
+		x.open[i].awaited = false
+	}
+}
+
+func (x *stepSet) hash(h uint64) uint64 {
+	h = mix(h^x.sum, uint64(x.seq)<<32|uint64(x.need))
+	return mix(h^uint64(x.due), uint64(len(x.open))<<32|uint64(len(x.parents)))
+}
+
+func (x *stepSet) rowSize() int {
+	n := 109 + 17*len(x.open)
+	for i := range x.parents {
+		n += 25 + len(x.parents[i].Name)
+	}
+	return n
+}
+
+// append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
+// then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
+func (x *stepSet) append(dst []byte) []byte {
+	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
+		dst = appendUint(dst, uint64(n))
+	}
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored)), x.bytes), x.fileBytes)
+	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
+	for _, o := range x.open {
+		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative)), o.due)
+	}
+	dst = appendUint(dst, uint64(len(x.parents)))
+	for i := range x.parents {
+		dst = appendBool(x.parents[i].appendFields(dst), x.parents[i].released)
+	}
+	if x.path != nil {
+		dst = append(dst, x.path[:]...)
+	}
+	return dst
+}
+
+func readStepSet(r *reader) *stepSet {
+	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
+	owned, restored := readTwoFlags(r)
+	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
+	for range r.count(4) {
+		o := openStep{seq: r.uint32(), kind: StepKind(r.u8())}
+		o.awaited, o.relative = readTwoFlags(r)
+		o.due = r.int()
+		x.addOpen(o)
+	}
+	for range r.count(len(TaskID{})) {
+		var p parentStep
+		p.readFields(r)
+		p.released = r.bool()
+		x.parents = append(x.parents, p)
+	}
+	if x.restored = restored; owned {
+		x.path = new([16]byte)
+		r.fixed(x.path[:])
+	}
+	if x.seq > 0 {
+		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}
+	}
+	return x
+}
+
+func readTwoFlags(r *reader) (a, b bool) {
+	flags := r.u8()
+	if flags > 3 {
+		r.fail("unknown flags")
+	}
+	return flags&1 != 0, flags&2 != 0
+}
+
+func stepKey(id TaskID, seq uint32) (k payloadKey) {
+	k[0] = prefixStep
+	copy(k[1:], id[:])
+	binary.BigEndian.PutUint32(k[17:], seq)
+	return k
+}
+
+func indexKey(id TaskID, kind byte, name string) (k payloadKey) {
+	var buf [128]byte
+	h := sha256.Sum256(append(append(buf[:0], kind), name...))
+	k[0] = prefixStepIndex
+	copy(k[1:], id[:])
+	copy(k[17:], h[:])
+	return k
+}
+
+// readRow returns a row that was written through the payload store's batches, or nil.
+func (t *Tasks) readRow(key payloadKey) ([]byte, error) {
+	if b, known := t.payloads.lookup(key); known {
+		return b, nil
+	}
+	b, _, err := t.cold.Get(slices.Clone(key[:]))
+	return b, err
+}
+
+// stepAt returns the step whose latest change has the given number, or nil.
+func (t *Tasks) stepAt(e *entry, seq uint32) (*Step, error) {
+	b, err := t.readRow(stepKey(e.id, seq))
+	if b == nil || err != nil {
+		return nil, err
+	}
+	s, err := decodeStep(seq, b)
+	if o := e.steps.findOpen(seq); o != nil && err == nil {
+		s.DueMillis, s.Awaited = o.due, o.awaited
+	}
+	return s, err
+}
+
+// readIndex returns the number in an index entry, or 0.
+func (t *Tasks) readIndex(e *entry, kind byte, name string) (uint32, error) {
+	if !e.hasSteps() {
+		return 0, nil
+	}
+	key := indexKey(e.id, kind, name)
+	if f := &e.steps.filter; f[0]>>(key[17]%64)&1 == 0 || f[1]>>(key[18]%64)&1 == 0 {
+		return 0, nil
+	}
+	b, err := t.readRow(key)
+	if b == nil || err != nil {
+		return 0, err
+	}
+	r := newReader(b)
+	n := r.uint32()
+	return n, r.end()
+}
+
+// stepByIndex returns the step that an index entry refers to, or nil.
+func (t *Tasks) stepByIndex(e *entry, kind byte, name string) (*Step, error) {
+	seq, err := t.readIndex(e, kind, name)
+	if seq == 0 || err != nil {
+		return nil, err
+	}
+	s, err := t.stepAt(e, seq)
+	if s == nil && err == nil {
+		err = fmt.Errorf("the index refers to missing step %d: %w", seq, ErrMalformed)
+	}
+	return s, err
+}
+
+// mustRead returns v. It panics if the read failed, because Apply cannot continue then.
+func mustRead[T any](v T, err error) T {
+	if err != nil {
+		panic(fmt.Sprintf("ledger: reading a row from the checkpoint: %v", err))
+	}
+	return v
+}
+
+// stepNamed returns a task's step for Apply, or nil.
+func (t *Tasks) stepNamed(e *entry, name string) *Step {
+	return mustRead(t.stepByIndex(e, indexName, name))
+}
+
+func (t *Tasks) writeIndex(e *entry, kind byte, name string, n uint32) {
+	key := indexKey(e.id, kind, name)
+	e.steps.filter[0] |= 1 << (key[17] % 64)
+	e.steps.filter[1] |= 1 << (key[18] % 64)
+	t.payloads.set(key, appendUint(nil, uint64(n)))
+}
+
+// writeStep stores a step under its current Seq. The task must be in memory.
+func (t *Tasks) writeStep(i uint32, e *entry, s *Step) {
+	t.row = s.appendRow(t.row[:0])
+	e.steps.sum = hashBytes(mix(e.steps.sum, uint64(s.Seq)), t.row)
+	t.payloads.set(stepKey(e.id, s.Seq), clone(t.row))
+	t.touch(i, e)
+	t.noteStepChange(e.id)
+}
+
+// publishStep stores a new or changed step under the task's next Seq, so that readers that follow the task see it.
+func (t *Tasks) publishStep(i uint32, e *entry, s *Step) {
+	x := e.stepSet()
+	if x.seq++; s.Seq == 0 {
+		x.count++
+		s.First = x.seq
+	} else {
+		t.payloads.set(stepKey(e.id, s.Seq), nil)
+	}
+	s.Seq, s.Millis, e.updated = x.seq, t.now, t.now
+	t.writeIndex(e, indexName, s.Name, s.Seq)
+	t.writeStep(i, e, s)
+}
+
+// storePayload adds a value or a file part of a task to the payload store.
+func (t *Tasks) storePayload(e *entry, b []byte) stepPayload {
+	x := e.stepSet()
+	p := stepPayload{payloadRef{seq: t.journal.head.Seq, size: uint32(len(b)), sum: checksum(b)}, taskSlots + slot(x.slots)}
+	x.slots++
+	t.payloads.put(e.id, p.slot, &p.ref, t.pack.keep(b))
+	return p
+}
+
+// noteStepChange adds a task to [Tasks.StepChanges].
+func (t *Tasks) noteStepChange(id TaskID) {
+	if t.stepChangesAt != t.index {
+		t.stepChanges, t.stepChangesAt = t.stepChanges[:0], t.index
+	}
+	if n := len(t.stepChanges); n == 0 || t.stepChanges[n-1] != id {
+		t.stepChanges = append(t.stepChanges, id)
+	}
+}
+
+// StepChanges returns the tasks whose steps changed in the latest log entry, possibly with duplicates. Such a
+// change causes no [Event] unless the task's state changes too. The result is valid until the next Apply.
+func (t *Tasks) StepChanges() []TaskID {
+	if t.stepChangesAt != t.index {
+		return nil
+	}
+	return t.stepChanges
+}
+
+// prefixStepBytes starts the row with the total size of a fleet's step values and files in this shard, for its quota.
+// The key continues with a hash of the fleet's name. No command depends on the row.
+const prefixStepBytes = 'F'
+
+func stepBytesKey(fleet string) (k payloadKey) {
+	h := sha256.Sum256([]byte(fleet))
+	k[0] = prefixStepBytes
+	copy(k[1:], h[:])
+	return k
+}
+
+// StepBytes returns the size of the step values and files of a fleet's tasks, finished or not.
+func (t *Tasks) StepBytes(fleet string) (int64, error) {
+	b, err := t.readRow(stepBytesKey(fleet))
+	if b == nil || err != nil {
+		return 0, wrapCold(t.shard, err)
+	}
+	r := newReader(b)
+	n := r.int()
+	return n, wrapCold(t.shard, r.end())
+}
+
+// countStepBytes adds to the size of a task's values and files, and to its fleet's total.
+func (t *Tasks) countStepBytes(e *entry, values, files int64) {
+	e.steps.bytes += values
+	e.steps.fileBytes += files
+	if values+files == 0 {
+		return
+	}
+	var row []byte
+	if total := mustRead(t.StepBytes(e.class.fleet)) + values + files; total != 0 {
+		row = appendInt(nil, total)
+	}
+	t.payloads.set(stepBytesKey(e.class.fleet), row)
+}
+
+// eachStep calls fn for the steps that a task has now, in the order of their Seq. fn may change or delete its step.
+func (t *Tasks) eachStep(e *entry, fn func(*Step)) {
+	if e.steps == nil {
+		return
+	}
+	for seq := range e.steps.seq {
+		if s := mustRead(t.stepAt(e, seq+1)); s != nil {
+			fn(s)
+		}
+	}
+}
+
+// clearStep removes the value, error, question and file content from s, and passes each stored payload to note.
+func (t *Tasks) clearStep(e *entry, s *Step, note func(TaskID, slot, *payloadRef)) {
+	t.countStepBytes(e, -s.size(), 0)
+	if p := &s.stored; p.ref.size > 0 {
+		note(e.id, p.slot, &p.ref)
+		t.payloads.delete(e.id, p.slot, &p.ref)
+	}
+	t.dropParts(e, s, note)
+	s.Value, s.stored, s.Error, s.Question = nil, stepPayload{}, "", nil
+}
+
+// deleteStep deletes a step with its payloads and index entries.
+func (t *Tasks) deleteStep(e *entry, s *Step) {
+	x := e.steps
+	t.payloads.freedBytes += int64(len(s.Value) + len(s.Name) + deletedRowBytes)
+	t.clearStep(e, s, t.payloads.noteEvicted)
+	t.payloads.set(stepKey(e.id, s.Seq), nil)
+	t.payloads.set(indexKey(e.id, indexName, s.Name), nil)
+	if s.Kind == StepSignal {
+		t.payloads.set(indexKey(e.id, indexSignals, s.signalName()), nil)
+		t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
+	}
+	x.removeOpen(s.Seq)
+	x.count--
+	x.sum = mix(x.sum, uint64(s.Seq))
+}
+
+// evictSteps deletes all steps of a task that is being evicted.
+func (t *Tasks) evictSteps(e *entry) {
+	t.eachStep(e, func(s *Step) { t.deleteStep(e, s) })
+	e.steps = nil
+}
+
+// eraseSteps clears the payloads of a task's steps. Their names, states and times remain.
+func (t *Tasks) eraseSteps(i uint32, e *entry) {
+	if !e.hasSteps() {
+		return
+	}
+	t.eachStep(e, func(s *Step) {
+		t.clearStep(e, s, t.payloads.noteErased)
+		if s.Kind == StepSignal {
+			t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
+		}
+		s.Fingerprint, s.request, s.key = "", [32]byte{}, ""
+		t.writeStep(i, e, s)
+	})
+}
+
+func (t *Tasks) retryFrom(c *RetryFrom) Outcome {
+	_, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	s := t.stepNamed(e, c.Step)
+	if s == nil {
+		return e.rejectStep(Invalid, "from_step: the task has no step %.80q", c.Step)
+	}
+	return t.retry(&c.Retry, s.First)
+}
+
+// retrySteps prepares a task's steps for a retry. It deletes the failed steps, the children that the task released
+// when it finished and, unless from is 0, the steps that were created by that change or later. A signal that was sent
+// stays. So does an effect; if it had failed, its step is opened again, because the effect may have been retried since.
+func (t *Tasks) retrySteps(i uint32, e *entry, from uint32) {
+	if e.steps != nil {
+		e.steps.forgiven = 0 // the retry has reset the attempts
+	}
+	if from > 0 {
+		e.steps.rewinds++
+	}
+	t.eachStep(e, func(s *Step) {
+		switch effect := s.Effect && (s.State == StepOpen || !s.Child.IsZero()); {
+		case s.Kind == StepSignal && s.State == StepDone, effect && s.State != StepFailed:
+		case effect:
+			t.clearStep(e, s, t.payloads.noteEvicted)
+			s.Code, s.By, s.First = "", "", e.steps.seq+1 // a late report of the earlier failure must not match
+			t.openStep(i, e, s, false)
+			t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child})
+		case s.State == StepFailed || from > 0 && s.First >= from, s.Kind == StepChild && s.State == StepOpen && !s.Detached:
+			t.deleteStep(e, s)
+		}
+	})
 }

@@ -255,3 +255,89 @@ func (t *Tasks) loadRestoreTime() error {
 	t.restoredAt = r.int()
 	return r.end()
 }
+
+// StepRef identifies a step of a parent task. A step that a retry deleted and created again has another First.
+type StepRef struct {
+	Parent TaskID
+	Name   string
+	First  uint32
+}
+
+func (s *StepRef) appendFields(dst []byte) []byte {
+	return appendUint(appendString(append(dst, s.Parent[:]...), s.Name), uint64(s.First))
+}
+
+func (s *StepRef) readFields(r *reader) {
+	r.fixed(s.Parent[:])
+	s.Name, s.First = r.text(), r.uint32()
+}
+
+// Spawn is the cross-shard message that creates or finds a child task. It is answered by a [ChildReport] at
+// once, and by another when the child finishes.
+type Spawn struct {
+	StepRef
+	Task     []byte // as in NewStep
+	Child    TaskID
+	Path     [16]byte // see StepSummary.Path
+	Restored bool     // the parent may have created this child after a restored backup was taken
+}
+
+func (*Spawn) kind() kind { return kindSpawn }
+
+// Append implements Command.
+func (c *Spawn) Append(dst []byte) []byte {
+	dst = append(appendBytes(c.appendFields(appendHead(dst, kindSpawn)), c.Task), c.Child[:]...)
+	return appendBool(append(dst, c.Path[:]...), c.Restored)
+}
+
+func (c *Spawn) read(r *reader) {
+	c.readFields(r)
+	c.Task = r.bytes()
+	r.fixed(c.Child[:])
+	r.fixed(c.Path[:])
+	c.Restored = r.bool()
+}
+
+// ChildReport is the cross-shard message that tells a parent its child's ID or outcome.
+type ChildReport struct {
+	StepRef
+	Child       TaskID // zero: it was rejected
+	State       StepState
+	Value       []byte
+	Error, Code string
+	Agent       string
+}
+
+func (*ChildReport) kind() kind { return kindChildReport }
+
+// Append implements Command.
+func (c *ChildReport) Append(dst []byte) []byte {
+	dst = append(append(c.appendFields(appendHead(dst, kindChildReport)), c.Child[:]...), uint8(c.State))
+	return appendString(appendString(appendString(appendBytes(dst, c.Value), c.Error), c.Code), c.Agent)
+}
+
+func (c *ChildReport) read(r *reader) {
+	c.readFields(r)
+	r.fixed(c.Child[:])
+	c.State = StepState(r.u8())
+	c.Value, c.Error, c.Code, c.Agent = r.bytes(), r.text(), r.text(), r.string()
+}
+
+// ChildRelease is the cross-shard message that a parent no longer needs its child. A child that a step created is
+// cancelled once every parent has released it.
+type ChildRelease struct {
+	StepRef
+	Child TaskID
+}
+
+func (*ChildRelease) kind() kind { return kindChildRelease }
+
+// Append implements Command.
+func (c *ChildRelease) Append(dst []byte) []byte {
+	return append(c.appendFields(appendHead(dst, kindChildRelease)), c.Child[:]...)
+}
+
+func (c *ChildRelease) read(r *reader) {
+	c.readFields(r)
+	r.fixed(c.Child[:])
+}

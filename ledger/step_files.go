@@ -1,5 +1,30 @@
 package ledger
 
+// FilePart appends a part to a file of a held task. Part 0 with a higher epoch or Upload replaces an unfinished
+// file. The outcome is replayed if the part is stored already or the file is finished. A part without Data and
+// Value deletes the unfinished file of its upload.
+type FilePart struct {
+	Claim
+	Name   string
+	Upload uint64 // identifies one upload, and increases with time
+	Index  uint32
+	Data   []byte // FilePartBytes long, except in the last part
+	Value  []byte // set only in the last part: the JSON that describes the file
+}
+
+func (*FilePart) kind() kind { return kindFilePart }
+
+// Append implements Command.
+func (c *FilePart) Append(dst []byte) []byte {
+	dst = appendUint(appendString(c.appendFields(appendHead(dst, kindFilePart)), c.Name), c.Upload)
+	return appendBytes(appendBytes(appendUint(dst, uint64(c.Index)), c.Data), c.Value)
+}
+
+func (c *FilePart) read(r *reader) {
+	c.readFields(r)
+	c.Name, c.Upload, c.Index, c.Data, c.Value = r.text(), r.uint(), r.uint32(), r.bytes(), r.bytes()
+}
+
 // valid runs the checks that do not depend on the state of the file.
 func (c *FilePart) valid() bool {
 	last := len(c.Value) > 0

@@ -340,3 +340,28 @@ func readIDs(r *reader) []TaskID {
 	}
 	return list
 }
+
+// Transaction commands use kinds 10 to 39. Adding a field requires a new kind.
+const (
+	kindDeclare kind = iota + 10
+	kindLease
+	kindRelease
+	kindDecide
+	kindHold
+	kindResolve
+	kindDoubt
+	kindAttach
+	kindRollback
+	kindSaga
+	kindSagaAsk
+	kindStepEnded
+	kindWatch
+	kindDependency
+	kindAck
+)
+
+// Since format 2.
+const (
+	kindInterrupt kind = iota + 27
+	kindRestate
+)

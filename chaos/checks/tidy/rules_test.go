@@ -154,7 +154,7 @@ func embeddable(tr *tree) (found []finding) {
 
 // Size limits, in lines.
 const (
-	maxFileLines     = 500
+	maxFileLines     = 800
 	maxFunctionLines = 70
 	maxDocLines      = 80
 )

@@ -10,8 +10,8 @@ import (
 
 // bothStates lists the ledger files shared by the control state and the task state. Files named
 // control* belong to the control state, and all others to the task state.
-var bothStates = []string{"answer.go", "as_of.go", "chain.go", "command.go", "command_audit.go", "command_clock_step.go", "command_restored.go", "commands.go", "format.go", "hash.go",
-	"id.go", "outcome.go", "record.go", "redact.go", "shard.go", "wire.go", "words.go"}
+var bothStates = []string{"audit_chain.go", "audit_record.go", "audit_redact.go", "command.go", "enums.go", "format.go",
+	"hash.go", "json.go", "outcome.go", "shard.go", "state.go", "task_id.go", "wire.go"}
 
 func TestLedgerKeepsItsStatesApart(t *testing.T) { report(t, statesApart(load(t, root))) }
 

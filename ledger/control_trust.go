@@ -1,0 +1,738 @@
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Tallies are the measurements from which nodes compute an agent's trust score. Attempts end in the
+// task shards, so each shard's leader adds them here in batches. A log index per shard makes each
+// attempt count once. Uptime follows from the agent's state changes and needs no command. None of
+// these commands writes an audit record: the attempts have their own.
+
+// Since Format3.
+const (
+	kindTalliesImport kind = 232
+	kindTalliesAdd    kind = 233
+	kindScoresPut     kind = 234
+)
+
+// MaxScoreDays is the number of daily scores kept per agent.
+const MaxScoreDays = 30
+
+// Counts are an agent's attempts by outcome, and its verdicts on other agents' results. Wrong
+// counts the completions that were judged wrong.
+type Counts struct{ Completed, Failed, Lost, Passed, Refused, Wrong uint64 }
+
+// Plus returns the sum of two counts.
+func (a Counts) Plus(b Counts) Counts {
+	return Counts{a.Completed + b.Completed, a.Failed + b.Failed, a.Lost + b.Lost, a.Passed + b.Passed, a.Refused + b.Refused, a.Wrong + b.Wrong}
+}
+
+// DayScore is an agent's trust score from the end of a day until the next DayScore.
+type DayScore struct {
+	Day   uint32 // since 1970, UTC
+	Score uint32 // in thousandths
+}
+
+// Tally holds the measurements of an agent.
+type Tally struct {
+	Agent string
+	Counts
+	UpMillis, WatchedMillis int64      // time healthy or draining, and time registered
+	Days                    []DayScore // oldest first
+	Evidence                []Evidence
+
+	LeftMillis int64  // when the agent deregistered; 0 while it is registered
+	Owner      string // the fleet that owned its ID then
+}
+
+const minTallyBytes = 13
+
+func (t *Tally) key() string { return t.Agent }
+
+func (t *Tally) append(dst []byte) []byte {
+	dst = appendString(dst, t.Agent)
+	for _, n := range [...]uint64{t.Completed, t.Failed, t.Lost, t.Passed, t.Refused, t.Wrong} {
+		dst = appendUint(dst, n)
+	}
+	dst = appendUint(appendInt(appendInt(dst, t.UpMillis), t.WatchedMillis), uint64(len(t.Days)))
+	for _, d := range t.Days {
+		dst = appendUint(appendUint(dst, uint64(d.Day)), uint64(d.Score))
+	}
+	return appendString(appendInt(appendEvidence(dst, t.Evidence), t.LeftMillis), t.Owner)
+}
+
+func (t *Tally) read(r *reader) {
+	*t = Tally{Agent: r.string(), Counts: Counts{r.uint(), r.uint(), r.uint(), r.uint(), r.uint(), r.uint()}, UpMillis: r.int(), WatchedMillis: r.int()}
+	for range r.count(2) {
+		t.Days = append(t.Days, DayScore{r.uint32(), r.uint32()})
+	}
+	t.Evidence, t.LeftMillis, t.Owner = readEvidence(r), r.int(), r.string()
+}
+
+func appendTallies(dst []byte, list []Tally) []byte {
+	dst = appendUint(dst, uint64(len(list)))
+	for i := range list {
+		dst = list[i].append(dst)
+	}
+	return dst
+}
+
+func readTallies(r *reader) (list []Tally) {
+	for i := range r.count(minTallyBytes) {
+		list = append(list, Tally{})
+		list[i].read(r)
+	}
+	return list
+}
+
+// TallyLog records which log entries the tallies include.
+type TallyLog struct {
+	SinceMillis int64    // when counting began
+	Upto        []uint64 // by shard: the last log index that is counted
+
+	importedMillis int64 // uptime before this time is in the stored tallies
+}
+
+func (*TallyLog) key() string { return "" }
+
+func (l *TallyLog) append(dst []byte) []byte {
+	return appendInt(appendRaftIDs(appendInt(dst, l.SinceMillis), l.Upto), l.importedMillis)
+}
+
+func (l *TallyLog) read(r *reader) { *l = TallyLog{r.int(), readRaftIDs(r), r.int()} }
+
+// TalliesImport stores the tallies that a node kept before Format3. A command with Upto completes
+// the import, and all later ones are ignored.
+type TalliesImport struct {
+	Tallies     []Tally
+	SinceMillis int64
+	Upto        []uint64 // one log index per shard; empty: more tallies follow
+}
+
+func (*TalliesImport) kind() kind { return kindTalliesImport }
+
+// Append implements Command.
+func (c *TalliesImport) Append(dst []byte) []byte {
+	return appendRaftIDs(appendInt(appendTallies(appendHead(dst, kindTalliesImport), c.Tallies), c.SinceMillis), c.Upto)
+}
+
+func (c *TalliesImport) read(r *reader) { *c = TalliesImport{readTallies(r), r.int(), readRaftIDs(r)} }
+
+// TalliesAdd adds the attempts that ended in a task shard after log index From, up to and including
+// To. The outcome is [NotDue] unless the shard is counted exactly up to From. A command
+// without tallies may move backwards, for a shard whose log a restore has shortened.
+type TalliesAdd struct {
+	Shard    uint32
+	From, To uint64
+	Tallies  []Tally     // only Agent and Counts are used
+	Results  []ResultLog // of the agents in Tallies, grouped by agent
+}
+
+func (*TalliesAdd) kind() kind { return kindTalliesAdd }
+
+// Append implements Command.
+func (c *TalliesAdd) Append(dst []byte) []byte {
+	dst = appendUint(appendUint(appendUint(appendHead(dst, kindTalliesAdd), uint64(c.Shard)), c.From), c.To)
+	return appendResultLogs(appendTallies(dst, c.Tallies), c.Results)
+}
+
+func (c *TalliesAdd) read(r *reader) {
+	*c = TalliesAdd{r.uint32(), r.uint(), r.uint(), readTallies(r), readResultLogs(r)}
+}
+
+// ScoresPut appends to the score history of agents. Days that are not newer than an agent's last
+// stored day are ignored.
+type ScoresPut struct {
+	Tallies []Tally // only Agent and Days are used
+}
+
+func (*ScoresPut) kind() kind { return kindScoresPut }
+
+// Append implements Command.
+func (c *ScoresPut) Append(dst []byte) []byte {
+	return appendTallies(appendHead(dst, kindScoresPut), c.Tallies)
+}
+
+func (c *ScoresPut) read(r *reader) { c.Tallies = readTallies(r) }
+
+// TallyLog returns the progress of the tallies, or nil before [TalliesImport] has completed. Callers
+// must not modify it.
+func (c *Control) TallyLog() *TallyLog { return c.tallyLog.get("") }
+
+// Tally returns an agent's measurements, with its uptime until ledger time now. It reports whether
+// the agent is registered. Callers must not modify Days or Evidence.
+func (c *Control) Tally(agent string, now int64) (Tally, bool) {
+	t, _ := c.tallies.value(agent)
+	t.Agent = agent
+	a := c.agents.get(agent)
+	if log := c.TallyLog(); a != nil && log != nil {
+		elapsed := max(0, now-max(a.UpdatedMillis, log.importedMillis))
+		if t.WatchedMillis += elapsed; a.State == AgentHealthy || a.State == AgentDraining {
+			t.UpMillis += elapsed
+		}
+	}
+	return t, a != nil
+}
+
+// StoredTally returns an agent's stored tally, whose uptime is not current, or nil. Callers must not modify it.
+func (c *Control) StoredTally(agent string) *Tally { return c.tallies.get(agent) }
+
+// TallyCounts iterates over the stored tallies, whose uptime is not current. Callers must not modify
+// them.
+func (c *Control) TallyCounts(yield func(*Tally) bool) { slices.Values(c.tallies.rows)(yield) }
+
+// storeUptime stores an agent's uptime. Call it before changing the agent's UpdatedMillis.
+func (c *Control) storeUptime(agent string) {
+	if t, ok := c.Tally(agent, c.now); ok && c.TallyLog() != nil {
+		c.tallies.put(&t)
+	}
+}
+
+// skipDowntime stores all uptimes as of the previous log entry, and resumes counting now. The time
+// between a backup and its restore must not earn an agent trust.
+func (c *Control) skipDowntime() {
+	log := c.TallyLog()
+	if log == nil {
+		return
+	}
+	for _, a := range c.agents.rows {
+		t, _ := c.Tally(a.ID, c.previous)
+		c.tallies.put(&t)
+	}
+	c.tallyLog.put(&TallyLog{log.SinceMillis, log.Upto, c.now})
+}
+
+// updateTallies calls update with the stored tally of each current or former agent in list.
+func (c *Control) updateTallies(list []Tally, update func(stored, x *Tally)) {
+	for i := range list {
+		if x := &list[i]; c.agents.get(x.Agent) != nil || c.tallies.get(x.Agent) != nil {
+			t, _ := c.tallies.value(x.Agent)
+			t.Agent = x.Agent
+			update(&t, x)
+			c.tallies.put(&t)
+		}
+	}
+}
+
+// appendDays appends the newer days of x to t, and keeps the last MaxScoreDays.
+func (t *Tally) appendDays(x *Tally) {
+	days := slices.Clone(t.Days)
+	for _, d := range x.Days {
+		if len(days) == 0 || d.Day > days[len(days)-1].Day {
+			days = append(days, DayScore{d.Day, min(d.Score, maxScore)})
+		}
+	}
+	t.Days = days[max(0, len(days)-MaxScoreDays):]
+}
+
+func (c *Control) talliesImport(x *TalliesImport) Outcome {
+	switch {
+	case c.TallyLog() != nil:
+		return Outcome{Replayed: true}
+	case len(x.Upto) != 0 && len(x.Upto) != int(c.cluster.Shards):
+		return invalid("an import needs one log index per shard")
+	}
+	c.updateTallies(x.Tallies, func(t, x *Tally) {
+		*t = Tally{Agent: x.Agent, Counts: x.Counts, UpMillis: x.UpMillis, WatchedMillis: x.WatchedMillis, Evidence: x.Evidence}
+		if len(t.Evidence) == 0 || len(t.Evidence) > MaxEvidence {
+			t.Evidence = CountedEvidence(x.Counts, c.now)
+		}
+		t.appendDays(x)
+	})
+	if len(x.Upto) != 0 {
+		c.tallyLog.put(&TallyLog{x.SinceMillis, x.Upto, c.now})
+	}
+	return Outcome{}
+}
+
+func (c *Control) talliesAdd(x *TalliesAdd) Outcome {
+	log, imported := c.tallyLog.value("")
+	switch {
+	case x.Shard == ControlShard || x.Shard >= c.cluster.Shards || x.To <= x.From && len(x.Tallies)+len(x.Results) > 0:
+		return invalid("a batch of tallies needs a task shard and a range of log indexes")
+	case !imported || int(x.Shard) >= len(log.Upto) || log.Upto[x.Shard] != x.From:
+		return Outcome{Code: NotDue, Detail: "the batch does not start at the shard's last counted log index"}
+	}
+	c.updateTallies(x.Tallies, func(t, x *Tally) { t.Counts = t.Plus(x.Counts) })
+	c.addEvidence(x.Results)
+	log.Upto = slices.Clone(log.Upto)
+	log.Upto[x.Shard] = x.To
+	c.tallyLog.put(&log)
+	return Outcome{}
+}
+
+func (c *Control) scoresPut(x *ScoresPut) Outcome {
+	c.updateTallies(x.Tallies, (*Tally).appendDays)
+	return Outcome{}
+}
+
+// An agent's tally outlives its registration, so that registering again does not clear a bad record.
+
+// MaxTallies limits the agents, registered or not, that the control shard remembers.
+const MaxTallies = 1 << 17
+
+// addEvidence adds results to the evidence of their agents.
+func (c *Control) addEvidence(logs []ResultLog) {
+	var t *Tally
+	for i := range logs {
+		l := &logs[i]
+		version := l.Version
+		if a := c.agents.get(l.Agent); version == "" && a != nil {
+			version = AgentVersion(a.Manifest)
+		}
+		if t == nil || t.Agent != l.Agent {
+			stored, ok := c.tallies.value(l.Agent)
+			if t = nil; !ok {
+				continue
+			}
+			t, stored.Evidence = &stored, CloneEvidence(stored.Evidence)
+			c.tallies.put(t) // no reader sees it before the command ends
+		}
+		for _, r := range l.Results {
+			t.Evidence = AddResults(t.Evidence, l.Capability, version, r)
+		}
+	}
+}
+
+// keepTally prepares the tally of an agent that is about to deregister, and reports whether it has one.
+// An empty tally is kept too, because the agent's last attempts may not be replicated yet.
+func (c *Control) keepTally(agent string) bool {
+	if c.TallyLog() == nil {
+		c.tallies.remove(agent)
+		return false
+	}
+	c.forgetDeparted()
+	t, _ := c.Tally(agent, c.now)
+	t.LeftMillis, t.Owner = c.now, c.Owner(agent)
+	c.tallies.put(&t)
+	return true
+}
+
+// resumeTally continues the tally of an agent ID that registers again. If the ID has passed from one
+// fleet to another, it names a different agent, which starts without a record.
+func (c *Control) resumeTally(agent string) {
+	t, ok := c.tallies.value(agent)
+	switch owner := c.Owner(agent); {
+	case !ok:
+	case t.Owner != "" && owner != "" && t.Owner != owner:
+		c.tallies.remove(agent)
+		c.opinions.remove(agent)
+	default:
+		t.LeftMillis, t.Owner = 0, ""
+		c.tallies.put(&t)
+	}
+}
+
+// forgetDeparted deletes the tallies of half of the deregistered agents if the table is full. Agents without
+// failures go first, and then those that left first.
+func (c *Control) forgetDeparted() {
+	if !c.tallies.full() {
+		return
+	}
+	departed := slices.DeleteFunc(slices.Clone(c.tallies.rows), func(t *Tally) bool { return c.agents.get(t.Agent) != nil })
+	slices.SortStableFunc(departed, func(a, b *Tally) int {
+		return cmp.Or(cmp.Compare(min(a.Failed+a.Lost+a.Wrong, 1), min(b.Failed+b.Lost+b.Wrong, 1)), cmp.Compare(a.LeftMillis, b.LeftMillis))
+	})
+	gone := map[string]bool{}
+	for _, t := range departed[:(len(departed)+1)/2] {
+		gone[t.Agent] = true
+	}
+	c.tallies.removeFunc(func(t *Tally) bool { return gone[t.Agent] })
+	c.opinions.removeFunc(func(r *ratings) bool { return gone[r.key()] })
+}
+
+// Evidence is what is known about the results of one version of an agent for one capability. The
+// arithmetic uses integers, so the control shard and a node that adds pending results agree exactly.
+type Evidence struct {
+	Capability  string // action:target; ACTION:* or AnyCapability for pooled evidence
+	Version     string // see AgentVersion; empty for AnyCapability
+	Good, Bad   uint64 // weights as of FadedMillis; a new result weighs ResultWeight
+	FirstMillis int64  // time of the first result
+	FadedMillis int64
+	Recent      []RecentResult // oldest first
+}
+
+// RecentResult is one of the latest results in an [Evidence].
+type RecentResult struct {
+	Millis int64
+	Bad    bool
+}
+
+// Limits and units of [Evidence].
+const (
+	MaxEvidence      = 128 // entries per agent; the lightest are pooled by action
+	EvidenceWindow   = 500 // total weight of an entry, in results; each further one fades the others
+	MaxRecentResults = 24
+	ResultWeight     = 1_000_000
+	// EvidenceHalfLifeDays is the age at which a result has half its weight.
+	EvidenceHalfLifeDays = 30
+	// AnyCapability holds the evidence whose capability is no longer known.
+	AnyCapability = "*:*"
+)
+
+const (
+	dailyFading = 977_160 // of ResultWeight: 2^(-1/EvidenceHalfLifeDays)
+	// failureMemory makes an entry with failures this much harder to pool, so that an agent cannot bury
+	// it under easy tasks.
+	failureMemory = 8
+)
+
+// ResultKind says how [Results] change evidence. The values are part of the encoding.
+type ResultKind uint8
+
+// The kinds of results.
+const (
+	ResultGood  ResultKind = iota // a completion
+	ResultBad                     // a failure, a lost lease or a result that a gate refused
+	ResultWrong                   // a verdict turns the completion at Millis into a failure
+)
+
+// Results are consecutive attempts that ended in the same way.
+type Results struct {
+	Kind   ResultKind
+	Millis int64 // when the attempts ended, in their shard's ledger time
+	N      uint32
+}
+
+// ResultLog lists an agent's results for one capability, oldest first.
+type ResultLog struct {
+	Agent, Capability string
+	Version           string // empty: the registered version
+	Results           []Results
+}
+
+// At returns e with its weights faded until now. They fade after each whole day.
+func (e Evidence) At(now int64) Evidence {
+	days := max(0, now-e.FadedMillis) / dayMillis
+	e.FadedMillis += days * dayMillis
+	for factor := uint64(dailyFading); days > 0; days, factor = days/2, factor*factor/ResultWeight {
+		if days%2 == 1 {
+			e.Good, e.Bad = e.Good*factor/ResultWeight, e.Bad*factor/ResultWeight
+		}
+	}
+	return e
+}
+
+// weigh adds results, and scales the weights down to the window.
+func (e *Evidence) weigh(good, bad uint64) {
+	const window = EvidenceWindow * ResultWeight
+	if all := good + bad; all >= window {
+		parts := all / ResultWeight
+		e.Good = min(good/parts*EvidenceWindow, window)
+		e.Bad = window - e.Good
+		return
+	}
+	if old, room := e.Good+e.Bad, window-good-bad; old > room {
+		e.Good = e.Good * room / old
+		e.Bad = room - e.Good
+	}
+	e.Good, e.Bad = e.Good+good, e.Bad+bad
+}
+
+func (e *Evidence) add(r Results) {
+	*e = e.At(r.Millis)
+	weight := uint64(min(r.N, EvidenceWindow)) * ResultWeight
+	if r.Kind == ResultWrong {
+		e.Good -= min(e.Good, weight)
+		for i, left := len(e.Recent)-1, r.N; i >= 0 && left > 0; i-- {
+			if e.Recent[i] == (RecentResult{Millis: r.Millis}) {
+				e.Recent[i].Bad, left = true, left-1
+			}
+		}
+		e.weigh(0, weight)
+		return
+	}
+	if r.Kind == ResultGood {
+		e.weigh(weight, 0)
+	} else {
+		e.weigh(0, weight)
+	}
+	n := int(min(r.N, MaxRecentResults))
+	e.Recent = slices.Delete(e.Recent, 0, max(0, len(e.Recent)+n-MaxRecentResults))
+	for range n {
+		e.Recent = append(e.Recent, RecentResult{r.Millis, r.Kind == ResultBad})
+	}
+}
+
+// CloneEvidence returns a copy of list that [AddResults] may modify.
+func CloneEvidence(list []Evidence) []Evidence {
+	list = slices.Clone(list)
+	for i := range list {
+		list[i].Recent = slices.Clone(list[i].Recent)
+	}
+	return list
+}
+
+// AddResults adds results of the given version to an agent's evidence, in place, and returns the list.
+// A wrong answer goes to the version that gave it.
+func AddResults(list []Evidence, capability, version string, r Results) []Evidence {
+	i := -1
+	if r.Kind == ResultWrong {
+		i = authorOf(list, capability, r.Millis)
+	}
+	if i < 0 {
+		i = findEvidence(list, capability, version)
+	}
+	if i < 0 {
+		list = makeRoom(list, version, r.Millis)
+		i, list = len(list), append(list, Evidence{Capability: capability, Version: version, FirstMillis: r.Millis, FadedMillis: r.Millis})
+	}
+	list[i].add(r)
+	return list
+}
+
+func findEvidence(list []Evidence, capability, version string) int {
+	for i := range list {
+		if list[i].Capability == capability && list[i].Version == version {
+			return i
+		}
+	}
+	return -1
+}
+
+// authorOf returns the entry that counted a completion at the given time, or -1.
+func authorOf(list []Evidence, capability string, millis int64) int {
+	for _, name := range [...]string{capability, poolOf(capability), AnyCapability} {
+		found := -1
+		for i := range list {
+			switch e := &list[i]; {
+			case e.Capability != name || e.FirstMillis > millis:
+			case slices.Contains(e.Recent, RecentResult{Millis: millis}):
+				return i
+			case found < 0 || e.FirstMillis >= list[found].FirstMillis:
+				found = i
+			}
+		}
+		if found >= 0 {
+			return found
+		}
+	}
+	return -1
+}
+
+func poolOf(capability string) string {
+	action, _, _ := strings.Cut(capability, ":")
+	return action + ":*"
+}
+
+// makeRoom pools the lightest entries until the list has room for another one. It deletes no result.
+func makeRoom(list []Evidence, version string, now int64) []Evidence {
+	for created := -1; len(list) >= MaxEvidence; {
+		from := lightest(list, version, created, now)
+		e := list[from].At(now)
+		to := findEvidence(list, poolOf(e.Capability), e.Version)
+		if to < 0 && created < 0 {
+			list[from].Capability, created = poolOf(e.Capability), from
+			continue
+		}
+		if to < 0 || to == from {
+			to = findEvidence(list, AnyCapability, "")
+		}
+		if to < 0 {
+			list[from].Capability, list[from].Version = AnyCapability, ""
+			continue
+		}
+		list[to] = list[to].At(now)
+		list[to].weigh(e.Good, e.Bad)
+		list[to].FirstMillis = min(list[to].FirstMillis, e.FirstMillis)
+		recent := append(list[to].Recent, e.Recent...)
+		slices.SortStableFunc(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
+		list[to].Recent = slices.Delete(recent, 0, max(0, len(recent)-MaxRecentResults))
+		list = slices.Delete(list, from, from+1)
+	}
+	return list
+}
+
+// lightest returns the entry that says the least about the given version, other than the one at except.
+func lightest(list []Evidence, version string, except int, now int64) int {
+	found, least := -1, uint64(0)
+	for i := range list {
+		if i == except || list[i].Capability == AnyCapability && list[i].Version == "" {
+			continue
+		}
+		e := list[i].At(now)
+		weight := failureMemory * e.Bad
+		if e.Version == version {
+			weight += e.Good
+		}
+		if found < 0 || weight < least {
+			found, least = i, weight
+		}
+	}
+	return found
+}
+
+// CountedEvidence returns the evidence of attempts whose capabilities and versions were not recorded.
+func CountedEvidence(c Counts, now int64) []Evidence {
+	const most = 1 << 40 // keeps the weights from overflowing
+	e := Evidence{Capability: AnyCapability, FadedMillis: now}
+	if e.weigh(min(c.Completed, most)*ResultWeight, min(c.Failed+c.Lost, most)*ResultWeight); e.Good+e.Bad == 0 {
+		return nil
+	}
+	return []Evidence{e}
+}
+
+func appendEvidence(dst []byte, list []Evidence) []byte {
+	dst = appendUint(dst, uint64(len(list)))
+	for i := range list {
+		e := &list[i]
+		dst = appendUint(appendUint(appendString(appendString(dst, e.Capability), e.Version), e.Good), e.Bad)
+		dst = appendUint(appendInt(appendInt(dst, e.FirstMillis), e.FadedMillis), uint64(len(e.Recent)))
+		last := e.FadedMillis
+		for _, x := range e.Recent {
+			dst, last = appendBool(appendInt(dst, x.Millis-last), x.Bad), x.Millis
+		}
+	}
+	return dst
+}
+
+func readEvidence(r *reader) (list []Evidence) {
+	for range r.count(7) {
+		e := Evidence{r.string(), r.string(), r.uint(), r.uint(), r.int(), r.int(), nil}
+		last := e.FadedMillis
+		for range r.count(2) {
+			last += r.int()
+			e.Recent = append(e.Recent, RecentResult{last, r.bool()})
+		}
+		list = append(list, e)
+	}
+	return list
+}
+
+func appendResultLogs(dst []byte, list []ResultLog) []byte {
+	dst = appendUint(dst, uint64(len(list)))
+	for i := range list {
+		l := &list[i]
+		dst = appendUint(appendString(appendString(appendString(dst, l.Agent), l.Capability), l.Version), uint64(len(l.Results)))
+		last := int64(0)
+		for _, x := range l.Results {
+			dst, last = appendUint(appendInt(append(dst, uint8(x.Kind)), x.Millis-last), uint64(x.N)), x.Millis
+		}
+	}
+	return dst
+}
+
+func readResultLogs(r *reader) (list []ResultLog) {
+	for range r.count(4) {
+		l := ResultLog{r.string(), r.string(), r.string(), nil}
+		last := int64(0)
+		for range r.count(3) {
+			kind := ResultKind(r.u8())
+			last += r.int()
+			l.Results = append(l.Results, Results{kind, last, r.uint32()})
+		}
+		list = append(list, l)
+	}
+	return list
+}
+
+// Opinion is an agent's rating of another agent, or its claims about itself. The cluster stores it
+// as reported and does not verify it.
+type Opinion struct {
+	About, From string
+	Rating      uint32 // rating of another agent, in hundredths: 100 to 500
+	Claims      []byte // the agent's claims about itself, as JSON
+	Millis      int64
+}
+
+// AgentOpinion records an [Opinion], replacing the previous one from the same agent.
+type AgentOpinion struct {
+	About, From string
+	Rating      uint32
+	Claims      []byte
+	By          string
+}
+
+func (*AgentOpinion) kind() kind { return kindAgentOpinion }
+
+// Append implements Command.
+func (c *AgentOpinion) Append(dst []byte) []byte {
+	dst = appendUint(appendString(appendString(appendHead(dst, kindAgentOpinion), c.About), c.From), uint64(c.Rating))
+	return appendString(appendBytes(dst, c.Claims), c.By)
+}
+
+func (c *AgentOpinion) read(r *reader) {
+	c.About, c.From, c.Rating, c.Claims, c.By = r.string(), r.string(), r.uint32(), r.bytes(), r.string()
+}
+
+// Rating limits.
+const (
+	MaxOpinions    = 64 // per rated agent; a new rating evicts the oldest
+	MaxClaimsBytes = 1 << 10
+	minRating      = 100
+	maxRating      = 500
+)
+
+// Opinions returns the ratings and claims about an agent, sorted by author.
+func (c *Control) Opinions(about string) []Opinion {
+	x, _ := c.opinions.value(about)
+	return x.list
+}
+
+func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
+	own := x.About == x.From
+	switch {
+	case x.About == "" || x.From == "" || max(len(x.About), len(x.From), len(x.By)) > maxNameBytes || len(x.Claims) > MaxClaimsBytes:
+		return invalidf("both agent IDs are required; names must not exceed %d bytes, and claims %d bytes", maxNameBytes, MaxClaimsBytes)
+	case own && (x.Rating != 0 || len(x.Claims) == 0), !own && (x.Rating < minRating || x.Rating > maxRating || len(x.Claims) > 0):
+		return invalid("an agent may either make claims about itself or rate another agent from 1 to 5")
+	}
+	if c.agents.get(x.About) == nil {
+		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.About)}
+	}
+	list := slices.Clone(c.Opinions(x.About)) // readers may hold the old slice
+	at := func(from string) (int, bool) {
+		return slices.BinarySearchFunc(list, from, func(o Opinion, from string) int { return strings.Compare(o.From, from) })
+	}
+	i, known := at(x.From)
+	if !known && len(list) == MaxOpinions {
+		oldest := 0
+		for k := range list {
+			if list[k].Millis < list[oldest].Millis {
+				oldest = k
+			}
+		}
+		list = slices.Delete(list, oldest, oldest+1)
+		i, _ = at(x.From)
+	}
+	o := Opinion{x.About, x.From, x.Rating, x.Claims, c.now}
+	if known {
+		list[i] = o
+	} else {
+		list = slices.Insert(list, i, o)
+	}
+	c.opinions.put(&ratings{x.About, list})
+	detail := "claims of itself"
+	if !own {
+		detail = fmt.Sprintf("%s rates it %d.%02d", x.From, x.Rating/100, x.Rating%100)
+	}
+	c.record(Record{Verb: VerbAgentOpinion, Agent: x.About, Actor: x.By, RequestDigest: digest(x.Claims), Detail: c.journal.recordText(detail)})
+	return Outcome{}
+}
+
+// ratings holds the opinions about one agent, sorted by author.
+type ratings struct {
+	about string
+	list  []Opinion
+}
+
+func (x *ratings) key() string { return x.about }
+
+func (x *ratings) append(dst []byte) []byte {
+	dst = appendUint(appendString(dst, x.about), uint64(len(x.list)))
+	for _, o := range x.list {
+		dst = appendInt(appendBytes(appendUint(appendString(dst, o.From), uint64(o.Rating)), o.Claims), o.Millis)
+	}
+	return dst
+}
+
+func (x *ratings) read(r *reader) {
+	x.about = r.string()
+	for range r.count(4) {
+		x.list = append(x.list, Opinion{x.about, r.string(), r.uint32(), r.bytes(), r.int()})
+	}
+}

@@ -1,0 +1,380 @@
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Evict permanently deletes finished tasks and their idempotency keys, but not their audit records.
+// The shard leader proposes it when their retention expires. It skips tasks that did not finish
+// before BeforeMillis, and tasks with a [Txn] (see [EvictSettled]).
+type Evict struct {
+	BeforeMillis int64
+	IDs          []TaskID // at most maxEvict
+}
+
+const maxEvict = 1024
+
+// EvictSettled is like Evict but also deletes tasks with a [Txn], once they need no further
+// resolution. Evict keeps its behavior so that old logs replay unchanged.
+type EvictSettled Evict
+
+func (*EvictSettled) kind() kind { return kindEvictSettled }
+
+// Append implements Command.
+func (c *EvictSettled) Append(dst []byte) []byte {
+	at := len(dst)
+	dst = (*Evict)(c).Append(dst)
+	dst[at+1] = uint8(kindEvictSettled)
+	return dst
+}
+
+func (c *EvictSettled) read(r *reader) { (*Evict)(c).read(r) }
+
+func (*Evict) kind() kind { return kindEvict }
+
+// Append implements Command.
+func (c *Evict) Append(dst []byte) []byte {
+	dst = appendInt(appendHead(dst, kindEvict), c.BeforeMillis)
+	dst = appendUint(dst, uint64(len(c.IDs)))
+	for i := range c.IDs {
+		dst = append(dst, c.IDs[i][:]...)
+	}
+	return dst
+}
+
+func (c *Evict) read(r *reader) {
+	c.BeforeMillis = r.int()
+	if n := r.count(len(TaskID{})); n > 0 {
+		c.IDs = make([]TaskID, n)
+	}
+	for i := range c.IDs {
+		r.fixed(c.IDs[i][:])
+	}
+}
+
+func (t *Tasks) evict(c *Evict, txns bool) Outcome { return t.evictEach(c, txns, func(int, *entry) {}) }
+
+// evictEach calls evicting with the position in c.IDs of each task that it is about to evict.
+func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) Outcome {
+	if len(c.IDs) > maxEvict {
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tasks exceed the limit of %d", len(c.IDs), maxEvict)}
+	}
+	n := 0
+	for k, id := range c.IDs {
+		i, e := t.find(id)
+		if e != nil && i == 0 { // copy: settled calls find, which overwrites t.scratch
+			own := *e
+			e = &own
+		}
+		if e == nil || !e.state.Terminal() || e.completed >= c.BeforeMillis || e.x != nil && !(txns && t.settled(e)) {
+			continue
+		}
+		if i == 0 { // reload from the checkpoint
+			i, e = t.keep(e)
+		}
+		evicting(k, e)
+		t.counts[e.state]--
+		t.endedSum -= e.sum()
+		if e.key != ([16]byte{}) {
+			t.byKey.remove(i)
+			if e.flags&flagKeyRow != 0 {
+				t.extras = append(t.extras, extra{prefixKey, e.key, e.era})
+			}
+			e.key = [16]byte{}
+		}
+		e.flags |= flagEvicted // hidden, but in memory until a checkpoint deletes its rows
+		t.dropFields(e, t.payloads.noteEvicted)
+		t.evictSteps(e)
+		t.payloads.freedBytes += int64(len(e.spec) + len(e.result) + deletedRowBytes)
+		t.slab.bytes -= len(e.spec)
+		e.result, e.spec, e.err, e.x = nil, nil, "", nil
+		t.touch(i, e)
+		t.renewal.evictions++
+		n++
+	}
+	if n == 0 {
+		return Outcome{Replayed: true}
+	}
+	t.rec = Record{Verb: VerbEvict, Index: t.index, TimeMillis: t.now, Detail: fmt.Sprintf("%d tasks that ended before %d", n, c.BeforeMillis)}
+	t.journal.write(&t.rec)
+	return Outcome{}
+}
+
+// settled reports whether a finished transactional task can be evicted. A halted saga or a failed
+// rollback cannot, because it waits for a person. A possible manual rollback does not block
+// eviction.
+func (t *Tasks) settled(e *entry) bool {
+	x := e.x
+	if x.Stuck || x.Role == RoleSaga && e.state == StateFailed {
+		return false
+	}
+	if x.Role != RoleVerify && x.Role != RoleRollback {
+		return true
+	}
+	_, of := t.find(x.Of) // a hook must stay retryable while its task needs it
+	return of == nil || of.state.Terminal() && (of.x == nil || !of.x.Stuck)
+}
+
+// encodeGone deletes the rows of an evicted task.
+func (t *Tasks) encodeGone(e *entry) {
+	for _, row := range []struct {
+		flag   entryFlags
+		prefix byte
+	}{{flagOpenRow, prefixOpen}, {flagEndedRow, prefixEnded}} {
+		if e.flags&row.flag != 0 {
+			t.rows.deletes = append(t.rows.deletes, appendRowKey(nil, row.prefix, (*[16]byte)(&e.id)))
+		}
+	}
+	e.flags &^= flagOpenRow | flagEndedRow
+	e.listed = 0
+}
+
+// evicted reports whether the entry was evicted and only awaits the next checkpoint.
+func (e *entry) evicted() bool { return e.flags&flagEvicted != 0 }
+
+// An evicted exactly_once task leaves a tombstone, so that its idempotency key still
+// deduplicates and the effect is not repeated. Tombstones are read from the checkpoint.
+// Their only memory cost is an entry in the Bloom filter of keys.
+//
+//	't' task ID   fingerprint 32 bytes, then the task's row without payloads
+//	'u' key hash  task ID
+const (
+	prefixTombstone    = 't'
+	prefixTombstoneKey = 'u'
+)
+
+// Tombstone is the record kept for an evicted exactly_once task.
+type Tombstone struct {
+	Task                 // without payloads and without the text of its key
+	Fingerprint [32]byte // see [EvictedEffect]
+}
+
+// pendingRow is a tombstone row that the checkpoint may not have yet.
+type pendingRow struct {
+	value  []byte // nil: deleted
+	freeze uint32 // Tasks.freeze when it was written
+}
+
+func (t *Tasks) putTombstoneRow(prefix byte, name [16]byte, value []byte) {
+	if t.pending == nil {
+		t.pending = map[extra]pendingRow{}
+	}
+	x := extra{prefix: prefix, name: name}
+	t.pending[x], t.extras = pendingRow{value, t.freeze}, append(t.extras, x)
+	t.changes = hashBytes(hashBytes(t.changes, name[:]), value)
+}
+
+// thawTombstones drops the pending rows that the last Freeze covered.
+func (t *Tasks) thawTombstones() {
+	maps.DeleteFunc(t.pending, func(_ extra, r pendingRow) bool { return r.freeze != t.freeze })
+	if len(t.pending) == 0 {
+		t.pending = nil
+	}
+}
+
+func (t *Tasks) tombstoneRow(prefix byte, name [16]byte) (value []byte, found bool, err error) {
+	if r, ok := t.pending[extra{prefix: prefix, name: name}]; ok {
+		return r.value, r.value != nil, nil
+	}
+	if t.freeze == 1 && t.restoredMillis == 0 { // no finished task has reached a checkpoint
+		return nil, false, nil
+	}
+	return t.cold.Get(appendRowKey(nil, prefix, &name))
+}
+
+// Tombstone returns the tombstone of a task, if it has one.
+func (t *Tasks) Tombstone(id TaskID) (Tombstone, bool, error) {
+	var w row
+	fingerprint, ok, err := t.readTombstone(id, &w)
+	if !ok {
+		return Tombstone{}, false, err
+	}
+	return Tombstone{w.task(), fingerprint}, true, nil
+}
+
+func (t *Tasks) readTombstone(id TaskID, w *row) (fingerprint [32]byte, found bool, err error) {
+	b, found, err := t.tombstoneRow(prefixTombstone, id)
+	if err == nil && found {
+		err = w.decode(id, b[copy(fingerprint[:], b):])
+	}
+	return fingerprint, found && err == nil, wrapCold(t.shard, err)
+}
+
+// findTombstone returns a tombstone as a read-only entry, or nil.
+func (t *Tasks) findTombstone(id TaskID) *entry {
+	var w row
+	_, ok, err := t.readTombstone(id, &w)
+	if err != nil {
+		panic(err.Error())
+	}
+	if !ok {
+		return nil
+	}
+	return new(w.entry(t.names))
+}
+
+func (t *Tasks) findTombstoneByKey(key *[16]byte) *entry {
+	b, ok, err := t.tombstoneRow(prefixTombstoneKey, *key)
+	if err == nil && !ok {
+		return nil
+	}
+	if err == nil && len(b) == len(TaskID{}) {
+		if e := t.findTombstone(TaskID(b)); e != nil {
+			return e
+		}
+	}
+	panic(fmt.Sprintf("ledger: shard %d: reading the tombstone of a key: %v", t.shard, cmp.Or(err, ErrMalformed)))
+}
+
+// putTombstone writes the tombstone of a task that is being evicted.
+func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
+	s, err := decodeSpec(e.spec)
+	if err != nil {
+		panic("ledger: invariant: task " + e.id.String() + " in memory: " + err.Error())
+	}
+	terms := e.x.Terms
+	StripPayloads(&s, &terms)
+	kept := *e
+	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
+	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))
+	t.putTombstoneRow(prefixTombstoneKey, e.key, clone(e.id[:]))
+	t.renewal.noteKey(&e.key)
+}
+
+// StripPayloads clears the parts of a request that a [Tombstone] does not keep.
+func StripPayloads(s *Spec, m *Terms) {
+	s.Input, s.Context, s.Rollback, s.Verify, s.Approval, s.Compliance = nil, nil, nil, nil, nil, nil
+	s.Key, s.Description, s.SubmittedBy = "", "", ""
+	m.Verify, m.Rollback, m.Snapshot, m.Gate, m.Allowed, m.Verifier = Hook{}, Hook{}, nil, nil, nil, ""
+	m.Limit, m.Salt = m.Limit.withoutKey(), [16]byte{}
+}
+
+// ExpiredTombstones returns the tombstones of tasks that finished before a time, up to the limit of
+// one [ExpireTombstones]. It examines a bounded number with IDs above after. next is the cursor for
+// the next call, or zero at the end.
+func (t *Tasks) ExpiredTombstones(beforeMillis int64, after TaskID) (expired []TaskID, next TaskID, err error) {
+	var ids []TaskID // a task created after beforeMillis did not end before it
+	var bad error
+	_, to := prefixRange(prefixTombstone)
+	err = t.cold.Scan(append(appendRowKey(nil, prefixTombstone, (*[16]byte)(&after)), 0), to, func(key, _ []byte) bool {
+		if bad = checkRowKey(key); bad != nil || TaskID(key[1:]).Millis() >= beforeMillis {
+			return false
+		}
+		ids = append(ids, TaskID(key[1:]))
+		return len(ids) < maxEvict
+	})
+	if err = cmp.Or(err, bad); err != nil {
+		return nil, TaskID{}, wrapCold(t.shard, err)
+	}
+	for _, x := range t.extras { // not in the checkpoint yet
+		if id := TaskID(x.name); x.prefix == prefixTombstone && id.Compare(after) > 0 && id.Millis() < beforeMillis && t.pending[x].value != nil {
+			ids = append(ids, id)
+		}
+	}
+	slices.SortFunc(ids, TaskID.Compare)
+	if ids = slices.Compact(ids); len(ids) >= maxEvict {
+		ids, next = ids[:maxEvict], ids[maxEvict-1]
+	}
+	var w row
+	for _, id := range ids {
+		_, ok, err := t.readTombstone(id, &w)
+		if err != nil {
+			return nil, TaskID{}, err
+		}
+		if ok && w.e.completed < beforeMillis {
+			expired = append(expired, id)
+		}
+	}
+	return expired, next, nil
+}
+
+const (
+	kindEvictEffects     kind = 175
+	kindExpireTombstones kind = 176
+)
+
+// EvictEffects is [EvictSettled] for exactly_once tasks: each leaves a [Tombstone].
+type EvictEffects struct {
+	BeforeMillis int64
+	Effects      []EvictedEffect // at most 1,024
+}
+
+// EvictedEffect is one task of an [EvictEffects].
+type EvictedEffect struct {
+	ID TaskID
+	// Fingerprint lets a node recognize an equivalent request once the payloads are gone.
+	// It is opaque to the ledger.
+	Fingerprint [32]byte
+}
+
+func (*EvictEffects) kind() kind { return kindEvictEffects }
+
+// Append implements Command.
+func (c *EvictEffects) Append(dst []byte) []byte {
+	dst = appendUint(appendInt(appendHead(dst, kindEvictEffects), c.BeforeMillis), uint64(len(c.Effects)))
+	for i := range c.Effects {
+		dst = append(append(dst, c.Effects[i].ID[:]...), c.Effects[i].Fingerprint[:]...)
+	}
+	return dst
+}
+
+func (c *EvictEffects) read(r *reader) {
+	c.BeforeMillis = r.int()
+	var x EvictedEffect
+	for range r.count(len(x.ID) + len(x.Fingerprint)) {
+		r.fixed(x.ID[:])
+		r.fixed(x.Fingerprint[:])
+		c.Effects = append(c.Effects, x)
+	}
+}
+
+func (t *Tasks) evictEffects(c *EvictEffects) Outcome {
+	all := Evict{BeforeMillis: c.BeforeMillis}
+	for i := range c.Effects {
+		all.IDs = append(all.IDs, c.Effects[i].ID)
+	}
+	return t.evictEach(&all, true, func(k int, e *entry) {
+		if e.x != nil && e.key != ([16]byte{}) {
+			t.putTombstone(e, c.Effects[k].Fingerprint)
+		}
+	})
+}
+
+// ExpireTombstones deletes the tombstones of tasks that ended before BeforeMillis. Their
+// idempotency keys can then be used again.
+type ExpireTombstones struct {
+	BeforeMillis int64
+	IDs          []TaskID // at most 1,024
+}
+
+func (*ExpireTombstones) kind() kind { return kindExpireTombstones }
+
+// Append implements Command.
+func (c *ExpireTombstones) Append(dst []byte) []byte {
+	return appendIDs(appendInt(appendHead(dst, kindExpireTombstones), c.BeforeMillis), c.IDs)
+}
+
+func (c *ExpireTombstones) read(r *reader) { c.BeforeMillis, c.IDs = r.int(), readIDs(r) }
+
+func (t *Tasks) expireTombstones(c *ExpireTombstones) Outcome {
+	if len(c.IDs) > maxEvict {
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tombstones exceed the limit of %d", len(c.IDs), maxEvict)}
+	}
+	n := 0
+	for _, id := range c.IDs {
+		if e := t.findTombstone(id); e != nil && e.completed < c.BeforeMillis {
+			t.putTombstoneRow(prefixTombstone, id, nil)
+			t.putTombstoneRow(prefixTombstoneKey, e.key, nil)
+			t.payloads.freedBytes += deletedRowBytes
+			n++
+		}
+	}
+	if n == 0 {
+		return Outcome{Replayed: true}
+	}
+	t.journal.write(&Record{Verb: VerbEvict, Index: t.index, TimeMillis: t.now, Detail: fmt.Sprintf("%d keys of effects that ended before %d", n, c.BeforeMillis)})
+	return Outcome{}
+}

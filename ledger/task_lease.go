@@ -1,0 +1,333 @@
+package ledger
+
+import "encoding/binary"
+
+// Most leases exist only in the memory of the shard's leader. A pin is a replicated copy
+// of one that the next leader must honour. It changes neither the task's state nor the
+// audit log, and it is deleted when the lease ends. A lease that the log granted can be
+// pinned too, to replicate its start time and an extended duration.
+
+const (
+	kindPin   kind = 203
+	kindUnpin kind = 204
+
+	// prefixPin and a task ID are the key of a pin's row; see [Pin.appendFields].
+	prefixPin = 'l'
+)
+
+// Pin replicates a lease. Repeating it never shortens the lease. Since format 3.
+type Pin struct {
+	ID             TaskID
+	Agent          string
+	Epoch          uint64
+	HoldMillis     int64 // longest duration that the holder requested; 0: the task's own
+	AssignedMillis int64
+	StartedMillis  int64 // 0: the holder has not reported a start
+}
+
+func (*Pin) kind() kind { return kindPin }
+
+// Append implements Command.
+func (c *Pin) Append(dst []byte) []byte {
+	return c.appendFields(append(appendHead(dst, kindPin), c.ID[:]...))
+}
+
+func (c *Pin) appendFields(dst []byte) []byte {
+	dst = appendInt(appendUint(appendString(dst, c.Agent), c.Epoch), c.HoldMillis)
+	return appendInt(appendInt(dst, c.AssignedMillis), c.StartedMillis)
+}
+
+func (c *Pin) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.readFields(r)
+}
+
+func (c *Pin) readFields(r *reader) {
+	c.Agent, c.Epoch, c.HoldMillis = r.string(), r.uint(), r.int()
+	c.AssignedMillis, c.StartedMillis = r.int(), r.int()
+}
+
+// current reports whether the pinned lease can still be the task's newest one.
+func (c *Pin) current(e *entry) bool {
+	return e.state == StateReady && c.Epoch > e.epoch || e.state == StateRunning && c.Epoch == e.epoch && c.Agent == e.agent
+}
+
+// Unpin ends a lease from the leader's memory that was returned unstarted, without
+// using an attempt. It also fences a [Pin] of that lease that arrives later. Since format 3.
+type Unpin struct {
+	ID    TaskID
+	Agent string
+	Epoch uint64
+}
+
+func (*Unpin) kind() kind { return kindUnpin }
+
+// Append implements Command.
+func (c *Unpin) Append(dst []byte) []byte {
+	return appendUint(appendString(append(appendHead(dst, kindUnpin), c.ID[:]...), c.Agent), c.Epoch)
+}
+
+func (c *Unpin) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch = r.string(), r.uint()
+}
+
+// pinTable holds a shard's pins. The zero value is empty.
+type pinTable struct {
+	byTask map[TaskID]*Pin
+	sum    uint64 // of the pins' hashes, for the shard's digest
+}
+
+func (c *Pin) hash() uint64 {
+	return hashBytes(binary.BigEndian.Uint64(c.ID[8:]), c.appendFields(make([]byte, 0, 128)))
+}
+
+func (p *pinTable) put(c *Pin) {
+	if p.byTask == nil {
+		p.byTask = map[TaskID]*Pin{}
+	}
+	p.byTask[c.ID] = c
+	p.sum += c.hash()
+}
+
+func (p *pinTable) remove(c *Pin) {
+	delete(p.byTask, c.ID)
+	p.sum -= c.hash()
+}
+
+// holdOf returns the extended duration of a task's lease, or 0.
+func (p *pinTable) holdOf(id TaskID) int64 {
+	if c := p.byTask[id]; c != nil {
+		return c.HoldMillis
+	}
+	return 0
+}
+
+// row returns the value of a pin's row, or nil if the task has no pin.
+func (p *pinTable) row(id TaskID) []byte {
+	if c := p.byTask[id]; c != nil {
+		return c.appendFields(nil)
+	}
+	return nil
+}
+
+func (p *pinTable) restore(name [16]byte, r *reader) {
+	c := &Pin{ID: name}
+	c.readFields(r)
+	p.put(c)
+}
+
+func (t *Tasks) pin(c *Pin) Outcome {
+	if c.Agent == "" || len(c.Agent) > maxNameBytes || c.HoldMillis < 0 || c.HoldMillis > maxDelayMillis {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent name is missing or too long, or the lease duration is out of range"}
+	}
+	_, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	old := t.pins.byTask[c.ID]
+	if !c.current(e) || old != nil && (old.Epoch > c.Epoch || old.Epoch == c.Epoch && old.Agent != c.Agent) {
+		return e.outcome(StaleLease, false)
+	}
+	if old != nil {
+		if t.pins.remove(old); old.Epoch == c.Epoch {
+			c.HoldMillis, c.StartedMillis = max(c.HoldMillis, old.HoldMillis), max(c.StartedMillis, old.StartedMillis)
+		}
+	}
+	t.pins.put(c)
+	t.extras = append(t.extras, extra{prefix: prefixPin, name: c.ID})
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) unpin(c *Unpin) Outcome {
+	if c.Agent == "" || len(c.Agent) > maxNameBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent name is missing or too long"}
+	}
+	i, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	if p := t.pins.byTask[c.ID]; e.state != StateReady || c.Epoch <= e.epoch || p != nil && p.Epoch > c.Epoch {
+		return e.outcome(NotDue, false)
+	}
+	e.epoch, e.ended = c.Epoch, endSettled
+	t.setState(i, e, StateReady)
+	t.rec = Record{Verb: VerbRelease, Agent: c.Agent, Epoch: c.Epoch}
+	t.record(e, StateReady, StateReady)
+	t.emitEvent(e, StateReady, "", false) // without an agent: no attempt ended
+	return e.outcome(OK, false)
+}
+
+// dropPin deletes the pin of a task that changed state or holder, unless the log still
+// has the pinned lease open.
+func (t *Tasks) dropPin(e *entry) {
+	if p := t.pins.byTask[e.id]; p != nil && (!e.open() || e.epoch != p.Epoch) {
+		t.pins.remove(p)
+		t.extras = append(t.extras, extra{prefix: prefixPin, name: e.id})
+	}
+}
+
+// Pins yields the pinned leases that are still current, in no particular order.
+func (t *Tasks) Pins(yield func(Pin) bool) {
+	for _, p := range t.pins.byTask {
+		if i := t.byID.find((*[16]byte)(&p.ID)); i != 0 && p.current(t.slab.at(i)) && !yield(*p) {
+			return
+		}
+	}
+}
+
+// Interrupt is a [Cancel] or [Timeout] of a task whose lease exists only in the shard leader's
+// memory. The leader includes the lease so that the audit log names the holder. Since format 2.
+type Interrupt struct {
+	ID             TaskID
+	TimedOut       bool
+	By, Reason     string // as in Cancel
+	Agent          string
+	Epoch          uint64
+	AssignedMillis int64
+	StartedMillis  int64 // 0: not started
+}
+
+func (*Interrupt) kind() kind { return kindInterrupt }
+
+// Append implements Command.
+func (c *Interrupt) Append(dst []byte) []byte {
+	dst = appendBool(append(appendHead(dst, kindInterrupt), c.ID[:]...), c.TimedOut)
+	dst = appendUint(appendString(appendString(appendString(dst, c.By), c.Reason), c.Agent), c.Epoch)
+	return appendInt(appendInt(dst, c.AssignedMillis), c.StartedMillis)
+}
+
+func (c *Interrupt) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.TimedOut, c.By, c.Reason, c.Agent, c.Epoch = r.bool(), r.string(), r.text(), r.string(), r.uint()
+	c.AssignedMillis, c.StartedMillis = r.int(), r.int()
+}
+
+func (t *Tasks) interrupt(c *Interrupt) Outcome {
+	if c.Agent == "" || len(c.Agent) > maxNameBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent's name is missing, or too long"}
+	}
+	held := c
+	if _, e := t.find(c.ID); e == nil || e.state != StateReady || c.Epoch <= e.epoch || e.x != nil && e.logged() {
+		held = nil // the lease is stale, or the log has its own
+	}
+	if c.TimedOut {
+		return t.timeout(c.ID, held)
+	}
+	return t.cancel(&Cancel{ID: c.ID, By: c.By, Reason: c.Reason}, held)
+}
+
+// end moves a cancelled or timed-out task to its final state. If held is not nil, end first records
+// that unreplicated lease. The caller sets t.rec.
+func (t *Tasks) end(i uint32, e *entry, to State, held *Interrupt) {
+	if held == nil {
+		t.move(i, e, to, false)
+		return
+	}
+	rec := t.rec
+	t.rec = Record{Verb: VerbLease, Agent: held.Agent, Epoch: held.Epoch, AssignedMillis: held.AssignedMillis, StartedMillis: held.StartedMillis}
+	t.record(e, e.state, StateRunning)
+	t.rec = rec
+	t.rec.Agent, t.rec.Epoch = held.Agent, held.Epoch
+	from := t.setState(i, e, to)
+	t.record(e, StateRunning, to)
+	t.emitEvent(e, from, "", false)
+}
+
+// revokeLease revokes a replicated lease and returns its holder and epoch for the audit record. In
+// format 1 it returns zero values.
+func (t *Tasks) revokeLease(e *entry) (agent string, epoch uint64) {
+	if t.journal.rules >= Format2 && e.open() {
+		agent, epoch = e.agent, e.epoch
+	}
+	e.close()
+	return agent, epoch
+}
+
+// kindSteal follows the kinds of command_txn.go.
+const kindSteal kind = 26
+
+// MaxLoad represents 100% load. Loads are in thousandths.
+const MaxLoad = 1000
+
+// Steal moves a task that its holder gave up before starting to another agent. The new agent is
+// notified only after the command is applied, so every steal is in the audit log.
+//
+// If the task's leases are replicated, this command moves the lease and the ledger assigns the
+// epoch. Otherwise the shard leader has already moved the lease and chosen Epoch, and the ledger
+// only records the steal.
+type Steal struct {
+	ID        TaskID
+	From      string // previous holder
+	FromEpoch uint64
+	Agent     string // new holder
+	Node      string // node that Agent is connected to
+	Epoch     uint64 // epoch of the new lease; 0: the ledger assigns it
+	FromLoad  uint32 // up to MaxLoad
+	ToLoad    uint32
+}
+
+func (*Steal) kind() kind { return kindSteal }
+
+// Append implements Command.
+func (c *Steal) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindSteal), c.ID[:]...)
+	dst = appendUint(appendString(dst, c.From), c.FromEpoch)
+	dst = appendString(appendString(dst, c.Agent), c.Node)
+	dst = appendUint(dst, c.Epoch)
+	return appendUint(appendUint(dst, uint64(c.FromLoad)), uint64(c.ToLoad))
+}
+
+func (c *Steal) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.From, c.FromEpoch = r.string(), r.uint()
+	c.Agent, c.Node, c.Epoch = r.string(), r.string(), r.uint()
+	c.FromLoad, c.ToLoad = r.uint32(), r.uint32()
+}
+
+func (t *Tasks) steal(c *Steal) Outcome {
+	switch {
+	case c.From == "" || c.Agent == "" || max(len(c.From), len(c.Agent), len(c.Node)) > maxNameBytes:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "an agent's name is missing, or a name is too long"}
+	case c.From == c.Agent:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "an agent cannot steal from itself"}
+	case max(c.FromLoad, c.ToLoad) > MaxLoad:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "a load exceeds 1000 (100%)"}
+	}
+	i, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	stolen := Record{Verb: VerbStolen, Agent: c.Agent, Actor: c.Node, StolenFrom: c.From, FromLoad: c.FromLoad, ToLoad: c.ToLoad}
+	if e.x != nil && e.x.Terms.Self {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "only the agent that declared this task can perform it"}
+	}
+	if e.x == nil || !e.logged() {
+		if c.Epoch == 0 {
+			return Outcome{Code: Invalid, ID: c.ID, Detail: "the new epoch is required because this task's leases are not recorded in the log"}
+		}
+		if e.state != StateReady || c.FromEpoch <= e.epoch || c.Epoch <= c.FromEpoch {
+			return e.outcome(NotDue, false)
+		}
+		t.dropPin(e)
+		t.rec = stolen
+		t.rec.Epoch = c.Epoch
+		t.record(e, e.state, e.state)
+		return e.outcome(OK, false)
+	}
+	if e.state != StateRunning || e.agent != c.From || e.epoch != c.FromEpoch {
+		return e.outcome(NotDue, false)
+	}
+	t.rec = Record{Agent: c.Agent, Actor: c.Node, StolenFrom: c.From, Detail: VerbStolen}
+	switch {
+	case e.deadline > 0 && e.deadline <= t.now:
+		return t.recordRejection(e, DeadlinePassed)
+	case t.approvedBy(e, c.Agent):
+		return t.recordRejection(e, SelfApproval)
+	}
+	t.grant(e, c.Agent, c.Node, "")
+	t.rec = stolen
+	t.rec.Epoch = e.epoch
+	t.move(i, e, StateRunning, false)
+	return e.outcome(OK, false)
+}

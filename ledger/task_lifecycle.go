@@ -1,0 +1,636 @@
+package ledger
+
+import (
+	"bytes"
+	"slices"
+)
+
+// Submit creates a task. A repeated Submit with the same fleet and idempotency key returns the
+// existing task. Tasks without a key are deduplicated by ID.
+type Submit struct {
+	ID          TaskID   // must be unused and belong to this shard
+	RequestHash [32]byte // RequestHash(&Spec)
+	Spec        Spec
+}
+
+func (*Submit) kind() kind { return kindSubmit }
+
+// Append implements Command.
+func (c *Submit) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindSubmit), c.ID[:]...)
+	dst = append(dst, c.RequestHash[:]...)
+	return c.Spec.Append(dst)
+}
+
+func (c *Submit) read(r *reader) {
+	var v specView
+	r.fixed(c.ID[:])
+	r.fixed(c.RequestHash[:])
+	if v.read(r); r.err == nil {
+		c.Spec = v.spec(r.alias)
+	}
+}
+
+// Complete reports that an attempt succeeded.
+type Complete struct {
+	ID             TaskID
+	Agent          string
+	Epoch          uint64
+	Result         []byte // JSON
+	AssignedMillis int64  // from the shard leader's lease; 0: unknown
+	StartedMillis  int64
+	StolenFrom     string // node or worker that the task was stolen from
+	Node           string // node that the agent is connected to
+}
+
+func (*Complete) kind() kind { return kindComplete }
+
+// Append implements Command.
+func (c *Complete) Append(dst []byte) []byte {
+	return c.appendFields(appendHead(dst, kindComplete))
+}
+
+func (c *Complete) appendFields(dst []byte) []byte {
+	dst = append(dst, c.ID[:]...)
+	dst = appendString(dst, c.Agent)
+	dst = appendUint(dst, c.Epoch)
+	dst = appendBytes(dst, c.Result)
+	dst = appendInt(dst, c.AssignedMillis)
+	dst = appendInt(dst, c.StartedMillis)
+	dst = appendString(dst, c.StolenFrom)
+	return appendString(dst, c.Node)
+}
+
+func (c *Complete) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch, c.Result = r.string(), r.uint(), r.bytes()
+	c.AssignedMillis, c.StartedMillis = r.int(), r.int()
+	c.StolenFrom, c.Node = r.string(), r.string()
+}
+
+// Fail reports that an attempt failed. The task is retried if Retryable is set and its policy has
+// attempts left. Since format 3, an effect with a verifier is verified first; see [EndAttempt].
+type Fail struct {
+	ID             TaskID
+	Agent          string
+	Epoch          uint64
+	Result         []byte // partial result, as JSON
+	Error          string
+	Retryable      bool
+	AssignedMillis int64
+	StartedMillis  int64
+	StolenFrom     string
+	Node           string
+}
+
+func (*Fail) kind() kind { return kindFail }
+
+// Append implements Command.
+func (c *Fail) Append(dst []byte) []byte { return c.appendFields(appendHead(dst, kindFail)) }
+
+func (c *Fail) appendFields(dst []byte) []byte {
+	dst = append(dst, c.ID[:]...)
+	dst = appendString(dst, c.Agent)
+	dst = appendUint(dst, c.Epoch)
+	dst = appendBytes(dst, c.Result)
+	dst = appendString(dst, c.Error)
+	dst = appendBool(dst, c.Retryable)
+	dst = appendInt(dst, c.AssignedMillis)
+	dst = appendInt(dst, c.StartedMillis)
+	dst = appendString(dst, c.StolenFrom)
+	return appendString(dst, c.Node)
+}
+
+func (c *Fail) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch, c.Result = r.string(), r.uint(), r.bytes()
+	c.Error, c.Retryable = r.text(), r.bool()
+	c.AssignedMillis, c.StartedMillis = r.int(), r.int()
+	c.StolenFrom, c.Node = r.string(), r.string()
+}
+
+// Expire ends an attempt whose holder is unresponsive or gone. It carries the lease that the
+// proposer observed. The ledger ignores the command if that lease has already ended.
+type Expire struct {
+	ID     TaskID
+	Agent  string
+	Epoch  uint64
+	Reason Reason
+}
+
+func (*Expire) kind() kind { return kindExpire }
+
+// Append implements Command.
+func (c *Expire) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindExpire), c.ID[:]...)
+	dst = appendString(dst, c.Agent)
+	dst = appendUint(dst, c.Epoch)
+	return append(dst, uint8(c.Reason))
+}
+
+func (c *Expire) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch, c.Reason = r.string(), r.uint(), Reason(r.u8())
+}
+
+// Due makes a submitted task ready if its delay has passed by ledger time.
+type Due struct{ ID TaskID }
+
+func (*Due) kind() kind { return kindDue }
+
+// Append implements Command.
+func (c *Due) Append(dst []byte) []byte { return append(appendHead(dst, kindDue), c.ID[:]...) }
+
+func (c *Due) read(r *reader) { r.fixed(c.ID[:]) }
+
+// Timeout finishes a task whose deadline has passed by ledger time.
+type Timeout struct{ ID TaskID }
+
+func (*Timeout) kind() kind { return kindTimeout }
+
+// Append implements Command.
+func (c *Timeout) Append(dst []byte) []byte { return append(appendHead(dst, kindTimeout), c.ID[:]...) }
+
+func (c *Timeout) read(r *reader) { r.fixed(c.ID[:]) }
+
+// Cancel cancels an unfinished task.
+type Cancel struct {
+	ID     TaskID
+	By     string
+	Reason string
+}
+
+func (*Cancel) kind() kind { return kindCancel }
+
+// Append implements Command.
+func (c *Cancel) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindCancel), c.ID[:]...)
+	return appendString(appendString(dst, c.By), c.Reason)
+}
+
+func (c *Cancel) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.By, c.Reason = r.string(), r.text()
+}
+
+// Retry requeues a failed, timed-out or cancelled task and resets its attempt count. Epochs are not
+// reset.
+type Retry struct {
+	ID TaskID
+	By string
+}
+
+func (*Retry) kind() kind { return kindRetry }
+
+// Append implements Command.
+func (c *Retry) Append(dst []byte) []byte {
+	return appendString(append(appendHead(dst, kindRetry), c.ID[:]...), c.By)
+}
+
+func (c *Retry) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.By = r.string()
+}
+
+// Refused records that the shard leader rejected a request with a stale epoch, based on its
+// in-memory leases.
+type Refused struct {
+	ID    TaskID
+	Agent string
+	Epoch uint64
+	Verb  string // the rejected operation: start, renew, progress, complete or fail
+	Code  Code
+}
+
+func (*Refused) kind() kind { return kindRefused }
+
+// Append implements Command.
+func (c *Refused) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindRefused), c.ID[:]...)
+	dst = appendString(dst, c.Agent)
+	dst = appendUint(dst, c.Epoch)
+	return append(appendString(dst, c.Verb), uint8(c.Code))
+}
+
+func (c *Refused) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch, c.Verb, c.Code = r.string(), r.uint(), r.string(), Code(r.u8())
+}
+
+func (t *Tasks) submit(r *reader) Outcome {
+	var id TaskID
+	var request [32]byte
+	var v specView
+	r.fixed(id[:])
+	r.fixed(request[:])
+	spec := r.rest()
+	v.read(r)
+	t.mustReadAll(r)
+	if o := t.validateSpec(id, &v); o.Code != OK {
+		return o
+	}
+	switch { // these features require Terms; see Declare
+	case v.guarantee == ExactlyOnce:
+		return Outcome{Code: NotYetSupported, ID: id, Detail: "guarantee exactly_once"}
+	case len(v.after) > 0:
+		return Outcome{Code: NotYetSupported, ID: id, Detail: "after (dependencies)"}
+	}
+	var key [16]byte
+	if len(v.key) > 0 {
+		key = keyHash(v.fleet, v.key)
+		if e := t.findByKeyOrID(v.fleet, v.key, &key); e != nil {
+			return replay(e, &request)
+		}
+	}
+	if _, e := t.find(id); e != nil {
+		if len(v.key) > 0 || e.key != ([16]byte{}) {
+			return Outcome{Code: Exists, ID: id, State: e.state, Epoch: e.epoch, Detail: "the task ID belongs to another task"}
+		}
+		return replay(e, &request)
+	}
+	if v.deadline > 0 && v.deadline <= t.now {
+		return Outcome{Code: Invalid, ID: id, Detail: "the deadline has passed"}
+	}
+	i, e := t.allocEntry(&id)
+	e.key, e.request, e.class, e.spec = key, request, t.names.class(v.fleet, v.action, v.target), t.pack.keep(spec)
+	e.created, e.deadline, e.leaseMs = t.now, v.deadline, v.lease
+	e.priority, e.guarantee, e.flags = v.priority, v.guarantee, e.flags|v.related()|flagPacked
+	to := StateReady
+	if v.notBefore > t.now {
+		to, e.notBefore = StateSubmitted, v.notBefore
+	} else {
+		e.ready = t.now
+	}
+	t.indexEntry(i, e)
+	t.storeSpecFields(e)
+	if !t.plain(e) {
+		t.rec = Record{Verb: VerbSubmit, Actor: t.names.intern(v.by), RequestDigest: request}
+		t.move(i, e, to, false)
+		return e.outcome(OK, false)
+	}
+	t.setState(i, e, to)
+	t.recordSubmit(e, v.by)
+	t.emitEvent(e, 0, "", false)
+	return e.outcome(OK, false)
+}
+
+// replay returns the outcome of a submit whose idempotency key or ID already exists.
+func replay(e *entry, request *[32]byte) Outcome {
+	if !e.hasRequest(request) {
+		return e.outcome(KeyReused, false)
+	}
+	return e.outcome(OK, true)
+}
+
+// validateSpec runs the checks on a spec that do not depend on other tasks.
+func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
+	bad := ""
+	switch {
+	case id.Shard() != t.shard:
+		bad = "the task ID belongs to another shard"
+	case len(v.fleet) == 0 || len(v.action) == 0 || len(v.target) == 0:
+		bad = "fleet, action or target is missing"
+	case max(len(v.fleet), len(v.action), len(v.target), len(v.session), len(v.by)) > maxNameBytes:
+		bad = "a name is too long"
+	case len(v.key) > maxKeyBytes:
+		bad = "the idempotency key is too long"
+	case len(v.description) > maxDescriptionBytes:
+		bad = "the description is too long"
+	case v.priority > PriorityCritical:
+		bad = "unknown priority"
+	case v.guarantee < BestEffort || v.guarantee > ExactlyOnce:
+		bad = "unknown guarantee"
+	case v.retry.Backoff > BackoffFixed:
+		bad = "unknown backoff strategy"
+	case v.retry.InitialDelayMillis < 0 || v.retry.MaxDelayMillis < 0:
+		bad = "a delay is negative"
+	case v.lease <= 0:
+		bad = "the lease time is not positive"
+	case v.deadline < 0 || v.notBefore < 0:
+		bad = "a time is before 1970"
+	}
+	if bad != "" {
+		return Outcome{Code: Invalid, ID: id, Detail: bad}
+	}
+	if v.flags&specHasAffinity != 0 {
+		return t.validateAffinity(id, v)
+	}
+	return Outcome{}
+}
+
+// claim identifies the lease that a holder's command, such as Complete or Fail, acts under.
+type claim struct {
+	verb        string
+	agent, node string
+	epoch       uint64
+	as          ending
+	result      []byte // set by Complete only
+}
+
+// checkClaim looks up the task and validates the claim against it. If the returned entry is nil, the
+// caller must return the outcome unchanged.
+func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
+	if c.agent == "" || max(len(c.agent), len(c.node)) > maxNameBytes {
+		return 0, nil, Outcome{Code: Invalid, ID: id, Detail: "the agent's name is missing, or a name is too long"}
+	}
+	i, e := t.find(id)
+	switch {
+	case e == nil:
+		return 0, nil, Outcome{Code: NotFound, ID: id}
+	case e.open() && e.epoch == c.epoch && e.agent == c.agent && !e.x.Inquiry.Restored:
+		return i, e, Outcome{}
+	case c.as != endNone && e.epoch == c.epoch && e.agent == c.agent && (e.ended == c.as || e.ended == endFailed && c.as == endCompleted && (e.gated() || t.lacksVerdict(e, c.result))):
+		if e.x != nil && c.as == endCompleted && !bytes.Equal(t.resultOf(e), c.result) {
+			return 0, nil, t.refuse(e, ResultDiffers, c)
+		}
+		o := e.outcome(OK, true)
+		if e.ended != c.as && t.journal.rules >= Format3 {
+			o.Detail = e.err // the reason that the result was refused, in case the first response was lost
+		}
+		return 0, nil, o
+	case e.x != nil && e.logged() && c.epoch > e.epoch:
+		return 0, nil, t.refuse(e, StaleLease, c) // the ledger assigns this task's epochs and never issued this one
+	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
+		return 0, nil, t.refuse(e, BadState, c) // the task cannot be leased yet
+	case c.epoch <= e.epoch, e.suspended():
+		return 0, nil, t.refuse(e, StaleLease, c)
+	case e.state.Terminal():
+		return 0, nil, t.refuse(e, BadState, c)
+	}
+	return i, e, Outcome{}
+}
+
+// refuse rejects a claim and records the rejection.
+func (t *Tasks) refuse(e *entry, code Code, c claim) Outcome {
+	t.rec = Record{Verb: VerbRefused, Agent: c.agent, Actor: c.node, Epoch: c.epoch, Code: code, Detail: c.verb}
+	t.record(e, e.state, e.state)
+	return e.outcome(code, false)
+}
+
+func (t *Tasks) complete(c *Complete) Outcome {
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: endCompleted, result: c.Result})
+	if e == nil {
+		return o
+	}
+	if e.x != nil && (e.gated() || t.reportsGated(e, c.Result)) {
+		return e.outcome(NotJudged, false)
+	}
+	if e.x != nil && t.lacksVerdict(e, c.Result) {
+		return t.checkBroken(i, e, c)
+	}
+	return t.completed(i, e, c)
+}
+
+// completed accepts the result of a valid claim.
+func (t *Tasks) completed(i uint32, e *entry, c *Complete) Outcome {
+	if e.x != nil {
+		t.settle(e)
+	}
+	t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
+	t.setResult(e, t.pack.keep(c.Result))
+	e.err, e.notBefore = "", 0
+	e.flags |= flagPacked
+	if t.plain(e) {
+		from := t.setState(i, e, StateCompleted)
+		t.recordComplete(e, from, c)
+		t.emitEvent(e, from, c.Agent, true)
+		return e.outcome(OK, false)
+	}
+	t.rec = Record{Verb: VerbComplete, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
+		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result)}
+	t.move(i, e, StateCompleted, true)
+	if e.x != nil && e.x.Undo {
+		t.undo(i, e, "", "its session is rolled back")
+	}
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) fail(c *Fail) Outcome {
+	if t.journal.rules >= Format3 {
+		return t.attemptEnded(&EndAttempt{Fail: *c, Observed: ObservedFailure})
+	}
+	if len(c.Error) > maxErrorBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the error is too long"}
+	}
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbFail, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: endFailed})
+	if e == nil {
+		return o
+	}
+	t.endAttempt(e, c.Agent, c.Epoch, endFailed)
+	t.setResult(e, clone(c.Result))
+	e.err = c.Error
+	t.rec = Record{Verb: VerbFail, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
+		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result),
+		Detail: t.errorDetail(c.Error)}
+	t.failed(i, e, t.afterFailure(e, c.Retryable), true)
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) expire(c *Expire) Outcome {
+	i, e := t.find(c.ID)
+	switch {
+	case c.Reason > ReasonAttemptTimeout || c.Reason > ReasonAgentLost && t.journal.rules < Format3 || len(c.Agent) > maxNameBytes:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the expiry reason is unknown, or the agent name is too long"}
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case e.x != nil && e.logged():
+		return t.expireLogged(i, e, c)
+	case e.state.Terminal() || c.Epoch <= e.epoch || e.suspended():
+		return e.outcome(NotDue, false)
+	}
+	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
+	e.err = c.Reason.String()
+	t.rec = Record{Verb: VerbExpire, Agent: c.Agent, Epoch: c.Epoch, Detail: e.err}
+	t.move(i, e, t.afterFailure(e, true), false)
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) endAttempt(e *entry, agent string, epoch uint64, as ending) {
+	e.agent, e.epoch, e.ended = agent, epoch, as
+	if e.attempts++; e.attempts == 0 {
+		e.attempts-- // saturate instead of overflowing
+	}
+}
+
+// afterFailure returns the task's next state after a failed attempt and sets its retry times.
+func (t *Tasks) afterFailure(e *entry, retryable bool) State {
+	p := e.retryPolicy()
+	e.notBefore = 0
+	if !retryable || e.guarantee == BestEffort || e.failures() > p.MaxRetries {
+		return StateFailed
+	}
+	if delay := p.delayMillis(e.failures()); delay > 0 {
+		e.notBefore = t.now + delay
+		return StateSubmitted
+	}
+	e.ready = t.now
+	return StateReady
+}
+
+// maxDelayMillis caps delays at ten years, so that time arithmetic cannot overflow.
+const maxDelayMillis = 10 * 365 * 24 * 3600 * 1000
+
+// delayMillis returns the backoff after the n-th failed attempt.
+func (p *RetryPolicy) delayMillis(n uint32) int64 {
+	limit := int64(maxDelayMillis)
+	if p.MaxDelayMillis > 0 {
+		limit = min(limit, p.MaxDelayMillis)
+	}
+	d := min(p.InitialDelayMillis, limit)
+	switch {
+	case d == 0 || n <= 1:
+	case p.Backoff == BackoffLinear:
+		if d > limit/int64(n) {
+			return limit
+		}
+		d *= int64(n)
+	case p.Backoff == BackoffExponential:
+		for ; n > 1 && d < limit; n-- {
+			d *= 2
+		}
+	}
+	return min(d, limit)
+}
+
+func (t *Tasks) due(id TaskID) Outcome {
+	i, e := t.find(id)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: id}
+	case t.applyTimers(i, e):
+		return e.outcome(OK, false)
+	case e.state != StateSubmitted || e.suspended() || e.notBefore > t.now || e.x != nil && len(e.x.Waits) > 0:
+		return e.outcome(NotDue, false)
+	}
+	e.notBefore = 0
+	to := t.waitingState(e)
+	t.rec = Record{Verb: VerbDue}
+	t.move(i, e, to, false)
+	return e.outcome(OK, false)
+}
+
+// timeout finishes a task whose deadline has passed. held describes the task's lease if that lease
+// is not in the log.
+func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
+	i, e := t.find(id)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: id}
+	case e.state.Terminal() || e.deadline == 0 || e.deadline > t.now || e.state == StateUnknown || e.state == StateRollingBack:
+		return e.outcome(NotDue, false)
+	case e.state == StateRunning && e.guarantee == ExactlyOnce:
+		t.rec = Record{Verb: VerbTimeout, Agent: e.agent, Epoch: e.epoch}
+		t.mayStillAct(e)
+		return t.markUnknown(i, e, "the deadline passed while it ran")
+	}
+	e.notBefore = 0
+	agent, epoch := t.revokeLease(e)
+	t.rec = Record{Verb: VerbTimeout, Agent: agent, Epoch: epoch}
+	if x := e.x; x != nil && e.epoch > 0 && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // an attempt started, so roll back its effect
+		e.err = "the deadline passed"
+		t.rollBackStarted(i, e, false)
+		return e.outcome(OK, false)
+	}
+	t.end(i, e, StateTimedOut, held)
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
+	if len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or the caller name is too long"}
+	}
+	i, e := t.find(c.ID)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case e.state == StateCancelled:
+		return e.outcome(OK, true)
+	case e.state.Terminal() || e.state == StateUnknown || e.state == StateRollingBack:
+		return e.outcome(BadState, false)
+	case e.state == StateRunning && e.guarantee == ExactlyOnce:
+		e.x.Cancel = true
+		t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.cancelReason(e, c)}
+		t.mayStillAct(e)
+		return t.markUnknown(i, e, "cancelled while it ran")
+	}
+	e.notBefore = 0
+	agent, epoch := t.revokeLease(e)
+	if c.Reason != "" {
+		e.err = c.Reason
+	}
+	t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: agent, Epoch: epoch, Detail: t.cancelReason(e, c)}
+	if e.x != nil && e.x.Undo && e.mayHaveEffect() {
+		t.rollBackStarted(i, e, false)
+		return e.outcome(OK, false)
+	}
+	t.end(i, e, StateCancelled, held)
+	return e.outcome(OK, false)
+}
+
+// retry requeues a finished task. See retrySteps for fromStep.
+func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
+	if len(c.By) > maxNameBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is too long"}
+	}
+	i, e := t.find(c.ID)
+	if e != nil && i == 0 { // copy: awaited calls find, which overwrites t.scratch
+		own := *e
+		e = &own
+	}
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case e.ended == endErased, e.state != StateFailed && e.state != StateTimedOut && e.state != StateCancelled, e.x != nil && (e.x.Stuck || e.x.Role == RoleSaga), !t.awaited(e):
+		return e.outcome(BadState, false)
+	}
+	if i == 0 { // reload from the checkpoint
+		i, e = t.keep(e)
+	}
+	t.storeSpecFields(e) // it may have finished before format 3
+	t.setResult(e, nil)
+	e.attempts, e.notBefore = 0, 0
+	if e.deadline <= t.now {
+		e.deadline = 0
+	}
+	if e.x != nil {
+		if e.x.Waits, e.x.Cancel, e.x.Undo = nil, false, false; e.x.Role != RoleCheck {
+			e.x.Approvals = nil // a retry needs new approvals
+		} else if t.journal.rules >= Format3 {
+			e.x.Approvals = slices.Clone(e.x.Approvals[:len(e.x.Approvals)-len(e.x.Consents())])
+		}
+	}
+	if t.journal.rules >= Format2 && e.x != nil && e.ready == 0 && e.epoch == 0 { // its dependencies were never satisfied
+		var v specView
+		r := newReader(e.spec)
+		v.read(&r)
+		e.x.waitFor(v.after)
+	}
+	to := t.waitingState(e)
+	t.rec = Record{Verb: VerbRetry, Actor: c.By}
+	t.move(i, e, to, false)
+	t.retrySteps(i, e, fromStep)
+	if e.x != nil {
+		for _, id := range slices.Clone(e.x.Waits) {
+			t.await(e, id)
+		}
+	}
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) refused(c *Refused) Outcome {
+	if c.Code == OK || c.Code.String() == "" || max(len(c.Verb), len(c.Agent)) > maxNameBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the rejection code is invalid, or a name is too long"}
+	}
+	_, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	t.refuse(e, c.Code, claim{verb: c.Verb, agent: c.Agent, epoch: c.Epoch})
+	return e.outcome(OK, false)
+}
+
+// retryPolicy decodes the policy from the spec on demand, because only failed attempts need it.
+func (e *entry) retryPolicy() RetryPolicy {
+	r := newReader(e.spec[4:])
+	return RetryPolicy{Backoff: Backoff(e.spec[2]), MaxRetries: r.uint32(), InitialDelayMillis: r.int(), MaxDelayMillis: r.int()}
+}

@@ -1,0 +1,536 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Declare is a Submit with [Terms]. If Terms.Self is set, the declaring agent performs the task and
+// gets the lease as soon as the task is ready. Repeating the declaration returns the task's current
+// state.
+type Declare struct {
+	ID          TaskID
+	RequestHash [32]byte
+	Spec        Spec
+	Terms       Terms
+	Agent       string // the declaring agent, if Terms.Self
+	Node        string // node that the agent is connected to
+	Instance    string // the agent's process; optional
+}
+
+func (c *Declare) kind() kind {
+	switch c.Terms.Format() {
+	case Format3:
+		return kindDeclareFormat3
+	case Format2:
+		return kindDeclareGated
+	}
+	return kindDeclare
+}
+
+// Append implements Command.
+func (c *Declare) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, c.kind()), c.ID[:]...)
+	dst = append(dst, c.RequestHash[:]...)
+	dst = c.Terms.Append(c.Spec.Append(dst))
+	return appendString(appendString(appendString(dst, c.Agent), c.Node), c.Instance)
+}
+
+func (c *Declare) read(r *reader) {
+	var v specView
+	r.fixed(c.ID[:])
+	r.fixed(c.RequestHash[:])
+	if v.read(r); r.err == nil {
+		c.Spec = v.spec(r.alias)
+	}
+	c.readTerms(r)
+}
+
+// readTerms reads the fields after the spec. Terms that need a newer format use a separate command
+// kind, which shards on an older format reject.
+func (c *Declare) readTerms(r *reader) {
+	c.Terms.read(r)
+	if r.err == nil && c.kind() != kind(r.b[1]) {
+		r.fail("the terms belong to another command")
+	}
+	c.Agent, c.Node, c.Instance = r.string(), r.string(), r.string()
+}
+
+// Lease assigns a ready declared task to an agent. It is committed before the agent is notified.
+// The ledger assigns the epoch.
+type Lease struct {
+	ID                    TaskID
+	Agent, Node, Instance string
+}
+
+func (*Lease) kind() kind { return kindLease }
+
+// Append implements Command.
+func (c *Lease) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindLease), c.ID[:]...)
+	return appendString(appendString(appendString(dst, c.Agent), c.Node), c.Instance)
+}
+
+func (c *Lease) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Node, c.Instance = r.string(), r.string(), r.string()
+}
+
+// Release revokes a replicated lease that is known not to have reached its agent. It does not count
+// as an attempt.
+type Release struct {
+	ID    TaskID
+	Agent string
+	Epoch uint64
+}
+
+func (*Release) kind() kind { return kindRelease }
+
+// Append implements Command.
+func (c *Release) Append(dst []byte) []byte {
+	return appendUint(appendString(append(appendHead(dst, kindRelease), c.ID[:]...), c.Agent), c.Epoch)
+}
+
+func (c *Release) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch = r.string(), r.uint()
+}
+
+// Attach saves a task checkpoint, or a snapshot of the target's state before the effect.
+type Attach struct {
+	ID       TaskID
+	Agent    string
+	Epoch    uint64
+	Snapshot bool
+	Version  uint64 // checkpoint version; 0: the next one
+	State    []byte // JSON
+	Node     string
+}
+
+func (*Attach) kind() kind { return kindAttach }
+
+// Append implements Command.
+func (c *Attach) Append(dst []byte) []byte {
+	dst = appendUint(appendString(append(appendHead(dst, kindAttach), c.ID[:]...), c.Agent), c.Epoch)
+	return appendString(appendBytes(appendUint(appendBool(dst, c.Snapshot), c.Version), c.State), c.Node)
+}
+
+func (c *Attach) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch = r.string(), r.uint()
+	c.Snapshot, c.Version, c.State, c.Node = r.bool(), r.uint(), r.bytes(), r.string()
+}
+
+// Limits for [Terms].
+const (
+	MaxAfter           = 64             // dependencies per task
+	MaxApprovers       = 16             // required approvals
+	MaxAllowed         = 64             // people allowed to approve
+	MaxRegulations     = maxRegulations // regulation references
+	MaxSnapshotBytes   = 64 << 10       // snapshot of the target's prior state
+	MaxCheckpointBytes = 256 << 10      // task checkpoint
+	maxWatchers        = 10_000         // dependents per task
+)
+
+// EpochTermShift is the bit position of the raft term in an epoch. It allows 2^20 leases per task
+// and term, and 2^33 terms within the 53 bits that JSON numbers represent exactly.
+const EpochTermShift = 20
+
+// DeclareHash is like RequestHash but also covers the submitter's terms that the spec does not
+// imply.
+func DeclareHash(s *Spec, m *Terms) [32]byte {
+	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 && m.AttemptMillis == 0 && m.Limit == nil {
+		return RequestHash(s)
+	}
+	b := appendBool(appendBool(nil, m.Self), m.SkipDependents)
+	d := digest(m.Snapshot)
+	b = appendHash(b, &d)
+	if len(m.Gate) > 0 {
+		b = appendBytes(b, m.Gate)
+	}
+	if m.AttemptMillis != 0 {
+		b = appendInt(append(b, 0), m.AttemptMillis) // the zero cannot be a gate's length
+	}
+	if m.Limit != nil {
+		b = appendString(appendString(append(b, 0, 0), m.Limit.Name), m.Limit.Key) // the zeros cannot be an attempt's time limit
+	}
+	return s.hash(b)
+}
+
+func (t *Tasks) declare(r *reader) Outcome {
+	var c Declare
+	var v specView
+	r.fixed(c.ID[:])
+	r.fixed(c.RequestHash[:])
+	spec := r.rest()
+	v.read(r)
+	if r.err == nil {
+		spec = spec[:len(spec)-len(r.rest())]
+	}
+	c.readTerms(r)
+	t.mustReadAll(r)
+	o := t.validateSpec(c.ID, &v)
+	if o.Code == OK {
+		o = t.validateTerms(&c, &v)
+	}
+	if o.Code != OK {
+		return o
+	}
+	if known := t.findDeclared(&c, &v); known != nil {
+		return t.replayDeclaration(known.id, &c)
+	}
+	if _, e := t.find(c.ID); e != nil {
+		return Outcome{Code: Exists, ID: c.ID, State: e.state, Epoch: e.epoch, Detail: "the task ID belongs to another task"}
+	}
+	if v.deadline > 0 && v.deadline <= t.now {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the deadline has passed"}
+	}
+	x := &Txn{Terms: c.Terms}
+	x.waitFor(v.after)
+	if o := t.validateDependencies(c.ID, x.Waits); o.Code != OK {
+		return o
+	}
+	return t.enter(&c, &v, clone(spec), x)
+}
+
+// findDeclared returns the existing task with the declaration's idempotency key, or with its ID if it has
+// no key.
+func (t *Tasks) findDeclared(c *Declare, v *specView) *entry {
+	if len(v.key) > 0 {
+		key := keyHash(v.fleet, v.key)
+		return t.findByKeyOrID(v.fleet, v.key, &key)
+	}
+	if _, e := t.find(c.ID); e != nil && e.key == ([16]byte{}) {
+		return e
+	}
+	return nil
+}
+
+// enter creates a declared task and advances it as far as its terms allow.
+func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
+	fresh := entry{id: c.ID, request: c.RequestHash, class: t.names.class(v.fleet, v.action, v.target), spec: spec, x: x,
+		created: t.now, deadline: v.deadline, notBefore: v.notBefore, leaseMs: v.lease, priority: v.priority, guarantee: v.guarantee,
+		flags: v.related()}
+	if len(v.key) > 0 {
+		fresh.key = keyHash(v.fleet, v.key)
+	}
+	if x.Terms.Self {
+		fresh.agent = c.Agent
+	}
+	to := t.waitingState(&fresh)
+	t.rec = Record{Verb: VerbDeclare, Actor: t.names.intern(v.by), RequestDigest: c.RequestHash, Detail: cut(x.Terms.Rule, maxDetailBytes)}
+	if t.journal.format != recordVersion1 {
+		t.rec.ParamsDigest = digest(v.input)
+	}
+	if to == StateReady && x.Terms.Self {
+		t.grant(&fresh, c.Agent, c.Node, c.Instance)
+		to, t.rec.Agent, t.rec.Epoch = StateRunning, fresh.agent, fresh.epoch
+	}
+	i, e := t.keep(&fresh)
+	t.storeSpecFields(e)
+	t.move(i, e, to, false)
+	for _, id := range slices.Clone(x.Waits) {
+		t.await(e, id)
+	}
+	return e.outcome(OK, false)
+}
+
+// validateTerms runs the checks on a declaration's terms that do not depend on ledger state.
+func (t *Tasks) validateTerms(c *Declare, v *specView) Outcome {
+	m := &c.Terms
+	bad := ""
+	long := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(s string) bool { return len(s) > maxNameBytes })
+	}
+	switch {
+	case m.Approvers > MaxApprovers || len(m.Allowed) > MaxAllowed || long(m.Allowed...):
+		bad = "too many approvers, or a name is too long"
+	case len(m.Allowed) > 0 && int(m.Approvers) > len(m.Allowed):
+		bad = "more approvals are required than there are allowed approvers"
+	case m.Verify.flawed() || m.Rollback.flawed():
+		bad = "a hook's action or target is missing or too long, or its lease time is negative"
+	case long(m.Verifier) || m.AttemptMillis < 0 || m.AttemptMillis > maxDelayMillis:
+		bad = "the verifier's name is too long, or the attempt time limit is out of range"
+	case m.Limit.flawed(v.fleet) || m.Limit != nil && m.Self:
+		bad = "the limit's name is missing, a name or its key is too long, or the declaring agent performs the task"
+	case len(m.Snapshot) > MaxSnapshotBytes:
+		bad = "the snapshot is too large"
+	case len(m.Gate) > MaxGateBytes:
+		bad = "the gate is too large"
+	case len(m.Regulations) > MaxRegulations || long(m.Regulations...) || long(m.Rule, m.Pack, m.Classification):
+		bad = "too many regulations, or a name is too long"
+	case long(c.Agent, c.Node, c.Instance) || m.Self && c.Agent == "":
+		bad = "the agent's name is missing, or a name is too long"
+	case len(v.after)/len(TaskID{}) > MaxAfter:
+		bad = "the task has too many dependencies"
+	case (m.OnUnknown || m.OnFailure) && !m.Rollback.Declared():
+		bad = "automatic rollback requires a declared rollback"
+	case m.OnFailureAll && len(v.session) == 0:
+		bad = "session rollback on failure requires a session"
+	case v.guarantee == ExactlyOnce && len(v.key) == 0:
+		bad = "exactly_once needs an idempotency key"
+	case v.guarantee == ExactlyOnce && !m.Verifiable() && !m.Rollback.Declared():
+		bad = "exactly_once needs verify or rollback"
+	}
+	if bad != "" {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: bad}
+	}
+	return Outcome{}
+}
+
+// replayDeclaration handles a repeated declaration and returns the task's current state. If the task is
+// self-performed and ready, the declaring agent gets the lease.
+func (t *Tasks) replayDeclaration(id TaskID, c *Declare) Outcome {
+	i, e := t.find(id)
+	switch {
+	case e == nil:
+		return replay(t.findTombstone(id), &c.RequestHash)
+	case !e.hasRequest(&c.RequestHash):
+		return e.outcome(KeyReused, false)
+	case e.x == nil || !e.x.Terms.Self:
+		return e.outcome(OK, true)
+	case e.state == StateReady:
+		return t.leaseTo(i, e, c.Agent, c.Node, c.Instance)
+	case e.state == StateRunning && (e.agent != c.Agent || e.x.Instance != c.Instance):
+		return e.outcome(InProgress, false)
+	}
+	return e.outcome(OK, true)
+}
+
+// waitingState returns the next state of a task without a lease: submitted, awaiting approval or ready.
+func (t *Tasks) waitingState(e *entry) State {
+	switch {
+	case e.x != nil && len(e.x.Waits) > 0, e.suspended():
+		return StateSubmitted
+	case e.notBefore > t.now:
+		return StateSubmitted
+	}
+	e.notBefore = 0
+	if e.x != nil && int(e.x.Terms.Approvers) > t.approvals(e.x) {
+		return StateAwaitingApproval
+	}
+	e.ready = t.now
+	return StateReady
+}
+
+// logged reports whether the task's leases are replicated in the log. Rollbacks and approvals need
+// to know which agent, if any, started the task. Handoffs transfer the lease, and check tasks
+// exclude the agent being checked. A limit counts leases.
+func (e *entry) logged() bool {
+	m := &e.x.Terms
+	return m.Self || m.Limit != nil || e.guarantee == ExactlyOnce || m.Approvers > 0 || m.AttemptMillis > 0 || m.Rollback.Declared() || len(e.x.Handoffs) > 0 || e.x.Role == RoleCheck
+}
+
+// open reports whether the task has a replicated lease that has not ended. If so, e.agent holds it
+// at e.epoch.
+func (e *entry) open() bool {
+	return e.x != nil && (e.state == StateRunning || e.state == StateUnknown)
+}
+
+// close revokes the replicated lease, if any, and clears the pending dependencies.
+func (e *entry) close() {
+	if e.open() {
+		e.ended = endSettled
+	}
+	if e.x != nil {
+		e.x.Waits = nil
+	}
+}
+
+// grant starts a replicated lease with a new epoch.
+func (t *Tasks) grant(e *entry, agent, node, instance string) {
+	e.epoch = max(e.epoch+1, t.term<<EpochTermShift|1)
+	e.agent, e.ended, e.err = agent, endNone, ""
+	e.x.Node, e.x.Instance, e.x.Leased, e.x.HeldMillis = node, instance, t.now, 0
+}
+
+// leaseTo leases a ready task to an agent.
+func (t *Tasks) leaseTo(i uint32, e *entry, agent, node, instance string) Outcome {
+	t.rec = Record{Verb: VerbRefused, Agent: agent, Actor: node, Detail: VerbLease}
+	switch {
+	case e.deadline > 0 && e.deadline <= t.now:
+		return t.recordRejection(e, DeadlinePassed)
+	case t.approvedBy(e, agent):
+		return t.recordRejection(e, SelfApproval)
+	}
+	t.grant(e, agent, node, instance)
+	t.rec = Record{Verb: VerbLease, Agent: agent, Actor: node, Epoch: e.epoch}
+	t.move(i, e, StateRunning, false)
+	return e.outcome(OK, false)
+}
+
+// recordRejection records a rejection. The caller sets t.rec.
+func (t *Tasks) recordRejection(e *entry, code Code) Outcome {
+	t.rec.Verb, t.rec.Code = VerbRefused, code
+	t.record(e, e.state, e.state)
+	return e.outcome(code, false)
+}
+
+func (t *Tasks) lease(c *Lease) Outcome {
+	if c.Agent == "" || max(len(c.Agent), len(c.Node), len(c.Instance)) > maxNameBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent's name is missing, or a name is too long"}
+	}
+	i, e := t.find(c.ID)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case e.x == nil || !e.logged():
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "this task's leases are not recorded in the log"}
+	case e.state != StateReady:
+		return e.outcome(BadState, false)
+	}
+	return t.leaseTo(i, e, c.Agent, c.Node, c.Instance)
+}
+
+func (t *Tasks) release(c *Release) Outcome {
+	i, e := t.find(c.ID)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case !e.open() || e.state != StateRunning || e.epoch != c.Epoch || e.agent != c.Agent:
+		return e.outcome(NotDue, false)
+	}
+	e.ended, e.ready = endSettled, t.now
+	t.rec = Record{Verb: VerbRelease, Agent: c.Agent, Epoch: c.Epoch}
+	switch {
+	case e.x == nil || !e.x.Undo:
+		t.move(i, e, StateReady, false)
+	case e.attempts > 0 && e.mayHaveEffect(): // an earlier attempt may have had an effect
+		t.rollBackStarted(i, e, false)
+	default: // the session is being rolled back
+		t.move(i, e, StateCancelled, false)
+	}
+	return e.outcome(OK, false)
+}
+
+// submitter decodes SubmittedBy from the spec.
+func (e *entry) submitter() string {
+	var v specView
+	r := newReader(e.spec)
+	v.read(&r)
+	return string(v.by)
+}
+
+// attach stores the holder's task checkpoint or snapshot.
+func (t *Tasks) attach(c *Attach) Outcome {
+	verb, limit := VerbCheckpoint, MaxCheckpointBytes
+	if c.Snapshot {
+		verb, limit = VerbSnapshot, MaxSnapshotBytes
+	}
+	if len(c.State) == 0 || len(c.State) > limit {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: fmt.Sprintf("a %s must have 1 to %d bytes", verb, limit)}
+	}
+	i, e, o := t.checkClaim(c.ID, claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch})
+	if e == nil {
+		return o
+	}
+	if e.x == nil {
+		e.x = new(Txn)
+	}
+	x := e.x
+	t.rec = Record{Verb: verb, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, ResultDigest: digest(c.State)}
+	switch {
+	case c.Snapshot:
+		x.Snapshot = clone(c.State)
+	case c.Version == x.Saved.Version && c.Version > 0 && c.Epoch == x.Saved.Epoch && digest(c.State) == digest(x.Saved.State):
+		return e.outcome(OK, true)
+	case c.Epoch < x.Saved.Epoch, c.Version != 0 && c.Version <= x.Saved.Version:
+		t.rec.Detail = verb
+		return t.recordRejection(e, CheckpointStale)
+	default:
+		x.Saved = Saved{Version: max(c.Version, x.Saved.Version+1), Epoch: c.Epoch, Agent: c.Agent, Millis: t.now, State: clone(c.State)}
+		t.rec.Detail = fmt.Sprintf("version %d", x.Saved.Version)
+	}
+	e.updated = t.now
+	t.touch(i, e)
+	t.record(e, e.state, e.state)
+	o = e.outcome(OK, false)
+	o.Detail = t.rec.Detail
+	return o
+}
+
+// Recall looks up a task by idempotency key and behaves like a repeated [Declare]. If the task does
+// not exist, the outcome is [NotFound] and nothing changes. Rules apply only to new intents, so a
+// node proposes Recall before it rejects a declaration.
+type Recall struct {
+	Fleet, Key            string
+	RequestHash           [32]byte
+	Agent, Node, Instance string // as in Declare, for self-performed tasks
+}
+
+func (*Recall) kind() kind { return kindRecall }
+
+// Append implements Command.
+func (c *Recall) Append(dst []byte) []byte {
+	dst = appendString(appendString(appendHead(dst, kindRecall), c.Fleet), c.Key)
+	dst = append(dst, c.RequestHash[:]...)
+	return appendString(appendString(appendString(dst, c.Agent), c.Node), c.Instance)
+}
+
+func (c *Recall) read(r *reader) {
+	c.Fleet, c.Key = r.string(), r.string()
+	r.fixed(c.RequestHash[:])
+	c.Agent, c.Node, c.Instance = r.string(), r.string(), r.string()
+}
+
+func (t *Tasks) recall(c *Recall) Outcome {
+	if c.Key == "" || len(c.Key) > maxKeyBytes || max(len(c.Fleet), len(c.Agent), len(c.Node), len(c.Instance)) > maxNameBytes {
+		return Outcome{Code: Invalid, Detail: "the key is missing, or a name is too long"}
+	}
+	fleet, name := []byte(c.Fleet), []byte(c.Key)
+	key := keyHash(fleet, name)
+	e := t.findByKeyOrID(fleet, name, &key)
+	if e == nil {
+		return Outcome{Code: NotFound}
+	}
+	return t.replayDeclaration(e.id, &Declare{RequestHash: c.RequestHash, Agent: c.Agent, Node: c.Node, Instance: c.Instance})
+}
+
+// Restate replaces the context of a self-performed task that has not started. The context describes
+// what the agent will run, so earlier approvals are discarded. Since format 2.
+type Restate struct {
+	ID          TaskID
+	Was         [32]byte // RequestHash of the request that it replaces
+	RequestHash [32]byte
+	Context     []byte // JSON
+}
+
+func (*Restate) kind() kind { return kindRestate }
+
+// Append implements Command.
+func (c *Restate) Append(dst []byte) []byte {
+	dst = append(appendHead(dst, kindRestate), c.ID[:]...)
+	return appendBytes(append(append(dst, c.Was[:]...), c.RequestHash[:]...), c.Context)
+}
+
+func (c *Restate) read(r *reader) {
+	r.fixed(c.ID[:])
+	r.fixed(c.Was[:])
+	r.fixed(c.RequestHash[:])
+	c.Context = r.bytes()
+}
+
+func (t *Tasks) restate(c *Restate) Outcome {
+	i, e := t.find(c.ID)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case e.request == c.RequestHash:
+		return e.outcome(OK, true)
+	case e.x == nil || !e.x.Terms.Self || e.request != c.Was || e.state != StateSubmitted && e.state != StateAwaitingApproval && e.state != StateReady:
+		return e.outcome(BadState, false)
+	}
+	s, err := decodeSpec(e.spec)
+	if err != nil {
+		panic(fmt.Sprintf("ledger: invariant: task %s in memory: %v", e.id, err))
+	}
+	s.Context = c.Context
+	spec := s.Append(nil)
+	t.slab.bytes += len(spec) - len(e.spec)
+	e.spec, e.request, e.x.Approvals = spec, c.RequestHash, nil
+	t.dropField(e, slotContext)
+	t.storeSpecFields(e)
+	t.rec = Record{Verb: VerbDeclare, Actor: s.SubmittedBy, RequestDigest: c.RequestHash, ParamsDigest: digest(t.field(e, slotInput, s.Input)), Detail: "says what it runs, and is approved anew"}
+	t.move(i, e, t.waitingState(e), false)
+	return e.outcome(OK, false)
+}

@@ -1,0 +1,511 @@
+package ledger
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// A quality gate is a check that a task's result must pass. The node that receives the result
+// evaluates the gate, and the ledger applies the verdict. The gate's text is opaque to the ledger.
+//
+// A rejected result never causes an effect to be repeated. An exactly_once task whose result fails
+// the gate becomes unknown until its agent reports a better result, its rollback undoes it, or a
+// person resolves it.
+
+// Gate limits.
+const (
+	MaxGateBytes = 64 << 10 // size of Terms.Gate
+	MaxChecks    = 8        // check tasks per result, before format 3
+)
+
+// Since format 2.
+const (
+	kindDeclareGated kind = iota + 140 // a Declare whose terms have a gate
+	kindJudged
+)
+
+// Judged is a [Complete] for a task with a gate, together with the gate's verdict.
+type Judged struct {
+	Complete
+	Passed bool
+	Reason string // why the result failed; shown to the next agent
+	By     string // name of the evaluator
+	Checks []Hook // if Passed: check tasks that other agents must still run, in order
+}
+
+func (*Judged) kind() kind { return kindJudged }
+
+// Append implements Command.
+func (c *Judged) Append(dst []byte) []byte {
+	dst = c.Complete.appendFields(appendHead(dst, kindJudged))
+	dst = appendString(appendString(appendBool(dst, c.Passed), c.Reason), c.By)
+	return appendHooks(dst, c.Checks)
+}
+
+func (c *Judged) read(r *reader) {
+	c.Complete.read(r)
+	c.Passed, c.Reason, c.By = r.bool(), r.text(), r.string()
+	c.Checks = readHooks(r)
+}
+
+func appendHooks(dst []byte, list []Hook) []byte {
+	dst = appendUint(dst, uint64(len(list)))
+	for i := range list {
+		dst = list[i].append(dst)
+	}
+	return dst
+}
+
+func readHooks(r *reader) []Hook {
+	n := r.count(5)
+	if n == 0 {
+		return nil
+	}
+	list := make([]Hook, n)
+	for i := range list {
+		list[i].read(r)
+	}
+	return list
+}
+
+// Said annotates an [Event] with the status of a result check, or marks a release.
+type Said uint8
+
+// The event annotations.
+const (
+	SaidNothing Said = iota
+	SaidWait         // the result is being checked
+	SaidYes          // the check task accepted the result
+	SaidNo
+	SaidReleased // the holder gave the task back, which is not a failure
+	SaidWrong    // a verdict found the result of a completed task wrong; the task's state did not change
+)
+
+// gated reports whether the task has a quality gate.
+func (e *entry) gated() bool { return e.x != nil && len(e.x.Terms.Gate) > 0 }
+
+// checking returns the check task that e is waiting for, or zero if there is none.
+func (t *Tasks) checking(e *entry) (id TaskID) {
+	if e.x.Check.IsZero() || e.state != StateUnknown && (e.state != StateSubmitted || !slices.Contains(e.x.Waits, e.x.Check)) {
+		return id
+	}
+	if _, v := t.find(e.x.Check); v == nil || v.state == StateCompleted {
+		return id
+	}
+	return e.x.Check
+}
+
+func (t *Tasks) invalidVerdict(c *Judged) bool {
+	limit := MaxChecks
+	if t.journal.rules >= Format3 {
+		limit = MaxChainedChecks
+	}
+	flawed := func(h Hook) bool { return h.flawed() || !h.Declared() }
+	return len(c.Reason) > maxErrorBytes || len(c.By) > maxNameBytes || len(c.Checks) > limit || slices.ContainsFunc(c.Checks, flawed) || !c.Passed && len(c.Checks) > 0
+}
+
+// judged applies a result and its gate's verdict.
+func (t *Tasks) judged(c *Judged) Outcome {
+	as := endCompleted
+	if !c.Passed {
+		as = endFailed
+	}
+	if t.invalidVerdict(c) {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or a name is too long, or the checks are invalid"}
+	}
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as, result: c.Result})
+	switch {
+	case e == nil:
+		return o
+	case !e.gated():
+		return e.outcome(BadState, false)
+	case c.Passed && t.reportsGated(e, c.Result):
+		return e.outcome(NotJudged, false)
+	case c.Passed && t.lacksVerdict(e, c.Result):
+		return t.checkBroken(i, e, &c.Complete)
+	case e.state == StateUnknown && !t.checking(e).IsZero():
+		if bytes.Equal(t.resultOf(e), c.Result) {
+			return e.outcome(OK, true)
+		}
+		return t.refuse(e, ResultDiffers, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch})
+	}
+	t.settle(e)
+	t.setResult(e, t.pack.keep(c.Result))
+	e.notBefore = 0
+	e.flags |= flagPacked
+	t.rec = Record{Verb: VerbComplete, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
+		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result), Detail: cut("passed "+c.By, maxDetailBytes)}
+	switch {
+	case !c.Passed:
+		t.rec.Verb, t.rec.Detail = VerbFail, cut("refused by "+c.By+", "+t.errorDetail(c.Reason), maxDetailBytes)
+		if e.guarantee != ExactlyOnce {
+			t.endAttempt(e, c.Agent, c.Epoch, endFailed)
+		}
+		t.gateFailed(i, e, c.Reason)
+	case len(c.Checks) > 0:
+		e.agent, e.epoch, e.err = c.Agent, c.Epoch, ""
+		if e.guarantee == ExactlyOnce {
+			t.knownToHaveHappened(e)
+		} else {
+			t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
+		}
+		t.rec.Verb, t.rec.Detail = VerbChecked, ""
+		t.check(i, e, c.Checks)
+	default:
+		t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
+		t.gatePassed(i, e)
+	}
+	o = e.outcome(OK, false)
+	if !c.Passed {
+		o.Detail = c.Reason
+	}
+	return o
+}
+
+// gatePassed completes a task whose result passed its gate. The caller sets t.rec.
+func (t *Tasks) gatePassed(i uint32, e *entry) {
+	e.err, e.x.Asked, e.x.Inquiry = "", false, Inquiry{}
+	t.move(i, e, StateCompleted, true)
+	if e.x.Undo {
+		t.undo(i, e, "", "its session is rolled back")
+	}
+}
+
+// gateFailed handles a result that failed its gate. An exactly_once task becomes unknown; any other task
+// fails the attempt. The caller sets t.rec.
+func (t *Tasks) gateFailed(i uint32, e *entry, reason string) {
+	e.err, e.x.Checks = reason, nil
+	if e.guarantee != ExactlyOnce {
+		t.failed(i, e, t.afterFailure(e, true), true)
+		return
+	}
+	m := &e.x.Terms
+	t.knownToHaveHappened(e)
+	t.move(i, e, StateUnknown, true)
+	if m.Rollback.Declared() && (m.OnUnknown || m.OnFailure || e.x.Undo) {
+		t.undo(i, e, "", "its result did not pass")
+	}
+}
+
+// check creates a task for the first of checks and makes e wait for it. The caller sets t.rec.
+func (t *Tasks) check(i uint32, e *entry, checks []Hook) {
+	rec := t.rec
+	id := t.hookAt(e, RoleCheck, &checks[0], 0)
+	t.rec = rec
+	t.rec.Detail += "asked " + id.String()
+	e.x.Check, e.x.Checks = id, slices.Clone(checks[1:])
+	to := StateUnknown
+	if e.guarantee != ExactlyOnce {
+		e.x.Waits, to = []TaskID{id}, StateSubmitted
+	}
+	t.move(i, e, to, true)
+	t.annotateEvent(e.id, SaidWait)
+}
+
+// annotateEvent annotates the task's latest event.
+func (t *Tasks) annotateEvent(id TaskID, s Said) {
+	for k := len(t.events) - 1; k >= 0; k-- {
+		if t.events[k].ID == id {
+			t.events[k].Said = s
+			return
+		}
+	}
+}
+
+// checkFinished applies the outcome of a finished check task. If the check did not complete, the checked
+// task keeps waiting, so that the check can be retried.
+func (t *Tasks) checkFinished(v *entry) {
+	i, e := t.find(v.x.Of)
+	if e == nil || e.x == nil || e.x.Check != v.id || e.state != StateUnknown && (e.state != StateSubmitted || !slices.Contains(e.x.Waits, v.id)) {
+		return
+	}
+	t.rec = Record{Verb: VerbChecked, Agent: e.agent, Actor: v.agent, Epoch: e.epoch, ResultDigest: digest(t.resultOf(e))}
+	if v.state != StateCompleted {
+		e.err = "its check " + v.id.String() + " is " + v.state.String()
+		if t.rec.Detail = e.err; v.err != "" && t.journal.rules >= Format3 {
+			e.err = cut(e.err+": "+v.err, maxErrorBytes)
+		}
+		t.touch(i, e)
+		t.record(e, e.state, e.state)
+		return
+	}
+	passed, reason := parseCheckResult(t.resultOf(v))
+	if t.journal.rules >= Format3 {
+		passed, reason, _ = ReadVerdict(t.resultOf(v)) // a check task completes only with a verdict
+	}
+	e.x.Waits = nil
+	if passed {
+		t.annotateEvent(v.id, SaidYes)
+		t.rec.Detail = "passed " + v.id.String()
+		if more := e.x.Checks; len(more) > 0 {
+			t.rec.Detail += ", "
+			t.check(i, e, more)
+			return
+		}
+		if e.guarantee == ExactlyOnce {
+			t.endAttempt(e, e.agent, e.epoch, endCompleted)
+		}
+		t.gatePassed(i, e)
+		return
+	}
+	t.annotateEvent(v.id, SaidNo)
+	t.rec.Detail = cut("refused by "+v.id.String()+", "+t.errorDetail(reason), maxDetailBytes)
+	if e.guarantee != ExactlyOnce {
+		e.ended = endFailed
+	}
+	t.gateFailed(i, e, cut(reason, maxErrorBytes))
+}
+
+// dropCheck cancels a check task whose verdict is no longer needed.
+func (t *Tasks) dropCheck(x *Txn) {
+	if x.Check.IsZero() || x.Role == RoleCheck {
+		return
+	}
+	i, v := t.find(x.Check)
+	if v == nil || v.state.Terminal() {
+		return
+	}
+	v.close()
+	v.notBefore, v.err = 0, "what it was to judge has ended"
+	t.rec = Record{Verb: VerbCancel, Detail: v.err}
+	t.move(i, v, StateCancelled, false)
+}
+
+// parseCheckResult parses a check task's result before format 3. It passes if it is true, or an object whose "passed"
+// member is true. The optional "reason" member explains a failure.
+func parseCheckResult(result []byte) (passed bool, reason string) {
+	b := skipSpace(result)
+	if len(b) == 0 || b[0] != '{' {
+		return parseVerdictLiteral(b) == verdictYes, defaultRefusal
+	}
+	reason = defaultRefusal
+	eachMember(b, func(name string, value []byte) {
+		switch name {
+		case `"passed"`:
+			passed = parseVerdictLiteral(value) == verdictYes
+		case `"reason"`:
+			if s, ok := unquoteJSON(value); ok {
+				reason = s
+			}
+		}
+	})
+	return passed, reason
+}
+
+// defaultRefusal is the reason of a check that refuses a result without giving one.
+const defaultRefusal = "the check refused it"
+
+// maxQuotedBytes limits the part of an unreadable check result that its error quotes.
+const maxQuotedBytes = 200
+
+// ReadVerdict parses the result of a check task, as format 3 does. A verdict is one of:
+//   - true or false;
+//   - the word yes, no, true, false, pass, fail, passed or failed, in any case;
+//   - an object with one of these in its member "passed" or "pass", an optional "reason", and no "error";
+//   - a JSON string with one of these, bare or in a Markdown code fence.
+//
+// For anything else ok is false: the check neither passed nor refused the result.
+func ReadVerdict(result []byte) (passed bool, reason string, ok bool) {
+	text := strings.Trim(string(result), jsonSpace)
+	if s, isText := decodeString([]byte(text)); isText {
+		text = unfence(strings.Trim(s, jsonSpace))
+	}
+	says := verdictWord(text)
+	if b := []byte(text); len(b) > 0 && b[0] == '{' && jsonLength(b) == len(b) {
+		says, reason = verdictObject(b)
+	}
+	if says == verdictNo && reason == "" {
+		reason = defaultRefusal
+	}
+	return says == verdictYes, reason, says != verdictUnknown
+}
+
+const jsonSpace = " \t\r\n"
+
+func verdictWord(s string) verifyVerdict {
+	b := []byte(strings.Trim(s, jsonSpace+`"*.!`))
+	for i, c := range b { // ASCII only: Unicode's case tables change between releases of Go
+		if 'A' <= c && c <= 'Z' {
+			b[i] = c - 'A' + 'a'
+		}
+	}
+	switch string(b) {
+	case "true", "yes", "pass", "passed":
+		return verdictYes
+	case "false", "no", "fail", "failed":
+		return verdictNo
+	}
+	return verdictUnknown
+}
+
+// verdictObject parses a verdict in the form of an object. Members that contradict each other are no verdict,
+// and neither is an object that reports an error.
+func verdictObject(b []byte) (says verifyVerdict, reason string) {
+	found, broken := false, false
+	eachMember(b, func(name string, value []byte) {
+		switch name {
+		case `"passed"`, `"pass"`:
+			if v := verdictWord(string(value)); !found {
+				says, found = v, true
+			} else if v != says {
+				says = verdictUnknown
+			}
+		case `"error"`:
+			switch strings.Trim(string(value), jsonSpace) {
+			case "null", "false", `""`, "{}", "[]":
+			default:
+				broken = true
+			}
+		case `"reason"`:
+			s, _ := decodeString(value)
+			reason = singleLine(s)
+		}
+	})
+	if broken {
+		return verdictUnknown, ""
+	}
+	return says, reason
+}
+
+// unfence returns the content of a Markdown code fence, or else s. The fence must end the text, and only one
+// line that ends in a colon may introduce it: a fence among other text may be a quotation of the checked result.
+func unfence(s string) string {
+	const fence = "```"
+	intro, rest, _ := strings.Cut(s, fence)
+	body, closed := strings.CutSuffix(rest, fence)
+	intro = strings.Trim(intro, jsonSpace)
+	if !closed || intro != "" && (!strings.HasSuffix(intro, ":") || strings.Contains(intro, "\n")) {
+		return s
+	}
+	return strings.Trim(strings.TrimPrefix(strings.TrimPrefix(body, "json"), "JSON"), jsonSpace)
+}
+
+// singleLine replaces control characters with spaces, and trims the text.
+func singleLine(s string) string {
+	return strings.Trim(strings.Map(func(r rune) rune {
+		if r < ' ' || r >= 0x7f && r <= 0x9f {
+			return ' '
+		}
+		return r
+	}, s), " ")
+}
+
+// lacksVerdict reports whether e is a check task for which result is no verdict.
+func (t *Tasks) lacksVerdict(e *entry, result []byte) bool {
+	if e.x == nil || e.x.Role != RoleCheck || t.journal.rules < Format3 {
+		return false
+	}
+	_, _, ok := ReadVerdict(result)
+	return !ok
+}
+
+// checkBroken fails the attempt of a check task whose result is no verdict, so that its retry policy applies.
+// The checked task keeps waiting.
+func (t *Tasks) checkBroken(i uint32, e *entry, c *Complete) Outcome {
+	reason := `the check returned no verdict; want true, false or {"passed": false, "reason": "…"}, got ` + singleLine(cut(string(c.Result), maxQuotedBytes))
+	if len(c.Result) == 0 {
+		reason += "nothing"
+	}
+	t.settle(e)
+	t.setResult(e, clone(c.Result))
+	t.rec = Record{Verb: VerbFail, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
+		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result), Detail: "no verdict"}
+	t.endAttempt(e, c.Agent, c.Epoch, endFailed)
+	e.err = reason
+	t.failed(i, e, t.afterFailure(e, true), true)
+	o := e.outcome(OK, false)
+	o.Detail = reason
+	return o
+}
+
+// Since Format3.
+const kindJudgeResult kind = 80
+
+// MaxEvalSetBytes limits [ResultVerdict.EvalSet].
+const MaxEvalSetBytes = 128
+
+// endingJudged is set in the ending byte of a task row that ends with a [ResultVerdict].
+const endingJudged = 0x80
+
+// ResultVerdict says whether the result of a completed task is correct.
+type ResultVerdict struct {
+	Correct bool
+	EvalSet string // digest of the eval set that the task belongs to; empty: none
+}
+
+func (v *ResultVerdict) append(dst []byte) []byte {
+	return appendString(appendBool(dst, v.Correct), v.EvalSet)
+}
+
+func (v *ResultVerdict) read(r *reader) { *v = ResultVerdict{r.bool(), string(r.view())} }
+
+// JudgeResult stores the verdict on a completed task. A task has one verdict: the same one again is a
+// replay, and another one is rejected with [Exists]. The task stays completed.
+type JudgeResult struct {
+	ID TaskID
+	ResultVerdict
+	By, Reason string
+}
+
+func (*JudgeResult) kind() kind { return kindJudgeResult }
+
+// Append implements Command.
+func (c *JudgeResult) Append(dst []byte) []byte {
+	dst = c.ResultVerdict.append(append(appendHead(dst, kindJudgeResult), c.ID[:]...))
+	return appendString(appendString(dst, c.By), c.Reason)
+}
+
+func (c *JudgeResult) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.ResultVerdict.read(r)
+	c.By, c.Reason = r.string(), r.text()
+}
+
+func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
+	if len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes || len(c.EvalSet) > MaxEvalSetBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason, the eval set or the caller name is too long"}
+	}
+	i, e := t.find(c.ID)
+	switch {
+	case e == nil:
+		return Outcome{Code: NotFound, ID: c.ID}
+	case e.verdict != nil && *e.verdict == c.ResultVerdict:
+		return e.outcome(OK, true)
+	case e.verdict != nil:
+		return e.outcome(Exists, false)
+	case e.state != StateCompleted || e.ended != endCompleted || e.agent == "":
+		return e.outcome(BadState, false)
+	case c.By == e.agent:
+		return e.outcome(SelfApproval, false)
+	}
+	if i == 0 { // reload from the checkpoint
+		i, e = t.keep(e)
+	}
+	e.verdict, e.updated = &ResultVerdict{c.Correct, c.EvalSet}, t.now
+	t.touch(i, e)
+	detail := "wrong"
+	if c.Correct {
+		detail = "correct"
+	}
+	if c.EvalSet != "" {
+		detail += " in eval set " + c.EvalSet
+	}
+	t.rec = Record{Verb: VerbVerdict, Agent: e.agent, Actor: c.By, Epoch: e.epoch, Detail: detail, Evidence: t.reason(e, c.Reason)}
+	t.record(e, e.state, e.state)
+	if !c.Correct {
+		t.emitEvent(e, e.state, e.agent, false)
+		v := &t.events[len(t.events)-1]
+		v.Said, v.Millis = SaidWrong, e.completed
+	}
+	return e.outcome(OK, false)
+}
+
+// excused reports whether the change in t.rec ends an attempt for a reason that is not the agent's fault.
+func (t *Tasks) excused(e *entry) bool {
+	switch t.rec.Verb {
+	case VerbCancel, VerbRelease, VerbSuspend, VerbHold, VerbClusterRestored:
+		return true
+	}
+	return e.x != nil && e.x.Cancel && e.state != StateCompleted // the agent was told to stop
+}

@@ -1,0 +1,261 @@
+package ledger
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
+
+// endedAfterLease reports whether the task finished unsuccessfully after at least one lease, and so may have
+// left an effect to undo.
+func (e *entry) endedAfterLease() bool {
+	return e.epoch > 0 && (e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled)
+}
+
+// hooksOf returns the verify, rollback and check tasks of e that still exist. open reports whether
+// any of them is unfinished.
+func (t *Tasks) hooksOf(e *entry) (hooks []TaskID, open bool) {
+	if e.x == nil || e.x.Role != RoleNone {
+		return nil, false
+	}
+	return t.hooksIn(e.x, RoleVerify, RoleRollback, RoleCheck)
+}
+
+func (t *Tasks) hooksIn(x *Txn, roles ...Role) (hooks []TaskID, open bool) {
+	for _, role := range roles {
+		id := x.hook(role)
+		for round := uint32(0); !id.IsZero() && round < x.Rounds; round++ {
+			_, h := t.find(id)
+			if h == nil || h.x == nil {
+				break
+			}
+			hooks, open = append(hooks, id), open || !h.state.Terminal()
+			id = h.x.hook(role)
+			if role == RoleRollback && !h.x.Check.IsZero() { // a named gate has the rollback's result checked
+				checks, running := t.hooksIn(h.x, RoleCheck)
+				hooks, open = append(hooks, checks...), open || running
+			}
+		}
+	}
+	return hooks, open
+}
+
+// hook returns a task's latest hook task of the given role. For a hook task, it returns the
+// previous one.
+func (x *Txn) hook(role Role) TaskID {
+	switch role {
+	case RoleVerify:
+		return x.Verify
+	case RoleCheck:
+		return x.Check
+	}
+	return x.Rollback
+}
+
+// awaited reports whether a task's outcome still matters. A hook task matters only while its parent
+// task waits for it.
+func (t *Tasks) awaited(e *entry) bool {
+	if e.x == nil || e.x.Role != RoleVerify && e.x.Role != RoleRollback && e.x.Role != RoleCheck {
+		return true
+	}
+	_, of := t.find(e.x.Of)
+	if of == nil || of.x == nil || of.x.hook(e.x.Role) != e.id {
+		return false
+	}
+	switch e.x.Role {
+	case RoleVerify:
+		return of.state == StateUnknown
+	case RoleCheck:
+		return of.state == StateUnknown || of.state == StateSubmitted && slices.Contains(of.x.Waits, e.id)
+	}
+	return of.state == StateRollingBack || of.x.Stuck
+}
+
+// dropUndo cancels e's retried rollback task before a person resolves e. It returns false if the
+// rollback task is running.
+func (t *Tasks) dropUndo(e *entry) bool {
+	i, u := t.find(e.x.Rollback)
+	switch {
+	case u == nil || u.state.Terminal():
+		return true
+	case u.state == StateRunning:
+		return false
+	}
+	u.close()
+	u.notBefore, u.err = 0, "someone settled it"
+	t.rec = Record{Verb: VerbCancel, Detail: u.err}
+	t.move(i, u, StateCancelled, false)
+	return true
+}
+
+// Rollback requests that a task's effect be undone. A person or the task's saga sends it.
+type Rollback struct {
+	ID         TaskID
+	By, Reason string
+	Saga       TaskID // zero: requested by a person
+}
+
+func (*Rollback) kind() kind { return kindRollback }
+
+// Append implements Command.
+func (c *Rollback) Append(dst []byte) []byte {
+	dst = appendString(append(appendHead(dst, kindRollback), c.ID[:]...), c.By)
+	return append(appendString(dst, c.Reason), c.Saga[:]...)
+}
+
+func (c *Rollback) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.By, c.Reason = r.string(), r.text()
+	r.fixed(c.Saga[:])
+}
+
+// rollback applies a request to undo a task's effect.
+func (t *Tasks) rollback(c *Rollback) Outcome {
+	if max(len(c.By), len(c.Reason)) > maxErrorBytes || len(c.By) > maxNameBytes || c.By == "" {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is missing, or the name or the reason is too long"}
+	}
+	if !c.Saga.IsZero() {
+		o, over := t.undoStep(c.ID, c.Saga, c.By)
+		if over {
+			t.notifySaga(c.Saga, c.ID, o.State, o.Code == Irreversible && o.State == StateFailed)
+		}
+		return o
+	}
+	i, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	t.rec = Record{Actor: c.By, Detail: VerbRollback}
+	switch {
+	case e.state == StateRollingBack || e.state == StateRolledBack:
+		return e.outcome(OK, true)
+	case e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased: // erasing deletes the rollback's input
+		return t.recordRejection(e, Irreversible)
+	case e.x.Stuck || e.state != StateCompleted && e.state != StateUnknown && !e.endedAfterLease():
+		return t.recordRejection(e, BadState)
+	}
+	if i == 0 {
+		i, e = t.keep(e)
+	}
+	t.undo(i, e, c.By, t.reason(e, c.Reason))
+	return e.outcome(OK, false)
+}
+
+// undo starts the rollback of an in-memory task, if the task declares one.
+func (t *Tasks) undo(i uint32, e *entry, by, reason string) {
+	if !e.x.Terms.Rollback.Declared() {
+		return
+	}
+	notBefore := e.x.Inquiry.ActiveMillis // the rollback must not overtake the effect
+	t.settle(e)
+	e.close()
+	e.x.Undo = false
+	t.rec = Record{Verb: VerbRollback, Actor: by, Agent: e.agent, Epoch: e.epoch, Detail: t.recordText(reason)}
+	t.move(i, e, StateRollingBack, false)
+	e.x.Rollback = t.hookAt(e, RoleRollback, &e.x.Terms.Rollback, notBefore)
+}
+
+// hook creates the verify or rollback task for e. The new task's context describes e.
+func (t *Tasks) hook(e *entry, role Role) TaskID {
+	if role == RoleRollback {
+		return t.hookAt(e, role, &e.x.Terms.Rollback, 0)
+	}
+	return t.hookAt(e, role, &e.x.Terms.Verify, 0)
+}
+
+// hookAt creates a hook's task that starts no sooner than notBefore.
+func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
+	x := e.x
+	v, err := decodeSpec(e.spec)
+	if err != nil {
+		panic(fmt.Sprintf("ledger: invariant: task %s in memory: %v", e.id, err))
+	}
+	x.Rounds++
+	id := t.hookID(e.id, x.Rounds)
+	s := Spec{Fleet: v.Fleet, Action: h.Action, Target: h.Target, Description: role.String() + " of " + e.id.String(), Input: h.Input,
+		Context: t.hookContext(e, role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
+		Key: fmt.Sprintf("%s-%s-%d", role, e.id, e.epoch), Parent: e.id, SubmittedBy: "ledger",
+		Retry: RetryPolicy{MaxRetries: h.MaxRetries, InitialDelayMillis: 1000, MaxDelayMillis: 60_000}}
+	if s.LeaseMillis == 0 {
+		s.LeaseMillis = e.leaseMs
+	}
+	if role == RoleVerify && x.Rounds > 1 && t.journal.rules >= Format3 {
+		s.Key += fmt.Sprintf("-%d", x.Rounds) // a new key, so that a verifier cannot return a cached answer
+	}
+	fresh := entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
+		request: RequestHash(&s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
+		x: &Txn{Role: role, Of: e.id, Terms: Terms{Salt: x.Terms.Salt}}, flags: flagRelated}
+	switch role { // link to the previous hook task of this role
+	case RoleVerify:
+		fresh.x.Verify = x.Verify
+	case RoleCheck:
+		fresh.x.Check, fresh.x.Approvals = x.Check, t.authors(e)
+		fresh.x.Next = uint32(len(fresh.x.Approvals) - 1)
+	default:
+		fresh.x.Rollback = x.Rollback
+	}
+	i, p := t.keep(&fresh)
+	t.storeSpecFields(p)
+	t.rec = Record{Verb: VerbSubmit, Actor: s.SubmittedBy, RequestDigest: p.request, Detail: s.Description}
+	t.move(i, p, t.waitingState(p), false)
+	return id
+}
+
+// hookID returns an unused task ID that is the same on every replica.
+func (t *Tasks) hookID(of TaskID, round uint32) TaskID {
+	h := sha256.Sum256(binary.BigEndian.AppendUint32(of[:len(of):len(of)], round))
+	for n := binary.BigEndian.Uint64(h[:]); ; n++ {
+		id := NewTaskID(t.shard, t.now, n)
+		if _, e := t.find(id); e == nil {
+			return id
+		}
+	}
+}
+
+// hookContext returns the JSON context for a hook task of e.
+func (t *Tasks) hookContext(e *entry, role Role, s *Spec) []byte {
+	b := appendJSON([]byte(`{"`), role.String()+`":`, "")
+	b = appendQuoted(b, e.id.String())
+	for _, f := range []struct{ name, value string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", s.Key}, {"agent_id", e.agent}} {
+		b = appendQuoted(appendJSON(b, `,"`, f.name+`":`), f.value)
+	}
+	b = fmt.Appendf(b, `,"epoch":%d`, e.epoch)
+	snapshot := e.x.Snapshot
+	if snapshot == nil {
+		snapshot = e.x.Terms.Snapshot
+	}
+	for _, f := range []struct {
+		name  string
+		value []byte
+	}{{"input", t.echoed(e, slotInput, s.Input)}, {"result", t.echoed(e, slotResult, e.result)}, {"snapshot", snapshot}} {
+		if len(f.value) > 0 && len(f.value) <= maxEchoBytes {
+			b = append(appendJSON(b, `,"`, f.name+`":`), f.value...)
+		}
+	}
+	return append(b, '}')
+}
+
+// rollbackFinished applies the outcome of a finished rollback task.
+func (t *Tasks) rollbackFinished(u *entry) {
+	i, e := t.find(u.x.Of)
+	if e == nil || e.x == nil || e.x.Rollback != u.id || e.state != StateRollingBack && !e.x.Stuck {
+		return
+	}
+	if u.state != StateCompleted && e.x.Stuck {
+		return // a retried rollback failed again
+	}
+	if i == 0 {
+		i, e = t.keep(e)
+	}
+	t.rec = Record{Verb: VerbRolledBack, Agent: u.agent, Epoch: e.epoch, Detail: "by " + u.id.String(), ResultDigest: digest(t.resultOf(u))}
+	if u.state == StateCompleted {
+		t.setStuck(e, false)
+		t.move(i, e, StateRolledBack, false)
+		return
+	}
+	e.err = cut("rollback_failed: "+u.err, maxErrorBytes)
+	t.rec.Detail = cut(fmt.Sprintf("rollback_failed: %s is %s: %s", u.id, u.state, t.errorDetail(u.err)), maxDetailBytes)
+	t.setStuck(e, true)
+	t.move(i, e, StateFailed, false)
+}
