@@ -9,7 +9,7 @@ import (
 // Record is one entry of a shard's audit log: a state change or a significant
 // rejection. Fields that do not apply are zero.
 //
-// See record2.go for the canonical bytes of version 2. Version 1, shown below, omits the
+// See audit_record_v2.go for the canonical bytes of version 2. Version 1, shown below, omits the
 // fields after Detail. Numbers and text are encoded as in wire.go. Fixed-size integers
 // are big-endian, and times are Unix milliseconds.
 //
@@ -195,7 +195,7 @@ const (
 	VerbReport            = "report"        // ResultDigest is that of a compliance report; Detail is the node that generated it
 	VerbBackup            = "backup"        // Detail is the file and its size
 	VerbBackupFailed      = "backup_failed" // Detail is the error
-	VerbNote              = "note"          // Evidence is the text of an old note; see notes.go
+	VerbNote              = "note"          // Evidence is the text of an old note; see audit_notes.go
 	VerbScheduleSkip      = "schedule_skip" // Detail names the schedule, the times that created no task, and the reason
 )
 

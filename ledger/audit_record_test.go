@@ -245,10 +245,10 @@ func TestVerbs(t *testing.T) {
 	found := regexp.MustCompile(`(?m)^\t(Verb\w+) += "(\w+)"`).FindAllSubmatch(source, -1)
 	for _, m := range found {
 		if !KnownVerb(string(m[2])) {
-			t.Errorf("%s is missing from verbs.go", m[1])
+			t.Errorf("%s is missing from verbs", m[1])
 		}
 	}
 	if len(found) != len(verbs) || KnownVerb("completed") {
-		t.Errorf("verbs.go has %d verbs, record.go %d", len(verbs), len(found))
+		t.Errorf("verbs has %d entries, audit_record.go declares %d", len(verbs), len(found))
 	}
 }

@@ -292,9 +292,9 @@ func (t *Tasks) errorDetail(text string) string {
 	return "error sha256:" + hex.EncodeToString(h[:])
 }
 
-// Most audit records are submissions and completions of plain tasks. This file encodes those two
-// records directly, at a third of the cost of building a [Record]. The bytes are identical to those
-// from [Record.Append].
+// Most audit records are submissions and completions of plain tasks. The functions below encode
+// those two records directly, at a third of the cost of building a [Record]. The bytes are
+// identical to those from [Record.Append].
 
 // plain reports whether a task's records can use the fast path, which needs only the entry and the
 // command.

@@ -20,7 +20,7 @@ type Agent struct {
 	RegisteredMillis int64
 	UpdatedMillis    int64
 
-	revision uint64 // of the last unchanged re-registration; see as_of.go
+	revision uint64 // of the last unchanged re-registration; see journal.revision
 }
 
 // AgentEvent reports that an agent registered, changed state or deregistered.

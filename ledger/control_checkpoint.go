@@ -63,7 +63,7 @@ import (
 //	'U'                 tally log: since, [log index], imported at
 //	'O' table u8, name  fleet-managed credential or budget: key, fleet
 //
-// Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go), and the rows '$' and '#'
+// Since format 3, rows 'g' and 'a' may end with revisions (see journal.revision), and the rows '$' and '#'
 // (see control_costs.go) take over from 'S'.
 //
 // The metadata holds the versions (see format.go), ledger time, record count and chain hash (32 bytes).

@@ -30,7 +30,7 @@ type Leadership struct {
 	ElectMillis int64 // time of the next election; 0: when the leader's lease ends
 	Candidates  []Candidate
 
-	revisions map[string]uint64 // by agent; see as_of.go
+	revisions map[string]uint64 // by agent; see journal.revision
 }
 
 // Candidate is an agent that is running for fleet leader.

@@ -118,7 +118,7 @@ func (c *Control) blockingMember(of uint64, to MemberState) uint64 {
 	return 0
 }
 
-// Membership rows; see control_rows.go for the other control rows:
+// Membership rows; see control_checkpoint.go for the other control rows:
 //
 //	'm' raft ID u64 BE  a member: raft ID, node ID, state u8, since
 //	'i' node ID         an admitted node: node ID, peer address, by, since
@@ -530,7 +530,7 @@ func (c *Control) nodeRetire(x *NodeRetire) Outcome {
 }
 
 // A raft ID is never reused, because a replica that forgot its log or its vote must not vote again.
-// The commands in this file let a new raft ID take over a node ID.
+// [NodeReplace] and [NodeReadmit] let a new raft ID take over a node ID.
 
 // NodeReplace permanently removes the member Old. In the same step, Node takes over its node ID, its
 // state and its placements. The proposer must have checked that every shard has a quorum without Old.

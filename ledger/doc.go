@@ -43,7 +43,7 @@
 // in an immutable encoded spec, which readers may retain. Bloom filters over keys and old
 // IDs (3 bytes each) avoid a checkpoint read per submit, which would cost 40% of throughput.
 // Writes are batched into checkpoints, because each key costs 2 µs per replica.
-// Large inputs, contexts and results are in the payload store; see payload_store.go.
+// Large inputs, contexts and results are in the payload store; see store_payload.go.
 //
 // # Transactions
 //
@@ -53,28 +53,27 @@
 // sees those tasks as ready until the attempt ends.
 //
 // If the holder of an exactly_once task disappears, the task becomes unknown instead of
-// ready (see doubt.go). The ledger creates verify and rollback tasks in the same shard. A
+// ready (see txn_doubt.go). The ledger creates verify and rollback tasks in the same shard. A
 // failed exactly_once task had no effect, so a session rollback skips it. A person can
 // still roll it back individually.
 //
 // Dependencies and saga steps cross shards as [Letter] messages, which are redelivered until
 // acknowledged. A task can depend only on existing tasks, so cycles are impossible.
 //
-// # Files
+// # Files and compatibility
 //
-// Files named control* implement [Control]. Apart from the shared files listed in
-// chaos/checks/tidy, the rest implement [Tasks].
+// Start at task_state_machine.go or control_state_machine.go. A prefix names a file's subject:
 //
-//	apply.go                        task commands; start here
-//	declare.go, doubt.go, links.go  transactions
-//	step.go                         durable steps, child tasks and suspension
-//	erase.go, notes.go, salt.go     erasure, and the record fields that it can revoke
-//	reservations.go                 locks on files and names
-//	limit_slot.go, limit_queue.go   concurrency and rate limits
-//	tasks.go, read.go               task state, transitions and queries
-//	control_apply.go                node and agent commands
-//	control_table.go                the generic table that holds the control state
-//	command.go, wire.go             commands and encoding primitives
-//	record2.go, chain.go            audit record encoding and hash chain
-//	checkpoint.go, row.go           Freeze, Thaw, Restore and checkpoint rows
+//	task_         a task's life cycle, leases, queries and eviction
+//	txn_          transactions: approvals, hooks, gates, dependencies, sagas and handoffs
+//	step_         durable steps, child tasks and suspension
+//	limit_        concurrency and rate limits
+//	reservation_  locks on files and names
+//	store_        checkpoints, payloads and in-memory indexes
+//	audit_        audit records, their hash chain, and erasure
+//	control_      the control shard; these files and those of [Tasks] never refer to each other
+//
+// Both state machines share the files listed in chaos/checks/tidy, such as state.go, command.go,
+// wire.go and json.go. Released exported names, encodings and the decisions of a released [Format]
+// are stable. Most names are exported only for package node; export another only if node needs it.
 package ledger

@@ -281,7 +281,7 @@ type booking struct {
 	dirty bool
 	row   bool // has a checkpoint row
 
-	revision uint64 // see as_of.go
+	revision uint64 // see journal.revision
 }
 
 // bookingEnds is a min-heap ordered by expiry time.

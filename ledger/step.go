@@ -10,13 +10,11 @@ import (
 
 // A task's steps are named results that are written once. They exist since format 3.
 //
-//	step_commands.go  the commands
-//	step_set.go       the summary in the task's row, and the steps' own rows
+//	step.go           the summary in the task's row, the steps' own rows, each fleet's total size,
+//	                  and retry, erase and eviction
 //	step_apply.go     values, timers, signals, answers and suspension
 //	step_children.go  child tasks, which may be in other shards
 //	step_files.go     files
-//	step_delete.go    retry, erase and eviction
-//	step_usage.go     each fleet's total size
 //	step_read.go      queries
 
 // Limits of a task's steps. They are part of format 3.
@@ -211,7 +209,7 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 //	'A' task ID, Step.Seq u32, 8 zeros  a step; see Step.appendRow
 //	'B' task ID, 12 bytes of a hash     an index entry: one number
 //	'C' 28 zeros                        the ledger time of the latest restore from a backup
-//	'F' 28 bytes of a hash              the bytes that a fleet's steps take; see step_usage.go
+//	'F' 28 bytes of a hash              the bytes that a fleet's steps take; see prefixStepBytes
 const (
 	prefixStep      = 'A'
 	prefixStepIndex = 'B'

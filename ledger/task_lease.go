@@ -244,7 +244,7 @@ func (t *Tasks) revokeLease(e *entry) (agent string, epoch uint64) {
 	return agent, epoch
 }
 
-// kindSteal follows the kinds of command_txn.go.
+// kindSteal follows the kinds of txn.go.
 const kindSteal kind = 26
 
 // MaxLoad represents 100% load. Loads are in thousandths.

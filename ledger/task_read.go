@@ -624,8 +624,8 @@ func (t *Tasks) MayHaveKey(fleet, key string) bool {
 	return isID || t.keys.mayHave(&hash)
 }
 
-// This file reports resource usage to the node, which decides when to write a checkpoint and which work to admit.
-// No command depends on it.
+// The functions below report resource usage to the node, which decides when to write a checkpoint and
+// which work to admit. No command depends on them.
 
 // deletedRowBytes approximates the keys and fixed fields of a task's rows.
 const deletedRowBytes = 192

@@ -217,7 +217,7 @@ func (t *tree) begin(frontier []string) bool {
 	return len(t.Peaks) == len(frontier)
 }
 
-// Offsets of the record header fields used to filter without decoding (see ledger/record.go).
+// Offsets of the record header fields used to filter without decoding (see ledger/audit_record.go).
 const (
 	atTime, atTask, atFrom, atTo = 21, 29, 46, 47
 	headBytes                    = 49
