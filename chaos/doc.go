@@ -15,7 +15,7 @@
 //   - the ledgers of all nodes verify and are prefixes of one another.
 //
 // The cluster uses TLS and authentication. It also serves the application workload of package
-// workload, which package oracle checks; docs/chaos.md lists their rules and all faults. [RunOn]
+// workload, which package oracle checks; docs/guarantees.md#chaos-testing lists their rules and all faults. [RunOn]
 // runs the same test on any [Cluster].
 //
 // Nodes are separate processes managed by package proc. The checker itself is tested with planted

@@ -1,6 +1,7 @@
 //go:build unix
 
-// TestTutorials runs each tutorial-*.md page and compares the output with the page.
+// TestTutorials runs each tutorial and compares the output with the page. A tutorial starts at a
+// heading "Tutorial: TITLE", and ends at the next tutorial or heading of the same or a higher level.
 //
 // A console block holds commands after "$ ", each followed by its output. The commands run in one
 // shell and must succeed, unless the output shown has an error from quorate. A comment on the line
@@ -50,19 +51,87 @@ func TestTutorials(t *testing.T) {
 	if *binary == "" {
 		t.Skip("needs -quorate") // the release stage of .ci/run builds the binary and passes it
 	}
-	pages, err := filepath.Glob("tutorial-*.md")
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("no tutorials found: %v", err)
-	}
-	for _, page := range pages {
-		t.Run(strings.TrimSuffix(strings.TrimPrefix(page, "tutorial-"), ".md"), func(t *testing.T) {
+	for name, steps := range tutorials(t) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			text, err := Pages.ReadFile(page)
-			must(t, err)
-			steps, err := parse(string(text))
-			must(t, err)
-			must(t, newSession(t, page).run(steps))
+			must(t, newSession(t, name).run(steps))
 		})
+	}
+}
+
+func TestTutorialsParse(t *testing.T) {
+	found := tutorials(t)
+	for title, name := range tutorialNames {
+		if found[name] == nil {
+			t.Errorf("no page has the heading %q", "Tutorial: "+title)
+		}
+	}
+}
+
+// tutorialNames gives the subtest's name for each tutorial's title.
+var tutorialNames = map[string]string{
+	"a secure cluster of three hosts":           "cluster",
+	"two coding agents in one repository":       "coding-agents",
+	"embed a node in a Go program":              "embedding",
+	"a first worker in Go":                      "go",
+	"a first worker in Python":                  "python",
+	"test, certify and route to the best agent": "quality",
+	"two teams from one YAML file":              "teams",
+	"a first worker in TypeScript":              "typescript",
+}
+
+// tutorials returns the steps of every tutorial in the manual, by name.
+func tutorials(t *testing.T) map[string][]step {
+	pages, err := filepath.Glob("*.md")
+	must(t, err)
+	found := map[string][]step{}
+	for _, page := range pages {
+		text, err := Pages.ReadFile(page)
+		must(t, err)
+		for title, body := range split(string(text)) {
+			name := tutorialNames[title]
+			if name == "" {
+				t.Fatalf("%s: add %q to tutorialNames", page, title)
+			}
+			found[name], err = parse(body)
+			if err != nil {
+				t.Fatalf("%s: %s: %v", page, title, err)
+			}
+		}
+	}
+	return found
+}
+
+var heading = regexp.MustCompile(`^(#+) (Tutorial: )?(.*)`)
+
+// split returns the text of a page's tutorials, by title.
+func split(page string) map[string]string {
+	texts := map[string]string{}
+	title, level, code := "", 0, false
+	for line := range strings.Lines(page) {
+		if strings.HasPrefix(line, "```") {
+			code = !code
+		}
+		m := heading.FindStringSubmatch(line)
+		switch {
+		case code || m == nil:
+		case m[2] != "":
+			title, level = m[3], len(m[1])
+		case len(m[1]) <= level:
+			title = ""
+		}
+		if title != "" {
+			texts[title] += line
+		}
+	}
+	return texts
+}
+
+func TestSplit(t *testing.T) {
+	const a, b = "# Tutorial: a\n## Step\n```\n# comment\n```\n", "## Tutorial: b\n### Step\n"
+	got := split(a + b + "## Reference\n### Part\n")
+	if len(got) != 2 || got["a"] != a || got["b"] != b {
+		t.Errorf("split = %q", got)
 	}
 }
 
@@ -85,7 +154,7 @@ var (
 	prompt = regexp.MustCompile(`(?m)^\$ ((?:.*\\\n)*.*)\n`)
 )
 
-// parse returns a page's steps. It rejects any block that would go untested by accident.
+// parse returns a tutorial's steps. It rejects any block that would go untested by accident.
 func parse(page string) (steps []step, err error) {
 	for _, m := range block.FindAllStringSubmatch(page, -1) {
 		kind, name, language, text := m[1], m[2], m[3], m[4]
@@ -103,7 +172,7 @@ func parse(page string) (steps []step, err error) {
 		}
 	}
 	if len(steps) == 0 {
-		return nil, errors.New("the page has no steps")
+		return nil, errors.New("the tutorial has no steps")
 	}
 	return steps, nil
 }
@@ -184,7 +253,7 @@ type session struct {
 }
 
 // newSession creates a home directory with the checkout at ~/quorate, and a working directory.
-func newSession(t *testing.T, page string) *session {
+func newSession(t *testing.T, tutorial string) *session {
 	home, err := os.MkdirTemp("", "tutorial") // t.TempDir is too long for a Unix socket
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(home) })
@@ -201,10 +270,10 @@ func newSession(t *testing.T, page string) *session {
 	s.env = []string{"HOME=" + home, "TMPDIR=" + home, "PATH=" + bin + ":/usr/bin:/bin",
 		"QUORATE_API=127.0.0.1:" + freePort(t), // keeps a command without an address off the default port
 		"QUORATE_PATIENCE=1m"}
-	switch page {
-	case "tutorial-go.md", "tutorial-embedding.md":
+	switch tutorial {
+	case "go", "embedding":
 		s.env = append(s.env, goEnv(t)...)
-	case "tutorial-typescript.md":
+	case "typescript":
 		if _, err := os.Stat("../node/client/typescript/quorate/node_modules"); err != nil {
 			t.Skip("run npm ci in node/client/typescript/quorate") // needs Node.js and the npm registry
 		}

@@ -46,7 +46,7 @@ var alertCases = []struct {
 
 var onN1 = map[string]string{"instance": "n1", "job": "quorate"}
 
-// Every alert and dashboard query uses metrics that a node exports, and docs/alerts.md explains
+// Every alert and dashboard query uses metrics that a node exports, and docs/monitoring.md explains
 // every alert. If promtool is installed, the queries are also evaluated.
 func TestAlertsAndDashboard(t *testing.T) {
 	t.Parallel()
@@ -74,11 +74,11 @@ func TestAlertsAndDashboard(t *testing.T) {
 	if err := json.Unmarshal([]byte(readDoc(t, "dashboard.json")), &board); err != nil {
 		t.Fatal(err)
 	}
-	queries, page := map[string]string{}, readDoc(t, "alerts.md")
+	queries, page := map[string]string{}, readDoc(t, "monitoring.md")
 	for _, r := range rules.Groups[0].Rules {
 		queries[r.Alert] = r.Expr
 		if !strings.Contains(page, "| `"+r.Alert+"` | "+r.Labels.Severity+" |") {
-			t.Errorf("docs/alerts.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
+			t.Errorf("docs/monitoring.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
 		}
 	}
 	if len(queries) != len(alertCases) {

@@ -118,7 +118,7 @@ type Config struct {
 	Shards int
 	// NetworkProfile is NetworkLAN, the default, or NetworkWAN. The WAN profile suits slow, distant or
 	// metered links: it lengthens the timeouts between nodes and reduces idle traffic, but replaces a silent
-	// leader later. Use the same value on all nodes; see docs/networks.md.
+	// leader later. Use the same value on all nodes; see docs/edge.md#slow-and-distant-networks.
 	NetworkProfile string
 	// HeartbeatInterval and ElectionTimeout override the profile's raft timing: 300 ms and 1 s for a LAN, 3 s
 	// and 10 s for a WAN. Both are multiples of 100 ms. The timeout is 1 s to 1 min, and at least three
@@ -144,7 +144,7 @@ type Config struct {
 	DiskBudgetBytes int64
 	// DiskPolicy is what the node does as it nears DiskBudgetBytes or DiskReserveBytes. The default, DiskRefuse,
 	// rejects new tasks. DiskPrune deletes the oldest finished tasks and audit records, whatever their retention.
-	// A pruned task is deleted on every node, so use the same value on all of them. See docs/disk.md.
+	// A pruned task is deleted on every node, so use the same value on all of them. See docs/operations.md#disk-space.
 	DiskPolicy string
 	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
 	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in
@@ -189,7 +189,7 @@ type Config struct {
 	Logger *slog.Logger
 	// Now is the wall clock for record timestamps, delays and deadlines, unless a majority of peers' clocks
 	// disagree with it. It may be off by any amount and may jump; a node without peers follows a jump after
-	// 30 seconds, but never goes back; see docs/clocks.md. Leases and other durations use the system's monotonic clock. However, if Now is not
+	// 30 seconds, but never goes back; see docs/guarantees.md#wrong-clocks. Leases and other durations use the system's monotonic clock. However, if Now is not
 	// advancing when the node opens, as with a manual test clock, it measures durations too. Default
 	// time.Now.
 	Now func() time.Time

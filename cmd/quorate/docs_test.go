@@ -27,9 +27,9 @@ func newGrammar(t *testing.T, helped func(int)) *kong.Kong {
 	return k
 }
 
-// TestConfigurationPage checks that the flag table in docs/configuration.md is up to date.
+// TestConfigurationPage checks that the flag table in docs/api.md#configuration is up to date.
 func TestConfigurationPage(t *testing.T) {
-	const path, begin, end = "../../docs/configuration.md", "<!-- flags of start: generated -->\n", "<!-- end -->"
+	const path, begin, end = "../../docs/api.md", "<!-- flags of start: generated -->\n", "<!-- end -->"
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestConfigurationPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	default:
-		t.Error("docs/configuration.md is out of date: go test ./cmd/quorate -run ConfigurationPage -rewrite")
+		t.Error("docs/api.md#configuration is out of date: go test ./cmd/quorate -run ConfigurationPage -rewrite")
 	}
 }
 

@@ -1,5 +1,5 @@
 # A three-node Quorate cluster. Set the image and create the Secret "quorate" first;
-# see docs/kubernetes.md.
+# see docs/operations.md#kubernetes.
 apiVersion: v1
 kind: Service
 metadata:

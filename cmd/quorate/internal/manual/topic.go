@@ -1,17 +1,18 @@
 package manual
 
 import (
+	"fmt"
 	"io/fs"
 	"regexp"
 	"strings"
 	"unicode/utf8"
 )
 
-// Topic renders a documentation page or the description of an error code as plain text, wrapped at
-// width columns.
+// Topic renders a documentation page, a section of one or the description of an error code as plain
+// text, wrapped at width columns.
 func Topic(pages fs.FS, name string, width int) (text string, found bool) {
-	if page, err := fs.ReadFile(pages, strings.TrimSuffix(name, ".md")+".md"); err == nil {
-		return render(string(page), width), true
+	if page := source(pages, strings.TrimSuffix(name, ".md")); page != "" {
+		return render(page, width), true
 	}
 	errors, err := fs.ReadFile(pages, "errors.md")
 	if err != nil {
@@ -32,16 +33,56 @@ func Topic(pages fs.FS, name string, width int) (text string, found bool) {
 	return "", false
 }
 
-// Topics returns the name and title of each page.
-func Topics(pages fs.FS) (topics [][]string) {
-	names, _ := fs.Glob(pages, "*.md")
-	for _, name := range names {
-		page, err := fs.ReadFile(pages, name)
-		if title, _, _ := strings.Cut(string(page), "\n"); err == nil {
-			topics = append(topics, []string{strings.TrimSuffix(name, ".md"), strings.TrimPrefix(title, "# ")})
+// source returns the Markdown of a page or of an alias's section, or "" if there is neither.
+func source(pages fs.FS, name string) string {
+	for _, a := range aliases {
+		if a.name == name {
+			return section(source(pages, a.page), a.heading)
 		}
 	}
-	return topics
+	page, _ := fs.ReadFile(pages, name+".md") // empty if there is no such page
+	return string(page)
+}
+
+// section returns the second-level section with the given heading, or "" if the page has none.
+func section(page, heading string) string {
+	var b strings.Builder
+	code, inside := false, false
+	for l := range strings.Lines(page) {
+		if strings.HasPrefix(l, "```") {
+			code = !code
+		}
+		if !code && strings.HasPrefix(l, "## ") {
+			inside = l == "## "+heading+"\n"
+		}
+		if inside {
+			b.WriteString(l)
+		}
+	}
+	return b.String()
+}
+
+// Contents lists the pages by group, each with its title and aliases, wrapped at width columns.
+func Contents(pages fs.FS, width int) string {
+	r := renderer{width: width}
+	for _, g := range groups {
+		r.WriteString("\n" + g.title + "\n")
+		for _, name := range g.pages {
+			title, _, _ := strings.Cut(strings.TrimPrefix(source(pages, name), "# "), "\n")
+			var sections []string
+			for _, a := range aliases {
+				if a.page == name {
+					sections = append(sections, a.name)
+				}
+			}
+			if len(sections) > 0 {
+				title += " (" + strings.Join(sections, ", ") + ")"
+			}
+			label := fmt.Sprintf("  %-22s  ", name)
+			r.wrap(label, strings.Repeat(" ", len(label)), title)
+		}
+	}
+	return r.String()
 }
 
 var (
@@ -138,4 +179,16 @@ func (r *renderer) wrap(first, rest, text string) {
 		at += n
 	}
 	r.WriteByte('\n')
+}
+
+// Topics returns the name and title of each page.
+func Topics(pages fs.FS) (topics [][]string) {
+	names, _ := fs.Glob(pages, "*.md")
+	for _, name := range names {
+		page, err := fs.ReadFile(pages, name)
+		if title, _, _ := strings.Cut(string(page), "\n"); err == nil {
+			topics = append(topics, []string{strings.TrimSuffix(name, ".md"), strings.TrimPrefix(title, "# ")})
+		}
+	}
+	return topics
 }

@@ -57,7 +57,7 @@ type Price struct {
 //
 //	MODEL=IN/OUT[/CACHE_READ[/CACHE_WRITE[/CACHE_WRITE_1H]]] [OPTION=VALUE]...
 //
-// docs/prices.md lists the options.
+// docs/budgets.md#model-prices-and-metering lists the options.
 func ParsePrice(rule string) (*Price, error) {
 	model, rest, _ := strings.Cut(rule, "=")
 	fields := strings.Fields(rest)

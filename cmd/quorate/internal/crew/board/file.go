@@ -143,7 +143,7 @@ func (o *outline) votes() (tasks, sections, empty int) {
 	return tasks, sections, empty
 }
 
-// chooseSplit applies the rule that docs/crew-backlog.md describes.
+// chooseSplit applies the rule that docs/crew.md#a-crews-backlog-and-report describes.
 func chooseSplit(root *outline, blocks []block) string {
 	tasks, sections, empty := root.votes()
 	switch lists := hasList(blocks); {
