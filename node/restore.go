@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -157,9 +158,7 @@ func (r *restore) run(ctx context.Context) error {
 			return errors.Join(fmt.Errorf("%s: %w", dir, err), r.undo(dirs))
 		}
 	}
-	select {
-	case <-time.After(lineage.Headroom - time.Since(r.began)):
-	case <-ctx.Done():
+	if !route.Sleep(ctx, lineage.Headroom-time.Since(r.began)) {
 		return errors.Join(ctx.Err(), r.undo(dirs))
 	}
 	for i, dir := range dirs { // identities are saved last, because a node can start once it has one

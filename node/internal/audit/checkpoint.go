@@ -265,10 +265,8 @@ func (n *Audit) checkLocalTree(ctx context.Context, last, head proof.Head) error
 			}
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !route.Sleep(ctx, lease.TimerInterval) {
 			return errBehind
-		case <-time.After(lease.TimerInterval):
 		}
 	}
 }

@@ -93,10 +93,7 @@ func (n *Audit) startRepair(shard uint32, what error) {
 				logged = err.Error()
 				n.Cfg.Logger.Error("audit journal repair failed; retrying", "layer", "L7", "shard", shard, "error", err, "hint", problem.ReplaceNode(n.ID.NodeID))
 			}
-			select {
-			case <-n.Ctx.Done():
-			case <-time.After(wait):
-			}
+			route.Sleep(n.Ctx, wait)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"encoding/json"
-	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -39,10 +38,6 @@ func CheckText(field string, names ...string) *api.Error {
 	}
 	return nil
 }
-
-// SanitizeText replaces invalid UTF-8 in free text such as a reason or an error message. Such text is
-// never rejected: a failure must be recorded whatever its encoding.
-func SanitizeText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 // CheckName validates a name in a request that is not about a task. The refuse callback builds the error.
 func CheckName(refuse func(format string, args ...any) *api.Error, field, name string) *api.Error {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // fleetField names the fleet that an object belongs to.
@@ -57,7 +58,7 @@ func (x *object) fleet() string { return x.settings.text(fleetField) }
 
 // label names an object in a message.
 func label(kind, name string) string {
-	return strings.TrimSpace(kind + " " + text.Shown(strings.ToValidUTF8(name[:min(len(name), maxLabelBytes)], "")))
+	return strings.TrimSpace(kind + " " + text.Shown(spec.Truncate(name, maxLabelBytes)))
 }
 
 // maxLabelBytes limits the length of a name in a message.

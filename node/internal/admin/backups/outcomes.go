@@ -37,7 +37,7 @@ type outcome struct {
 	Request  uint64        `json:"request"` // random, so that equal reports are distinct
 }
 
-func cut(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxTextBytes)], "?") }
+func cut(s string) string { return spec.Truncate(strings.ToValidUTF8(s, "?"), maxTextBytes) }
 
 // Record stores the outcome of a backup that the caller took.
 func (s *Service) Record(ctx context.Context, r api.BackupReport) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/backup"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -79,10 +80,7 @@ func (s *scheduler) run() {
 		for len(s.pending) > 0 && s.store(s.Ctx, s.pending[0], s.actor()) == nil {
 			s.pending = s.pending[1:]
 		}
-		select {
-		case <-s.Ctx.Done():
-		case <-time.After(min(s.next.Sub(s.Cfg.Now()), lookEvery)):
-		}
+		route.Sleep(s.Ctx, min(s.next.Sub(s.Cfg.Now()), lookEvery))
 	}
 }
 

@@ -3,12 +3,12 @@ package pitfall
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Limits for attaching pitfalls to a lease.
@@ -51,15 +51,8 @@ type fleetIndex struct {
 func itemOf(p *ledger.Pitfall) *item {
 	x := &item{Pitfall: p, tool: wordsOf(taskWords, p.Tool), signature: signatureOf(p.Error)}
 	s := render(p)
-	x.shown = api.Pitfall{PitfallID: s.PitfallID, Tool: s.Tool, Error: short(s.Error), WrittenBy: s.WrittenBy, Fix: short(s.Fix), FixBy: s.FixBy, Reports: s.Reports}
+	x.shown = api.Pitfall{PitfallID: s.PitfallID, Tool: s.Tool, Error: spec.Abbreviate(s.Error, leaseTextBytes), WrittenBy: s.WrittenBy, Fix: spec.Abbreviate(s.Fix, leaseTextBytes), FixBy: s.FixBy, Reports: s.Reports}
 	return x
-}
-
-func short(s string) string {
-	if len(s) <= leaseTextBytes {
-		return s
-	}
-	return strings.ToValidUTF8(s[:leaseTextBytes], "") + "…"
 }
 
 // indexOf builds an index, reusing items from the previous index. It returns nil if there are no pitfalls.

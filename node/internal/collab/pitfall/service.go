@@ -90,11 +90,7 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 
 // sanitize redacts secrets from s and truncates the result to the size limit.
 func sanitize(s string) string {
-	s = ledger.Redact(strings.TrimSpace(s))
-	if len(s) > ledger.MaxPitfallText {
-		s = strings.ToValidUTF8(s[:ledger.MaxPitfallText], "")
-	}
-	return s
+	return spec.Truncate(ledger.Redact(strings.TrimSpace(s)), ledger.MaxPitfallText)
 }
 
 func check(in *api.NewPitfall) *api.Error {

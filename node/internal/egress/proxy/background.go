@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 )
 
@@ -62,10 +63,8 @@ func (n *Proxy) follow(c *call, estimate metering.Charge, done func(metering.Cha
 // awaitResult returns the meter of the finished response, or nil if it cannot be retrieved.
 func (n *Proxy) awaitResult(ctx context.Context, c *call, id string) *metering.Meter {
 	for wait := firstPoll; ; wait = min(wait*3/2, slowestPoll) {
-		select {
-		case <-ctx.Done():
+		if !route.Sleep(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 		m := c.meter.Retrieved()
 		status := n.retrieve(ctx, c, id, m)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -50,12 +49,7 @@ func (n *Proxy) account(c *call, _ *http.Request, charge metering.Charge) {
 }
 
 // shorten limits text that a caller or an origin chooses, so that a batch of calls fits into a log entry.
-func shorten(s string) string {
-	if len(s) <= maxTextBytes {
-		return s
-	}
-	return strings.ToValidUTF8(strings.Clone(s[:maxTextBytes]), "")
-}
+func shorten(s string) string { return spec.Truncate(s, maxTextBytes) }
 
 // Flush records the remaining calls and returns the node's budget shares at shutdown.
 func (n *Proxy) Flush(ctx context.Context) {

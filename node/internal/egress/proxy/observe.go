@@ -27,7 +27,7 @@ func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
 		labels.fleet = c.who.Fleet
 	}
 	if charge.Tokens()|charge.Nano != 0 { // a rejected request can name any model
-		labels.model = strings.ToValidUTF8(charge.Model[:min(len(charge.Model), maxModelInLabel)], "")
+		labels.model = spec.Truncate(spec.SanitizeText(charge.Model), maxModelInLabel)
 	}
 	n.metrics.add(labels, charge)
 	if n.Spans == nil || c.quote.Free || c.quote.Model == "" && charge.Tokens() == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 const (
@@ -274,7 +275,7 @@ func (a *attempt) save(ctx context.Context, d delivery) error {
 func (a *attempt) progress(ctx context.Context, t *remoteTask) {
 	var b []byte
 	for limit := len(t.text); b == nil || len(b) > api.MaxProgressBytes; limit /= 2 {
-		if says := shorten(t.text, limit); t.interrupted() {
+		if says := spec.Abbreviate(t.text, limit); t.interrupted() {
 			b = encode(a2awire.InputRequest{Question: cmp.Or(says, t.state)})
 		} else {
 			b = encode(map[string]string{"state": t.state, "says": says})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Limits on a remote agent's responses.
@@ -49,7 +50,7 @@ type remoteError struct {
 }
 
 func (e *remoteError) Error() string {
-	return fmt.Sprintf("the remote agent returned error %d: %s", e.Code, shorten(text.Shown(e.Message), maxStatusBytes))
+	return fmt.Sprintf("the remote agent returned error %d: %s", e.Code, spec.Abbreviate(text.Shown(e.Message), maxStatusBytes))
 }
 
 func hasCode(err error, codes ...int) bool {
@@ -257,14 +258,7 @@ func (c *content) text() string {
 			lines = append(lines, *p.URL)
 		}
 	}
-	return shorten(strings.Join(lines, "\n"), maxStatusBytes)
-}
-
-func shorten(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "") + "…"
+	return spec.Abbreviate(strings.Join(lines, "\n"), maxStatusBytes)
 }
 
 // encode marshals v without HTML escapes, which could push a result over the size limit.

@@ -70,7 +70,7 @@ const (
 const maxTextBytes = 1 << 10
 
 // shortText truncates s and makes it valid UTF-8, without which a collector rejects the whole batch.
-func shortText(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxTextBytes)], "") }
+func shortText(s string) string { return spec.Truncate(spec.SanitizeText(s), maxTextBytes) }
 
 func attributes(pairs ...string) (list []attribute) {
 	for i := 0; i+1 < len(pairs); i += 2 {

@@ -253,10 +253,7 @@ func (n *Service) failed(s *ledger.Sent, err error) {
 	s.Why = short(err)
 }
 
-func short(err error) string {
-	s := spec.SanitizeText(err.Error())
-	return strings.ToValidUTF8(s[:min(len(s), maxWhy)], "")
-}
+func short(err error) string { return spec.Truncate(spec.SanitizeText(err.Error()), maxWhy) }
 
 const maxWhy = 200 // bytes
 

@@ -81,9 +81,7 @@ func runOf(b *api.Blueprint, t *api.Task) (api.BlueprintRun, error) {
 	return run, nil
 }
 
-func shorten(s string) string {
-	return spec.SanitizeText(strings.ToValidUTF8(s[:min(len(s), maxDetailBytes)], ""))
-}
+func shorten(s string) string { return spec.Truncate(spec.SanitizeText(s), maxDetailBytes) }
 
 // hardwareResults compares a host with a blueprint's requirements.
 func hardwareResults(b *api.Blueprint, s api.BlueprintSystem) []api.BlueprintResult {

@@ -123,7 +123,7 @@ func (n *Quality) Judge(s Subject, result []byte) (*ledger.Judged, error) {
 			wrong = append(wrong, fmt.Sprintf("the task's gates have %d checks; the limit is %d, so remove or narrow some gates", len(v.Checks), limit))
 		}
 	}
-	v.By, v.Reason = cut(strings.Join(by, ", "), maxNameBytes), spec.SanitizeText(cut(strings.Join(wrong, "; "), maxReasonBytes))
+	v.By, v.Reason = spec.Truncate(strings.Join(by, ", "), maxNameBytes), spec.SanitizeText(spec.Truncate(strings.Join(wrong, "; "), maxReasonBytes))
 	if v.Passed = len(wrong) == 0; !v.Passed {
 		v.Checks = nil
 	}
@@ -154,7 +154,7 @@ func (n *Quality) Controls(s Subject, result []byte, completed bool) (out []api.
 			case err != nil:
 				c.Verdict, c.Detail = api.ControlRefuse, err.Error()
 			case says != "":
-				c.Verdict, c.Detail = api.ControlRefuse, spec.SanitizeText(cut(says, maxReasonBytes))
+				c.Verdict, c.Detail = api.ControlRefuse, spec.SanitizeText(spec.Truncate(says, maxReasonBytes))
 			case g.Check != nil && !completed:
 				c.Detail = "the check " + g.Check.Action + " has not accepted the result"
 			default:

@@ -163,14 +163,6 @@ func (n *Quality) gates() []*storedGate {
 	return nil
 }
 
-// cut truncates s to at most limit bytes, on a character boundary.
-func cut(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "")
-}
-
 // Put creates or replaces a cluster gate.
 func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, error) {
 	none := api.NamedGate{}

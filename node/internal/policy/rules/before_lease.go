@@ -96,7 +96,7 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 	have, need := approvalsOf(&t, d.Ruling)
 	switch {
 	case d.Refuse:
-		return append(cmds, &ledger.Cancel{ID: id, By: truncate("rule "+d.Rule, spec.MaxNameBytes), Reason: truncate(d.Message, maxReasonBytes)}), true, nil
+		return append(cmds, &ledger.Cancel{ID: id, By: spec.Truncate("rule "+d.Rule, spec.MaxNameBytes), Reason: spec.Truncate(d.Message, maxReasonBytes)}), true, nil
 	case need > have:
 		c, e := n.hold(&t, need, d.Ruling)
 		if e != nil {

@@ -43,7 +43,7 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, 
 		}
 		r = withPacks(r, &d.packs)
 	}
-	r.Rule, r.Pack = truncate(r.Rule, spec.MaxNameBytes), truncate(r.Pack, spec.MaxNameBytes)
+	r.Rule, r.Pack = spec.Truncate(r.Rule, spec.MaxNameBytes), spec.Truncate(r.Pack, spec.MaxNameBytes)
 	d.Ruling = r
 	return d, nil
 }
@@ -82,13 +82,6 @@ func withPacks(r policy.Ruling, x *compliance.Decision) policy.Ruling {
 		r.Approve, r.Rule, r.Pack = true, "auto_approve", x.Free
 	}
 	return r
-}
-
-func truncate(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "")
 }
 
 // defaultClass returns the data class of a fleet's tasks that name none.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // TCP can deliver a request after its sender has given up and closed the connection, and the close then
@@ -41,10 +42,7 @@ func abandoned(ctx context.Context) bool {
 		}
 		defer func() { last.Store(new(time.Now())) }()
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(grace):
-	}
+	route.Sleep(ctx, grace)
 	return ctx.Err() != nil
 }
 

@@ -74,7 +74,7 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 		if r.TookSeconds < 0 || r.TookSeconds > api.MaxStepWait.Seconds() {
 			return n, invalid(r, "took_seconds %g is out of range", r.TookSeconds)
 		}
-		n.Value, n.Error, n.Millis = r.Value, spec.SanitizeText(truncate(r.Error, maxErrorBytes)), int64(r.TookSeconds*1000)
+		n.Value, n.Error, n.Millis = r.Value, spec.SanitizeText(spec.Abbreviate(r.Error, maxErrorBytes)), int64(r.TookSeconds*1000)
 		return n, checkValue(r.Name, r.Value)
 	case ledger.StepChild:
 		if len(r.Fingerprint) > maxFingerprintBytes {
@@ -95,14 +95,6 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 
 func invalid(r *api.StepRequest, format string, args ...any) *api.Error {
 	return problem.InvalidStep.Errorf("step %.80q: %s", r.Name, fmt.Sprintf(format, args...))
-}
-
-// truncate shortens s to about limit bytes. It may split a character, so the result must be sanitized.
-func truncate(s string, limit int) string {
-	if len(s) > limit {
-		return s[:limit] + "…"
-	}
-	return s
 }
 
 // checkValue checks the value of a step, signal or answer. An empty value passes.

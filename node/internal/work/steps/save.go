@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -172,7 +173,7 @@ func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferre
 		case child.Command != nil:
 			n.Task = child.Command.Append(nil)
 		case child.Rejected():
-			n.Error, n.Code = "the child was rejected: "+truncate(child.Error.Detail, maxErrorBytes), child.Error.Code
+			n.Error, n.Code = "the child was rejected: "+spec.Abbreviate(child.Error.Detail, maxErrorBytes), child.Error.Code
 		case child.Error != nil:
 			n.Kind, deferred = 0, child.Error
 		}
