@@ -75,8 +75,10 @@ type Config struct {
 
 // New returns a client for cfg.
 func New(cfg Config) (*Client, error) {
+	dial := boundedDial(cfg.Dial)
 	if len(cfg.URLs) == 0 {
-		cfg.URLs = []string{"http://127.0.0.1:7700"}
+		cfg.URLs = []string{"http://" + defaultAddress}
+		dial = explainRefusal(dial)
 	}
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 256
@@ -87,7 +89,7 @@ func New(cfg Config) (*Client, error) {
 		c.tls, scheme = cfg.TLS.Clone(), "https"
 		c.tls.NextProtos = withPinHints(c.tls.NextProtos) // a transport for HTTP/2 adds its own protocol
 	}
-	c.dialer = new(boundedDial(cfg.Dial))
+	c.dialer = &dial
 	if path, ok := strings.CutPrefix(cfg.URLs[0], "unix:"); ok {
 		if len(cfg.URLs) > 1 {
 			return nil, fmt.Errorf("client: the socket %q cannot be combined with other URLs", cfg.URLs[0])
