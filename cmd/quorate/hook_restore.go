@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/snapshot"
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 )
 
 type hookRestoreCmd struct {
@@ -32,7 +32,7 @@ func (c *hookRestoreCmd) Run(ctx context.Context, con console) error {
 			return usageError{errors.New("--from needs an ID from `quorate hook restore --list`")}
 		}
 	}
-	root, err := worktree.Git(ctx, ".", "rev-parse", "--show-toplevel")
+	root, err := git.Output(ctx, ".", "rev-parse", "--show-toplevel")
 	if err != nil {
 		return fmt.Errorf("run this command in a git working tree: %w", err)
 	}

@@ -62,7 +62,7 @@ func (w *resourceFlags) request(ctx context.Context) (r api.NewReservation, err 
 	if err != nil {
 		return r, err
 	}
-	t, err := worktree.Of(ctx, dir)
+	t, err := worktree.Of(ctx, "")
 	if err != nil {
 		return r, usageError{fmt.Errorf("not in a git working tree; pass --repository: %w", err)}
 	}

@@ -122,6 +122,7 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 			"records.go:6: log layer", "records.go:7: log record has no layer", "records.go:8: log errors under the key error, not cause", "records.go:9: log layer",
 		}},
 		{"codes", coded, []string{"codes.go:7: an error outside the catalogue", "codes.go:8: an error outside the catalogue"}},
+		{"git", gitRunners, []string{"cmd/quorate/status.go runs git"}},
 		{"escaped", escaped, []string{"show.go:8: fmt.Fprintln"}},
 		{"words", wording, []string{
 			"finish the work", "a stub", "a machine-specific path", "unexplained skip", "a test sleeps", "describe the code",

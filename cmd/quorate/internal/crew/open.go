@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -57,7 +58,7 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 		}
 	}
 	cmd := exec.Command(args[0], args[1:]...) // Ctrl-C belongs to the program, so ctx does not stop it
-	cmd.Dir, cmd.Env = dir, append(repo.Environ(), "PWD="+dir, "QUORATE_CREW=1")
+	cmd.Dir, cmd.Env = dir, append(git.Environ(), "PWD="+dir, "QUORATE_CREW=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	runErr := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](runErr); exited {

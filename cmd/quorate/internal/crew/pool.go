@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
 
@@ -41,7 +41,7 @@ func (p place) environ(more ...string) []string {
 	for _, v := range set {
 		drop = append(drop, v[:strings.IndexByte(v, '=')+1])
 	}
-	return append(slices.DeleteFunc(repo.Environ(), func(v string) bool {
+	return append(slices.DeleteFunc(git.Environ(), func(v string) bool {
 		return slices.ContainsFunc(drop, func(prefix string) bool { return strings.HasPrefix(v, prefix) })
 	}), set...)
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/authority"
@@ -243,7 +243,7 @@ func (o *Options) dirs(ctx context.Context) (home, root string, err error) {
 	if home, err = os.UserHomeDir(); err != nil || !o.Project {
 		return home, "", err
 	}
-	if root, err = worktree.Git(ctx, "", "rev-parse", "--show-toplevel"); err != nil {
+	if root, err = (git.Options{InheritRepository: true}).Output(ctx, "rev-parse", "--show-toplevel"); err != nil {
 		root, err = os.Getwd() // a directory without git also counts as a project
 	}
 	return home, root, err

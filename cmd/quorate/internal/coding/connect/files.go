@@ -18,8 +18,8 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
 
@@ -255,7 +255,7 @@ if command -v %[1]s >/dev/null; then %[1]s hook commit || exit 1; fi
 // InstallGitHook adds the reservation check to the top of the current repository's pre-commit hook, or removes
 // it.
 func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
-	path, err := worktree.Git(ctx, "", "rev-parse", "--path-format=absolute", "--git-path", "hooks/pre-commit")
+	path, err := git.Options{InheritRepository: true}.Output(ctx, "rev-parse", "--path-format=absolute", "--git-path", "hooks/pre-commit")
 	if err != nil {
 		return UsageError{err}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/client"
 )
@@ -23,7 +24,7 @@ func CheckCommit(ctx context.Context, out io.Writer, newClient func() (*client.C
 	if err != nil {
 		return err
 	}
-	staged, err := worktree.Git(ctx, t.Root, "diff", "--cached", "--name-only", "--no-renames", "-z")
+	staged, err := git.Options{Dir: t.Root, InheritRepository: true}.Output(ctx, "diff", "--cached", "--name-only", "--no-renames", "-z")
 	if err != nil || staged == "" || os.Getenv("QUORATE_CREW") == "1" {
 		return err
 	}

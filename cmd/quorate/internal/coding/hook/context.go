@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/snapshot"
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
@@ -103,10 +103,10 @@ func (s *session) pack(ctx context.Context) (p api.Pack, state workspace.State, 
 // All are empty outside a git repository.
 func readTree(ctx context.Context, root string, state *workspace.State, withChanges bool) (changes []change) {
 	_ = runConcurrently(func() (err error) {
-		state.Branch, err = worktree.Git(ctx, root, "branch", "--show-current")
+		state.Branch, err = git.Output(ctx, root, "branch", "--show-current")
 		return err
 	}, func() error {
-		commit, err := worktree.Git(ctx, root, "log", "-1", "--no-show-signature", "--format=%h %s")
+		commit, err := git.Output(ctx, root, "log", "-1", "--no-show-signature", "--format=%h %s")
 		state.Commit = redactedExcerpt(commit, MaxExcerpt)
 		return err
 	}, func() (err error) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 )
 
 func TestRequestKeepsTheFirstAndNewestPrompts(t *testing.T) {
@@ -39,9 +39,9 @@ func TestDiffAppliesAndHasNoSecrets(t *testing.T) {
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	root, clone := t.TempDir(), t.TempDir()
-	git := func(dir string, args ...string) {
+	run := func(dir string, args ...string) {
 		t.Helper()
-		if _, err := worktree.Git(t.Context(), dir, append([]string{"-c", "user.name=x", "-c", "user.email=x@example.org"}, args...)...); err != nil {
+		if _, err := git.Output(t.Context(), dir, append([]string{"-c", "user.name=x", "-c", "user.email=x@example.org"}, args...)...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -52,13 +52,13 @@ func TestDiffAppliesAndHasNoSecrets(t *testing.T) {
 			}
 		}
 	}
-	git(root, "init", "-q")
+	run(root, "init", "-q")
 	write(map[string]string{"a b.go": "one\n", "größe[1].go": "one\n", "gone": "one\n", ".env": "A=1\n"})
-	git(root, "add", ".")
-	git(root, "commit", "-qm", "base")
-	git(clone, "clone", "-q", root, ".")
-	git(root, "config", "diff.noprefix", "true")
-	git(root, "rm", "-q", "gone")
+	run(root, "add", ".")
+	run(root, "commit", "-qm", "base")
+	run(clone, "clone", "-q", root, ".")
+	run(root, "config", "diff.noprefix", "true")
+	run(root, "rm", "-q", "gone")
 	shared := map[string]string{"a b.go": "two\n", "größe[1].go": "two", "new file": "one\r\ntwo", "empty": "", "credentials.go": "package x\n"}
 	write(shared)
 	write(map[string]string{".env": "A=Zq7\n", "secrets.yaml": "a: Zq7\n", "binary": "\x00Zq7", "large": strings.Repeat("Zq7\n", MaxDiffBytes), "theirs": "Zq7",

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -15,7 +14,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api/text"
 )
 
@@ -42,7 +41,7 @@ type change struct {
 // uncommitted returns the changes in the working tree at root, starting with the files in first. It leaves
 // out the other files for which skip is true.
 func uncommitted(ctx context.Context, root string, first []string, skip func(name string) bool) ([]change, error) {
-	out, err := worktree.Git(ctx, root, "--no-optional-locks", "status", "--porcelain", "-z", "--untracked-files=all", "--no-renames", "--ignore-submodules=all")
+	out, err := git.Output(ctx, root, "status", "--porcelain", "-z", "--untracked-files=all", "--no-renames", "--ignore-submodules=all")
 	if err != nil {
 		return nil, err
 	}
@@ -83,13 +82,13 @@ func addPatches(ctx context.Context, root string, names []string, all []change) 
 	if len(names) == 0 {
 		return nil
 	}
-	// The options override every setting that changes the format or runs another program.
-	cmd := exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks", "--literal-pathspecs", "-c", "core.quotePath=false", "diff", "--no-ext-diff",
-		"--no-textconv", "--no-color", "--no-renames", "--no-relative", "--unified=3", "--src-prefix=a/", "--dst-prefix=b/", "HEAD", "--"}, names...)...)
 	out := &boundedBuffer{room: maxGitDiffBytes}
-	cmd.Dir, cmd.Stdout = root, out
-	if err := cmd.Run(); err != nil && !out.full {
-		return fmt.Errorf("git diff: %w", err)
+	// The options override every setting that changes the format or runs another program.
+	in := git.Options{Dir: root, Config: []string{"core.quotePath=false"}, Stdout: out}
+	args := []string{"--literal-pathspecs", "diff", "--no-ext-diff", "--no-textconv", "--no-color", "--no-renames", "--no-relative",
+		"--unified=3", "--src-prefix=a/", "--dst-prefix=b/", "HEAD", "--"}
+	if _, err := in.Run(ctx, append(args, names...)...); err != nil && !out.full {
+		return err
 	}
 	sections := strings.Split("\n"+out.String(), "\ndiff --git ")[1:]
 	if out.full && len(sections) > 0 {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/shell"
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 )
 
 // revision is what is checked out in a directory.
@@ -22,8 +22,8 @@ type revision struct {
 
 func revisionOf(ctx context.Context, dir string) revision {
 	r := revision{Directory: dir}
-	r.Commit, _ = worktree.Git(ctx, dir, "rev-parse", "--verify", "HEAD")
-	r.Branch, _ = worktree.Git(ctx, dir, "branch", "--show-current")
+	r.Commit, _ = git.Output(ctx, dir, "rev-parse", "--verify", "HEAD")
+	r.Branch, _ = git.Output(ctx, dir, "branch", "--show-current")
 	return r
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/shell"
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 )
@@ -242,7 +243,7 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 // time, every reserved file counts as uncommitted.
 func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp, held []api.Reservation) (files []string) {
 	if op.Branch != "" && !op.Tracked {
-		if current, _ := worktree.Git(ctx, t.Root, "branch", "--show-current"); current == op.Branch {
+		if current, _ := git.Output(ctx, t.Root, "branch", "--show-current"); current == op.Branch {
 			return nil
 		}
 	}

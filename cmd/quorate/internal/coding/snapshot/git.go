@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha1"
 	"crypto/sha256"
@@ -9,13 +8,13 @@ import (
 	"fmt"
 	"hash"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 )
 
 const (
@@ -47,27 +46,15 @@ func open(ctx context.Context, root string) (*repository, error) {
 	return &repository{ctx: ctx, root: root, refs: refPrefix + name + "/"}, nil
 }
 
-func (r *repository) command(args ...string) *exec.Cmd {
-	// The user's hooks must not run for hidden refs, and a git hook's environment must not select another index.
-	options := []string{"--no-optional-locks", "-c", "core.hooksPath=" + os.DevNull, "-c", "core.fsync=objects,reference", "-c", "core.compression=1"}
-	cmd := exec.CommandContext(r.ctx, "git", append(options, args...)...)
-	cmd.Dir = r.root
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
-		name, _, _ := strings.Cut(v, "=")
-		return slices.Contains([]string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_NAMESPACE"}, name)
-	})
-	return cmd
-}
+// settings keeps the user's hooks from running for hidden refs, and makes snapshots durable and fast.
+var settings = []string{"core.hooksPath=" + os.DevNull, "core.fsync=objects,reference", "core.compression=1"}
 
 func (r *repository) git(input string, args ...string) (string, error) {
-	cmd := r.command(args...)
-	var stderr bytes.Buffer
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
-	out, err := cmd.Output()
+	out, err := git.Options{Dir: r.root, Config: settings, Stdin: input}.Run(r.ctx, args...)
 	if err != nil {
-		return "", fmt.Errorf("git %s: %w: %s", args[0], err, strings.TrimSpace(stderr.String()))
+		return "", err
 	}
-	return string(out), nil
+	return out, nil
 }
 
 // quote returns a path in git's C-style quotes.

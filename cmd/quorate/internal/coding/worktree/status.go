@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 )
 
 // State is a file's state in git.
@@ -29,7 +31,7 @@ func Status(ctx context.Context, root string, files ...string) (map[string]State
 	args := []string{"status", "--porcelain", "-z", "--no-renames", "--untracked-files=all"}
 	states := map[string]State{}
 	read := func(more ...string) error {
-		out, err := Git(ctx, root, append(args, more...)...)
+		out, err := git.Output(ctx, root, append(args, more...)...)
 		for entry := range strings.SplitSeq(out, "\x00") {
 			if len(entry) < 4 {
 				continue
@@ -72,7 +74,7 @@ func pathspecs(root string, files []string) []string {
 func WithoutIgnored(ctx context.Context, root string, files []string) (kept []string) {
 	for chunk := range slices.Chunk(files, maxPathspecs) {
 		// The command fails if no file is ignored.
-		out, _ := Git(ctx, root, append([]string{"-c", "core.quotePath=false", "check-ignore", "--"}, chunk...)...)
+		out, _ := git.Options{Dir: root, Config: []string{"core.quotePath=false"}}.Output(ctx, append([]string{"check-ignore", "--"}, chunk...)...)
 		ignored := strings.Split(out, "\n")
 		for _, f := range chunk {
 			if !slices.Contains(ignored, f) {
@@ -85,7 +87,7 @@ func WithoutIgnored(ctx context.Context, root string, files []string) (kept []st
 
 // Head returns the current commit, or "" if there is none.
 func Head(ctx context.Context, root string) string {
-	id, _ := Git(ctx, root, "rev-parse", "--verify", "--quiet", "HEAD")
+	id, _ := git.Output(ctx, root, "rev-parse", "--verify", "--quiet", "HEAD")
 	return id
 }
 
@@ -102,7 +104,7 @@ func CommittedSince(ctx context.Context, root, base string, since time.Time, fil
 	committed := map[string]bool{}
 	args := append([]string{"log", "--no-walk", "--no-show-signature", "--root", "-m", "--format=", "--name-only", "--no-renames", "-z"}, commits...)
 	for chunk := range slices.Chunk(files, maxPathspecs) {
-		out, err := Git(ctx, root, append(args, pathspecs(root, chunk)...)...)
+		out, err := git.Output(ctx, root, append(args, pathspecs(root, chunk)...)...)
 		if err != nil {
 			return nil, err
 		}
@@ -123,11 +125,11 @@ func commitsSince(ctx context.Context, root, base string, since time.Time) ([]st
 		if base != "" {
 			revisions = append(revisions, "^"+base)
 		}
-		out, err := Git(ctx, root, append([]string{"rev-list", "--ignore-missing", limit}, revisions...)...)
+		out, err := git.Output(ctx, root, append([]string{"rev-list", "--ignore-missing", limit}, revisions...)...)
 		return strings.Fields(out), err
 	}
 	onBranch, err := list("HEAD")
-	reflog, _ := Git(ctx, root, "log", "--walk-reflogs", "--no-show-signature", limit, "--format=%H %gs", "HEAD", "--")
+	reflog, _ := git.Output(ctx, root, "log", "--walk-reflogs", "--no-show-signature", limit, "--format=%H %gs", "HEAD", "--")
 	if err != nil || reflog == "" {
 		return onBranch, err
 	}
@@ -146,7 +148,7 @@ func commitsSince(ctx context.Context, root, base string, since time.Time) ([]st
 
 // Siblings returns the roots of the other working trees that share root's git directory, and so its stash.
 func Siblings(ctx context.Context, root string) (roots []string, err error) {
-	out, err := Git(ctx, root, "worktree", "list", "--porcelain")
+	out, err := git.Output(ctx, root, "worktree", "list", "--porcelain")
 	for line := range strings.SplitSeq(out, "\n") {
 		if path, ok := strings.CutPrefix(line, "worktree "); ok {
 			if path = Resolve("", path); path != root {

@@ -3,14 +3,14 @@ package worktree
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api/repopath"
+	"github.com/quorate/quorate/node/api/text"
 )
 
 // Tree identifies a git working tree in reservations.
@@ -20,9 +20,11 @@ type Tree struct {
 	Root       string
 }
 
-// Of returns the working tree that contains dir.
+// Of returns the working tree that contains dir. For an empty dir, it returns the one that git would use in
+// the current directory, which GIT_DIR and GIT_WORK_TREE can select.
 func Of(ctx context.Context, dir string) (w Tree, err error) {
-	if w.Root, err = Git(ctx, dir, "rev-parse", "--show-toplevel"); err != nil {
+	in := git.Options{Dir: dir, InheritRepository: dir == ""}
+	if w.Root, err = in.Output(ctx, "rev-parse", "--show-toplevel"); err != nil {
 		return w, err
 	}
 	host, err := os.Hostname()
@@ -30,30 +32,17 @@ func Of(ctx context.Context, dir string) (w Tree, err error) {
 		return w, err
 	}
 	w.ID = host + ":" + w.Root
-	origin, err := Git(ctx, dir, "remote", "get-url", "origin")
+	origin, err := in.Output(ctx, "remote", "get-url", "origin")
 	if err != nil || filepath.IsAbs(origin) || strings.HasPrefix(origin, ".") || strings.HasPrefix(origin, "file://") {
-		if origin, err = Git(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir"); err != nil {
+		if origin, err = in.Output(ctx, "rev-parse", "--path-format=absolute", "--git-common-dir"); err != nil {
 			return w, err
 		}
 		origin = host + ":" + origin
 	}
 	if w.Repository, err = repopath.Repository(origin); err != nil {
-		return w, fmt.Errorf("origin %q: %w", origin, err)
+		return w, fmt.Errorf("origin %q: %w", text.Redact(origin), err)
 	}
 	return w, nil
-}
-
-// Git runs a git command in dir and returns its output.
-func Git(ctx context.Context, dir string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "git", args...)
-	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), "GIT_OPTIONAL_LOCKS=0") // locking the index could make the user's git command fail
-	out, err := cmd.Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		return "", fmt.Errorf("git %s: %s", args[0], strings.TrimSpace(string(exit.Stderr)))
-	}
-	return strings.TrimRight(string(out), "\r\n"), err
 }
 
 // Path converts p, which is absolute or relative to dir, to a path relative to the tree's root. It

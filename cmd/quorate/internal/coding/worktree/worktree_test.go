@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 )
 
 func must(t *testing.T, err error) {
@@ -40,11 +42,11 @@ func TestStatusAndCommits(t *testing.T) {
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	ctx, root, began := t.Context(), Resolve("", t.TempDir()), time.Now().Add(-time.Minute)
-	git := func(args ...string) {
-		_, err := Git(ctx, root, append([]string{"-c", "user.name=test", "-c", "user.email=test@example.org"}, args...)...)
+	run := func(args ...string) {
+		_, err := git.Output(ctx, root, append([]string{"-c", "user.name=test", "-c", "user.email=test@example.org"}, args...)...)
 		must(t, err)
 	}
-	git("init", "-q", "-b", "main")
+	run("init", "-q", "-b", "main")
 	page, other, log := root+"/[id].ts", root+"/i.ts", root+"/out/a.log"
 	must(t, os.Mkdir(root+"/out", 0o755))
 	for _, f := range []string{page, other, log, root + "/.gitignore"} {
@@ -59,18 +61,18 @@ func TestStatusAndCommits(t *testing.T) {
 	if got, err := CommittedSince(ctx, root, Head(ctx, root), began, []string{page}); err != nil || len(got) > 0 {
 		t.Errorf("before the first commit: %v, %v", got, err)
 	}
-	git("add", ".")
-	git("commit", "-qm", "one")
+	run("add", ".")
+	run("commit", "-qm", "one")
 	base := Head(ctx, root)
-	git("checkout", "-qb", "topic")
+	run("checkout", "-qb", "topic")
 	must(t, os.WriteFile(page, nil, 0o644))
-	git("commit", "-qam", "two")
-	git("checkout", "-q", "main")
+	run("commit", "-qam", "two")
+	run("checkout", "-q", "main")
 	tree := filepath.Join(t.TempDir(), "tree")
-	git("worktree", "add", "-q", tree)
+	run("worktree", "add", "-q", tree)
 	must(t, os.WriteFile(tree+"/i.ts", nil, 0o644))
-	git("-C", tree, "commit", "-qam", "another agent")
-	git("merge", "-q", "tree")
+	run("-C", tree, "commit", "-qam", "another agent")
+	run("merge", "-q", "tree")
 	if got, err := CommittedSince(ctx, root, base, began, []string{page, other}); err != nil || !maps.Equal(got, map[string]bool{page: true}) {
 		t.Errorf("committed on another branch, and merged from another tree: %v, %v", got, err)
 	}

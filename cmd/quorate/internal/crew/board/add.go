@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
@@ -200,7 +200,7 @@ func mergedKeys(ctx context.Context, dir string) (map[string]string, error) {
 	if _, err := commonDir(ctx, dir); err != nil {
 		return nil, ctx.Err() // --backlog needs no repository
 	}
-	log, err := worktree.Git(ctx, dir, "-c", "trailer.separators=:", "log", "--encoding=UTF-8", "--branches", "--remotes", "--no-show-signature", "--grep=^"+KeyTrailer+": ",
+	log, err := git.Options{Dir: dir, Config: []string{"trailer.separators=:"}}.Output(ctx, "log", "--encoding=UTF-8", "--branches", "--remotes", "--no-show-signature", "--grep=^"+KeyTrailer+": ",
 		"--format=%H %(trailers:key="+KeyTrailer+",valueonly,separator=%x20)", "--")
 	if err != nil {
 		return nil, fmt.Errorf("cannot search the repository for merged tasks: %w", err)

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api/repopath"
 	"github.com/quorate/quorate/node/api/text"
 )
@@ -51,17 +51,17 @@ func CheckName(name string) error {
 
 // commonDir returns the git directory that all worktrees of a repository share.
 func commonDir(ctx context.Context, dir string) (string, error) {
-	return worktree.Git(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir")
+	return git.Output(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir")
 }
 
 // identity returns the normalized URL of the origin, or HOST:PATH for a local origin or none.
 func identity(ctx context.Context, dir, gitDir string) (string, error) {
-	remotes, err := worktree.Git(ctx, dir, "remote")
+	remotes, err := git.Output(ctx, dir, "remote")
 	if err != nil {
 		return "", err
 	}
 	if slices.Contains(strings.Fields(remotes), "origin") {
-		origin, err := worktree.Git(ctx, dir, "remote", "get-url", "origin")
+		origin, err := git.Output(ctx, dir, "remote", "get-url", "origin")
 		if err != nil {
 			return "", err
 		}

@@ -7,19 +7,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api/repopath"
 	"github.com/quorate/quorate/node/api/text"
 )
-
-// gitTimeout limits one git command.
-const gitTimeout = 10 * time.Minute
 
 var (
 	// ErrRemote marks a failure of the remote that may pass.
@@ -44,7 +41,7 @@ type Repo struct {
 
 // Open returns the repository that contains dir.
 func Open(ctx context.Context, dir, remote string) (*Repo, error) {
-	r := &Repo{Remote: remote, env: append(Environ(), "LC_ALL=C", "GIT_TERMINAL_PROMPT=0", "GIT_OPTIONAL_LOCKS=0")}
+	r := &Repo{Remote: remote, env: []string{"LC_ALL=C"}} // some of git's messages are parsed
 	out, err := r.gitIn(ctx, dir, "rev-parse", "--path-format=absolute", "--show-toplevel", "--git-common-dir")
 	if err != nil {
 		return nil, fmt.Errorf("run this command in a git checkout: %w", err)
@@ -66,15 +63,6 @@ func Open(ctx context.Context, dir, remote string) (*Repo, error) {
 		}
 	}
 	return r, nil
-}
-
-// Environ returns this process's environment without the variables that would direct git to another
-// working tree or index.
-func Environ() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool {
-		name, _, _ := strings.Cut(v, "=")
-		return slices.Contains([]string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_PREFIX"}, name)
-	})
 }
 
 // settings overrides the user's configuration where it would prompt, run programs or change a merge.
@@ -99,23 +87,8 @@ func (r *Repo) network(ctx context.Context, args ...string) (string, error) {
 }
 
 func (r *Repo) run(ctx context.Context, dir, input string, config []string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
-	defer cancel()
-	var all []string
-	for _, c := range config {
-		all = append(all, "-c", c)
-	}
-	cmd := exec.CommandContext(ctx, "git", append(all, args...)...)
-	cmd.Dir, cmd.Env, cmd.Stdin, cmd.WaitDelay = dir, r.env, strings.NewReader(input), time.Second
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets git remove its lock files
-	out, err := cmd.Output()
-	if errors.Is(err, exec.ErrWaitDelay) { // git succeeded, but a helper such as ssh still has the pipe
-		err = nil
-	}
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("git %s: %w: %s", args[0], err, text.Redact(strings.TrimSpace(string(exit.Stderr))))
-	}
-	return strings.TrimSuffix(string(out), "\n"), err
+	out, err := git.Options{Dir: dir, Config: config, Env: r.env, Stdin: input}.Run(ctx, args...)
+	return strings.TrimSuffix(out, "\n"), err
 }
 
 // exitedWith reports whether err is from a command that returned the exit code.

@@ -1,0 +1,5 @@
+package main
+
+import "os/exec"
+
+var status = exec.Command("git", "status")
