@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -52,7 +53,7 @@ func (c *statusCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	}
 	v, err := cl.Cluster(ctx)
 	for i := 0; err == nil && len(leaderless(&v)) > 0 && i < electionReads; i++ {
-		if !sleep(ctx, electionPause) {
+		if !ctxtime.Sleep(ctx, electionPause) {
 			return ctx.Err()
 		}
 		if next, err := cl.Cluster(ctx); err == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -46,7 +47,7 @@ func (c *crewStatusCmd) watch(ctx context.Context, con console, v *crewView) err
 		} else {
 			err = v.printChanges(con, &shown, c.JSON)
 		}
-		if shown = *v; err != nil || !sleep(ctx, crewPollInterval) {
+		if shown = *v; err != nil || !ctxtime.Sleep(ctx, crewPollInterval) {
 			return err
 		}
 		tasks, err := board.Tasks(ctx, cl, c.Fleet, v.name)

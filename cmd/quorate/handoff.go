@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -46,7 +47,7 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 		return nil
 	}
 	t, err := cl.Task(ctx, task, 0)
-	for end := time.Now().Add(holderTimeout); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && sleep(ctx, holderTimeout/20); {
+	for end := time.Now().Add(holderTimeout); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && ctxtime.Sleep(ctx, holderTimeout/20); {
 		t, err = cl.Task(ctx, task, 0)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/shell"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api/cmdpattern"
 	"github.com/quorate/quorate/node/api/textfile"
@@ -87,11 +88,8 @@ func explanationRows(x hook.Explanation) (rows [][]string) {
 		rows = append(rows, []string{"human-only", x.HumanOnly, "refused for agents"})
 	}
 	for _, e := range x.Effects {
-		const maxPattern = 60
-		detail := "matches " + e.Pattern
-		if short := []rune(detail); len(short) > maxPattern {
-			detail = string(short[:maxPattern]) + "…"
-		}
+		const maxPattern = 61 // with the ellipsis
+		detail := display.Truncate("matches "+e.Pattern, maxPattern)
 		if slices.Contains(x.Unruled, e.Verb) {
 			detail += "; no bound rule names this verb"
 		}

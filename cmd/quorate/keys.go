@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/textfile"
@@ -59,7 +60,7 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
-	for x.Stage != api.KeyDone && sleep(ctx, rotationPoll) {
+	for x.Stage != api.KeyDone && ctxtime.Sleep(ctx, rotationPoll) {
 		if now, err := cl.KeyRotation(ctx); err == nil {
 			x = now
 		}

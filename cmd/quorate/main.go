@@ -17,7 +17,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -121,16 +120,6 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 	context.AfterFunc(ctx, stop) // a second signal kills the process
 	k.BindTo(ctx, (*context.Context)(nil))
 	return report(errw, printsJSON(k), k.Run(console{in, out, errw}))
-}
-
-// sleep waits between two polls. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // usageError is an error in the command line. It results in exit code 2.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
@@ -188,7 +189,7 @@ func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, 
 			return n, api.Errorf(504, 5, "still_under_way", api.RetryLater, "node %s is still %s after %v", c.ID, n.State, c.Wait).
 				WithHint("the change continues in the background; check it with `quorate node list`")
 		}
-		if !sleep(ctx, 500*time.Millisecond) {
+		if !ctxtime.Sleep(ctx, 500*time.Millisecond) {
 			return n, ctx.Err()
 		}
 		list, err := cl.Nodes(ctx)

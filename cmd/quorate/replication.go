@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -45,7 +46,7 @@ func (c *replicationCmd) Run(ctx context.Context, con console, cl *client.Client
 			return api.Errorf(504, 5, "still_under_way", api.RetryLater, "%d of %d shards are still moving after %v", r.MovingShards, len(v.Shards), c.Wait).
 				WithHint("the change continues in the background; check it with `quorate status`")
 		}
-		if !sleep(ctx, replicationPoll) {
+		if !ctxtime.Sleep(ctx, replicationPoll) {
 			return ctx.Err()
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -57,7 +58,7 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 	defer stop()
 	snapshots := make(chan *statusSnapshot)
 	running.Go(func() {
-		for sleep(ctx, c.Every) {
+		for ctxtime.Sleep(ctx, c.Every) {
 			next := pollStatus(ctx, cl)
 			select {
 			case <-ctx.Done():

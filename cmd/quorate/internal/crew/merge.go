@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -107,10 +108,7 @@ func (j *job) findApproval(ctx context.Context, id chan<- string, stop context.C
 			}
 			return
 		}
-		select { // the child may not exist yet
-		case <-ctx.Done():
-		case <-time.After(approvalCheck):
-		}
+		ctxtime.Sleep(ctx, approvalCheck) // the child may not exist yet
 	}
 }
 

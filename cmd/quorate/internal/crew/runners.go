@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -51,10 +52,8 @@ func (r *runner) joinRunners(ctx context.Context) error {
 			return fmt.Errorf("%s already merges this backlog into %s, and this run would merge it into %s; to share a backlog, give every run --remote and the same --into",
 				others[i].AgentID, others[i].Version, target)
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pollInterval) {
 			return ctx.Err()
-		case <-time.After(pollInterval):
 		}
 	}
 }

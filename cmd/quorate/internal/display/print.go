@@ -68,7 +68,11 @@ func EscapeLines(s string) string {
 
 // Short returns s as one escaped line of at most n characters.
 func Short(s string, n int) string {
-	s = EscapeLine(strings.Join(strings.Fields(s), " "))
+	return Truncate(EscapeLine(strings.Join(strings.Fields(s), " ")), n)
+}
+
+// Truncate returns at most n characters of s. A truncated result ends with an ellipsis.
+func Truncate(s string, n int) string {
 	if r := []rune(s); len(r) > n {
 		return string(r[:n-1]) + "…"
 	}

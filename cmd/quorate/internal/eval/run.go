@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 )
@@ -147,7 +148,7 @@ func Run(ctx context.Context, set *Set, cfg Config) (*Report, error) {
 	background.Go(func() {
 		select {
 		case <-ctx.Done():
-			if pause(cleanup, cleanupTime) {
+			if ctxtime.Sleep(cleanup, cleanupTime) {
 				endCleanup()
 			}
 		case <-cleanup.Done():
@@ -162,18 +163,6 @@ func Run(ctx context.Context, set *Set, cfg Config) (*Report, error) {
 	r := newReport(set, cfg.Subjects, outcomes, times.of(outcomes))
 	r.EvalSet, r.SessionID, r.Unreported = e.digest, e.session, int(e.unreported.Load())
 	return r, failure.error
-}
-
-// pause waits, and reports whether ctx is still alive.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }
 
 func (e *evaluation) warn(format string, args ...any) {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -42,7 +43,7 @@ func (m *mockCluster) Submit(_ context.Context, s api.TaskSpec) (api.SubmitVerdi
 }
 
 func (m *mockCluster) Wait(ctx context.Context, id string) (api.Task, error) {
-	if pause(ctx, queueTime+workTime) {
+	if ctxtime.Sleep(ctx, queueTime+workTime) {
 		m.mu.Lock()
 		t := m.tasks[id]
 		n, _ := strconv.Atoi(string(t.Input))

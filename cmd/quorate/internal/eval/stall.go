@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -56,7 +57,7 @@ func (s *stalls) track(spec *api.TaskSpec, id string) (finished func()) {
 
 // watch polls until ctx is done. It ends the evaluation when a capability exceeds the stall timeout.
 func (s *stalls) watch(ctx context.Context) {
-	for pause(ctx, stallPoll) {
+	for ctxtime.Sleep(ctx, stallPoll) {
 		for key, ids := range s.stalled() {
 			if err := s.explain(ctx, key, ids); err != nil {
 				s.stop(fatal{err})

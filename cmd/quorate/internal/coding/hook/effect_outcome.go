@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -209,10 +210,8 @@ func awaitTranscript(ctx context.Context, path, call string) coding.Outcome {
 		if err != nil || outcome != coding.Unreported {
 			return outcome
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, transcriptDelay/20) {
 			return outcome
-		case <-time.After(transcriptDelay / 20):
 		}
 	}
 }

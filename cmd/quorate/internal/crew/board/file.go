@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
@@ -273,9 +274,5 @@ func (e Entry) Prompt() string {
 }
 
 func shorten(line string) string {
-	r := []rune(strings.Join(strings.Fields(line), " "))
-	if len(r) > maxTitleRunes {
-		return string(r[:maxTitleRunes-1]) + "…"
-	}
-	return string(r)
+	return display.Truncate(strings.Join(strings.Fields(strings.ToValidUTF8(line, "\uFFFD")), " "), maxTitleRunes)
 }

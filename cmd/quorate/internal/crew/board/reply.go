@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
@@ -50,10 +51,8 @@ func Reply(ctx context.Context, c *client.Client, t api.Task, text, by string) (
 		case time.Since(began) > openTimeout:
 			return api.Step{}, fmt.Errorf("the runner has not opened the question of task %s yet; check that `quorate crew run` is running, and reply again", t.TaskID)
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, openPoll) {
 			return api.Step{}, ctx.Err()
-		case <-time.After(openPoll):
 		}
 		if t, err = c.Task(ctx, t.TaskID, 0); err != nil {
 			return api.Step{}, err

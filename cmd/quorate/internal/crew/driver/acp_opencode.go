@@ -15,6 +15,7 @@ import (
 	acp "github.com/coder/acp-go-sdk"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 )
 
 const (
@@ -93,10 +94,8 @@ func continueOnDeny(config string) (string, bool) {
 func (s *opencodeServer) watch(ctx context.Context, id acp.SessionId, cost *acpCost, stop context.CancelCauseFunc) {
 	client := &http.Client{Timeout: opencodeTimeout, Transport: &http.Transport{DisableKeepAlives: true}} // no proxy
 	for {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, opencodePoll) {
 			return
-		case <-time.After(opencodePoll):
 		}
 		var status map[acp.SessionId]opencodeStatus
 		s.get(ctx, client, "/session/status", &status)
