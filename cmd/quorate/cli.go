@@ -2,7 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -90,7 +93,14 @@ type apiFlags struct {
 	TLSKey  string                 `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) for --tls-cert." env:"QUORATE_TLS_KEY"`
 	actor   string                 // caller name for the audit log; if empty, the node records the remote address
 	onNewCA func(authority string) // called with the new CA fingerprint after a key rotation
+
+	defaulted bool // no flag, variable or login gave an address
 }
+
+const defaultAPI = "http://127.0.0.1:7700"
+
+// dialNode replaces the network in tests.
+var dialNode func(ctx context.Context, network, addr string) (net.Conn, error)
 
 func (f apiFlags) client() (*client.Client, error) { return f.clientWithRetry(f.Patience) }
 
@@ -109,8 +119,11 @@ func (f *callerFlags) ProvideClient() (*client.Client, error) {
 
 // clientWithRetry returns a client that retries for the given duration, or forever if it is 0.
 func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
-	c, err := logins.NewClient(client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience},
-		logins.TLS{CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, OnNewCA: f.onNewCA})
+	cfg := client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience, Dial: dialNode}
+	if f.defaulted && slices.Equal(f.API, []string{defaultAPI}) {
+		cfg.URLs = nil // the client has the same default, and then explains a refused connection
+	}
+	c, err := logins.NewClient(cfg, logins.TLS{CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, OnNewCA: f.onNewCA})
 	return c, asUsage(err)
 }
 
@@ -170,7 +183,7 @@ func (f *apiFlags) complete() error {
 		}
 	}
 	if len(f.API) == 0 {
-		f.API = []string{"http://127.0.0.1:7700"}
+		f.API, f.defaulted = []string{defaultAPI}, true
 	}
 	return nil
 }

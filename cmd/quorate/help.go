@@ -52,7 +52,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 
 // writeOverview writes the top-level help: one line per command, without subcommands.
 func writeOverview(b *strings.Builder, app *kong.Node) {
-	say(b, "Usage: quorate <command> [flags]\n%s\n", app.Help)
+	say(b, "Usage: quorate <command> [flags]\n%s Most commands need `quorate dev` first.\n", app.Help)
 	others := slices.DeleteFunc(slices.Clone(app.Children), func(c *kong.Node) bool { return c.Hidden })
 	for _, group := range commandGroups {
 		say(b, "%s\n", group.title)

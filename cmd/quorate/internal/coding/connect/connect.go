@@ -198,7 +198,7 @@ func (o *Options) cluster(ctx context.Context, home string) (cl *client.Client, 
 	}
 	cl.Close()
 	if missing != nil {
-		return nil, at, missing
+		return nil, at, fmt.Errorf("%v\n  %w", err, missing)
 	}
 	if err := o.Confirm("Start it?"); err != nil {
 		return nil, at, err
