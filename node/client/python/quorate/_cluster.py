@@ -26,6 +26,10 @@ SKIP_SECONDS = 10  # an unreachable node is tried last for this long
 LOG_SECONDS = 30  # between repeated warnings about one node
 MIN_BACKOFF, MAX_BACKOFF, MAX_RETRY_AFTER = 0.05, 1.0, 10.0
 SILENCE_SECONDS = 60  # in a download or an event stream, which has heartbeats
+NO_LOCAL_NODE = (
+    "no node is running at this default address; start a local cluster with `quorate dev`, "
+    "or select another cluster with QUORATE_API or `quorate login`"
+)
 
 T = TypeVar("T")
 
@@ -55,6 +59,7 @@ class Cluster:
         self._trust, self._patience, self._discover = trust, patience, discover
         self._configured = [Node(url, trust) for url in settings.urls]
         self._nodes = self._configured
+        self._default = self._nodes[0] if settings.default_address else None
         self._reached = False
         self.current = self._nodes[0]
         self.headers = {"Content-Type": "application/json", "X-Quorate-Nodes": "?"}
@@ -158,6 +163,8 @@ class Cluster:
         node.untrusted = isinstance(error.__cause__, ssl.SSLError) and not isinstance(error.__cause__, ssl.SSLEOFError)
         problem = {"code": "no_answer", "retry": "later" if isinstance(error, ConnectError) else "same_key"}
         problem["detail"] = f"{node.url}: {describe(error)}"
+        if node is self._default and isinstance(error.__cause__, ConnectionRefusedError):
+            problem["hint"] = NO_LOCAL_NODE
         if node.untrusted:
             problem["code"] = "untrusted_node"
             problem["hint"] = "run `quorate login`, or set QUORATE_TLS_CA to the cluster's CA fingerprint or to a PEM file"

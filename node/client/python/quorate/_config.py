@@ -25,6 +25,7 @@ class Settings:
     cert: str
     key: str
     ca_from_login: bool
+    default_address: bool  # no argument, variable or login gave one
 
 
 def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, login: str | None) -> Settings:
@@ -41,11 +42,12 @@ def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, 
     token = "".join((token or env.get("QUORATE_TOKEN") or saved.get("token") or "").split())
     if not token.isascii():
         raise ConfigError("the token contains characters that are not ASCII; copy it again")
-    addresses = addresses or saved.get("api") or [f"http://127.0.0.1:{DEFAULT_PORT}"]
+    given = addresses or saved.get("api")
+    addresses = given or [f"http://127.0.0.1:{DEFAULT_PORT}"]
     urls = [_base_url(a, "https" if ca or cert else "http") for a in addresses]
     if ca and (plain := next((u for u in urls if u.startswith("http:")), None)):
         raise ConfigError(f"{plain} does not use TLS, so the CA {ca} cannot be checked; use https://")
-    return Settings(urls, token, ca, cert, key, ca_from_login=not own_ca)
+    return Settings(urls, token, ca, cert, key, ca_from_login=not own_ca, default_address=not given)
 
 
 def _base_url(address: str, scheme: str) -> str:

@@ -19,7 +19,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import quorate
+from quorate._cluster import Cluster
+from quorate._config import resolve
 from quorate._events import EventParser
+from quorate._tls import Trust
 
 TIMEOUT = 240
 
@@ -429,6 +432,25 @@ class Declarations(Case):
             self.task(lambda t: None, zone="UTC")
         with self.assertRaisesRegex(ValueError, "'customer'"):
             self.task(lambda t: None, limit=quorate.Limit(key="customer", each=1)).submit({})
+
+
+class DefaultAddress(unittest.TestCase):
+    def hint(self, api: str | None) -> str:
+        """Returns the hint for a connection that a mock refuses."""
+        with (
+            tempfile.TemporaryDirectory() as home,
+            unittest.mock.patch.dict("os.environ", {"HOME": home, "APPDATA": home}, clear=True),
+            unittest.mock.patch("asyncio.open_connection", side_effect=ConnectionRefusedError),
+            self.assertLogs("quorate"),
+            self.assertRaises(quorate.UnavailableError) as raised,
+        ):
+            settings = resolve(api, None, None, None)
+            asyncio.run(Cluster(settings, Trust(settings), 0.001, discover=False).call("GET", "/v1/cluster"))
+        return raised.exception.hint
+
+    def test_refusal_is_explained_only_for_the_default(self) -> None:
+        self.assertIn("`quorate dev`", self.hint(None))
+        self.assertEqual(self.hint("node.invalid"), "")
 
 
 class Parser(unittest.TestCase):

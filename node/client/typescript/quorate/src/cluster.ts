@@ -78,6 +78,7 @@ export class Cluster {
   readonly submissions = new Batcher<{ task_id: string }>(this, { path: "/v1/tasks", body: (items) => `[${items}]`, field: "tasks" });
   private readonly trust: Trust;
   private readonly configured: Node[];
+  private readonly defaultNode: Node | undefined;
   private nodes: Node[];
   private reached = false;
   private learned = "";
@@ -86,6 +87,7 @@ export class Cluster {
     this.trust = new Trust(settings, logger);
     this.nodes = this.configured = settings.urls.map((url) => new Node(url, this.trust));
     this.current = this.nodes[0];
+    this.defaultNode = settings.defaultAddress ? this.current : undefined;
     if (settings.token) this.headers.Authorization = `Bearer ${settings.token}`;
   }
 
@@ -193,6 +195,10 @@ export class Cluster {
     node.skipUntil = performance.now() + skipMs;
     node.untrusted = error instanceof UntrustedError;
     const problem: Problem = { code: "no_answer", retry: error instanceof ConnectError ? "later" : "same_key", detail: `${node.url}: ${error.message}` };
+    if (node === this.defaultNode && error.message.includes("ECONNREFUSED")) {
+      problem.hint = "no node is running at this default address; start a local cluster with `quorate dev`, " +
+        "or select another cluster with QUORATE_API or `quorate login`";
+    }
     if (node.untrusted) {
       problem.code = "untrusted_node";
       problem.hint = "run `quorate login`, or set QUORATE_TLS_CA to the cluster's CA fingerprint or to a PEM file";

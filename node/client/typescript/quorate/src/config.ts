@@ -16,6 +16,8 @@ export interface Settings {
   cert: string;
   key: string;
   caFromLogin: boolean;
+  /** No option, variable or login gave an address. */
+  defaultAddress: boolean;
 }
 
 interface Login {
@@ -42,11 +44,12 @@ export function resolve(o: AppOptions): Settings {
   if (!cert !== !key) throw new ConfigError("QUORATE_TLS_CERT and QUORATE_TLS_KEY must be used together");
   const token = (o.token || env.QUORATE_TOKEN || saved.token || "").replace(/\s/g, "");
   if (/[^!-~]/.test(token)) throw new ConfigError("the token contains characters that are not ASCII; copy it again");
-  const given = addresses.length ? addresses : saved.api?.length ? saved.api : [`http://127.0.0.1:${defaultPort}`];
-  const urls = given.map((a) => baseURL(a, ca || cert ? "https" : "http"));
+  const given = addresses.length ? addresses : (saved.api ?? []);
+  const defaultAddress = given.length === 0;
+  const urls = (defaultAddress ? [`http://127.0.0.1:${defaultPort}`] : given).map((a) => baseURL(a, ca || cert ? "https" : "http"));
   const plain = urls.find((url) => url.startsWith("http:"));
   if (ca && plain) throw new ConfigError(`${plain} does not use TLS, so the CA ${ca} cannot be checked; use https://`);
-  return { urls, token, ca, cert, key, caFromLogin: !ownCA };
+  return { urls, token, ca, cert, key, caFromLogin: !ownCA, defaultAddress };
 }
 
 function baseURL(address: string, scheme: string): string {
