@@ -68,7 +68,7 @@ func TestMovedHosts(t *testing.T) {
 		}
 		for _, other := range c.nodes {
 			c.eventually("the new address", func() error {
-				if all := other.core.Load().agents.APIAddrs(); !slices.Contains(all, n.advertised.Load().api) {
+				if all := other.core.Load().APIAddrs(); !slices.Contains(all, n.advertised.Load().api) {
 					return fmt.Errorf("%s advertises %q", other.NodeID(), all)
 				}
 				if seen := other.members(); len(seen) != 3 || !strings.HasPrefix(seen[i].Addr, to) || !strings.HasPrefix(seen[i].Meta.PeerAddr, to) {
@@ -107,7 +107,7 @@ func TestFollowsHostAddressChange(t *testing.T) {
 	n.advertised.Store(&old)
 	n.wg.Go(func() { n.followHost(nil, old) })
 	c.eventually("its address", func() error {
-		if agents := n.core.Load().agents.APIAddrs(); n.advertised.Load().api != right || !slices.Contains(agents, right) {
+		if agents := n.core.Load().APIAddrs(); n.advertised.Load().api != right || !slices.Contains(agents, right) {
 			return fmt.Errorf("peers get %+v and agents get %q, want %s", *n.advertised.Load(), agents, right)
 		}
 		return nil

@@ -28,7 +28,7 @@ func TestCountsSurviveRestarts(t *testing.T) {
 		t.Helper()
 		for _, n := range c.nodes {
 			c.eventually(when+": counted", func() error {
-				t, _ := n.core.Load().agents.Tracker.Of("a")
+				t, _ := n.core.Load().directory.Tracker.Of("a")
 				if t.Completed != completed || t.Failed != failed || t.Lost != 0 {
 					return fmt.Errorf("%s: %+v", n.NodeID(), t)
 				}

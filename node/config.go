@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
@@ -19,7 +20,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
-	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/testhook"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -357,7 +358,7 @@ func (c Config) validate() error {
 		bad("single sign-on (OIDC): %w", err)
 	}
 	for _, p := range c.AutoApprove {
-		if err := rules.CheckAutoApprove(p); err != nil {
+		if err := eligibility.CheckAutoApprove(p); err != nil {
 			bad("auto-approve: %w", err)
 		}
 	}

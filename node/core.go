@@ -28,8 +28,8 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/remote"
 	"github.com/quorate/quorate/node/internal/egress/telemetry"
 	"github.com/quorate/quorate/node/internal/egress/webhook"
-	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/reporting"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -40,6 +40,7 @@ import (
 	"github.com/quorate/quorate/node/internal/server/a2a"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/quota"
@@ -66,11 +67,13 @@ type core struct {
 	rules   *rules.Rules
 	quality *quality.Quality
 
-	blueprints *blueprint.Blueprints
-	resources  *resource.Store
-	fleets     *fleet.Service
-	meter      *meter.Meter
-	trust      *trust.Service
+	directory   *directory.Directory
+	eligibility *eligibility.Service
+	blueprints  *blueprint.Blueprints
+	resources   *resource.Store
+	fleets      *fleet.Service
+	meter       *meter.Meter
+	trust       *trust.Service
 
 	audit        *audit.Audit
 	tokenService *authn.Service
@@ -128,72 +131,101 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	return n, nil
 }
 
-// createServices creates and registers the services. Remote agents use the argument self to lease tasks.
-func (n *core) createServices(cfg Config, self remote.Cluster) error {
-	rank := cfg.ranking()
-	rank.NowMillis, rank.OnBacklog = n.LedgerMillis, func() {
-		route.Wake(n.Backlog)
-	}
-	n.Sched = sched.New(rank)
-	n.resources = resource.NewStore(n.Router, cfg.ring)
-	n.fleets = fleet.New(n.Router, n.resources)
-	n.trust = trust.New(n.Router)
-	n.rules = rules.New(n.Router, n.fleets, cfg.Policy, cfg.AutoApprove)
-	n.quality = quality.New(n.Router)
-	n.tasks = tasks.New(n.Router, n.rules, n.quality)
-	n.steps = steps.New(n.Router, n.tasks, n.quality)
-	n.streams, n.files = streams.New(n.Router, n.tasks), taskfile.New(n.Router, n.tasks)
-	n.meter = meter.New(n.Router, n.fleets)
-	n.tasks.Quotas = quota.New(n.Router, n.fleets, n.meter)
-	n.fleets.HasTasks = n.tasks.HasTasks
-	tenants := &ops.Tenants{Home: n.fleets.Home, FleetOfTask: n.tasks.FleetOf}
-	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, tenants, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
-	n.steps.DropLease = n.agents.Holds.Drop
-	n.quality.Checkers = n.trust.Checkers
-	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint, n.tasks.Task)
-	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
-	n.tokenService = authn.New(n.Router, n.fleets)
-	n.tokenService.Denials = n.meter
-	n.tokenService.FirstToken, _ = authn.ReadToken(cfg.FirstToken) // validated; empty if there is none
-	n.keys = keyring.New(n.Router, cfg.ring)
-	n.secrets = credential.New(n.Router, n.fleets, cfg.ring)
-	n.secrets.FleetOfTask = n.tasks.FleetOf
-	n.proxy = proxy.New(n.Router, n.fleets, n.secrets, n.agents, n.tasks, cfg.proxy)
-	n.ids = identity.New(n.Router, n.fleets)
-	n.agents.ClaimID = n.ids.Claim
-	n.certificates = certification.New(n.Router, n.agents, n.ids, n.tasks, n.trust, n.resources)
-	n.agents.KeyVersion = n.certificates.KeyVersion
-	n.registry = registry.New(n.Router, n.agents, n.ids, n.tasks)
-	n.reserve = reserve.New(n.Router, n.fleets, n.agents.Trusted)
-	n.leaders = election.New(n.Router, n.fleets, n.agents.Trusted)
-	n.messages = message.New(n.Router, n.fleets, n.tasks.Task)
-	n.handoffs.ListMessages, n.handoffs.TransferReservations = n.messages.Waiting, n.reserve.Follow
-	n.pitfalls = pitfall.New(n.Router, n.fleets)
-	n.agents.AttachPitfalls = n.pitfalls.Warn
-	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
-	var err error
-	if n.audit, err = audit.New(n.Router); err != nil {
+// createServices creates the services, each after those that it depends on. A constructor may subscribe to
+// another service's events, but sets none of its fields. Remote agents use the argument self to lease tasks.
+func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
+	r, rank := n.Router, cfg.ranking()
+	weights := lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust}
+	if n.audit, err = audit.New(r); err != nil {
 		return err
 	}
-	n.tasks.Submission = n.audit.Submission
-	n.webhooks = webhook.New(n.Router, n.fleets, n.audit, n.tasks, cfg.ring)
-	n.webhooks.RenderPush = a2a.Notification
-	n.secrets.AllowsPrivate = n.webhooks.AllowsPrivate
-	n.remote = remote.New(n.Router, n.fleets, n.webhooks, self)
-	n.members = members.New(n.Router, n.audit, n.agents)
-	n.health = health.New(n.Router, n.fleets, n.audit, n.tasks, n.agents, n.handoffs, n.members)
-	n.limits = limit.New(n.Router, n.resources, n.fleets)
-	n.health.Certificate, n.health.Steps, n.health.WhyLimited = cfg.certificate, n.steps, n.limits.Why
+	if c, _ := cfg.spans(); c != nil { // validated
+		n.spans = telemetry.New(r, n.audit, c)
+	}
+	n.keys = keyring.New(r, cfg.ring)
+	n.resources = resource.NewStore(r, cfg.ring)
+	n.fleets = fleet.New(r, n.resources)
+	n.meter = meter.New(r, n.fleets)
+	firstToken, _ := authn.ReadToken(cfg.FirstToken) // validated; empty if there is none
+	n.tokenService = authn.New(r, n.fleets, n.meter, firstToken)
+
+	n.trust = trust.New(r)
+	n.ids = identity.New(r, n.fleets)
+	n.directory = directory.New(r, n.resources, n.fleets, n.trust, n.ids.Claim, weights)
+	n.eligibility = eligibility.New(r, n.fleets, n.trust, n.directory.Agent, cfg.AutoApprove)
+	n.rules = rules.New(r, n.fleets, n.eligibility, cfg.Policy)
+	n.quality = quality.New(r, n.fleets, n.trust.Checkers)
+	n.tasks = tasks.New(r, n.rules, n.eligibility, n.quality, quota.New(r, n.fleets, n.meter), n.audit, n.directory.Tracker)
+
+	n.pitfalls = pitfall.New(r, n.fleets)
+	n.messages = message.New(r, n.fleets, n.tasks.Task)
+	n.reserve = reserve.New(r, n.fleets, n.directory.Trusted)
+	n.leaders = election.New(r, n.fleets, n.directory.Trusted)
+
+	n.agents = agents.New(r, n.directory, n.eligibility, n.rules, n.tasks, n.trust, n.pitfalls.Warn, weights)
+	n.handoffs = handoff.New(r, n.fleets, n.directory, n.eligibility, n.tasks, n.agents, n.messages, n.reserve)
+	n.steps = steps.New(r, n.tasks, n.quality, n.directory.Tracker, n.agents.Holds)
+	n.streams = streams.New(r, n.tasks)
+	n.files = taskfile.New(r, n.tasks, n.directory.Tracker)
+	n.limits = limit.New(r, n.resources, n.fleets)
+
+	n.blueprints = blueprint.New(r, n.directory.ByBlueprint, n.tasks.Task)
+	n.certificates = certification.New(r, n.fleets, n.ids, n.tasks, n.trust)
+	n.registry = registry.New(r, n.directory, n.trust, n.ids, n.tasks)
+
+	n.webhooks = webhook.New(r, n.fleets, n.audit, n.tasks, cfg.ring, a2a.Notification)
+	n.remote = remote.New(r, n.fleets, n.webhooks, self)
+	n.secrets = credential.New(r, n.fleets, cfg.ring, n.webhooks.AllowsPrivate, n.tasks.FleetOf)
+	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.spans, cfg.proxy)
+
+	n.members = members.New(r, n.audit, n.agents.Depths)
+	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.eligibility, n.agents, n.handoffs, n.members, cfg.certificate)
 	describer, _ := self.(backups.Node) // nil in a sandbox
-	n.backups = backups.New(n.Router, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
-	listServices(n, cfg, tenants)
+	n.backups = backups.New(r, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
+	listServices(n, cfg)
+	closeCycles(n, rank)
 	return nil
+}
+
+// closeCycles sets the dependencies that no constructor can take, because the provider depends on the consumer.
+// Nothing calls them before the store opens.
+func closeCycles(n *core, rank sched.Config) {
+	// The router queues tasks, checks commands and reports to the services above it.
+	rank.NowMillis = n.LedgerMillis
+	rank.OnBacklog = func() { route.Wake(n.Backlog) }
+	n.Sched = sched.New(rank)
+	n.Policy = n.tasks.LeaderPolicy()
+	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
+
+	// Changing or reading a fleet's record involves services that read such records.
+	n.fleets.CheckRules, n.fleets.UsageOf = n.rules.CheckFleet, n.tasks.Quotas.UsageOf
+	n.fleets.HasTasks, n.fleets.SharedTokens = n.tasks.HasTasks, n.tokenService.SharedTokens
+
+	// Explanations include gates, and operations on tasks reach their leases and streams.
+	n.rules.GateControls = n.tasks.GateControls
+	n.tasks.RenewActionLease = n.agents.Renew
+	n.tasks.AppendStream, n.tasks.ForgetStreams = n.streams.Append, n.streams.Forget
+
+	// A waiting lease call reacts to new evidence and accepts handoffs.
+	n.trust.Changed = n.agents.EvidenceChanged
+	n.agents.LoadOffers, n.agents.AcceptOffer = n.handoffs.LoadOffers, n.handoffs.AcceptFor
+
+	// Credentials show the proxy's holds, and remote agents run as destinations.
+	n.secrets.Holds, n.secrets.EndHolds = n.proxy.Holds, n.proxy.EndHolds
+	n.webhooks.RunOnControlLeader(remote.Class, n.remote.Supervise)
+
+	for _, s := range n.services {
+		if s, ok := s.(health.Checker); ok {
+			n.health.Checkers = append(n.health.Checkers, s)
+		}
+	}
 }
 
 // listServices lists every service, in start order. The node starts those that implement runner, adds those that
 // implement health.Checker to its health report, and searches the list for operation handlers.
-func listServices(n *core, cfg Config, tenants *ops.Tenants) {
-	n.services = []any{n.agents, n.trust, n.resources, n.fleets, tenants, n.tasks, n.steps, n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
+func listServices(n *core, cfg Config) {
+	n.services = []any{n.agents, n.directory, n.eligibility, n.trust, n.resources, n.fleets, n.agents.Tenants, n.tasks, n.steps,
+		n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, n.streams, n.files, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
@@ -201,14 +233,8 @@ func listServices(n *core, cfg Config, tenants *ops.Tenants) {
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, buildChecks(n)...)
-	if c, _ := cfg.spans(); c != nil { // validated
-		n.spans = telemetry.New(n.Router, n.audit, c)
-		n.proxy.Spans, n.services = n.spans, append(n.services, n.spans)
-	}
-	for _, s := range n.services {
-		if s, ok := s.(health.Checker); ok {
-			n.health.Checkers = append(n.health.Checkers, s)
-		}
+	if n.spans != nil {
+		n.services = append(n.services, n.spans)
 	}
 }
 
@@ -280,7 +306,7 @@ func (n *core) taskEvents(shard uint32, events []ledger.Event) {
 // of earlier terms.
 func (n *core) onLead(shard uint32, term uint64) {
 	if shard == spec.ControlShard {
-		n.agents.ControlLed()
+		n.directory.ControlLed()
 		n.tasks.Quotas.Led(term)
 		n.Background(n.members.Announce)
 	} else {

@@ -5,29 +5,28 @@
 //
 // # Packages
 //
-// The services live under node/internal. This package wires them together
-// (core.go) and provides Config, Open, Restore and the methods of Node.
+// The services live under node/internal, where a folder imports only the rows below it. This
+// package wires them together (core.go) and provides Config, Open, Restore and the methods of Node.
 //
-//	cluster/   peer transport, routing, bootstrap, membership, health, stored configuration, apply
-//	work/      tasks, leases, agents, handoffs
-//	audit/     audit records and Merkle proofs
-//	auth/      tokens, CA, key rotation
-//	policy/    rule packs, quality gates, compliance reports
-//	registry/  agent identities, trust, certification, blueprints
-//	collab/    reservations, messages, pitfalls, fleet leader election
-//	egress/    credential proxy, webhooks, remote agents, telemetry, the outbound address filter
-//	server/    HTTP, streams, MCP, A2A, the console, /wwa
-//	ops        operation declarations and access rules
-//	problem    the error catalogue
-//	spec       validation and rendering of tasks
-//	nodetest   whole clusters in virtual time, for tests
+//	server/                  HTTP, streams, MCP, A2A, the console, /wwa
+//	admin/ egress/ registry/ health, members, backups; proxy, webhooks; identities, certification
+//	work/                    tasks, the agent directory, dispatch (agents), steps, handoffs, schedules
+//	policy/                  rules, eligibility, quality gates, trust, blueprints, compliance
+//	audit/ auth/ collab/     audit log; tokens; reservations, messages, pitfalls, elections
+//	cluster/                 peer transport, routing, bootstrap, lease tables, fleets, keys
+//	ops spec                 operation declarations and access rules; validation of tasks
+//	problem                  the error catalogue
+//	merkle                   Merkle trees and proofs
+//
+// Package nodetest runs whole clusters in virtual time, for tests.
 //
 // # Life of a task
 //
-//  1. tasks.Submit validates the task and assigns an ID that encodes its shard.
+//  1. tasks.Submit validates the task, applies the rules and assigns an ID that encodes its shard.
 //  2. route.Do, the entry point for all writes, sends the command to the shard's
 //     leader. The leader proposes it, and ledger.Tasks.Apply runs on every replica.
-//  3. The leader's lease table (lease.Table) passes the ready task to the scheduler.
+//  3. The leader's lease table (lease.Table) passes the ready task to the scheduler, in
+//     a class that only eligible agents match (eligibility.ClassFor).
 //  4. The scheduler picks the best-ranked agent waiting on this node, or a much
 //     better one on another node. If no local agent is waiting, it queues the task,
 //     and agents on other nodes fetch it when they have capacity.
@@ -42,8 +41,8 @@
 //	replicated ledger  tasks, keys, attempts, ended epochs, agents, nodes, audit
 //	                   records, handoff offers and the leases of offered tasks
 //	leader's memory    open leases with their expiry, start and progress (lease.Table)
-//	node's memory      its agents' connections and leases (lease.Holdings), and the
-//	                   peers' queue depths and idle agents (agents)
+//	node's memory      its agents' connections, leases (lease.Holdings) and last contact
+//	                   (directory), and the peers' queue depths and idle agents (agents)
 //
 // A lease table is lost when its leader fails. The new leader restores the leases that
 // were pinned in the log, and asks every reachable node for younger ones. It reassigns

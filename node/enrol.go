@@ -42,7 +42,7 @@ func (n *Node) InviteNode(ctx context.Context, nodeID, by string) (api.Invitatio
 		if err != nil {
 			return api.Invitation{}, err
 		}
-		b, err := json.Marshal(invitation{Authority: n.cfg.ring.Authority(), API: c.agents.APIAddrs(), Token: token})
+		b, err := json.Marshal(invitation{Authority: n.cfg.ring.Authority(), API: c.APIAddrs(), Token: token})
 		return api.Invitation{NodeID: nodeID, Token: invitePrefix + base64.RawURLEncoding.EncodeToString(b), ExpiresAt: end}, err
 	})
 }

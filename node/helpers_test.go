@@ -66,7 +66,7 @@ func (c *testCluster) awaitAPIAddrs() {
 	c.t.Helper()
 	c.eventually("all addresses known", func() error {
 		for _, n := range c.nodes {
-			if addrs := n.core.Load().agents.APIAddrs(); len(addrs) != len(c.nodes) {
+			if addrs := n.core.Load().APIAddrs(); len(addrs) != len(c.nodes) {
 				return fmt.Errorf("%s knows %v", n.NodeID(), addrs)
 			}
 		}

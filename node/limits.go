@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/node/policy"
 )
@@ -59,8 +60,8 @@ const MinTaskRetention = tasks.MinTaskRetention
 
 // Limits on agents' requests.
 const (
-	MaxCapabilities  = agents.MaxCapabilities // per manifest
-	MaxManifestBytes = agents.MaxManifestBytes
+	MaxCapabilities  = directory.MaxCapabilities // per manifest
+	MaxManifestBytes = directory.MaxManifestBytes
 	MaxSettle        = agents.MaxSettle // settlements per call
 	MaxProgressBytes = agents.MaxProgressBytes
 	MaxErrorBytes    = agents.MaxErrorBytes

@@ -38,7 +38,7 @@ func (n *Node) Settle(ctx context.Context, agentID string, list []api.Settlement
 
 // Register creates or updates an agent from its manifest.
 func (n *Node) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
-	return on(n, func(c *core) (api.Agent, error) { return c.agents.Register(ctx, m) })
+	return on(n, func(c *core) (api.Agent, error) { return c.directory.Register(ctx, m) })
 }
 
 // AddRemoteAgent registers a remote A2A agent, which then receives tasks like any other agent.
@@ -48,17 +48,17 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 
 // Heartbeat records that an agent is alive, with its reported status.
 func (n *Node) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
-	return on(n, func(c *core) (api.HeartbeatAck, error) { return c.agents.Heartbeat(ctx, id, h) })
+	return on(n, func(c *core) (api.HeartbeatAck, error) { return c.directory.Heartbeat(ctx, id, h) })
 }
 
 // Agent returns one agent.
 func (n *Node) Agent(ctx context.Context, id string) (api.Agent, error) {
-	return on(n, func(c *core) (api.Agent, error) { return c.agents.Agent(ctx, id) })
+	return on(n, func(c *core) (api.Agent, error) { return c.directory.Agent(ctx, id) })
 }
 
 // Agents lists agents.
 func (n *Node) Agents(ctx context.Context, f api.AgentFilter) (api.AgentPage, error) {
-	return on(n, func(c *core) (api.AgentPage, error) { return c.agents.Agents(ctx, f) })
+	return on(n, func(c *core) (api.AgentPage, error) { return c.directory.Agents(ctx, f) })
 }
 
 // Deregister removes an agent.
@@ -67,7 +67,7 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	superseded, err := c.agents.Deregister(ctx, id, c.remote.Remove)
+	superseded, err := c.directory.Deregister(ctx, id, c.remote.Remove)
 	if superseded || err != nil && problem.From(err).Status != http.StatusNotFound { // on a retry, the agent may be gone while its reservations remain
 		return err
 	}
@@ -85,7 +85,7 @@ func (n *Node) Session(ctx context.Context, agentID string, held []api.Held, sen
 // Overview returns the fleets and their agents' capabilities. A caller that is limited to one fleet
 // sees only that fleet.
 func (n *Node) Overview(ctx context.Context) (api.Overview, error) {
-	return on(n, func(c *core) (api.Overview, error) { return c.agents.Overview(api.CallerOf(ctx)), nil })
+	return on(n, func(c *core) (api.Overview, error) { return c.directory.Overview(api.CallerOf(ctx)), nil })
 }
 
 // Trust returns an agent's trust metrics.
@@ -95,7 +95,7 @@ func (n *Node) Trust(ctx context.Context, id string) (api.Trust, error) {
 
 // TrustHistory returns an agent's daily trust scores.
 func (n *Node) TrustHistory(ctx context.Context, id string) (api.TrustHistory, error) {
-	return on(n, func(c *core) (api.TrustHistory, error) { return c.agents.History(ctx, id) })
+	return on(n, func(c *core) (api.TrustHistory, error) { return c.directory.History(ctx, id) })
 }
 
 // RateAgent records one agent's rating of another.
@@ -110,7 +110,7 @@ func (n *Node) ClaimTrust(ctx context.Context, in api.TrustClaims) (api.Trust, e
 
 // Trusts lists agents' trust metrics, ordered by agent ID.
 func (n *Node) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, error) {
-	return on(n, func(c *core) (api.TrustPage, error) { return c.agents.Trusts(ctx, f) })
+	return on(n, func(c *core) (api.TrustPage, error) { return c.directory.Trusts(ctx, f) })
 }
 
 // OpenWork opens an agent's work session.
@@ -132,18 +132,18 @@ func (n *Node) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, er
 // Autonomy returns a fleet's autonomy policy: the trust tier that agents need for tasks without
 // human approval.
 func (n *Node) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
-	return on(n, func(c *core) (api.Autonomy, error) { return c.agents.Autonomy(ctx, fleet) })
+	return on(n, func(c *core) (api.Autonomy, error) { return c.eligibility.Autonomy(ctx, fleet) })
 }
 
 // SetAutonomy sets a fleet's autonomy policy. Fleet "*" sets the default.
 func (n *Node) SetAutonomy(ctx context.Context, a api.Autonomy) (api.Autonomy, error) {
-	return on(n, func(c *core) (api.Autonomy, error) { return c.agents.SetAutonomy(ctx, a, false) })
+	return on(n, func(c *core) (api.Autonomy, error) { return c.eligibility.SetAutonomy(ctx, a, false) })
 }
 
 // RemoveAutonomy deletes a fleet's autonomy policy, so that the default applies.
 func (n *Node) RemoveAutonomy(ctx context.Context, fleet, by string) error {
 	_, err := on(n, func(c *core) (api.Autonomy, error) {
-		return c.agents.SetAutonomy(ctx, api.Autonomy{FleetID: fleet, By: by}, true)
+		return c.eligibility.SetAutonomy(ctx, api.Autonomy{FleetID: fleet, By: by}, true)
 	})
 	return err
 }

@@ -76,7 +76,7 @@ func (n *Node) withNodeList(next http.Handler) http.Handler {
 			r.Header.Set(api.NodesHeader, api.NoNodes)
 		}
 		if asked := r.Header.Get(api.NodesHeader); asked != "" && asked != api.NoNodes && n.isMember() {
-			w.Header().Set(api.NodesHeader, strings.Join(n.core.Load().agents.APIAddrs(), ","))
+			w.Header().Set(api.NodesHeader, strings.Join(n.core.Load().APIAddrs(), ","))
 		}
 		next.ServeHTTP(w, r)
 	})

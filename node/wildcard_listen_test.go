@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // Three nodes that listen on wildcard addresses, as in containers, form a cluster, advertise
@@ -47,7 +46,7 @@ func TestWildcardListeners(t *testing.T) {
 		for _, n := range c.nodes {
 			c.eventually("ready", n.Ready)
 			c.eventually("addresses", func() error {
-				addrs := n.core.Load().agents.APIAddrs()
+				addrs := n.core.Load().APIAddrs()
 				if all := strings.Join(addrs, ","); len(addrs) != 3 || strings.Contains(all, "0.0.0.0") || strings.Contains(all, "[::]") || strings.Count(all, "127.0.0.") != 3 {
 					return fmt.Errorf("%s advertises %q", n.NodeID(), addrs)
 				}
@@ -64,7 +63,7 @@ func TestWildcardListeners(t *testing.T) {
 // Older releases stored wildcard API addresses. Agents get the host of the node's other addresses
 // instead, or no address.
 func TestStoredWildcardAddresses(t *testing.T) {
-	c := &agents.Agents{Router: &route.Router{Control: &route.ControlMachine{}}}
+	c := &route.Router{Control: &route.ControlMachine{}}
 	c.Control.Mu.Control = ledger.NewControl(nil, func([]byte) {})
 	for i, x := range []ledger.NodeUp{{PeerAddr: "10.0.0.1:7701", APIAddr: "[::]:7700"}, {PeerAddr: "[::]:7701", APIAddr: "[::]:7700", GossipAddr: "10.0.0.2:7702"}, {APIAddr: "[::]:7700"}, {APIAddr: "10.0.0.4:7700"}} {
 		x.RaftID, x.NodeID = uint64(i+1), fmt.Sprint("n", i+1)

@@ -22,7 +22,7 @@ func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 		return api.Trust{}, problem.BadRating.Errorf("rating %g must be between 1 and 5", in.Rating)
 	}
 	for _, id := range []string{in.From, in.To} {
-		if _, err := n.agents.Agent(ctx, id); err != nil {
+		if _, err := n.directory.Agent(ctx, id); err != nil {
 			return api.Trust{}, err
 		}
 	}
@@ -65,14 +65,14 @@ func (n *Registry) proposeRating(ctx context.Context, c *ledger.AgentOpinion) (a
 
 // Trust returns an agent's measured performance, ratings and claims.
 func (n *Registry) Trust(ctx context.Context, id string) (api.Trust, error) {
-	a, err := n.agents.Agent(ctx, id)
+	a, err := n.directory.Agent(ctx, id)
 	if err != nil {
 		return api.Trust{}, err
 	}
 	if err := n.AwaitControl(ctx); err != nil {
 		return api.Trust{}, err
 	}
-	return n.agents.Judge([]api.Agent{a})[0], nil
+	return n.scores.Judge([]api.Agent{a})[0], nil
 }
 
 // sharedTasks is the number of an agent's newest tasks that are searched for shared work.

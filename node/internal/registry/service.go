@@ -12,24 +12,26 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/registry/identity"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Registry presents agents together with their identities.
 type Registry struct {
 	*route.Router
-	agents *agents.Agents
-	ids    *identity.Identities
-	tasks  *tasks.Tasks
+	directory *directory.Directory
+	scores    *trust.Service
+	ids       *identity.Identities
+	tasks     *tasks.Tasks
 }
 
 // New returns a Registry.
-func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.Tasks) *Registry {
-	return &Registry{r, a, ids, t}
+func New(r *route.Router, d *directory.Directory, scores *trust.Service, ids *identity.Identities, t *tasks.Tasks) *Registry {
+	return &Registry{r, d, scores, ids, t}
 }
 
 // capabilitiesOf parses action:target strings. It keeps the details of capabilities that are already in the
@@ -57,14 +59,14 @@ func (n *Registry) Enter(ctx context.Context, in api.NewEntry) (api.Entry, error
 	if err != nil {
 		return api.Entry{}, err
 	}
-	if err := agents.Check(&m); err != nil { // validate first, because a registered key is permanent
+	if err := directory.Check(&m); err != nil { // validate first, because a registered key is permanent
 		return api.Entry{}, err
 	}
 	id, err := n.ids.Register(ctx, api.NewIdentity{AgentID: in.AgentID, PublicKey: in.PublicKey, Owner: in.Owner})
 	if err != nil {
 		return api.Entry{}, err
 	}
-	if _, err := n.agents.Register(ctx, m); err != nil {
+	if _, err := n.directory.Register(ctx, m); err != nil {
 		return api.Entry{}, err
 	}
 	return n.changed(ctx, id.AgentID, signed, in.Signature)
@@ -73,7 +75,7 @@ func (n *Registry) Enter(ctx context.Context, in api.NewEntry) (api.Entry, error
 // manifest returns the agent's manifest with its capabilities replaced, or a new manifest for an
 // unknown agent.
 func (n *Registry) manifest(ctx context.Context, id string, capabilities []string) (api.Manifest, error) {
-	a, err := n.agents.Agent(ctx, id)
+	a, err := n.directory.Agent(ctx, id)
 	if err != nil && problem.From(err).Code != problem.NoAgent(id).Code {
 		return a.Manifest, err
 	}
@@ -106,7 +108,7 @@ func (n *Registry) Declare(ctx context.Context, id string, in api.CapabilityChan
 	if err != nil {
 		return api.Entry{}, err
 	}
-	if _, err := n.agents.Register(ctx, m); err != nil {
+	if _, err := n.directory.Register(ctx, m); err != nil {
 		return api.Entry{}, err
 	}
 	return n.changed(ctx, id, map[string]any{"capabilities": in.Capabilities}, in.Signature)
@@ -219,7 +221,7 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 	caller := api.CallerOf(ctx)
 	n.Control.View(func(c *ledger.Control) {
 		each(c.Agents(), c.Identities(), string(cur.After), func(a *ledger.Agent, x *ledger.Identity) bool {
-			if f.Capability != "" && !agents.CanDo(a.Capabilities, action, target) || !n.ids.Visible(c, &caller, cmp.Or(a.ID, x.Agent)) {
+			if f.Capability != "" && !directory.CanDo(a.Capabilities, action, target) || !n.ids.Visible(c, &caller, cmp.Or(a.ID, x.Agent)) {
 				return true
 			}
 			e := n.entry(c, a, x, false)

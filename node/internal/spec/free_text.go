@@ -1,6 +1,9 @@
 package spec
 
-import "strings"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 // SanitizeText replaces invalid UTF-8 in free text such as a reason or an error message. Such text is
 // never rejected: a failure must be recorded whatever its encoding.
@@ -21,4 +24,16 @@ func Abbreviate(s string, limit int) string {
 		return s
 	}
 	return Truncate(s, limit) + "…"
+}
+
+// Tail returns at most the last limit bytes of s, without splitting a character.
+func Tail(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	s = s[len(s)-limit:]
+	for len(s) > 0 && !utf8.RuneStart(s[0]) {
+		s = s[1:]
+	}
+	return s
 }

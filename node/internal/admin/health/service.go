@@ -4,36 +4,38 @@ import (
 	"context"
 	"sync"
 
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Health reports the state of this node, the cluster and individual tasks.
 type Health struct {
-	Steps *steps.Service // set before the node starts
 	*route.Router
-	audit    *audit.Audit
-	tasks    *tasks.Tasks
-	agents   *agents.Agents
-	members  *members.Members
-	handoffs *handoff.Handoffs
-	named    capabilityLabels // capability labels in metrics
-	ledger   ledgerCheckCache
-	fleets   *fleet.Service
-	censuses sync.Map // shard → *census
+	audit       *audit.Audit
+	tasks       *tasks.Tasks
+	steps       *steps.Service
+	limits      *limit.Service
+	eligibility *eligibility.Service
+	agents      *agents.Agents
+	members     *members.Members
+	handoffs    *handoff.Handoffs
+	named       capabilityLabels // capability labels in metrics
+	ledger      ledgerCheckCache
+	fleets      *fleet.Service
+	censuses    sync.Map // shard → *census
 
-	// These fields are set before the node starts.
-	Checkers    []Checker
-	Certificate *pki.Server // nil unless the API has certificate files
-	WhyLimited  func(context.Context, *api.Task) (summary string, details []string)
+	certificate *pki.Server // nil unless the API has certificate files
+
+	Checkers []Checker // set by the node, because some of them depend on this service
 }
 
 // Checker is a service that adds its own checks to the health report.
@@ -42,13 +44,14 @@ type Checker interface {
 }
 
 // New returns a Health that reads from the given services.
-func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
-	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
+func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service,
+	e *eligibility.Service, a *agents.Agents, h *handoff.Handoffs, m *members.Members, certificate *pki.Server) *Health {
+	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, eligibility: e, agents: a, handoffs: h, members: m, certificate: certificate}
 	n.registerRPCs()
 	return n
 }
 
 // RegisterMetrics registers the metrics collector. Call it after the store is open.
 func (n *Health) RegisterMetrics() {
-	n.Counters.Registry.MustRegister(gauges{n}, CertificateGauge(n.Certificate))
+	n.Counters.Registry.MustRegister(gauges{n}, CertificateGauge(n.certificate))
 }

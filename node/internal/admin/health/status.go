@@ -16,9 +16,11 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // ShardName formats a shard number for responses and metric labels.
@@ -71,7 +73,7 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 // nodeStats returns the part of this node's stats that is not about tasks or agents.
 func (n *Health) nodeStats() stats {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
-	s.CertificateExpiresAt = n.Certificate.Expiry()
+	s.CertificateExpiresAt = n.certificate.Expiry()
 	for _, st := range n.Store.Status() {
 		if st.Leader == n.ID.RaftID {
 			s.Led = append(s.Led, n.ShardStatus(st.Shard))
@@ -107,7 +109,7 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	}
 	s.setTasks(&states, counts)
 	for _, d := range n.Sched.Depths() {
-		capability := agents.CapabilityOf(d.Capability)
+		capability := eligibility.CapabilityOf(d.Capability)
 		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
 			q.Oldest = d.OldestMillis
 			s.Queue[capability] = q
@@ -290,7 +292,7 @@ func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, calle
 		}
 		action, target, _ := api.SplitCapability(name)
 		for i := range all {
-			if all[i].State == ledger.AgentHealthy && agents.CanDo(all[i].Capabilities, action, target) {
+			if all[i].State == ledger.AgentHealthy && directory.CanDo(all[i].Capabilities, action, target) {
 				s.Workers++
 			}
 		}

@@ -39,7 +39,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			return w, err
 		}
 		if t.WaitsForLimit {
-			w.Summary, w.Details = n.WhyLimited(ctx, &t)
+			w.Summary, w.Details = n.limits.Why(ctx, &t)
 			break
 		}
 		if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {
@@ -144,7 +144,7 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	if c == nil && !t.SelfLeased && here {
 		// The agent registered too recently to have been rated at assignment.
 		n.agents.Ranker.Refresh()
-		if c = n.agents.Ranker.Choose(n.agents.Scoped(t.FleetID, t.Action+":"+t.Target), t.AgentID); c == nil {
+		if c = n.agents.Ranker.Choose(n.eligibility.Scoped(t.FleetID, t.Action+":"+t.Target), t.AgentID); c == nil {
 			w.Details = append(w.Details, "the agent had just registered and is not rated yet")
 		} else {
 			w.Details = append(w.Details, "the agent had just registered and was rated after the assignment")
@@ -190,7 +190,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	}
 	var could []ledger.Agent
 	well := 0
-	for _, a := range n.agents.Serving(fleet) {
+	for _, a := range n.eligibility.Serving(fleet) {
 		if able(a.Capabilities, capability) {
 			if could = append(could, a); a.State == ledger.AgentHealthy && !approved(&a) {
 				well++
@@ -214,7 +214,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 		}
 	}
 	if well == 0 {
-		if n.agents.IsClosed(fleet) {
+		if n.fleets.IsClosed(fleet) {
 			details = append(details, "fleet "+fleet+" is closed, so only its own agents and those of its pools receive its tasks")
 		}
 		return fmt.Sprintf("waits: no worker can do %s%s", capability, states(could)), details

@@ -12,7 +12,7 @@ import (
 // a higher trust tier for tasks without human approval.
 func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
 	capability := t.Action + ":" + t.Target
-	tier, needs := n.agents.AutonomyOf(t.FleetID), n.agents.Needs(t.FleetID, capability)
+	tier, needs := n.eligibility.AutonomyOf(t.FleetID), n.eligibility.Needs(t.FleetID, capability)
 	if len(t.ApprovedBy) > 0 {
 		tier = ""
 	}
@@ -20,7 +20,7 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
 		return
 	}
 	var could []string
-	for _, a := range n.agents.Serving(t.FleetID) {
+	for _, a := range n.eligibility.Serving(t.FleetID) {
 		if a.State == ledger.AgentHealthy && able(a.Capabilities, capability) && len(could) < maxWhyDetails {
 			could = append(could, a.ID)
 		}
@@ -28,12 +28,12 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
 	var details []string
 	excluded := 0
 	for _, agent := range could {
-		if why := n.agents.Excludes(t.FleetID, capability, agent); why != "" {
+		if why := n.eligibility.Excludes(t.FleetID, capability, agent); why != "" {
 			details = append(details, agent+" could, but "+why)
 			excluded++
 			continue
 		}
-		if why := n.agents.Distrusts(ctx, t.FleetID, capability, agent); why != "" {
+		if why := n.eligibility.Distrusts(ctx, t.FleetID, capability, agent); why != "" {
 			details = append(details, agent+" could, but "+why)
 		}
 	}

@@ -14,7 +14,7 @@ const maxAwaitedShown = 10
 
 // whySuspended explains a task that waits for its steps.
 func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID) error {
-	list, need, err := n.Steps.Awaited(ctx, id)
+	list, need, err := n.steps.Awaited(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 )
 
 // maxWildcardsListed limits the settings named in one check.
@@ -58,7 +58,7 @@ func changedWildcards(c *ledger.Control, now int64) (list []string) {
 			list = append(list, fmt.Sprintf("gate %s (%s)", name, g.Capability))
 		}
 	}
-	for _, x := range agents.DemandsAt(c, now) {
+	for _, x := range eligibility.DemandsAt(c, now) {
 		for _, d := range x.List {
 			if pattern.PartialCapability(d.Capability) {
 				list = append(list, fmt.Sprintf("requirement of fleet %s (%s)", x.Fleet, d.Capability))
@@ -75,7 +75,7 @@ func literalWildcards(c *ledger.Control, now int64) (list []string) {
 			list = append(list, fmt.Sprintf(format, args...))
 		}
 	}
-	for _, x := range agents.DemandsAt(c, now) {
+	for _, x := range eligibility.DemandsAt(c, now) {
 		note(pattern.Partial(x.Fleet), "requirements of fleet %s", x.Fleet)
 	}
 	for _, x := range c.Bindings() {

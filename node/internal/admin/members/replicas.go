@@ -58,7 +58,7 @@ func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
 			n.Cfg.Logger.Info("node removed; its connections are now rejected", "layer", "L5", "peer", p.NodeID)
 			n.Peers.RemovePeer(p.RaftID)
 			n.Cfg.Clock.RemovePeer(p.RaftID)
-			n.agents.Depths.Set(p.RaftID, nil)
+			n.depths.Set(p.RaftID, nil)
 			delete(known, p.RaftID)
 		}
 	}

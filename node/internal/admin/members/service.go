@@ -5,24 +5,29 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // Members manages cluster membership and replica placement.
 type Members struct {
 	*route.Router
 	audit     *audit.Audit
-	agents    *agents.Agents
+	depths    queueDepths
 	admin     administrator
 	replicaMu sync.Mutex                     // serializes the creation and deletion of replicas
 	hosts     atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
 	Laggards  laggards
 }
 
+// queueDepths stores the queue depths that peers have announced.
+type queueDepths interface {
+	Set(peer uint64, list []lease.Depth)
+}
+
 // New returns a Members and registers its peer RPC handlers.
-func New(r *route.Router, logs *audit.Audit, a *agents.Agents) *Members {
-	n := &Members{Router: r, audit: logs, agents: a}
+func New(r *route.Router, logs *audit.Audit, depths queueDepths) *Members {
+	n := &Members{Router: r, audit: logs, depths: depths}
 	n.registerRPCs()
 	return n
 }

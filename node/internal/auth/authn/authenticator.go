@@ -40,7 +40,7 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	who := api.Caller{Name: ops.HostOf(r.RemoteAddr)}
 	defer func() {
 		if err != nil {
-			n.Denials.Denied(who, o.Name, err)
+			n.denials.Denied(who, o.Name, err)
 		}
 	}()
 	if text == "" {
@@ -54,7 +54,7 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	if err := ops.Authorize(&who, o); err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithCancelCause(api.WithCaller(ops.WithDenials(r.Context(), n.Denials), who))
+	ctx, cancel := context.WithCancelCause(api.WithCaller(ops.WithDenials(r.Context(), n.denials), who))
 	stop := context.AfterFunc(t.ctx, func() { cancel(context.Cause(t.ctx)) })
 	return ctx, func() { stop(); cancel(nil) }, nil
 }
@@ -72,7 +72,7 @@ func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (
 	if keyed {
 		n.anonymous.note(r)
 	}
-	return ops.WithDenials(r.Context(), n.Denials), func() {}, nil
+	return ops.WithDenials(r.Context(), n.denials), func() {}, nil
 }
 
 // bearer returns the request's bearer token, or "".

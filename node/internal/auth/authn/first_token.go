@@ -28,15 +28,15 @@ func ReadToken(file []byte) (string, error) {
 
 // FirstTokenPending reports whether this node has a first token on which the cluster is about to decide.
 func (n *Service) FirstTokenPending() (pending bool) {
-	if n.FirstToken != "" {
+	if n.firstToken != "" {
 		n.Control.View(func(c *ledger.Control) { pending = c.Format() >= ledger.Format3 && !c.FirstTokenDecided() })
 	}
 	return pending
 }
 
-// offerFirstToken proposes FirstToken until the cluster has decided, and logs if it has no effect.
+// offerFirstToken proposes firstToken until the cluster has decided, and logs if it has no effect.
 func (n *Service) offerFirstToken() {
-	put := &ledger.FirstTokenPut{Hash: sha256.Sum256([]byte(n.FirstToken)), Name: firstTokenName, Role: api.RoleAdmin, By: n.ID.NodeID}
+	put := &ledger.FirstTokenPut{Hash: sha256.Sum256([]byte(n.firstToken)), Name: firstTokenName, Role: api.RoleAdmin, By: n.ID.NodeID}
 	for n.Ctx.Err() == nil {
 		if n.RequireFormat(n.Ctx, ledger.Format3, "the first token") != nil {
 			continue // it has waited

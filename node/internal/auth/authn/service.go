@@ -18,9 +18,8 @@ import (
 // Service manages the cluster's API tokens.
 type Service struct {
 	*route.Router
-	Denials ops.DenialRecorder // set before the node starts
-	// FirstToken becomes an admin token if the cluster has never had one. It is set before the node starts.
-	FirstToken string
+	denials    ops.DenialRecorder
+	firstToken string // becomes an admin token if the cluster has never had one; may be empty
 
 	fleets *fleet.Service
 	tokens atomic.Pointer[map[hash]*token] // copy-on-write
@@ -44,9 +43,8 @@ type token struct {
 const expiryInterval = time.Second
 
 // New returns the token service of r's node and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service) *Service {
-	n := &Service{Router: r, fleets: fleets}
-	fleets.SharedTokens = n.sharedTokens
+func New(r *route.Router, fleets *fleet.Service, denials ops.DenialRecorder, firstToken string) *Service {
+	n := &Service{Router: r, fleets: fleets, denials: denials, firstToken: firstToken}
 	n.tokens.Store(&map[hash]*token{})
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableTokens, n.Changed)
@@ -55,7 +53,7 @@ func New(r *route.Router, fleets *fleet.Service) *Service {
 
 // Run starts the token expiry loop and offers the first token.
 func (n *Service) Run() {
-	if n.FirstToken != "" {
+	if n.firstToken != "" {
 		n.Background(n.offerFirstToken)
 	}
 	n.Loop(func() { n.Every(expiryInterval, n.cancelExpired) })

@@ -80,7 +80,7 @@ func (n *Service) Redeem(r *http.Request, text, task, operation string) (p Pass,
 	who := api.Caller{Name: ops.HostOf(r.RemoteAddr)}
 	defer func() {
 		if err != nil {
-			n.Denials.Denied(who, operation, err)
+			n.denials.Denied(who, operation, err)
 		}
 	}()
 	t, ok := openTicket(n.CursorKey, text)
@@ -107,7 +107,7 @@ func (n *Service) Redeem(r *http.Request, text, task, operation string) (p Pass,
 		valid, caller = own.ctx, own.caller
 	}
 	caller.Roles = []string{api.RoleViewer}
-	ctx, cancel := context.WithCancelCause(api.WithCaller(ops.WithDenials(r.Context(), n.Denials), caller))
+	ctx, cancel := context.WithCancelCause(api.WithCaller(ops.WithDenials(r.Context(), n.denials), caller))
 	timer := time.AfterFunc(left, func() { cancel(expired) })
 	stop := context.AfterFunc(valid, func() { cancel(context.Cause(valid)) })
 	p.Ctx, p.Leave = ctx, func() { timer.Stop(); stop(); cancel(nil) }

@@ -166,8 +166,8 @@ func manages(ctx context.Context, fleet string) bool {
 	return mine == "" || mine == fleet
 }
 
-// sharedTokens returns the unexpired agent tokens that have no fleet.
-func (n *Service) sharedTokens(ctx context.Context) ([]api.Token, error) {
+// SharedTokens returns the unexpired agent tokens that have no fleet.
+func (n *Service) SharedTokens(ctx context.Context) ([]api.Token, error) {
 	list, err := n.List(ctx)
 	now := n.LedgerMillis()
 	return slices.DeleteFunc(list.Tokens, func(t api.Token) bool {

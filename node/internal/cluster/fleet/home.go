@@ -44,6 +44,9 @@ func (s *Service) LocalHome(agent string) (home ops.Home) {
 	return home
 }
 
+// PoolOf returns the fleet that an agent is dedicated to in the local replica, or "".
+func (s *Service) PoolOf(agent string) string { return s.LocalHome(agent).Pool() }
+
 // Home is like LocalHome, but lets the replica catch up before it reports that an agent is not registered.
 func (s *Service) Home(ctx context.Context, agent string) (ops.Home, error) {
 	if home := s.LocalHome(agent); home.Fleet != "" {

@@ -78,12 +78,7 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 			return problem.InvalidFleet.Errorf("pool %q is listed twice or is the fleet itself", pool)
 		}
 	}
-	for _, check := range s.Checks {
-		if err := check(ctx, f); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.CheckRules(ctx, f)
 }
 
 // Put creates or replaces a fleet's record.

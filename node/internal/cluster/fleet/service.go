@@ -25,8 +25,10 @@ type Service struct {
 	watchers     []func()
 	homes        sync.Map // agent ID → *cachedHome
 
-	// Checks validate the parts of a record that other services interpret.
-	Checks []func(context.Context, *api.Fleet) error
+	// The node sets these fields, because their services depend on this one.
+	//
+	// CheckRules validates the parts of a record that package rules interprets.
+	CheckRules func(context.Context, *api.Fleet) error
 	// UsageOf returns a fleet's use of its quota, or nil if it is unknown.
 	UsageOf func(ctx context.Context, fleet string) *api.FleetUsage
 	// HasTasks reports whether the cluster stores a task of a fleet.
@@ -46,7 +48,7 @@ type snapshot struct {
 // New returns the fleet service of r's node.
 func New(r *route.Router, store *resource.Store) *Service {
 	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, ledger.FleetResource), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
-		imposed: resource.NewKind[struct{}](store, "imposed_setting"), UsageOf: func(context.Context, string) *api.FleetUsage { return nil }}
+		imposed: resource.NewKind[struct{}](store, "imposed_setting")}
 	s.current.Store(&snapshot{})
 	s.records.Watch(s.reload)
 	s.settings.Watch(func(all []resource.Item[api.FleetSettings], err error) {

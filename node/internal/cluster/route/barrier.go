@@ -100,3 +100,8 @@ type HeadResponse struct {
 	Start   int64  `json:"start,omitempty"` // journal start offset; Note is the note stored with it
 	Note    []byte `json:"note,omitempty"`
 }
+
+// PageBytes is the payload size at which a page ends early. It keeps a response between nodes within the 16
+// MiB limit, even though the page's last task can add 13 MiB: 4 MiB each of input, context and result, plus
+// overhead.
+const PageBytes = 2 << 20

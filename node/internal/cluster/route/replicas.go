@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
@@ -190,4 +191,16 @@ func (n *Router) handleLeaderships(from uint64, body []byte) {
 		term, leads := led[shard]
 		n.Leaders.hint(shard, from, term, leads)
 	}
+}
+
+// APIAddrs returns the externally reachable API addresses of the cluster's nodes.
+func (n *Router) APIAddrs() (addrs []string) {
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Nodes() {
+			if addr := address.ResolveWildcard(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
+				addrs = append(addrs, addr)
+			}
+		}
+	})
+	return addrs
 }

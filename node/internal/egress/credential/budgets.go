@@ -68,7 +68,7 @@ func (n *Credentials) taskWarning(ctx context.Context, b *api.Budget) string {
 	if b.TaskID == "" {
 		return ""
 	}
-	fleet, err := n.FleetOfTask(ctx, b.TaskID)
+	fleet, err := n.fleetOfTask(ctx, b.TaskID)
 	switch {
 	case err != nil && problem.From(err).Retry != api.RetryNo:
 		return "" // the task may exist

@@ -13,7 +13,7 @@ import (
 func (n *Credentials) Trusts(u *url.URL, fleetManaged bool) (trusted bool, err error) {
 	host := u.Hostname()
 	switch {
-	case n.AllowsPrivate(host):
+	case n.allowsPrivate(host):
 		return true, nil
 	case !isIPOrLocalhost(host) && u.Scheme == "http":
 		return false, problem.InvalidCredential.Errorf("http://%.256s is unencrypted; use https or, for a host that you control, run quorate webhook allow %.256s", u.Host, host)

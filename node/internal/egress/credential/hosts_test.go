@@ -9,7 +9,7 @@ import (
 
 // This test only classifies origins and opens no connection.
 func TestTrustedOrigins(t *testing.T) {
-	n := &Credentials{AllowsPrivate: func(host string) bool { return host == "models.svc" }}
+	n := &Credentials{allowsPrivate: func(host string) bool { return host == "models.svc" }}
 	for origin, want := range map[string][2]string{ // for the cluster's credentials, and for a fleet's
 		"http://models.svc:8000": {"trusted", "trusted"}, "https://models.svc": {"trusted", "trusted"},
 		"https://other.svc": {"guarded", "guarded"}, "http://other.svc": {"invalid_credential", "invalid_credential"},

@@ -22,12 +22,12 @@ import (
 // Credentials manages the cluster's credentials and budgets.
 type Credentials struct {
 	*route.Router
-	// AllowsPrivate reports whether the allowlist permits a host's private addresses.
-	AllowsPrivate func(host string) bool
-	// FleetOfTask returns the fleet of a task.
-	FleetOfTask func(ctx context.Context, id string) (string, error)
+	// allowsPrivate reports whether the allowlist permits a host's private addresses.
+	allowsPrivate func(host string) bool
+	// fleetOfTask returns the fleet of a task.
+	fleetOfTask func(ctx context.Context, id string) (string, error)
 	// Holds returns the holds of a credential that was last updated at version. EndHolds ends them on all
-	// nodes. The proxy sets both.
+	// nodes. The node sets both to the proxy's methods.
 	Holds    func(name string, version int64) []api.CredentialHold
 	EndHolds func(name string)
 
@@ -43,8 +43,8 @@ type Credentials struct {
 const reencryptInterval = 500 * time.Millisecond
 
 // New returns the credential service of r's node and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring) *Credentials {
-	n := &Credentials{Router: r, fleets: fleets, ring: ring}
+func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring, allowsPrivate func(host string) bool, fleetOfTask func(ctx context.Context, id string) (string, error)) *Credentials {
+	n := &Credentials{Router: r, fleets: fleets, ring: ring, allowsPrivate: allowsPrivate, fleetOfTask: fleetOfTask}
 	n.all.Store(&map[string]*Parsed{})
 	n.budgets.Store(&[]*ledger.Budget{})
 	route.Handle(r, route.MethodCredentials, n.listHere)

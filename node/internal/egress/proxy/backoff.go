@@ -120,14 +120,12 @@ func (n *Proxy) onBusy(peer uint64, b busy) {
 	}
 }
 
-// watchHolds connects the hold table to other nodes and to the credential service.
-func (n *Proxy) watchHolds() {
-	route.OnJSONNotice(n.Router, route.NotifyBusy, n.onBusy)
-	route.OnJSONNotice(n.Router, route.NotifyHold, n.onHold)
-	n.secrets.EndHolds = func(name string) { n.announce(hold{Credential: name, Ended: true, All: true}) }
-	n.secrets.Holds = func(name string, version int64) []api.CredentialHold {
-		return n.holds.describe(name, version, n.LedgerMillis())
-	}
+// EndHolds ends the holds of a credential on all nodes.
+func (n *Proxy) EndHolds(name string) { n.announce(hold{Credential: name, Ended: true, All: true}) }
+
+// Holds returns the holds of a credential that was last updated at version.
+func (n *Proxy) Holds(name string, version int64) []api.CredentialHold {
+	return n.holds.describe(name, version, n.LedgerMillis())
 }
 
 // expireHolds forgets the holds that no call has ended.

@@ -30,7 +30,7 @@ func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
 		labels.model = spec.Truncate(spec.SanitizeText(charge.Model), maxModelInLabel)
 	}
 	n.metrics.add(labels, charge)
-	if n.Spans == nil || c.quote.Free || c.quote.Model == "" && charge.Tokens() == 0 {
+	if n.spans == nil || c.quote.Free || c.quote.Model == "" && charge.Tokens() == 0 {
 		return
 	}
 	x := telemetry.ModelCall{Parent: c.who.Trace, State: c.who.State, Took: n.Cfg.Now().Sub(c.began), Origin: c.origin, Path: c.place.escaped, Status: c.status,
@@ -38,7 +38,7 @@ func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
 	if own := r.Header.Get("Traceparent"); spec.IsTraceparent(own) {
 		x.Parent, x.State = own, spec.CleanTracestate(strings.Join(r.Header["Tracestate"], ","))
 	}
-	n.Spans.RecordModelCall(&x)
+	n.spans.RecordModelCall(&x)
 }
 
 type usageLabels struct{ fleet, credential, model string }

@@ -41,14 +41,12 @@ type Config struct {
 // Proxy forwards calls to the origins of credentials.
 type Proxy struct {
 	*route.Router
-	// Spans receives a span for each model call. It is nil if the node exports none.
-	Spans *telemetry.Telemetry
-
 	cfg     Config
 	fleets  *fleet.Service
 	secrets *credential.Credentials
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
+	spans   *telemetry.Telemetry // nil if the node exports none
 
 	authorized authCache
 	budgets    *budget.Keeper
@@ -62,7 +60,7 @@ type Proxy struct {
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, cfg Config) *Proxy {
+func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, spans *telemetry.Telemetry, cfg Config) *Proxy {
 	if cfg.ResponseTimeout == 0 {
 		cfg.ResponseTimeout = AnswerWithin
 	}
@@ -72,7 +70,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	if cfg.MaxCallBytes == 0 {
 		cfg.MaxCallBytes = MaxCallBytes
 	}
-	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t}
+	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.followed = make(chan struct{}, maxFollowed)
 	n.budgets = newKeeper(r)
@@ -83,7 +81,8 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	}
 	n.metrics = newUsageMetrics(r.Counters.Registry)
 	route.Handle(r, route.MethodHeldTasks, n.workingHere)
-	n.watchHolds()
+	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
+	route.OnJSONNotice(r, route.NotifyHold, n.onHold)
 	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)
 	return n
 }

@@ -20,7 +20,7 @@ func (s *Service) checkReplace(ctx context.Context, id string) error {
 		return err
 	}
 	var x record
-	switch d := s.destinations.Destination(class + id); {
+	switch d := s.destinations.Destination(Class + id); {
 	case d == nil:
 		return nil
 	case json.Unmarshal(d.About, &x) != nil || x.Fleet != mine:

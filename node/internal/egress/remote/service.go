@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	class = "agent/" // prefix of a remote agent's destination name
+	Class = "agent/" // prefix of a remote agent's destination name
 
 	defaultMaxTasks = 8    // default max_concurrent_tasks
 	highestMaxTasks = 1000 // highest max_concurrent_tasks
@@ -45,11 +45,9 @@ type Service struct {
 	cluster      Cluster
 }
 
-// New returns the remote agent service of r's node. Call New before destinations.Run.
+// New returns the remote agent service of r's node. The caller must have destinations run Supervise for Class.
 func New(r *route.Router, fleets *fleet.Service, destinations *webhook.Service, cluster Cluster) *Service {
-	s := &Service{router: r, fleets: fleets, destinations: destinations, cluster: cluster}
-	destinations.RunOnControlLeader(class, s.supervise)
-	return s
+	return &Service{router: r, fleets: fleets, destinations: destinations, cluster: cluster}
 }
 
 // record is the stored description of a remote agent.
@@ -106,7 +104,7 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 	if err := s.router.Upgraded(ctx, "remote agents"); err != nil {
 		return none, err
 	}
-	encrypted, err := s.destinations.PutDestination(ops.As(ctx, in.By), class, in.AgentID, x.Fleet, in.Token, x)
+	encrypted, err := s.destinations.PutDestination(ops.As(ctx, in.By), Class, in.AgentID, x.Fleet, in.Token, x)
 	if err != nil {
 		return none, err
 	}
@@ -149,12 +147,12 @@ func (s *Service) Remove(ctx context.Context, id string) error {
 	if err := s.checkReplace(ctx, id); err != nil {
 		return err
 	}
-	return s.destinations.RemoveDestination(ctx, class+id)
+	return s.destinations.RemoveDestination(ctx, Class+id)
 }
 
-// supervise leases tasks on behalf of a remote agent until ctx ends.
-func (s *Service) supervise(ctx context.Context, d *ledger.Outlet) {
-	id := strings.TrimPrefix(d.Name, class)
+// Supervise leases tasks on behalf of a remote agent until ctx ends.
+func (s *Service) Supervise(ctx context.Context, d *ledger.Outlet) {
+	id := strings.TrimPrefix(d.Name, Class)
 	for pause := firstPause; ctx.Err() == nil; pause = min(2*pause, longestPause) {
 		if err := s.work(ctx, id, d); ctx.Err() == nil {
 			s.router.Cfg.Logger.Warn("remote agent is paused", "layer", "L2", "agent", id, "error", err)
@@ -184,7 +182,7 @@ func (s *Service) work(ctx context.Context, id string, d *ledger.Outlet) error {
 // lookup returns the client of a remote agent, or nil if id is not a remote agent. A fleet-managed
 // agent finds only the agents of its fleet, because the ID comes from a checkpoint that the fleet can write.
 func (s *Service) lookup(from *record, id string) (client *Client, err error) {
-	if d := s.destinations.Destination(class + id); d != nil && (!from.FleetManaged || d.Fleet == from.Fleet) {
+	if d := s.destinations.Destination(Class + id); d != nil && (!from.FleetManaged || d.Fleet == from.Fleet) {
 		_, client, err = s.open(id, d)
 	}
 	return client, err

@@ -187,7 +187,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 			n.endPush(ctx, x.Name)
 			return
 		}
-		mark, body, ended := n.RenderPush(&t)
+		mark, body, ended := n.renderPush(&t)
 		if mark != s.Mark {
 			if l.id, err = n.pushID(p.TaskID, strings.TrimPrefix(x.Name, pushName(p.TaskID, "")), mark, &s); err != nil {
 				t = api.Task{} // read it again after the pause

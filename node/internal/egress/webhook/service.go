@@ -46,11 +46,12 @@ type Service struct {
 	attemptsTotal *prometheus.CounterVec
 
 	leaderWorkers map[string]func(context.Context, *ledger.Outlet) // by class; read-only after Run
-
-	// RenderPush renders the push notification for a task. The result mark identifies the task's status, and
-	// ended is true if this is the final notification.
-	RenderPush func(t *api.Task) (mark string, body []byte, ended bool)
+	renderPush    PushRenderer
 }
+
+// PushRenderer renders the push notification for a task. The result mark identifies the task's status, and
+// ended is true if this is the final notification.
+type PushRenderer func(t *api.Task) (mark string, body []byte, ended bool)
 
 // snapshot is an immutable copy of the destinations in the local replica.
 type snapshot struct {
@@ -66,8 +67,9 @@ const (
 )
 
 // New returns the webhook service of r's node. It reads events from a and task status from t.
-func New(r *route.Router, fleets *fleet.Service, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Service {
-	n := &Service{Router: r, fleets: fleets, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
+func New(r *route.Router, fleets *fleet.Service, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring, render PushRenderer) *Service {
+	n := &Service{Router: r, fleets: fleets, audit: a, tasks: t, ring: ring, renderPush: render,
+		changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.leaderWorkers = map[string]func(context.Context, *ledger.Outlet){}
 	n.all.Store(&snapshot{})
 	n.registerMetrics()

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -30,10 +31,8 @@ const (
 // Quality manages the cluster's gates and evaluates results against them.
 type Quality struct {
 	*route.Router
-	// Checkers returns statistics for the agents that have checked other agents' results.
-	Checkers func() []api.Checker
-	// FleetOfAgent returns the fleet of a registered agent.
-	FleetOfAgent func(agent string) (fleet string, known bool)
+	fleets   *fleet.Service
+	checkers func() []api.Checker
 
 	all      atomic.Pointer[[]*storedGate] // sorted by name; nil if there are none
 	compiled struct {
@@ -42,9 +41,10 @@ type Quality struct {
 	}
 }
 
-// New returns a Quality and registers its RPC handler.
-func New(r *route.Router) *Quality {
-	n := &Quality{Router: r}
+// New returns a Quality and registers its RPC handler. checkers returns statistics for the agents that have
+// checked other agents' results.
+func New(r *route.Router, fleets *fleet.Service, checkers func() []api.Checker) *Quality {
+	n := &Quality{Router: r, fleets: fleets, checkers: checkers}
 	route.Handle(r, route.MethodGates, n.listHere)
 	route.HandleFull(r, route.MethodEvaluateGate, n.evaluateHere)
 	r.Control.Watch(ledger.TableDocuments, n.Changed)
@@ -238,8 +238,8 @@ func (n *Quality) List(ctx context.Context) (api.GateList, error) {
 	if caller := api.CallerOf(ctx); caller.Confined() {
 		list.Gates = slices.DeleteFunc(list.Gates, func(g api.NamedGate) bool { return !visible(&caller, &g) })
 		list.Checkers = slices.DeleteFunc(slices.Clone(list.Checkers), func(x api.Checker) bool {
-			fleet, known := n.FleetOfAgent(x.AgentID)
-			return !known || !caller.Sees(fleet)
+			home := n.fleets.LocalHome(x.AgentID)
+			return home.Fleet == "" || !caller.Sees(home.Fleet)
 		})
 	}
 	return list, err
@@ -253,7 +253,7 @@ func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {
 	for _, g := range n.gates() {
 		out.Gates = append(out.Gates, g.NamedGate)
 	}
-	out.Checkers = n.Checkers()
+	out.Checkers = n.checkers()
 	return out, nil
 }
 
@@ -268,7 +268,7 @@ func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 		}
 	}
 	var sure []string
-	checkers := n.Checkers()
+	checkers := n.checkers()
 	for _, x := range checkers {
 		if x.Refused == 0 && x.Passed >= suspiciousPassCount {
 			sure = append(sure, x.AgentID)

@@ -75,7 +75,7 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 	}
 	self := t.Txn != nil && t.Txn.Terms.Self
 	if self { // the scheduler checks the certificates for all other tasks
-		if e := n.CheckCertificate(t.Spec.Fleet, t.Spec.Action+":"+t.Spec.Target, agent); e != nil {
+		if e := n.eligibility.CheckCertificate(t.Spec.Fleet, t.Spec.Action+":"+t.Spec.Target, agent); e != nil {
 			return nil, true, e
 		}
 		t.Agent = agent

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -78,7 +79,7 @@ func (n *Rules) applying(fleet string) []ledger.Pack {
 	switch {
 	case b == nil:
 		return nil
-	case len(b.every) == 0 || n.IsTestFleet(fleet):
+	case len(b.every) == 0 || n.eligibility.IsTestFleet(fleet):
 		return b.byFleet[fleet]
 	case b.all[fleet] != nil:
 		return b.all[fleet]
@@ -198,10 +199,10 @@ func (n *Rules) pinnedIn(pack string) (fleets []string) {
 	return fleets
 }
 
-// checkFleet validates the auto-approval patterns and pinned packs of a fleet record.
-func (n *Rules) checkFleet(ctx context.Context, f *api.Fleet) error {
+// CheckFleet validates the auto-approval patterns and pinned packs of a fleet record.
+func (n *Rules) CheckFleet(ctx context.Context, f *api.Fleet) error {
 	for _, p := range f.AutoApprove {
-		if err := CheckAutoApprove(p); err != nil {
+		if err := eligibility.CheckAutoApprove(p); err != nil {
 			return problem.InvalidFleet.Errorf("auto_approve: %v", err)
 		}
 	}

@@ -29,11 +29,11 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, 
 	}
 	r := d.own
 	if !r.Refuse && !r.Approve && r.Approvers == 0 {
-		if granted, from := n.autoApproval(in.Fleet, in.Action, in.Target); granted != "" {
+		if granted, from := n.eligibility.AutoApproval(in.Fleet, in.Action, in.Target); granted != "" {
 			if r.Approve, r.Rule, r.Pack = true, "auto-approve "+granted, "configuration"; from != "" {
 				r.Pack = "fleet " + from
 			}
-		} else if n.IsTestFleet(in.Fleet) {
+		} else if n.eligibility.IsTestFleet(in.Fleet) {
 			r.Approve, r.Rule, r.Pack = true, "agent test", "fleet "+in.Fleet
 		}
 	}

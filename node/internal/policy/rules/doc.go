@@ -10,9 +10,10 @@
 //   - [Rules.BeforeTransfer], before a handoff or a steal moves a lease.
 //   - [Rules.Explain] and [Rules.ValidateCompliance], which report the verdicts and change nothing.
 //
-// Certificates and autonomy depend on the agent. The scheduler enforces them for queued tasks, and
-// this package for declared actions. Package quality evaluates results, and package compliance parses
-// and evaluates the packs. All restrictions match capabilities through pattern.Covers.
+// Certificates and autonomy depend on the agent. Package eligibility decides them; the scheduler
+// enforces that for queued tasks, and this package for declared actions. Package quality evaluates
+// results, and package compliance parses and evaluates the packs. All restrictions match capabilities
+// through pattern.Covers.
 //
 // This package never starts or finishes a task itself.
 package rules

@@ -194,13 +194,13 @@ func approvalControl(have, need int, rule, pack string, waived bool) api.Control
 // agentControls returns the verdicts on the certificate and the autonomy of an agent, which may be unknown.
 func (n *Rules) agentControls(in *policy.Intent, agent string, approved bool) []api.Control {
 	capability := in.Action + ":" + in.Target
-	needs, tier := n.Requirements(in.Fleet, capability)
+	needs, tier := n.eligibility.Needs(in.Fleet, capability), n.eligibility.AutonomyOf(in.Fleet)
 	certificate := api.Control{Control: "certificate", Verdict: api.ControlNotApplicable, Detail: "none required"}
 	if needs != ledger.TierNone {
 		certificate.Name, certificate.Verdict, certificate.Detail = needs.String(), api.ControlPending, "only an agent with this certificate receives the task"
 	}
 	if agent != "" {
-		if e := n.CheckCertificate(in.Fleet, capability, agent); e != nil {
+		if e := n.eligibility.CheckCertificate(in.Fleet, capability, agent); e != nil {
 			certificate.Verdict, certificate.Detail = api.ControlRefuse, e.Detail
 		} else if needs != ledger.TierNone {
 			certificate.Verdict, certificate.Detail = api.ControlPass, "agent "+agent+" has it"
@@ -210,11 +210,11 @@ func (n *Rules) agentControls(in *policy.Intent, agent string, approved bool) []
 	switch {
 	case tier == "":
 		autonomy.Verdict, autonomy.Detail = api.ControlNotApplicable, "no trust tier required"
-	case approved || n.Approves(in.Fleet, capability):
+	case approved || n.eligibility.Approves(in.Fleet, capability):
 		autonomy.Detail = "any agent may perform an approved task"
 	case agent == "":
 		autonomy.Verdict, autonomy.Detail = api.ControlPending, "an agent below this trust tier receives the task only after an approval"
-	case n.RequiresApproval(in.Fleet, capability, agent):
+	case n.eligibility.Distrusts(n.Ctx, in.Fleet, capability, agent) != "":
 		autonomy.Verdict, autonomy.Detail = api.ControlRequireApproval, "agent "+agent+" is below this trust tier"
 	default:
 		autonomy.Detail = "agent " + agent + " meets this trust tier"

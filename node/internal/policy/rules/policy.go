@@ -43,11 +43,11 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 		return record, err
 	}
 	if m.Self {
-		if e := n.CheckCertificate(s.Fleet, s.Action+":"+s.Target, agent); e != nil {
+		if e := n.eligibility.CheckCertificate(s.Fleet, s.Action+":"+s.Target, agent); e != nil {
 			return record, e
 		}
 	}
-	if m.Self && !r.Approve && r.Approvers+int(m.Approvers) == 0 && n.RequiresApproval(s.Fleet, s.Action+":"+s.Target, agent) {
+	if m.Self && !r.Approve && r.Approvers+int(m.Approvers) == 0 && n.eligibility.Distrusts(n.Ctx, s.Fleet, s.Action+":"+s.Target, agent) != "" {
 		r.Approvers, r.Rule, r.Pack = 1, AutonomyRule, "fleet "+s.Fleet
 	}
 	raised := r.Guarantee > s.Guarantee

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // minCases is the number of distinct cases that a certificate requires.
@@ -46,7 +46,7 @@ func (n *Certificates) verifyCases(ctx context.Context, r *api.TestReport, caps 
 		return none, problem.InvalidReport.Errorf("%v", err)
 	}
 	action, target, _ := strings.Cut(claim.Capability, ":")
-	if action == "" || target == "" || pattern.PartialCapability(claim.Capability) || !agents.CanDo(caps, action, target) {
+	if action == "" || target == "" || pattern.PartialCapability(claim.Capability) || !directory.CanDo(caps, action, target) {
 		return none, problem.InvalidReport.Errorf("agent %s does not declare the capability %.80q", r.AgentID, claim.Capability)
 	}
 	got, distinct, err := n.countCases(ctx, r)

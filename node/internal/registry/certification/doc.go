@@ -10,9 +10,9 @@
 // the tasks of that fleet (cases.go).
 //
 // A certificate applies to the version of the agent that was tested. The ledger revokes it when the
-// agent's key or capabilities change, package agents when the model changes, and review.go when the
+// agent's key or capabilities change, package directory when the model changes, and review.go when the
 // evidence of that version collapses. The test tasks themselves are no evidence (fleet.ForAgentTest).
 //
-// This package also stores each fleet's certification requirements. Package agents enforces them
-// when it assigns work.
+// This package also stores each fleet's certification requirements. Package eligibility applies them
+// when work is assigned.
 package certification

@@ -26,7 +26,7 @@ func (n *Certificates) changeDemands(ctx context.Context, in api.FleetCertificat
 	}
 	c := fleet.Change{Fleet: in.FleetID, Setting: "certification", Remove: remove,
 		MeetsDefault: !slices.ContainsFunc(every.Demands, func(d api.TierDemand) bool { return !meets(d) })}
-	err = n.agents.Fleets().Change(ctx, c, func() (err error) {
+	err = n.fleets.Change(ctx, c, func() (err error) {
 		in, err = n.SetDemands(ctx, in, remove)
 		return err
 	})

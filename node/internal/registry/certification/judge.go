@@ -12,9 +12,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // Limits of a report.
@@ -121,7 +121,7 @@ func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, *le
 		if id, ok := x.Identity(r.AgentID); ok {
 			c.Key = id.Key
 		}
-		for _, d := range agents.DemandsAt(x, n.LedgerMillis()) {
+		for _, d := range eligibility.DemandsAt(x, n.LedgerMillis()) {
 			if d.Fleet == r.FleetID {
 				alone = d.Only
 			}

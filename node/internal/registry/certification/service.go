@@ -9,31 +9,30 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/registry/identity"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Certificates issues and manages agent certificates.
 type Certificates struct {
 	*route.Router
-	agents *agents.Agents
+	fleets *fleet.Service
 	ids    *identity.Identities
 	tasks  *tasks.Tasks
 
-	evidence    *trust.Service
-	versionKeys resource.Kind[versionKey]
+	evidence *trust.Service
 }
 
 // New returns a Certificates.
-func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.Tasks, evidence *trust.Service, store *resource.Store) *Certificates {
-	return &Certificates{r, a, ids, t, evidence, resource.NewKind[versionKey](store, "version-key")}
+func New(r *route.Router, fleets *fleet.Service, ids *identity.Identities, t *tasks.Tasks, evidence *trust.Service) *Certificates {
+	return &Certificates{r, fleets, ids, t, evidence}
 }
 
 func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certificate {
@@ -158,7 +157,7 @@ func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCert
 		return out, err
 	}
 	n.Control.View(func(c *ledger.Control) {
-		list := agents.DemandsAt(c, n.LedgerMillis())
+		list := eligibility.DemandsAt(c, n.LedgerMillis())
 		i := slices.IndexFunc(list, func(x ledger.Demands) bool { return x.Fleet == fleet })
 		if i < 0 {
 			i = slices.IndexFunc(list, func(x ledger.Demands) bool { return x.Fleet == ledger.EveryFleet })

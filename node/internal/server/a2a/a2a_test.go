@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/server/catalog"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 func TestStates(t *testing.T) {
@@ -96,7 +96,7 @@ func TestCardStaysSmall(t *testing.T) {
 	r.Header.Set("X-Forwarded-Proto", "https")
 	w := httptest.NewRecorder()
 	table := catalog.New(nil)
-	agents.OverviewOp.Override(table, manyFleets)
+	directory.OverviewOp.Override(table, manyFleets)
 	New(table, Config{}).ServeHTTP(w, r)
 	var c a2awire.Card
 	if err := json.Unmarshal(w.Body.Bytes(), &c); err != nil || len(c.Skills) != maxSkills || w.Body.Len() > 10<<10 || c.Interfaces[0].URL != "https://local:7799/a2a" {

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // maxSkills limits the skills on a card, because clients pass the whole card to a model.
@@ -23,7 +23,7 @@ const maxSkills = 50
 // skillsOf returns the capabilities of the fleets visible to the caller, most common first. It also returns
 // the number of capabilities omitted and the cluster's name.
 func (s *server) skillsOf(ctx context.Context) (list []a2awire.Skill, more int, name string, err error) {
-	o, err := agents.OverviewOp.Call(ctx, s.table, ops.None{})
+	o, err := directory.OverviewOp.Call(ctx, s.table, ops.None{})
 	if err != nil {
 		return nil, 0, "", err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	taskspec "github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -171,7 +171,7 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has started task %s", t.TaskID)
 	}
 	if st.State != a2awire.StateInput {
-		if a, err := agents.GetOp.Unchecked(ctx, s.table, t.AgentID); err != nil || !a.Handoffs {
+		if a, err := directory.GetOp.Unchecked(ctx, s.table, t.AgentID); err != nil || !a.Handoffs {
 			return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "the agent running task %s does not read messages", t.TaskID)
 		}
 	}

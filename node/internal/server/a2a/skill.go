@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -41,7 +41,7 @@ func (s *server) skillFor(ctx context.Context, in *sendParams) (string, error) {
 		}
 	}
 	if _, _, bad := api.SplitCapability(skill); bad != nil {
-		list, err := agents.SkillsOp.Call(ctx, s.table, agents.SkillQuery{FleetID: in.Tenant})
+		list, err := eligibility.SkillsOp.Call(ctx, s.table, eligibility.SkillQuery{FleetID: in.Tenant})
 		switch {
 		case err != nil:
 			return "", err
@@ -123,7 +123,7 @@ func (s *server) unoffered(ctx context.Context, t *api.Task) (why string, others
 		return "", false
 	}
 	skill := t.Action + ":" + t.Target
-	list, err := agents.SkillsOp.Call(ctx, s.table, agents.SkillQuery{FleetID: t.FleetID, Wanted: skill})
+	list, err := eligibility.SkillsOp.Call(ctx, s.table, eligibility.SkillQuery{FleetID: t.FleetID, Wanted: skill})
 	if err != nil || list.Offered {
 		return "", false // on error, omit the explanation
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/reporting"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -27,6 +28,7 @@ import (
 	"github.com/quorate/quorate/node/internal/registry/certification"
 	"github.com/quorate/quorate/node/internal/registry/identity"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/schedule"
@@ -39,7 +41,8 @@ import (
 // New returns the table of all operations; see [ops.NewTable]. find may be nil if the table is only
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
-	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, remote.Ops, handoff.Ops, schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
+	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, directory.Ops, eligibility.Ops, remote.Ops, handoff.Ops,
+		schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, reporting.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
 		apply.Ops, backups.Ops)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -156,7 +156,7 @@ func (s *slot) load(v *visit) *frame {
 	list(&n.Doubt, "Tasks in doubt", api.TaskFilter{States: []string{"unknown"}, Limit: needShown})
 	list(&n.Undo, "Failed rollbacks", api.TaskFilter{RollbackFailed: true, Limit: needShown})
 	all.Go(func() {
-		p, e := load(v, agents.ListOp, api.AgentFilter{State: api.AgentUnresponsive, FleetID: v.who.Fleet, Limit: needShown})
+		p, e := load(v, directory.ListOp, api.AgentFilter{State: api.AgentUnresponsive, FleetID: v.who.Fleet, Limit: needShown})
 		n.Silent = p.Agents
 		miss("Unresponsive agents", e)
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/registry/certification"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -40,7 +40,7 @@ func (v *visit) agents() (*page, error) {
 		}
 		f.Action, f.Target = a, t
 	}
-	l.AgentPage, l.Err = load(v, agents.ListOp, f)
+	l.AgentPage, l.Err = load(v, directory.ListOp, f)
 	if l.NextCursor != "" {
 		l.Next = link("agents", "can", l.Can, "state", f.State, "cursor", l.NextCursor)
 	}
@@ -87,7 +87,7 @@ type oneAgent struct {
 
 func (v *visit) agent() (*page, error) {
 	id := v.r.PathValue("id")
-	a, err := agents.GetOp.Call(v.ctx, v.table, id)
+	a, err := directory.GetOp.Call(v.ctx, v.table, id)
 	if err != nil {
 		return nil, err
 	}

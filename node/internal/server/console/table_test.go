@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/registry/certification"
 	"github.com/quorate/quorate/node/internal/server/catalog"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -24,8 +24,8 @@ func (f *fake) table() *ops.Table {
 	t := catalog.New(func(reflect.Type) (any, error) { return f, nil })
 	tasks.ListOp.Override(t, f.Tasks)
 	health.WhyOp.Override(t, f.Why)
-	agents.GetOp.Override(t, f.Agent)
-	agents.ListOp.Override(t, f.Agents)
+	directory.GetOp.Override(t, f.Agent)
+	directory.ListOp.Override(t, f.Agents)
 	reserve.ListOp.Override(t, f.Reservations)
 	handoff.ListOp.Override(t, f.Handoffs)
 	credential.CostsOp.Override(t, f.Costs)

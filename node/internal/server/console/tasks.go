@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -21,7 +21,7 @@ func (v *visit) home() (*page, error) {
 	if n := v.frame.Needs.Count; n > 0 {
 		title = "Needs attention"
 	}
-	busy, e := load(v, agents.ListOp, api.AgentFilter{FleetID: v.who.Fleet, Limit: fleetShown})
+	busy, e := load(v, directory.ListOp, api.AgentFilter{FleetID: v.who.Fleet, Limit: fleetShown})
 	var held []api.Task
 	for _, list := range v.frame.Work {
 		held = append(held, list...)
@@ -251,7 +251,7 @@ func (v *visit) jump(text string) error {
 	case text == "":
 		v.redirect(link("tasks"))
 	default:
-		if _, e := load(v, agents.GetOp, text); e != nil {
+		if _, e := load(v, directory.GetOp, text); e != nil {
 			return problem.NoSuchResource(cut(text, 80))
 		}
 		v.redirect(link("agents/" + url.PathEscape(text)))

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/sched"
@@ -80,7 +81,7 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 // registered returns the calling agent, after registering the capabilities that the call names. A coding
 // agent's session keeps its workspace and its capability to receive handoffs.
 func (s *server) registered(ctx context.Context, in *claimArgs, want *api.Task) (api.Agent, error) {
-	me, err := agents.GetOp.Call(ctx, s.table, in.Me)
+	me, err := directory.GetOp.Call(ctx, s.table, in.Me)
 	known := err == nil
 	if !known && problem.From(err).Code != problem.NoAgent("").Code {
 		return me, err
@@ -107,7 +108,7 @@ func (s *server) registered(ctx context.Context, in *claimArgs, want *api.Task) 
 			m.Capabilities = append(m.Capabilities, api.Capability{Action: workspace.Action, Target: "*"})
 		}
 	}
-	return agents.RegisterOp.Call(ctx, s.table, m)
+	return directory.RegisterOp.Call(ctx, s.table, m)
 }
 
 func capabilitiesOf(m *api.Manifest) (list []string) {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	taskspec "github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -105,7 +105,7 @@ const (
 // compatibility, a check task verifies it if an agent is registered for check:TARGET. If the idempotency key
 // already exists, the effect keeps its stored verifier.
 func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
-	checkers, err := agents.ListOp.Call(ctx, s.table, api.AgentFilter{Action: "check", Target: r.Target})
+	checkers, err := directory.ListOp.Call(ctx, s.table, api.AgentFilter{Action: "check", Target: r.Target})
 	if err != nil {
 		return api.ActionVerdict{}, err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -308,7 +308,7 @@ func (s *server) findAgents(ctx context.Context, in *findArgs) (any, error) {
 			return nil, err
 		}
 	}
-	page, err := agents.ListOp.Call(ctx, s.table, f)
+	page, err := directory.ListOp.Call(ctx, s.table, f)
 	if err != nil {
 		return nil, err
 	}

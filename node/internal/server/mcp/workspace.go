@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 type relayKey struct{}
@@ -37,7 +37,7 @@ func relayOf(ctx context.Context) workspace.Workspace {
 // locate returns the repository and working tree for a reservation. Unless the call names them, they come
 // from the agent's hook or else from its relay. An empty tree covers every tree of the repository.
 func (s *server) locate(ctx context.Context, in *reserveArgs) (workspace.Workspace, error) {
-	me, err := agents.GetOp.Call(ctx, s.table, in.Me)
+	me, err := directory.GetOp.Call(ctx, s.table, in.Me)
 	if err != nil && problem.From(err).Retry == api.RetryLater {
 		return workspace.Workspace{}, err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // llms is the quick start for agents, in the llmstxt.org format.
@@ -53,7 +53,7 @@ func (s *server) llmsPage(more string) http.HandlerFunc {
 		page := llms
 		if ctx, leave, err := s.authorize(r, readLLMs); err == nil {
 			defer leave()
-			if o, err := agents.OverviewOp.Call(ctx, s.table, ops.None{}); err == nil {
+			if o, err := directory.OverviewOp.Call(ctx, s.table, ops.None{}); err == nil {
 				page += aboutFleets(&o)
 			}
 		}

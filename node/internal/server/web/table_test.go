@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/server/catalog"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -26,8 +27,8 @@ func (f *fake) base() *fake { return f }
 func newHandler(b backend, cfg Config) http.Handler {
 	f, t := b.base(), catalog.New(func(reflect.Type) (any, error) { panic("the test did not expect this operation") })
 	tasks.ListOp.Override(t, f.Tasks)
-	agents.RegisterOp.Override(t, f.Register)
-	agents.ListOp.Override(t, f.Agents)
+	directory.RegisterOp.Override(t, f.Register)
+	directory.ListOp.Override(t, f.Agents)
 	audit.ListOp.Override(t, f.Audit)
 	agents.LeaseOp.Override(t, f.Lease)
 	tasks.SubmitOp.Override(t, func(ctx context.Context, in tasks.Batch[api.TaskSpec]) ([]api.SubmitVerdict, error) {
@@ -43,18 +44,18 @@ func newHandler(b backend, cfg Config) http.Handler {
 	agents.RenewOp.Override(t, func(ctx context.Context, in ops.ByID[api.Claim]) (api.Renewal, error) {
 		return f.Renew(ctx, in.ID, in.Body)
 	})
-	agents.HeartbeatOp.Override(t, func(ctx context.Context, in ops.ByID[api.Heartbeat]) (api.HeartbeatAck, error) {
+	directory.HeartbeatOp.Override(t, func(ctx context.Context, in ops.ByID[api.Heartbeat]) (api.HeartbeatAck, error) {
 		return f.Heartbeat(ctx, in.ID, in.Body)
 	})
 	agents.SettleOp.Override(t, func(ctx context.Context, in agents.SettleBody) (agents.SettleAnswer, error) {
 		v, err := f.Settle(ctx, in.AgentID, in.Outcomes)
 		return agents.SettleAnswer{Outcomes: v}, err
 	})
-	agents.DeregisterOp.Override(t, func(ctx context.Context, in string) (ops.None, error) { return ops.None{}, f.Deregister(ctx, in) })
+	directory.DeregisterOp.Override(t, func(ctx context.Context, in string) (ops.None, error) { return ops.None{}, f.Deregister(ctx, in) })
 	agents.SessionOp.Override(t, func(ctx context.Context, in agents.SessionInput) (ops.None, error) {
 		return ops.None{}, f.Session(ctx, in.AgentID, in.Held, in.Send)
 	})
-	agents.OverviewOp.Override(t, func(ctx context.Context, in ops.None) (api.Overview, error) { return f.Overview(ctx) })
+	directory.OverviewOp.Override(t, func(ctx context.Context, in ops.None) (api.Overview, error) { return f.Overview(ctx) })
 	audit.CheckpointOp.Override(t, func(ctx context.Context, in ops.None) ([]byte, error) { return f.Checkpoint(ctx) })
 	audit.KeysOp.Override(t, func(ctx context.Context, in ops.None) (string, error) { return f.AuditKeys(ctx) })
 	audit.ArchivedOp.Override(t, func(ctx context.Context, in ops.None) (api.ArchivePage, error) { return f.Archived(ctx) })

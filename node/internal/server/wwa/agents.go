@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 func (f *adapter) agents() []ops.Operation {
@@ -19,14 +19,14 @@ func (f *adapter) agents() []ops.Operation {
 		path("POST", "/peers/announce", ops.Work, f.registerAgent),
 		path("GET", "/agents", ops.View, f.listAgents),
 		path("GET", "/agents/{id}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			a, err := agents.GetOp.Call(ctx, f.table, r.Path("id"))
+			a, err := directory.GetOp.Call(ctx, f.table, r.Path("id"))
 			if err != nil {
 				return nil, err
 			}
 			return manifestOf(&a), nil
 		}),
 		ending(path("DELETE", "/agents/{id}", ops.Work, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			_, err := agents.DeregisterOp.Call(ctx, f.table, r.Path("id"))
+			_, err := directory.DeregisterOp.Call(ctx, f.table, r.Path("id"))
 			return nil, err
 		})),
 		path("POST", "/agents/{id}/heartbeat", ops.Work, func(ctx context.Context, r *ops.Request, body []byte) (any, error) {
@@ -43,12 +43,12 @@ func (f *adapter) registerAgent(ctx context.Context, _ *ops.Request, body []byte
 	if err != nil {
 		return nil, err
 	}
-	a, err := agents.RegisterOp.Call(ctx, f.table, m)
+	a, err := directory.RegisterOp.Call(ctx, f.table, m)
 	if err != nil {
 		return nil, err
 	}
 	if h, err := ops.PublishedHeartbeat(m.Metadata); err == nil && h != (api.Heartbeat{}) && h != (api.Heartbeat{State: api.AgentHealthy}) {
-		if _, err := agents.HeartbeatOp.Call(ctx, f.table, ops.ID(m.AgentID, h)); err != nil {
+		if _, err := directory.HeartbeatOp.Call(ctx, f.table, ops.ID(m.AgentID, h)); err != nil {
 			return nil, err
 		}
 	}
@@ -60,7 +60,7 @@ func (f *adapter) agentHeartbeat(ctx context.Context, id string, body []byte) (a
 	if err != nil {
 		return nil, err
 	}
-	ack, err := agents.HeartbeatOp.Call(ctx, f.table, ops.ID(id, h))
+	ack, err := directory.HeartbeatOp.Call(ctx, f.table, ops.ID(id, h))
 	return object{"agent_id": ack.AgentID, "status": ack.State, "interval_seconds": ack.IntervalSeconds, "timestamp": time.Now().UTC().Truncate(time.Second)}, err
 }
 
@@ -83,7 +83,7 @@ func (f *adapter) selfHeartbeat(ctx context.Context, _ *ops.Request, body []byte
 
 // listAgents lists agents. If the query names an action, the best-ranked agent comes first.
 func (f *adapter) listAgents(ctx context.Context, r *ops.Request, _ none) (any, error) {
-	page, err := agents.ListOp.Call(ctx, f.table, api.AgentFilter{Action: r.Query.Get("action"), Target: r.Query.Get("target"), FleetID: r.Query.Get("fleet_id"), Limit: api.DefaultPage, Cursor: r.Query.Get("cursor")})
+	page, err := directory.ListOp.Call(ctx, f.table, api.AgentFilter{Action: r.Query.Get("action"), Target: r.Query.Get("target"), FleetID: r.Query.Get("fleet_id"), Limit: api.DefaultPage, Cursor: r.Query.Get("cursor")})
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (f *adapter) listAgents(ctx context.Context, r *ops.Request, _ none) (any, 
 // peers lists the agents that have a capability, in the peer discovery format.
 func (f *adapter) peers(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	action, target, _ := strings.Cut(r.Query.Get("capability"), ":")
-	page, err := agents.ListOp.Call(ctx, f.table, api.AgentFilter{Action: action, Target: target, Limit: api.MaxPage})
+	page, err := directory.ListOp.Call(ctx, f.table, api.AgentFilter{Action: action, Target: target, Limit: api.MaxPage})
 	if err != nil {
 		return nil, err
 	}

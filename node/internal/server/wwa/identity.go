@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/registry/identity"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // newIdentity is a registration request. The owner may be given as top-level fields.
@@ -70,7 +70,7 @@ func (f *adapter) registerWithIdentity(ctx context.Context, _ *ops.Request, body
 		if err != nil {
 			return nil, err
 		}
-		if _, err := agents.RegisterOp.Call(ctx, f.table, m); err != nil {
+		if _, err := directory.RegisterOp.Call(ctx, f.table, m); err != nil {
 			return nil, err
 		}
 	}
@@ -79,7 +79,7 @@ func (f *adapter) registerWithIdentity(ctx context.Context, _ *ops.Request, body
 
 // deregisterAgent deregisters an agent. Its key is kept so that it can register again.
 func (f *adapter) deregisterAgent(ctx context.Context, id string) (any, error) {
-	_, err := agents.DeregisterOp.Call(ctx, f.table, id)
+	_, err := directory.DeregisterOp.Call(ctx, f.table, id)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == http.StatusNotFound {
 		_, err = identity.GetOp.Call(ctx, f.table, id) // succeed if the identity exists but has no registered agent
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/registry"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 func (f *adapter) trust() []ops.Operation {
@@ -18,7 +18,7 @@ func (f *adapter) trust() []ops.Operation {
 			return trustOf(&t), err
 		}),
 		path("GET", "/trust/{id}/history", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			h, err := agents.TrustHistoryOp.Call(ctx, f.table, r.Path("id"))
+			h, err := directory.TrustHistoryOp.Call(ctx, f.table, r.Path("id"))
 			return h.Days, err
 		}),
 		path("POST", "/trust/report", ops.Work, func(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
@@ -43,7 +43,7 @@ func (f *adapter) trust() []ops.Operation {
 func (f *adapter) listTrust(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list := []object{}
 	for q := (api.TrustFilter{Tier: r.Query.Get("tier"), Limit: api.MaxPage}); ; {
-		page, err := agents.ListTrustOp.Call(ctx, f.table, q)
+		page, err := directory.ListTrustOp.Call(ctx, f.table, q)
 		if err != nil {
 			return nil, err
 		}

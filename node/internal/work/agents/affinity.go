@@ -78,11 +78,11 @@ func (n *Agents) ownersOf(key lease.AffinityKey) []string {
 // firstAble returns the first of the agents that is healthy and may run a task, or "".
 func (n *Agents) firstAble(agents []string, p *lease.Preference) string {
 	for _, agent := range agents {
-		a, ok := n.registered(agent)
+		a, ok := n.directory.Local(agent)
 		able := ok && a.State == ledger.AgentHealthy && slices.ContainsFunc(a.Capabilities, func(x ledger.CapabilitySpec) bool {
 			return sched.Matches([]string{x.Action + ":" + x.Target}, p.Capability)
 		})
-		if able && n.Excludes(p.Fleet, p.Capability, agent) == "" {
+		if able && n.eligibility.Excludes(p.Fleet, p.Capability, agent) == "" {
 			return agent
 		}
 	}
@@ -91,7 +91,7 @@ func (n *Agents) firstAble(agents []string, p *lease.Preference) string {
 
 // healthy reports whether an agent is registered and available for work.
 func (n *Agents) healthy(agent string) bool {
-	a, ok := n.registered(agent)
+	a, ok := n.directory.Local(agent)
 	return ok && a.State == ledger.AgentHealthy
 }
 

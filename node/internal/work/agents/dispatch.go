@@ -165,7 +165,7 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 		return none, err
 	}
 	if c := api.CallerOf(ctx); c.Confined() {
-		if err := n.mayRun(&c, slot.agent, slot.home); err != nil {
+		if err := n.directory.MayRun(&c, slot.agent, slot.home); err != nil {
 			return none, err
 		}
 	}
@@ -206,8 +206,8 @@ func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, wi
 	for turn := 0; ; turn++ {
 		freed := n.Holds.CapacityFreed(slot.agent, &slot.limits)
 		room, caps, alone := n.reserveCapacity(ctx, slot, limit)
-		caps = n.within(slot.home.Pool(), slot.agent, n.trusted(ctx, slot.agent, only.narrow(without(caps, withheld))))
-		denied := slot.home.Dedicated && n.mayRun(&caller, slot.agent, slot.home) != nil // a fleet was closed during the call
+		caps = n.eligibility.Capabilities(ctx, slot.home.Pool(), slot.agent, only.narrow(without(caps, withheld)))
+		denied := slot.home.Dedicated && n.directory.MayRun(&caller, slot.agent, slot.home) != nil // a fleet was closed during the call
 		var leases []api.Lease
 		if room > 0 && !denied {
 			leases = n.withoutOwnApprovals(ctx, slot.agent, n.leaseOnce(ctx, slot, w, caps, room, alone, only))
@@ -235,7 +235,7 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 			return got
 		}
 	}
-	if len(s.limits.Caps) > 0 || s.home.Dedicated || n.autonomy.of.Load() != nil {
+	if len(s.limits.Caps) > 0 || s.home.Dedicated || n.eligibility.HasRequirements() {
 		w.UpdateCapabilities(caps)
 	}
 	s.seeking.Add(1)
@@ -372,18 +372,18 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 	var refused []lease.Grant
 	now := n.NowMillis()
 	perCapability := n.Holds.PerCapability(agent)
-	scoped, pool := n.scopes.of.Load() != nil, ""
+	scoped, pool := n.eligibility.HasScopes(), ""
 	if scoped { // checked again, because the agent's pools may have changed while it waited
-		pool = n.PoolOf(agent)
+		pool = n.fleets.PoolOf(agent)
 	}
 	for i, g := range got {
 		lease := fetched[i]
 		fleet := cmp.Or(lease.FleetID, api.DefaultFleet)
-		if lease.TaskID == "" || scoped && !n.Serves(pool, fleet) || n.unqualified(&lease, fleet, agent) {
+		if lease.TaskID == "" || scoped && !n.eligibility.Serves(pool, fleet) || n.eligibility.Unqualified(&lease, fleet, agent) {
 			refused = append(refused, g)
 			continue
 		}
-		g.Action, g.Target = lease.Action, n.Scoped(lease.FleetID, lease.Target)
+		g.Action, g.Target = lease.Action, n.eligibility.Scoped(lease.FleetID, lease.Target)
 		capability := ""
 		if perCapability {
 			capability = lease.Action + ":" + lease.Target
@@ -404,6 +404,6 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 		return nil
 	}
 	n.Counters.Leased.Add(float64(len(kept)))
-	n.AttachPitfalls(agent, out)
+	n.attachPitfalls(agent, out)
 	return out
 }

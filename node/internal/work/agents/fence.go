@@ -143,7 +143,7 @@ func (x *session) over(agent string) error {
 // it would not notice otherwise.
 func (n *Agents) dismiss(agent string) {
 	for x := n.Sessions.of(agent); x != nil && n.Sessions.of(agent) == x; {
-		_, err := n.Agent(n.Ctx, agent) // the agent may have registered again
+		_, err := n.directory.Agent(n.Ctx, agent) // the agent may have registered again
 		if err == nil || problem.From(err).Code == problem.NoAgent(agent).Code {
 			n.Sessions.dismiss(agent, x, err)
 			return
@@ -157,7 +157,7 @@ func (n *Agents) dismiss(agent string) {
 // Disconnect closes an agent's connection on any node, as a node failure would. The agent keeps its
 // leases if it reconnects in time.
 func (n *Agents) Disconnect(ctx context.Context, agent string) error {
-	if _, err := n.agentLocal(ctx, agent); err != nil {
+	if _, err := n.directory.AwaitLocal(ctx, agent); err != nil {
 		return err
 	}
 	n.cutHere(agent)

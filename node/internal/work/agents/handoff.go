@@ -20,7 +20,7 @@ func (n *Agents) Receive(ctx context.Context, agent, capability string, move fun
 	if err != nil {
 		return l, false, err
 	}
-	n.Tracker.seen(agent)
+	n.tracker.Seen(agent)
 	room, caps, _ := n.reserveCapacity(ctx, s, 1)
 	if s.limits.Limited() {
 		defer n.Holds.Release(agent, room)
@@ -99,7 +99,7 @@ func (n *Agents) acceptOffer(ctx context.Context, s *agentSlot, caps []string) [
 	// The call's wait may end first. The acceptance would still commit, and the agent would never get its lease.
 	accepting, cancel := n.WithCallTimeout(context.WithoutCancel(ctx))
 	defer cancel()
-	g, ok := n.Handoffs.Accept(accepting, s.agent, x.Handoff)
+	g, ok := n.AcceptOffer(accepting, s.agent, x.Handoff)
 	if !ok {
 		return nil
 	}

@@ -283,7 +283,7 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 		return ownerAbsent
 	}
 	if s.markLanes(node); notice.Named {
-		n.Tracker.grantTrial(notice.Agent)
+		n.tracker.GrantTrial(notice.Agent)
 	}
 	if s.incoming.Load() > 0 {
 		return ownerBusy

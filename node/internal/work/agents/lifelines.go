@@ -14,7 +14,7 @@ import (
 
 // Work stealing uses lifelines instead of polling. When a local agent has been idle for idleMillis,
 // the node sends its peers a lifeline: a one-shot subscription to its idle agents' capabilities
-// (NotifyIdle). A peer whose agents hold matching stealable tasks responds once (NotifySpare). The
+// (NotifyIdle). A peer whose agents hold matching stealable tasks responds once (NotifyStealable). The
 // node subscribes again when it is next idle. Queued tasks need no lifeline, because depthLoop
 // announces them.
 //

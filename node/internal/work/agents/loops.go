@@ -49,11 +49,11 @@ func (n *Agents) timerLoop() {
 // agentLoop reports recently seen agents and expires fleet requirements. On the control leader it
 // also detects unresponsive agents.
 func (n *Agents) agentLoop() {
-	n.Every(n.livenessTick(), func() {
-		n.flushSeen()
-		n.expireRequirements()
+	n.Every(n.directory.LivenessTick(), func() {
+		n.directory.FlushSeen(n.Sessions, n.Holds.Leased(n.NowMillis()))
+		n.eligibility.ExpireRequirements()
 		if id, _ := n.Leaders.Of(spec.ControlShard); id == n.ID.RaftID {
-			n.watchAgents()
+			n.directory.MarkUnresponsive()
 		}
 	})
 }
@@ -120,7 +120,7 @@ func (n *Agents) servedHere(list []lease.Depth) bool {
 		served := false
 		capability, _, _ := sched.CutScope(d.Capability)
 		for _, s := range n.AgentSlots.Of {
-			if served = sched.Matches(s.caps, capability) && n.mayServe(s.home.Pool(), d.Capability); served {
+			if served = sched.Matches(s.caps, capability) && n.eligibility.MayServe(s.home.Pool(), d.Capability); served {
 				break
 			}
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
+const testStart = 1_700_000_000_000 // arbitrary Unix time in ms
+
 // BenchmarkMatchLease measures matching, ranking and leasing a task. It queues 8,192 tasks in 100
 // classes across four fleets. 10,000 agents, each with a subset of the capabilities, lease one or
 // eight at a time in cache-unfriendly order. Empty lease calls are included.

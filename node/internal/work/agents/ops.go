@@ -8,15 +8,11 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Agents"}
-
-// registrar has the operations that also involve other services. The node implements it.
-type registrar interface {
-	Deregister(ctx context.Context, id string) error
-}
 
 // settleOne is the body of a request to complete, fail or release one task.
 type settleOne struct {
@@ -69,7 +65,7 @@ type theft struct {
 // Operations on leases.
 var (
 	LeaseOp = ops.Declare(Ops, "lease", "POST /v1/leases", "Lease tasks for an agent, waiting up to wait_seconds for the first one.",
-		ops.Work, runs("AgentID"), (*Agents).LeaseWithoutSession, ops.LongPoll, ops.Decoder(decodeLease))
+		ops.Work, directory.Runs("AgentID"), (*Agents).LeaseWithoutSession, ops.LongPoll, ops.Decoder(decodeLease))
 	SettleOp = ops.Declare(Ops, "settle", "POST /v1/leases/settle", "Report the outcomes of a batch of held tasks. Returns one verdict per task.",
 		ops.Work, ops.Checked(actAsSettlers), func(n *Agents, ctx context.Context, in SettleBody) (SettleAnswer, error) {
 			v, err := n.settleOwn(ctx, in.AgentID, in.Outcomes)
@@ -93,56 +89,16 @@ var (
 		}, ops.Decoder(ops.Lenient[theft]))
 )
 
-// Operations on agents.
+// Operations on sessions.
 var (
-	RegisterOp = ops.Declare(Ops, "register_agent", "POST /v1/agents/register", "Register an agent's capability manifest. Capabilities may be \"action:target\" strings. A Works With Agents manifest (with manifest_version) may be JSON or YAML.",
-		ops.Work, ops.Checked(speaksForManifest), (*Agents).Register, ops.Decoder(ops.DecodeManifest))
-	ListOp = ops.Declare(Ops, "list_agents", "GET /v1/agents", "List agents. If an action is given, the best-ranked agent is first.",
-		ops.View, ops.InFleet("FleetID"), listAgents, ops.StaleReads)
-	GetOp = ops.Declare(Ops, "get_agent", "GET /v1/agents/{id}", "Get an agent.",
-		ops.View, ops.Of("", ops.AgentVisible), (*Agents).Agent, ops.StaleReads)
-	DeregisterOp = ops.Declare(Ops, "deregister_agent", "DELETE /v1/agents/{id}", "Deregister an agent and reassign its tasks.",
-		ops.Work, runs(""), ops.NoOutput(registrar.Deregister), ops.Ending)
-	_ = ops.Declare(Ops, "heartbeats", "POST /v1/agents/heartbeats", "Send heartbeats for a batch of agents.",
-		ops.Work, ops.ByHandler, heartbeatBatch)
-	HeartbeatOp = ops.Declare(Ops, "heartbeat", "POST /v1/agents/{id}/heartbeat", "Send an agent's heartbeat and load.",
-		ops.Work, runs("ID"), ops.WithID((*Agents).Heartbeat), ops.Decoder(ops.DecodeHeartbeat))
 	SessionOp = ops.Declare(Ops, "session", "POST /v1/agents/{id}/session", "Open a session that streams NDJSON events. The agent is considered lost when the connection closes.",
-		ops.Work, runs("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
+		ops.Work, directory.Runs("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
 			return n.Session(ctx, in.AgentID, in.Held, in.Send)
 		}),
 		ops.Custom[ops.ByID[SessionBody], api.SessionEvent])
 	_ = ops.Declare(Ops, "disconnect_agent", "POST /v1/agents/{id}/disconnect", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.",
-		ops.Operate, runs(""), ops.NoOutput((*Agents).Disconnect))
-	OverviewOp = ops.Declare(Ops, "overview", "", "List the fleets and their agents' capabilities.",
-		ops.View, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
-			return n.Overview(api.CallerOf(ctx)), nil
-		})
-	SkillsOp = ops.Declare(Ops, "list_skills", "", "List the capabilities that serve a fleet.",
-		ops.View, ops.IntoFleet("FleetID"), (*Agents).Skills)
-	ListTrustOp = ops.Declare(Ops, "list_trust", "GET /v1/trust", "List agents' trust measurements, scores and tiers.",
-		ops.View, ops.ByHandler, (*Agents).Trusts)
-	TrustHistoryOp = ops.Declare(Ops, "trust_history", "GET /v1/trust/{id}/history", "Get an agent's daily trust scores.",
-		ops.View, ops.Of("", ops.AgentVisible), (*Agents).History)
-	_ = ops.Declare(Ops, "get_autonomy", "GET /v1/fleets/{fleet}/autonomy", "Get the minimum trust tier that agents need to receive a fleet's tasks without human approval.",
-		ops.View, ops.InFleet(""), (*Agents).Autonomy, ops.StaleReads)
-	_ = ops.Declare(Ops, "set_autonomy", "PUT /v1/fleets/{fleet}/autonomy", "Set the minimum trust tier that agents need to receive a fleet's tasks without human approval. Fleet * sets the default.",
-		ops.Operate, ops.InFleet("FleetID"), func(n *Agents, ctx context.Context, in api.Autonomy) (api.Autonomy, error) {
-			return n.changeAutonomy(ctx, in, false)
-		})
-	_ = ops.Declare(Ops, "remove_autonomy", "DELETE /v1/fleets/{fleet}/autonomy", "Reset a fleet's minimum trust tier to the default.",
-		ops.Operate, ops.InFleet(""), func(n *Agents, ctx context.Context, fleet string) (ops.None, error) {
-			_, err := n.changeAutonomy(ctx, api.Autonomy{FleetID: fleet, By: ops.Actor(ctx, "")}, true)
-			return ops.None{}, err
-		})
+		ops.Operate, directory.Runs(""), ops.NoOutput((*Agents).Disconnect))
 )
-
-func listAgents(n *Agents, ctx context.Context, f api.AgentFilter) (api.AgentPage, error) {
-	if api.CallerOf(ctx).Fleet != "" {
-		f.FleetID = "" // the caller's fleet confines the list, and unlike the filter it covers the agents that name no fleet
-	}
-	return n.Agents(ctx, f)
-}
 
 func decodeLease(b []byte, into *api.LeaseRequest) error {
 	err := ops.DecodeStrict(b, into)
@@ -158,11 +114,6 @@ func decodeSettlements(b []byte, into *SettleBody) error {
 		return problem.BatchTooLarge.Errorf("the request has %d outcomes; the limit is %d", n, api.MaxBatch)
 	}
 	return nil
-}
-
-// speaksForManifest checks the token's agent patterns. [Agents.Register] checks the fleet.
-func speaksForManifest(ctx context.Context, _ *ops.Table, m *api.Manifest) error {
-	return ops.CheckSpeaksFor(ctx, m.AgentID)
 }
 
 func actAsSettlers(ctx context.Context, t *ops.Table, in *SettleBody) error {
@@ -223,21 +174,4 @@ func SettleTask(ctx context.Context, t *ops.Table, s api.Settlement) (api.Settle
 		return v, v.Error
 	}
 	return a.Outcomes[0], nil
-}
-
-// heartbeatBatch checks access to each agent separately, so that one rejection does not fail the
-// batch.
-func heartbeatBatch(t *ops.Table, ctx context.Context, in api.Heartbeats) (out api.HeartbeatsAck, err error) {
-	if n := len(in.Heartbeats); n > api.MaxBatch {
-		return out, problem.BatchTooLarge.Errorf("the request has %d heartbeats; the limit is %d", n, api.MaxBatch)
-	}
-	for _, h := range in.Heartbeats {
-		ack, err := HeartbeatOp.Call(ctx, t, ops.ID(h.AgentID, api.Heartbeat{Load: h.Load, CurrentTasks: h.CurrentTasks, State: h.State}))
-		if err != nil {
-			out.Refused = append(out.Refused, api.RefusedHeartbeat{AgentID: h.AgentID, Error: problem.From(err)})
-			continue
-		}
-		out.IntervalSeconds = ack.IntervalSeconds
-	}
-	return out, nil
 }

@@ -32,7 +32,7 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 		return nil, problem.Invalid(fmt.Sprintf("retry_after_seconds %g is not between 0 and a year", s.RetryAfterSeconds))
 	}
 	c := &ledger.EndAttempt{Observed: observed, NotDone: s.NotDone, DelayMillis: int64(s.RetryAfterSeconds * 1000),
-		Fail: ledger.Fail{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Error: spec.SanitizeText(tail(s.Error, MaxErrorBytes)), Retryable: !s.NoRetry, Node: n.ID.NodeID}}
+		Fail: ledger.Fail{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Error: spec.SanitizeText(spec.Tail(s.Error, MaxErrorBytes)), Retryable: !s.NoRetry, Node: n.ID.NodeID}}
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return beforeFormat3(c), nil
 	}

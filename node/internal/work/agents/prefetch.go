@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
@@ -247,7 +248,7 @@ func (p *prefetchers) release(queues []lease.Depth) {
 
 // mayPrefetch reports whether a queue has unclaimed tasks for caps. The lease call checks the task's fleet.
 func mayPrefetch(caps []string, d lease.Depth) bool {
-	return d.Unclaimed && sched.Matches(caps, CapabilityOf(d.Capability))
+	return d.Unclaimed && sched.Matches(caps, eligibility.CapabilityOf(d.Capability))
 }
 
 // hasUnclaimed reports whether any node has announced unclaimed tasks for caps.

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/sched"
 )
@@ -205,7 +205,7 @@ func (c *ratings) standing(a *ratingEntry, of *lease.Ranking) (lease.RankInputs,
 // serves the fleet that the ranking is for.
 func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok bool) {
 	i := c.index(agent)
-	if i < 0 || !c.cards[i].well || !admits(of.Class, c.pool(i), c.serves) {
+	if i < 0 || !c.cards[i].well || !eligibility.Admits(of.Class, c.pool(i), c.serves) {
 		return s, false
 	}
 	return c.standing(&c.cards[i], of)
@@ -252,7 +252,7 @@ func (c *ratings) ranking(class string, w lease.RankWeights) *lease.Ranking {
 	x := &lease.Ranking{Capability: capability, Class: class, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, min(len(c.cards), lease.RankKept))}
 	for i := range c.cards { // hot loop: must not allocate
 		a := &c.cards[i]
-		if pool := c.pool(i); !a.well || (pool != "" || exclusive) && !admits(class, pool, c.serves) {
+		if pool := c.pool(i); !a.well || (pool != "" || exclusive) && !eligibility.Admits(class, pool, c.serves) {
 			continue
 		}
 		k := c.covering(a, x)
@@ -271,36 +271,6 @@ func (c *ratings) ranking(class string, w lease.RankWeights) *lease.Ranking {
 	return x
 }
 
-// priorOf returns the success rate assumed for an agent over all its capabilities, before it is measured: the mean
-// of the rates in its manifest.
-func priorOf(caps []ledger.CapabilitySpec) float64 {
-	return meanRate(len(caps), func(i int) float64 { return float64(caps[i].ConfidenceMillis) / 1000 })
-}
-
-// undeclared is the success rate assumed when a manifest declares none.
-const undeclared = 0.5
-
-func meanRate(n int, rate func(int) float64) float64 {
-	if n == 0 {
-		return undeclared
-	}
-	sum := 0.0
-	for i := range n {
-		sum += rate(i)
-	}
-	return sum / float64(n)
-}
-
-// declared is like priorOf, but takes capabilities in their API form.
-func declared(caps []api.Capability) float64 {
-	return meanRate(len(caps), func(i int) float64 {
-		if caps[i].Confidence == nil {
-			return undeclared
-		}
-		return *caps[i].Confidence
-	})
-}
-
 // viewAgents collects, from local state, the data needed to rate every agent.
 func (n *Agents) viewAgents() []ratedAgent {
 	var out []ratedAgent
@@ -317,9 +287,9 @@ func (n *Agents) viewAgents() []ratedAgent {
 		a := &out[i]
 		a.record = n.scores.Record(a.id, now)
 		limit := int(a.load)
-		a.t, a.load = n.Tracker.Of(a.id)
+		a.t, a.load = n.tracker.Of(a.id)
 		rests := false
-		rests, a.worked = n.Tracker.works(a.id)
+		rests, a.worked = n.tracker.Works(a.id)
 		a.well = a.well && !rests
 		if limit > 0 {
 			a.load = max(a.load, min(1, float64(n.Holds.Count(a.id))/float64(limit)))
@@ -331,7 +301,7 @@ func (n *Agents) viewAgents() []ratedAgent {
 // standing returns the ranking inputs of a local agent over all its capabilities. The scheduler orders waiting
 // agents by them, and routing.go corrects its choice.
 func (n *Agents) standing(s *agentSlot) lease.RankInputs {
-	t, load := n.Tracker.Of(s.agent)
+	t, load := n.tracker.Of(s.agent)
 	if s.max > 0 {
 		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
 	}

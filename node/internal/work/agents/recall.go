@@ -152,7 +152,7 @@ func (n *Agents) Prefetches(agent string) bool { return n.Sessions.workOf(agent)
 // loadOf returns the larger of an agent's reported load and the used share of its capacity. If the agent has
 // no concurrency limit, its capacity is the number of tasks that it holds or has requested.
 func (n *Agents) loadOf(agent string, held int) float64 {
-	_, load := n.Tracker.Of(agent)
+	_, load := n.tracker.Of(agent)
 	limit := 0
 	n.AgentSlots.Lock()
 	if s := n.AgentSlots.Of[agent]; s != nil {

@@ -154,7 +154,7 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 		return "", 0
 	}
 	b, last := d.QueuedTask(h)
-	class := n.classFor(&b)
+	class := n.eligibility.ClassFor(&b)
 	if b.Capability == "" || sched.Unguarded(class) != class { // restricted tasks are only pulled by eligible agents
 		return "", 0
 	}
@@ -246,7 +246,7 @@ func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past st
 	capability := ""
 	if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
 		b, _ := d.QueuedTask(h)
-		capability = n.classFor(&b)
+		capability = n.eligibility.ClassFor(&b)
 	}
 	got := n.leaseRemote([]sched.Handle{h}, agent, node, candidateScope{here: true, away: true, past: past})
 	if len(got) == 0 {

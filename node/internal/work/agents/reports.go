@@ -11,6 +11,22 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
+// Lease recovery. Committing every lease would add a log write to every task, so most leases exist only in
+// the memory of the shard's leader. After a failover, the new leader cannot tell a ready task from one that an
+// agent is running. If it reassigned both, every running task would run twice. A lease survives in five ways:
+//
+//   - Committed: the lease of an exactly_once task or a declared action is in the log from the start (leaselog.go).
+//   - Pinned: any other lease is written to the log once it has lasted a while ([ledger.Pin]).
+//   - Reported: the new leader asks every connected node for the leases of its agents (this file).
+//   - Witnessed: peers keep a copy if the agent has no session through which to claim the lease (witness.go).
+//   - Saved: a node writes its leases to a file, and reports them after a restart (saved.go).
+//
+// Invariants:
+//
+//   - A task from an earlier term is not leased until every connected node has reported or timed out.
+//   - A node that has reported for a term accepts no further lease from an earlier one (handback.go).
+//   - A task that is reassigned gets a higher epoch, so the result of a lost lease is rejected.
+
 const (
 	// heldLimit is how long a new leader on a LAN waits for lease reports from connected nodes. It does not
 	// wait for a node whose connection has broken. A longer limit would stall a shard for more than

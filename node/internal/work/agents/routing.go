@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
@@ -91,7 +92,7 @@ func (n *Agents) planSearch(hs []sched.Handle, agent string) *search {
 	if b.Capability == "" || card == nil {
 		return nil
 	}
-	of := c.ranking(n.scopedCapability(&b), *w)
+	of := c.ranking(n.eligibility.ScopedCapability(&b), *w)
 	mine, _ := c.standing(card, of)
 	if of.TopMerit <= w.Merit(mine)+routeMargin*(w.Success+w.Load+w.Trust) {
 		return nil
@@ -99,9 +100,9 @@ func (n *Agents) planSearch(hs []sched.Handle, agent string) *search {
 	if _, p, ok := d.PreferenceOf(hs[0]); ok && (p.Key != "" || p.Owner != "") { // affinity decides
 		return nil
 	}
-	name := n.classFor(&b)
+	name := n.eligibility.ClassFor(&b)
 	class, err := n.classOf(&lease.Ready{Fleet: b.Fleet, Capability: name})
-	if err != nil || name[0] == onlyGuard {
+	if err != nil || eligibility.ForOneAgent(name) {
 		return nil
 	}
 	queued := n.Sched.Queued(class)

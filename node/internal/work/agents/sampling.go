@@ -131,7 +131,7 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 		}
 	}
 	var here []string
-	capability := n.classFor(b)
+	capability := n.eligibility.ClassFor(b)
 	if class, err := n.classOf(&lease.Ready{Fleet: b.Fleet, Capability: capability}); err == nil && of.here {
 		here = n.Sched.Waiting(class, maxCandidates)
 	}
@@ -139,7 +139,7 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 		s, known := n.rankInputs(b, agent)
 		enter(agent, n.localSlot(agent) == nil, s, known)
 	}
-	if ratings := n.Ranker.Current.Load(); of.away && ratings != nil && capability == n.scopedCapability(b) {
+	if ratings := n.Ranker.Current.Load(); of.away && ratings != nil && capability == n.eligibility.ScopedCapability(b) {
 		ranking := ratings.ranking(capability, n.Ranker.weights)
 		for _, agent := range n.RemoteIdle.List() {
 			s, able := ratings.able(ranking, agent)
@@ -150,7 +150,7 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 
 // rankInputs returns an agent's ranking inputs for a task, with the current load of a local agent.
 func (n *Agents) rankInputs(b *ledger.Brief, agent string) (s lease.RankInputs, known bool) {
-	if x := n.Ranker.Choose(n.scopedCapability(b), agent); x != nil {
+	if x := n.Ranker.Choose(n.eligibility.ScopedCapability(b), agent); x != nil {
 		s, known = x.RankInputs, true
 	}
 	if slot := n.localSlot(agent); slot != nil {

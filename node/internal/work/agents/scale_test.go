@@ -44,7 +44,7 @@ func TestSilentSessionsTakeTurnsInLivenessReports(t *testing.T) {
 	s := newSessions(time.Now)
 	s.openWork("own-interval", 1).everyTick = true
 	s.openWork("other", 1)
-	if ids := s.due(turns); len(ids) != 2 {
+	if ids := s.Due(turns); len(ids) != 2 {
 		t.Errorf("reported %q of two sessions, want both", ids)
 	}
 	for i := range agents {
@@ -52,7 +52,7 @@ func TestSilentSessionsTakeTurnsInLivenessReports(t *testing.T) {
 	}
 	reports := map[string]int{}
 	for range turns {
-		ids := s.due(turns)
+		ids := s.Due(turns)
 		if len(ids) > agents/turns+2 {
 			t.Errorf("one tick reported %d of %d sessions", len(ids), agents)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // sessions holds the agent sessions on this node.
@@ -17,7 +18,7 @@ type sessions struct {
 		sync.Mutex
 		of            map[string]*session
 		works         map[string]struct{} // cached result of working; nil if stale; never modified
-		opened, ticks uint64              // numbers of calls of enter and due
+		opened, ticks uint64              // numbers of calls of enter and Due
 		away          map[string]int64    // when each recently disconnected agent reconnected to a peer; 0 if it has not
 	}
 }
@@ -201,4 +202,35 @@ func (x *session) takeEvents(limit int) ([]api.SessionEvent, error) {
 	default:
 	}
 	return list[:limit:limit], nil
+}
+
+// sessionsPerTick is the number of silent sessions above which they take turns.
+const sessionsPerTick = 256
+
+// Due returns the connected agents to report on this tick. Every agent is returned at least once in maxTurns calls.
+func (s *sessions) Due(maxTurns int) (ids []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.ticks++
+	turns := uint64(min(len(s.mu.of)/sessionsPerTick+1, maxTurns))
+	for id, x := range s.mu.of {
+		if x.everyTick || (s.mu.ticks+x.serial)%turns == 0 || s.mu.ticks-x.reported >= turns {
+			ids, x.reported = append(ids, id), s.mu.ticks
+		}
+	}
+	return ids
+}
+
+// checkHeartbeatInterval has an agent's session reported on every tick if its manifest has its own heartbeat
+// interval, which may be shorter than a turn. It does so too if the local replica does not have the agent yet.
+func (n *Agents) checkHeartbeatInterval(agent string) {
+	x := n.Sessions.of(agent)
+	if x == nil {
+		return
+	}
+	a, ok := n.directory.Local(agent)
+	own := !ok || directory.PromisedMillis(a.Manifest) > 0
+	n.Sessions.mu.Lock()
+	defer n.Sessions.mu.Unlock()
+	x.everyTick = x.everyTick || own
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -56,7 +55,7 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 	if c.LeaseSeconds < 0 || c.LeaseSeconds > maxHold.Seconds() {
 		return api.Renewal{}, problem.Invalid(fmt.Sprintf("lease_seconds %g must be between 0 and %g", c.LeaseSeconds, maxHold.Seconds()))
 	}
-	n.Tracker.seen(c.AgentID)
+	n.tracker.Seen(c.AgentID)
 	q := lease.RenewRequest{Hold: int64(c.LeaseSeconds * 1000), ID: tid, Agent: c.AgentID, Node: n.ID.RaftID, Epoch: c.Epoch, Start: verb == "start", Progress: c.Progress, Verb: verb}
 	r, err := route.OnLeader(ctx, n.Router, tid.Shard(), route.MethodRenew, q, n.renewHere)
 	if err != nil {
@@ -131,7 +130,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		return nil, problem.BatchTooLarge.Errorf("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
 	n.deferThrottled(ctx, agentID, list)
-	n.Tracker.recordSettlements(agentID, list)
+	n.tracker.RecordSettlements(agentID, list)
 	defer n.noteSettled(n.noteSettling(agentID, len(list)), len(list))
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
@@ -214,18 +213,6 @@ func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.Ta
 	}
 	end, err := n.endAttemptCommand(id, s)
 	return id, end, err
-}
-
-// tail returns at most the last limit bytes of s, without splitting a character.
-func tail(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	s = s[len(s)-limit:]
-	for len(s) > 0 && !utf8.RuneStart(s[0]) {
-		s = s[1:]
-	}
-	return s
 }
 
 func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledger.TaskID, a route.CommandResult) {

@@ -12,11 +12,18 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// A steal moves unstarted tasks from one agent (the victim) to an idle agent. Only tasks that the
-// victim returns are moved, so it keeps them if it has started them or does not respond. Tasks
-// leased over HTTP are never stolen, because reporting a start is optional there.
+// Work stealing. An agent with a session leases tasks ahead, so they can wait behind a slow one while
+// another agent is idle. A steal moves such tasks from the first agent (the victim) to the idle one, which
+// finds it through lifelines.go. Only the victim knows for certain whether it has started a task. Invariants:
 //
-//   - The idle agent's node sends a request to the victim's node (MethodRob).
+//   - Only tasks that the victim returns are moved. It keeps them if it has started them or does not respond.
+//   - Tasks leased over HTTP are never stolen, because reporting a start is optional there.
+//   - A moved lease has a new epoch, so the victim cannot settle it.
+//   - The idle agent receives a task only after the steal is committed.
+//
+// A steal has four steps:
+//
+//   - The idle agent's node sends a request to the victim's node (MethodStealUnstarted).
 //   - That node picks a victim, recalls tasks, and sends the returned ones to their shard leaders
 //     (MethodMove).
 //   - Each leader moves the leases to a new epoch and commits a record of the steal.

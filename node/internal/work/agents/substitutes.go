@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -17,13 +18,6 @@ import (
 // better. A substitute either completed a task recently and does not keep failing, or it holds a task and its
 // last attempt did not fail. Registration alone is not enough, so a queue never waits for an agent that takes
 // no work. If all agents fail, none backs off.
-
-// substitutes lists the capabilities of a failing agent that other agents can take over.
-type substitutes struct {
-	covered   []string // the failing agent's capabilities that have a substitute
-	example   string   // one of the substitutes
-	completed int64    // when a substitute last completed a task, in ms
-}
 
 // alternatives maps each other healthy agent to those capabilities of the failing agent s that it fully covers.
 func (n *Agents) alternatives(s *agentSlot) map[string][]string {
@@ -47,12 +41,12 @@ func (n *Agents) alternatives(s *agentSlot) map[string][]string {
 	return covers
 }
 
-func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
+func (n *Agents) substitutesFor(s *agentSlot) (out directory.Substitutes) {
 	covers := n.alternatives(s)
 	accept := func(agent string) {
 		_, completed := n.scores.Progress(agent)
-		out.covered = append(out.covered, without(covers[agent], out.covered)...)
-		out.example, out.completed = agent, max(out.completed, completed)
+		out.Covered = append(out.Covered, without(covers[agent], out.Covered)...)
+		out.Example, out.Completed = agent, max(out.Completed, completed)
 	}
 	var quiet []string // agents that are not failing, but have no recent success
 	for _, agent := range slices.Sorted(maps.Keys(covers)) {
@@ -63,7 +57,7 @@ func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
 			quiet = append(quiet, agent)
 		}
 	}
-	quiet = slices.DeleteFunc(quiet, func(agent string) bool { return len(without(covers[agent], out.covered)) == 0 })
+	quiet = slices.DeleteFunc(quiet, func(agent string) bool { return len(without(covers[agent], out.Covered)) == 0 })
 	for _, a := range n.Activities(n.Ctx, quiet) {
 		if a.Working && !a.Failing {
 			accept(a.Agent)
@@ -72,29 +66,20 @@ func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
 	return out
 }
 
-// Activity is a node's view of an agent that leases tasks through it.
-type Activity struct {
-	Agent    string   `json:"agent"`
-	Working  bool     `json:"working,omitempty"`  // the agent holds a task
-	Failing  bool     `json:"failing,omitempty"`  // the agent's last attempt failed
-	Withheld []string `json:"withheld,omitempty"` // capabilities that the agent is backing off from
-	Backoff  string   `json:"backoff,omitempty"`  // end time and reason of the backoff
-}
-
 // Activities queries all nodes about the given agents. The result omits idle agents, and has nothing from
 // nodes that time out or run an older release.
-func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
+func (n *Agents) Activities(ctx context.Context, agents []string) []directory.Activity {
 	if len(agents) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, backoffReview)
+	ctx, cancel := context.WithTimeout(ctx, directory.BackoffReview)
 	defer cancel()
 	peers := n.Others()
-	lists := make([][]Activity, len(peers)+1)
+	lists := make([][]directory.Activity, len(peers)+1)
 	var wg contain.Group
 	for i, p := range peers {
 		wg.Go(func() {
-			lists[i], _ = route.CallPeer[[]string, []Activity](ctx, n.Router, p.RaftID, route.MethodActivities, agents)
+			lists[i], _ = route.CallPeer[[]string, []directory.Activity](ctx, n.Router, p.RaftID, route.MethodActivities, agents)
 		})
 	}
 	lists[len(peers)], _ = n.activitiesHere(ctx, agents)
@@ -102,9 +87,9 @@ func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
 	return slices.Concat(lists...)
 }
 
-func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []Activity, _ error) {
+func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []directory.Activity, _ error) {
 	for _, agent := range agents {
-		a := n.Tracker.activity(agent)
+		a := n.tracker.Activity(agent)
 		if a.Working = n.Holds.Count(agent) > 0; a.Working || a.Backoff != "" {
 			list = append(list, a)
 		}
@@ -112,12 +97,44 @@ func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []Acti
 	return list, nil
 }
 
-func (r *tracker) activity(agent string) Activity {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	a := Activity{Agent: agent, Failing: r.mu.backoffs[agent] != nil}
-	if b := r.backoffOf(agent); b != nil && b.until > r.now() {
-		a.Withheld, a.Backoff = b.covered, r.explain(b)
+// leaseWithBackoff leases up to limit tasks, excluding the capabilities that the agent is backing off from.
+// It returns no tasks when ctx ends or the agent's slot is closed.
+func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) []api.Lease {
+	for {
+		b, failing := n.tracker.RecordLeaseCall(s.agent)
+		if failing && b.ReviewAt <= n.NowMillis() {
+			var started bool
+			if b, started = n.tracker.Review(s.agent, n.substitutesFor(s)); started {
+				n.Cfg.Logger.Warn("agent "+n.tracker.Explain(&b), "layer", "L5", "agent", s.agent)
+			}
+		}
+		if len(b.Covered) == 0 {
+			return n.leaseExcept(ctx, s, limit, nil)
+		}
+		if b.Until <= n.NowMillis() {
+			leases := n.leaseExcept(ctx, s, 1, nil)
+			if len(leases) > 0 {
+				n.tracker.RecordTrial(s.agent)
+			}
+			return leases
+		}
+		untilReview, cancel := context.WithTimeout(ctx, directory.BackoffReview)
+		room, withheld := limit, b.Covered
+		if n.tracker.UseGrant(s.agent) {
+			room, withheld = 1, nil
+		}
+		leases := n.leaseExcept(untilReview, s, room, withheld)
+		cancel()
+		if len(leases) > 0 || ctx.Err() != nil || n.Closing() || s.gone() {
+			return leases
+		}
 	}
-	return a
+}
+
+// without returns the capabilities that are not in withheld.
+func without(caps, withheld []string) []string {
+	if len(withheld) == 0 {
+		return caps
+	}
+	return slices.DeleteFunc(slices.Clone(caps), func(c string) bool { return slices.Contains(withheld, c) })
 }

@@ -32,22 +32,11 @@ func (n *Agents) Changed(events []ledger.Event) {
 	}
 }
 
-// ControlLed resets liveness tracking when this node becomes the control leader.
-func (n *Agents) ControlLed() {
-	var ids []string
-	n.Control.View(func(c *ledger.Control) {
-		for _, a := range c.Agents() {
-			ids = append(ids, a.ID)
-		}
-	})
-	n.Tracker.restart(ids)
-}
-
 // NewTable returns the lease table for a shard replica.
 func (n *Agents) NewTable(shard uint32) *lease.Table {
 	d := lease.NewTable(shard, n.pushReady)
-	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Ranker.Choose, n.Cfg.Clock.Ahead.Load, n.classFor
-	d.Scoped = n.scopedCapability
+	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Ranker.Choose, n.Cfg.Clock.Ahead.Load, n.eligibility.ClassFor
+	d.Scoped = n.eligibility.ScopedCapability
 	return d
 }
 

@@ -7,10 +7,8 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -57,7 +55,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	if !resumed {
-		n.Tracker.resetBackoff(h.AgentID)
+		n.tracker.ResetBackoff(h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
 	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
@@ -76,7 +74,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	}
 	n.announceSession(h.AgentID, turn)
 	n.checkHeartbeatInterval(h.AgentID)
-	n.reportConnected(h.AgentID)
+	n.directory.ReportConnected(h.AgentID)
 	held := make([]api.HeldClaim, len(h.Held))
 	for i, x := range h.Held {
 		held[i].Held = x
@@ -92,7 +90,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 // registered manifest. The result created reports whether the agent is new.
 func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (digest string, created bool, err error) {
 	known := func() bool {
-		a, ok := n.registered(h.AgentID)
+		a, ok := n.directory.Local(h.AgentID)
 		if ok {
 			digest = digestOf(a.Manifest)
 		}
@@ -106,7 +104,7 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (digest string
 		if m.AgentID != h.AgentID {
 			return "", false, problem.InvalidManifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
 		}
-		if err := n.stamp(ctx, &m); err != nil {
+		if err := n.directory.Stamp(ctx, &m); err != nil {
 			return "", false, err
 		}
 		b, err := json.Marshal(m)
@@ -116,17 +114,17 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (digest string
 		if known() && digest == digestOf(b) {
 			return digest, false, nil
 		}
-		changed, err := n.register(ctx, m)
+		changed, err := n.directory.Put(ctx, m)
 		if err == nil {
-			_, err = n.agentLocal(ctx, h.AgentID)
+			_, err = n.directory.AwaitLocal(ctx, h.AgentID)
 		}
 		return digestOf(b), changed && digest == "", err
 	}
-	if err := n.CheckRuns(ctx, h.AgentID); err != nil {
+	if err := n.directory.CheckRuns(ctx, h.AgentID); err != nil {
 		return "", false, err
 	}
 	if !known() {
-		a, err := n.agentLocal(ctx, h.AgentID)
+		a, err := n.directory.AwaitLocal(ctx, h.AgentID)
 		if err != nil {
 			return "", false, err
 		}
@@ -144,18 +142,6 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (digest string
 func digestOf(manifest []byte) string {
 	sum := sha256.Sum256(manifest)
 	return hex.EncodeToString(sum[:])
-}
-
-// APIAddrs returns the externally reachable API addresses of the cluster's nodes.
-func (n *Agents) APIAddrs() (addrs []string) {
-	n.Control.View(func(c *ledger.Control) {
-		for _, x := range c.Nodes() {
-			if addr := address.ResolveWildcard(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
-				addrs = append(addrs, addr)
-			}
-		}
-	})
-	return addrs
 }
 
 // Welcome returns the session's first message. It also returns a revocation for each lease that the agent

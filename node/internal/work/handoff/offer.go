@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -89,8 +89,8 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 		return problem.HandoffToSelf.Errorf("agent %s already holds the task", o.AgentID)
 	case o.ToAgent != "":
 		c.To = o.ToAgent
-		a, err := n.agents.Agent(ctx, o.ToAgent)
-		if home, caller := agents.HomeOf(&a), api.CallerOf(ctx); err == nil && !home.VisibleTo(&caller) && !n.agents.Serves(home.Pool(), t.FleetID) {
+		a, err := n.directory.Agent(ctx, o.ToAgent)
+		if home, caller := directory.HomeOf(&a), api.CallerOf(ctx); err == nil && !home.VisibleTo(&caller) && !n.eligibility.Serves(home.Pool(), t.FleetID) {
 			err = problem.NoAgent(o.ToAgent)
 		}
 		if err != nil {
@@ -99,7 +99,7 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 			}
 			return err
 		}
-		if !n.agents.Serves(agents.HomeOf(&a).Pool(), t.FleetID) { // the local replica may not have the agent yet
+		if !n.eligibility.Serves(directory.HomeOf(&a).Pool(), t.FleetID) { // the local replica may not have the agent yet
 			return problem.ReceiverUnable(o.ToAgent, "does not serve fleet "+t.FleetID)
 		}
 		if err := checkReceiver(&a, capability, o.Context.Tools); err != nil {
@@ -136,12 +136,12 @@ func (n *Handoffs) answerBy(a *api.Agent) int64 {
 // checkTrust returns an error if the agent does not serve the fleet or lacks a certificate that it requires,
 // or if the task is unapproved and the agent is below the fleet's trust tier.
 func (n *Handoffs) checkTrust(ctx context.Context, t *api.Task, agent string) error {
-	if err := n.agents.AwaitAgent(ctx, agent); err != nil {
+	if _, err := n.fleets.Home(ctx, agent); err != nil { // a new dedicated agent must not be taken for a shared one
 		return err
 	}
-	why := n.agents.Excludes(t.FleetID, t.Action+":"+t.Target, agent)
+	why := n.eligibility.Excludes(t.FleetID, t.Action+":"+t.Target, agent)
 	if why == "" && len(t.ApprovedBy) == 0 {
-		why = n.agents.Distrusts(ctx, t.FleetID, t.Action+":"+t.Target, agent)
+		why = n.eligibility.Distrusts(ctx, t.FleetID, t.Action+":"+t.Target, agent)
 	}
 	if why != "" {
 		return problem.ReceiverUnable(agent, why)
@@ -151,7 +151,7 @@ func (n *Handoffs) checkTrust(ctx context.Context, t *api.Task, agent string) er
 
 // mayTake runs checkTrust for the agent and the task of an existing offer.
 func (n *Handoffs) mayTake(ctx context.Context, h *api.Handoff, agent string) error {
-	if h.Person || !n.agents.HasRequirements() {
+	if h.Person || !n.eligibility.HasRequirements() && !n.eligibility.HasScopes() {
 		return nil
 	}
 	t, err := n.tasks.Task(ctx, h.TaskID, 0)
@@ -195,7 +195,7 @@ func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []s
 	var full *api.Agent
 	f := api.AgentFilter{Action: action, Target: target, State: api.AgentHealthy, Limit: chooseFirst}
 	for range choosePages {
-		page, err := n.agents.Agents(ctx, f)
+		page, err := n.directory.Agents(ctx, f)
 		if err != nil {
 			return nil, err
 		}

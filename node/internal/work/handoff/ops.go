@@ -68,6 +68,6 @@ func handoffVisible(ctx context.Context, t *ops.Table, id string) error {
 // sees reports whether a caller may see a handoff: it is in the caller's fleet, or the caller's fleet is
 // a pool of the task's fleet and has the sending or the receiving agent.
 func (n *Handoffs) sees(c *api.Caller, h *api.Handoff) bool {
-	return c.Sees(h.FleetID) || c.Fleet != "" && n.agents.Serves(c.Fleet, h.FleetID) &&
-		(n.agents.PoolOf(h.From) == c.Fleet || !h.Person && n.agents.PoolOf(h.To) == c.Fleet)
+	return c.Sees(h.FleetID) || c.Fleet != "" && n.eligibility.Serves(c.Fleet, h.FleetID) &&
+		(n.fleets.PoolOf(h.From) == c.Fleet || !h.Person && n.fleets.PoolOf(h.To) == c.Fleet)
 }

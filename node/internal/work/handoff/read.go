@@ -257,7 +257,7 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 	defer timer.Stop()
 	for {
 		news := next()
-		letters, err := n.ListMessages(ctx, who, MaxMessages+1)
+		letters, err := n.messages.Waiting(ctx, who, MaxMessages+1)
 		if err != nil {
 			return api.Inbox{}, err
 		}
@@ -277,7 +277,7 @@ func (n *Handoffs) markAlive(who string) {
 	known := false
 	n.Control.View(func(c *ledger.Control) { _, known = c.Agent(who) })
 	if known {
-		n.tasks.MarkAgentAlive(who)
+		n.directory.Tracker.Seen(who)
 	}
 }
 

@@ -78,7 +78,7 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	case l.TaskID == "": // the task finished or was reassigned concurrently
 		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
 	}
-	kept := n.TransferReservations(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
+	kept := n.reservations.Follow(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
 }
 
@@ -102,8 +102,8 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.Handof
 	return l, false, err
 }
 
-// loadOffers queues the pending offers for an agent that has started requesting work from this node.
-func (n *Handoffs) loadOffers(agent string) {
+// LoadOffers queues the pending offers for an agent that has started requesting work from this node.
+func (n *Handoffs) LoadOffers(agent string) {
 	offers, err := n.gather(n.Ctx, listRequest{For: agent, Filter: api.HandoffFilter{State: api.HandoffOffered, Limit: MaxMessages}})
 	if err != nil {
 		return // the node is stopping or a shard has no leader; the offer stays unanswered
@@ -113,9 +113,9 @@ func (n *Handoffs) loadOffers(agent string) {
 	}
 }
 
-// acceptFor accepts an offer on behalf of an agent that is requesting work. ok is false if the
+// AcceptFor accepts an offer on behalf of an agent that is requesting work. ok is false if the
 // agent has already accepted it, possibly through another node.
-func (n *Handoffs) acceptFor(ctx context.Context, agent, id string) (g lease.Grant, ok bool) {
+func (n *Handoffs) AcceptFor(ctx context.Context, agent, id string) (g lease.Grant, ok bool) {
 	x, err := n.parse(id)
 	if err != nil {
 		return g, false
@@ -126,7 +126,7 @@ func (n *Handoffs) acceptFor(ctx context.Context, agent, id string) (g lease.Gra
 	}
 	out, err := n.do(ctx, x.Task, id, &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: agent, Node: n.ID.NodeID})
 	if err == nil {
-		n.Background(func() { n.TransferReservations(n.Ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: agent}) })
+		n.Background(func() { n.reservations.Follow(n.Ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: agent}) })
 	}
 	return lease.Grant{ID: x.Task, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}, err == nil && !out.Replayed
 }
@@ -177,7 +177,7 @@ func (n *Handoffs) checkReply(ctx context.Context, h *api.Handoff, r *api.Handof
 	if len(lacks) == 0 || h.Person {
 		return nil
 	}
-	a, err := n.agents.Agent(ctx, h.To)
+	a, err := n.directory.Agent(ctx, h.To)
 	if err != nil {
 		return err
 	}

@@ -6,24 +6,29 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/collab/message"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Handoffs implements handoff offers and the replies to them.
 type Handoffs struct {
 	*route.Router
-	agents    *agents.Agents
-	tasks     *tasks.Tasks
-	notifiers notifiers
-
-	// ListMessages returns the inbox messages other than offers.
-	ListMessages func(ctx context.Context, who string, limit int) ([]api.Message, error)
-	// TransferReservations transfers the sender's reservations for a task to the receiver.
-	TransferReservations func(context.Context, *ledger.PassReservations) []api.Reservation
+	fleets       *fleet.Service
+	directory    *directory.Directory
+	eligibility  *eligibility.Service
+	agents       *agents.Agents
+	messages     *message.Messages
+	reservations *reserve.Reserve
+	tasks        *tasks.Tasks
+	notifiers    notifiers
 }
 
 const (
@@ -32,14 +37,13 @@ const (
 	pollInterval    = 5 * time.Second // poll interval of a waiting call, in case a notification is lost
 )
 
-// New returns a Handoffs and registers its RPC handlers and agent callbacks.
-func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
-	n := &Handoffs{Router: r, agents: a, tasks: t}
+// New returns a Handoffs and registers its RPC handlers.
+func New(r *route.Router, fleets *fleet.Service, d *directory.Directory, e *eligibility.Service, t *tasks.Tasks, a *agents.Agents, m *message.Messages, reservations *reserve.Reserve) *Handoffs {
+	n := &Handoffs{Router: r, fleets: fleets, directory: d, eligibility: e, agents: a, tasks: t, messages: m, reservations: reservations}
 	n.notifiers.of = map[string]*notifier{}
 	route.Handle(r, route.MethodHandoff, n.handoffHere)
 	route.Handle(r, route.MethodHandoffs, n.handoffsHere)
 	route.OnJSONNotice(r, route.NotifyInbox, n.handleNotifications)
-	a.Handoffs.Look, a.Handoffs.Accept = n.loadOffers, n.acceptFor
 	return n
 }
 

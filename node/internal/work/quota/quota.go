@@ -39,22 +39,24 @@ func New(r *route.Router, fleets *fleet.Service, m *meter.Meter) *Service {
 		s.inUse.Store(slices.ContainsFunc(fleets.All(), func(f *api.Fleet) bool { return f.Quota != api.FleetQuota{} }))
 		s.forSteps.Store(slices.ContainsFunc(fleets.All(), func(f *api.Fleet) bool { return f.Quota.MaxStepBytes > 0 }))
 	})
-	fleets.UsageOf = func(ctx context.Context, name string) *api.FleetUsage {
-		if name == ledger.EveryFleet {
-			return nil
-		}
-		ctx, cancel := s.r.WithPeerTimeout(ctx, usageTimeout)
-		defer cancel()
-		if u, err := s.Usage(ctx, name); err == nil {
-			return &u
-		}
-		return nil
-	}
 	route.Handle(r, route.MethodQuota, s.admitHere)
 	route.Handle(r, route.MethodFleetUsage, s.usageHere)
 	route.Handle(r, route.MethodKnownKeys, s.keysHere)
 	route.OnJSONNotice(r, route.NotifyQuotaUsed, s.reportHere)
 	return s
+}
+
+// UsageOf returns a fleet's use of its quota, or nil if it is not known within usageTimeout.
+func (s *Service) UsageOf(ctx context.Context, name string) *api.FleetUsage {
+	if name == ledger.EveryFleet {
+		return nil
+	}
+	ctx, cancel := s.r.WithPeerTimeout(ctx, usageTimeout)
+	defer cancel()
+	if u, err := s.Usage(ctx, name); err == nil {
+		return &u
+	}
+	return nil
 }
 
 // InUse reports whether any fleet has a quota. It costs one atomic load.

@@ -5,10 +5,12 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -17,14 +19,13 @@ type Service struct {
 	*route.Router
 	tasks   *tasks.Tasks
 	quality *quality.Quality
-
-	// DropLease ends this node's record of a lease. Package agents provides it.
-	DropLease func(id ledger.TaskID, epoch uint64)
+	tracker *directory.Tracker
+	holds   *lease.Holdings
 }
 
 // New returns a Service that submits children through t and validates answers with q.
-func New(r *route.Router, t *tasks.Tasks, q *quality.Quality) *Service {
-	s := &Service{Router: r, tasks: t, quality: q}
+func New(r *route.Router, t *tasks.Tasks, q *quality.Quality, tracker *directory.Tracker, holds *lease.Holdings) *Service {
+	s := &Service{Router: r, tasks: t, quality: q, tracker: tracker, holds: holds}
 	route.Handle(r, route.MethodSteps, s.readHere)
 	route.Handle(r, route.MethodQuestions, s.questionsHere)
 	return s
@@ -37,7 +38,7 @@ func (s *Service) Claim(ctx context.Context, id, agent string, epoch uint64) (le
 		err = s.RequireFormat(ctx, ledger.Format3, "steps")
 	}
 	if err == nil {
-		s.tasks.MarkAgentAlive(agent)
+		s.tracker.Seen(agent)
 	}
 	return ledger.Claim{ID: tid, Agent: agent, Epoch: epoch, Node: s.ID.NodeID}, err
 }
@@ -91,7 +92,8 @@ func (s *Service) Suspend(ctx context.Context, id string, r api.SuspendRequest) 
 	if err != nil {
 		return api.SettleVerdict{}, err
 	}
-	if s.DropLease(claim.ID, claim.Epoch); !o.Replayed {
+	s.holds.Drop(claim.ID, claim.Epoch)
+	if !o.Replayed {
 		s.Counters.Settled.WithLabelValues(ledger.VerbSuspend).Inc()
 	}
 	return api.SettleVerdict{TaskID: claim.ID.String(), State: o.State.String(), Replayed: o.Replayed}, nil

@@ -18,8 +18,8 @@ type appendRequest struct {
 	Piece piece         `json:"piece"`
 }
 
-// append adds a holder's text to the stream of one of its steps.
-func (s *Service) append(ctx context.Context, id string, p api.LogPiece, noOffset bool) (api.LogKept, error) {
+// Append adds a holder's text to the stream of one of its steps.
+func (s *Service) Append(ctx context.Context, id string, p api.LogPiece, noOffset bool) (api.LogKept, error) {
 	tid, err := s.tasks.ValidateClaim(id, p.AgentID, p.Epoch)
 	if err != nil {
 		return api.LogKept{}, err

@@ -30,10 +30,9 @@ type Service struct {
 	polls   chan struct{}   // one element for each long poll that this node has sent
 }
 
-// New returns the service, and makes t pass it the log chunks that name a step.
+// New returns the service and registers its RPC handlers.
 func New(r *route.Router, t *tasks.Tasks) *Service {
 	s := &Service{Router: r, tasks: t, buffers: newBuffers(r.Cfg.MemoryBudgetBytes, r.Cfg.Now), polls: make(chan struct{}, maxPolls)}
-	t.AppendStream, t.ForgetStreams = s.append, s.buffers.forget
 	route.Handle(r, route.MethodStreamAppend, s.appendHere)
 	route.Handle(r, route.MethodStreamCopy, s.copyHere)
 	route.Handle(r, route.MethodStreamRead, s.pollHere)
@@ -44,6 +43,9 @@ func New(r *route.Router, t *tasks.Tasks) *Service {
 func (s *Service) Run() {
 	s.Loop(func() { s.Every(time.Minute, s.buffers.expire) })
 }
+
+// Forget deletes this node's text of a task.
+func (s *Service) Forget(id ledger.TaskID) { s.buffers.forget(id) }
 
 // Changed handles the events of a local replica.
 func (s *Service) Changed(events []ledger.Event) {

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -38,12 +39,13 @@ const TransferBytes = 2 * ledger.FilePartBytes
 // Service implements the operations on files.
 type Service struct {
 	*route.Router
-	tasks *tasks.Tasks
+	tasks   *tasks.Tasks
+	tracker *directory.Tracker
 }
 
 // New returns the service and registers its RPC handler.
-func New(r *route.Router, t *tasks.Tasks) *Service {
-	s := &Service{Router: r, tasks: t}
+func New(r *route.Router, t *tasks.Tasks, tracker *directory.Tracker) *Service {
+	s := &Service{Router: r, tasks: t, tracker: tracker}
 	route.Handle(r, route.MethodFileRead, s.readHere)
 	return s
 }

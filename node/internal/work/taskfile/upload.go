@@ -52,7 +52,7 @@ func (s *Service) Put(ctx context.Context, in Upload) (api.File, error) {
 	if err := s.tasks.WithinStepQuota(ctx, id, "put_file", in.Size-have.Stored, func() error { return nil }); err != nil {
 		return api.File{}, err
 	}
-	s.tasks.MarkAgentAlive(in.AgentID)
+	s.tracker.Seen(in.AgentID)
 	// The upload replaces an incomplete one. The random half tells concurrent uploads apart.
 	part := ledger.FilePart{Claim: ledger.Claim{ID: id, Agent: in.AgentID, Epoch: in.Epoch, Node: s.ID.NodeID}, Name: in.Name,
 		Upload: (have.Upload>>32+1)<<32 | s.Random()>>32}

@@ -161,7 +161,7 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 	if err == nil {
 		ruled, err = n.rules.Rule(id, hash, task, &terms, a.AgentID)
 	}
-	n.MarkAgentAlive(a.AgentID)
+	n.tracker.Seen(a.AgentID)
 	return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms,
 		Agent: a.AgentID, Node: n.ID.NodeID, Instance: a.InstanceID}, ruled, err
 }

@@ -118,7 +118,7 @@ func (n *Tasks) parentOf(ctx context.Context, id ledger.TaskID, t api.Task) (api
 	if !isNotFound(err) {
 		return parent, err
 	}
-	r, err := n.Submission(ctx, t.ParentTaskID)
+	r, err := n.audit.Submission(ctx, t.ParentTaskID)
 	if err != nil {
 		return parent, err
 	}

@@ -14,7 +14,7 @@ import (
 // currentGate returns a task's gate with the named gates that match it now. Tasks that test an agent
 // keep only their own gate, because named gates apply to production work.
 func (n *Tasks) currentGate(s quality.Subject) ([]byte, *api.Error) {
-	if !n.quality.Any() || n.rules.IsTestFleet(s.Fleet) {
+	if !n.quality.Any() || n.eligibility.IsTestFleet(s.Fleet) {
 		return s.Gate, nil
 	}
 	return n.quality.WithClusterGates(s)
@@ -153,8 +153,8 @@ func (n *Tasks) mayAccept(ctx context.Context, id ledger.TaskID, t *api.Task, r 
 	return err
 }
 
-// gateControls returns the verdicts of a task's gates.
-func (n *Tasks) gateControls(t *ledger.Task) []api.Control {
+// GateControls returns the verdicts of a task's gates.
+func (n *Tasks) GateControls(t *ledger.Task) []api.Control {
 	s := storedSubject(t)
 	completed := t.State == ledger.StateCompleted
 	if gate, e := n.currentGate(s); e == nil && !completed {

@@ -51,7 +51,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter, hidden []string) (
 func fitting(list []api.Task, most int) int {
 	size := 0
 	for i := range list {
-		if size += payload(&list[i]); i == most || i > 0 && size > PageBytes {
+		if size += payload(&list[i]); i == most || i > 0 && size > route.PageBytes {
 			return i
 		}
 	}
@@ -113,7 +113,7 @@ func (n *Tasks) addNewest(out *listResponse, m *route.TaskMachine, list []ledger
 		if q.Filter.Brief {
 			shorten(&t)
 		}
-		if out.size += payload(&t); len(out.Tasks) > 0 && out.size > PageBytes {
+		if out.size += payload(&t); len(out.Tasks) > 0 && out.size > route.PageBytes {
 			return true, nil
 		}
 		if out.Tasks = append(out.Tasks, t); len(out.Tasks) >= q.Filter.Last {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -16,6 +17,9 @@ type leaderPolicy struct {
 	*rules.Rules
 	tasks *Tasks
 }
+
+// LeaderPolicy returns the checks that a shard's leader runs before a task starts or completes.
+func (n *Tasks) LeaderPolicy() route.Policy { return leaderPolicy{n.rules, n} }
 
 // LacksGates implements route.Policy.
 func (p leaderPolicy) LacksGates(id ledger.TaskID) bool { return p.tasks.lacksGates(id) }

@@ -6,43 +6,41 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/quota"
 )
 
 // Tasks implements the client operations on tasks and actions.
 type Tasks struct {
 	*route.Router
-	rules     *rules.Rules
-	quality   *quality.Quality
-	waiters   *waiters
-	outputs   *outputs
-	followers route.TaskWatch // readers of logs
-	nextShard atomic.Uint64
+	Quotas      *quota.Service
+	rules       *rules.Rules
+	eligibility *eligibility.Service
+	audit       *audit.Audit
+	tracker     *directory.Tracker
+	quality     *quality.Quality
+	waiters     *waiters
+	outputs     *outputs
+	followers   route.TaskWatch // readers of logs
+	nextShard   atomic.Uint64
 
-	// These fields are set before the node starts. Submission returns the audit record that created a task, or nil.
-	Quotas     *quota.Service
-	Submission func(ctx context.Context, id string) (*api.Record, error)
-
-	// Package agents provides these callbacks. MarkAgentAlive records that an agent is alive, and
-	// RenewActionLease renews the lease of an action.
-	MarkAgentAlive   func(agent string)
+	// The node sets these fields, because their services depend on this one. RenewActionLease renews the lease
+	// of an action. AppendStream stores a log chunk that names a step, and ForgetStreams deletes this node's
+	// streamed text of a task.
 	RenewActionLease func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
-	// Package streams provides these callbacks. AppendStream stores a log chunk that names a step, and
-	// ForgetStreams deletes this node's streamed text of a task.
-	AppendStream  func(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error)
-	ForgetStreams func(ledger.TaskID)
-	// AutonomyOf returns the minimum trust tier that a fleet's agents need to receive unapproved
-	// tasks, or "" if there is no minimum.
-	AutonomyOf func(fleet string) string
+	AppendStream     func(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error)
+	ForgetStreams    func(ledger.TaskID)
 }
 
-// New returns a Tasks that checks submissions against the rules and results against quality gates.
-func New(r *route.Router, decide *rules.Rules, judge *quality.Quality) *Tasks {
-	n := &Tasks{Router: r, rules: decide, quality: judge, waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
-	r.Policy, decide.GateControls, judge.FleetOfAgent = leaderPolicy{decide, n}, n.gateControls, decide.FleetOfAgent
+// New returns a Tasks that checks submissions against the rules and quotas, and results against quality gates.
+func New(r *route.Router, decide *rules.Rules, e *eligibility.Service, judge *quality.Quality, quotas *quota.Service, log *audit.Audit, tracker *directory.Tracker) *Tasks {
+	n := &Tasks{Router: r, Quotas: quotas, rules: decide, eligibility: e, quality: judge, audit: log, tracker: tracker,
+		waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
 	n.registerHandlers()
 	return n
 }

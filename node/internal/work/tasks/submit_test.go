@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/node/internal/cluster/clock"
-	"github.com/quorate/quorate/node/internal/cluster/fleet"
-	"github.com/quorate/quorate/node/internal/cluster/resource"
-
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/clock"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -23,7 +23,9 @@ import (
 // alone returns a Tasks that can validate submissions but has no log.
 func alone() *Tasks {
 	r := route.New(&route.Settings{Now: time.Now, Clock: clock.New(time.Now)}, bootstrap.Identity{Shards: 5}, 100, nil, nil)
-	return New(r, rules.New(r, fleet.New(r, resource.NewStore(r, nil)), nil, nil), quality.New(r))
+	fleets := fleet.New(r, resource.NewStore(r, nil))
+	e := eligibility.New(r, fleets, nil, nil, nil)
+	return New(r, rules.New(r, fleets, e, nil), e, quality.New(r, fleets, nil), nil, nil, nil)
 }
 
 // The fast path for a task similar to the previous one builds the same command as the slow path.

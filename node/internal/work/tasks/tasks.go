@@ -158,11 +158,6 @@ type listResponse struct {
 	size  int        // total payload bytes
 }
 
-// PageBytes is the payload size at which a page ends early. It keeps a response between nodes within the 16
-// MiB limit, even though the page's last task can add 13 MiB: 4 MiB each of input, context and result, plus
-// overhead.
-const PageBytes = 2 << 20
-
 // stepTasks is the minimum number of tasks that one scan step copies. The filter may discard some, so filling
 // a small page can take more tasks than the page holds.
 const stepTasks = 64
@@ -179,7 +174,7 @@ func payload(t *api.Task) int {
 // add appends a task to the page and reports whether the page is full.
 func (a *listResponse) add(t api.Task, id ledger.TaskID, limit int) bool {
 	a.Tasks, a.size = append(a.Tasks, t), a.size+payload(&t)
-	if len(a.Tasks) != limit && a.size < PageBytes {
+	if len(a.Tasks) != limit && a.size < route.PageBytes {
 		return false
 	}
 	a.Last = bytes.Clone(id[:])
@@ -251,7 +246,7 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 		if cur.After = a.Last; a.Last == nil {
 			cur.Shard++
 		}
-		if (len(page.Tasks) >= limit || size >= PageBytes) && cur.Shard < n.Shards {
+		if (len(page.Tasks) >= limit || size >= route.PageBytes) && cur.Shard < n.Shards {
 			page.NextCursor = cur.Seal(n.CursorKey)
 			break
 		}

@@ -63,7 +63,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 		if err != nil {
 			return api.Task{}, err
 		}
-		if t.State == ledger.StateReady.String() && n.AutonomyOf(t.FleetID) != "" {
+		if t.State == ledger.StateReady.String() && n.eligibility.AutonomyOf(t.FleetID) != "" {
 			return n.consent(ctx, c)
 		}
 	}
@@ -168,7 +168,7 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 	if f := text.JSON(s.State); f != nil {
 		return api.Task{}, problem.StateNotJSON.Errorf("invalid %s: %v", what, f)
 	}
-	n.MarkAgentAlive(s.AgentID)
+	n.tracker.Seen(s.AgentID)
 	return n.change(ctx, tid, &ledger.Attach{ID: tid, Agent: s.AgentID, Epoch: s.Epoch, Snapshot: snapshot, Version: s.Version, State: s.State, Node: n.ID.NodeID})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -69,8 +70,8 @@ func TestLimits(t *testing.T) {
 			{"batch", "batch_too_large", submitBatch(n, t, tasks.MaxSubmit), submitBatch(n, t, tasks.MaxSubmit+1)},
 			{"result", "payload_too_large", nil, settle(api.Settlement{TaskID: id, Epoch: l.Epoch, Verdict: "complete", Result: quoted(1025)})},
 			{"progress", "payload_too_large", reportProgress(n, t, l, quoted(agents.MaxProgressBytes)), reportProgress(n, t, l, quoted(agents.MaxProgressBytes+1))},
-			{"capabilities", "invalid_manifest", manifest(agents.MaxCapabilities, 0), manifest(agents.MaxCapabilities+1, 0)},
-			{"manifest", "invalid_manifest", manifest(1, agents.MaxManifestBytes/2), manifest(1, agents.MaxManifestBytes)},
+			{"capabilities", "invalid_manifest", manifest(directory.MaxCapabilities, 0), manifest(directory.MaxCapabilities+1, 0)},
+			{"manifest", "invalid_manifest", manifest(1, directory.MaxManifestBytes/2), manifest(1, directory.MaxManifestBytes)},
 			{"max", "bad_max", take(lease.MaxLeases, 0), take(lease.MaxLeases+1, 0)},
 			{"wait", "bad_wait", take(1, lease.MaxWait.Seconds()), take(1, lease.MaxWait.Seconds()+1)},
 			{"page", "bad_limit", listTasks(n, t, api.MaxPage), listTasks(n, t, api.MaxPage+1)},

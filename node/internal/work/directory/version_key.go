@@ -1,4 +1,4 @@
-package certification
+package directory
 
 import (
 	"context"
@@ -22,10 +22,10 @@ type versionKey struct {
 
 const versionKeyName = "current"
 
-// KeyVersion replaces a command digest in a manifest with an HMAC of it. Anyone may read a
+// keyVersion replaces a command digest in a manifest with an HMAC of it. Anyone may read a
 // manifest, and could use the plain digest to test guesses at a secret in the command's arguments.
 // The HMAC covers the agent's ID, so registering guesses under another ID reveals nothing either.
-func (n *Certificates) KeyVersion(ctx context.Context, m *api.Manifest) error {
+func (n *Directory) keyVersion(ctx context.Context, m *api.Manifest) error {
 	digest, ok := strings.CutPrefix(m.Version, api.CommandVersion)
 	if !ok {
 		return nil
@@ -48,7 +48,7 @@ func (n *Certificates) KeyVersion(ctx context.Context, m *api.Manifest) error {
 }
 
 // loadVersionKey returns the key, and creates it on first use.
-func (n *Certificates) loadVersionKey(ctx context.Context) (string, error) {
+func (n *Directory) loadVersionKey(ctx context.Context) (string, error) {
 	if x, err := n.versionKeys.Get(api.WithStale(ctx), "", versionKeyName); err == nil { // it never changes
 		return x.Value.Key, nil
 	}

@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"context"
@@ -12,17 +12,17 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// tracker tracks agent liveness and load in memory. Every node collects the agents that
+// Tracker tracks agent liveness and load in memory. Every node collects the agents that
 // it has seen and reports them to the control leader. The leader's view determines the replicated
 // agent states.
-type tracker struct {
+type Tracker struct {
 	now     func() int64
 	ahead   func() int64 // returns how far ledger time is ahead; used for displayed times
 	tallies *trust.Tallies
 
 	urgent     chan struct{} // capacity 1; an agent has connected
 	missed     atomic.Bool   // a report did not reach the leader
-	reportedTo uint64        // the control leader at the last tick; owned by agentLoop
+	reportedTo uint64        // the control leader at the last tick; owned by FlushSeen
 
 	mu struct {
 		sync.Mutex
@@ -30,7 +30,7 @@ type tracker struct {
 		view     map[string]*agentView    // the control leader's view of each agent
 		beats    map[string]lastHeartbeat // latest heartbeats received by this node
 		loads    map[string]float64       // loads reported to this node or a peer
-		backoffs map[string]*backoff      // backoff state of the agents whose last attempt on this node failed
+		backoffs map[string]*Backoff      // backoff state of the agents whose last attempt on this node failed
 	}
 }
 
@@ -69,25 +69,25 @@ type goneRequest struct {
 	Silent bool   `json:"silent,omitempty"` // the connection timed out; the agent did not close it
 }
 
-func newTracker(now func() int64) *tracker {
-	r := &tracker{now: now, tallies: trust.NewTallies(now), ahead: func() int64 { return 0 }, urgent: make(chan struct{}, 1)}
+func newTracker(now func() int64) *Tracker {
+	r := &Tracker{now: now, tallies: trust.NewTallies(now), ahead: func() int64 { return 0 }, urgent: make(chan struct{}, 1)}
 	r.mu.fresh = map[string]int64{}
 	r.mu.view = map[string]*agentView{}
 	r.mu.loads = map[string]float64{}
 	r.mu.beats = map[string]lastHeartbeat{}
-	r.mu.backoffs = map[string]*backoff{}
+	r.mu.backoffs = map[string]*Backoff{}
 	return r
 }
 
-// seen records that an agent contacted this node.
-func (r *tracker) seen(id string) {
+// Seen records that an agent contacted this node.
+func (r *Tracker) Seen(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.fresh[id] = r.now()
 }
 
-// seenAll is like seen for several agents.
-func (r *tracker) seenAll(ids []string) {
+// seenAll is like Seen for several agents.
+func (r *Tracker) seenAll(ids []string) {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +97,7 @@ func (r *tracker) seenAll(ids []string) {
 }
 
 // recordLoad records an agent's reported load.
-func (r *tracker) recordLoad(id string, load float64) {
+func (r *Tracker) recordLoad(id string, load float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.mu.loads[id]; ok || len(r.mu.loads) < lease.MaxAgents {
@@ -106,15 +106,15 @@ func (r *tracker) recordLoad(id string, load float64) {
 }
 
 // Of returns an agent's attempt counts and reported load.
-func (r *tracker) Of(id string) (t trust.Tally, load float64) {
+func (r *Tracker) Of(id string) (t trust.Tally, load float64) {
 	r.mu.Lock()
 	load = r.mu.loads[id]
 	r.mu.Unlock()
 	return r.tallies.Of(id), load
 }
 
-// forget removes the state of a deregistered agent.
-func (r *tracker) forget(id string) {
+// Forget removes the state of a deregistered agent.
+func (r *Tracker) Forget(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.mu.loads, id)
@@ -122,7 +122,7 @@ func (r *tracker) forget(id string) {
 	delete(r.mu.backoffs, id)
 }
 
-func (r *tracker) takeFresh(nodeID string) []livenessReport {
+func (r *Tracker) takeFresh(nodeID string) []livenessReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := make([]livenessReport, 0, len(r.mu.fresh))
@@ -130,7 +130,7 @@ func (r *tracker) takeFresh(nodeID string) []livenessReport {
 	for id, at := range r.mu.fresh {
 		s := livenessReport{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
 		if x := r.backoffOf(id); x != nil {
-			s.Backoff = r.explain(x)
+			s.Backoff = r.Explain(x)
 		}
 		r.attachHeartbeat(&s)
 		out = append(out, s)
@@ -141,7 +141,7 @@ func (r *tracker) takeFresh(nodeID string) []livenessReport {
 
 // merge applies liveness reports to the leader's view and returns those that it accepted. It
 // ignores delayed reports that predate a known disconnect.
-func (r *tracker) merge(list []livenessReport) (news []livenessReport) {
+func (r *Tracker) merge(list []livenessReport) (news []livenessReport) {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,7 +174,7 @@ func (r *tracker) merge(list []livenessReport) (news []livenessReport) {
 }
 
 // restart resets every agent's liveness timer. It is called when this node becomes the control leader.
-func (r *tracker) restart(ids []string) {
+func (r *Tracker) restart(ids []string) {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -185,14 +185,14 @@ func (r *tracker) restart(ids []string) {
 }
 
 // last returns when the leader last saw an agent. An unknown agent counts as seen now.
-func (r *tracker) last(id string) int64 {
+func (r *Tracker) last(id string) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.viewOf(id).lastMillis
 }
 
 // viewOf returns the leader's view of an agent, creating it if necessary. Call with the lock held.
-func (r *tracker) viewOf(id string) *agentView {
+func (r *Tracker) viewOf(id string) *agentView {
 	v := r.mu.view[id]
 	if v == nil {
 		v = &agentView{lastMillis: r.now()}
@@ -202,17 +202,17 @@ func (r *tracker) viewOf(id string) *agentView {
 }
 
 // describe adds the leader's view and statistics to an agent's replicated state.
-func (r *tracker) describe(a *api.Agent, declared float64) {
+func (r *Tracker) describe(a *api.Agent, declared float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.overlay(a, declared)
 }
 
 // record returns an agent's current evidence.
-func (r *tracker) record(id string) *trust.Record { return r.tallies.Record(id, r.now()+r.ahead()) }
+func (r *Tracker) record(id string) *trust.Record { return r.tallies.Record(id, r.now()+r.ahead()) }
 
 // overlay implements describe. Call with the lock held.
-func (r *tracker) overlay(a *api.Agent, declared float64) {
+func (r *Tracker) overlay(a *api.Agent, declared float64) {
 	if v := r.mu.view[a.AgentID]; v != nil {
 		a.LastHeartbeat, a.Load, a.CurrentTasks, a.NodeID, a.Says = spec.TimePtr(v.lastMillis+r.ahead()), v.load, v.current, v.node, v.says
 		if v.backoffReason != "" && a.State == api.AgentHealthy {
@@ -227,7 +227,7 @@ func (r *tracker) overlay(a *api.Agent, declared float64) {
 
 // seenHere merges liveness reports on the control leader. It updates the replicated state of agents that came
 // back or reported a new state.
-func (n *Agents) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
+func (n *Directory) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
 	list = n.Tracker.merge(list)
 	var cmds []ledger.Command
 	n.Control.View(func(c *ledger.Control) {
@@ -265,7 +265,7 @@ const livenessSlackMs = 20
 // ended records a disconnect and reports whether the agent is lost, that is, has not been seen since the
 // disconnect. Two reports from the same node are ordered by that node's clock, because network delay can
 // exceed livenessSlackMs.
-func (r *tracker) ended(q *goneRequest) (lost bool) {
+func (r *Tracker) ended(q *goneRequest) (lost bool) {
 	last := r.last(q.Agent)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -282,7 +282,7 @@ func (r *tracker) ended(q *goneRequest) (lost bool) {
 
 // goneHere handles an agent's disconnect on the control leader. It does nothing if the agent has
 // been seen since.
-func (n *Agents) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
+func (n *Directory) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
 	if !n.Tracker.ended(&q) {
 		return struct{}{}, nil
 	}

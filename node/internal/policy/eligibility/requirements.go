@@ -1,10 +1,12 @@
-package agents
+package eligibility
 
 import (
 	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -36,6 +38,9 @@ const onlyGuard = 1 << 4 // greater than every other guard value
 // onlyClass returns the class of tasks restricted to one agent. The name contains a slash, which cannot occur
 // in an agent ID.
 func onlyClass(agent string) string { return sched.Guarded(onlyGuard, "only:/"+agent) }
+
+// ForOneAgent reports whether a class holds the tasks of a fleet that is restricted to one agent.
+func ForOneAgent(class string) bool { return class[0] == onlyGuard }
 
 func guardOf(trust uint8, tier ledger.Tier) uint8 { return trust | uint8(tier)<<2 }
 
@@ -107,43 +112,39 @@ func (a *requirements) onlyOf(fleet string) string {
 }
 
 // Needs returns the highest certificate tier that a fleet requires for a capability, or TierNone.
-func (n *Agents) Needs(fleet, capability string) ledger.Tier {
+func (n *Service) Needs(fleet, capability string) ledger.Tier {
 	return n.autonomy.of.Load().required(fleet, capability).tier
 }
 
 // Excludes returns why an agent may not take a task, even an approved one, or "" if the agent may take it. In
 // a fleet restricted to one agent, an agent named after the fleet may also receive handoffs.
-func (n *Agents) Excludes(fleet, capability, agent string) string {
-	if !n.Serves(n.PoolOf(agent), fleet) {
+func (n *Service) Excludes(fleet, capability, agent string) string {
+	if !n.Serves(n.fleets.PoolOf(agent), fleet) {
 		return "does not serve fleet " + fleet
 	}
 	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent && agent != fleet {
 		return "is excluded: fleet " + fleet + " is restricted to agent " + only
 	}
-	if what, remedy := n.Lacks(fleet, capability, agent); what != "" {
+	if what, remedy := n.lacks(fleet, capability, agent); what != "" {
 		return what + "; run " + remedy
 	}
 	return ""
 }
 
-// HasRequirements reports whether any fleet has requirements or a scope.
-func (n *Agents) HasRequirements() bool {
-	return n.autonomy.of.Load() != nil || n.scopes.of.Load() != nil
+// CheckCertificate returns an error unless an agent may declare an action in a fleet: it needs the required
+// certificate, and the fleet must not be restricted to another agent.
+func (n *Service) CheckCertificate(fleet, capability, agent string) *api.Error {
+	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent {
+		return problem.NotTheAgent.Errorf("fleet %s is restricted to agent %s; agent %s is not allowed", fleet, only, agent)
+	}
+	if what, remedy := n.lacks(fleet, capability, agent); what != "" {
+		return problem.NotCertified.Errorf("agent %s %s", agent, what).WithHint("%s", remedy)
+	}
+	return nil
 }
 
-// wakeAble wakes up to n waiting lease calls that match a guarded or scoped capability, and returns the number woken.
-func (s *agentSlot) wakeAble(capability string, n int) (woken int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for w, p := range s.mu.waiting {
-		if woken == n {
-			break
-		}
-		if sched.Matches(p.caps, capability) {
-			w.Wake()
-			delete(s.mu.waiting, w)
-			woken++
-		}
-	}
-	return woken
-}
+// IsTestFleet reports whether a fleet is a test fleet for a single agent. Such a fleet does no production work.
+func (n *Service) IsTestFleet(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
+
+// HasRequirements reports whether any fleet requires a trust tier, a certificate or a certain agent.
+func (n *Service) HasRequirements() bool { return n.autonomy.of.Load() != nil }

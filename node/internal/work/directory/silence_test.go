@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"strings"
@@ -23,10 +23,10 @@ func TestSilence(t *testing.T) {
 	}{
 		{name: "holds nothing", lost: 3 * interval, reason: "holds nothing"},
 		{name: "holds a lease", holds: true},
-		{name: "holds a lease and sent a heartbeat", heard: []livenessReport{{Agent: "a", Load: &load}}, holds: true, lost: 3 * interval, reason: missed},
-		{name: "holds a lease and sent the leader before a heartbeat", peer: true, holds: true, lost: 3 * interval, reason: missed},
-		{name: "promised one a minute", manifest: `{"heartbeat_seconds":60}`, holds: true, lost: 3 * 60_000, reason: missed},
-		{name: "promised one a second", manifest: `{"heartbeat_seconds":1}`, lost: 3000, reason: missed},
+		{name: "holds a lease and sent a heartbeat", heard: []livenessReport{{Agent: "a", Load: &load}}, holds: true, lost: 3 * interval, reason: MissedHeartbeats},
+		{name: "holds a lease and sent the leader before a heartbeat", peer: true, holds: true, lost: 3 * interval, reason: MissedHeartbeats},
+		{name: "promised one a minute", manifest: `{"heartbeat_seconds":60}`, holds: true, lost: 3 * 60_000, reason: MissedHeartbeats},
+		{name: "promised one a second", manifest: `{"heartbeat_seconds":1}`, lost: 3000, reason: MissedHeartbeats},
 		{name: "describes heartbeats", manifest: `{"description":"\"heartbeat_seconds\""}`, holds: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -1,4 +1,4 @@
-package agents
+package eligibility
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/sched"
 )
@@ -54,7 +53,7 @@ func (a *requirements) resultsOf(fleet string) int {
 
 // proven returns the classes with a minimum of evidence that an agent may take. guarded lists the classes whose
 // other requirements it meets.
-func (n *Agents) proven(of *requirements, agent string, guarded []string) (out []string) {
+func (n *Service) proven(of *requirements, agent string, guarded []string) (out []string) {
 	if len(of.proofs) == 0 {
 		return nil
 	}
@@ -76,7 +75,7 @@ func (n *Agents) proven(of *requirements, agent string, guarded []string) (out [
 }
 
 // unproven returns why an agent's evidence for a capability is not enough for a fleet's unapproved task, or "".
-func (n *Agents) unproven(of *requirements, fleet, capability, agent string) string {
+func (n *Service) unproven(of *requirements, fleet, capability, agent string) string {
 	results, tier := of.resultsOf(fleet), guards[of.trustOf(fleet)-1]
 	if results == 0 {
 		return ""
@@ -91,25 +90,22 @@ func (n *Agents) unproven(of *requirements, fleet, capability, agent string) str
 	}
 }
 
-// evidenceChanged makes an agent's waiting lease calls decide again which tasks it may take. It runs on a shard's
-// goroutine.
-func (n *Agents) evidenceChanged(agent string, worse bool) {
+// Reconsider handles a change in an agent's evidence, and reports whether the agent may qualify for different tasks.
+func (n *Service) Reconsider(agent string, worse bool) bool {
 	of := n.autonomy.of.Load()
 	if of == nil || len(of.trust) == 0 || !worse && len(of.proofs) == 0 {
-		return
+		return false
 	}
 	if worse {
 		n.autonomy.mu.Lock()
 		delete(n.autonomy.mu.scores, agent)
 		n.autonomy.mu.Unlock()
 	}
-	if s := n.localSlot(agent); s != nil {
-		s.wake(lease.MaxAgents)
-	}
+	return true
 }
 
 // Check reports the autonomy settings that admit an agent without any results.
-func (n *Agents) Check(_ context.Context, add route.AddCheck) {
+func (n *Service) Check(_ context.Context, add route.AddCheck) {
 	of := n.autonomy.of.Load()
 	if of == nil || len(of.trust) == 0 {
 		return

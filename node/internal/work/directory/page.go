@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"bytes"
@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // agentPageRequest asks the control leader for one page of agents. The full list of a large fleet
@@ -45,7 +44,7 @@ type agentPageResponse struct {
 }
 
 // agentPage returns a page of the agents that the caller may see, in ID order, or by rank if the filter names an action.
-func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
+func (n *Directory) agentPage(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
 	q.Filter.Cursor, q.Filter.Limit = "", 0
 	c := api.CallerOf(ctx)
 	if q.Fleet, q.Hidden = c.Fleet, c.Hidden(); c.Confined() {
@@ -59,7 +58,7 @@ func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageRe
 		return a, err
 	}
 	all, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgents, agentsRequest{Filter: q.Filter}, n.agentsHere)
-	return q.cut(all, &n.Ranker.weights), err
+	return q.cut(all, &n.weights), err
 }
 
 // outline holds only the fields of an agent that sorting and paging need. Decoding the full manifests of
@@ -70,7 +69,7 @@ type outline struct {
 	score float64
 }
 
-func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
+func (n *Directory) agentPageHere(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return agentPageResponse{}, err
 	}
@@ -92,7 +91,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 				})
 			}
 		}
-		all := n.Tracker.outlines(each, scorer, &q, &n.Ranker.weights)
+		all := n.Tracker.outlines(each, scorer, &q, &n.weights)
 		if p.Count = len(all); ranked {
 			all = best(all, max(q.From, 0)+max(q.Limit, 1))
 			if len(all) > 0 && all[0].well {
@@ -102,7 +101,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 		size := 0
 		for _, o := range cut(all, q.From, q.Limit) {
 			a := c.AgentAt(o.at)
-			if size += len(a.Manifest); len(page) > 0 && size > tasks.PageBytes {
+			if size += len(a.Manifest); len(page) > 0 && size > route.PageBytes {
 				break
 			}
 			page = append(page, a)
@@ -114,7 +113,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 			return agentPageResponse{}, problem.Internal(err)
 		}
 		if ranked {
-			x.Rank = explain(&x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter, q.Filter.Action+":"+q.Filter.Target), &n.Ranker.weights)
+			x.Rank = explain(&x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter, q.Filter.Action+":"+q.Filter.Target), &n.weights)
 		}
 		p.Agents = append(p.Agents, x)
 	}
@@ -152,7 +151,7 @@ func cut[T any](all []T, from, limit int) []T {
 }
 
 // outlines returns the agents that match q, without their manifests.
-func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trust.Scorer, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
+func (r *Tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trust.Scorer, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
 	f := &q.Filter
 	var fleet []byte
 	if f.FleetID != "" {
@@ -205,7 +204,7 @@ type agentSnapshot struct {
 }
 
 // snapshot returns a snapshot of an agent with the given replicated state. Call with the lock held.
-func (r *tracker) snapshot(id, state string, tally trust.Tally) agentSnapshot {
+func (r *Tracker) snapshot(id, state string, tally trust.Tally) agentSnapshot {
 	l := agentSnapshot{Tally: tally, state: state}
 	if v := r.mu.view[id]; v != nil {
 		l.load, l.current, l.says = v.load, v.current, v.says

@@ -1,4 +1,4 @@
-package agents
+package eligibility
 
 import (
 	"fmt"
@@ -15,7 +15,7 @@ import (
 
 // This file decides whether an agent's certificate meets a fleet's requirements. Both sides are
 // reduced to a [qualification]. The scheduler compares them as guards and labels, so that a task
-// waits in its queue for an agent that qualifies. [Agents.Lacks] compares them again before a lease
+// waits in its queue for an agent that qualifies. [Service.Unqualified] compares them again before a lease
 // is handed out.
 
 // qualification is what a task requires of an agent, or what an agent's certificate proves for a capability.
@@ -73,7 +73,7 @@ type certificate struct {
 	fromCases bool   // the certificate, valid or not, has a result for an eval set
 }
 
-func (n *Agents) certificateOf(of *requirements, agent string) (held certificate) {
+func (n *Service) certificateOf(of *requirements, agent string) (held certificate) {
 	n.Control.View(func(c *ledger.Control) {
 		x, ok := c.Certificate(agent)
 		if !ok {
@@ -138,7 +138,7 @@ type offer struct {
 }
 
 // certifiedOffers returns an agent's capabilities, and the parts of them that eval sets have tested.
-func (n *Agents) certifiedOffers(of *requirements, agent string, caps []string) []offer {
+func (n *Service) certifiedOffers(of *requirements, agent string, caps []string) []offer {
 	var held certificate
 	if len(of.fleets) > 0 {
 		held = n.certificateOf(of, agent)
@@ -172,9 +172,9 @@ func appendGuarded(caps []string, guard uint8, tier ledger.Tier, offers []offer)
 	return caps
 }
 
-// Lacks describes the first certificate requirement of a fleet that an agent does not meet for a
+// lacks describes the first certificate requirement of a fleet that an agent does not meet for a
 // capability, and returns the command that tests it. Both are empty if it meets all.
-func (n *Agents) Lacks(fleet, capability, agent string) (what, remedy string) {
+func (n *Service) lacks(fleet, capability, agent string) (what, remedy string) {
 	of := n.autonomy.of.Load()
 	need := of.required(fleet, capability)
 	if need.tier == ledger.TierNone {
@@ -204,21 +204,21 @@ func (n *Agents) Lacks(fleet, capability, agent string) (what, remedy string) {
 	return what, remedy
 }
 
-// unqualified reports whether an agent must not get a lease that the scheduler chose for it. Its
+// Unqualified reports whether an agent must not get a lease that the scheduler chose for it. Its
 // certificate or the requirements may have changed while it waited.
-func (n *Agents) unqualified(l *api.Lease, fleet, agent string) bool {
+func (n *Service) Unqualified(l *api.Lease, fleet, agent string) bool {
 	of := n.autonomy.of.Load()
 	if of == nil || len(of.fleets) == 0 || of.onlyOf(fleet) != "" {
 		return false
 	}
-	what, _ := n.Lacks(fleet, l.Action+":"+l.Target, agent)
+	what, _ := n.lacks(fleet, l.Action+":"+l.Target, agent)
 	return what != ""
 }
 
 // blueprintsChanged reloads the requirements if they depend on which blueprints are verified.
-func (n *Agents) blueprintsChanged() {
+func (n *Service) blueprintsChanged() {
 	if of := n.autonomy.of.Load(); of != nil && of.blueprints != nil {
-		n.AutonomyChanged()
+		n.reloadRequirements()
 	}
 }
 

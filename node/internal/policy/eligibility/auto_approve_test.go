@@ -1,4 +1,4 @@
-package rules
+package eligibility
 
 import (
 	"strings"
@@ -17,7 +17,7 @@ func TestAutoApprove(t *testing.T) {
 		"deploy": "not ACTION:TARGET", "dep*:web": "matches nothing", "deploy:web ": "matches nothing", "": "not ACTION:TARGET"} {
 		var got []string
 		r := route.New(&route.Settings{}, bootstrap.Identity{}, 0, nil, nil)
-		n := New(r, fleet.New(r, resource.NewStore(r, nil)), nil, []string{pattern})
+		n := New(r, fleet.New(r, resource.NewStore(r, nil)), nil, nil, []string{pattern})
 		for _, in := range []policy.Intent{{Action: "deploy", Target: "web"}, {Action: "pay", Target: "bill"}} {
 			if n.Approves("default", in.Action+":"+in.Target) {
 				got = append(got, in.Action+":"+in.Target)

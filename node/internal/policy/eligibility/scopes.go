@@ -1,4 +1,4 @@
-package agents
+package eligibility
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -29,7 +28,7 @@ type scopes struct {
 }
 
 // Scoped returns a capability, or its target, with the scope of a fleet's tasks.
-func (n *Agents) Scoped(fleet, capability string) string {
+func (n *Service) Scoped(fleet, capability string) string {
 	of := n.scopes.of.Load()
 	if of == nil {
 		return capability
@@ -44,10 +43,14 @@ func (n *Agents) Scoped(fleet, capability string) string {
 	return sched.Scoped(capability, fleet)
 }
 
-func (n *Agents) scopedCapability(b *ledger.Brief) string { return n.Scoped(b.Fleet, b.Capability) }
+// ScopedCapability returns a task's capability with the scope of its fleet.
+func (n *Service) ScopedCapability(b *ledger.Brief) string { return n.Scoped(b.Fleet, b.Capability) }
+
+// HasScopes reports whether any fleet has a scope.
+func (n *Service) HasScopes() bool { return n.scopes.of.Load() != nil }
 
 // within returns the capabilities that an agent offers to the scheduler, given the fleet that it is dedicated to.
-func (n *Agents) within(pool, agent string, caps []string) []string {
+func (n *Service) within(pool, agent string, caps []string) []string {
 	if pool == "" {
 		return caps
 	}
@@ -68,24 +71,19 @@ func (n *Agents) within(pool, agent string, caps []string) []string {
 // Serves reports whether the agents dedicated to pool may hold a fleet's tasks. The empty pool
 // stands for shared agents. An open fleet that is restricted to one agent, as for a test, is served
 // by that agent's pool too.
-func (n *Agents) Serves(pool, fleet string) bool {
+func (n *Service) Serves(pool, fleet string) bool {
 	if n.fleets.Serves(pool, fleet) {
 		return true
 	}
 	only := n.autonomy.of.Load().onlyOf(fleet)
-	return only != "" && !n.fleets.IsClosed(fleet) && n.PoolOf(only) == pool
+	return only != "" && !n.fleets.IsClosed(fleet) && n.fleets.PoolOf(only) == pool
 }
 
-// Fleets returns the fleet service.
-func (n *Agents) Fleets() *fleet.Service { return n.fleets }
+// MayServe reports whether the scope of a class admits the agents dedicated to pool.
+func (n *Service) MayServe(pool, class string) bool { return Admits(class, pool, n.fleets.Serves) }
 
-// IsClosed reports whether a fleet is closed to shared agents.
-func (n *Agents) IsClosed(fleet string) bool { return n.fleets.IsClosed(fleet) }
-
-// mayServe reports whether the scope of a class admits the agents dedicated to pool.
-func (n *Agents) mayServe(pool, class string) bool { return admits(class, pool, n.fleets.Serves) }
-
-func admits(class, pool string, serves func(pool, fleet string) bool) bool {
+// Admits is [Service.MayServe] with a given test of whether a pool serves a fleet.
+func Admits(class, pool string, serves func(pool, fleet string) bool) bool {
 	_, scope, exclusive := sched.CutScope(class)
 	if pool == "" {
 		return !exclusive
@@ -94,13 +92,13 @@ func admits(class, pool string, serves func(pool, fleet string) bool) bool {
 }
 
 // Serving returns the registered agents that may receive a fleet's tasks, whatever their capabilities.
-func (n *Agents) Serving(fleet string) (list []ledger.Agent) {
+func (n *Service) Serving(fleet string) (list []ledger.Agent) {
 	n.Control.View(func(c *ledger.Control) { list = c.Agents() })
 	return slices.DeleteFunc(list, func(a ledger.Agent) bool { return !n.Serves(n.fleets.HomeOf(&a).Pool(), fleet) })
 }
 
-// noteDedicated gives a scope to the fleets of dedicated agents.
-func (n *Agents) noteDedicated(pools ...string) {
+// NoteDedicated gives a scope to the fleets of dedicated agents.
+func (n *Service) NoteDedicated(pools ...string) {
 	s := &n.scopes
 	s.mu.Lock()
 	known := len(s.mu.dedicated)
@@ -116,21 +114,21 @@ func (n *Agents) noteDedicated(pools ...string) {
 	}
 }
 
-// scanDedicated calls noteDedicated for all agents, after the control replica was loaded.
-func (n *Agents) scanDedicated() {
+// scanDedicated calls NoteDedicated for all agents, after the control replica was loaded.
+func (n *Service) scanDedicated() {
 	var pools []string
 	n.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) { pools = append(pools, n.fleets.HomeOf(a).Pool()) })
 	})
-	n.noteDedicated(pools...)
+	n.NoteDedicated(pools...)
 }
 
-// updateScopes recomputes the scopes and the weights of the fleets, and requeues tasks if necessary.
-func (n *Agents) updateScopes() {
+// updateScopes recomputes the scopes of the fleets, and notifies the watchers.
+func (n *Service) updateScopes() {
 	s := &n.scopes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next, weights := map[string]bool{}, map[string]int{}
+	next := map[string]bool{}
 	for fleet := range s.mu.dedicated {
 		next[fleet] = false
 	}
@@ -138,22 +136,14 @@ func (n *Agents) updateScopes() {
 		if len(f.Pools) > 0 {
 			next[f.FleetID] = false
 		}
-		if f.Weight > 0 {
-			weights[f.FleetID] = f.Weight
-		}
 	}
 	for _, fleet := range n.fleets.Closed() {
 		next[fleet] = true
 	}
-	n.Sched.SetFleetWeights(weights)
 	was := s.of.Load()
 	if was == nil && len(next) == 0 {
 		return
 	}
 	s.of.Store(&next)
-	if was == nil || !maps.Equal(*was, next) {
-		n.reclassify()
-	} else { // only pools or other settings changed
-		n.Background(n.wakeAll)
-	}
+	n.notify(was == nil || !maps.Equal(*was, next)) // otherwise only pools or other settings changed
 }

@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 // Deregister calls disconnect and then removes an agent, whose tasks are reassigned. If the agent has
 // registered again since the request's cutoff (see package cutoff), Deregister keeps it and returns true.
-func (n *Agents) Deregister(ctx context.Context, id string, disconnect func(ctx context.Context, id string) error) (superseded bool, err error) {
+func (n *Directory) Deregister(ctx context.Context, id string, disconnect func(ctx context.Context, id string) error) (superseded bool, err error) {
 	asOf, err := n.Cutoff(ctx, "deregister "+id, spec.ControlShard)
 	if err != nil {
 		return false, err

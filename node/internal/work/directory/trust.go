@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // Trusts lists agents' trust in ID order.
-func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, error) {
+func (n *Directory) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, error) {
 	page := api.TrustPage{Trust: []api.Trust{}}
 	if f.Tier != "" && !slices.Contains(trust.Tiers, f.Tier) {
 		return page, problem.UnknownTier(f.Tier, trust.Tiers)
@@ -29,7 +29,7 @@ func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, 
 	if err != nil {
 		return page, err
 	}
-	page.Trust = n.Judge(a.Agents)
+	page.Trust = n.scores.Judge(a.Agents)
 	if to := int(cur.Seq) + len(a.Agents); to < a.Count {
 		page.NextCursor = problem.Cursor{Kind: "trust", Seq: uint64(to)}.Seal(n.CursorKey)
 	}
@@ -37,17 +37,14 @@ func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, 
 }
 
 // Trusted returns how likely an agent is to report an outcome rather than lose its lease, from 0 to 1.
-func (n *Agents) Trusted(agent string) float64 { return n.scores.Of(agent).ReportRate() }
-
-// Judge computes agents' trust from their measurements and peer ratings.
-func (n *Agents) Judge(list []api.Agent) []api.Trust { return n.scores.Judge(list) }
+func (n *Directory) Trusted(agent string) float64 { return n.scores.Of(agent).ReportRate() }
 
 // History returns an agent's daily trust scores.
-func (n *Agents) History(ctx context.Context, id string) (api.TrustHistory, error) {
+func (n *Directory) History(ctx context.Context, id string) (api.TrustHistory, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodTrustDays, agentsRequest{ID: id}, n.historyHere)
 }
 
-func (n *Agents) historyHere(ctx context.Context, q agentsRequest) (api.TrustHistory, error) {
+func (n *Directory) historyHere(ctx context.Context, q agentsRequest) (api.TrustHistory, error) {
 	list, err := n.agentsHere(ctx, q)
 	if err == nil && len(list) == 0 {
 		err = problem.NoAgent(q.ID)

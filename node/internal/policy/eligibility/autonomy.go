@@ -1,4 +1,4 @@
-package agents
+package eligibility
 
 import (
 	"cmp"
@@ -23,9 +23,8 @@ import (
 // get a copy of their capabilities with the same tag. The scheduler, work stealing and peers thus need no
 // special handling. If no fleet uses autonomy, the cost is one atomic load per lease.
 type autonomy struct {
-	of     atomic.Pointer[requirements] // nil if no fleet has requirements
-	queues sync.Mutex                   // held while reclassifying queued tasks
-	mu     struct {
+	of atomic.Pointer[requirements] // nil if no fleet has requirements
+	mu struct {
 		sync.Mutex
 		scores map[string]scored // cached trust scores of local agents
 	}
@@ -47,72 +46,43 @@ const (
 	thousand   = 1000            // scores in the ledger are in thousandths
 )
 
-// AutonomyChanged reloads the fleet requirements from the control shard.
-func (n *Agents) AutonomyChanged() {
+// reloadRequirements reloads the fleet requirements from the control shard.
+func (n *Service) reloadRequirements() {
 	of := n.currentRequirements()
 	if n.autonomy.of.Swap(of) == nil && of == nil {
 		return
 	}
-	n.reclassify()
+	n.notify(true)
 }
 
 // autoApprovalChanged runs after a fleet record changes. Auto-approved tasks need no trust tier.
-func (n *Agents) autoApprovalChanged() {
+func (n *Service) autoApprovalChanged() {
 	if of := n.autonomy.of.Load(); of != nil && len(of.trust) > 0 {
-		n.reclassify()
+		n.notify(true)
 	}
 }
 
-func (n *Agents) currentRequirements() (of *requirements) {
+func (n *Service) currentRequirements() (of *requirements) {
 	n.Control.View(func(c *ledger.Control) { of = requirementsOf(c, n.LedgerMillis()) })
 	return of
 }
 
-// expireRequirements drops expired fleet requirements. A concurrent update takes precedence.
-func (n *Agents) expireRequirements() {
+// ExpireRequirements drops expired fleet requirements. A concurrent update takes precedence.
+func (n *Service) ExpireRequirements() {
 	was := n.autonomy.of.Load()
 	if was == nil || was.until == 0 || n.LedgerMillis() < was.until {
 		return
 	}
 	if of := n.currentRequirements(); n.autonomy.of.CompareAndSwap(was, of) {
-		n.reclassify()
+		n.notify(true)
 	}
 }
 
-// reclassify moves queued tasks to the scheduler classes that the current fleet requirements call for.
-func (n *Agents) reclassify() {
-	if n.Store == nil { // still starting: there are no queues or waiting agents
-		return
-	}
-	for _, r := range *n.Replicas.Of.Load() {
-		r.LeaseTable.Reclassify()
-	}
-	n.Background(func() {
-		n.autonomy.queues.Lock()
-		defer n.autonomy.queues.Unlock()
-		for shard := range n.LedHere() {
-			if d := n.LeaseTable(shard); d != nil {
-				d.Again()
-			}
-		}
-		n.wakeAll()
-	})
-}
-
-// wakeAll wakes all waiting lease calls, because each agent may now qualify for different tasks.
-func (n *Agents) wakeAll() {
-	n.AgentSlots.Lock()
-	defer n.AgentSlots.Unlock()
-	for _, s := range n.AgentSlots.Of {
-		s.wake(lease.MaxAgents)
-	}
-}
-
-// classFor returns a task's scheduling class.
-func (n *Agents) classFor(b *ledger.Brief) string {
+// ClassFor returns a task's scheduling class.
+func (n *Service) ClassFor(b *ledger.Brief) string {
 	of := n.autonomy.of.Load()
 	if of == nil {
-		return n.scopedCapability(b)
+		return n.ScopedCapability(b)
 	}
 	if agent := of.onlyOf(b.Fleet); agent != "" {
 		if n.fleets.IsClosed(b.Fleet) {
@@ -122,19 +92,25 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 	}
 	need := of.required(b.Fleet, b.Capability)
 	g := guardOf(0, need.tier)
-	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.rules.Approves(b.Fleet, b.Capability) {
+	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.Approves(b.Fleet, b.Capability) {
 		if g |= t; of.resultsOf(b.Fleet) > 0 {
-			return provenClass(g, of.resultsOf(b.Fleet), &need, n.scopedCapability(b))
+			return provenClass(g, of.resultsOf(b.Fleet), &need, n.ScopedCapability(b))
 		}
 	}
 	if g == 0 {
-		return n.scopedCapability(b)
+		return n.ScopedCapability(b)
 	}
-	return sched.Labeled(g, need.labels(), n.scopedCapability(b))
+	return sched.Labeled(g, need.labels(), n.ScopedCapability(b))
+}
+
+// Capabilities returns what an agent with the capabilities caps offers to the scheduler. They match the classes
+// of the tasks that it may take. pool is the fleet that it is dedicated to, or "".
+func (n *Service) Capabilities(ctx context.Context, pool, agent string, caps []string) []string {
+	return n.within(pool, agent, n.trusted(ctx, agent, caps))
 }
 
 // trusted returns caps plus a guarded copy of them for each requirement that the agent meets.
-func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []string {
+func (n *Service) trusted(ctx context.Context, agent string, caps []string) []string {
 	of := n.autonomy.of.Load()
 	if of == nil {
 		return caps
@@ -156,7 +132,7 @@ func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []str
 }
 
 // scoreOf returns an agent's cached trust score from the control leader, or 0 if none is available.
-func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
+func (n *Service) scoreOf(ctx context.Context, agent string) float64 {
 	a := &n.autonomy
 	a.mu.Lock()
 	x, known := a.mu.scores[agent]
@@ -164,8 +140,8 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 	if now := n.Cfg.Now(); known && now.Before(x.until) {
 		return x.score
 	}
-	if is, err := n.Agent(context.WithoutCancel(ctx), agent); err == nil {
-		x.score = n.Judge([]api.Agent{is})[0].Score
+	if is, err := n.readAgent(context.WithoutCancel(ctx), agent); err == nil {
+		x.score = n.scores.Judge([]api.Agent{is})[0].Score
 	}
 	x.until = n.Cfg.Now().Add(scoreFresh)
 	a.mu.Lock()
@@ -178,10 +154,10 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 }
 
 // Distrusts returns why an agent may not take a fleet's unapproved task, or "" if it may.
-func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string) string {
+func (n *Service) Distrusts(ctx context.Context, fleet, capability, agent string) string {
 	of := n.autonomy.of.Load()
 	g := of.trustOf(fleet)
-	if g == 0 || n.rules.Approves(fleet, capability) {
+	if g == 0 || n.Approves(fleet, capability) {
 		return ""
 	}
 	if why := n.unproven(of, fleet, capability, agent); why != "" || n.scoreOf(ctx, agent) >= guards[g-1].score {
@@ -191,7 +167,7 @@ func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string)
 }
 
 // AutonomyOf returns the trust tier that a fleet requires, or "" if it requires none.
-func (n *Agents) AutonomyOf(fleet string) string {
+func (n *Service) AutonomyOf(fleet string) string {
 	if g := n.autonomy.of.Load().trustOf(fleet); g != 0 {
 		return guards[g-1].level
 	}
@@ -203,11 +179,11 @@ type autonomyRequest struct {
 }
 
 // Autonomy returns the minimum trust tier for a fleet's unapproved tasks.
-func (n *Agents) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
+func (n *Service) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodAutonomy, autonomyRequest{fleet}, n.autonomyHere)
 }
 
-func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Autonomy, error) {
+func (n *Service) autonomyHere(ctx context.Context, q autonomyRequest) (api.Autonomy, error) {
 	out := api.Autonomy{FleetID: q.Fleet}
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err
@@ -231,7 +207,7 @@ func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auton
 }
 
 // changeAutonomy is like SetAutonomy, but keeps a fleet's admin from weakening the cluster's setting.
-func (n *Agents) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
+func (n *Service) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
 	of := n.autonomy.of.Load()
 	least := of.trustOf(ledger.EveryFleet)
 	c := fleet.Change{Fleet: a.FleetID, Setting: "autonomy", Remove: remove, MeetsDefault: true}
@@ -248,7 +224,7 @@ func (n *Agents) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool
 }
 
 // SetAutonomy sets a fleet's required trust tier, or restores the default if remove is true.
-func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
+func (n *Service) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
 	a.SetAt = nil
 	if e := cmp.Or(spec.CheckBy(a.By), spec.CheckNames("fleet_id", a.FleetID), spec.CheckText("fleet_id", a.FleetID)); e != nil {
 		return a, e

@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"bytes"
@@ -16,6 +16,8 @@ import (
 // that declares or sends heartbeats: it is lost after missedBeats intervals. An agent with a
 // session is lost when its connection ends.
 
+const missedBeats = 3
+
 // heartbeatPolicy records whether and how often an agent sends heartbeats.
 type heartbeatPolicy struct {
 	beats bool   // the agent has sent at least one heartbeat
@@ -23,28 +25,28 @@ type heartbeatPolicy struct {
 	of    uint64 // the agent incarnation whose manifest gave the interval
 }
 
-// missed is the state reason of an agent that stopped sending heartbeats and thus loses its leases. Nodes
+// MissedHeartbeats is the state reason of an agent that stopped sending heartbeats and thus loses its leases. Nodes
 // compare against this exact text, and older releases use it for every unresponsive agent.
-const missed = "silent for three heartbeats"
+const MissedHeartbeats = "silent for three heartbeats"
 
 // silentHolders returns liveness reports for the local agents that hold a lease but have neither a session nor
 // a report in the given list.
-func (n *Agents) silentHolders(heard []livenessReport) (list []livenessReport) {
+func (n *Directory) silentHolders(heard []livenessReport, sessions Sessions, holders []string) (list []livenessReport) {
 	known := make(map[string]struct{}, len(heard))
 	for i := range heard {
 		known[heard[i].Agent] = struct{}{}
 	}
-	for _, agent := range n.Holds.Leased(n.NowMillis()) {
-		if _, ok := known[agent]; !ok && !n.Sessions.Connected(agent) {
+	for _, agent := range holders {
+		if _, ok := known[agent]; !ok && !sessions.Connected(agent) {
 			list = append(list, livenessReport{Agent: agent, Node: n.ID.NodeID, Holds: true})
 		}
 	}
 	return list
 }
 
-// watchAgents marks agents as unresponsive if they have been silent for too long. The control
+// MarkUnresponsive marks agents as unresponsive if they have been silent for too long. The control
 // leader calls it periodically.
-func (n *Agents) watchAgents() {
+func (n *Directory) MarkUnresponsive() {
 	interval := n.Cfg.AgentInterval.Milliseconds()
 	var cmds []ledger.Command
 	n.Control.View(func(c *ledger.Control) {
@@ -63,13 +65,13 @@ func (n *Agents) watchAgents() {
 }
 
 // silent returns why an agent is unresponsive, or "" if it is not.
-func (r *tracker) silent(a *ledger.Agent, interval int64) string {
+func (r *Tracker) silent(a *ledger.Agent, interval int64) string {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v := r.viewOf(a.ID)
 	if v.of != a.Incarnation {
-		v.of, v.every = a.Incarnation, promisedMillis(a.Manifest)
+		v.of, v.every = a.Incarnation, PromisedMillis(a.Manifest)
 	}
 	// Loads are broadcast to all nodes, so a new leader can tell from them which agents send
 	// heartbeats.
@@ -82,15 +84,15 @@ func (r *tracker) silent(a *ledger.Agent, interval int64) string {
 	case v.lastMillis > now-limit:
 		return ""
 	case v.beats || told || v.every > 0:
-		return missed
+		return MissedHeartbeats
 	case v.holds > now-limit:
 		return ""
 	}
 	return fmt.Sprintf("silent for %v, and holds nothing", time.Duration(limit)*time.Millisecond)
 }
 
-// promisedMillis returns the heartbeat interval in a manifest, or 0.
-func promisedMillis(manifest []byte) int64 {
+// PromisedMillis returns the heartbeat interval in a manifest, or 0.
+func PromisedMillis(manifest []byte) int64 {
 	if !bytes.Contains(manifest, []byte(`"heartbeat_seconds"`)) { // avoids decoding thousands of manifests
 		return 0
 	}

@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"math"
@@ -23,7 +23,7 @@ func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.Capability
 
 // ByBlueprint sums the evidence of the agents that the caller may see, grouped by blueprint. Only an
 // agent's registered version counts, because an earlier one may have run another blueprint.
-func (n *Agents) ByBlueprint(caller *api.Caller) map[string]*api.BlueprintMeasure {
+func (n *Directory) ByBlueprint(caller *api.Caller) map[string]*api.BlueprintMeasure {
 	runs := map[string][]ledger.Agent{}
 	n.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {

@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"context"
@@ -13,10 +13,10 @@ import (
 )
 
 var _ = ops.Declare(Ops, "agent_evidence", "GET /v1/agents/{id}/evidence", "Get an agent's good and bad results by capability and version.",
-	ops.View, ops.Of("", ops.AgentVisible), (*Agents).Evidence, ops.Client("AgentEvidence"))
+	ops.View, ops.Of("", ops.AgentVisible), (*Directory).Evidence, ops.Client("AgentEvidence"))
 
 // Evidence returns an agent's results by capability and version, as the control leader knows them.
-func (n *Agents) Evidence(ctx context.Context, id string) (api.AgentEvidence, error) {
+func (n *Directory) Evidence(ctx context.Context, id string) (api.AgentEvidence, error) {
 	if err := n.RequireFormat(ctx, ledger.Format3, "an agent's evidence"); err != nil {
 		return api.AgentEvidence{}, err
 	}
@@ -26,11 +26,11 @@ func (n *Agents) Evidence(ctx context.Context, id string) (api.AgentEvidence, er
 		return out, err
 	}
 	// The targets of another fleet's tasks are that fleet's data.
-	a, ok := n.registered(id)
+	a, ok := n.Local(id)
 	if !ok {
 		return api.AgentEvidence{}, problem.NoAgent(id)
 	}
-	own := caller.Fleet != "" && n.PoolOf(id) == caller.Fleet
+	own := caller.Fleet != "" && n.fleets.PoolOf(id) == caller.Fleet
 	out.Evidence = slices.DeleteFunc(out.Evidence, func(e api.Evidence) bool {
 		declared := slices.ContainsFunc(a.Capabilities, func(c ledger.CapabilitySpec) bool { return c.Action+":"+c.Target == e.Capability })
 		return !declared && !(own && e.Version == out.Version)
@@ -38,12 +38,12 @@ func (n *Agents) Evidence(ctx context.Context, id string) (api.AgentEvidence, er
 	return out, nil
 }
 
-func (n *Agents) evidenceHere(ctx context.Context, q agentsRequest) (api.AgentEvidence, error) {
+func (n *Directory) evidenceHere(ctx context.Context, q agentsRequest) (api.AgentEvidence, error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return api.AgentEvidence{}, err
 	}
 	out := api.AgentEvidence{AgentID: q.ID, Evidence: n.scores.Evidence(q.ID, "")}
-	if a, ok := n.registered(q.ID); ok {
+	if a, ok := n.Local(q.ID); ok {
 		out.Version = ledger.AgentVersion(a.Manifest)
 	} else if len(out.Evidence) == 0 {
 		return api.AgentEvidence{}, problem.NoAgent(q.ID)

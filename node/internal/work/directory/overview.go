@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"cmp"
@@ -27,7 +27,7 @@ type overview struct {
 
 // Overview returns the fleets and their agents' capabilities from the local replica. It lists only the
 // fleets that the caller may see.
-func (n *Agents) Overview(caller api.Caller) api.Overview {
+func (n *Directory) Overview(caller api.Caller) api.Overview {
 	n.overview.Lock()
 	defer n.overview.Unlock()
 	o := &n.overview

@@ -1,4 +1,4 @@
-package agents
+package directory
 
 import (
 	"fmt"
@@ -66,5 +66,14 @@ func BenchmarkBestAgent(b *testing.B) {
 		if all := r.outlines(each, nil, &q, &w); len(best(all, 1)) != 1 {
 			b.Fatal(len(all))
 		}
+	}
+}
+
+// The prior that a listing shows is the one that ranks the agent.
+func TestShownPriorIsRankedPrior(t *testing.T) {
+	shown := declared([]api.Capability{{Confidence: new(.9)}, {Confidence: new(.1)}})
+	ranked := PriorOf([]ledger.CapabilitySpec{{ConfidenceMillis: 900}, {ConfidenceMillis: 100}})
+	if shown != ranked || shown != .5 || PriorOf(nil) != declared(nil) {
+		t.Errorf("shown %g, ranked by %g", shown, ranked)
 	}
 }

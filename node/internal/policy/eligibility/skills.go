@@ -1,4 +1,4 @@
-package agents
+package eligibility
 
 import (
 	"cmp"
@@ -29,7 +29,7 @@ type Skills struct {
 var errNotOffered = errors.New("no agent offers the capability")
 
 // Skills reads the capabilities that serve a fleet. Unlike an overview, the result is current and complete.
-func (n *Agents) Skills(ctx context.Context, q SkillQuery) (out Skills, err error) {
+func (n *Service) Skills(ctx context.Context, q SkillQuery) (out Skills, err error) {
 	caller := api.CallerOf(ctx)
 	fleet := cmp.Or(q.FleetID, caller.Fleet, api.DefaultFleet)
 	err = n.CheckControl(ctx, func() error {
@@ -62,7 +62,7 @@ func (n *Agents) Skills(ctx context.Context, q SkillQuery) (out Skills, err erro
 }
 
 // offers reports whether an agent that serves the fleet has a capability.
-func (n *Agents) offers(fleet, capability string) bool {
+func (n *Service) offers(fleet, capability string) bool {
 	var able []ledger.Agent
 	n.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {

@@ -1,0 +1,99 @@
+package directory
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// A node reports an agent to the control leader as soon as it opens a session, and on the next FlushSeen
+// after any other contact. It also keeps reporting agents that have a session but send nothing. If there are many
+// of those, they take turns, and each is reported at least three times per heartbeat interval.
+
+// LivenessTick returns the interval at which to call FlushSeen.
+func (n *Directory) LivenessTick() time.Duration { return min(n.Cfg.AgentInterval/3, time.Second) }
+
+// ReportConnected tells the control leader that an agent has opened a session.
+func (n *Directory) ReportConnected(agent string) {
+	n.Tracker.Seen(agent)
+	route.Wake(n.Tracker.urgent)
+}
+
+// connectLoop sends the reports of ReportConnected. It has one request in flight, so agents that connect at
+// the same time share a request.
+func (n *Directory) connectLoop() {
+	for {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-n.Tracker.urgent:
+			n.sendLiveness(n.freshReports())
+		}
+	}
+}
+
+// Sessions is the set of agents that are connected to this node.
+type Sessions interface {
+	// Due returns the agents to report on this tick. It returns each at least once in maxTurns calls.
+	Due(maxTurns int) []string
+	Connected(agent string) bool
+}
+
+// FlushSeen sends the periodic liveness reports. holders lists the local agents that hold a valid lease. Only
+// one goroutine may call it.
+func (n *Directory) FlushSeen(sessions Sessions, holders []string) {
+	r := n.Tracker
+	turns := max(int(n.Cfg.AgentInterval/3/n.LivenessTick()), 1)
+	if leader, _ := n.Leaders.Of(spec.ControlShard); r.missed.Swap(false) || leader != r.reportedTo {
+		turns, r.reportedTo = 1, leader
+	}
+	r.seenAll(sessions.Due(turns))
+	list := n.freshReports()
+	list = append(list, n.silentHolders(list, sessions, holders)...)
+	if len(list) > 0 {
+		n.Background(func() { n.sendLiveness(list) })
+	}
+}
+
+// freshReports returns reports for the agents seen since the last call, and broadcasts their loads.
+func (n *Directory) freshReports() []livenessReport {
+	list := n.Tracker.takeFresh(n.ID.NodeID)
+	n.tellLoads(list)
+	return list
+}
+
+// sendLiveness sends reports to the control leader. After a failure, the next tick reports every session.
+func (n *Directory) sendLiveness(list []livenessReport) {
+	if len(list) == 0 {
+		return
+	}
+	if _, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodLiveness, list, n.seenHere); err != nil && !n.Closing() {
+		n.Tracker.missed.Store(true)
+		n.Cfg.Logger.Debug("failed to send agent liveness reports", "layer", "L3", "error", err)
+	}
+}
+
+// ControlLed resets liveness tracking when this node becomes the control leader.
+func (n *Directory) ControlLed() {
+	var ids []string
+	n.Control.View(func(c *ledger.Control) {
+		for _, a := range c.Agents() {
+			ids = append(ids, a.ID)
+		}
+	})
+	n.Tracker.restart(ids)
+}
+
+// ReportLost tells the control leader that an agent's connection closed at the time ended, by this node's clock.
+// silent is true if it timed out; the agent then keeps its leases until they expire.
+func (n *Directory) ReportLost(id string, ended int64, silent bool) {
+	if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
+		return // a leader of an older release would end the agent's leases
+	}
+	_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodAgentGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
+	if err != nil {
+		n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)
+	}
+}

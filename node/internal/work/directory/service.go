@@ -1,0 +1,53 @@
+package directory
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/trust"
+)
+
+// Directory registers the cluster's agents and tracks whether they are alive.
+type Directory struct {
+	*route.Router
+	Tracker *Tracker
+
+	fleets      *fleet.Service
+	scores      *trust.Service
+	claimID     func(ctx context.Context, agent, fleet string) error
+	versionKeys resource.Kind[versionKey]
+	weights     lease.RankWeights
+	overview    overview
+	watchers    []func(agent string)
+}
+
+// New returns a Directory that ranks listed agents with the given weights. claimID records the fleet, if any,
+// that owns the ID of an agent that is about to register.
+func New(r *route.Router, store *resource.Store, fleets *fleet.Service, scores *trust.Service, claimID func(ctx context.Context, agent, fleet string) error, weights lease.RankWeights) *Directory {
+	n := &Directory{Router: r, Tracker: newTracker(r.NowMillis), fleets: fleets, scores: scores, claimID: claimID,
+		versionKeys: resource.NewKind[versionKey](store, "version-key"), weights: weights}
+	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
+	route.Handle(r, route.MethodEvidence, n.evidenceHere)
+	route.Handle(r, route.MethodAgents, n.agentsHere)
+	route.Handle(r, route.MethodAgentPage, n.agentPageHere)
+	route.Handle(r, route.MethodTrustDays, n.historyHere)
+	route.Handle(r, route.MethodLiveness, n.seenHere)
+	route.Handle(r, route.MethodAgentGone, n.goneHere)
+	route.OnJSONNotice(r, route.NotifyLoad, func(_ uint64, s livenessReport) {
+		if s.Load != nil {
+			n.Tracker.recordLoad(s.Agent, *s.Load)
+		}
+	})
+	route.OnJSONNotice(r, route.NotifyLoads, n.heardLoads)
+	return n
+}
+
+// Run starts the loop that reports new connections.
+func (n *Directory) Run() { n.Loop(n.connectLoop) }
+
+// Watch calls fn after an agent has registered through this node, before the agent gets a response. Call Watch
+// before the node starts.
+func (n *Directory) Watch(fn func(agent string)) { n.watchers = append(n.watchers, fn) }
