@@ -8,15 +8,27 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 )
 
-// TestRollingUpgrade upgrades nodes from the first and the latest release one at a time under load, killing leaders
-// in between. Three builds briefly run side by side. Nothing may be lost or repeated, and every
-// shard must end on the newest format. Tasks with affinity and large payloads follow.
+// TestRollingUpgrade upgrades nodes one at a time under load, killing leaders in between. Nothing may be
+// lost or repeated, and every shard must end on the newest format. Tasks with affinity and large
+// payloads follow.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
+	t.Run("latest", func(t *testing.T) {
+		t.Parallel()
+		checkUpgrade(t, RunConfig{From: releases.All[len(releases.All)-1].Binary(t)})
+	})
+	// The first release, the last one of format 2 and this build briefly run side by side.
+	t.Run("older", func(t *testing.T) {
+		t.Parallel()
+		first, later := releases.All[0], releases.All[2]
+		checkUpgrade(t, RunConfig{From: first.Binary(t), later: release{binary: later.Binary(t), format: later.Format}})
+	})
+}
+
+func checkUpgrade(t *testing.T, cfg RunConfig) {
 	var out bytes.Buffer
-	first, last := releases.All[0], releases.All[len(releases.All)-1]
-	later := release{binary: last.Binary(t), format: last.Format}
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), From: first.Binary(t), later: later, Seed: *seedFlag, Out: &out})
+	cfg.Binary, cfg.Seed, cfg.Out = binary(t), *seedFlag, &out
+	rep, err := Run(t.Context(), cfg)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}

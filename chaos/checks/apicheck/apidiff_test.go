@@ -30,6 +30,7 @@ func TestReleasedAPIIsCompatible(t *testing.T) {
 	for _, r := range releases.All {
 		history = append(history, loadAPI(t, r.Source(t), deps))
 	}
+	checkDeclarationsAreListed(t, history[len(history)-1])
 	for i, r := range releases.All {
 		for _, message := range breaks(history[i], now, history[i+1:]) {
 			t.Errorf("incompatible with release %s: %s", r.Commit, message)

@@ -1,10 +1,14 @@
 package apicheck
 
 import (
+	"go/token"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/exp/apidiff"
 
 	"github.com/quorate/quorate/chaos/internal/releases"
 )
@@ -33,6 +37,28 @@ func TestGoldenListsKeepReleasedLines(t *testing.T) {
 		}
 		if checked == 0 {
 			t.Errorf("no release has %s", list)
+		}
+	}
+}
+
+// checkDeclarationsAreListed fails if the golden list lacks a package or an exported name of a release.
+// A list guards only what it contains.
+func checkDeclarationsAreListed(t *testing.T, release *apidiff.Module) {
+	t.Helper()
+	b, err := os.ReadFile("../../released/testdata/declarations.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed := map[string]bool{}
+	for _, match := range regexp.MustCompile(`(?m)^(?:const|var|func|type) ([\w/.]+)`).FindAllSubmatch(b, -1) {
+		listed[module+"/"+string(match[1])] = true
+	}
+	for _, p := range release.Packages {
+		missing := slices.DeleteFunc(p.Scope().Names(), func(name string) bool {
+			return p.Name() == "main" || !token.IsExported(name) || listed[p.Path()+"."+name]
+		})
+		if len(missing) > 0 {
+			t.Errorf("declarations.txt lacks released names of %s: %v", p.Path(), missing)
 		}
 	}
 }

@@ -23,6 +23,7 @@ var All = []Release{
 	{"5c1d095", ledger.Format1},
 	{"2074e12", ledger.Format2},
 	{"688a257", ledger.Format2},
+	{"554ff1b", ledger.Format3},
 }
 
 // git runs a git command at the top of the repository. If the release's commit
@@ -63,12 +64,13 @@ func (r Release) Source(t testing.TB) string {
 	return dir
 }
 
-// Binary builds the release and returns the path of its executable.
+// Binary builds the release and returns the path of its executable. With -trimpath the Go build cache
+// ignores the directory, so a second build only links.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	dir := r.Source(t)
 	binary := filepath.Join(dir, "released")
-	run(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-o", binary, "./cmd/quorate")
+	run(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/quorate")
 	return binary
 }
 
