@@ -18,16 +18,17 @@ import (
 
 // The data of three killed nodes of a release, with a cluster key, opens intact. Each archive
 // also has their API responses for tasks, certificates, gates, credentials, rules, tokens,
-// documents and records. A later build may only add to these responses. Release 688a257 continued
-// the cluster of 2074e12.
+// documents and records. A later build may only add to these responses. Each release continued
+// the cluster of the one before it.
 func TestReleasedSecureDataOpens(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"2074e12", "688a257"} {
 		t.Run(release, func(t *testing.T) { openSecureData(t, release) })
 	}
+	t.Run("554ff1b", func(t *testing.T) { openSecureData(t, "554ff1b").checkDurableWorkContinues() })
 }
 
-func openSecureData(t *testing.T, release string) {
+func openSecureData(t *testing.T, release string) *secureCluster {
 	t.Parallel()
 	c := &secureCluster{testCluster: &testCluster{t: t, dir: t.TempDir()}}
 	t.Cleanup(c.close)
@@ -65,7 +66,7 @@ func openSecureData(t *testing.T, release string) {
 			t.Errorf("%+v, %v", v, err)
 		}
 		if t.Failed() {
-			return
+			t.FailNow()
 		}
 		c.close()
 	}
@@ -73,6 +74,7 @@ func openSecureData(t *testing.T, release string) {
 	c.awaitAPIAddrs()
 	c.checkSecureDataIsUsable(was.Token)
 	c.equalLedgers()
+	return c
 }
 
 // asked returns the response of node i to a request on its admin socket.
