@@ -13,4 +13,5 @@ cp eslint.config.mjs "$tools"
 cd ../../..
 "$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" node/client/typescript/src node/client/typescript/quorate/src node/client/typescript/quorate/test \
   node/client/internal/conformance/testdata/agent.ts docs/examples/typescript bench/durable/src \
-  node/client/typescript/frameworks/examples node/client/typescript/frameworks/tests chaos/e2e/interop/testdata/models chaos/e2e/interop/testdata/clients/*.mjs
+  node/client/typescript/frameworks/examples node/client/typescript/frameworks/tests chaos/e2e/interop/testdata/models chaos/e2e/interop/testdata/clients/*.mjs \
+  chaos/checks/apicheck/testdata
