@@ -3,7 +3,9 @@ package applications
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,32 +18,48 @@ import (
 type example struct {
 	*testing.T
 	cluster
-	fleet     string
-	argv, env []string
+	fleet string
+	env   []string
+	// The commands of the first worker, and of the one that replaces it in the middle of a task.
+	first, second []string
 }
+
+var (
+	scenarios    = map[string]func(example){"research": research, "refund": refund, "export": export}
+	exampleNames = slices.Sorted(maps.Keys(scenarios))
+)
 
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
-	scenarios := map[string]func(example){"research": research, "refund": refund, "export": export}
-	var all sync.WaitGroup // the subtests mostly wait, so they are not limited by -parallel
-	for fleet, build := range languages {
+	inEachLanguage(t, func(t *testing.T, name string, build language) {
+		programs := build(t, checkout, checkout+"/docs/examples/"+name, exampleNames...)
+		c.runExamples(t, name, programs, programs)
+	})
+}
+
+// inEachLanguage runs its subtests at once. They mostly wait, so they are not limited by -parallel.
+func inEachLanguage(t *testing.T, test func(t *testing.T, name string, build language)) {
+	var all sync.WaitGroup
+	for name, build := range languages {
+		all.Go(func() { t.Run(name, func(t *testing.T) { test(t, name, build) }) })
+	}
+	all.Wait()
+}
+
+func (c cluster) runExamples(t *testing.T, fleet string, first, second map[string][]string) {
+	env := c.environment(t, fleet)
+	var all sync.WaitGroup
+	for name, scenario := range scenarios {
 		all.Go(func() {
-			t.Run(fleet, func(t *testing.T) {
-				programs, env := build(t, "../../../docs/examples/"+fleet, "research", "refund", "export"), c.environment(t, fleet)
-				var running sync.WaitGroup
-				for name, scenario := range scenarios {
-					running.Go(func() { t.Run(name, func(t *testing.T) { scenario(example{t, c, fleet, programs[name], env}) }) })
-				}
-				running.Wait()
-			})
+			t.Run(name, func(t *testing.T) { scenario(example{t, c, fleet, env, first[name], second[name]}) })
 		})
 	}
 	all.Wait()
 }
 
-func (e example) startWorker(m *mock) *process {
-	return start(e.T, e.argv, with(e.env, "MODEL_URL="+m.URL, "BANK_URL="+m.URL))
+func (e example) startWorker(argv []string, m *mock) *process {
+	return start(e.T, argv, with(e.env, "MODEL_URL="+m.URL, "BANK_URL="+m.URL))
 }
 
 func (e example) begin(action, target string, input any) string {
@@ -51,7 +69,7 @@ func (e example) begin(action, target string, input any) string {
 // research reads the draft while the model is still writing it, and replaces the worker during the question.
 func research(e example) {
 	m := startMock(e.T, nil)
-	worker, id := e.startWorker(m), e.begin("research", "topic", "tides")
+	worker, id := e.startWorker(e.first, m), e.begin("research", "topic", "tides")
 	ctx, cancel := context.WithTimeout(e.Context(), timeout)
 	defer cancel()
 	draft, endDraft := "", sync.OnceFunc(func() { close(m.endDraft) })
@@ -66,7 +84,7 @@ func research(e example) {
 				return decode[api.Task](e.T, e.get(e.T, "/v1/tasks/"+id)).State == "submitted"
 			})
 			worker.kill()
-			worker = e.startWorker(m)
+			worker = e.startWorker(e.second, m)
 			_, err := e.admin.Signal(ctx, id, api.SignalRequest{Name: "angle", Value: encode("sailors"), Key: "answer"})
 			return err
 		}
@@ -87,7 +105,7 @@ func refund(e example) {
 		paid <- struct{}{}
 		<-r.Context().Done()
 	})
-	worker := e.startWorker(m)
+	worker := e.startWorker(e.first, m)
 	denied := e.result(e.T, e.begin("refund", "order", map[string]any{"id": "fraud-1", "cents": 100}))
 	equal(e.T, "result of a denied refund", strings.TrimSuffix(string(denied.Result), "null"), "")
 
@@ -110,7 +128,7 @@ func refund(e example) {
 	must(e.T, err)
 	receive(e.T, "the payment", paid)
 	worker.kill()
-	e.startWorker(m)
+	e.startWorker(e.second, m)
 	equal(e.T, "result", decode[string](e.T, e.result(e.T, id).Result), receipt("order-1"))
 	equal(e.T, "payments", m.paymentsOf("order-1"), 1)
 	equal(e.T, "payments of the denied refund", m.paymentsOf("fraud-1"), 0)
@@ -118,7 +136,7 @@ func refund(e example) {
 }
 
 func export(e example) {
-	e.startWorker(startMock(e.T, nil))
+	e.startWorker(e.first, startMock(e.T, nil))
 	schedule := decode[api.Schedule](e.T, e.get(e.T, "/v1/schedules/export:all?fleet_id="+e.fleet))
 	equal(e.T, "schedule", schedule.Cron+" "+schedule.Zone, "30 2 * * * Europe/Berlin")
 	schedule.Task.FleetID = e.fleet

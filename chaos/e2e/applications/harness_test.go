@@ -33,12 +33,24 @@ type cluster struct {
 	authority string
 }
 
-func startCluster(t *testing.T, args ...string) (c cluster) {
-	path, err := *binary, error(nil)
-	if path == "" {
-		path, err = proc.Build(t.Context(), t.TempDir())
-		must(t, err)
+// checkout is the root of the working tree.
+const checkout = "../../.."
+
+func currentBinary(t *testing.T) string {
+	if *binary != "" {
+		return *binary
 	}
+	path, err := proc.Build(t.Context(), t.TempDir())
+	must(t, err)
+	return path
+}
+
+func startCluster(t *testing.T, args ...string) cluster {
+	return startClusterOf(t, currentBinary(t), args...)
+}
+
+func startClusterOf(t *testing.T, path string, args ...string) (c cluster) {
+	var err error
 	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: path, Secure: true, Shards: 2, Args: args})
 	must(t, err)
 	t.Cleanup(c.Close)
@@ -120,22 +132,24 @@ func (c cluster) tasks(t *testing.T, filter api.TaskFilter) (tasks []api.Task) {
 	}
 }
 
-// A language turns the named programs of a directory into commands.
-type language func(t *testing.T, source string, names ...string) map[string][]string
+// A language turns the named programs of a directory into commands. They use the SDK of the source tree at root.
+type language func(t *testing.T, root, source string, names ...string) map[string][]string
 
 var languages = map[string]language{
-	"python": func(t *testing.T, source string, names ...string) map[string][]string {
-		python := findPython(t)
-		return commands(names, func(name string) []string { return []string{python, absolute(t, filepath.Join(source, name+".py"))} })
+	"python": func(t *testing.T, root, source string, names ...string) map[string][]string {
+		python, sdk := findPython(t), absolute(t, filepath.Join(root, "node/client/python"))
+		return commands(names, func(name string) []string {
+			return []string{"env", "PYTHONPATH=" + sdk, python, absolute(t, filepath.Join(source, name+".py"))}
+		})
 	},
 	"typescript": buildTypeScript,
-	"go": func(t *testing.T, source string, names ...string) map[string][]string {
+	"go": func(t *testing.T, root, source string, names ...string) map[string][]string {
 		dir := t.TempDir()
-		argv := []string{"go", "build", "-o", dir}
 		for _, name := range names {
-			argv = append(argv, absolute(t, filepath.Join(source, name)))
+			// Unlike a package, a file may be outside the module that it is built with.
+			file := absolute(t, filepath.Join(source, name, "main.go"))
+			run(t, root, nil, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", filepath.Join(dir, name), file)
 		}
-		run(t, ".", nil, argv...)
 		return commands(names, func(name string) []string { return []string{filepath.Join(dir, name)} })
 	},
 }
@@ -157,9 +171,12 @@ func findPython(t *testing.T) string {
 }
 
 // buildTypeScript compiles the SDK into a directory of its own, because other tests rebuild the checkout's copy.
-func buildTypeScript(t *testing.T, source string, names ...string) map[string][]string {
-	sdk, dir := absolute(t, "../../../node/client/typescript/quorate"), t.TempDir()
-	tsc, installed := filepath.Join(sdk, "node_modules/.bin/tsc"), filepath.Join(dir, "node_modules/quorate")
+func buildTypeScript(t *testing.T, root, source string, names ...string) map[string][]string {
+	const project = "node/client/typescript/quorate"
+	sdk, dir := filepath.Join(root, project), t.TempDir()
+	tools := absolute(t, filepath.Join(checkout, project, "node_modules"))
+	tsc, typeRoots := filepath.Join(tools, ".bin/tsc"), filepath.Join(tools, "@types")
+	installed := filepath.Join(dir, "node_modules/quorate")
 	if _, err := os.Stat(tsc); err != nil {
 		t.Skip("needs npm ci in node/client/typescript/quorate") // Node.js is not part of the Go toolchain
 	}
@@ -168,10 +185,10 @@ func buildTypeScript(t *testing.T, source string, names ...string) map[string][]
 		must(t, err)
 		must(t, os.WriteFile(to, b, 0o600))
 	}
-	run(t, sdk, nil, tsc, "--noCheck", "--outDir", filepath.Join(installed, "dist"))
+	run(t, sdk, nil, tsc, "--noCheck", "--typeRoots", typeRoots, "--outDir", filepath.Join(installed, "dist"))
 	copyFile(filepath.Join(sdk, "package.json"), filepath.Join(installed, "package.json"))
 	must(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte(`{"type":"module"}`), 0o600))
-	argv := []string{tsc, "--strict", "--skipLibCheck", "--module", "nodenext", "--typeRoots", filepath.Join(sdk, "node_modules/@types"), "--types", "node"}
+	argv := []string{tsc, "--strict", "--skipLibCheck", "--module", "nodenext", "--typeRoots", typeRoots, "--types", "node"}
 	files, err := filepath.Glob(filepath.Join(source, "*.ts"))
 	must(t, err)
 	for _, file := range files {

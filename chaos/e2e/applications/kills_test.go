@@ -63,21 +63,8 @@ func TestKills(t *testing.T) {
 	if *kills == 0 {
 		t.Skip("run make kills") // it needs the machine for a minute
 	}
-	k := &killTest{T: t, cluster: startCluster(t, "--auto-approve", "pay:*"), programs: map[string][]string{},
-		orders: map[string]string{}, killed: map[string]int{}, workers: map[string]*process{}}
-	for name, build := range languages {
-		k.programs[name] = build(t, "testdata", "worker")["worker"]
-	}
-	k.startMock()
-	k.env = k.environment(t, "default")
+	k := startKillTest(t, currentBinary(t), buildWorkers(t, checkout))
 	names := slices.Sorted(maps.Keys(k.programs))
-	for _, name := range names {
-		k.startWorker(name)
-	}
-	everySecond := api.Schedule{Name: "tick", Cron: "* * * * * *", Overlap: api.OverlapAllow, Missed: api.MissedAll, Task: patient("tick", "second", nil)}
-	_, err := k.admin.PutSchedule(t.Context(), everySecond)
-	must(t, err)
-
 	began, workerKills := time.Now(), 0
 	for round := 0; round*killsPerRound < *kills; round++ {
 		k.submitOrders()
@@ -97,6 +84,31 @@ func TestKills(t *testing.T) {
 	ticks := k.checkSchedule()
 	t.Logf("%d kills in %.0f s, finished after %.0f s: %v", *kills, killing.Seconds(), time.Since(began).Seconds(), k.killed)
 	t.Logf("%d orders, %d runs of %d steps, %d scheduled times", len(k.orders), len(k.runs), len(k.orders)*stepsOfAnOrder, ticks)
+}
+
+// buildWorkers returns the command of each language's worker, with the SDKs of the source tree at root.
+// The workers may use only what the latest release has.
+func buildWorkers(t *testing.T, root string) map[string][]string {
+	programs := map[string][]string{}
+	for name, build := range languages {
+		programs[name] = build(t, root, "testdata", "worker")["worker"]
+	}
+	return programs
+}
+
+// startKillTest starts a cluster, the workers and a schedule that fires every second.
+func startKillTest(t *testing.T, binary string, programs map[string][]string) *killTest {
+	k := &killTest{T: t, cluster: startClusterOf(t, binary, "--auto-approve", "pay:*"), programs: programs,
+		orders: map[string]string{}, killed: map[string]int{}, workers: map[string]*process{}}
+	k.startMock()
+	k.env = k.environment(t, "default")
+	for name := range programs {
+		k.startWorker(name)
+	}
+	everySecond := api.Schedule{Name: "tick", Cron: "* * * * * *", Overlap: api.OverlapAllow, Missed: api.MissedAll, Task: patient("tick", "second", nil)}
+	_, err := k.admin.PutSchedule(t.Context(), everySecond)
+	must(t, err)
+	return k
 }
 
 // patient returns a task that no number of kills can fail.
