@@ -131,7 +131,10 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 		if _, empty := err.(*build.NoGoError); empty {
 			return nil
 		}
-		m.Packages = append(m.Packages, p)
+		// A package of tests exports nothing, so no program depends on its path.
+		if err == nil && slices.ContainsFunc(p.Scope().Names(), token.IsExported) {
+			m.Packages = append(m.Packages, p)
+		}
 		return err
 	})
 	if err != nil || len(m.Packages) == 0 {

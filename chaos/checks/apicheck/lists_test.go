@@ -2,6 +2,7 @@ package apicheck
 
 import (
 	"go/token"
+	"go/types"
 	"os"
 	"regexp"
 	"slices"
@@ -52,6 +53,15 @@ func checkDeclarationsAreListed(t *testing.T, release *apidiff.Module) {
 	listed := map[string]bool{}
 	for _, match := range regexp.MustCompile(`(?m)^(?:const|var|func|type) ([\w/.]+)`).FindAllSubmatch(b, -1) {
 		listed[module+"/"+string(match[1])] = true
+	}
+	// The list names a type by its alias, if it has one.
+	for _, p := range release.Packages {
+		for _, name := range p.Scope().Names() {
+			alias, ok := p.Scope().Lookup(name).Type().(*types.Alias)
+			if ok && listed[p.Path()+"."+name] {
+				listed[types.Unalias(alias).String()] = true
+			}
+		}
 	}
 	for _, p := range release.Packages {
 		missing := slices.DeleteFunc(p.Scope().Names(), func(name string) bool {
