@@ -130,3 +130,22 @@ func TestEffectOfRestoredParentIsVerifiedFirst(t *testing.T) {
 		expect(t, "the payment of a later task", c.Task(later.save(payment("pay", "order-2"))[0].TaskID).State, "awaiting_approval")
 	})
 }
+
+// Like a submission, a child that repeats an idempotency key is not checked as if it were new.
+func TestChildIsFoundAfterItsDeadline(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		h, deadline := start(c), time.Now().Add(time.Second)
+		keyed := func(name, key string) api.StepRequest {
+			r := child(name, "1")
+			r.Task.IdempotencyKey, r.Task.Deadline = key, &deadline
+			return r
+		}
+		id := h.save(keyed("first", "k"))[0].TaskID
+		take(c, "b", "run:part").complete("2")
+		c.Advance(2 * time.Second)
+		expect(t, "the child", h.save(keyed("again", "k"))[0].TaskID, id)
+		if _, err := h.try(value("other", "1"), keyed("new", "unused")); err == nil || len(h.steps()) != 2 {
+			t.Errorf("a new child after its deadline: %v, steps %v", err, h.steps())
+		}
+	})
+}

@@ -9,8 +9,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -19,107 +17,51 @@ import (
 // per action, in order. A "go" verdict means that the lease is fsynced on a quorum. Repeating a
 // declaration returns the action's current status.
 func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
-	by := api.CallerOf(ctx).Name
-	if len(list) > MaxSubmit {
-		return nil, problem.BatchTooLarge.Errorf("the request has %d actions; the limit is %d", len(list), MaxSubmit)
-	}
-	if e := spec.CheckBy(by); e != nil {
-		return nil, e
+	b, err := n.newBuilder(ctx, len(list), "actions")
+	if err != nil {
+		return nil, err
 	}
 	if err := n.FreshControl(ctx); err != nil { // this node alone evaluates the rules for an action that starts at once
 		return nil, err
 	}
+	b.keyless = n.anyShard()
 	verdicts := make([]api.ActionVerdict, len(list))
-	cmds := make([]*ledger.Declare, len(list))
-	now, keyless := n.LedgerMillis(), n.anyShard()
-	var rulings rules.Rulings
-	var format affinityFormat
-	for i := range list {
-		if err := n.requireAffinityFormat(ctx, &format, &list[i].TaskSpec); err != nil {
-			verdicts[i] = refusedAction(err)
-			continue
+	var first *ledger.Declare // of list[0], if the ledger has decided it
+	verdict := func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
+		d := c.(*ledger.Declare)
+		if i == 0 {
+			first = d
 		}
-		c, ruled, err := n.declareCommand(&list[i], by, now, keyless)
-		traceAction(ctx, c, list[i].Traceparent, list[i].Tracestate)
-		if err == nil {
-			err = n.admissible(ctx, c)
-		}
-		if c != nil {
-			rulings.Add(i, c, ruled, err)
-		}
-		if err != nil {
-			verdicts[i] = refusedAction(err)
-		} else {
-			cmds[i] = c
-		}
+		verdicts[i] = n.actionVerdict(ctx, d, a)
+		return api.SubmitVerdict{Replayed: verdicts[i].Replayed, Error: verdicts[i].Error}
 	}
-	view := viewOfActions(list, cmds, verdicts)
-	admissions := n.applyQuotas(ctx, &rulings, view)
-	var waitsFor *ledger.Declare
-	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) {
-		waitsFor = c.(*ledger.Declare)
-		verdicts[i], cmds[i] = n.actionVerdict(ctx, waitsFor, a), nil
+	results := n.admit(ctx, admission{
+		operation: "declare_action",
+		size:      len(list),
+		fleet:     func(i int) string { return list[i].FleetID },
+		build:     func(i int) (ledger.Command, *ledger.Ruled, *api.Error) { return n.declareCommand(ctx, &b, &list[i], i) },
+		verdict:   verdict,
+		commit: func(cmds []ledger.Command, results []api.SubmitVerdict) {
+			n.Decide(ctx, cmds, shardsOf(cmds), func(i int, a route.CommandResult) { results[i] = verdict(i, cmds[i], a) })
+		},
 	})
-	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i], cmds[i] = refusedAction(err), nil })
-	n.commitActions(ctx, cmds, verdicts)
-	n.recheckActions(ctx, &rulings, cmds, verdicts)
-	n.finishBatch(ctx, admissions, view)
-	n.Counters.Submitted.Add(float64(len(list)))
-	if len(list) == 1 && cmds[0] != nil {
-		waitsFor = cmds[0]
+	for i, r := range results {
+		if r.Error != verdicts[i].Error { // rejected by a check, not by the ledger
+			verdicts[i] = refusedAction(r.Error)
+		}
 	}
-	if len(list) == 1 && waitsFor != nil && list[0].WaitSeconds > 0 {
-		verdicts[0] = n.awaitAction(ctx, waitsFor, verdicts[0], list[0].WaitSeconds)
+	if len(list) == 1 && first != nil && list[0].WaitSeconds > 0 {
+		verdicts[0] = n.awaitAction(ctx, first, verdicts[0], list[0].WaitSeconds)
 	}
 	return verdicts, nil
-}
-
-// commitActions commits the non-nil commands, one batch per shard, and sets their verdicts.
-func (n *Tasks) commitActions(ctx context.Context, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
-	byShard := map[uint32][]int{}
-	for i, c := range cmds {
-		if c != nil {
-			byShard[c.ID.Shard()] = append(byShard[c.ID.Shard()], i)
-		}
-	}
-	var wait contain.Group
-	for shard, idx := range byShard {
-		work := func() {
-			batch := make([]ledger.Command, len(idx))
-			for k, i := range idx {
-				batch[k] = cmds[i]
-			}
-			for k, a := range n.Do(ctx, shard, batch) {
-				verdicts[idx[k]] = n.actionVerdict(ctx, cmds[idx[k]], a)
-			}
-		}
-		if len(byShard) == 1 {
-			work()
-		} else {
-			wait.Go(work)
-		}
-	}
-	wait.Wait()
-}
-
-// traceAction attaches the intent's traceparent to the command c. If the intent has none, it uses the
-// request's traceparent.
-func traceAction(ctx context.Context, c *ledger.Declare, trace, state string) {
-	if of := api.TraceparentOf(ctx); trace == "" && spec.IsTraceparent(of) {
-		trace, state = of, api.TracestateOf(ctx)
-	}
-	if c != nil {
-		c.Spec.Context = spec.Traced(c.Spec.Context, trace, state)
-	}
 }
 
 func refusedAction(e *api.Error) api.ActionVerdict {
 	return api.ActionVerdict{Decision: api.DecisionRefused, TaskID: e.Task, State: e.State, Error: e}
 }
 
-// declareCommand validates an intent and converts it to a command. It returns the command even if name
-// validation or a rule rejects the intent, because the idempotency key may match a stored task.
-func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyless uint32) (*ledger.Declare, *ledger.Ruled, *api.Error) {
+// declareCommand validates the fields that only an action has, and then calls checkedCommand.
+func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionRequest, i int) (ledger.Command, *ledger.Ruled, *api.Error) {
 	switch {
 	case a.AgentID == "":
 		return nil, nil, problem.AgentIDMissing("agent_id is required: it identifies the agent that performs the action")
@@ -133,37 +75,11 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 	if e := spec.CheckNames("agent_id", a.AgentID); e != nil {
 		return nil, nil, e
 	}
-	task, err := n.ParseSpec(&a.TaskSpec, now)
-	if err != nil {
-		return nil, nil, err
+	c, ruled, err := n.checkedCommand(ctx, b, new(ledger.Submit), &a.TaskSpec, i, a)
+	if c != nil {
+		n.tracker.Seen(a.AgentID)
 	}
-	if task.SubmittedBy = by; by == "" {
-		task.SubmittedBy = a.AgentID
-	}
-	terms, _, err := n.ParseTerms(&a.TaskSpec, task)
-	if err != nil {
-		return nil, nil, err
-	}
-	if terms.Gate, err = n.quality.ParseTaskGate(a.Gate, a.Target); err != nil {
-		return nil, nil, err
-	}
-	terms.Self = true
-	shard := n.ShardOf(task, keyless)
-	hash := ledger.DeclareHash(task, &terms)
-	if err = n.addClusterGates(&terms, task); err != nil {
-		return nil, nil, err
-	}
-	id := ledger.NewTaskID(shard, now, n.Random())
-	var ruled *ledger.Ruled
-	if err = spec.CheckNew(task, &terms, now); err == nil {
-		err = spec.CheckText("agent_id or instance_id", a.AgentID, a.InstanceID)
-	}
-	if err == nil {
-		ruled, err = n.rules.Rule(id, hash, task, &terms, a.AgentID)
-	}
-	n.tracker.Seen(a.AgentID)
-	return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms,
-		Agent: a.AgentID, Node: n.ID.NodeID, Instance: a.InstanceID}, ruled, err
+	return c, ruled, err
 }
 
 // actionVerdict converts the ledger's outcome for an intent into the agent's verdict.

@@ -23,57 +23,66 @@ type Child struct {
 
 // Rejected reports whether the child was permanently rejected, by a rule or because its key belongs to another request.
 // Any other error is a malformed request, or is temporary.
-func (c *Child) Rejected() bool {
-	e := c.Error
+func (c *Child) Rejected() bool { return rejectsChild(c.Error) }
+
+func rejectsChild(e *api.Error) bool {
 	return e != nil && e.Retry == api.RetryNo && (e.Status == http.StatusForbidden || e.Code == ledger.KeyReused.String() || e.Code == ledger.ComplianceRefused.String())
 }
 
 // SubmitChildren is like [Tasks.Submit], but leaves the creation of the tasks to commit, because the parent's shard
-// creates them under the parent's lease. If a spec is malformed, it returns its index without calling commit.
+// creates them under the parent's lease. If a new child is malformed, it returns its index without calling commit.
 // salted says that the parent's digests are salted; those of its children then are too.
 func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, salted bool, commit func([]Child) error) (int, error) {
-	by := api.CallerOf(ctx).Name
-	if e := spec.CheckBy(by); e != nil {
-		return -1, e
+	b, err := n.newBuilder(ctx, len(specs), "children")
+	if err != nil {
+		return -1, err
 	}
-	children := make([]Child, len(specs))
-	cmds, verdicts := make([]ledger.Command, len(specs)), make([]api.SubmitVerdict, len(specs))
-	now, serial := n.LedgerMillis(), n.Random()>>1
-	var rulings rules.Rulings
-	for i := range specs {
-		c, ruled, err := n.taskCommand(new(ledger.Submit), &specs[i], by, now, 0, serial+uint64(i), origin{child: true, salted: salted})
-		if err == nil {
-			err = n.admissible(ctx, c)
-		}
-		if children[i].Error = err; err != nil && !children[i].Rejected() {
-			return i, err
-		}
-		if rulings.Add(i, c, ruled, err); ruled == nil && err == nil && specs[i].IdempotencyKey != "" {
-			rulings.Asked = append(rulings.Asked, rules.Asked{I: i, Cmd: c}) // an equivalent request may have another digest
-		}
-		if verdicts[i].Error = err; err == nil {
-			cmds[i] = c
-		}
-		children[i].Effect = c != nil && spec.DeclaredSpec(c).Guarantee == ledger.ExactlyOnce
-	}
-	view := viewOfTasks(specs, cmds, verdicts)
-	defer n.finishBatch(ctx, n.applyQuotas(ctx, &rulings, view), view)
-	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) {
-		verdicts[i], cmds[i] = n.existingChild(ctx, c, a), nil
-		children[i].Existing = a.Outcome.ID
+	b.child, b.salted = true, salted
+	b.traceparent = "" // a child inherits its parent's trace, not the request's
+	children, malformed := make([]Child, len(specs)), -1
+	n.admit(ctx, admission{
+		operation: "submit",
+		size:      len(specs),
+		fleet:     func(i int) string { return specs[i].FleetID },
+		build: func(i int) (ledger.Command, *ledger.Ruled, *api.Error) {
+			c, ruled, e := n.checkedCommand(ctx, &b, new(ledger.Submit), &specs[i], i, nil)
+			children[i].Effect = c != nil && spec.DeclaredSpec(c).Guarantee == ledger.ExactlyOnce
+			return c, ruled, e
+		},
+		aborts: func(i int, c ledger.Command, e *api.Error) bool {
+			if rejectsChild(e) || n.mayRepeat(ctx, c, e) {
+				return false
+			}
+			malformed, err = i, e
+			return true
+		},
+		compareFirst: true,
+		verdict: func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
+			v := n.existingChild(ctx, c, a)
+			if v.Error == nil {
+				children[i].Existing = a.Outcome.ID
+			}
+			return v
+		},
+		commit: func(cmds []ledger.Command, verdicts []api.SubmitVerdict) {
+			for i := range children {
+				children[i].Command, children[i].Error = cmds[i], verdicts[i].Error
+			}
+			err = commit(children)
+			for i := range verdicts {
+				verdicts[i].Error = cmp.Or(verdicts[i].Error, problem.FromOrNil(err))
+			}
+		},
 	})
-	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i].Error, cmds[i] = err, nil })
-	for i := range children {
-		if children[i].Command, children[i].Error = cmds[i], verdicts[i].Error; verdicts[i].Error != nil {
-			children[i].Existing = ledger.TaskID{}
-		}
-	}
-	err := commit(children)
-	for i := range verdicts {
-		verdicts[i].Error = cmp.Or(verdicts[i].Error, problem.FromOrNil(err))
-	}
-	n.Counters.Submitted.Add(float64(len(specs)))
-	return -1, err
+	return malformed, err
+}
+
+// mayRepeat reports whether the key of a child that failed a check with e may belong to a stored task.
+func (n *Tasks) mayRepeat(ctx context.Context, c ledger.Command, e *api.Error) (found bool) {
+	var r rules.Rulings
+	r.Add(0, c, nil, e)
+	n.rules.ReplayStored(ctx, &r, func(int, ledger.Command, route.CommandResult) { found = true })
+	return found
 }
 
 // existingChild returns the verdict on a child whose idempotency key is in use. Requests are compared by meaning, and

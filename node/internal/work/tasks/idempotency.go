@@ -179,36 +179,13 @@ func contextWithoutCommand(context json.RawMessage) json.RawMessage {
 	return api.WithoutPerformance(context)
 }
 
-// recheckTasks rechecks the submissions that were rejected for a reused idempotency key.
-func (n *Tasks) recheckTasks(ctx context.Context, r *rules.Rulings, cmds []ledger.Command, verdicts []api.SubmitVerdict) {
-	var again []rules.Reused
-	for i := range verdicts {
-		again = r.ReusedKey(again, i, cmds[i], verdicts[i].Error)
+// recheckReusedKeys rechecks the requests whose digest does not match the task stored under their key. It replays
+// each equivalent request, and adds the name of the mismatched field to the error of each other one.
+func (n *Tasks) recheckReusedKeys(ctx context.Context, b *admission) {
+	var list []rules.Reused
+	for i := range b.verdicts {
+		list = b.rulings.ReusedKey(list, i, b.cmds[i], b.verdicts[i].Error)
 	}
-	n.recheckReusedKeys(ctx, again, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i] = submitVerdict(c, a) },
-		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
-}
-
-// recheckActions is the equivalent of recheckTasks for actions.
-func (n *Tasks) recheckActions(ctx context.Context, r *rules.Rulings, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
-	var again []rules.Reused
-	for i := range verdicts {
-		var c ledger.Command
-		if cmds[i] != nil {
-			c = cmds[i]
-		}
-		again = r.ReusedKey(again, i, c, verdicts[i].Error)
-	}
-	n.recheckReusedKeys(ctx, again, func(i int, c ledger.Command, a route.CommandResult) {
-		verdicts[i] = n.actionVerdict(ctx, c.(*ledger.Declare), a)
-	},
-		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
-}
-
-// recheckReusedKeys rechecks requests whose digest does not match the task stored under their key. For each
-// equivalent request it calls the found callback; for each other request it calls the differs callback with
-// the name of the mismatched field.
-func (n *Tasks) recheckReusedKeys(ctx context.Context, list []rules.Reused, found func(i int, c ledger.Command, a route.CommandResult), differs func(i int, field string)) {
 	var same rules.Rulings
 	for _, x := range list {
 		if s, ok := x.Cmd.(*ledger.Sealed); ok {
@@ -216,17 +193,20 @@ func (n *Tasks) recheckReusedKeys(ctx context.Context, list []rules.Reused, foun
 		}
 		a, err := route.OnLeader(ctx, n.Router, x.ID.Shard(), route.MethodMatchesKey, compareRequest{ID: x.ID, Command: x.Cmd.Append(nil)}, n.compareLocal)
 		switch {
-		case err != nil || len(a.Digest) != 32: // the leader runs an older release, or there is no leader
+		case err != nil && n.FormatOf(spec.ControlShard) >= ledger.Format3: // the request may be equivalent
+			b.replay(x.I, x.Cmd, route.CommandResult{Err: err})
+			continue
+		case err != nil || len(a.Digest) != 32: // the leader may run a release that cannot compare
 			continue
 		case a.More:
 			if err := n.restate(ctx, x, [32]byte(a.Digest)); err != nil {
-				found(x.I, x.Cmd, route.CommandResult{Err: err})
+				b.replay(x.I, x.Cmd, route.CommandResult{Err: err})
 				continue
 			}
 			h := spec.DeclaredHash(x.Cmd)
 			a.Digest = h[:]
 		case !a.Same:
-			differs(x.I, a.Differs)
+			b.verdicts[x.I].Error.Detail += ": " + a.Differs + " differs"
 			continue
 		}
 		switch c := x.Cmd.(type) {
@@ -237,7 +217,7 @@ func (n *Tasks) recheckReusedKeys(ctx context.Context, list []rules.Reused, foun
 		}
 		same.Asked = append(same.Asked, rules.Asked{I: x.I, Cmd: x.Cmd})
 	}
-	n.rules.ReplayStored(ctx, &same, found)
+	n.rules.ReplayStored(ctx, &same, b.replay)
 }
 
 // restate adds the command line to an action that was declared without one and has not started, so

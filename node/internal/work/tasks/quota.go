@@ -6,41 +6,9 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/quota"
 )
-
-// batchView gives the quota check access to a batch of tasks or actions.
-type batchView struct {
-	operation string
-	size      int
-	fleet     func(i int) string
-	command   func(i int) ledger.Command // nil if the item was already rejected
-	reject    func(i int, e *api.Error)
-	result    func(i int) (replayed bool, e *api.Error)
-}
-
-func viewOfTasks(specs []api.TaskSpec, cmds []ledger.Command, verdicts []api.SubmitVerdict) batchView {
-	return batchView{operation: "submit", size: len(specs),
-		fleet:   func(i int) string { return specs[i].FleetID },
-		command: func(i int) ledger.Command { return cmds[i] },
-		reject:  func(i int, e *api.Error) { verdicts[i].Error, cmds[i] = e, nil },
-		result:  func(i int) (bool, *api.Error) { return verdicts[i].Replayed, verdicts[i].Error }}
-}
-
-func viewOfActions(list []api.ActionRequest, cmds []*ledger.Declare, verdicts []api.ActionVerdict) batchView {
-	return batchView{operation: "declare_action", size: len(list),
-		fleet: func(i int) string { return list[i].FleetID },
-		command: func(i int) ledger.Command {
-			if cmds[i] == nil {
-				return nil
-			}
-			return cmds[i]
-		},
-		reject: func(i int, e *api.Error) { verdicts[i], cmds[i] = refusedAction(e), nil },
-		result: func(i int) (bool, *api.Error) { return verdicts[i].Replayed, verdicts[i].Error }}
-}
 
 // admitted is the decision about the items of a batch that belong to one fleet.
 type admitted struct {
@@ -50,26 +18,26 @@ type admitted struct {
 
 // applyQuotas rejects the items that exceed their fleet's quota. Call it after the rules were evaluated and before
 // their decisions are recorded, and pass its result to finishBatch.
-func (n *Tasks) applyQuotas(ctx context.Context, rulings *rules.Rulings, b batchView) (list []admitted) {
+func (n *Tasks) applyQuotas(ctx context.Context, b *admission) (list []admitted) {
 	if !n.Quotas.InUse() {
 		return nil
 	}
 	byFleet := map[string][]int{}
 	for i := range b.size {
-		if fleet := cmp.Or(b.fleet(i), api.DefaultFleet); b.command(i) != nil && n.Quotas.Limits(fleet) {
+		if fleet := cmp.Or(b.fleet(i), api.DefaultFleet); b.cmds[i] != nil && n.Quotas.Limits(fleet) {
 			byFleet[fleet] = append(byFleet[fleet], i)
 		}
 	}
 	for fleet, items := range byFleet {
 		cmds, tasks := make([]ledger.Command, len(items)), make([]quota.Task, len(items))
 		for k, i := range items {
-			cmds[k], tasks[k] = quotaTask(b.command(i))
+			cmds[k], tasks[k] = quotaTask(b.cmds[i])
 		}
 		a := n.Quotas.Admit(ctx, fleet, tasks)
 		for k, i := range items {
 			if e, mayRepeat := a.Rejected(k); e != nil {
 				b.reject(i, e)
-				rulings.Withdraw(i, cmds[k], mayRepeat)
+				b.rulings.Withdraw(i, cmds[k], mayRepeat)
 			}
 		}
 		list = append(list, admitted{a, items})
@@ -92,12 +60,15 @@ func quotaTask(c ledger.Command) (ledger.Command, quota.Task) {
 }
 
 // finishBatch completes the admissions, and counts the items that were denied.
-func (n *Tasks) finishBatch(ctx context.Context, list []admitted, b batchView) {
+func (n *Tasks) finishBatch(ctx context.Context, b *admission, list []admitted) {
 	for _, a := range list {
-		a.Finish(ctx, b.operation, func(k int) (bool, *api.Error) { return b.result(a.items[k]) })
+		a.Finish(ctx, b.operation, func(k int) (bool, *api.Error) {
+			v := &b.verdicts[a.items[k]]
+			return v.Replayed, v.Error
+		})
 	}
 	for i := range b.size {
-		if _, e := b.result(i); e != nil {
+		if e := b.verdicts[i].Error; e != nil {
 			n.Quotas.Meter.DeniedIn(cmp.Or(b.fleet(i), api.DefaultFleet), api.CallerOf(ctx), b.operation, e)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -23,68 +22,48 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 
 // SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
 func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
-	by := api.CallerOf(ctx).Name
-	if len(specs) > MaxSubmit {
-		return nil, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(specs), MaxSubmit)
+	b, err := n.newBuilder(ctx, len(specs), "tasks")
+	if err != nil {
+		return nil, err
 	}
-	if e := spec.CheckBy(by); e != nil {
-		return nil, e
+	b.keyless = n.anyShard()
+	batch := &batchEncoder{builder: b, seals: make([]ledger.Sealed, len(specs))}
+	return n.admit(ctx, admission{
+		operation: "submit",
+		size:      len(specs),
+		fleet:     func(i int) string { return specs[i].FleetID },
+		build:     func(i int) (ledger.Command, *ledger.Ruled, *api.Error) { return n.batchCommand(ctx, batch, specs, i) },
+		verdict:   func(_ int, c ledger.Command, a route.CommandResult) api.SubmitVerdict { return submitVerdict(c, a) },
+		commit: func(cmds []ledger.Command, verdicts []api.SubmitVerdict) {
+			n.Decide(ctx, envelope.enclose(cmds), shardsOf(cmds), func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })
+		},
+	}), nil
+}
+
+// batchCommand returns the command for specs[i], from the batch's template if possible.
+func (n *Tasks) batchCommand(ctx context.Context, b *batchEncoder, specs []api.TaskSpec, i int) (ledger.Command, *ledger.Ruled, *api.Error) {
+	if c := n.fromTemplate(b, &specs[i], i); c != nil {
+		return c, nil, nil
 	}
-	if trace := api.TraceparentOf(ctx); spec.IsTraceparent(trace) {
-		specs = slices.Clone(specs)
-		for i := range specs {
-			if s := &specs[i]; s.Traceparent == "" {
-				s.Traceparent, s.Tracestate = trace, api.TracestateOf(ctx)
-			}
-		}
+	c, ruled, err := n.checkedCommand(ctx, &b.builder, &b.scratch, &specs[i], i, nil)
+	if c != ledger.Command(&b.scratch) {
+		return c, ruled, err
 	}
-	verdicts := make([]api.SubmitVerdict, len(specs))
-	cmds := make([]ledger.Command, len(specs))
-	now := n.LedgerMillis()
-	keyless, serial := n.anyShard(), n.Random()>>1 // ascending IDs keep a batch adjacent in storage
-	var rulings rules.Rulings
-	room := ledger.Submit{}
-	batch := batchEncoder{seals: make([]ledger.Sealed, len(specs))}
-	var like taskTemplate
-	var format affinityFormat
-	for i := range specs {
-		if c := n.fromTemplate(&like, &specs[i], &batch, now, keyless, serial+uint64(i)); c != nil {
-			cmds[i] = c
-			continue
-		}
-		if verdicts[i].Error = n.requireAffinityFormat(ctx, &format, &specs[i]); verdicts[i].Error != nil {
-			continue
-		}
-		c, ruled, err := n.submitCommand(&room, &specs[i], by, now, keyless, serial+uint64(i))
-		if err == nil {
-			err = n.admissible(ctx, c)
-		}
-		if c == ledger.Command(&room) {
-			open := ruled != nil || err != nil || ledger.Compressible(c) // the router compresses only decoded commands
-			if like = (taskTemplate{}); !open {
-				like = n.newTemplate(specs[i:], &room)
-			}
-			c = batch.take(&room, open, specs[i+1:])
-		}
-		rulings.Add(i, c, ruled, err)
-		if verdicts[i].Error = err; err == nil {
-			cmds[i] = c
-		}
+	open := ruled != nil || err != nil || ledger.Compressible(c) // the router compresses only decoded commands
+	b.template = taskTemplate{}
+	if !open {
+		b.template = n.newTemplate(specs[i:], &b.scratch)
 	}
-	view := viewOfTasks(specs, cmds, verdicts)
-	defer n.finishBatch(ctx, n.applyQuotas(ctx, &rulings, view), view)
-	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i], cmds[i] = submitVerdict(c, a), nil })
-	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i].Error, cmds[i] = err, nil })
-	n.Decide(ctx, envelope.enclose(cmds), func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }, func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })
-	n.recheckTasks(ctx, &rulings, cmds, verdicts)
-	n.Counters.Submitted.Add(float64(len(specs)))
-	return verdicts, nil
+	return b.take(&b.scratch, open, specs[i+1:]), ruled, err
 }
 
 // batchEncoder encodes the commands of one submit call into a shared buffer.
 type batchEncoder struct {
-	seals []ledger.Sealed // preallocated slots for the remaining tasks
-	buf   []byte
+	builder
+	scratch  ledger.Submit // reused for each plain task
+	template taskTemplate
+	seals    []ledger.Sealed // preallocated slots for the remaining tasks
+	buf      []byte
 }
 
 // take returns a copy of c, so that the caller can reuse c. The copy is in encoded form, unless the looked
@@ -135,55 +114,4 @@ func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 		return api.SubmitVerdict{TaskID: o.ID.String(), Error: e}
 	}
 	return api.SubmitVerdict{Error: problem.Refused(o, spec.DeclaredID(c))}
-}
-
-// submitCommand validates a task and converts it to a command, reusing c for a plain task. It returns the
-// command even if name validation or a rule rejects the task, because the idempotency key may match a stored
-// task.
-func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64) (ledger.Command, *ledger.Ruled, *api.Error) {
-	return n.taskCommand(c, s, by, now, keyless, serial, origin{})
-}
-
-// origin describes the parent of a task that a step creates.
-type origin struct{ child, salted bool }
-
-// taskCommand implements submitCommand. The digest of a child omits its parent and session, so that several
-// parents can find it by its key.
-func (n *Tasks) taskCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64, from origin) (ledger.Command, *ledger.Ruled, *api.Error) {
-	task := &c.Spec
-	if err := n.ParseSpecInto(task, s, now); err != nil {
-		return nil, nil, err
-	}
-	shard := n.ShardOf(task, keyless)
-	task.SubmittedBy = by
-	terms, has, err := n.ParseTerms(s, task)
-	if err != nil {
-		return nil, nil, err
-	}
-	if terms.Gate, err = n.quality.ParseTaskGate(s.Gate, s.Target); err != nil {
-		return nil, nil, err
-	}
-	hashed := task
-	if from.child && task.Key != "" {
-		hashed = new(*task)
-		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
-	}
-	hash := ledger.DeclareHash(hashed, &terms) // hash the request before rules modify it
-	if err = n.addClusterGates(&terms, task); err != nil {
-		return nil, nil, err
-	}
-	id := ledger.NewTaskID(shard, now, serial)
-	if from.salted {
-		terms.Salt = rules.NewSalt()
-	}
-	var ruled *ledger.Ruled
-	if err = spec.CheckNew(task, &terms, now); err == nil {
-		ruled, err = n.rules.Rule(id, hash, task, &terms, "")
-	}
-	task.Context = spec.Traced(task.Context, s.Traceparent, s.Tracestate) // added after hashing, so that the trace does not affect the digest
-	if has || from.salted || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
-		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms}, ruled, err
-	}
-	c.ID, c.RequestHash = id, hash
-	return c, ruled, err
 }

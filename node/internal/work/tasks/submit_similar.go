@@ -38,9 +38,10 @@ func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTempl
 	return taskTemplate{spec: &specs[0], fleet: c.Spec.Fleet, stencil: ledger.NewStencil(c)}
 }
 
-// fromTemplate builds the command for a task that matches the template m. It returns nil if the task
+// fromTemplate builds the command for the i-th task of a batch if it matches the template. It returns nil if the task
 // differs, is large or is invalid; the caller then runs the full validation.
-func (n *Tasks) fromTemplate(m *taskTemplate, s *api.TaskSpec, batch *batchEncoder, now int64, shard uint32, serial uint64) ledger.Command {
+func (n *Tasks) fromTemplate(batch *batchEncoder, s *api.TaskSpec, i int) ledger.Command {
+	m, shard := &batch.template, batch.keyless
 	if m.spec == nil || len(s.Input) >= ledger.CompressedPayloadBytes || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
 		return nil
 	}
@@ -49,6 +50,6 @@ func (n *Tasks) fromTemplate(m *taskTemplate, s *api.TaskSpec, batch *batchEncod
 	}
 	sealed := &batch.seals[0]
 	batch.seals = batch.seals[1:]
-	*sealed, batch.buf = m.stencil.Seal(batch.buf, ledger.NewTaskID(shard, now, serial), s.IdempotencyKey, s.Input)
+	*sealed, batch.buf = m.stencil.Seal(batch.buf, batch.taskID(shard, i), s.IdempotencyKey, s.Input)
 	return sealed
 }

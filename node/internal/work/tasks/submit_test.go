@@ -34,14 +34,14 @@ func TestCopyOf(t *testing.T) {
 	n := alone()
 	specs := []api.TaskSpec{{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`1`)},
 		{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`{"x":2}`), IdempotencyKey: "k"}}
-	batch := batchEncoder{seals: make([]ledger.Sealed, 10)}
+	batch := &batchEncoder{builder: builder{by: "me", now: 7, keyless: 3, serial: 9}, seals: make([]ledger.Sealed, 10)}
 	var room ledger.Submit
-	if _, _, err := n.submitCommand(&room, &specs[0], "me", 7, 3, 9); err != nil {
+	if _, _, err := n.taskCommand(&batch.builder, &room, &specs[0], 0, nil); err != nil {
 		t.Fatal(err)
 	}
-	m := n.newTemplate(specs, &room)
-	got := n.fromTemplate(&m, &specs[1], &batch, 7, 3, 9)
-	if _, _, err := n.submitCommand(&room, &specs[1], "me", 7, 3, 9); err != nil || got == nil {
+	batch.template = n.newTemplate(specs, &room)
+	got := n.fromTemplate(batch, &specs[1], 1)
+	if _, _, err := n.taskCommand(&batch.builder, &room, &specs[1], 1, nil); err != nil || got == nil {
 		t.Fatal(got, err)
 	}
 	if want := room.Append(nil); !bytes.Equal(got.Append(nil), want) || spec.DeclaredID(got).Shard() != n.KeyShard("default", "k") {
@@ -54,7 +54,7 @@ func TestCopyOf(t *testing.T) {
 		"another kind": func(s *api.TaskSpec) { s.Action = "c" },
 	} {
 		s := specs[1]
-		if spoil(&s); n.fromTemplate(&m, &s, &batch, 7, 3, 9) != nil {
+		if spoil(&s); n.fromTemplate(batch, &s, 1) != nil {
 			t.Errorf("%s was taken", name)
 		}
 	}
@@ -79,19 +79,10 @@ func BenchmarkSubmitCommands(b *testing.B) {
 }
 
 func (n *Tasks) benchCommands(b *testing.B, specs []api.TaskSpec) {
-	now, keyless := n.LedgerMillis(), n.anyShard()
-	room := ledger.Submit{}
-	batch := batchEncoder{seals: make([]ledger.Sealed, len(specs))}
-	var like taskTemplate
+	batch := &batchEncoder{builder: builder{by: "me", now: n.LedgerMillis(), keyless: n.anyShard()}, seals: make([]ledger.Sealed, len(specs))}
 	for i := range specs {
-		if n.fromTemplate(&like, &specs[i], &batch, now, keyless, uint64(i)) != nil {
-			continue
-		}
-		c, ruled, err := n.submitCommand(&room, &specs[i], "me", now, keyless, uint64(i))
-		if err != nil || ruled != nil || c != ledger.Command(&room) {
+		if _, ruled, err := n.batchCommand(b.Context(), batch, specs, i); err != nil || ruled != nil {
 			b.Fatal(err)
 		}
-		like = n.newTemplate(specs[i:], &room)
-		batch.take(&room, false, specs[i+1:])
 	}
 }

@@ -30,15 +30,9 @@ func (e Envelope) enclose(cmds []ledger.Command) []ledger.Command {
 // quota, and changes nothing.
 func (n *Tasks) CheckSpec(ctx context.Context, s api.TaskSpec) *api.Error {
 	now := n.LedgerMillis()
-	task, e := n.ParseSpec(&s, now)
+	task := new(ledger.Spec)
+	terms, _, e := n.parseTask(task, &s, "", now)
 	if e != nil {
-		return e
-	}
-	terms, _, e := n.ParseTerms(&s, task)
-	if e != nil {
-		return e
-	}
-	if terms.Gate, e = n.quality.ParseTaskGate(s.Gate, s.Target); e != nil {
 		return e
 	}
 	if e := spec.CheckNew(task, &terms, now); e != nil {

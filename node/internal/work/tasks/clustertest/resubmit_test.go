@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -58,5 +59,26 @@ func TestResubmissionAfterDeadline(t *testing.T) {
 		if v, err := c.Nodes[0].Submit(t.Context(), []api.TaskSpec{s}, ""); err != nil || v[0].Error == nil || !strings.Contains(v[0].Error.Detail, "has passed") {
 			t.Errorf("a new task: %+v, %v", v, err)
 		}
+	})
+}
+
+// A comparison that times out does not show that the requests differ.
+func TestInterruptedComparisonIsNoReusedKey(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Latency: 10 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		spec := api.TaskSpec{Action: "a", Target: "b", IdempotencyKey: "k", Input: []byte(`{"a":1,"b":2}`)}
+		id := c.Submit(spec)
+		spec.Input = []byte(`{"b":2,"a":1}`)
+		for timeout := 5 * time.Millisecond; timeout < time.Second; timeout += 10 * time.Millisecond {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			v, err := c.Follower(1).Submit(ctx, []api.TaskSpec{spec}, "test")
+			cancel()
+			switch {
+			case err != nil || v[0].Error != nil && v[0].Error.Retry == api.RetryNo:
+				t.Fatalf("with a timeout of %v: %+v, %v", timeout, v, err)
+			case v[0].Error == nil && v[0].TaskID == id:
+				return
+			}
+		}
+		t.Error("the request was never replayed")
 	})
 }

@@ -1,0 +1,116 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// builder holds the values that the commands of one request share.
+type builder struct {
+	by                      string
+	now                     int64
+	keyless                 uint32 // the shard of tasks without an idempotency key
+	serial                  uint64 // of the first task's ID
+	traceparent, tracestate string // for tasks that have none
+	child                   bool   // digests omit the parent and session, so that several parents can find a task by its key
+	salted                  bool   // digests are salted whatever the rules say
+	format                  affinityFormat
+}
+
+// newBuilder validates the size and the caller of a request. items names its tasks in the error.
+func (n *Tasks) newBuilder(ctx context.Context, size int, items string) (builder, error) {
+	b := builder{by: api.CallerOf(ctx).Name, now: n.LedgerMillis(), serial: n.Random() >> 1}
+	if size > MaxSubmit {
+		return b, problem.BatchTooLarge.Errorf("the request has %d %s; the limit is %d", size, items, MaxSubmit)
+	}
+	if e := spec.CheckBy(b.by); e != nil {
+		return b, e
+	}
+	if trace := api.TraceparentOf(ctx); spec.IsTraceparent(trace) {
+		b.traceparent, b.tracestate = trace, api.TracestateOf(ctx)
+	}
+	return b, nil
+}
+
+// taskID returns the ID of the i-th task. Ascending IDs keep a batch adjacent in storage.
+func (b *builder) taskID(shard uint32, i int) ledger.TaskID {
+	return ledger.NewTaskID(shard, b.now, b.serial+uint64(i))
+}
+
+// checkedCommand is taskCommand with the checks that need cluster state.
+func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Submit, s *api.TaskSpec, i int, action *api.ActionRequest) (ledger.Command, *ledger.Ruled, *api.Error) {
+	if err := n.requireAffinityFormat(ctx, &b.format, s); err != nil {
+		return nil, nil, err
+	}
+	c, ruled, err := n.taskCommand(b, plain, s, i, action)
+	if err == nil {
+		err = n.admissible(ctx, c)
+	}
+	return c, ruled, err
+}
+
+// parseTask fills in task and returns its terms. has is false if the request sets none of them.
+func (n *Tasks) parseTask(task *ledger.Spec, s *api.TaskSpec, by string, now int64) (terms ledger.Terms, has bool, err *api.Error) {
+	if err = n.ParseSpecInto(task, s, now); err != nil {
+		return terms, false, err
+	}
+	task.SubmittedBy = by
+	if terms, has, err = n.ParseTerms(s, task); err != nil {
+		return terms, false, err
+	}
+	terms.Gate, err = n.quality.ParseTaskGate(s.Gate, s.Target)
+	return terms, has, err
+}
+
+// taskCommand validates the i-th task of a request, evaluates the rules and returns its command, which is plain
+// if the task has no terms. action is nil for a queued task. The command is returned even if name validation or a
+// rule rejects the task, because the idempotency key may match a stored task.
+func (n *Tasks) taskCommand(b *builder, plain *ledger.Submit, s *api.TaskSpec, i int, action *api.ActionRequest) (ledger.Command, *ledger.Ruled, *api.Error) {
+	var agent, instance, node string
+	if action != nil {
+		agent, instance, node = action.AgentID, action.InstanceID, n.ID.NodeID
+	}
+	task := &plain.Spec
+	terms, has, err := n.parseTask(task, s, cmp.Or(b.by, agent), b.now)
+	if err != nil {
+		return nil, nil, err
+	}
+	terms.Self = action != nil
+	hashed := task
+	if b.child && task.Key != "" {
+		hashed = new(*task)
+		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
+	}
+	id := b.taskID(n.ShardOf(task, b.keyless), i)
+	hash := ledger.DeclareHash(hashed, &terms) // hash the request before rules modify it
+	if err = n.addClusterGates(&terms, task); err != nil {
+		return nil, nil, err
+	}
+	if b.salted {
+		terms.Salt = rules.NewSalt()
+	}
+	err = spec.CheckNew(task, &terms, b.now)
+	if err == nil && terms.Self {
+		err = spec.CheckText("agent_id or instance_id", agent, instance)
+	}
+	var ruled *ledger.Ruled
+	if err == nil {
+		ruled, err = n.rules.Rule(id, hash, task, &terms, agent)
+	}
+	trace, state := s.Traceparent, s.Tracestate
+	if trace == "" {
+		trace, state = b.traceparent, b.tracestate
+	}
+	task.Context = spec.Traced(task.Context, trace, state) // added after hashing, so that the trace does not affect the digest
+	if has || terms.Self || b.salted || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
+		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms, Agent: agent, Node: node, Instance: instance}, ruled, err
+	}
+	plain.ID, plain.RequestHash = id, hash
+	return plain, ruled, err
+}
