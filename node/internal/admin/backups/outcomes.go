@@ -34,7 +34,8 @@ type outcome struct {
 	api.BackupReport
 	Node     string        `json:"node,omitempty"` // whose schedule took the backup; empty for any other
 	Interval time.Duration `json:"interval,omitempty"`
-	Request  uint64        `json:"request"` // random, so that equal reports are distinct
+	Request  uint64        `json:"request"`           // random, so that equal reports are distinct
+	Warning  string        `json:"warning,omitempty"` // what a successful backup may lack
 }
 
 func cut(s string) string { return spec.Truncate(strings.ToValidUTF8(s, "?"), maxTextBytes) }
@@ -58,6 +59,7 @@ func (s *Service) note(o outcome, by string) outcome {
 	if o.Error != "" {
 		s.Cfg.Logger.Error("backup failed", "layer", "L5", "by", by, "file", o.File, "error", o.Error)
 	} else {
+		o.Warning = s.omittedSince(o.StartedAt)
 		s.Cfg.Logger.Info("backup complete", "layer", "L5", "by", by, "file", o.File, "bytes", o.Bytes)
 	}
 	return o
@@ -67,6 +69,8 @@ func (s *Service) store(ctx context.Context, o outcome, by string) (err error) {
 	c := &ledger.BackupReport{Name: "succeeded/" + o.Node, Request: o.Request, By: by, Failed: o.Error != "", Detail: fmt.Sprintf("%s, %d bytes", o.File, o.Bytes)}
 	if c.Failed {
 		c.Name, c.Detail = "failed/"+o.Node, o.Error
+	} else if o.Warning != "" {
+		c.Detail += "; " + o.Warning
 	}
 	if c.JSON, err = json.Marshal(o); err != nil {
 		return problem.BadParameter.Errorf("backup report: %v", err)
@@ -155,7 +159,7 @@ func (s *Service) gauges() []prometheus.Collector {
 	}
 }
 
-// Check reports failed and overdue backups.
+// Check reports failed, incomplete and overdue backups.
 func (s *Service) Check(_ context.Context, add route.AddCheck) {
 	const name, hint = "backups", "start a node with --backup-dir, or run quorate backup"
 	last, failures := s.summary().success, s.failures(false)
@@ -166,9 +170,12 @@ func (s *Service) Check(_ context.Context, add route.AddCheck) {
 	} else if last.Revision == 0 {
 		newest = "no backup has been recorded"
 	}
+	warning := cmp.Or(s.omittedSince(last.Value.StartedAt), last.Value.Warning) // another node may have received the report
 	switch {
 	case len(failures) > 0:
 		add(5, name, "warn", "fix the cause; a schedule retries by itself, and keeps the earlier backups", "%s; %s", strings.Join(failures, "; "), newest)
+	case warning != "":
+		add(5, name, "warn", "fix the cause, and take another backup", "%s; %s", newest, warning)
 	case last.Revision == 0:
 		add(5, name, "off", "", "%s; %s", newest, hint)
 	case age.Abs() > max(overdueIntervals*cmp.Or(s.interval(), DefaultInterval), time.Minute):

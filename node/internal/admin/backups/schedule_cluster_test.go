@@ -281,3 +281,28 @@ func TestInvalidSchedule(t *testing.T) {
 		}
 	}
 }
+
+// A backup stays possible during an upgrade, and says what it lacks.
+func TestBackupWithoutTrustScoresWarns(t *testing.T) {
+	var format atomic.Uint32
+	format.Store(2)
+	nodetest.Run(t, nodetest.Options{MaxFormat: func(string) uint8 { return uint8(format.Load()) }}, func(t *testing.T, c *nodetest.Cluster) {
+		via := c.Follower(0)
+		c.Admin = c.ClientOf(via)
+		began := time.Now()
+		c.Backup()
+		awaitCheck(c, via, "warn", "trust scores are missing")
+		format.Store(3)
+		c.Advance(time.Minute)
+		c.Eventually("the report", func() error {
+			return c.ClientOf(via).RecordBackup(t.Context(), api.BackupReport{StartedAt: began, File: "during.qbk"})
+		})
+		for _, n := range c.Nodes {
+			awaitCheck(c, n, "warn", "during.qbk; trust scores are missing")
+		}
+		c.Backup()
+		for _, n := range c.Nodes {
+			awaitCheck(c, n, "ok", "")
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -33,18 +34,23 @@ type Service struct {
 	*route.Router
 	node     Node
 	schedule Schedule
-	flush    func(context.Context) // writes state that the control leader holds only in memory
+	flush    func(context.Context) error
 
 	outcomes atomic.Pointer[[]resource.Item[outcome]]
-	failure  atomic.Pointer[string] // of this node's last scheduled backup, which the cluster may have been unable to record
+	failure  atomic.Pointer[string]   // of this node's last scheduled backup, which the cluster may have been unable to record
+	omitted  atomic.Pointer[omission] // of the last backup through this node
 }
 
-// New returns the service of r's node. The control shard's leader calls flush before it backs up that shard.
-func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, flush func(context.Context)) *Service {
+// New returns the service of r's node. Before a backup of the control shard, it calls flush, which must
+// write to that shard the state that nodes hold only in memory.
+func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, flush func(context.Context) error) *Service {
 	s := &Service{Router: r, node: node, schedule: schedule, flush: flush}
 	s.outcomes.Store(new([]resource.Item[outcome]))
 	resource.NewKind[outcome](store, ledger.BackupResource).Watch(func(all []resource.Item[outcome], _ error) { s.outcomes.Store(&all) })
-	transfer.Serve(r, route.MethodBackup, s.shardHere)
+	transfer.Serve(r, route.MethodBackup, func(ctx context.Context, shard uint32, w io.Writer) error {
+		s.prepare(ctx, shard) // a node of an earlier release leaves this to the leader
+		return s.shardHere(ctx, shard, w)
+	})
 	s.Counters.Registry.MustRegister(s.gauges()...)
 	return s
 }
@@ -56,11 +62,37 @@ func (s *Service) Run() {
 	}
 }
 
+// omission says what a backup may lack.
+type omission struct {
+	at   time.Time // in ledger time
+	text string
+}
+
+// prepare flushes before a backup of the control shard. A failure is reported but does not prevent the backup,
+// which is needed most when the disks are full or an upgrade is unfinished.
+func (s *Service) prepare(ctx context.Context, shard uint32) {
+	if shard != spec.ControlShard {
+		return
+	}
+	switch err := s.flush(ctx); {
+	case err == nil:
+		s.omitted.Store(nil)
+	case ctx.Err() == nil:
+		s.Cfg.Logger.Warn("the backup may be incomplete", "layer", "L5", "error", err)
+		s.omitted.Store(&omission{s.now(), cut(err.Error())})
+	}
+}
+
+// omittedSince returns what the last backup through this node may lack, or "" if it was taken before start.
+func (s *Service) omittedSince(start time.Time) string {
+	if o := s.omitted.Load(); o != nil && o.at.After(start) {
+		return o.text
+	}
+	return ""
+}
+
 // shardHere writes a snapshot of a shard that this node leads.
 func (s *Service) shardHere(ctx context.Context, shard uint32, w io.Writer) error {
-	if shard == spec.ControlShard {
-		s.flush(ctx)
-	}
 	err := s.Store.Backup(ctx, shard, w)
 	if errors.As(err, new(*raftstore.NotLeaderError)) || errors.Is(err, raftstore.ErrNoShard) {
 		return problem.ErrNotLeader
@@ -73,6 +105,7 @@ func (s *Service) Shard(ctx context.Context, shard uint32, w io.Writer) error {
 	if shard >= s.Shards {
 		return problem.NoShard(shard)
 	}
+	s.prepare(ctx, shard)
 	search, cancel := s.WithCallTimeout(ctx)
 	defer cancel()
 	out := &countingWriter{w: w}

@@ -105,6 +105,8 @@ const (
 	MethodAutonomy  Method = 172 // a fleet's autonomy settings
 	MethodTrustDays Method = 170 // an agent's score by day
 
+	MethodPendingAttempts Method = 171 // count or replicate a replica's attempts that the trust scores lack
+
 	MethodQuota      Method = 220 // admit tasks under a fleet's quota, on the control shard's leader
 	MethodFleetUsage Method = 221 // a fleet's waiting tasks in a shard
 	MethodKnownKeys  Method = 222 // which idempotency keys may be in use in a shard

@@ -9,7 +9,8 @@
 // every backup. Each replica of a task shard counts attempts from the shard's events ([Tallies]).
 // The shard's leader adds them to the control shard in batches (replicate.go), and all replicas
 // then drop their own copies. A node reports the replicated counts and evidence plus its pending ones. Each
-// batch names its range of log indexes, so no attempt is counted twice.
+// batch names its range of log indexes, so no attempt is counted twice. A backup first replicates
+// all pending attempts (flush.go).
 //
 // Before ledger format 3, each node keeps its counts in a file (file.go). The control leader, whose
 // counts the API showed until then, imports its own once.

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -15,8 +16,6 @@ const (
 	maxBatchAgents = 1 << 12 // maximum agents in one command
 	saveTurns      = 6       // batch intervals between saves of the counts file, before format 3
 	flushRounds    = 32      // maximum commands per shard in one flush; enough for lease.MaxAgents
-	// flushTimeout limits how long Flush can delay a backup.
-	flushTimeout = 2 * time.Second
 )
 
 // Service replicates a node's tallies and computes trust scores.
@@ -26,13 +25,14 @@ type Service struct {
 	started int64 // when the service started, in ledger time
 
 	// Owned by the loop.
-	day      uint32          // the current day, whose scores are not stored yet
-	verified map[uint32]bool // shards checked by rewind
+	day      uint32            // the current day, whose scores are not stored yet
+	verified map[uint32]bool   // shards checked by rewind
+	terms    map[uint32]uint64 // by shard: the last term in which this node took over the batches
 }
 
 // New returns the trust service of r's node, with the counts that the node saved.
 func New(r *route.Router) *Service {
-	s := &Service{Tallies: NewTallies(r.NowMillis), r: r, started: r.LedgerMillis(), verified: map[uint32]bool{}}
+	s := &Service{Tallies: NewTallies(r.NowMillis), r: r, started: r.LedgerMillis(), verified: map[uint32]bool{}, terms: map[uint32]uint64{}}
 	s.mu.since, s.day = s.started, dayOf(s.started)
 	s.readFiles()
 	r.Control.Watch(ledger.TableFormat, func() { // also runs when the replica is loaded
@@ -46,6 +46,7 @@ func New(r *route.Router) *Service {
 		}
 	})
 	r.Control.Watch(ledger.TableFormat, s.requestBatch) // a format upgrade starts the import of this node's counts
+	route.Handle(r, route.MethodPendingAttempts, s.pendingHere)
 	return s
 }
 
@@ -70,12 +71,12 @@ func (s *Service) loop() {
 			}
 			continue
 		}
-		for shard := range s.r.LedHere() {
+		for shard, term := range s.r.LedHere() {
 			if shard == spec.ControlShard {
 				s.importOwn(s.r.Ctx)
 			} else if s.isReplicated() {
 				s.rewind(shard)
-				s.flushShard(s.r.Ctx, shard)
+				s.lead(shard, term)
 			}
 		}
 		s.endDay()
@@ -93,15 +94,16 @@ func (s *Service) Deregistered(agent string) {
 	})
 }
 
-// Flush replicates the pending attempts of all local replicas now. It is best effort: the shards' leaders
-// later replicate any attempts that remain.
-func (s *Service) Flush(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+// lead replicates the pending attempts of a shard that this node leads. The next turn retries a failure.
+func (s *Service) lead(shard uint32, term uint64) {
+	if s.terms[shard] == term {
+		_ = s.sendBatches(s.r.Ctx, shard)
+		return
+	}
+	ctx, cancel := s.r.WithCallTimeout(s.r.Ctx)
 	defer cancel()
-	if s.isReplicated() {
-		for shard := range *s.r.Replicas.Of.Load() {
-			s.flushShard(ctx, shard)
-		}
+	if s.flushShard(ctx, shard) == nil { // a new leader may lack attempts that another replica has
+		s.terms[shard] = term
 	}
 }
 
@@ -120,19 +122,23 @@ func (t *Tallies) keepPending() {
 	}
 }
 
-// flushShard replicates the attempts of a shard that are pending at the time of the call.
-func (s *Service) flushShard(ctx context.Context, shard uint32) {
+// sendBatches replicates the attempts of a shard that are pending on this node at the time of the call.
+func (s *Service) sendBatches(ctx context.Context, shard uint32) error {
 	end, _ := s.position(shard)
 	for range flushRounds {
 		c := s.batch(shard)
 		if c == nil || c.From >= end {
-			return
+			return nil
 		}
 		// A NotDue outcome means that another node's batch came first; catching up loads that batch.
-		if s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0].Err != nil || s.r.WaitCaughtUp(ctx, spec.ControlShard) != nil {
-			return
+		if err := s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0].Err; err != nil {
+			return err
+		}
+		if err := s.r.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+			return err
 		}
 	}
+	return fmt.Errorf("attempts remain after %d batches", flushRounds)
 }
 
 // position returns two log indexes of a shard: the last that this node has applied, and the last whose
@@ -168,11 +174,15 @@ func (s *Service) importOwn(ctx context.Context) {
 		for size := 0; k < len(all) && size < maxBatchAgents; k++ {
 			size += max(len(all[k].Evidence), 1)
 		}
+		if k == len(all) {
+			break
+		}
 		if !s.do(ctx, &ledger.TalliesImport{Tallies: all[:k]}) {
 			return
 		}
 		all = all[k:]
 	}
+	last.Tallies = all // in one command with their log indexes, because a former leader may be importing too
 	s.do(ctx, last)
 }
 
