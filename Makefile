@@ -15,7 +15,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package check-platforms test-slim test-cross smoke-cross test e2e kills crew-agents race race-virtual race-real lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build release package check-platforms test-slim test-cross smoke-cross test e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -51,7 +51,9 @@ package: release
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
 E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
-# Cluster tests mostly wait, so run more of them in parallel than there are cores.
+# Real-time tests mostly wait, so each core runs two.
+PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+
 # `make lint` runs vet, and test binaries link faster without symbol tables.
 TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
 
@@ -59,8 +61,14 @@ TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
 test:
 	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/checks/tidy)"))
 
-e2e:
-	$(TEST) $(ARGS) $(E2E)
+# These tests have wall-clock deadlines, so one package runs at a time. All share one binary.
+REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 1 -parallel $(PARALLEL)
+e2e: build
+	$(REAL_TIME) $(ARGS) $(or $(PACKAGES),$(E2E))
+
+# Omits the benchmarks' tests, the console in Chromium and upgrades from all but the latest release.
+e2e-short: build
+	$(REAL_TIME) -short -skip InABrowser $(ARGS) $(filter-out ./bench,$(E2E))
 
 # Kills SDK workers and nodes under load. No saved step, payment or scheduled time may be repeated.
 KILLS ?= 100
@@ -103,14 +111,17 @@ RACE          = CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(
 VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'
 race: race-virtual race-real
 
+race-list:
+	@$(GO) list $(RACE_PACKAGES) | sed "s|^$$($(GO) list -m)|.|"
+
 # The race detector crashes if two threads fire timers of one synctest bubble at once
 # (golang/go#78156), so packages with virtual-time tests run on one thread. It still
 # finds their data races, because it compares happens-before relations.
 race-virtual:
-	@$(RACE) -cpu 1 $$($(VIRTUAL_TIME))
+	@packages=$$($(VIRTUAL_TIME)); [ -z "$$packages" ] || $(RACE) -cpu 1 $$packages
 
 race-real:
-	@$(RACE) $$($(GO) list $(RACE_PACKAGES) | grep -vxF "$$($(VIRTUAL_TIME))")
+	@packages=$$($(GO) list $(RACE_PACKAGES) | grep -vxF "$$($(VIRTUAL_TIME))"); [ -z "$$packages" ] || $(RACE) $$packages
 
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \

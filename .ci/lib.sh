@@ -1,4 +1,4 @@
-# Functions for .ci/run: tool installation, the stage runner and its summary.
+# Functions for .ci/run: tool installation, change detection, the stage runner and its summary.
 
 gotestsum="go run gotest.tools/gotestsum@v1.13.0"
 needs_npm="needs Node.js 20 and the npm registry"
@@ -42,22 +42,48 @@ make_tests() {
   sed -nE 's/.*"Action":"skip".*"Test":"([^"]+)".*/skipped in '"$stage"': \1/p' "$events" >>"$scratch/skipped"
 }
 
-record_stage() { printf '%-8s %5d s  %s\n' "$stage" $((SECONDS - stage_start)) "$1" >>"$scratch/times"; }
+record_stage() { printf '%-10s %5d s  %s\n' "$stage" $((SECONDS - stage_start)) "$1" >>"$scratch/times"; }
 
 summary() {
   local code=$?
   [ $code = 0 ] || record_stage "FAILED (exit $code)"
   printf '\n=== summary (%d s)\n' $SECONDS
   for stage in "${stages[@]}"; do
-    grep -s "^$stage " "$scratch/times" || printf '%-17s not run\n' "$stage"
+    grep -s "^$stage " "$scratch/times" || printf '%-19s not run\n' "$stage"
   done
   [ ! -e "$scratch/skipped" ] || cat "$scratch/skipped"
   rm -rf "$scratch"
 }
 
-# run_stages [STAGE...] runs the given stages, or all.
+# changed_paths prints the paths that differ from the base commit, and untracked files.
+changed_paths() {
+  local base=${CI_BASE:-}
+  if [ -z "$base" ]; then
+    base=$(git merge-base HEAD '@{upstream}' 2>/dev/null || git rev-parse HEAD)
+    [ "$base" != "$(git rev-parse HEAD)" ] || base=HEAD~
+  fi
+  git diff --name-only --no-renames "$base" --
+  git ls-files --others --exclude-standard
+}
+
+# changed_packages prints the directories of changed Go files, and where their cluster tests would be.
+changed_packages() {
+  sed -nE 's#^(.*)/[^/]*\.go$#./\1\n./\1/clustertest#p' "$scratch/changed" | sort -u
+}
+
+# selected STAGE succeeds if a stage belongs to this run.
+selected() {
+  $full && return
+  [ "$1" != release ] && { [ -z "${stage_paths[$1]:-}" ] || grep -qE "${stage_paths[$1]}" "$scratch/changed"; }
+}
+
+# run_stages [full] [STAGE...] runs the given stages, or all that are selected.
 run_stages() {
-  [ $# -gt 0 ] || set -- "${stages[@]}"
+  full=false
+  if [ "${1:-}" = full ]; then
+    full=true
+    shift
+  fi
   for stage; do
     if ! has "stage_$stage"; then
       echo "unknown stage $stage; choose from: ${stages[*]}" >&2
@@ -66,8 +92,14 @@ run_stages() {
   done
   go version
   scratch=$(mktemp -d)
+  stage=setup
+  stage_start=$SECONDS
   trap summary EXIT
+  $full || changed_paths >"$scratch/changed"
+  local named=$#
+  [ $named -gt 0 ] || set -- "${stages[@]}"
   for stage; do
+    [ $named -gt 0 ] || selected "$stage" || continue
     printf '\n=== %s (at %d s)\n' "$stage" $SECONDS
     stage_start=$SECONDS
     "stage_$stage"
