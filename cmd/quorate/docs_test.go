@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,6 +14,9 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/manual"
+	"github.com/quorate/quorate/docs"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update generated files instead of comparing them")
@@ -128,6 +132,36 @@ func TestCommandsInDocs(t *testing.T) {
 	}
 	if parsed < 20 {
 		t.Errorf("only %d commands were found", parsed)
+	}
+}
+
+var (
+	helpTopic  = regexp.MustCompile(`quorate help ([a-z][a-z0-9_-]*)`)
+	sourceFile = regexp.MustCompile(`\.(go|py|ts|js|html|md|yaml|sh)$`)
+)
+
+// TestHelpTopicsInSourceResolve checks every "quorate help TOPIC" in the repository.
+func TestHelpTopicsInSourceResolve(t *testing.T) {
+	commands := newGrammar(t, nil).Model.Node
+	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && (d.Name() == "node_modules" || d.Name() != ".." && strings.HasPrefix(d.Name(), ".")):
+			return filepath.SkipDir
+		case d.IsDir() || !sourceFile.MatchString(path):
+			return nil
+		}
+		text, err := os.ReadFile(path)
+		for _, m := range helpTopic.FindAllStringSubmatch(string(text), -1) {
+			if _, found := manual.Topic(docs.Pages, m[1], 80); !found && find(commands, m[1]) == nil {
+				t.Errorf("%s: %q shows nothing", path, m[0])
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -114,9 +114,9 @@ func helpOn(parser *kong.Kong, args []string) []string {
 // Run shows a documentation page, the description of an error code, or the list of pages.
 func (c *helpCmd) Run(con console) error {
 	if len(c.Topic) == 0 {
-		say(con.out, "Use `quorate help COMMAND` for a command's flags and `quorate help CODE` for an error code.\nUse `quorate help PAGE` to read one of these documentation pages:\n\n")
-		table(con.out, "PAGE\tABOUT", manual.Topics(docs.Pages))
-		return nil
+		say(con.out, "Use `quorate help COMMAND` for a command's flags and `quorate help CODE` for an error code.\nUse `quorate help PAGE` to read a page below. A name in parentheses shows one section.\n")
+		_, err := io.WriteString(con.out, manual.Contents(docs.Pages, columns(con.out)))
+		return err
 	}
 	name := strings.ToLower(strings.Join(c.Topic, "-"))
 	text, found := manual.Topic(docs.Pages, name, columns(con.out))

@@ -180,15 +180,3 @@ func (r *renderer) wrap(first, rest, text string) {
 	}
 	r.WriteByte('\n')
 }
-
-// Topics returns the name and title of each page.
-func Topics(pages fs.FS) (topics [][]string) {
-	names, _ := fs.Glob(pages, "*.md")
-	for _, name := range names {
-		page, err := fs.ReadFile(pages, name)
-		if title, _, _ := strings.Cut(string(page), "\n"); err == nil {
-			topics = append(topics, []string{strings.TrimSuffix(name, ".md"), strings.TrimPrefix(title, "# ")})
-		}
-	}
-	return topics
-}
