@@ -68,7 +68,7 @@ e2e: build
 
 # Omits the benchmarks' tests, the console in Chromium and upgrades from all but the latest release.
 e2e-short: build
-	$(REAL_TIME) -short -skip InABrowser $(ARGS) $(filter-out ./bench,$(E2E))
+	$(REAL_TIME) -skip 'InABrowser|^TestRollingUpgrade$$/older' $(ARGS) $(filter-out ./bench,$(E2E))
 
 # Kills SDK workers and nodes under load. No saved step, payment or scheduled time may be repeated.
 KILLS ?= 100
@@ -135,7 +135,7 @@ tidy:
 
 # Compares the API and the golden lists with the release commits.
 apidiff:
-	cd chaos/checks/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -mod=mod -vet=all -count=1 .
+	cd chaos/checks/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -vet=all -count=1 .
 
 # make demo LIMIT=20 processes 20 packages. The default, 0, runs for about a minute.
 demo: build
