@@ -68,7 +68,10 @@ changed_paths() {
 
 # changed_packages prints the directories of changed Go files, and where their cluster tests would be.
 changed_packages() {
-  sed -nE 's#^(.*)/[^/]*\.go$#./\1\n./\1/clustertest#p' "$scratch/changed" | sort -u
+  {
+    sed -nE 's#^(.*)/[^/]*\.go$#./\1\n./\1/clustertest#p' "$scratch/changed"
+    sed -nE 's#^(node/internal/[^/]*)/.*\.go$#./\1/clustertest#p' "$scratch/changed"
+  } | sort -u
 }
 
 # selected STAGE succeeds if a stage belongs to this run.

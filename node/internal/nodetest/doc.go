@@ -19,8 +19,8 @@
 //
 // Rules for tests:
 //
-//   - Use an external test package beside the feature, in a file named
-//     SUBJECT_cluster_test.go.
+//   - Use the clustertest package of the feature's folder, such as work/clustertest,
+//     and start the file's name with the feature's package.
 //   - Do not call t.Parallel. Call t.Run around [Run], not inside it.
 //   - Use no real socket and no subprocess. OIDC and node.Enrol
 //     always use the real network.
