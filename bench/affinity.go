@@ -206,13 +206,7 @@ func (b *chatBench) run(ctx context.Context, cluster *proc.Cluster, modes []Affi
 			b.fail(errors.Join(fmt.Errorf("agent %s stopped", m.AgentID), err))
 		})
 	}
-	err = harness.Retry(ctx, time.Minute, func() error {
-		v, err := b.callers[0].Cluster(ctx)
-		if n := v.Agents["healthy"]; err == nil && n < b.cfg.Agents {
-			err = fmt.Errorf("only %d of %d agents are healthy", n, b.cfg.Agents)
-		}
-		return err
-	})
+	err = awaitHealthy(ctx, b.callers[0], b.cfg.Agents)
 	for i := 0; i < len(modes) && err == nil; i++ {
 		err = b.measure(ctx, fmt.Sprint("mode", i), &modes[i])
 	}

@@ -2,7 +2,6 @@ package bench
 
 import (
 	mathbits "math/bits"
-	"sync"
 	"sync/atomic"
 )
 
@@ -14,24 +13,18 @@ type bitsBlock [bitBlock / 64]atomic.Uint64
 // bits is a concurrent set of sequence numbers below maxTasks. Blocks are allocated on demand and
 // never moved, so words can be updated atomically while the set grows.
 type bits struct {
-	mu     sync.Mutex // serializes block allocation
 	blocks [maxTasks / bitBlock]atomic.Pointer[bitsBlock]
 }
 
 // set adds n and reports whether it was absent.
 func (b *bits) set(n int64) bool {
-	block := b.blocks[n/bitBlock].Load()
-	if block == nil {
-		b.mu.Lock()
-		if block = b.blocks[n/bitBlock].Load(); block == nil {
-			block = new(bitsBlock)
-			b.blocks[n/bitBlock].Store(block)
-		}
-		b.mu.Unlock()
+	block := &b.blocks[n/bitBlock]
+	if block.Load() == nil {
+		block.CompareAndSwap(nil, new(bitsBlock))
 	}
 	i := n % bitBlock
 	mask := uint64(1) << (i % 64)
-	return block[i/64].Or(mask)&mask == 0
+	return block.Load()[i/64].Or(mask)&mask == 0
 }
 
 // minus counts the elements of b that are not in the other set.

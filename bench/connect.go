@@ -85,8 +85,8 @@ type connectRun struct {
 		running atomic.Int64
 		release chan struct{}
 	}
-	acked, started bits
-	repeated       atomic.Int64
+	started  bits
+	repeated atomic.Int64
 }
 
 func (c *connectRun) run(ctx context.Context) (ConnectReport, error) {
@@ -129,8 +129,8 @@ func (c *connectRun) phases(ctx context.Context, start mark) (r ConnectReport, e
 	} else if r.Recovered, err = c.killAndRecover(ctx); err != nil {
 		return r, err
 	}
-	awaitZero(ctx, func() int { return c.acked.minus(&c.done) })
-	r.Repeated, r.Lost = c.repeated.Load(), c.acked.minus(&c.done)
+	awaitZero(ctx, c.lost)
+	r.Repeated, r.Lost = c.repeated.Load(), c.lost()
 	r.IdlePercent, err = c.steadyCPU(ctx)
 	return r, err
 }

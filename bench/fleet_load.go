@@ -60,7 +60,6 @@ func lostTasks(n int) error {
 type fleetLoad struct {
 	*Meter
 	cfg     FleetConfig
-	acked   bits         // sequence numbers of tasks whose submission was acknowledged
 	gaps    latencies    // from the end of an agent's task to the start of its next
 	retried atomic.Int64 // failed submissions
 }
@@ -69,8 +68,6 @@ type fleetLoad struct {
 func newFleetLoad(cfg FleetConfig) *fleetLoad {
 	return &fleetLoad{cfg: cfg, Meter: NewMeter(MeterConfig{Rate: cfg.Rate, Window: 2*cfg.Agents + cfg.Submitters, Batch: 1})}
 }
-
-func (l *fleetLoad) lost() int { return l.acked.minus(&l.done) }
 
 // run starts the load and calls measure. It then stops submitting and waits for the remaining tasks.
 func (l *fleetLoad) run(ctx context.Context, q FleetQueue, measure func(context.Context) error) error {

@@ -21,12 +21,12 @@ type killWatch struct {
 	mu      struct {
 		sync.Mutex
 		node  string
-		first map[uint32]time.Duration // time from the kill to the first completion, or noCompletion
+		first map[uint32]int64 // milliseconds from the kill to the first completion, or noCompletion
 	}
 }
 
 // noCompletion marks a shard that has had no completion since the kill.
-const noCompletion = time.Duration(-1)
+const noCompletion = -1
 
 // killLeader kills the node that leads most task shards.
 func (m *measurement) killLeader(ctx context.Context) error {
@@ -58,7 +58,7 @@ func (m *measurement) killLeader(ctx context.Context) error {
 func (k *killWatch) begin(node string, shards []uint32, at time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.mu.node, k.mu.first = node, map[uint32]time.Duration{}
+	k.mu.node, k.mu.first = node, map[uint32]int64{}
 	for _, s := range shards {
 		k.mu.first[s] = noCompletion
 	}
@@ -78,8 +78,8 @@ func (k *killWatch) completed(id string, began, now time.Duration) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if first, ok := k.mu.first[t.Shard()]; ok && first == noCompletion {
-		k.mu.first[t.Shard()] = now - at
+	if k.mu.first[t.Shard()] == noCompletion {
+		k.mu.first[t.Shard()] = (now - at).Milliseconds()
 		k.waiting.Add(-1)
 	}
 }
@@ -99,18 +99,12 @@ func (k *killWatch) report() *KillReport {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r := &KillReport{Node: k.mu.node, FirstMillis: map[uint32]int64{}}
-	for shard, d := range k.mu.first {
-		ms := int64(-1)
-		if d != noCompletion {
-			ms = d.Milliseconds()
-		}
-		r.FirstMillis[shard] = ms
-		if ms < 0 || r.WorstMillis < 0 {
-			r.WorstMillis = -1
-		} else {
-			r.WorstMillis = max(r.WorstMillis, ms)
-		}
+	r := &KillReport{Node: k.mu.node, FirstMillis: maps.Clone(k.mu.first)}
+	for _, ms := range r.FirstMillis {
+		r.WorstMillis = max(r.WorstMillis, ms)
+	}
+	if k.waiting.Load() > 0 {
+		r.WorstMillis = noCompletion
 	}
 	return r
 }

@@ -163,7 +163,6 @@ type measurement struct {
 	nodes   []wire.Client  // for JSON requests
 	login   qclient.Config // base configuration for streaming clients
 
-	acked       bits          // sequence numbers of tasks whose submission was acknowledged
 	backlogTook time.Duration // time taken to submit the backlog
 	failed      atomic.Int64  // failed requests that were retried
 	kill        killWatch
@@ -222,7 +221,7 @@ func (m *measurement) run(ctx context.Context) (rep LifecycleReport, err error) 
 	before, after, err := m.measurePeriod(ctx)
 	stopSubmit()
 	submitters.Wait()
-	m.drain(ctx)
+	awaitZero(ctx, m.lost)
 	stopWork()
 	workers.Wait()
 	if err != nil {
@@ -310,7 +309,7 @@ func (m *measurement) measurePeriod(ctx context.Context) (before, after mark, er
 	}
 	switch {
 	case m.cfg.Backlog > 0:
-		m.drain(ctx)
+		awaitZero(ctx, m.lost)
 	case m.cfg.Kill:
 		m.from.Store(int64(before.at))
 		harness.Sleep(ctx, m.cfg.Duration/2)
@@ -325,18 +324,6 @@ func (m *measurement) measurePeriod(ctx context.Context) (before, after mark, er
 	after, err = m.markAll(ctx)
 	m.to.Store(int64(after.at))
 	return before, after, cmp.Or(ctx.Err(), err)
-}
-
-// drain waits until every acknowledged task is completed, or no task has completed for drainWait.
-func (m *measurement) drain(ctx context.Context) {
-	last, at := int64(-1), time.Time{}
-	for m.acked.minus(&m.done) > 0 && harness.Sleep(ctx, retryPause) {
-		if n := m.completed.Load(); n != last {
-			last, at = n, time.Now()
-		} else if time.Since(at) > drainWait {
-			return
-		}
-	}
 }
 
 // markAll is like mark, but also scrapes the nodes' metrics unless the run kills a node.

@@ -31,6 +31,7 @@ type Meter struct {
 	sched     *schedule
 	window    chan struct{}
 	next      atomic.Int64 // sequence number of the next task
+	acked     bits         // sequence numbers of tasks whose submission was acknowledged
 	done      bits         // sequence numbers of tasks whose completion was acknowledged
 	completed atomic.Int64 // number of elements in done
 	from, to  atomic.Int64 // measured period, in nanoseconds since m.began; m.to is 0 until it ends
@@ -105,6 +106,9 @@ func (m *Meter) Taken(due []time.Duration) { m.record(&m.takeLag, m.Since(), due
 
 // First marks task seq as completed and reports whether this is its first completion.
 func (m *Meter) First(seq int64) bool { return seq >= 0 && seq < maxTasks && m.done.set(seq) }
+
+// lost returns the number of acknowledged tasks that have not been completed.
+func (m *Meter) lost() int { return m.acked.minus(&m.done) }
 
 // Completed records the first completion of tasks.
 func (m *Meter) Completed(due []time.Duration) { m.completedAt(due, m.Since()) }

@@ -89,6 +89,17 @@ func manifest(agent, capability string) api.Manifest {
 	return api.Manifest{AgentID: agent, Capabilities: []api.Capability{{Action: action, Target: target}}}
 }
 
+// awaitHealthy waits until the cluster has the given number of healthy agents.
+func awaitHealthy(ctx context.Context, c *qclient.Client, agents int) error {
+	return harness.Retry(ctx, time.Minute, func() error {
+		v, err := c.Cluster(ctx)
+		if n := v.Agents["healthy"]; err == nil && n < agents {
+			err = fmt.Errorf("only %d of %d agents are healthy", n, agents)
+		}
+		return err
+	})
+}
+
 // callers is the state shared by goroutines that repeatedly send one kind of request.
 type callers struct {
 	*Meter

@@ -51,7 +51,7 @@ func (m *measurement) report(before, after mark) LifecycleReport {
 		SubmitAcked: m.submitLag.quantiles(), Leased: m.takeLag.quantiles(), Latency: m.endLag.quantiles(),
 		NodesCoreMicros: got.nodesMicros, GeneratorCoreMicros: got.generatorMicros,
 		NodesCores: (after.nodes - before.nodes).Seconds() / got.seconds, GeneratorCores: (after.self - before.self).Seconds() / got.seconds,
-		Cores: runtime.NumCPU(), AskedAgain: m.failed.Load(), Lost: m.acked.minus(&m.done), Kill: m.kill.report(),
+		Cores: runtime.NumCPU(), AskedAgain: m.failed.Load(), Lost: m.lost(), Kill: m.kill.report(),
 	}
 	if !m.cfg.Kill {
 		waits := after.waits.since(before.waits)

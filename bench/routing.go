@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
 	qclient "github.com/quorate/quorate/node/client"
@@ -178,13 +177,7 @@ func (r *RoutingReport) run(ctx context.Context, cluster *proc.Cluster, tasks []
 	for i, a := range r.Agents {
 		running.Go(func() { fail(errors.Join(fmt.Errorf("agent %s stopped", a.ID), a.work(ctx, sets[0][i]))) })
 	}
-	err := harness.Retry(ctx, time.Minute, func() error {
-		v, err := sets[1][0].Cluster(ctx)
-		if n := v.Agents["healthy"]; err == nil && n < len(r.Agents) {
-			err = fmt.Errorf("only %d of %d agents are healthy", n, len(r.Agents))
-		}
-		return err
-	})
+	err := awaitHealthy(ctx, sets[1][0], len(r.Agents))
 	for i := 0; i < len(tasks) && err == nil; i++ {
 		err = r.submit(ctx, sets[1].at(i), tasks[i])
 	}

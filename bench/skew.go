@@ -83,10 +83,7 @@ func Skew(ctx context.Context, cfg SkewConfig) (SkewReport, error) {
 		}
 		return rep, nil
 	})
-	if err == nil && lost > 0 {
-		err = fmt.Errorf("bench: %d acknowledged tasks were still incomplete after %v without progress", lost, drainWait)
-	}
-	return rep, err
+	return rep, cmp.Or(err, lostTasks(lost))
 }
 
 // turn measures every kind of load once. Odd rounds use the reverse order.

@@ -71,6 +71,7 @@ const (
 	defaultDrain       = 60 * time.Second
 	pollInterval       = 250 * time.Millisecond
 	finalReadWait      = 5 * time.Minute // timeout to verify and read all ledgers
+	headsWait          = time.Minute     // time for replicas to catch up with one another
 	maxPrintedPerRule  = 5               // violations printed per rule; the JSON report has them all
 )
 
@@ -403,6 +404,3 @@ func (r *run) readFinalState(ctx context.Context) error {
 	}
 	return nil
 }
-
-// headsWait is how long replicas may take to catch up with one another.
-const headsWait = time.Minute

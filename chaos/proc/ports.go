@@ -25,21 +25,21 @@ var portPool struct {
 	blocks    []net.PacketConn
 }
 
-// freePorts finds n distinct loopback ports on which both TCP and UDP are free.
-func freePorts(n int) ([]int, error) {
+// Addrs returns n distinct loopback addresses on which both TCP and UDP are free.
+func Addrs(n int) ([]string, error) {
 	portPool.Lock()
 	defer portPool.Unlock()
-	ports := make([]int, 0, n)
-	for len(ports) < n {
+	addrs := make([]string, 0, n)
+	for len(addrs) < n {
 		if portPool.next == portPool.end && !takeBlock() {
 			return nil, fmt.Errorf("proc: cannot find %d free ports between %d and %d", n, portMin, portMax)
 		}
 		if portFree(portPool.next) {
-			ports = append(ports, portPool.next)
+			addrs = append(addrs, loopback(portPool.next))
 		}
 		portPool.next++
 	}
-	return ports, nil
+	return addrs, nil
 }
 
 // takeBlock claims a free block of ports. The caller must hold portPool's lock.

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -79,9 +80,7 @@ func (c *Cluster) AwaitFormed(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if clusterID == "" {
-				clusterID = v.ClusterID
-			}
+			clusterID = cmp.Or(clusterID, v.ClusterID)
 			return c.formed(v, clusterID)
 		})
 		if err != nil {

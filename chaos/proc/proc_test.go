@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/signal"
 	"strings"
@@ -234,18 +235,20 @@ func TestLogTail(t *testing.T) {
 }
 
 func TestFreePortsAreDistinct(t *testing.T) {
-	ports, err := freePorts(2 * portBlock)
+	addrs, err := Addrs(2 * portBlock)
 	if err != nil {
 		t.Fatal(err)
 	}
 	seen := map[int]bool{}
-	for _, p := range ports {
+	port := func(addr string) int { return int(netip.MustParseAddrPort(addr).Port()) }
+	for _, addr := range addrs {
+		p := port(addr)
 		if seen[p] || p < portMin || p >= portMax {
 			t.Errorf("port %d", p)
 		}
 		seen[p] = true
 	}
-	if c, err := net.ListenPacket("udp", loopback(ports[0]-ports[0]%portBlock)); err == nil {
+	if c, err := net.ListenPacket("udp", loopback(port(addrs[0])/portBlock*portBlock)); err == nil {
 		c.Close()
 		t.Error("the block of ports is not locked against other processes")
 	}

@@ -187,9 +187,7 @@ func LogTail(path string, max int64) []byte {
 	n, _ := f.ReadAt(b, from)
 	b = b[:n]
 	if from > 0 {
-		if i := bytes.IndexByte(b, '\n'); i >= 0 {
-			b = b[i+1:]
-		}
+		b = b[bytes.IndexByte(b, '\n')+1:] // drop the partial first line
 	}
 	return b
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"hash/fnv"
+	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -50,11 +51,13 @@ type digestAt struct {
 }
 
 func newChecker(s *sim) *checker {
-	c := &checker{s: s, shards: map[uint32]*shardHistory{}}
+	c := &checker{s: s, shards: map[uint32]*shardHistory{}, limit: limitHistory{delivered: map[letterID]bool{}, starts: map[string][]int64{}}}
 	for shard := range s.shards {
 		c.shards[uint32(shard)] = &shardHistory{leaders: map[uint64]uint64{}, votes: map[[2]uint64]uint64{}, entries: map[[2]uint64]entrySum{},
 			committed: map[uint64]committedEntry{}, last: bootIndex, digests: map[uint64]digestAt{}, outcomes: map[[2]uint64]uint64{}, floor: bootIndex,
-			holders: map[ledger.TaskID]holder{}}
+			holders:  map[ledger.TaskID]holder{},
+			reserved: reserved{epochs: map[string]uint64{}},
+			led:      led{now: map[string]ledger.Leadership{}, ever: map[string]string{}}}
 	}
 	return c
 }
@@ -72,7 +75,6 @@ func hashOf(parts ...[]byte) uint64 {
 // that no replica overwrites a committed entry.
 func (c *checker) appended(id uint64, shard uint32, entries []*pb.Entry, l *simLog) {
 	t := c.shards[shard]
-	pending := 0
 	for _, e := range entries {
 		prev, _ := l.Term(e.GetIndex() - 1) // must exist, or the append would have failed
 		key, sum := [2]uint64{e.GetIndex(), e.GetTerm()}, entrySum{hashOf(e.GetData()) + uint64(e.GetType()), prev}
@@ -83,14 +85,13 @@ func (c *checker) appended(id uint64, shard uint32, entries []*pb.Entry, l *simL
 		if done, ok := t.committed[e.GetIndex()]; ok && done.term > e.GetTerm() && e.GetIndex() <= l.now.commit {
 			c.s.failf("node %d shard %d replaces committed entry %d of term %d by one of term %d", id, shard, e.GetIndex(), done.term, e.GetTerm())
 		}
-		if e.GetType() != pb.EntryNormal {
-			pending++
-		}
 	}
-	if pending > 0 {
+	if slices.ContainsFunc(entries, isConfChange) {
 		c.pendingChanges(id, shard, l)
 	}
 }
+
+func isConfChange(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
 
 // pendingChanges checks that a leader's log has at most one uncommitted configuration change.
 // Followers are exempt because their commit index may lag.
@@ -100,7 +101,7 @@ func (c *checker) pendingChanges(id uint64, shard uint32, l *simLog) {
 	}
 	n := 0
 	for i := max(l.now.commit, l.now.truncated) + 1; i <= l.now.last(); i++ {
-		if l.now.at(i).GetType() != pb.EntryNormal {
+		if isConfChange(l.now.at(i)) {
 			n++
 		}
 	}

@@ -4,8 +4,6 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -27,9 +25,6 @@ type loss struct {
 
 // remember saves a copy of a shard's log before a write, so that simulated damage can revert to that copy.
 func (d *disk) remember(shard uint32) {
-	if d.past == nil {
-		return
-	}
 	if d.past[shard] = append(d.past[shard], d.durable[shard].clone()); len(d.past[shard]) > pastRecords {
 		d.past[shard] = slices.Delete(d.past[shard], 0, 1)
 	}
@@ -66,13 +61,10 @@ func (d *disk) shorten(shard uint32, old *logImage) {
 
 // doubt persists that a replica is in doubt about its log. A term of 0 clears that state.
 func (d *disk) doubt(shard uint32, term uint64) error {
-	switch l := d.doubts[shard]; {
-	case term == 0:
+	if term == 0 {
 		delete(d.doubts, shard)
-	case l == nil:
+	} else {
 		d.doubts[shard] = &loss{noticed: true, term: term}
-	default:
-		l.noticed, l.term = true, term
 	}
 	return nil
 }
@@ -158,11 +150,10 @@ func (s *sim) stableMembers(shard uint32) bool {
 		if voters == nil {
 			voters = st.conf.GetVoters()
 		}
-		change := func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
-		if !slices.Equal(voters, st.conf.GetVoters()) || !slices.Contains(voters, n.id) || slices.ContainsFunc(l.entries, change) {
+		if !slices.Equal(voters, st.conf.GetVoters()) || !slices.Contains(voters, n.id) || slices.ContainsFunc(l.entries, isConfChange) {
 			return false
 		}
-		if r := n.replicas[shard]; r != nil && slices.ContainsFunc(r.log.now.entries, change) { // not yet durable
+		if r := n.replicas[shard]; r != nil && slices.ContainsFunc(r.log.now.entries, isConfChange) { // not yet durable
 			return false
 		}
 	}

@@ -76,15 +76,11 @@ type led struct {
 // keep its role until it resigns or its lease expires, even across shard failovers.
 func (c *checker) checkFleetLeaders(w *checkedMachine, e raftstore.Entry) {
 	t, clock := &c.shards[w.shard].led, c.shards[w.shard].now
-	if t.now == nil {
-		t.now, t.ever = map[string]ledger.Leadership{}, map[string]string{}
-	}
 	resigned := map[ledger.LeaderResign]bool{}
 	for _, b := range e.Commands {
-		if x, err := ledger.DecodeCommand(b[numberBytes:]); err == nil {
-			if x, ok := x.(*ledger.LeaderResign); ok {
-				resigned[*x] = true
-			}
+		cmd, _ := ledger.DecodeCommand(b[numberBytes:]) // the ledger has applied it, so it is valid
+		if x, ok := cmd.(*ledger.LeaderResign); ok {
+			resigned[*x] = true
 		}
 	}
 	for _, l := range w.Machine.(*control).Leaderships() {

@@ -119,9 +119,6 @@ func (s *sim) limitedWork(r *replica, n int) ledger.Command {
 // checkLimit checks, when an entry is first applied, that the shards together respect the limit.
 func (c *checker) checkLimit(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
 	h, t := &c.limit, w.Machine.(limitMachine).Tasks
-	if h.delivered == nil {
-		h.delivered, h.starts = map[letterID]bool{}, map[string][]int64{}
-	}
 	keyOf := func(id ledger.TaskID) string {
 		task, _, _ := t.Peek(id) // it has just changed, so it is in memory
 		return task.Txn.Terms.Limit.Key

@@ -355,16 +355,12 @@ func (r *replica) collect(c *raftstore.Changes) {
 	})
 }
 
-// release lets the state machine free the data that is now in the checkpoint.
+// release lets the state machine free the data that is now in the checkpoint, and then truncates the log.
 func (r *replica) release(c *raftstore.Changes) {
 	if c.Durable != nil && c.Durable() {
 		r.n.sim.later(r, func() { r.release(c) })
 		return
 	}
-	r.checkpointed()
-}
-
-func (r *replica) checkpointed() {
 	r.frozen = nil
 	r.machine.Thaw()
 	s := r.n.sim

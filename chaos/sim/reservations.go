@@ -16,7 +16,6 @@ type reservationStore interface {
 
 // reserved records the reservations granted on a shard.
 type reserved struct {
-	now    int64                                // ledger time
 	held   map[ledger.TaskID]ledger.Reservation // currently granted
 	epochs map[string]uint64                    // highest epoch so far, by name
 }
@@ -47,20 +46,15 @@ func (s *sim) reservation(n int) []byte {
 // reserved checks that an agent holds a reservation exclusively until the reservation is released or
 // expires, even across failovers. Each new holder of a name must have a higher epoch than all earlier ones.
 func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
-	t := &c.shards[w.shard].reserved
-	if t.held == nil {
-		t.held, t.epochs = map[ledger.TaskID]ledger.Reservation{}, map[string]uint64{}
-	}
-	t.now = max(t.now, e.TimeMillis)
+	t, clock := &c.shards[w.shard].reserved, c.shards[w.shard].now
 	released, passed := map[ledger.TaskID]bool{}, map[string]bool{} // released IDs; agents that transferred their reservations
 	for _, b := range e.Commands {
-		if x, err := ledger.DecodeCommand(b); err == nil {
-			if x, ok := x.(*ledger.Unreserve); ok {
-				released[x.IDs[0]] = true
-			}
-			if x, ok := x.(*ledger.PassReservations); ok {
-				passed[x.From] = true
-			}
+		cmd, _ := ledger.DecodeCommand(b) // the ledger has applied it, so it is valid
+		switch x := cmd.(type) {
+		case *ledger.Unreserve:
+			released[x.IDs[0]] = true
+		case *ledger.PassReservations:
+			passed[x.From] = true
 		}
 	}
 	list, _ := w.Machine.(reservationStore).Reservations(ledger.TaskID{}, ledger.MaxReservations, (*ledger.Reservation).Held)
@@ -82,8 +76,8 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 		if had := t.held[id]; passed[had.Agent] && !had.Task.IsZero() {
 			continue // transferred; the new holder's epoch was checked above
 		}
-		if x, still := now[id]; !still && !released[id] && t.held[id].EndMillis > t.now || still && x.Epoch != t.held[id].Epoch {
-			c.s.failf("shard %d index %d: %s was granted %s until %d, but has lost it at %d", w.shard, e.Index, t.held[id].Agent, t.held[id].Things[0].Name, t.held[id].EndMillis, t.now)
+		if x, still := now[id]; !still && !released[id] && t.held[id].EndMillis > clock || still && x.Epoch != t.held[id].Epoch {
+			c.s.failf("shard %d index %d: %s was granted %s until %d, but has lost it at %d", w.shard, e.Index, t.held[id].Agent, t.held[id].Things[0].Name, t.held[id].EndMillis, clock)
 		}
 	}
 	t.held = now

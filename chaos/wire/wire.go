@@ -85,8 +85,7 @@ func (c Client) Resolve(ctx context.Context, task string, r api.Resolution) erro
 
 // Lease requests up to max tasks, waiting at most wait for the first.
 func (c Client) Lease(ctx context.Context, agent string, max int, wait time.Duration) ([]api.Lease, error) {
-	var out api.Leases
-	err := c.do(ctx, http.MethodPost, "/v1/leases", api.LeaseRequest{AgentID: agent, Max: max, WaitSeconds: wait.Seconds()}, &out)
+	out, err := fetch[api.Leases](ctx, c, http.MethodPost, "/v1/leases", api.LeaseRequest{AgentID: agent, Max: max, WaitSeconds: wait.Seconds()})
 	return out.Tasks, err
 }
 
@@ -154,8 +153,7 @@ func allPages[P, T any](ctx context.Context, c Client, path string, q url.Values
 
 // Agents returns the first page of registered agents.
 func (c Client) Agents(ctx context.Context) ([]api.Agent, error) {
-	var page api.AgentPage
-	err := c.do(ctx, http.MethodGet, "/v1/agents?limit="+strconv.Itoa(api.MaxPage), nil, &page)
+	page, err := fetch[api.AgentPage](ctx, c, http.MethodGet, "/v1/agents?limit="+strconv.Itoa(api.MaxPage), nil)
 	return page.Agents, err
 }
 

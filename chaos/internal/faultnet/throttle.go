@@ -1,6 +1,7 @@
 package faultnet
 
 import (
+	"cmp"
 	"net"
 	"sync"
 	"time"
@@ -39,10 +40,7 @@ func (n *Network) Throttle(host string, bytesPerSecond int) (heal func()) {
 func (n *Network) reserve(from, to string, size int) (int, time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	l := n.links[direction{from, false}]
-	if l == nil {
-		l = n.links[direction{to, true}]
-	}
+	l := cmp.Or(n.links[direction{from, false}], n.links[direction{to, true}])
 	if l == nil || !n.proxied[from] || !n.proxied[to] {
 		return size, time.Time{}
 	}

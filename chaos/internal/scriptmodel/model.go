@@ -68,7 +68,6 @@ func (r Reply) resetsAt() int64 { return time.Now().Unix() + int64(r.LimitSecond
 
 // call returns the reply's tool call in the terms of the agent that offered tools.
 func (r Reply) call(tools []string) (name string, input any) {
-	type object = map[string]any
 	has := func(tool string) bool { return slices.Contains(tools, tool) }
 	switch {
 	case r.Shell != "" && has("exec_command"):

@@ -23,12 +23,7 @@ func (w *Workload) startSchedule(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("create schedule: %w", err)
 	}
-	w.workers.run(func(ctx context.Context) {
-		w.work(ctx, w.cfg.Client(clientHost), client.WorkConfig{
-			Manifest: api.Manifest{AgentID: poolSchedule, MaxTasks: workerSlots, Capabilities: []api.Capability{{Action: action, Target: poolSchedule}}},
-			Handler:  func(context.Context, *client.Task) (any, error) { return nil, nil },
-		})
-	})
+	w.startHandler(poolSchedule, poolSchedule, func(context.Context, *client.Task) (any, error) { return nil, nil })
 	w.tasks.run(func(ctx context.Context) {
 		for !w.draining.Load() {
 			if !Sleep(ctx, pollInterval) {

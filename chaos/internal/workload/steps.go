@@ -54,15 +54,9 @@ func (w *Workload) startSteps(ctx context.Context) error {
 	j := &stepJobs{Workload: w, saved: map[string]savedNonce{},
 		part: durable.Remote[string, string](new(durable.App), action+":"+poolPart, durable.Retries(maxRetries), durable.Lease(effectLease))}
 	echo := func(_ context.Context, t *client.Task) (any, error) { return t.Input, nil }
-	for i, x := range []struct {
-		pool    string
-		handler client.Handler
-	}{{poolSteps, j.handle}, {poolSteps, j.handle}, {poolPart, echo}} {
-		m := api.Manifest{AgentID: fmt.Sprint(x.pool, i), MaxTasks: workerSlots, Capabilities: []api.Capability{{Action: action, Target: x.pool}}}
-		w.workers.run(func(ctx context.Context) {
-			w.work(ctx, w.cfg.Client(clientHost), client.WorkConfig{Manifest: m, Handler: x.handler})
-		})
-	}
+	w.startHandler(poolSteps+"0", poolSteps, j.handle)
+	w.startHandler(poolSteps+"1", poolSteps, j.handle)
+	w.startHandler(poolPart+"2", poolPart, echo)
 	for i := range 3 { // more than the limit, so that a leaked slot stalls a task
 		w.repeat(fmt.Sprint(poolSteps, i), j.run)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -194,11 +195,7 @@ func (w *Workload) abandon(ctx context.Context, t task) {
 // after the faults, because a restart would reset the worker's backoff.
 func (w *Workload) probeQueue(ctx context.Context) {
 	var tasks []task
-	for i := range badTasks + 1 {
-		m := modeBad
-		if i == badTasks {
-			m = modeGood
-		}
+	for _, m := range append(slices.Repeat([]mode{modeBad}, badTasks), modeGood) {
 		if t, ok := w.submit(ctx, poolQueue, m); ok {
 			tasks = append(tasks, t)
 			w.log.Count(countName(poolQueue, m))

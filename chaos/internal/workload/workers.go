@@ -60,6 +60,14 @@ func (w *Workload) startStream(g *group, id, pool string, cfg client.Config) {
 	g.run(func(ctx context.Context) { w.work(ctx, cfg, work) })
 }
 
+// startHandler runs a worker with the given handler until the workload stops.
+func (w *Workload) startHandler(id, pool string, h client.Handler) {
+	m := api.Manifest{AgentID: id, MaxTasks: workerSlots, Capabilities: []api.Capability{{Action: action, Target: pool}}}
+	w.workers.run(func(ctx context.Context) {
+		w.work(ctx, w.cfg.Client(clientHost), client.WorkConfig{Manifest: m, Handler: h})
+	})
+}
+
 // work runs a worker on a client of its own until ctx is done.
 func (w *Workload) work(ctx context.Context, cfg client.Config, work client.WorkConfig) {
 	c, err := client.New(cfg)
