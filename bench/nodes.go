@@ -5,10 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"runtime/pprof"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/pkg/profile"
 
 	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
@@ -171,4 +177,21 @@ func within[T int | time.Duration](name string, v, lo, hi T) error {
 
 func checkPeriods(duration, warmUp time.Duration) error {
 	return errors.Join(within("duration", duration, 0, maxDuration), within("warm-up", warmUp, 0, maxDuration))
+}
+
+// StartProfile starts a CPU profile of this process in a per-process subdirectory of dir. The returned
+// function finishes that profile and writes an allocation profile. If dir is empty, nothing is profiled.
+func StartProfile(dir string) (stop func()) {
+	if dir == "" {
+		return func() {}
+	}
+	dir = filepath.Join(dir, strconv.Itoa(os.Getpid()))
+	p := profile.Start(profile.CPUProfile, profile.NoShutdownHook, profile.Quiet, profile.ProfilePath(dir))
+	return func() {
+		p.Stop()
+		if f, err := os.Create(filepath.Join(dir, "mem.pprof")); err == nil {
+			_ = pprof.Lookup("allocs").WriteTo(f, 0) // best effort
+			_ = f.Close()
+		}
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"iter"
 	"strconv"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/bench/internal/harness"
-	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
@@ -189,23 +187,4 @@ func call[T any](ctx context.Context, do func(context.Context) (T, error)) (T, e
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return do(ctx)
-}
-
-// register registers the worker's agent, trying each node in turn.
-func (w *worker) register(ctx context.Context) error {
-	var last error
-	for range 3 * len(w.m.nodes) {
-		_, last = call(ctx, func(ctx context.Context) (struct{}, error) {
-			return struct{}{}, w.node().Register(ctx, w.id, capability)
-		})
-		if last == nil || ctx.Err() != nil {
-			return last
-		}
-		if p := wire.Problem(last); p != nil && p.Retry == api.RetryNo {
-			return last
-		}
-		w.at.Add(1)
-		harness.Sleep(ctx, 10*retryPause)
-	}
-	return fmt.Errorf("bench: register %s: %w", w.id, last)
 }

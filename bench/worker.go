@@ -34,6 +34,25 @@ func newWorker(m *measurement, i int) *worker {
 
 func (w *worker) node() wire.Client { return w.m.nodes[w.at.Load()%int64(len(w.m.nodes))] }
 
+// register registers the worker's agent, trying each node in turn.
+func (w *worker) register(ctx context.Context) error {
+	var last error
+	for range 3 * len(w.m.nodes) {
+		_, last = call(ctx, func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, w.node().Register(ctx, w.id, capability)
+		})
+		if last == nil || ctx.Err() != nil {
+			return last
+		}
+		if p := wire.Problem(last); p != nil && p.Retry == api.RetryNo {
+			return last
+		}
+		w.at.Add(1)
+		harness.Sleep(ctx, 10*retryPause)
+	}
+	return fmt.Errorf("bench: register %s: %w", w.id, last)
+}
+
 // run leases and completes tasks until ctx is done.
 func (w *worker) run(ctx context.Context) {
 	defer w.settling.Wait()

@@ -10,7 +10,7 @@
 // or the agents wrote.
 //
 // script.go has the scenario, agent.go the agents' actions, vendors.go each vendor's hook protocol,
-// models.go the mock service, and costs.go the usage report and leak check.
+// and models.go the mock service, its usage report and the leak check.
 //
 // For tests under load, see package chaos.
 package crew

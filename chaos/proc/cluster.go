@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +17,10 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/authority"
+	"github.com/quorate/quorate/node/api/socket"
+	"github.com/quorate/quorate/node/client"
 )
 
 // Defaults and limits of a [Config].
@@ -285,4 +291,48 @@ func (c *Cluster) removeDir() {
 	if c.ownDir && !c.cfg.Keep {
 		_ = os.RemoveAll(c.dir) // best effort
 	}
+}
+
+// keyFile returns the path of the cluster key file.
+func (c *Cluster) keyFile() string { return filepath.Join(c.dir, "cluster.key") }
+
+// SetKey sets the cluster key that nodes are started with from now on.
+func (c *Cluster) SetKey(key []byte) error { return os.WriteFile(c.keyFile(), key, 0o600) }
+
+// socket returns the path of the node's admin socket, which needs no token.
+func (n *Node) socket() string { return filepath.Join(n.Data, "admin.sock") }
+
+// Prober returns an HTTP client and base URL for status checks, independent of the workload's
+// connections.
+func (n *Node) Prober() (c *http.Client, base string) {
+	if !n.cluster.cfg.Secure {
+		return probes, n.URL()
+	}
+	return &http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return socket.Dial(ctx, n.socket()) }}}, "http://localhost"
+}
+
+// Client returns a client configuration for the cluster. On a secure cluster, it creates a token
+// with the given name and roles.
+func (c *Cluster) Client(ctx context.Context, name string, roles ...string) (client.Config, error) {
+	cfg := client.Config{URLs: c.URLs(), Actor: name}
+	if !c.cfg.Secure {
+		return cfg, nil
+	}
+	admin, err := client.New(client.Config{URLs: []string{"unix:" + c.nodes[0].socket()}})
+	if err != nil {
+		return cfg, fmt.Errorf("proc: %w", err)
+	}
+	defer admin.Close()
+	v, err := admin.Cluster(ctx)
+	if err != nil {
+		return cfg, fmt.Errorf("proc: %w", err)
+	}
+	t, err := admin.CreateToken(ctx, api.NewToken{Name: name, Roles: roles})
+	if err != nil {
+		return cfg, fmt.Errorf("proc: token: %w", err)
+	}
+	cfg.Token = t.Token
+	cfg.TLS, err = authority.Pin(v.Authority)
+	return cfg, err
 }

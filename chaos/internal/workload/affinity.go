@@ -1,11 +1,20 @@
 package workload
 
 import (
+	"bufio"
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -255,3 +264,132 @@ func (a *Affinity) Stop() { a.w.Stop() }
 
 // Close stops the workload and closes its client.
 func (a *Affinity) Close() { a.w.Close() }
+
+const largeBytes = 64 << 10
+
+// The two payloads of a task.
+const (
+	partInput  = "input"
+	partResult = "result"
+)
+
+// payload returns a task's input or result. It depends only on its arguments, so any reader can check it.
+func payload(key, part string) json.RawMessage {
+	source := rand.NewChaCha8(sha256.Sum256([]byte(part + key)))
+	var data []byte
+	switch modeOf(key) {
+	case modeText:
+		words := strings.Fields("every replica keeps the same task with its input and result until retention deletes them")
+		for len(data) < largeBytes {
+			data = append(data, strings.Join(words[source.Uint64()%uint64(len(words)):], " ")...)
+		}
+	case modeRandom:
+		random := make([]byte, largeBytes*3/4)
+		_, _ = source.Read(random) // never fails
+		data = base64.StdEncoding.AppendEncode(nil, random)
+	}
+	return fmt.Appendf(nil, `{"key":%q,%q:"%s"}`, key, part, data)
+}
+
+// CheckTask reports a violation if t is a large task of this workload whose input or result is wrong.
+// It returns true if t is such a task. The source names where t was read.
+func (a *Affinity) CheckTask(source string, t *api.Task) bool {
+	a.mu.Lock()
+	key, ok := a.large[t.TaskID]
+	a.mu.Unlock()
+	if !ok {
+		return false
+	}
+	if !bytes.Equal(t.Input, payload(key, partInput)) {
+		a.w.log.Report(oracle.RulePayload, "%s has the wrong input for %s (%d bytes)", source, key, len(t.Input))
+	}
+	if t.State == "completed" && !bytes.Equal(t.Result, payload(key, partResult)) {
+		a.w.log.Report(oracle.RulePayload, "%s has the wrong result for %s (%d bytes)", source, key, len(t.Result))
+	}
+	a.w.log.Count("large tasks read back")
+	return true
+}
+
+// CheckRestored reads every large task from a restored cluster and checks it.
+func (a *Affinity) CheckRestored(ctx context.Context) error {
+	a.mu.Lock()
+	large := maps.Clone(a.large)
+	a.mu.Unlock()
+	for id, key := range large {
+		t, err := a.w.admin.Task(ctx, id, 0)
+		if err != nil {
+			return fmt.Errorf("read %s after the restore: %w", key, err)
+		}
+		a.CheckTask("the restored cluster", &t)
+	}
+	return nil
+}
+
+const (
+	metricHits     = "quorate_sched_lane_hits_total"
+	metricSteals   = "quorate_sched_lane_steals_total"
+	scrapeInterval = 3 * time.Second
+	scrapeTimeout  = 5 * time.Second
+)
+
+// laneCounters sums the nodes' lane metrics across restarts, which reset them to 0.
+type laneCounters struct {
+	mu    sync.Mutex
+	last  map[[2]string]reading // by node URL and metric
+	total map[string]int        // by metric
+}
+
+type reading struct {
+	value int
+	asked time.Time
+}
+
+// scrape reads the metrics of every node that responds.
+func (c *laneCounters) scrape(ctx context.Context, w *Workload) {
+	cfg, hc := w.cfg.Client(clientHost), w.httpClient(scrapeTimeout)
+	defer hc.CloseIdleConnections()
+	for _, url := range cfg.URLs {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
+		if err != nil {
+			continue
+		}
+		if cfg.Token != "" {
+			req.Header.Set("Authorization", "Bearer "+cfg.Token)
+		}
+		asked := time.Now()
+		if resp, err := hc.Do(req); err == nil {
+			c.add(url, asked, resp.Body)
+			resp.Body.Close()
+		}
+	}
+}
+
+// add adds the increase of one node's metrics. It ignores a response that a later request overtook.
+func (c *laneCounters) add(node string, asked time.Time, metrics io.Reader) {
+	for lines := bufio.NewScanner(metrics); lines.Scan(); {
+		name, text, _ := strings.Cut(lines.Text(), " ")
+		value, err := strconv.ParseFloat(text, 64)
+		if err != nil || name != metricHits && name != metricSteals {
+			continue
+		}
+		c.mu.Lock()
+		if c.last == nil {
+			c.last, c.total = map[[2]string]reading{}, map[string]int{}
+		}
+		key, now := [2]string{node, name}, int(value)
+		if last := c.last[key]; !asked.Before(last.asked) {
+			if now >= last.value {
+				c.total[name] -= last.value
+			}
+			c.total[name] += now
+			c.last[key] = reading{now, asked}
+		}
+		c.mu.Unlock()
+	}
+}
+
+func (c *laneCounters) totals() (hits, steals int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.total[metricHits], c.total[metricSteals]
+}
