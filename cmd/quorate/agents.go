@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -295,14 +294,11 @@ const maxShebangBytes = 256
 // checkInterpreter returns an error if a script's interpreter is missing. The kernel would misleadingly
 // report that the script itself does not exist.
 func checkInterpreter(script string) error {
-	f, err := os.Open(script)
+	head, err := readPrefix(script, maxShebangBytes)
 	if err != nil {
 		return nil // a program can be executable but unreadable
 	}
-	defer f.Close()
-	head := make([]byte, maxShebangBytes)
-	n, _ := io.ReadFull(f, head) // a short read is fine
-	line, isScript := bytes.CutPrefix(head[:n], []byte("#!"))
+	line, isScript := bytes.CutPrefix(head, []byte("#!"))
 	if !isScript {
 		return nil
 	}

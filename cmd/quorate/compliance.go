@@ -256,16 +256,11 @@ func (r *replay) print(w io.Writer) {
 
 // rules loads the rule pack, weights or gate to replay.
 func (c *replayCmd) rules(in io.Reader) (*replay, error) {
-	given := 0
-	for _, name := range []string{c.File, c.Weights, c.Gate} {
-		if name != "" {
-			given++
-		}
-	}
-	if given != 1 {
+	given := withoutEmpty([]string{c.File, c.Weights, c.Gate})
+	if len(given) != 1 {
 		return nil, errors.New("specify exactly one of a rule pack, --weights FILE or --gate FILE")
 	}
-	name := cmp.Or(c.File, c.Weights, c.Gate)
+	name := given[0]
 	text, err := readText(in, name)
 	if err != nil {
 		return nil, err

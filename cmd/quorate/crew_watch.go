@@ -2,16 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"io"
 	"os"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
-	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 )
 
@@ -51,11 +47,11 @@ func (c *crewStatusCmd) watch(ctx context.Context, con console, v *crewView) err
 			return err
 		}
 		tasks, err := board.Tasks(ctx, cl, c.Fleet, v.name)
-		switch e := new(api.Error); {
+		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.As(err, &e) && e.Retry == api.RetryNo:
-			return err // a permanent error, such as an expired token
+		case isPermanent(err):
+			return err
 		case err == nil:
 			v.items, v.at = board.Items(tasks), time.Now()
 		}
@@ -69,16 +65,13 @@ func (v *crewView) printChanges(con console, shown *crewView, asJSON bool) error
 		say(con.err, "cannot read the backlog; retrying: %v\n", v.err)
 	}
 	for _, it := range board.Changed(shown.items, v.items) {
-		line := v.at.Format(time.TimeOnly) + "  " + board.Line(it)
-		var printed any = line
+		var err error
 		if asJSON {
-			b, err := json.Marshal(it)
-			if err != nil {
-				return err
-			}
-			printed = display.JSON(b)
+			err = printJSONLine(con.out, it)
+		} else {
+			err = say(con.out, "%s\n", v.at.Format(time.TimeOnly)+" "+board.Line(it))
 		}
-		if err := say(con.out, "%s\n", printed); err != nil {
+		if err != nil {
 			return err
 		}
 	}

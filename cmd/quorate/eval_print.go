@@ -26,14 +26,11 @@ func percent(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
 // printCases prints the task and the expected value of each case.
 func printCases(w io.Writer, set *eval.Set) error {
 	for i := range set.Cases {
-		b, err := json.Marshal(struct {
+		err := printJSONLine(w, struct {
 			api.TaskSpec
 			Expect json.RawMessage `json:"expect,omitempty"`
 		}{set.Cases[i].Task, set.Cases[i].Expect})
 		if err != nil {
-			return err
-		}
-		if err := say(w, "%s\n", display.JSON(b)); err != nil {
 			return err
 		}
 	}

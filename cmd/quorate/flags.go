@@ -274,3 +274,8 @@ func (y *yamlResolver) Resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any
 	}
 	return kong.JoinEscaped(items, sep), nil
 }
+
+// withoutEmpty removes the empty strings from list, in place.
+func withoutEmpty(list []string) []string {
+	return slices.DeleteFunc(list, func(s string) bool { return s == "" })
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -50,16 +49,15 @@ func (c *fleetPutCmd) Run(ctx context.Context, con console, cl *client.Client, k
 	if err != nil {
 		return err
 	}
-	items := func(list []string) []string { return slices.DeleteFunc(list, func(s string) bool { return s == "" }) }
 	set := map[string]func(){
 		"description":        func() { f.Description = c.Description },
 		"closed":             func() { f.Closed = c.Closed },
 		"weight":             func() { f.Weight = c.Weight },
-		"pool":               func() { f.Pools = items(c.Pool) },
-		"auto-approve":       func() { f.AutoApprove = items(c.AutoApprove) },
+		"pool":               func() { f.Pools = withoutEmpty(c.Pool) },
+		"auto-approve":       func() { f.AutoApprove = withoutEmpty(c.AutoApprove) },
 		"default-data-class": func() { f.DefaultDataClass = c.DefaultDataClass },
 		"default-skill":      func() { f.DefaultSkill = c.DefaultSkill },
-		"pin":                func() { f.PinnedPacks = items(c.Pin) },
+		"pin":                func() { f.PinnedPacks = withoutEmpty(c.Pin) },
 		"max-waiting-tasks":  func() { f.Quota.MaxWaitingTasks = c.MaxWaitingTasks },
 		"max-waiting-bytes":  func() { f.Quota.MaxWaitingBytes = c.MaxWaitingBytes },
 		"max-step-bytes":     func() { f.Quota.MaxStepBytes = c.MaxStepBytes },

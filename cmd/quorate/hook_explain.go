@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,10 +109,7 @@ func explanationRows(x hook.Explanation) (rows [][]string) {
 		if g.Tracked || g.Untracked {
 			finding = "discard"
 		}
-		where := strings.Join(g.Paths, " ")
-		if where == "" {
-			where = "the working tree of " + g.Dir
-		}
+		where := cmp.Or(strings.Join(g.Paths, " "), "the working tree of "+g.Dir)
 		rows = append(rows, []string{finding, g.Command, where})
 	}
 	if len(rows) == 0 {

@@ -8,7 +8,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -149,8 +148,7 @@ func report(w io.Writer, asJSON bool, err error) int {
 	e := problem(err)
 	switch {
 	case asJSON:
-		b, _ := json.Marshal(e) // cannot fail
-		say(w, "%s\n", display.JSON(b))
+		printJSONLine(w, e)
 	case !usage && errors.As(err, new(*api.Error)):
 		say(w, "quorate: L%d %s: %s: %s\n", e.Layer, api.LayerName(e.Layer), e.Code, display.Lines(e.Detail))
 		if e.Hint != "" {

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 )
 
 // The Go runtime keeps twice the live heap for minutes after a burst of work. A node returns that memory once it is
@@ -29,16 +31,11 @@ func (d *burstDetector) ended(allocated uint64) bool {
 
 // releaseMemoryAfterBursts runs until ctx is done.
 func releaseMemoryAfterBursts(ctx context.Context) {
-	tick := time.NewTicker(quietInterval)
-	defer tick.Stop()
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-	for d := (burstDetector{}); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if metrics.Read(sample); d.ended(sample[0].Value.Uint64()) {
+	var d burstDetector
+	for ctxtime.Sleep(ctx, quietInterval) {
+		metrics.Read(sample)
+		if d.ended(sample[0].Value.Uint64()) {
 			debug.FreeOSMemory()
 		}
 	}

@@ -30,6 +30,15 @@ func printJSON(w io.Writer, v any) error {
 	return say(w, "%s\n", display.JSON(b))
 }
 
+// printJSONLine is like printJSON, but prints one line.
+func printJSONLine(w io.Writer, v any) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return say(w, "%s\n", display.JSON(b))
+}
+
 // asJSON prints v as JSON. If err is not nil, it prints nothing and returns err.
 func asJSON(con console, v any, err error) error {
 	if err != nil {

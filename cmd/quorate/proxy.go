@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -25,13 +26,8 @@ func refreshNodes(ctx context.Context, cl *client.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for tick := time.Tick(nodeListInterval); ; {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick:
-				_, _ = cl.Tasks(api.WithStale(ctx), api.TaskFilter{Limit: 1}) // on failure, the next tick tries again
-			}
+		for ctxtime.Sleep(ctx, nodeListInterval) {
+			_, _ = cl.Tasks(api.WithStale(ctx), api.TaskFilter{Limit: 1}) // on failure, the next round tries again
 		}
 	})
 	return func() { cancel(); wg.Wait() }

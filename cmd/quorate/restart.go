@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/node"
 )
 
@@ -25,11 +26,9 @@ func restartWithSpace(ctx context.Context, cfg *node.Config, cause error) error 
 		return cause
 	}
 	cfg.Logger.Error("the disk is full; the node restarts when there is space", "layer", "L5", "error", cause)
-	for t := time.Tick(restartPoll); ; {
-		select {
-		case <-ctx.Done():
+	for {
+		if !ctxtime.Sleep(ctx, restartPoll) {
 			return nil
-		case <-t:
 		}
 		usage, err := vfs.Default.GetDiskUsage(cfg.DataDir)
 		if err != nil { // there was no space to create it

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -78,8 +77,8 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 			return nil
 		case <-clock.C:
 		case next := <-snapshots:
-			if e := new(api.Error); errors.As(next.err, &e) && e.Retry == api.RetryNo {
-				return next.err // a permanent error, such as an expired token
+			if isPermanent(next.err) {
+				return next.err
 			}
 			g.update(next)
 		}
@@ -90,8 +89,7 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 func (c *statusCmd) firstSnapshot(ctx context.Context, cl *client.Client) (*statusSnapshot, error) {
 	for began := time.Now(); ; {
 		g := pollStatus(ctx, cl)
-		e := new(api.Error)
-		if g.err == nil || ctx.Err() != nil || errors.As(g.err, &e) && e.Retry == api.RetryNo || c.Patience > 0 && time.Since(began) >= c.Patience {
+		if g.err == nil || ctx.Err() != nil || isPermanent(g.err) || c.Patience > 0 && time.Since(began) >= c.Patience {
 			return &g, g.err
 		}
 	}
@@ -138,11 +136,7 @@ func (p *printer) show(g *statusSnapshot) error {
 		if g.err != nil {
 			return nil // no new status to print
 		}
-		b, err := json.Marshal(g.Cluster)
-		if err != nil {
-			return err
-		}
-		return say(p.out, "%s\n", display.JSON(b))
+		return printJSONLine(p.out, g.Cluster)
 	}
 	text := strings.Join(g.lines(p.out, plainColumns, plainRows, time.Now()), "\n") + "\n"
 	if again {
@@ -394,4 +388,10 @@ func clip(s string, columns int) string {
 		b.WriteString("\x1b[0m")
 	}
 	return b.String()
+}
+
+// isPermanent reports whether a retry cannot cure err, as with an expired token.
+func isPermanent(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	return ok && e.Retry == api.RetryNo
 }

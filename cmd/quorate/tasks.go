@@ -318,10 +318,7 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 
 // formatAffinity formats a task's affinity key and wait.
 func formatAffinity(s *api.TaskSpec) string {
-	key := text.Shown(s.Affinity)
-	if key == "" {
-		key = "the parent's agent"
-	}
+	key := cmp.Or(text.Shown(s.Affinity), "the parent's agent")
 	return fmt.Sprintf("%s (wait %s)", key, time.Duration(s.AffinityWaitSeconds*float64(time.Second)).Round(time.Millisecond))
 }
 

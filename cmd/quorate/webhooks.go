@@ -135,12 +135,7 @@ func (c *webhookListCmd) Run(ctx context.Context, con console, cl *client.Client
 		return asJSON(con, v, err)
 	}
 	printList(con.out, "NAME URL EVENTS LOST STATE", v.Webhooks, func(x api.Webhook) []string {
-		var only []string
-		for _, s := range []string{strings.Join(x.Events, ","), strings.Join(x.States, ","), x.FleetID, x.Action, x.Target, x.AgentID} {
-			if s != "" {
-				only = append(only, s)
-			}
-		}
+		only := withoutEmpty([]string{strings.Join(x.Events, ","), strings.Join(x.States, ","), x.FleetID, x.Action, x.Target, x.AgentID})
 		return []string{x.Name, x.URL, cmp.Or(strings.Join(only, " "), "everything"), fmt.Sprint(x.Lost), webhookState(&x)}
 	})
 	for _, h := range v.Hosts {
