@@ -6,9 +6,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/bench"
-	"github.com/quorate/quorate/chaos"
-	"github.com/quorate/quorate/chaos/crew"
-	"github.com/quorate/quorate/chaos/sim"
 )
 
 type benchCmd struct {
@@ -198,78 +195,6 @@ func (c *benchLifecycleCmd) Run(ctx context.Context, con console) error {
 	return err
 }
 
-type chaosCmd struct {
-	Demo   chaosDemoCmd   `cmd:"" help:"Run real work on three nodes and kill a leader halfway through."`
-	Agents chaosAgentsCmd `cmd:"" help:"Run three scripted coding agents in one repository, with and without Quorate."`
-	Run    chaosRunCmd    `cmd:"" help:"Inject faults into a secure cluster under load, and check its guarantees."`
-	Sim    chaosSimCmd    `cmd:"" help:"Run seeded cluster simulations with faults, checking invariants after each event."`
-	Work   chaosWorkCmd   `cmd:"" hidden:""`
-}
-
-type chaosDemoCmd struct {
-	Limit int  `help:"Number of Go packages to process; 0 runs for about a minute."`
-	Keep  bool `help:"Leave the cluster running."`
-	JSON  bool `name:"json" help:"Print JSON."`
-}
-
-func (c *chaosDemoCmd) Run(ctx context.Context, con console) error {
-	_, err := chaos.Demo(ctx, chaos.DemoConfig{Limit: c.Limit, Keep: c.Keep, JSON: c.JSON, Out: con.out})
-	return err
-}
-
-type chaosAgentsCmd struct {
-	JSON bool `name:"json" help:"Print JSON."`
-}
-
-func (c *chaosAgentsCmd) Run(ctx context.Context, con console) error {
-	_, err := crew.Run(ctx, crew.Config{JSON: c.JSON, Out: con.out})
-	return err
-}
-
-type chaosRunCmd struct {
-	Seed     uint64        `help:"Seed for the fault schedule; 0 picks one."`
-	Duration time.Duration `default:"1m" help:"How long to inject faults. From 1m on, the run continues until every kind has occurred."`
-	Binary   string        `placeholder:"BINARY" help:"The quorate executable to test; default this one."`
-	From     string        `placeholder:"BINARY" help:"Start with this older binary and perform a rolling upgrade under load."`
-	Preset   string        `enum:"none,edge" default:"none" help:"none, or edge: run unattended edge nodes, without key rotation and node replacement."`
-	Keep     bool          `help:"Keep data and logs."`
-	JSON     bool          `name:"json" help:"Print JSON."`
-}
-
-func (chaosRunCmd) Help() string {
-	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
-workers. It kills, freezes, partitions and replaces nodes, boots them with wrong
-clocks, fills their disks, throttles their links, rotates the key and restores a
-backup. It exits with 1 if a guarantee is violated. It does not need root.`
-}
-
-// Run injects faults into a cluster and checks its guarantees.
-func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
-	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge", Keep: c.Keep, JSON: c.JSON, Out: con.out})
-	return err
-}
-
-type chaosSimCmd struct {
-	Seed  uint64 `default:"1" help:"The first seed."`
-	Seeds int    `default:"1" help:"Number of consecutive seeds to run."`
-	Steps int    `help:"Simulation steps per seed; 0 uses 2000."`
-	Plant string `help:"Inject this known bug to confirm that the checks detect it."`
-	Trace bool   `help:"Print each simulated event."`
-}
-
-func (c *chaosSimCmd) Run(ctx context.Context, con console) error {
-	return sim.Search(ctx, sim.SearchConfig{Seed: c.Seed, Seeds: c.Seeds, Steps: c.Steps, Plant: sim.Plant(c.Plant), Trace: c.Trace, Out: con.out})
-}
-
-type chaosWorkCmd struct {
-	Kind string `arg:"" enum:"vet,lint"`
-}
-
-// Run executes one task of chaos demo.
-func (c *chaosWorkCmd) Run(ctx context.Context, con console) error {
-	return chaos.Work(ctx, c.Kind, os.Stdin, con.out)
-}
-
 type benchReservationsCmd struct {
 	Duration     time.Duration `default:"5s" help:"How long to measure."`
 	WarmUp       time.Duration `default:"2s" help:"Warm-up time before measuring."`
@@ -283,5 +208,105 @@ type benchReservationsCmd struct {
 func (c *benchReservationsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Reservations(ctx, bench.ReservationsConfig{Duration: c.Duration, WarmUp: c.WarmUp, Connections: c.Connections, Batch: c.Batch,
 		Repositories: c.Repositories, Profile: c.Profile, JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type benchFleetCmd struct {
+	Workload     string        `default:"fleet" enum:"fleet,working,large,http,connect" help:"Workload: fleet, working, large, http or connect. It sets the defaults of the other flags."`
+	Agents       int           `help:"Number of agents, each with one slot and one connection."`
+	Submitters   int           `help:"Number of submitters, each with one connection and one task per request."`
+	Payload      int           `help:"Task input size in bytes."`
+	Content      string        `default:"text" enum:"text,words" help:"Content of the inputs: text (prose and code) or words (random words)."`
+	TaskDuration time.Duration `help:"Mean time that an agent spends on a task."`
+	Rate         int           `help:"Tasks per second, open loop; 0 saturates the cluster."`
+	Via          string        `default:"" enum:",line,stream,http" help:"Transport: line (the Go client's framed connections), stream (the same over HTTP/2) or http."`
+	Limited      bool          `help:"Set max_concurrent_tasks to 1 in the agents' manifests."`
+	Secure       bool          `help:"Use a cluster key, which enables TLS and tokens."`
+	Kill         bool          `help:"With connect: kill a node with SIGKILL, and measure the time until all agents work again."`
+	Duration     time.Duration `help:"How long to measure. Default: 10s; with connect, 2s each for busy and idle agents."`
+	WarmUp       time.Duration `help:"Warm-up time before measuring. Default: 3s."`
+	Binary       string        `placeholder:"BINARY" help:"The quorate executable for the nodes; default this one."`
+	Profile      string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes and the load generator."`
+	JSON         bool          `name:"json" help:"Print JSON."`
+}
+
+func (benchFleetCmd) Help() string {
+	return `Starts three nodes on loopback. Exits with 1 if an acknowledged task is lost.
+
+    fleet    300 agents, 128 submitters, inputs of 4 KiB
+    working  the same with 600 agents and tasks of 100 ms
+    large    100 agents, 32 submitters, inputs of 64 KiB
+    http     fleet over HTTP/JSON
+    connect  10,000 new agents connect at once and take a task each`
+}
+
+func (c *benchFleetCmd) Run(ctx context.Context, con console) (err error) {
+	cfg := bench.FleetConfig{Binary: c.Binary, Workload: c.Workload, Agents: c.Agents, Submitters: c.Submitters, PayloadBytes: c.Payload, Content: c.Content,
+		TaskDuration: c.TaskDuration, Rate: c.Rate, Via: c.Via, Limited: c.Limited, Secure: c.Secure, Kill: c.Kill, Duration: c.Duration, WarmUp: c.WarmUp,
+		Profile: c.Profile, JSON: c.JSON, Out: con.out}
+	if c.Workload == bench.WorkloadConnect {
+		_, err = bench.Connect(ctx, cfg)
+	} else {
+		_, err = bench.Fleet(ctx, cfg)
+	}
+	return err
+}
+
+type benchAffinityCmd struct {
+	Agents    int           `default:"100" help:"Number of agents, each with one slot."`
+	Steps     int           `default:"20" help:"Steps per conversation."`
+	Step      time.Duration `default:"200ms" help:"Mean duration of a step, and of the think time between steps. Both are exponentially distributed."`
+	ColdStart time.Duration `help:"Extra time for a step whose agent did not run the previous step. Default: as long as a mean step."`
+	Load      int           `default:"95" help:"Offered load, as a percentage of the capacity if every start is cold."`
+	Duration  time.Duration `help:"Duration of each of the three measurements. Default: as long as the warm-up before it, which is one all-cold conversation."`
+	Seed      uint64        `default:"1" help:"Seed for the start, work and think times."`
+	Secure    bool          `help:"Use a cluster key, which enables TLS and tokens."`
+	JSON      bool          `name:"json" help:"Print JSON."`
+}
+
+func (benchAffinityCmd) Help() string {
+	return `Runs the same conversations on three node processes without affinity, with a
+wait of 0, and with a wait of one cold start. It takes about 80 s by default.`
+}
+
+func (c *benchAffinityCmd) Run(ctx context.Context, con console) error {
+	_, err := bench.Affinity(ctx, bench.AffinityConfig{Agents: c.Agents, Steps: c.Steps, Step: c.Step, ColdStart: c.ColdStart, Load: c.Load,
+		Duration: c.Duration, Seed: c.Seed, Secure: c.Secure, JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type benchRoutingCmd struct {
+	Agents       int    `default:"6" help:"Number of agents, each with one slot."`
+	Capabilities int    `default:"3" help:"Number of capabilities. Every agent has all of them."`
+	Tasks        int    `default:"3000" help:"Number of tasks, submitted one at a time."`
+	Seed         uint64 `default:"1" help:"Seed for the success rates, the tasks and their outcomes."`
+	Secure       bool   `help:"Use a cluster key, which enables TLS and tokens."`
+	JSON         bool   `name:"json" help:"Print JSON."`
+}
+
+func (benchRoutingCmd) Help() string {
+	return `Runs agents with random success rates per capability on three node processes.
+The best agent for the first capability degrades half-way. Prints first-attempt
+success beside that of an oracle, which knows the rates, and of round-robin.`
+}
+
+func (c *benchRoutingCmd) Run(ctx context.Context, con console) error {
+	_, err := bench.Routing(ctx, bench.RoutingConfig{Agents: c.Agents, Capabilities: c.Capabilities, Tasks: c.Tasks, Seed: c.Seed,
+		Secure: c.Secure, JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type benchEdgeCmd struct {
+	Program        string        `env:"-" placeholder:"FILE" help:"Program that embeds a node, to measure its size and idle memory. It runs without arguments in an empty directory. Default: this executable."`
+	Dir            string        `env:"-" placeholder:"DIR" help:"Directory on the device whose writes are counted. Nothing else should write to that device. Default: the temporary directory."`
+	NetworkProfile string        `env:"-" enum:"lan,wan" default:"wan" help:"Network profile for the traffic measurement: lan or wan."`
+	Duration       time.Duration `default:"1m" help:"How long to measure the writes, and then the traffic."`
+	Isolated       bool          `env:"-" hidden:"" help:"This process is alone in a new network namespace."`
+	JSON           bool          `name:"json" help:"Print JSON."`
+}
+
+func (c *benchEdgeCmd) Run(ctx context.Context, con console) error {
+	_, err := bench.Edge(ctx, bench.EdgeConfig{Program: c.Program, Dir: c.Dir, NetworkProfile: c.NetworkProfile, Duration: c.Duration,
+		Isolated: c.Isolated, JSON: c.JSON, Out: con.out})
 	return err
 }

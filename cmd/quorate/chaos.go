@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/quorate/quorate/chaos"
+	"github.com/quorate/quorate/chaos/crew"
+	"github.com/quorate/quorate/chaos/sim"
+)
+
+type chaosCmd struct {
+	Demo   chaosDemoCmd   `cmd:"" help:"Run real work on three nodes and kill a leader halfway through."`
+	Agents chaosAgentsCmd `cmd:"" help:"Run three scripted coding agents in one repository, with and without Quorate."`
+	Run    chaosRunCmd    `cmd:"" help:"Inject faults into a secure cluster under load, and check its guarantees."`
+	Sim    chaosSimCmd    `cmd:"" help:"Run seeded cluster simulations with faults, checking invariants after each event."`
+	Work   chaosWorkCmd   `cmd:"" hidden:""`
+}
+
+type chaosDemoCmd struct {
+	Limit int  `help:"Number of Go packages to process; 0 runs for about a minute."`
+	Keep  bool `help:"Leave the cluster running."`
+	JSON  bool `name:"json" help:"Print JSON."`
+}
+
+func (c *chaosDemoCmd) Run(ctx context.Context, con console) error {
+	_, err := chaos.Demo(ctx, chaos.DemoConfig{Limit: c.Limit, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type chaosAgentsCmd struct {
+	JSON bool `name:"json" help:"Print JSON."`
+}
+
+func (c *chaosAgentsCmd) Run(ctx context.Context, con console) error {
+	_, err := crew.Run(ctx, crew.Config{JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type chaosRunCmd struct {
+	Seed     uint64        `help:"Seed for the fault schedule; 0 picks one."`
+	Duration time.Duration `default:"1m" help:"How long to inject faults. From 1m on, the run continues until every kind has occurred."`
+	Binary   string        `placeholder:"BINARY" help:"The quorate executable to test; default this one."`
+	From     string        `placeholder:"BINARY" help:"Start with this older binary and perform a rolling upgrade under load."`
+	Preset   string        `enum:"none,edge" default:"none" help:"none, or edge: run unattended edge nodes, without key rotation and node replacement."`
+	Keep     bool          `help:"Keep data and logs."`
+	JSON     bool          `name:"json" help:"Print JSON."`
+}
+
+func (chaosRunCmd) Help() string {
+	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
+workers. It kills, freezes, partitions and replaces nodes, boots them with wrong
+clocks, fills their disks, throttles their links, rotates the key and restores a
+backup. It exits with 1 if a guarantee is violated. It does not need root.`
+}
+
+// Run injects faults into a cluster and checks its guarantees.
+func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
+	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge", Keep: c.Keep, JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type chaosSimCmd struct {
+	Seed  uint64 `default:"1" help:"The first seed."`
+	Seeds int    `default:"1" help:"Number of consecutive seeds to run."`
+	Steps int    `help:"Simulation steps per seed; 0 uses 2000."`
+	Plant string `help:"Inject this known bug to confirm that the checks detect it."`
+	Trace bool   `help:"Print each simulated event."`
+}
+
+func (c *chaosSimCmd) Run(ctx context.Context, con console) error {
+	return sim.Search(ctx, sim.SearchConfig{Seed: c.Seed, Seeds: c.Seeds, Steps: c.Steps, Plant: sim.Plant(c.Plant), Trace: c.Trace, Out: con.out})
+}
+
+type chaosWorkCmd struct {
+	Kind string `arg:"" enum:"vet,lint"`
+}
+
+// Run executes one task of chaos demo.
+func (c *chaosWorkCmd) Run(ctx context.Context, con console) error {
+	return chaos.Work(ctx, c.Kind, os.Stdin, con.out)
+}
