@@ -217,15 +217,20 @@ func awaitTranscript(ctx context.Context, path, call string) coding.Outcome {
 }
 
 func readTranscript(path, call string) (coding.Outcome, error) {
+	tail, err := readTail(path, transcriptTail)
+	return coding.TranscriptOutcome(tail, call), err
+}
+
+// readTail returns at most the last n bytes of a transcript, which must be a regular file.
+func readTail(path string, n int64) ([]byte, error) {
 	st, err := os.Stat(path)
 	if err != nil || !st.Mode().IsRegular() {
-		return coding.Unreported, errors.Join(err, errors.New("no transcript"))
+		return nil, errors.Join(err, errors.New("no transcript"))
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return coding.Unreported, err
+		return nil, err
 	}
 	defer f.Close()
-	tail, err := io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-transcriptTail), transcriptTail))
-	return coding.TranscriptOutcome(tail, call), err
+	return io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-n), n))
 }

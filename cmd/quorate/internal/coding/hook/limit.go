@@ -3,7 +3,6 @@ package hook
 import (
 	"bytes"
 	"encoding/json"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,16 +41,7 @@ func (s *session) detectLimit() {
 
 // transcriptEndsAtLimit reports whether the last reply in a Claude Code transcript is a usage limit error.
 func transcriptEndsAtLimit(path string) bool {
-	st, err := os.Stat(path)
-	if err != nil || !st.Mode().IsRegular() {
-		return false
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	tail, err := io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-maxTranscriptTail), maxTranscriptTail))
+	tail, err := readTail(path, maxTranscriptTail)
 	return err == nil && endsAtLimit(tail)
 }
 

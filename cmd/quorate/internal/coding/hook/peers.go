@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
 
@@ -71,12 +72,8 @@ func (s *session) worksIn(repository string) bool {
 // lockWithin returns a function that locks a file unless ctx ends first. Two sessions can wait for each other.
 func lockWithin(ctx context.Context) func(*os.File) error {
 	return func(f *os.File) error {
-		retry := time.NewTicker(5 * time.Millisecond)
-		defer retry.Stop()
 		for !tryLockFile(f) {
-			select {
-			case <-retry.C:
-			case <-ctx.Done():
+			if !ctxtime.Sleep(ctx, 5*time.Millisecond) {
 				return ctx.Err()
 			}
 		}
