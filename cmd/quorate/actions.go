@@ -369,3 +369,25 @@ func outcome(ctx context.Context, cl *client.Client, v *api.ActionVerdict, err e
 	}
 	return exitError{err, code}
 }
+
+type taskJudgeCmd struct {
+	oneTask `embed:""`
+	Verdict string `arg:"" enum:"correct,wrong" help:"correct or wrong. A wrong result counts as a failure of the agent; the task stays completed."`
+	Reason  string `help:"Why the result is correct or wrong."`
+}
+
+func (c *taskJudgeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	t, err := cl.JudgeTask(ctx, c.ID, api.TaskVerdict{Correct: c.Verdict == "correct", Reason: c.Reason})
+	return showTask(con, t, err, c.JSON)
+}
+
+// verdictRows returns the row that shows a task's verdict, if it has one.
+func verdictRows(v *api.TaskVerdict) [][]string {
+	switch {
+	case v == nil:
+		return nil
+	case v.Correct:
+		return [][]string{{"verdict", "correct"}}
+	}
+	return [][]string{{"verdict", "wrong"}}
+}
