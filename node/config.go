@@ -19,11 +19,15 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
+	"github.com/quorate/quorate/node/internal/egress/telemetry"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/testhook"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/tasks"
+	"github.com/quorate/quorate/node/internal/yamlfile"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -378,4 +382,29 @@ func (c *Config) validateRetention(bad func(format string, args ...any)) {
 	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {
 		bad("effect key retention %v: want at least %v", c.EffectKeyRetention, tasks.MinTaskRetention)
 	}
+}
+
+// ParseConfigFile returns the settings in a YAML configuration file, keyed by flag name. Each value is an
+// unconverted string, a list or a map. The file has the same limits as other YAML documents in Quorate.
+func ParseConfigFile(b []byte) (map[string]any, error) { return yamlfile.Settings(b) }
+
+// spans returns the settings for exporting spans, or nil if the node exports none.
+func (c *Config) spans() (*telemetry.Config, error) {
+	return telemetry.Configure(c.OTLPEndpoint, c.OTLPHeaders, c.OTLPEnv)
+}
+
+func (c *Config) settings() *route.Settings {
+	var secret []byte
+	if c.ring != nil {
+		secret = c.ring.Now().Seal
+	}
+	var sampler *spec.Sampler
+	if spans, _ := c.spans(); spans != nil { // validated
+		sampler = &spans.Sampler
+	}
+	return &route.Settings{Secret: secret, Sampler: sampler, FS: c.FS, DataDir: c.DataDir, ArchiveDir: c.ArchiveDir, Logger: c.Logger, Now: c.Now, Clock: c.clock, Version: Version(),
+		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
+		MemoryBudgetBytes: c.MemoryBudgetBytes, HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
+		PruneDisk:  c.DiskPolicy == DiskPrune,
+		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -428,3 +430,45 @@ func (s *logLimiter) allow(at time.Time) bool {
 	last := s.last.Load()
 	return (now-last >= int64(time.Second) || now < last) && s.last.CompareAndSwap(last, now)
 }
+
+// onPeerClock records a peer's clock reading. It may be called before n.core is set, so that this node
+// already knows a peer's clock when it receives that peer's raft vote.
+func (n *Node) onPeerClock(from uint64, notice []byte) {
+	news := n.cfg.clock.RecordPeer(from, notice)
+	n.cfg.clock.LogChanges(n.cfg.Logger, news)
+	if c := n.core.Load(); c != nil && news.Moved {
+		c.ClockMoved()
+	}
+}
+
+// drainCalls lets the proxied calls in progress finish. Meanwhile the node works as usual, so that their agents
+// keep their leases, except that it is not ready and rejects new calls.
+func (n *Node) drainCalls() {
+	limit := max(cmp.Or(n.cfg.CallDrain, proxy.DrainWithin), 0)
+	if n.failed.Load() {
+		limit = 0
+	}
+	aborted := n.calls.Wait(limit, func(calls int) {
+		n.cfg.Logger.Info("waiting for proxied calls to finish", "layer", "L2", "calls", calls, "limit", limit.String())
+	})
+	if aborted > 0 {
+		n.cfg.Logger.Warn("aborted proxied calls that did not finish in time; see --call-drain", "layer", "L2", "calls", aborted)
+	}
+}
+
+// loop runs fn in the background and restarts it after a panic.
+func (n *Node) loop(fn func()) {
+	n.wg.Go(func() { contain.Loop(n.ctx, n.cfg.Logger, "background loop", fn) })
+}
+
+// starting runs fn, which opens the replicas, in the background. A panic in fn stops the node, because
+// opening a replica applies its raft log and may have left the state partly updated.
+func (n *Node) starting(fn func()) {
+	n.wg.Go(func() {
+		if err := contain.Run(n.cfg.Logger, "startup", fn); err != nil {
+			n.fail(err)
+		}
+	})
+}
+
+func (n *Node) gossipPanicked(p any) { _ = contain.Report(n.cfg.Logger, "gossip", p) }

@@ -10,10 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/line"
+	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/server/catalog"
 	"github.com/quorate/quorate/node/internal/server/limiter"
@@ -107,4 +112,18 @@ func (c *Config) http2Limits() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 1024, MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 1 << 20,
 		MaxReceiveBufferPerConnection: 4<<20 - 1, WriteByteTimeout: 30 * time.Second,
 		SendPingTimeout: c.http2PingInterval(), PingTimeout: c.pingAfter*5/3 - c.http2PingInterval()}
+}
+
+// nonMemberMetrics returns the metrics handler of a non-member: a gateway, or a node whose cluster
+// has not formed yet.
+func (n *Node) nonMemberMetrics() http.Handler {
+	r := route.ProcessMetrics(Version())
+	members := prometheus.NewGauge(prometheus.GaugeOpts{Name: "quorate_l5_gateway_members", Help: "Cluster members that this gateway can forward requests to."})
+	for _, u := range n.Gateway() {
+		if u != "" {
+			members.Inc()
+		}
+	}
+	r.MustRegister(members, health.CertificateGauge(n.cfg.certificate))
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

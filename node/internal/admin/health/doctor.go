@@ -3,13 +3,16 @@ package health
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
@@ -226,4 +229,92 @@ func (n *Health) checkLedger(ctx context.Context, add route.AddCheck) error {
 	}
 	add(7, "audit ledger", "ok", "", "verified all %d records on %s", records, n.ID.NodeID)
 	return nil
+}
+
+// minElectionTrips is the number of round trips that should fit in an election timeout. An election takes two.
+const minElectionTrips = 4
+
+// checkNetwork checks that the connected peers have this node's network settings, and that those suit the links.
+func (n *Health) checkNetwork(add route.AddCheck) {
+	own := n.Cfg.Timing.WithDefaults()
+	var differ []string
+	for _, p := range n.Peers.Peers() {
+		if p.Up && p.Timing != own {
+			differ = append(differ, fmt.Sprintf("%s uses %v", p.NodeID, p.Timing))
+		}
+	}
+	switch rtt := n.Peers.LongestRoundTrip(); {
+	case len(differ) > 0:
+		add(2, "network", "warn", "restart the nodes one at a time with the same --network-profile, --heartbeat-interval and --election-timeout; until then the shortest heartbeat interval applies",
+			"network settings differ: %s uses %v, but %s", n.ID.NodeID, own, strings.Join(differ, ", "))
+	case rtt > own.Election/minElectionTrips:
+		add(2, "network", "warn", "use --network-profile wan, or raise --election-timeout, on every node",
+			"a round trip of %v is too long for profile %v", rtt.Round(time.Millisecond), own)
+	default:
+		add(2, "network", "ok", "", "profile %v; longest round trip %v", own, rtt.Round(100*time.Microsecond))
+	}
+}
+
+// maxClockOffset is the largest difference between a clock and ledger time that passes the check.
+const maxClockOffset = 5 * time.Second
+
+// checkClocks compares each node's system clock with ledger time.
+func (n *Health) checkClocks(add route.AddCheck) {
+	c := n.Cfg.Clock
+	if gap := c.Gap(); gap > maxClockOffset {
+		add(5, "clock", "warn", "if the system clock is wrong, synchronize it (NTP), and the gap closes within a minute. If it is right, a clock was ahead earlier: "+
+			"the gap shrinks by 14 minutes a day, and restoring a backup from before that time removes it. See quorate help clocks",
+			"ledger time (%s) is %s ahead of the system clock (%s); durations keep passing, and timestamps use ledger time",
+			c.Now().UTC().Format(time.RFC3339), longDuration(gap), c.Wall().UTC().Format(time.RFC3339))
+		return
+	}
+	own, offsets := c.Offsets()
+	offsets[n.ID.RaftID] = own
+	var wrong []string
+	for _, m := range n.Members() {
+		if off := offsets[m.RaftID]; off > maxClockOffset {
+			wrong = append(wrong, fmt.Sprintf("the clock of %s is %s ahead of ledger time", m.NodeID, longDuration(off)))
+		} else if off < -maxClockOffset {
+			wrong = append(wrong, fmt.Sprintf("the clock of %s is %s behind ledger time", m.NodeID, longDuration(-off)))
+		}
+	}
+	if len(wrong) > 0 {
+		add(5, "clock", "warn", "synchronize the clocks (NTP); no restart is needed, and ledger time follows the majority within a minute", "%s", strings.Join(wrong, "; "))
+		return
+	}
+	add(5, "clock", "ok", "", "the clocks are within %v of ledger time", maxClockOffset)
+}
+
+// longDuration formats a duration in days if it is long, and otherwise to the second.
+func longDuration(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d >= day+day/2 {
+		return fmt.Sprintf("%d days", d.Round(day)/day)
+	}
+	return d.Round(time.Second).String()
+}
+
+// checkPacks warns about packs that let tasks pass unchecked, unless no fleet is bound to them.
+func (n *Health) checkPacks(add route.AddCheck) {
+	var bound []ledger.Pack
+	n.Control.View(func(c *ledger.Control) {
+		bindings := c.Bindings()
+		for _, p := range c.Packs() {
+			if slices.ContainsFunc(bindings, func(b ledger.Binding) bool { return slices.Contains(b.Packs, p.Name) }) {
+				bound = append(bound, p)
+			}
+		}
+	})
+	var list []string
+	for _, x := range bound {
+		if p, err := compliance.Stored(x.Name, x.Text); err == nil {
+			for _, warning := range p.Warnings() {
+				list = append(list, fmt.Sprintf("%s (%s)", x.Name, warning))
+			}
+		}
+	}
+	if len(list) > 0 {
+		add(7, "lenient rule packs", "warn", "upload and bind a corrected version; `quorate compliance example NAME` prints the latest version of a built-in pack",
+			"these packs let some tasks pass unchecked: %s", firstFew(list))
+	}
 }

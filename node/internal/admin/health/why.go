@@ -347,3 +347,85 @@ func states(could []ledger.Agent) string {
 	}
 	return out + "all " + names[0] + ")"
 }
+
+// whyUnknown explains why the outcome of a task's side effect is unknown, and which evidence would resolve it.
+func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id ledger.TaskID) {
+	x := new(ledger.Txn)
+	if m := n.TaskShard(id.Shard()); m != nil {
+		if stored, ok, err := m.Peek(id); err == nil && ok && stored.Txn != nil {
+			x = stored.Txn
+		}
+	}
+	q := &x.Inquiry
+	switch {
+	case q.Restored:
+		w.Summary = "in doubt: " + t.LastError
+	case q.Observed != 0:
+		w.Summary = fmt.Sprintf("in doubt: %s stopped at epoch %d, and the effect may have happened (%s)", t.AgentID, t.Epoch, t.LastError)
+	case len(t.Gate) > 0 && len(t.Result) > 0 && (t.VerifyTaskID == "" || q.Happened):
+		n.whyUnjudged(ctx, w, t)
+		return
+	default:
+		w.Summary = fmt.Sprintf("in doubt: %s held it at epoch %d and has not reported (%s)", t.AgentID, t.Epoch, t.LastError)
+	}
+	if t.VerifyTaskID != "" {
+		w.Details = append(w.Details, "asked: "+t.VerifyTaskID)
+	}
+	if q.ActiveMillis > n.LedgerMillis() {
+		w.Details = append(w.Details, fmt.Sprintf(`an agent may still perform it until %s; "did not happen" is reliable only after that`, spec.TimeOf(q.ActiveMillis).Format(time.RFC3339)))
+	}
+	person := x.Terms.Verifier
+	if person == "" || person == ledger.AnyVerifier {
+		person = "any approver"
+	}
+	w.Details = append(w.Details, person+" can resolve it: quorate task resolve "+t.TaskID)
+}
+
+// maxAwaitedShown limits the steps that an explanation lists.
+const maxAwaitedShown = 10
+
+// whySuspended explains a task that waits for its steps.
+func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID) error {
+	list, need, err := n.steps.Awaited(ctx, id)
+	if err != nil {
+		return err
+	}
+	switch {
+	case len(list) == 1:
+		w.Summary = "is suspended and waits for " + describeAwaited(&list[0])
+	case need >= len(list):
+		w.Summary = fmt.Sprintf("is suspended and waits for %d steps", need)
+	default:
+		w.Summary = fmt.Sprintf("is suspended and waits for any %d of its steps", need)
+	}
+	for i := range list[:min(len(list), maxAwaitedShown)] {
+		s := &list[i]
+		if len(list) > 1 {
+			w.Details = append(w.Details, describeAwaited(s))
+		}
+		switch {
+		case s.Kind == api.StepQuestion:
+			w.Details = append(w.Details, fmt.Sprintf("quorate task answer %s %q VALUE", id, s.Name))
+		case s.Kind == api.StepChild && s.TaskID != "" && len(list) == 1:
+			w.Details = append(w.Details, "quorate task why "+s.TaskID)
+		}
+	}
+	if len(list) > maxAwaitedShown {
+		w.Details = append(w.Details, "quorate task steps "+id.String()+" lists all")
+	}
+	return nil
+}
+
+func describeAwaited(s *api.Step) string {
+	text := fmt.Sprintf("%s %q", s.Kind, s.Name)
+	if s.TaskID != "" {
+		text += ", task " + s.TaskID
+	}
+	if s.Question != nil && s.Question.To != "" {
+		text += " to " + s.Question.To
+	}
+	if s.DueAt != nil {
+		text += " until " + s.DueAt.Format(time.RFC3339)
+	}
+	return text
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -119,4 +120,52 @@ var reservedHeaders = []string{"Connection", "Content-Length", "Content-Type", "
 func isIPOrLocalhost(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || host == "localhost"
+}
+
+// placeholderWarning returns a warning if a secret could occur in ordinary text, or "". It does not quote the secret.
+func placeholderWarning(secret string) string {
+	const shortBytes, phraseBytes = 12, 24
+	secret = strings.TrimSpace(secret)
+	words := strings.Trim(strings.ToLower(secret), "abcdefghijklmnopqrstuvwxyz-_ ") == ""
+	switch {
+	case secret == "":
+		return ""
+	case len(secret) < shortBytes || words && len(secret) <= phraseBytes:
+		return "the secret looks like a placeholder, and the proxy replaces it with asterisks wherever it occurs in a response, unless it has fewer than 4 characters; if the origin needs no key, store a long random string"
+	}
+	return ""
+}
+
+// Trusts decides how a credential may reach its origin or a redirect target. A trusted host may have any
+// address; any other must resolve to a public one. It returns an error if the host is not allowed at all.
+func (n *Credentials) Trusts(u *url.URL, fleetManaged bool) (trusted bool, err error) {
+	host := u.Hostname()
+	switch {
+	case n.allowsPrivate(host):
+		return true, nil
+	case !isIPOrLocalhost(host) && u.Scheme == "http":
+		return false, problem.InvalidCredential.Errorf("http://%.256s is unencrypted; use https or, for a host that you control, run quorate webhook allow %.256s", u.Host, host)
+	case !isIPOrLocalhost(host):
+		return false, nil
+	}
+	if ip, err := netip.ParseAddr(host); !fleetManaged || err == nil && dial.Public(ip) {
+		return true, nil // the address was configured explicitly
+	}
+	return false, problem.HostNotListed.Errorf("host %.256s has a private address and is not on the allowlist", host).
+		WithHint("ask a cluster administrator to store the credential, or to run quorate webhook allow %.256s", host)
+}
+
+// checkHosts returns an error unless a valid credential may reach its origin and redirect targets.
+func (n *Credentials) checkHosts(origin string, allow []string, fleetManaged bool) error {
+	u, err := url.Parse(origin)
+	if err != nil {
+		return problem.Internal(err)
+	}
+	_, err = n.Trusts(u, fleetManaged)
+	for _, s := range allow {
+		if target, ok := parseRedirect(s); ok && err == nil {
+			_, err = n.Trusts(target, fleetManaged)
+		}
+	}
+	return err
 }

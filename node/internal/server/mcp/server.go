@@ -8,7 +8,9 @@ import (
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -132,4 +134,17 @@ type levelFilter struct {
 
 func (h levelFilter) Enabled(ctx context.Context, l slog.Level) bool {
 	return l >= h.level && h.Handler.Enabled(ctx, l)
+}
+
+// recoverPanics turns a panic in any method into an error response. The SDK calls handlers on its
+// own goroutines, which the HTTP server's recovery does not cover.
+func recoverPanics(log *slog.Logger) sdk.Middleware {
+	return func(next sdk.MethodHandler) sdk.MethodHandler {
+		return func(ctx context.Context, method string, req sdk.Request) (out sdk.Result, err error) {
+			if p := contain.Run(log, "MCP request", func() { out, err = next(ctx, method, req) }); p != nil {
+				return nil, rpcError(problem.Internal(p))
+			}
+			return out, err
+		}
+	}
 }

@@ -391,3 +391,33 @@ func actor(r *http.Request) string { return callerOf(r).Name }
 func (s *server) lasts(r *http.Request) (leave func(), err error) {
 	return s.cfg.Gate.Enter(ops.HostOf(r.RemoteAddr), r.Header.Get("X-Quorate-Actor"))
 }
+
+// traced makes the W3C Trace Context of a request the default for the tasks that it submits.
+func traced(r *http.Request) *http.Request {
+	parent := r.Header["Traceparent"]
+	if len(parent) != 1 || r.Method != http.MethodPost {
+		return r
+	}
+	return r.WithContext(api.WithTracestate(api.WithTraceparent(r.Context(), parent[0]), strings.Join(r.Header["Tracestate"], ",")))
+}
+
+func withTrace(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(w, traced(r)) })
+}
+
+// failIfInterrupted keeps net/http from sending an empty 200 for a handler that gave up because ctx ended. At
+// shutdown a token's context ends before the connection's context, so the server calls this for both.
+func (s *server) failIfInterrupted(ctx context.Context, w http.ResponseWriter) {
+	if r, ok := w.(*reply); ok && !r.wrote && (r.status == 0 || r.status == http.StatusOK) && ctx.Err() != nil {
+		s.failRequest(ctx, w, ctx.Err())
+	}
+}
+
+// failRequest reports err. If the response has already started, failRequest aborts the response so that it
+// does not look complete.
+func (s *server) failRequest(ctx context.Context, w http.ResponseWriter, err error) {
+	if r, ok := w.(*reply); ok && r.status != 0 {
+		panic(http.ErrAbortHandler)
+	}
+	s.fail(w, problem.OfRequest(ctx, err))
+}

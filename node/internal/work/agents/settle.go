@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -242,4 +243,108 @@ func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledge
 	default:
 		n.Counters.Settled.WithLabelValues(s.Verdict).Inc()
 	}
+}
+
+var observations = map[string]ledger.Observed{
+	api.VerdictFail:    ledger.ObservedFailure,
+	api.VerdictUnknown: ledger.ObservedUnknown,
+	api.VerdictRelease: ledger.ObservedRelease,
+}
+
+// endAttemptCommand converts a settlement that carries no result into a ledger command. All APIs use this
+// function, and only the ledger decides whether the task runs again.
+func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.Command, error) {
+	observed, ok := observations[s.Verdict]
+	switch {
+	case s.Verdict == api.VerdictComplete:
+		return nil, problem.ConflictingOutcome("complete cannot be combined with not_done or retry_after_seconds")
+	case !ok:
+		return nil, problem.UnknownVerdict.Errorf("unknown verdict %q: use complete, fail, unknown or release", s.Verdict)
+	case s.NotDone && observed == ledger.ObservedUnknown:
+		return nil, problem.ConflictingOutcome("an outcome cannot be both unknown and not_done")
+	case s.NoRetry && (observed == ledger.ObservedRelease || s.RetryAfterSeconds != 0):
+		return nil, problem.ConflictingOutcome("no_retry cannot be combined with release or retry_after_seconds")
+	case !spec.Between(s.RetryAfterSeconds, 0, spec.MaxDelay):
+		return nil, problem.Invalid(fmt.Sprintf("retry_after_seconds %g is not between 0 and a year", s.RetryAfterSeconds))
+	}
+	c := &ledger.EndAttempt{Observed: observed, NotDone: s.NotDone, DelayMillis: int64(s.RetryAfterSeconds * 1000),
+		Fail: ledger.Fail{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Error: spec.SanitizeText(spec.Tail(s.Error, MaxErrorBytes)), Retryable: !s.NoRetry, Node: n.ID.NodeID}}
+	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
+		return beforeFormat3(c), nil
+	}
+	c.Throttled = n.throttleOf(id, s.Epoch) != nil
+	return c, nil
+}
+
+// beforeFormat3 returns the command closest to c that nodes of an older release can apply.
+func beforeFormat3(c *ledger.EndAttempt) ledger.Command {
+	if c.Observed == ledger.ObservedRelease || c.DelayMillis > 0 {
+		c.Error += " (handled as a failed attempt, because the cluster's upgrade is not finished)"
+	}
+	if c.NotDone || c.Observed == ledger.ObservedFailure {
+		return &c.Fail
+	}
+	return &ledger.Doubt{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Reason: c.Error, Node: c.Node}
+}
+
+// throttleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.
+const throttleSlackMillis = 2000
+
+// throttleOf returns the budget or rate limit to blame for a failure of the given attempt, or nil.
+func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
+	t := n.Holds.ThrottleOf(id, epoch)
+	if t == nil {
+		t = n.rejections.blamed(id, epoch)
+	}
+	if t != nil && n.LedgerMillis() <= t.UntilMillis+throttleSlackMillis {
+		return t
+	}
+	return nil
+}
+
+// deferThrottled handles attempts that failed after a budget or rate limit rejected their proxied call. It
+// turns each such failure into a release that lasts until the limit resets. Only the node knows of the
+// rejection; a wrapper process sees just an exit code. The ledger still requires evidence before it repeats
+// an effect.
+func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Settlement) {
+	for i := range list {
+		s := &list[i]
+		if s.Verdict != api.VerdictFail && s.Verdict != api.VerdictUnknown || s.NoRetry || s.RetryAfterSeconds != 0 || s.Verdict == api.VerdictUnknown && s.NotDone {
+			continue
+		}
+		id, _ := ledger.ParseTaskID(s.TaskID) // an invalid ID matches no lease
+		throttle := n.throttleOf(id, s.Epoch)
+		suspects := n.rejections.of(cmp.Or(s.AgentID, agent), s.TaskID, n.LedgerMillis())
+		if throttle == nil && len(suspects) == 0 {
+			continue
+		}
+		t, err := n.tasks.Task(ctx, s.TaskID, 0)
+		if err == nil && throttle == nil { // the lease was granted through another node
+			throttle = n.rejections.blame(id, s.Epoch, &t, suspects)
+		}
+		if err != nil || throttle == nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
+			continue
+		}
+		if throttle.UntilMillis == lease.NeverResets {
+			failThrottled(s, &t, throttle.Reason)
+			continue
+		}
+		s.RetryAfterSeconds = float64(max(throttle.UntilMillis-n.LedgerMillis(), 1)) / 1000
+		s.Error += " (deferred: " + throttle.Reason + ")"
+		// Without a verifier, releasing a failed exactly_once task would leave its effect in doubt.
+		if stranded := api.ExactlyOnce(t.Guarantee) && len(t.Verify) == 0 && s.Verdict == api.VerdictFail && !s.NotDone; !stranded {
+			s.Verdict, s.Result = api.VerdictRelease, nil
+		}
+	}
+}
+
+// failThrottled fails a task whose own budget is spent, because every retry would be rejected too. An
+// effect whose outcome is unknown stays in doubt.
+func failThrottled(s *api.Settlement, t *api.Task, reason string) {
+	if s.Verdict == api.VerdictUnknown && api.ExactlyOnce(t.Guarantee) {
+		s.Error += " (" + reason + ")"
+		return
+	}
+	s.Verdict, s.NoRetry = api.VerdictFail, true
+	s.Error += " (not retried: " + reason + "; raise the limit, then run quorate task retry)"
 }

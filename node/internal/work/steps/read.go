@@ -3,6 +3,7 @@ package steps
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -227,4 +228,34 @@ func (s *Service) List(ctx context.Context, id string, after uint64, wait time.D
 func (s *Service) Awaited(ctx context.Context, id ledger.TaskID) (list []api.Step, need int, err error) {
 	r, err := s.read(ctx, readRequest{ID: id, Awaited: true, NoValues: true})
 	return r.Steps, int(r.Need), err
+}
+
+// maxOutlineValue is the size of the largest value in an outline. Any description of a file fits.
+const maxOutlineValue = 2 << 10
+
+// Outline returns all steps of a task, without their large values.
+func (s *Service) Outline(ctx context.Context, id string) (all []api.Step, err error) {
+	tid, err := s.TaskID(id)
+	if err != nil {
+		return nil, err
+	}
+	place := map[string]int{}
+	for q := (readRequest{ID: tid, SmallValues: true}); ; {
+		r, err := s.read(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		all = slices.Grow(all, len(r.Steps))
+		for _, step := range r.Steps {
+			if i, ok := place[step.Name]; ok { // it finished after an earlier page was read
+				all[i] = step
+			} else {
+				place[step.Name], all = len(all), append(all, step)
+			}
+		}
+		if !r.More {
+			return all, nil
+		}
+		q.After, q.MinSeq = uint32(r.Next), r.Seq
+	}
 }

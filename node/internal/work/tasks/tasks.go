@@ -429,3 +429,56 @@ func (n *Tasks) registerHandlers() {
 	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
 	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)
 }
+
+// FleetOf returns the fleet of a task. A task's fleet never changes, so the local replica can
+// answer whenever it has the task.
+func (n *Tasks) FleetOf(ctx context.Context, id string) (string, error) {
+	tid, err := n.TaskID(id)
+	if err != nil {
+		return "", err
+	}
+	if m := n.TaskShard(tid.Shard()); m != nil {
+		if t, ok, err := m.Peek(tid); err == nil && ok {
+			return t.Spec.Fleet, nil
+		}
+	}
+	t, err := n.readStored(ctx, tid)
+	return t.FleetID, err
+}
+
+// HasTasks reports whether the cluster stores a task of a fleet.
+func (n *Tasks) HasTasks(ctx context.Context, fleet string) (bool, error) {
+	for f := (api.TaskFilter{FleetID: fleet, Limit: 1}); ; {
+		page, err := n.Tasks(ctx, f)
+		if f.Cursor = page.NextCursor; err != nil || len(page.Tasks) > 0 || f.Cursor == "" {
+			return len(page.Tasks) > 0, err
+		}
+	}
+}
+
+// mayRetry checks the retry of a task that finished while waiting for dependencies. It rejects the retry if a
+// dependency can no longer complete, because the task would fail again. Otherwise the task resumes waiting,
+// which requires ledger format 2.
+func (n *Tasks) mayRetry(ctx context.Context, id ledger.TaskID) error {
+	t, err := n.readTask(ctx, id)
+	if err != nil || len(t.After) == 0 || t.ReadyAt != nil || t.Epoch > 0 || t.State != "failed" && t.State != "cancelled" && t.State != "timed_out" {
+		return err // if err is nil, the ledger validates the retry
+	}
+	open := false
+	for _, on := range t.After {
+		x, err := n.Task(ctx, on, 0)
+		switch {
+		case err != nil && problem.From(err).Code == "task_not_found":
+			return problem.DependencyNotCompleted(t.TaskID, on, "no longer retained").WithHint("submit the task again without that dependency in after")
+		case err != nil:
+			return err
+		case isTerminal(x.State) && x.State != "completed":
+			return problem.DependencyNotCompleted(t.TaskID, on, x.State).WithHint("run `quorate task retry %s` first, then retry this task; it will wait for the dependency again", on)
+		}
+		open = open || x.State != "completed"
+	}
+	if !open {
+		return nil
+	}
+	return n.Upgraded(ctx, "retrying a task with unfinished dependencies")
+}
