@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -270,33 +271,19 @@ func (c Config) withDefaults() Config {
 	def(&c.Cluster, "quorate")
 	def(&c.AuditLevel, audit.AuditHash)
 	def(&c.ArchiveDir, filepath.Join(c.DataDir, "archive"))
-	if c.BootstrapExpect == 0 {
-		c.BootstrapExpect = 3
-	}
+	c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 3)
 	if c.Shards == 0 {
 		c.Shards = min(max(runtime.GOMAXPROCS(0)/4, 1), maxDefaultShards)
 	}
-	if c.RepairAfter == 0 {
-		c.RepairAfter = members.DefaultRepairAfter
-	}
-	if c.SampleLeases == 0 {
-		c.SampleLeases = agents.DefaultSampleLeases
-	}
-	if c.AgentInterval == 0 {
-		c.AgentInterval = 30 * time.Second
-	}
-	if c.MaxPayloadBytes == 0 {
-		c.MaxPayloadBytes = 1 << 20
-	}
+	c.RepairAfter = cmp.Or(c.RepairAfter, members.DefaultRepairAfter)
+	c.SampleLeases = cmp.Or(c.SampleLeases, agents.DefaultSampleLeases)
+	c.AgentInterval = cmp.Or(c.AgentInterval, 30*time.Second)
+	c.MaxPayloadBytes = cmp.Or(c.MaxPayloadBytes, 1<<20)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	if c.healthyFor == 0 {
-		c.healthyFor = members.HealthyFor
-	}
-	if c.pingAfter == 0 {
-		c.pingAfter = pingAfter
-	}
+	c.healthyFor = cmp.Or(c.healthyFor, members.HealthyFor)
+	c.pingAfter = cmp.Or(c.pingAfter, pingAfter)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

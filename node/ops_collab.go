@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -104,9 +105,7 @@ func (n *Node) FleetLeaders(ctx context.Context, fleet string) (api.FleetLeaders
 
 // Distribute submits tasks to a fleet, provided that the agent leads the fleet in the given term.
 func (n *Node) Distribute(ctx context.Context, d api.Distribution) (out api.Distributed, err error) {
-	if d.FleetID == "" {
-		d.FleetID = "default"
-	}
+	d.FleetID = cmp.Or(d.FleetID, api.DefaultFleet)
 	for i := range d.Tasks {
 		if of := &d.Tasks[i].FleetID; *of == "" {
 			*of = d.FleetID

@@ -125,7 +125,7 @@ func (n *Registry) Permit(ctx context.Context, id string, in api.CapabilityChang
 	}
 	c := &ledger.AgentPermit{Agent: id, Remove: remove, By: api.CallerOf(ctx).Name}
 	if !remove {
-		c.Capabilities = namesOf(capabilitiesOf(in.Capabilities, nil))
+		c.Capabilities = CapabilityNames(capabilitiesOf(in.Capabilities, nil))
 		if e := spec.CheckText("capabilities", c.Capabilities...); e != nil {
 			return api.Entry{}, e
 		}
@@ -137,7 +137,8 @@ func (n *Registry) Permit(ctx context.Context, id string, in api.CapabilityChang
 	return n.Entry(ctx, id)
 }
 
-func namesOf(list []api.Capability) []string {
+// CapabilityNames returns each capability as ACTION:TARGET.
+func CapabilityNames(list []api.Capability) []string {
 	out := make([]string, len(list))
 	for i, c := range list {
 		out[i] = c.Action + ":" + c.Target
@@ -194,7 +195,7 @@ func (n *Registry) entry(c *ledger.Control, a *ledger.Agent, x *ledger.Identity,
 	}
 	var m api.Manifest
 	if (details || limited) && json.Unmarshal(a.Manifest, &m) == nil {
-		e.Capabilities = namesOf(m.Capabilities)
+		e.Capabilities = CapabilityNames(m.Capabilities)
 	}
 	return e
 }

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -118,18 +119,12 @@ func (n *Messages) complete(in *api.Envelope) *api.Error {
 			return e
 		}
 	}
-	if in.Version == "" {
-		in.Version = version
-	}
+	in.Version = cmp.Or(in.Version, version)
 	if in.MessageID == "" {
 		in.MessageID = strconv.FormatUint(n.Random(), 36) + strconv.FormatUint(n.Random(), 36)
 	}
-	if in.Message.Type == "" {
-		in.Message.Type = "event"
-	}
-	if in.Message.Intent == "" {
-		in.Message.Intent = "notify"
-	}
+	in.Message.Type = cmp.Or(in.Message.Type, "event")
+	in.Message.Intent = cmp.Or(in.Message.Intent, "notify")
 	if in.TTLSeconds == 0 {
 		if in.TTLSeconds = defaultTTL.Seconds(); in.Recipient.Person != "" {
 			in.TTLSeconds = personTTL.Seconds()

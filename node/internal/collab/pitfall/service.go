@@ -68,9 +68,7 @@ func (n *Pitfalls) all() (list []*ledger.Pitfall) {
 // Report stores a pitfall, or increments the count of a similar one.
 func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, error) {
 	none := api.Pitfall{}
-	if in.FleetID == "" {
-		in.FleetID = "default"
-	}
+	in.FleetID = cmp.Or(in.FleetID, api.DefaultFleet)
 	if e := check(&in); e != nil {
 		return none, e
 	}

@@ -2,6 +2,7 @@ package reserve
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -129,10 +130,7 @@ func (n *Reserve) endOwned(ids []ledger.TaskID) {
 // holds, for each task without a holder, when it was first seen without one. The result is the updated map.
 func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time) (still map[ledger.TaskID]time.Time) {
 	still = map[ledger.TaskID]time.Time{}
-	ids := make([]ledger.TaskID, 0, len(owned))
-	for id := range owned {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(owned))
 	for id, h := range n.holdersOf(n.Ctx, ids, nil) {
 		var over []ledger.TaskID
 		for _, x := range owned[id] {

@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -130,9 +131,7 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 	c := &ledger.Reserve{Now: in.NoWait}
 	x := &c.Reservation
 	*x = ledger.Reservation{Fleet: in.FleetID, Tree: in.Tree, Agent: in.AgentID, Session: in.SessionID, Reason: in.Reason}
-	if x.Fleet == "" {
-		x.Fleet = "default"
-	}
+	x.Fleet = cmp.Or(x.Fleet, api.DefaultFleet)
 	if e := checkNames(in, x.Fleet); e != nil {
 		return nil, e
 	}

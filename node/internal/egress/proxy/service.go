@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"crypto/tls"
 	"log/slog"
 	"net/http/httputil"
@@ -61,15 +62,9 @@ type Proxy struct {
 
 // New returns the proxy of r's node and registers its RPC handlers.
 func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, spans *telemetry.Telemetry, cfg Config) *Proxy {
-	if cfg.ResponseTimeout == 0 {
-		cfg.ResponseTimeout = AnswerWithin
-	}
-	if cfg.ChunkTimeout == 0 {
-		cfg.ChunkTimeout = PieceWithin
-	}
-	if cfg.MaxCallBytes == 0 {
-		cfg.MaxCallBytes = MaxCallBytes
-	}
+	cfg.ResponseTimeout = cmp.Or(cfg.ResponseTimeout, AnswerWithin)
+	cfg.ChunkTimeout = cmp.Or(cfg.ChunkTimeout, PieceWithin)
+	cfg.MaxCallBytes = cmp.Or(cfg.MaxCallBytes, MaxCallBytes)
 	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.followed = make(chan struct{}, maxFollowed)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -119,9 +120,7 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 	if err != nil {
 		return errors.New("cannot build an HTTP request for the address")
 	}
-	for name, v := range l.header {
-		r.Header[name] = v
-	}
+	maps.Copy(r.Header, l.header)
 	at := n.Cfg.Clock.Wall().Unix() // the receiver compares it with its own clock
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "quorate")

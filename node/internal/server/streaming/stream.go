@@ -95,12 +95,8 @@ func newServer(b Backend, cfg Config) *server {
 	}
 	cfg.MaxMessageBytes = cmp.Or(cfg.MaxMessageBytes, MaxMessageBytes)
 	cfg.WholeWithin = cmp.Or(cfg.WholeWithin, largeMessageTimeout)
-	if cfg.HelloTimeout == 0 {
-		cfg.HelloTimeout = helloTimeout
-	}
-	if cfg.SendTimeout == 0 {
-		cfg.SendTimeout = sendTimeout
-	}
+	cfg.HelloTimeout = cmp.Or(cfg.HelloTimeout, helloTimeout)
+	cfg.SendTimeout = cmp.Or(cfg.SendTimeout, sendTimeout)
 	return &server{b: b, cfg: cfg}
 }
 

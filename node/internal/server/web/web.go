@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"crypto/tls"
 	"log/slog"
 	"net/http"
@@ -92,27 +93,19 @@ type server struct {
 
 // New returns the HTTP handler for the operations in table.
 func New(node Node, table *ops.Table, cfg Config) http.Handler {
-	if cfg.MaxPayloadBytes == 0 {
-		cfg.MaxPayloadBytes = 1 << 20
-	}
-	if cfg.MaxBatchBytes == 0 {
-		cfg.MaxBatchBytes = 64 << 20
-	}
+	cfg.MaxPayloadBytes = cmp.Or(cfg.MaxPayloadBytes, 1<<20)
+	cfg.MaxBatchBytes = cmp.Or(cfg.MaxBatchBytes, 64<<20)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.BodyTimeout == 0 {
-		cfg.BodyTimeout = time.Minute
-	}
+	cfg.BodyTimeout = cmp.Or(cfg.BodyTimeout, time.Minute)
 	if cfg.Gate == nil {
 		cfg.Gate = limiter.New(limiter.Config{})
 	}
 	if cfg.Bytes == nil {
 		cfg.Bytes = limiter.NewBytes(0)
 	}
-	if cfg.WriteTimeout == 0 {
-		cfg.WriteTimeout = writeTimeout
-	}
+	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, writeTimeout)
 	s := &server{node: node, table: table, cfg: cfg}
 	s.gateway = newGateway(s)
 	list := s.operations()

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry"
 	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
@@ -108,7 +109,7 @@ func (f *adapter) peers(ctx context.Context, r *ops.Request, _ none) (any, error
 	list := make([]object, len(page.Agents))
 	for i := range list {
 		a := &page.Agents[i]
-		list[i] = object{"agent_id": a.AgentID, "capabilities": namesOf(a.Capabilities), "availability": stateOf(a), "load": a.Load}
+		list[i] = object{"agent_id": a.AgentID, "capabilities": registry.CapabilityNames(a.Capabilities), "availability": stateOf(a), "load": a.Load}
 	}
 	return list, nil
 }
@@ -185,14 +186,6 @@ func capabilitiesOf(said any, caps []api.Capability) []object {
 			x["success_rate"] = *c.Confidence
 		}
 		out[i] = x
-	}
-	return out
-}
-
-func namesOf(caps []api.Capability) []string {
-	out := make([]string, len(caps))
-	for i, c := range caps {
-		out[i] = c.Action + ":" + c.Target
 	}
 	return out
 }

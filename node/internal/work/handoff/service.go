@@ -84,19 +84,18 @@ func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
 			list = append(list, notificationOf(&events[i].Brief, h))
 		}
 	}
-	if len(list) == 0 {
-		return
-	}
-	n.handleNotifications(0, list)
-	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
-		n.NotifyPeers(route.NotifyInbox, list)
+	if len(list) > 0 {
+		n.announce(shard, list)
 	}
 }
 
 // Tell wakes the local calls that wait on the given names. If this node leads the shard, it also notifies the
 // other nodes.
 func (n *Handoffs) Tell(shard uint32, names []string) {
-	list := []notification{{For: names}}
+	n.announce(shard, []notification{{For: names}})
+}
+
+func (n *Handoffs) announce(shard uint32, list []notification) {
 	n.handleNotifications(0, list)
 	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
 		n.NotifyPeers(route.NotifyInbox, list)

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -68,9 +69,7 @@ func (n *Tasks) relatedTasks(ctx context.Context, of ledger.KinOf, mine func(*le
 
 // CancelSession cancels the unfinished tasks of a session.
 func (n *Tasks) CancelSession(ctx context.Context, session string, r api.SessionCancel) (api.Cancelled, error) {
-	if r.FleetID == "" {
-		r.FleetID = "default"
-	}
+	r.FleetID = cmp.Or(r.FleetID, api.DefaultFleet)
 	if session == "" {
 		return api.Cancelled{}, problem.Invalid("session_id is required")
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -263,10 +265,7 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 		})
 	}
 	wg.Wait()
-	var out []api.AttemptLog
-	for _, a := range best {
-		out = append(out, a)
-	}
+	out := slices.Collect(maps.Values(best))
 	sorting.Func(out, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	return out
 }

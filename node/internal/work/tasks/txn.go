@@ -175,9 +175,7 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 // RollbackSession undoes the steps of a session in reverse order. It returns the saga task, which
 // either reaches rolled_back or fails at a step.
 func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error) {
-	if r.FleetID == "" {
-		r.FleetID = "default"
-	}
+	r.FleetID = cmp.Or(r.FleetID, api.DefaultFleet)
 	if e := checkActorAndReason(r.By, r.Reason); e != nil {
 		return api.Task{}, e
 	}
