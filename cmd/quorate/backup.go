@@ -82,33 +82,11 @@ func (c *backupCreateCmd) Run(ctx context.Context, con console, cl *client.Clien
 	if err != nil && !errors.As(err, new(*api.Error)) && !errors.Is(err, client.ErrNoAnswer) {
 		err = api.Errorf(500, 5, "backup_failed", api.RetryNo, "%v", err)
 	}
-	if err != nil {
-		return err
-	}
-	result := map[string]any{"file": path, "manifest": m}
-	if warning := backupWarning(ctx, cl); warning != "" {
-		result["warning"] = warning
-		say(con.err, "warning: %s; fix the cause, and take another backup\n", warning)
-	}
-	if c.JSON {
-		return printJSON(con.out, result)
+	if err != nil || c.JSON {
+		return asJSON(con, map[string]any{"file": path, "manifest": m}, err)
 	}
 	printManifest(con, m)
 	return say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(m.Size()), time.Since(start).Seconds())
-}
-
-// backupWarning returns what the last backup may lack. Only the node's health check has this during an upgrade,
-// when backups are not recorded.
-func backupWarning(ctx context.Context, cl *client.Client) string {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	d, _ := cl.Doctor(ctx) // the backup is valid even if this fails
-	for _, x := range d.Checks {
-		if at := strings.LastIndex(x.Detail, "; trust scores "); x.Name == "backups" && at >= 0 {
-			return x.Detail[at+len("; "):]
-		}
-	}
-	return ""
 }
 
 // tempDir returns the directory for a streamed backup's temporary file. A container may have no
