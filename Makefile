@@ -13,16 +13,15 @@ export CGO_ENABLED = 0
 # Skip VCS stamping if git rejects the checkout, for example one owned by another user.
 VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
-SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package check-platforms test-slim test-cross smoke-cross test e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
 build: bin/quorate
 
-bin/quorate: $(SOURCES)
-	@mkdir -p bin
+# Always runs go build, which knows the embedded files and leaves a current binary alone.
+bin/quorate:
 	$(BUILD) -o $@ ./cmd/quorate
 
 # Reproducible, static, stripped binaries for each supported platform. The version
@@ -49,7 +48,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/e2e/... ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Real-time tests mostly wait, so each core runs two.
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))

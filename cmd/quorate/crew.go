@@ -125,7 +125,7 @@ func (v *crewView) printChanges(con console, shown *crewView, asJSON bool) error
 		if asJSON {
 			err = printJSONLine(con.out, it)
 		} else {
-			err = say(con.out, "%s\n", v.at.Format(time.TimeOnly)+" "+board.Line(it))
+			err = say(con.out, "%s  %s\n", v.at.Format(time.TimeOnly), board.Line(it))
 		}
 		if err != nil {
 			return err

@@ -41,6 +41,9 @@ type Service struct {
 	omitted  atomic.Pointer[omission] // of the last backup through this node
 }
 
+// leaderFlushTimeout limits how long the control leader delays another node's backup.
+const leaderFlushTimeout = 2 * time.Second
+
 // New returns the service of r's node. Before a backup of the control shard, it calls flush, which must
 // write to that shard the state that nodes hold only in memory.
 func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, flush func(context.Context) error) *Service {
@@ -48,7 +51,11 @@ func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, f
 	s.outcomes.Store(new([]resource.Item[outcome]))
 	resource.NewKind[outcome](store, ledger.BackupResource).Watch(func(all []resource.Item[outcome], _ error) { s.outcomes.Store(&all) })
 	transfer.Serve(r, route.MethodBackup, func(ctx context.Context, shard uint32, w io.Writer) error {
-		s.prepare(ctx, shard) // a node of an earlier release leaves this to the leader
+		if shard == spec.ControlShard { // a node of an earlier release leaves the flush to the leader
+			brief, cancel := context.WithTimeout(ctx, leaderFlushTimeout)
+			_ = flush(brief) // any other node has flushed already, and reports a failure itself
+			cancel()
+		}
 		return s.shardHere(ctx, shard, w)
 	})
 	s.Counters.Registry.MustRegister(s.gauges()...)

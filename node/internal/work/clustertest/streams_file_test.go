@@ -28,7 +28,9 @@ func noise(size int) []byte {
 	return b
 }
 
-func (h *streamHolder) upload() api.FileUpload { return api.FileUpload{AgentID: "a", Epoch: h.lease.Epoch} }
+func (h *streamHolder) upload() api.FileUpload {
+	return api.FileUpload{AgentID: "a", Epoch: h.lease.Epoch}
+}
 
 func (h *streamHolder) put(name string, content []byte) api.File {
 	h.t.Helper()

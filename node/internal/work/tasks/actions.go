@@ -24,6 +24,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	if err := n.FreshControl(ctx); err != nil { // this node alone evaluates the rules for an action that starts at once
 		return nil, err
 	}
+	b.now = n.LedgerMillis() // the wait can last an election
 	b.keyless = n.anyShard()
 	verdicts := make([]api.ActionVerdict, len(list))
 	var first *ledger.Declare // of list[0], if the ledger has decided it
