@@ -87,16 +87,16 @@ func TestSubmitterCannotOverrideAdmin(t *testing.T) {
 		put := func(cl *client.Client, cron string) error {
 			return nodetest.Err(cl.PutSchedule(ctx, api.Schedule{Name: "s", Cron: cron, Task: tick}))
 		}
-		c.ExpectCode("", putSchedule(ann, "@daily"))
+		c.ExpectCode("", put(ann, "@daily"))
 		c.ExpectCode("", nodetest.Err(boss.PauseSchedule(ctx, ref)))
-		c.ExpectCode("", putSchedule(ann, "@hourly"))
+		c.ExpectCode("", put(ann, "@hourly"))
 		c.ExpectCode("schedule_protected", nodetest.Err(ann.ResumeSchedule(ctx, ref)))
 		c.ExpectCode("schedule_protected", ann.RemoveSchedule(ctx, "", "s"))
 		c.ExpectCode("", nodetest.Err(boss.ResumeSchedule(ctx, ref)))
 
-		c.ExpectCode("", putSchedule(boss, "@weekly"))
-		c.ExpectCode("", putSchedule(ann, "@weekly"))
-		c.ExpectCode("schedule_protected", putSchedule(ann, "@daily"))
+		c.ExpectCode("", put(boss, "@weekly"))
+		c.ExpectCode("", put(ann, "@weekly"))
+		c.ExpectCode("schedule_protected", put(ann, "@daily"))
 		c.ExpectCode("schedule_protected", nodetest.Err(ann.PauseSchedule(ctx, ref)))
 		c.ExpectCode("schedule_protected", ann.RemoveSchedule(ctx, "", "s"))
 		c.ExpectCode("invalid_schedule", nodetest.Err(ann.PutSchedule(ctx, api.Schedule{Name: "s", Cron: "@daily", Task: api.TaskSpec{FleetID: "pay", Action: "a", Target: "b"}})))
