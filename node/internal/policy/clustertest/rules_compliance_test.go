@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -127,6 +128,12 @@ func (c *governedFleet) checkDecisions(a, b *nodetest.Node) {
 	d, err := a.ValidateCompliance(ctx, api.ComplianceRequest{Task: api.TaskSpec{FleetID: "eu", Action: "export", Target: "crm", Compliance: []byte(`{"data_classification":"special_category"}`)}})
 	if err != nil || d.Decision != "refuse" || d.Approvers != 2 || len(d.Violations) != 4 {
 		t.Errorf("validate: %+v, %v", d, err)
+	}
+	approval := d.Controls[slices.IndexFunc(d.Controls, func(x api.Control) bool { return x.Control == "approval" })]
+	if !slices.ContainsFunc(d.Violations, func(v api.RuleViolation) bool {
+		return v.Effect == "require_approval" && strings.Contains(approval.Detail, "rule "+v.Rule+" ")
+	}) {
+		t.Errorf("the approval names no rule that requires it: %s", approval.Detail)
 	}
 }
 

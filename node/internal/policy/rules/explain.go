@@ -34,6 +34,7 @@ func (n *Rules) ValidateCompliance(ctx context.Context, in api.ComplianceRequest
 	if e = cmp.Or(e, e2); e != nil {
 		return none, e
 	}
+	d.nameApprovalRule()
 	need := approvalsNeeded(max(s.Guarantee, d.Guarantee), int(m.Approvers), d.Ruling)
 	controls := append(n.intentControls(ctx, s, &intent, &d, hooks), approvalControl(0, need, d.Rule, d.Pack, d.Approve))
 	controls = append(controls, n.agentControls(&intent, in.AgentID, need > 0)...)
@@ -94,6 +95,7 @@ func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
 	if e != nil {
 		return []api.Control{{Control: "rule", Verdict: api.ControlRefuse, Detail: e.Detail}}
 	}
+	d.nameApprovalRule()
 	packs, _ := n.PacksOf(in.Fleet) // these calls fail only if decideStored does
 	hooks, _ := n.decideHooks(in, &m, packs)
 	_, need := approvalsOf(&t, d.Ruling)
@@ -171,6 +173,20 @@ func rulingControl(control, name string, r policy.Ruling, level ledger.Guarantee
 		c.Verdict, c.Detail = api.ControlPass, ""
 	}
 	return c
+}
+
+// nameApprovalRule makes a refusal name the rule that requires approval, if any, instead of the refusing one.
+func (d *decision) nameApprovalRule() {
+	if !d.Refuse {
+		return
+	}
+	d.Rule, d.Pack = "", ""
+	for _, v := range d.packs.Verdicts {
+		if v.Outcome == api.ControlRequireApproval {
+			d.Rule, d.Pack = v.Rule, v.Pack
+			return
+		}
+	}
 }
 
 func approvalControl(have, need int, rule, pack string, waived bool) api.Control {
