@@ -246,9 +246,15 @@ func (c *agentAutonomyCmd) Run(ctx context.Context, con console, cl *client.Clie
 		return err
 	}
 	v, err := cl.Autonomy(ctx, c.Fleet)
-	switch {
-	case err != nil || c.JSON:
+	if err != nil || c.JSON {
 		return asJSON(con, v, err)
+	}
+	if c.Fleet == "*" {
+		if err := say(con.err, "This is the default. A fleet's own setting overrides it; show that with --fleet.\n"); err != nil {
+			return err
+		}
+	}
+	switch {
 	case v.Tier == "":
 		return say(con.out, "fleet %s: any agent can receive any task\n", c.Fleet)
 	case v.MinEvidence > 0:
