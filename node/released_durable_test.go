@@ -74,10 +74,13 @@ func (c *secureCluster) checkDurableWorkContinues() {
 	if err != nil || len(questions.Questions) != 1 || questions.Questions[0].Text != "Which view?" {
 		t.Fatalf("open questions: %+v, %v", questions, err)
 	}
-	limit, err := c.admin.Limit(ctx, storedFleet, "rooms")
-	if err != nil || limit.Usage == nil || limit.Usage.Running != 1 || limit.Usage.Waiting != 1 {
-		t.Fatalf("limit: %+v, %+v, %v", limit, limit.Usage, err)
-	}
+	c.eventually("the limit counts its tasks", func() error { // after a restore, the shards report them again
+		limit, err := c.admin.Limit(ctx, storedFleet, "rooms")
+		if err == nil && (limit.Usage == nil || limit.Usage.Running != 1 || limit.Usage.Waiting != 1) {
+			err = fmt.Errorf("usage: %+v", limit.Usage)
+		}
+		return err
+	})
 
 	app, err := durable.New(durable.Config{Client: c.admin, Fleet: storedFleet})
 	must(err)
