@@ -65,9 +65,11 @@ REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 1 -parallel $
 e2e: build
 	$(REAL_TIME) $(ARGS) $(or $(PACKAGES),$(E2E))
 
-# Omits the benchmarks' tests, the console in Chromium and upgrades from all but the latest release.
+# Omits the benchmarks' tests, the console in Chromium, upgrades from all but the latest release,
+# and RELEASED_SDKS: the tests that build the released SDKs.
+RELEASED_SDKS ?= TestReleasedExamples|TestRollingUpgradeWithSteps|
 e2e-short: build
-	$(REAL_TIME) -skip 'InABrowser|^TestRollingUpgrade$$/older' $(ARGS) $(filter-out ./bench,$(E2E))
+	$(REAL_TIME) -skip '$(RELEASED_SDKS)InABrowser|^TestRollingUpgrade$$/older' $(ARGS) $(filter-out ./bench,$(E2E))
 
 # Kills SDK workers and nodes under load. No saved step, payment or scheduled time may be repeated.
 KILLS ?= 100
