@@ -17,7 +17,7 @@ var goldenFlag = flag.Bool("golden", false, "write docs/errors.md")
 
 const head = `# Errors
 
-A node reports every error as problem JSON (RFC 9457, ` + "`application/problem+json`" + `). Streams, per-task results, commands run with ` + "`--json`" + ` and Go programs (` + "`*api.Error`" + `) use the same fields:
+` + "`quorate help no_leader`" + ` explains an error by its code. A node reports every error as problem JSON (RFC 9457, ` + "`application/problem+json`" + `). Streams, per-task results, commands run with ` + "`--json`" + ` and Go programs (` + "`*api.Error`" + `) use the same fields:
 
 ` + "```json\n%s\n```" + `
 
