@@ -48,7 +48,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/e2e/... ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Real-time tests mostly wait, so each core runs two.
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
@@ -58,7 +58,7 @@ TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
 
 # Unit tests, simulations and whole clusters in virtual time.
 test:
-	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/checks/tidy)"))
+	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/e2e/... ./chaos/checks/tidy)"))
 
 # These tests have wall-clock deadlines, so one package runs at a time. All share one binary.
 REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 1 -parallel $(PARALLEL)
