@@ -1,4 +1,4 @@
-"""Tests of what only the Python SDK has. chaos/e2e/applications runs them against a cluster; the conformance suite has the rest."""
+"""Tests of what only the Python SDK has. chaos/e2e/applications runs them on a cluster; the conformance suite has the rest."""
 
 import asyncio
 import contextlib
