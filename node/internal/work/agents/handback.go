@@ -37,7 +37,10 @@ func (n *Agents) grantsConfirmed(body []byte) {
 
 // returnGrants returns unstarted leases to their shards. It is synchronous only for in-memory leases of
 // shards that this node leads.
-func (n *Agents) returnGrants(gs []lease.Grant) {
+func (n *Agents) returnGrants(gs []lease.Grant) { n.startReturns(gs) }
+
+// startReturns implements returnGrants. Each returned channel is closed when one shard's request has ended.
+func (n *Agents) startReturns(gs []lease.Grant) (pending []<-chan struct{}) {
 	byShard := map[uint32][]lease.WireGrant{}
 	for _, g := range gs {
 		shard := g.ID.Shard()
@@ -49,12 +52,16 @@ func (n *Agents) returnGrants(gs []lease.Grant) {
 		byShard[shard] = append(byShard[shard], lease.WireGrant{ID: g.ID, Epoch: g.Epoch})
 	}
 	for shard, list := range byShard {
+		done := make(chan struct{})
+		pending = append(pending, done)
 		n.Background(func() {
+			defer close(done)
 			if _, err := route.OnLeader(n.Ctx, n.Router, shard, route.MethodReturnLeases, list, n.giveBackHere); err != nil && !n.Closing() {
 				n.Cfg.Logger.Warn("failed to return leases; they will expire normally", "layer", "L5", "shard", shard, "count", len(list), "error", err)
 			}
 		})
 	}
+	return pending
 }
 
 // giveBackHere runs on the shard leader and handles the leases sent by returnGrants.

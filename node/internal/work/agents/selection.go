@@ -3,6 +3,7 @@ package agents
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/sched"
@@ -59,8 +60,19 @@ func (s *Selection) keep(got []lease.Grant) []lease.Grant {
 
 func (s *Selection) exhausted() bool { return s != nil && len(s.skipped) > MaxSkipped }
 
-// returnSkipped returns the skipped tasks to their queues. That uses none of their attempts.
+// skippedWait bounds the wait for skipped tasks, so that a leaderless shard does not hold up the selected one.
+const skippedWait = time.Second
+
+// returnSkipped returns the skipped tasks to their queues. That uses none of their attempts. It waits for the
+// shard leaders, because the caller's next request must not find those tasks assigned.
 func (n *Agents) returnSkipped(s *Selection) {
-	n.returnGrants(s.skipped)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, skippedWait)
+	defer cancel()
+	for _, done := range n.startReturns(s.skipped) {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
 	s.skipped = nil
 }
