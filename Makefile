@@ -60,8 +60,8 @@ TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
 test:
 	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/e2e/... ./chaos/checks/tidy)"))
 
-# These tests have wall-clock deadlines, so one package runs at a time. All share one binary.
-REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 1 -parallel $(PARALLEL)
+# These tests have wall-clock deadlines, so only two packages run at a time. All share one binary.
+REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 2 -parallel $(PARALLEL)
 e2e: build
 	$(REAL_TIME) $(ARGS) $(or $(PACKAGES),$(E2E))
 
@@ -106,7 +106,8 @@ smoke-cross: build
 # Only the concurrency-critical packages. End-to-end tests run nodes as separate
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,
 # which take minutes with the detector; `make race RACE_SKIP=` runs them too.
-RACE_SKIP ?= ^Test(Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
+# RACE_SHORT=1 also skips the scheduler's model checks, which start no goroutine.
+RACE_SKIP ?= ^Test($(if $(RACE_SHORT),.*Exhaustive|)Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
 RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/... ./cmd/quorate/internal/crew/...
 RACE          = CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
 VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'
