@@ -14,7 +14,8 @@ const (
 	Format1   = 1       // tasks, transactions and membership
 	Format2   = 2       // adds tokens, reservations, handoffs, gates and more
 	Format3   = 3       // effects are repeated only on evidence; adds the payload store
-	FormatNow = Format3 // the newest format that this package supports
+	Format4   = 4       // lost history is reconciled across shards; keys outlive pruned tasks
+	FormatNow = Format4 // the newest format that this package supports
 )
 
 const kindFormat kind = 46
