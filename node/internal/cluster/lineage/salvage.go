@@ -1,0 +1,28 @@
+package lineage
+
+import (
+	"fmt"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// Salvage describes a shard whose log lost acknowledged entries, in a cluster that keeps its ID and members.
+type Salvage struct {
+	ClusterID     [16]byte
+	Shard, Shards uint32 // Shards includes the control shard
+	LastTerm      uint64 // no lost entry had a higher term, and every later leader has one
+	Kept          uint64 // index of the last entry that was kept
+}
+
+// Commands returns the commands that tell the shard of its loss. They must share one log entry, which has the
+// current time and precedes every new command. Every ledger format can apply them, and a repetition is harmless.
+func (s Salvage) Commands() [][]byte {
+	c := ledger.ClusterRestored{ClusterID: s.ClusterID, Name: "salvaged", Shards: s.Shards,
+		EpochFloor: (s.LastTerm+1)<<ledger.EpochTermShift - 1, Source: fmt.Sprintf("log salvaged up to index %d", s.Kept)}
+	// Before format 4, the command is rejected unless it has members. A task shard ignores them, but the control shard
+	// would replace its own.
+	if s.Shard != ledger.ControlShard {
+		c.Members = []ledger.Node{{RaftID: 1, NodeID: "unused"}}
+	}
+	return [][]byte{c.Append(nil)}
+}
