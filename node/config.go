@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
@@ -178,6 +179,9 @@ type Config struct {
 	BackupDir      string
 	BackupInterval time.Duration
 	BackupKeep     int
+	// HoldFormat keeps the cluster from adopting a ledger format above this one until an administrator releases
+	// it, so that an upgrade can be rolled back. Default: no hold.
+	HoldFormat int
 	// RankSuccess, RankLoad and RankTrust are the weights of an agent's rank: success·s + trust·t
 	// − load·l. If all are 0, they default to 1, 0.3 and 0.3.
 	RankSuccess, RankLoad, RankTrust float64
@@ -318,6 +322,7 @@ func (c Config) validate() error {
 	}
 	c.validateRetention(bad)
 	c.validateBackups(bad)
+	c.validateFormatHold(bad)
 	c.validateUnattended(bad)
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
@@ -371,6 +376,12 @@ func (c *Config) validateRetention(bad func(format string, args ...any)) {
 	}
 }
 
+func (c *Config) validateFormatHold(bad func(format string, args ...any)) {
+	if c.HoldFormat != 0 && (c.HoldFormat < ledger.Format2 || c.HoldFormat > ledger.FormatNow) {
+		bad("--hold-format %d: want a ledger format from %d to %d, or 0 for no hold", c.HoldFormat, ledger.Format2, ledger.FormatNow)
+	}
+}
+
 // ParseConfigFile returns the settings in a YAML configuration file, keyed by flag name. Each value is an
 // unconverted string, a list or a map. The file has the same limits as other YAML documents in Quorate.
 func ParseConfigFile(b []byte) (map[string]any, error) { return yamlfile.Settings(b) }
@@ -393,5 +404,5 @@ func (c *Config) settings() *route.Settings {
 		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
 		MemoryBudgetBytes: c.MemoryBudgetBytes, HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
 		PruneDisk:  c.DiskPolicy == DiskPrune,
-		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
+		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, HoldFormat: uint8(c.HoldFormat), Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
 }

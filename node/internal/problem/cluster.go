@@ -80,6 +80,11 @@ var (
 		meaning: "The replication factor cannot be lowered while a node that holds replicas is unreachable.",
 		hint:    "start these nodes, or remove them with `quorate node remove`; then repeat the request",
 	})
+	FormatUnsupported = declare(entry{
+		code: "format_unsupported", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "A held ledger format cannot be released while a node is down or runs an older release.",
+		hint:    "start and upgrade these nodes, or remove them with `quorate node remove`; then repeat the request",
+	})
 	ReplacementWaits = declare(entry{
 		code: "replacement_waits", status: 409, layer: 5, retry: api.RetryLater,
 		meaning: "A node with an empty data directory cannot take over its node ID yet.",

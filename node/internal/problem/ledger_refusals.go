@@ -125,8 +125,8 @@ var (
 	})
 	upgradeNotFinished = declare(entry{
 		code: "upgrade_not_finished", status: 503, layer: 5, retry: api.RetryLater,
-		meaning: "Some nodes run an earlier release that does not support the request.",
-		hint:    "upgrade every node and remove any that are permanently down; `quorate node list` shows the nodes and `quorate status` shows their versions",
+		meaning: "Some nodes run an earlier release that does not support the request, or the ledger format is held.",
+		hint:    "upgrade every node, remove any that are permanently down, and release a held format; `quorate cluster format` shows what delays the upgrade",
 	})
 )
 

@@ -36,6 +36,7 @@ type stats struct {
 	Queue    map[string]queueStats `json:"queue"`
 	Disk     api.DiskStatus        `json:"disk"`
 	Steals   api.Steals            `json:"steals"`
+	Formats route.FormatSupport `json:"formats"`
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
 }
@@ -74,6 +75,7 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 func (n *Health) nodeStats() stats {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
 	s.CertificateExpiresAt = n.certificate.Expiry()
+	s.Formats = n.FormatSupport()
 	for _, st := range n.Store.Status() {
 		if st.Leader == n.ID.RaftID {
 			s.Led = append(s.Led, n.ShardStatus(st.Shard))
@@ -236,6 +238,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 	n.clusterNodes(&c, all)
 	factor, _ := n.members.Replication()
 	c.Replication = replicationOf(&c, factor)
+	c.Format = n.formatStatus(all)
 	n.clusterQueue(&c, queue, of.caller())
 	return c, nil
 }

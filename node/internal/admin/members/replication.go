@@ -71,11 +71,15 @@ func (n *Members) downHolders() (names []string) {
 // forecast returns the replicas that an admitted node will get.
 func (n *Members) forecast(nodeID string) *api.NodeForecast {
 	f := &api.NodeForecast{OfTaskShards: int(n.Shards) - 1}
+	invited := 0
 	n.Control.View(func(c *ledger.Control) {
+		invited = len(c.Invites())
 		f.Factor, _ = c.Replication()
 		f.TaskShards, f.ControlVoter = c.Forecast(nodeID)
 	})
 	switch {
+	case len(n.Others()) == 0 && invited <= 1:
+		f.Hint = "warning: a cluster of two nodes stops if either fails, so add a third node too"
 	case f.TaskShards > 0:
 	case f.Factor < ledger.MaxReplicationFactor:
 		f.Hint = "with five nodes, run `quorate cluster replication 5` to put each shard on five of them and survive two failures"

@@ -1,12 +1,14 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -21,6 +23,10 @@ import (
 //   Upgraded.
 //
 // A node that does not implement the RPC is treated as running an older release.
+//
+// A node with Settings.HoldFormat vetoes any format above its hold that no shard has adopted yet. ReleaseFormat
+// overrides the veto by proposing the format itself. It needs no state of its own: once one shard has the format,
+// there is no way back, so the other shards follow even if the release was interrupted.
 
 // Upgrade timing.
 const (
@@ -32,16 +38,30 @@ const (
 // formatRequest requests the newest format a node supports and the formats of the shards it leads.
 type formatRequest struct{}
 
-type formatResponse struct {
-	Newest uint8            `json:"newest"`
-	Led    map[uint32]uint8 `json:"led"` // formats of the task shards that the node leads
+// FormatSupport states which ledger formats a node can use.
+type FormatSupport struct {
+	Newest    uint8 `json:"newest"`              // the newest that it agrees to, given its hold
+	Supported uint8 `json:"supported,omitempty"` // the newest that it can read; 0 in releases without holds
 }
 
-func (n *Router) formatsHere(context.Context, formatRequest) (formatResponse, error) {
-	a := formatResponse{Newest: ledger.FormatNow, Led: map[uint32]uint8{}}
+type formatResponse struct {
+	FormatSupport
+	Led map[uint32]uint8 `json:"led"` // formats of the task shards that the node leads
+}
+
+// FormatSupport returns the ledger formats that this node can use.
+func (n *Router) FormatSupport() FormatSupport {
+	supported := uint8(ledger.FormatNow)
 	if n.Cfg.Reads != nil {
-		a.Newest = n.Cfg.Reads()
+		supported = n.Cfg.Reads()
 	}
+	return FormatSupport{Newest: min(supported, n.formatLimit()), Supported: supported}
+}
+
+func (n *Router) formatLimit() uint8 { return cmp.Or(n.Cfg.HoldFormat, ledger.FormatNow) }
+
+func (n *Router) formatsHere(context.Context, formatRequest) (formatResponse, error) {
+	a := formatResponse{FormatSupport: n.FormatSupport(), Led: map[uint32]uint8{}}
 	for shard := range n.LedHere() {
 		if shard != spec.ControlShard {
 			a.Led[shard] = n.FormatOf(shard)
@@ -91,36 +111,83 @@ func (n *Router) RaiseFormat(shard uint32) {
 	}
 }
 
-// commonFormat returns the newest ledger format that a shard may use now. If that is older than this
-// release's format, the result waits describes the nodes or shard that hold up the upgrade.
-func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
-	var old []string
-	own, _ := n.formatsHere(n.Ctx, formatRequest{})
-	have := own.Led
-	if format = own.Newest; format < ledger.FormatNow {
-		old = append(old, n.ID.NodeID)
+// formatPoll combines the responses of all members.
+type formatPoll struct {
+	FormatSupport                  // the minimum over all members
+	shards        map[uint32]uint8 // formats of the task shards that have a leader
+	old           []string         // nodes that are down or do not support the newest format
+}
+
+func (n *Router) pollFormats(ctx context.Context) formatPoll {
+	p := formatPoll{FormatSupport: n.FormatSupport(), shards: map[uint32]uint8{}}
+	add := func(nodeID string, a formatResponse) {
+		supported := max(a.Supported, a.Newest)
+		p.Newest = min(p.Newest, a.Newest)
+		p.Supported = min(p.Supported, supported)
+		if supported < ledger.FormatNow {
+			p.old = append(p.old, nodeID)
+		}
+		for s, format := range a.Led {
+			p.shards[s] = max(p.shards[s], format)
+		}
 	}
+	own, _ := n.formatsHere(ctx, formatRequest{})
+	add(n.ID.NodeID, own)
 	for _, x := range n.Others() {
-		a, err := CallPeer[formatRequest, formatResponse](n.Ctx, n, x.RaftID, MethodFormats, formatRequest{})
+		a, err := CallPeer[formatRequest, formatResponse](ctx, n, x.RaftID, MethodFormats, formatRequest{})
 		if err != nil {
 			a = formatResponse{}
 		}
-		if format = min(format, a.Newest); a.Newest < ledger.FormatNow {
-			old = append(old, x.NodeID)
-		}
-		for s, led := range a.Led {
-			have[s] = max(have[s], led)
-		}
+		add(x.NodeID, a)
+	}
+	return p
+}
+
+// commonFormat returns the newest ledger format that a shard may use now. If that is older than this
+// release's format, the result waits describes what holds up the upgrade.
+func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
+	p := n.pollFormats(n.Ctx)
+	format = p.Newest
+	for _, adopted := range p.shards {
+		format = max(format, min(adopted, p.Supported))
+	}
+	if format < p.Supported {
+		waits = "`quorate cluster format --release`, because --hold-format is set"
 	}
 	for s := uint32(1); shard == spec.ControlShard && s < n.Shards; s++ {
-		if have[s] < format {
-			format, waits = have[s], fmt.Sprintf("shard %d, whose leader has not raised its format", s)
+		if p.shards[s] < format {
+			format, waits = p.shards[s], fmt.Sprintf("shard %d, whose leader has not raised its format", s)
 		}
 	}
-	if len(old) > 0 {
-		waits = "nodes that are down or run an older release: " + strings.Join(old, ", ")
+	if len(p.old) > 0 {
+		waits = "nodes that are down or run an older release: " + strings.Join(p.old, ", ")
 	}
 	return format, waits
+}
+
+// ReleaseFormat raises every shard to the newest ledger format despite any hold. It changes nothing unless
+// every member supports that format.
+func (n *Router) ReleaseFormat(ctx context.Context) (api.FormatStatus, error) {
+	done := api.FormatStatus{Current: ledger.FormatNow, Newest: ledger.FormatNow}
+	if err := n.AwaitControl(ctx); err != nil { // the member list must be current
+		return api.FormatStatus{}, err
+	}
+	if n.FormatOf(spec.ControlShard) == ledger.FormatNow {
+		return done, nil
+	}
+	if old := n.pollFormats(ctx).old; len(old) > 0 {
+		return api.FormatStatus{}, problem.FormatUnsupported.Errorf("cannot adopt ledger format %d while these nodes are down or run an older release: %s",
+			ledger.FormatNow, strings.Join(old, ", "))
+	}
+	for i := range n.Shards {
+		shard := (i + 1) % n.Shards // the control shard comes last
+		if _, err := n.Commit(ctx, shard, &ledger.Format{Version: ledger.FormatNow}, problem.RefusedChange); err != nil {
+			return api.FormatStatus{}, err
+		}
+	}
+	n.Cfg.Logger.Info("ledger format released", "layer", "L5", "format", ledger.FormatNow, "by", api.CallerOf(ctx).Name)
+	n.Propagate(ctx) // every node's status shows the change
+	return done, nil
 }
 
 // MarkBootstrapped records that this node has just bootstrapped the cluster. Readiness then waits for the
@@ -130,7 +197,7 @@ func (n *Router) MarkBootstrapped() { n.founded = time.Now() }
 
 // Bootstrapping reports whether a newly bootstrapped cluster is still waiting for the newest format.
 func (n *Router) Bootstrapping() bool {
-	return !n.founded.IsZero() && time.Since(n.founded) < n.PeerTimeout(formatWaitTimeout) && n.FormatOf(spec.ControlShard) < ledger.FormatNow
+	return !n.founded.IsZero() && time.Since(n.founded) < n.PeerTimeout(formatWaitTimeout) && n.FormatOf(spec.ControlShard) < n.formatLimit()
 }
 
 // Upgraded calls RequireFormat for ledger format 2. The last argument names the requested feature.

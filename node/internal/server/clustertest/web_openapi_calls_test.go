@@ -217,6 +217,7 @@ func (d *openAPIChecker) cluster() {
 	d.call(200, "list_nodes", "GET /v1/nodes", "")
 	d.call(200, "set_replication", "PUT /v1/cluster/replication", `{"factor":3}`)
 	d.call(409, "set_replication", "PUT /v1/cluster/replication", `{"factor":5}`)
+	d.call(200, "release_format", "POST /v1/cluster/format/release", "")
 	d.call(200, "maintain_node", "POST /v1/nodes/n1/maintenance", "{}")
 	d.call(200, "promote_node", "POST /v1/nodes/n1/promote", "{}")
 	d.call(200, "add_node", "POST /v1/nodes", `{"node_id":"n2"}`)

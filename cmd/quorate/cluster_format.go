@@ -1,0 +1,36 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+type clusterFormatCmd struct {
+	apiFlags `embed:""`
+	Release  bool `env:"-" help:"End the hold of --hold-format and adopt the newest format. Older releases can then no longer open the data."`
+	JSON     bool `name:"json" help:"Print JSON."`
+}
+
+// Run prints the ledger format, after releasing its hold if requested.
+func (c *clusterFormatCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	f, err := c.status(ctx, cl)
+	if err != nil || c.JSON {
+		return asJSON(con, f, err)
+	}
+	return say(con.out, "%s\n", f.Describe())
+}
+
+func (c *clusterFormatCmd) status(ctx context.Context, cl *client.Client) (*api.FormatStatus, error) {
+	if c.Release {
+		f, err := cl.ReleaseFormat(ctx)
+		return &f, err
+	}
+	v, err := cl.Cluster(ctx)
+	if err == nil && v.Format == nil {
+		err = errors.New("the node does not report a ledger format: its cluster has not formed yet, or it runs an earlier release")
+	}
+	return v.Format, err
+}
