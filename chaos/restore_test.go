@@ -43,7 +43,12 @@ func connect(t *testing.T, c *proc.Cluster) *client.Client {
 
 func newPopulated(t *testing.T) *populated {
 	t.Helper()
-	c, err := proc.Start(t.Context(), proc.Config{Binary: binary(t)})
+	return populate(t, proc.Config{Binary: binary(t)})
+}
+
+func populate(t *testing.T, cfg proc.Config) *populated {
+	t.Helper()
+	c, err := proc.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

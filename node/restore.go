@@ -3,9 +3,9 @@ package node
 import (
 	"bufio"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,24 +15,27 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/backup"
-	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/auth/security"
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
 
-// RestoreConfig configures Restore. Exactly one of Backup and Survivor must be set.
+// RestoreConfig configures Restore. The source is either Backup, or Survivor and Survivors.
 type RestoreConfig struct {
 	Backup   string // a file written by `quorate backup`
 	Survivor string // the data directory of a stopped node whose cluster lost its quorum
-	// AcceptLost lets the restore continue even if the survivor lacks replicas of some shards. Those shards
+	// Survivors are further such directories. Each shard is restored from its most up-to-date intact copy.
+	Survivors []string
+	// SkipDamaged lets the restore continue without the rows and log entries that no survivor has intact.
+	SkipDamaged bool
+	// AcceptLost lets the restore continue even if the survivors lack replicas of some shards. Those shards
 	// start empty.
 	AcceptLost bool
 
@@ -91,14 +94,18 @@ type RestoredShard struct {
 	Commit     uint64 `json:"survivor_commit_index,omitempty"`
 	Uncertain  uint64 `json:"uncertain_entries,omitempty"`
 	MayHaveLed bool   `json:"survivor_may_have_led,omitempty"`
-	Lost       bool   `json:"lost,omitempty"` // the survivor had no replica, so the shard starts empty
+	Lost       bool   `json:"lost,omitempty"`      // the survivor had no replica, so the shard starts empty
+	From       string `json:"from_node,omitempty"` // the survivor that supplied the last entry
 }
 
-// RestoredSurvivor describes the surviving node.
+// RestoredSurvivor describes the surviving nodes.
 type RestoredSurvivor struct {
 	NodeID string   `json:"node_id"`
 	Lost   []string `json:"other_nodes"`
 	Shards []uint32 `json:"lost_shards,omitempty"` // shards without a replica on the survivor
+
+	NodeIDs []string         `json:"node_ids"` // all survivors; NodeID is the first
+	Damaged []RestoredDamage `json:"damaged,omitempty"`
 }
 
 // Restore creates a new cluster from a backup or a surviving node. The cluster gets a new ID and
@@ -106,7 +113,8 @@ type RestoredSurvivor struct {
 // source is verified, and a failure leaves no directory that could start.
 func Restore(ctx context.Context, cfg RestoreConfig) (Restored, error) {
 	r := restore{cfg: cfg, began: time.Now()}
-	if err := r.run(ctx); err != nil {
+	err := contain.Call(slog.New(slog.DiscardHandler), "reading the source", func() error { return r.run(ctx) })
+	if err != nil {
 		return Restored{}, fmt.Errorf("restore: %w", err)
 	}
 	return r.out, nil
@@ -121,14 +129,14 @@ type restore struct {
 	count uint32 // number of shards
 	what  string // description of the source, for the ledger
 
-	survivor *raftstore.Survivor
-	began    time.Time // real start time; a later restore gets higher raft terms
+	survivor *survivors // nil if the source is a backup
+	began    time.Time  // real start time; a later restore gets higher raft terms
 	security security.State
 	history  *ledger.DocumentPut
 }
 
 func (r *restore) run(ctx context.Context) error {
-	if (r.cfg.Backup == "") == (r.cfg.Survivor == "") {
+	if (r.cfg.Backup == "") == (len(r.cfg.survivorDirs()) == 0) {
 		return errors.New("specify either a backup or a survivor's data directory")
 	}
 	dirs, err := r.dirs()
@@ -138,11 +146,9 @@ func (r *restore) run(ctx context.Context) error {
 	if r.cfg.Backup != "" {
 		err = r.checkBackup()
 	} else {
-		var unlock func()
-		if unlock, err = r.openSurvivor(); err == nil {
-			defer unlock()
-			defer r.survivor.Close()
-		}
+		r.survivor = &survivors{dirs: r.cfg.survivorDirs(), nodes: map[string]string{}}
+		defer r.survivor.close()
+		err = r.openSurvivors(ctx)
 	}
 	if err != nil {
 		return err
@@ -222,60 +228,6 @@ func (r *restore) checkBackup() error {
 	return nil
 }
 
-func (r *restore) openSurvivor() (unlock func(), err error) {
-	id, err := bootstrap.Load(files.FS{}, r.cfg.Survivor)
-	if err != nil {
-		return nil, err
-	}
-	if id.ClusterID.IsZero() {
-		return nil, fmt.Errorf("%s belongs to a node that never joined a cluster", r.cfg.Survivor)
-	}
-	lock, err := lockDir(files.FS{}, r.cfg.Survivor)
-	if err != nil {
-		return nil, err
-	}
-	if r.survivor, err = raftstore.OpenSurvivor(raftstore.Config{Dir: r.cfg.Survivor, RaftID: id.RaftID}); err != nil {
-		lock.Close()
-		return nil, err
-	}
-	r.from, r.name, r.count = id.ClusterID, id.Cluster, id.Shards
-	r.what = "survivor " + id.NodeID
-	r.out.Survivor = &RestoredSurvivor{NodeID: id.NodeID}
-	if err := r.missing(); err != nil {
-		return nil, errors.Join(err, r.survivor.Close(), lock.Close())
-	}
-	for _, v := range id.Voters {
-		if v.RaftID != id.RaftID {
-			r.out.Survivor.Lost = append(r.out.Survivor.Lost, v.NodeID)
-		}
-	}
-	return func() { lock.Close() }, nil
-}
-
-// missing finds the shards without a replica on the survivor. If a cluster has more nodes than
-// replicas per shard, a node may hold only some shards.
-func (r *restore) missing() error {
-	have := r.survivor.Shards()
-	if !slices.Contains(have, spec.ControlShard) {
-		return fmt.Errorf("%s has no replica of the control shard, because the node was not yet a member: use another node's directory", r.cfg.Survivor)
-	}
-	lost := &r.out.Survivor.Shards
-	for shard := range r.count {
-		if !slices.Contains(have, shard) {
-			*lost = append(*lost, shard)
-		}
-	}
-	if len(*lost) == 0 || r.cfg.AcceptLost {
-		return nil
-	}
-	names := make([]string, len(*lost))
-	for i, shard := range *lost {
-		names[i] = health.ShardName(shard)
-	}
-	return fmt.Errorf("%s has no replica of shard %s (of %d), so all their tasks, keys and audit records would be lost: check whether another node's directory has these shards, or accept the loss with --accept-lost-shards",
-		r.cfg.Survivor, strings.Join(names, ", "), r.count)
-}
-
 // newIdentities generates the identities of the new nodes.
 func (r *restore) newIdentities() (err error) {
 	name := r.cfg.Cluster
@@ -299,6 +251,8 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 		EpochFloor: epochFloor(info.NewTerm), Source: r.what}
 	if r.out.Survivor != nil && slices.Contains(r.out.Survivor.Shards, info.Shard) {
 		c.Source += ", which had no replica of this shard: what was in it is lost"
+	} else if r.out.Survivor != nil && slices.ContainsFunc(r.out.Survivor.Damaged, func(d RestoredDamage) bool { return d.Shard == info.Shard }) {
+		c.Source += ", without this shard's damaged data"
 	}
 	for _, v := range r.ids[0].Voters {
 		c.Members = append(c.Members, ledger.Node{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
@@ -327,7 +281,7 @@ func (r *restore) seed(ctx context.Context, id bootstrap.Identity, dir string, r
 	}
 	defer s.Abort()
 	if r.survivor != nil {
-		err = r.fromSurvivor(ctx, s, report)
+		err = r.fromSurvivors(ctx, s, report)
 	} else {
 		err = r.fromBackup(s, report)
 	}
@@ -360,61 +314,5 @@ func (r *restore) fromBackup(s *raftstore.Seed, report bool) error {
 		}
 	}
 	_, err = f.Finish()
-	return err
-}
-
-func (r *restore) fromSurvivor(ctx context.Context, s *raftstore.Seed, report bool) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for shard := range r.count {
-		if slices.Contains(r.out.Survivor.Shards, shard) {
-			if err := r.lostShard(s, shard, report); err != nil {
-				return err
-			}
-			continue
-		}
-		st, err := r.survivor.Shard(shard)
-		if err != nil {
-			return err
-		}
-		sh, err := r.survivor.Seed(ctx, shard, r.commands)
-		if err != nil {
-			return err
-		}
-		sh.FirstTerm = r.firstTerm
-		head := ledger.NewChain(shard)
-		sh.Journal.Floor = func(note []byte) (err error) {
-			_, head, _, err = merkle.ReadFloor(shard, note)
-			return err
-		}
-		sh.Journal.Record = func(record []byte) (err error) {
-			head, _, _, err = ledger.VerifyChain(shard, head, record)
-			return err
-		}
-		info, err := s.Add(sh)
-		if err != nil {
-			return err
-		}
-		if report {
-			r.out.Shards = append(r.out.Shards, RestoredShard{Shard: shard, Index: info.Last, Records: head.Seq, LedgerHead: hex.EncodeToString(head.Hash[:]),
-				EpochFloor: epochFloor(info.NewTerm), Commit: st.Commit, Uncertain: st.Last - st.Commit, MayHaveLed: st.LastLed})
-		}
-	}
-	return nil
-}
-
-// lostShard creates an empty shard and records the loss in its ledger.
-func (r *restore) lostShard(s *raftstore.Seed, shard uint32, report bool) error {
-	sh, err := r.survivor.Lost(r.commands)
-	if err != nil {
-		return err
-	}
-	sh.FirstTerm = r.firstTerm
-	info, err := s.Add(sh)
-	if err == nil && report {
-		head := ledger.NewChain(shard)
-		r.out.Shards = append(r.out.Shards, RestoredShard{Shard: shard, Index: info.Last, LedgerHead: hex.EncodeToString(head.Hash[:]),
-			EpochFloor: epochFloor(info.NewTerm), Lost: true})
-	}
 	return err
 }

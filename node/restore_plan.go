@@ -87,7 +87,16 @@ func (r *restore) sourceSecurity(c *ledger.Control) (security.State, error) {
 	if m := r.out.Backup; m != nil {
 		return security.Restored(c, m.Authentication, m.Authority), nil
 	}
-	return security.Dir{Path: r.cfg.Survivor}.Survivor(c)
+	// The node with the newest control shard has the newest key. The others serve if its files are damaged.
+	var errs []error
+	for _, dir := range append([]string{r.survivor.copies[spec.ControlShard].Dir}, r.survivor.dirs...) {
+		s, err := security.Dir{Path: dir}.Survivor(c)
+		if err == nil {
+			return s, nil
+		}
+		errs = append(errs, err)
+	}
+	return security.State{}, errors.Join(errs[1:]...)
 }
 
 func (r *restore) planHistory(c *ledger.Control) error {
@@ -95,13 +104,9 @@ func (r *restore) planHistory(c *ledger.Control) error {
 	for shard := range r.count {
 		if r.survivor == nil {
 			last[shard] = r.out.Backup.Contents[shard].Index
-		} else if !slices.Contains(r.out.Survivor.Shards, shard) {
-			st, err := r.survivor.Shard(shard)
-			if err != nil {
-				return err
-			}
+		} else if kept := r.survivor.copies[shard]; kept != nil {
 			// The old cluster may have replaced uncommitted entries and used their IDs.
-			last[shard] = max(st.Commit, st.Checkpoint)
+			last[shard] = kept.Commit
 		}
 	}
 	h, err := lineage.Read(c)
@@ -139,10 +144,7 @@ func (r *restore) readControl(ctx context.Context) (c *ledger.Control, err error
 	if r.survivor != nil {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		sh, err := r.survivor.Seed(ctx, spec.ControlShard, nil)
-		if err == nil {
-			err = replay(sh)
-		}
+		err = replay(r.survivor.copies[spec.ControlShard].Seed(ctx, nil))
 		return c, err
 	}
 	f, err := backup.Open(r.cfg.Backup)

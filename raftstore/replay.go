@@ -12,8 +12,10 @@ import (
 // Stream and holds all rows in memory, so it suits small shards only.
 func (sh SeedShard) Replay(restore func(rows []KV, meta []byte) error, apply func(Entry)) error {
 	var sink rowSink
-	if err := readSnapshot(sh.Stream, &sink); err != nil {
-		return fmt.Errorf("raftstore: replay: %w", err)
+	if sh.Stream != nil {
+		if err := readSnapshot(sh.Stream, &sink); err != nil {
+			return fmt.Errorf("raftstore: replay: %w", err)
+		}
 	}
 	if err := restore(sink.rows, sink.h.checkpoint.machine); err != nil || sh.tail == nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 
@@ -19,6 +18,8 @@ import (
 // directory.
 type Survivor struct {
 	d *disk
+
+	stateDamage, logDamage error // only a SurvivorSet keeps a damaged directory open
 }
 
 // SurvivorShard describes one shard of a survivor. Entries up to Commit are known to be committed.
@@ -37,43 +38,54 @@ type SurvivorShard struct {
 // OpenSurvivor opens cfg.Dir read-only. It uses only Dir, RaftID and FS from cfg. It fails if the
 // directory is corrupt or in use, or the log lost its tail.
 func OpenSurvivor(cfg Config) (*Survivor, error) {
-	c := cfg.withDefaults()
-	d := &disk{cfg: c, fs: cfg.FS, fatal: func(err error) { panic(err) }}
-	if d.fs == nil {
-		d.fs = vfs.Default
-	}
-	s := &Survivor{d}
-	if err := s.open(); err != nil {
-		return nil, fmt.Errorf("raftstore: survivor: %w", errors.Join(err, d.close()))
+	s := openSurvivor(cfg)
+	if err := errors.Join(s.stateDamage, s.logDamage); err != nil {
+		return nil, fmt.Errorf("raftstore: survivor: %w", errors.Join(err, s.Close()))
 	}
 	return s, nil
 }
 
-func (s *Survivor) open() (err error) {
+func openSurvivor(cfg Config) *Survivor {
+	// A read-only database has no background work, so containPanic catches every fatal error.
+	d := &disk{cfg: cfg.withDefaults(), fs: cfg.FS, fatal: func(err error) { panic(err) }}
+	if d.fs == nil {
+		d.fs = vfs.Default
+	}
+	s := &Survivor{d: d}
+	s.stateDamage = containPanic(s.openState)
+	s.logDamage = containPanic(s.openLog)
+	return s
+}
+
+func (s *Survivor) openState() error {
 	d := s.d
-	read := func(name string) (*pebble.DB, error) {
-		log := &pebbleLogger{name: name, log: slog.New(slog.DiscardHandler), fatal: d.fatal}
-		db, err := pebble.Open(d.path(name), &pebble.Options{FS: d.fs, ReadOnly: true, ErrorIfNotExists: true, Logger: log})
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", d.path(name), err)
-		}
-		return db, nil
+	opts := &pebble.Options{FS: d.fs, ReadOnly: true, ErrorIfNotExists: true, DisableTableStats: true,
+		DisableConsistencyCheck: true, // a missing table affects only its own rows
+		Logger:                  &pebbleLogger{name: "state", log: slog.New(slog.DiscardHandler), fatal: d.fatal},
+		EventListener:           &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets the error
 	}
-	db, err := read("state")
+	stateOptions(opts)
+	opts.EnsureDefaults()
+	db, err := pebble.Open(d.path("state"), opts)
 	if err != nil {
-		return err
+		return fmt.Errorf("%s: %w", d.path("state"), readError(err))
 	}
-	d.state = &stateDB{db: db, fs: d.fs}
+	d.state = &stateDB{db: db, opts: opts, fs: d.fs}
+	return nil
+}
+
+func (s *Survivor) openLog() (err error) {
+	d := s.d
 	if names, err := d.fs.List(d.path("log")); err == nil && isOldLog(names) {
 		return errors.New("the log was written by an earlier version; start the node once, in isolation, to convert it")
 	}
-	if d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), ReadOnly: true}); err != nil {
+	if d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), ReadOnly: true, Salvage: true}); err != nil {
 		return err
 	}
 	if _, found := d.logDB.Get(identityKey); !found {
 		return fmt.Errorf("the log has no raft ID: %w", ErrCorrupt)
 	}
-	return d.identify()
+	return errors.Join(d.logDB.Lost(), d.identify())
 }
 
 // Close closes the directory.
@@ -130,24 +142,6 @@ func (s *Survivor) Seed(ctx context.Context, id uint32, commands func(SeedInfo) 
 	if err != nil {
 		return SeedShard{}, fmt.Errorf("raftstore: survivor: shard %d: %w", id, err)
 	}
-	pr, pw := io.Pipe()
-	stop := context.AfterFunc(ctx, func() { pr.CloseWithError(ctx.Err()) })
-	go func() { // exits when the stream ends or ctx is done
-		defer stop()
-		pw.CloseWithError(streamState(s.d.state, id, l.hard.GetTerm(), journalBase{}, pw, func(sw *snapshotWriter, from, size int64) error {
-			used, _, err := openSegments(s.d.fs, s.d.path("journal"), id, extent{l.checkpoint.floor.journalBase, size, l.checkpoint.whole})
-			if err != nil {
-				return err
-			}
-			return errors.Join(eachSegmentPiece(used, from, size, sw.journal), closeSegments(used))
-		}))
-	}()
-	return SeedShard{Stream: pr, Commands: commands, term: l.hard.GetTerm(), tail: func(fn func(*pb.Entry) error) error {
-		var bad error
-		err := l.scan(l.checkpoint.index+1, l.last+1, func(e *pb.Entry) bool {
-			bad = fn(e)
-			return bad == nil
-		})
-		return errors.Join(err, bad)
-	}}, nil
+	c := ShardCopy{Term: l.hard.GetTerm(), shard: id, state: survivorState{s, l.checkpoint}, log: &survivorLog{store: s, shardLog: l}}
+	return c.Seed(ctx, commands), nil
 }

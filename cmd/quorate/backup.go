@@ -146,8 +146,9 @@ func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<2
 
 type restoreCmd struct {
 	Backup       string   `arg:"" optional:"" placeholder:"BACKUP" help:"Backup file created by quorate backup."`
-	FromSurvivor string   `placeholder:"DIR" help:"Restore from the data directory of a node whose cluster lost quorum, instead of from a backup."`
-	AcceptLost   bool     `name:"accept-lost-shards" help:"With --from-survivor, continue even if the survivor has no replica of some shards. Those shards start empty."`
+	FromSurvivor []string `sep:"none" placeholder:"DIR" help:"Restore from the data directory of a stopped node, instead of from a backup. Repeat the flag for every node that survived."`
+	AcceptLost   bool     `name:"accept-lost-shards" help:"With --from-survivor, continue even if no survivor has a usable replica of some shards. Those shards start empty."`
+	SkipDamaged  bool     `help:"With --from-survivor, continue without the rows and log entries that no survivor has intact."`
 	DataDir      string   `placeholder:"DIR" help:"Where to create the new data directories: DIR for a single member, DIR/ID for several."`
 	Member       []string `placeholder:"ID=HOST:PORT" help:"ID and peer address (default port 7701) of a new node. Repeat the flag or separate entries with commas. Default: n1=127.0.0.1:7701."`
 	Cluster      string   `placeholder:"NAME" help:"Name of the new cluster. Default: the old name."`
@@ -167,15 +168,14 @@ After losing quorum (a majority of the disks is permanently lost):
 
   1. Make sure that the lost nodes cannot return. Otherwise two clusters
      will run the same tasks.
-  2. Stop the survivor. If there are several, use the one with the highest
-     term and last index. Restore prints the last index and never
-     modifies its source.
-  3. Run restore with --from-survivor.
+  2. Stop the survivors, and copy their data directories to one host.
+  3. Run restore with one --from-survivor for each. It takes each shard
+     from its best copy, and never modifies its sources.
   4. Start the new members as above. Keep the old directory as evidence.
 
-The survivor's whole log is kept, including entries not known to be committed. Writes that the lost nodes acknowledged after the printed last index are lost.
+A shard's whole log is kept, including entries not known to be committed. Writes that the lost nodes acknowledged after the printed last index are lost.
 
-In a cluster with more nodes than replicas per shard, a node may not have every shard. Restore lists the shards that the survivor lacks and stops. With --accept-lost-shards it continues: those shards start empty, and their audit logs record the loss.
+In a cluster with more nodes than replicas per shard, a node may not have every shard. Restore lists the shards that all survivors lack and stops. With --accept-lost-shards it continues: those shards start empty, and their audit logs record the loss. Likewise, it names the data that is damaged in every copy and stops, unless you pass --skip-damaged.
 
 Security: a cluster that had a key or required tokens still does, even without --auth. Pass the key from the time of the backup with --cluster-key, here or at the first start; a copy of a node's cluster.key works. A wrong key is rejected. If the key is lost, pass a new one from "quorate keygen" with --accept-new-key. Tokens revoked after the backup become valid again, so restore lists all tokens.
 
@@ -192,10 +192,13 @@ func (c *restoreCmd) Run(ctx context.Context, con console) error {
 	if c.Check {
 		return c.check(con)
 	}
-	if c.DataDir == "" || (c.Backup == "") == (c.FromSurvivor == "") {
+	if c.DataDir == "" || (c.Backup == "") == (strings.Join(c.FromSurvivor, "") == "") {
 		return usageError{fmt.Errorf("restore: specify --data-dir and either BACKUP or --from-survivor DIR")}
 	}
-	cfg := node.RestoreConfig{Backup: c.Backup, Survivor: c.FromSurvivor, AcceptLost: c.AcceptLost, DataDir: c.DataDir, Cluster: c.Cluster, Now: time.Now(),
+	if c.SkipDamaged && c.Backup != "" {
+		return usageError{errors.New("restore: --skip-damaged needs --from-survivor; a backup must be intact")}
+	}
+	cfg := node.RestoreConfig{Backup: c.Backup, Survivors: c.FromSurvivor, SkipDamaged: c.SkipDamaged, AcceptLost: c.AcceptLost, DataDir: c.DataDir, Cluster: c.Cluster, Now: time.Now(),
 		AcceptNewKey: c.AcceptNewKey, NoAuth: c.NoAuth}
 	var err error
 	if cfg.ClusterKey, err = clusterKey(c.ClusterKey, "", slog.New(slog.DiscardHandler)); err != nil {
@@ -244,25 +247,25 @@ func printRestored(con console, r node.Restored) {
 	for _, s := range r.Shards {
 		row := []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20)}
 		if r.Survivor != nil {
-			row = append(row, strconv.FormatUint(s.Commit, 10), strconv.FormatUint(s.Uncertain, 10))
+			row = append(row, strconv.FormatUint(s.Commit, 10), strconv.FormatUint(s.Uncertain, 10), dash(s.From))
 		}
 		rows = append(rows, row)
 	}
 	head := "SHARD LAST RECORDS HEAD"
 	if r.Survivor != nil {
-		head += " COMMITTED UNCERTAIN"
+		head += " COMMITTED UNCERTAIN FROM"
 	}
 	table(w, head, rows)
 	if r.Survivor != nil && len(r.Survivor.Shards) > 0 {
-		say(w, "\nlost: %s had no replica of shard %s; that data is gone\n", r.Survivor.NodeID, strings.Trim(fmt.Sprint(r.Survivor.Shards), "[]"))
+		say(w, "\nlost: %s had no replica of shard %s; that data is gone\n", strings.Join(r.Survivor.NodeIDs, ", "), strings.Trim(fmt.Sprint(r.Survivor.Shards), "[]"))
 	}
 	say(w, "\n")
 	printList(w, "NODE RAFT DIRECTORY", r.Nodes, func(n node.RestoredNode) []string {
 		return []string{n.NodeID, n.RaftID, n.DataDir}
 	})
 	if s := r.Survivor; s != nil {
-		say(w, "\npossibly lost: an unknown number of writes after index LAST that the other nodes acknowledged without %s.\n", s.NodeID)
-		say(w, "kept: UNCERTAIN entries that %s did not know to be committed; clients may never have received an acknowledgement for them.\n", s.NodeID)
+		say(w, "\npossibly lost: an unknown number of writes after index LAST that the other nodes acknowledged without %s.\n", strings.Join(s.NodeIDs, ", "))
+		say(w, "kept: UNCERTAIN entries that node FROM did not know to be committed; clients may never have received an acknowledgement for them.\n")
 	}
 	printRestoredAccess(con, r)
 	flags := ""

@@ -221,7 +221,7 @@ var examples = map[string][]string{
 	"keygen":              {"quorate keygen > quorate.key"},
 	"cluster ca":          {"quorate cluster ca > ca.pem", "quorate cluster ca --key quorate.key > ca.pem"},
 	"cluster replication": {"quorate cluster replication 5 --wait 10m"},
-	"cluster format": {"quorate cluster format --release"},
+	"cluster format":      {"quorate cluster format --release"},
 	"cluster rotate-key":  {"quorate cluster rotate-key --out new.key"},
 	"backup":              {"quorate backup /backups/", "quorate backup - | gzip > prod.qbk.gz", "quorate backup verify prod.qbk"},
 	"backup create":       {"quorate backup create /backups/ --api unix:/var/lib/quorate/admin.sock"},

@@ -72,7 +72,7 @@ type startCmd struct {
 	BackupDir          string         `type:"path" placeholder:"DIR" help:"Write backups of the whole cluster to this directory on a schedule. Default: no scheduled backups."`
 	BackupInterval     *time.Duration `placeholder:"24h" help:"Time between scheduled backups (minimum 1s)."`
 	BackupKeep         *int           `placeholder:"7" help:"Number of scheduled backups to keep. Older ones are deleted after a new one is verified."`
-	HoldFormat int `placeholder:"FORMAT" help:"Adopt no ledger format above this one until quorate cluster format --release, so that an upgrade can be rolled back."`
+	HoldFormat         int            `placeholder:"FORMAT" help:"Adopt no ledger format above this one until quorate cluster format --release, so that an upgrade can be rolled back."`
 	AuditLevel         string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
 	AutoApprove        []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
 	RankSuccess        float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`

@@ -24,7 +24,7 @@ type Cluster struct {
 	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"Authentication mode recorded in the responding node's data directory"`
 
 	Replication *ReplicationStatus `json:"replication,omitempty"`
-	Format *FormatStatus `json:"format,omitempty"`
+	Format      *FormatStatus      `json:"format,omitempty"`
 }
 
 // Steals counts tasks that agents stole.

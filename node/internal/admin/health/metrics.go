@@ -31,7 +31,7 @@ type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
 var (
 	descLeader   = prometheus.NewDesc("quorate_l5_shard_leader", "1 if this node leads the shard.", []string{"shard"}, nil)
 	descTerm     = prometheus.NewDesc("quorate_l5_shard_term", "Raft term.", []string{"shard"}, nil)
-	descFormat = prometheus.NewDesc("quorate_l5_ledger_format", "Ledger format of the shard.", []string{"shard"}, nil)
+	descFormat   = prometheus.NewDesc("quorate_l5_ledger_format", "Ledger format of the shard.", []string{"shard"}, nil)
 	descCommit   = prometheus.NewDesc("quorate_l5_shard_commit_index", "Highest log index known to be committed.", []string{"shard"}, nil)
 	descApplied  = prometheus.NewDesc("quorate_l5_shard_applied_index", "Highest log index applied on this node.", []string{"shard"}, nil)
 	descJournal  = prometheus.NewDesc("quorate_l7_audit_journal_bytes", "Size of the audit journal.", []string{"shard"}, nil)

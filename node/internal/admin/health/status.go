@@ -36,7 +36,7 @@ type stats struct {
 	Queue    map[string]queueStats `json:"queue"`
 	Disk     api.DiskStatus        `json:"disk"`
 	Steals   api.Steals            `json:"steals"`
-	Formats route.FormatSupport `json:"formats"`
+	Formats  route.FormatSupport   `json:"formats"`
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
 }

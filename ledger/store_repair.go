@@ -1,0 +1,189 @@
+package ledger
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// A checkpoint that lost arbitrary rows to disk damage breaks the invariants on which Restore and Apply rely.
+// RepairCheckpoint reestablishes them offline. Rows that derive from others, such as idempotency keys, are written
+// again, and rows that refer to a lost one are deleted. Links to lost tasks are left to [ClusterRestored].
+
+// CheckpointRepair lists the changes that make a task shard's checkpoint consistent, and what it has lost.
+type CheckpointRepair struct {
+	Meta []byte
+	Rows []KV // to apply in order; a nil value deletes the row
+
+	LostCount  uint64   // number of lost tasks
+	Lost       []TaskID // the lost tasks that another row names
+	Incomplete []TaskID // tasks that lost a finished step or a payload
+}
+
+// RepairCheckpoint examines the remaining rows, which scan yields in key order on each call. unreadable holds the
+// known keys of the lost rows.
+func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(func(key, value []byte) error) error) (CheckpointRepair, error) {
+	p := repair{t: NewTasks(shard, nil, nil), has: map[string]bool{}, steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}}
+	if err := p.t.readMeta(meta); err != nil {
+		return p.out, err
+	}
+	for _, n := range p.t.counts {
+		p.out.LostCount += n
+	}
+	p.t.counts, p.t.endedSum = [NumStates]uint64{}, 0
+	for _, pass := range []func(key, value []byte) error{p.index, p.checkTask, p.checkReferences} {
+		if err := scan(pass); err != nil {
+			return p.out, err
+		}
+	}
+	for _, key := range unreadable {
+		if len(key) == rowKeySize && (key[0] == prefixOpen || key[0] == prefixEnded) {
+			p.exists(TaskID(key[1:]))
+		}
+	}
+	p.out.Meta = p.t.appendMeta(nil)
+	p.out.Lost = slices.SortedFunc(maps.Keys(p.lost), TaskID.Compare)
+	p.out.Incomplete = slices.SortedFunc(maps.Keys(p.incomplete), TaskID.Compare)
+	return p.out, nil
+}
+
+type repair struct {
+	t                *Tasks          // holds only the metadata
+	has              map[string]bool // keys of the remaining rows, without the deleted ones
+	steps            map[TaskID]uint32
+	lost, incomplete map[TaskID]bool
+	out              CheckpointRepair
+}
+
+func (p *repair) hasRow(prefix byte, name []byte) bool {
+	return p.has[string(append([]byte{prefix}, name[:min(len(name), 16)]...))]
+}
+
+func (p *repair) hasKey(key payloadKey) bool { return p.has[string(key[:])] }
+
+// exists reports whether a task remains, and otherwise notes it as lost.
+func (p *repair) exists(id TaskID) bool {
+	if p.hasRow(prefixOpen, id[:]) || p.hasRow(prefixEnded, id[:]) {
+		return true
+	}
+	if !p.hasRow(prefixTombstone, id[:]) {
+		p.lost[id] = true
+	}
+	return false
+}
+
+func (p *repair) putIfLost(key, value []byte) {
+	if !p.has[string(key)] {
+		p.out.Rows = append(p.out.Rows, KV{key, value})
+	}
+}
+
+func (p *repair) deleteUnless(keep bool, key []byte) {
+	if !keep {
+		delete(p.has, string(key))
+		p.out.Rows = append(p.out.Rows, KV{Key: clone(key)})
+	}
+}
+
+func (p *repair) index(key, _ []byte) error {
+	p.has[string(key)] = true
+	if key[0] == prefixStep {
+		p.steps[TaskID(key[1:])]++
+	}
+	return nil
+}
+
+// checkTask counts a task and restores its key. A task that lost an open step can never continue, and is deleted.
+func (p *repair) checkTask(key, value []byte) error {
+	if key[0] != prefixOpen && key[0] != prefixEnded {
+		return nil
+	}
+	var w row
+	id := TaskID(key[1:])
+	if err := w.decode(id, value); err != nil {
+		return err
+	}
+	e := w.entry(p.t.names)
+	if e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool { return !p.hasKey(stepKey(id, o.seq)) }) {
+		p.deleteUnless(false, key)
+		p.lost[id] = true
+		return nil
+	}
+	p.t.counts[e.state]++
+	p.out.LostCount--
+	if e.state.Terminal() {
+		p.t.endedSum += e.sum()
+	}
+	if e.key != [16]byte{} {
+		p.putIfLost(appendKeyKey(nil, e.era, &e.key), id[:])
+	}
+	if e.steps != nil && p.steps[id] < e.steps.count {
+		p.incomplete[id] = true
+	}
+	for s := range slot(taskSlots) {
+		p.checkPayload(id, stepPayload{e.stored.ref(s), s})
+	}
+	return nil
+}
+
+func (p *repair) checkPayload(id TaskID, x stepPayload) {
+	if x.ref.size > 0 && !p.hasKey(x.ref.key(id, x.slot)) {
+		p.incomplete[id] = true
+	}
+}
+
+// checkReferences deletes a row that refers to a lost one, and restores the rows that derive from it.
+func (p *repair) checkReferences(key, value []byte) error {
+	switch key[0] {
+	case prefixKey, prefixOldKey:
+		p.deleteUnless(p.exists(TaskID(value)), key)
+	case prefixPin, prefixStuck:
+		p.deleteUnless(p.exists(TaskID(key[1:])), key)
+	case prefixPayload:
+		p.deleteUnless(p.exists(TaskID(key[9:])), key)
+	case prefixStep:
+		return p.checkStep(key, value)
+	case prefixStepIndex:
+		r := newReader(value)
+		p.deleteUnless(p.hasKey(stepKey(TaskID(key[1:]), r.uint32())), key)
+	case prefixTombstone:
+		var w row
+		if err := w.decode(TaskID(key[1:]), value[len(Tombstone{}.Fingerprint):]); err != nil || w.e.key == [16]byte{} {
+			return err
+		}
+		p.putIfLost(appendRowKey(nil, prefixTombstoneKey, &w.e.key), clone(key[1:]))
+	case prefixTombstoneKey:
+		p.exists(TaskID(value))
+		p.deleteUnless(p.hasRow(prefixTombstone, value), key)
+	case prefixLimitKey:
+		p.deleteUnless(p.hasRow(prefixLimit, value), key)
+	case prefixLimitRequest:
+		p.deleteUnless(p.hasRow(prefixLimitKey, value), key)
+	case prefixOutbox: // the first row holds the highest sequence number
+		p.putIfLost(appendRowKey(nil, prefixOutbox, &[16]byte{}), appendUint(nil, binary.BigEndian.Uint64(key[9:])))
+	}
+	return nil
+}
+
+func (p *repair) checkStep(key, value []byte) error {
+	id := TaskID(key[1:])
+	if !p.exists(id) {
+		p.deleteUnless(false, key)
+		return nil
+	}
+	s, err := decodeStep(binary.BigEndian.Uint32(key[rowKeySize:]), value)
+	if err != nil {
+		return err
+	}
+	name := indexKey(id, indexName, s.Name)
+	p.putIfLost(name[:], appendUint(nil, uint64(s.Seq)))
+	if s.key != "" {
+		signal := indexKey(id, indexSignalKey, signalKey(s.Name[:max(0, strings.LastIndexByte(s.Name, '#'))], s.key))
+		p.putIfLost(signal[:], appendUint(nil, uint64(s.Seq)))
+	}
+	for _, x := range append(s.parts, s.stored) {
+		p.checkPayload(id, x)
+	}
+	return nil
+}
