@@ -177,6 +177,9 @@ func (o *outbox) acknowledged(offset uint64) (saturated bool) {
 	return saturated
 }
 
+// keptAssemblyBytes limits the buffer that a connection keeps for its next large frame.
+const keptAssemblyBytes = 1 << 20
+
 // assembly collects the parts of one large frame.
 type assembly struct{ data []byte }
 
@@ -189,7 +192,10 @@ func (a *assembly) add(f *frame, maxBody int) (complete bool, err error) {
 		return false, nil
 	}
 	data := bytes.NewReader(a.data)
-	a.data = nil
+	a.data = a.data[:0] // the frame reader copies the body
+	if cap(a.data) > keptAssemblyBytes {
+		a.data = nil
+	}
 	fr := frameReader{r: bufio.NewReaderSize(data, frameHeaderBytes), max: maxBody}
 	if err := fr.next(f); err != nil {
 		return false, fmt.Errorf("%w: assembled frame: %w", errFrameUnexpected, err)
