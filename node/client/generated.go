@@ -81,6 +81,12 @@ func (c *Client) SetReplication(ctx context.Context, in api.Replication) (out ap
 	return out, err
 }
 
+// ReleaseFormat calls POST /v1/cluster/format/release. Adopt the newest ledger format despite --hold-format. This cannot be undone.
+func (c *Client) ReleaseFormat(ctx context.Context) (out api.FormatStatus, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/cluster/format/release", nil, &out)
+	return out, err
+}
+
 // PutFleet calls PUT /v1/fleets/{fleet}. Create or replace a fleet's record. Omitted fields return to their defaults.
 func (c *Client) PutFleet(ctx context.Context, in api.Fleet) (out api.Fleet, err error) {
 	err = c.call(ctx, requestTimeout, "PUT", "/v1/fleets/"+segment(in.FleetID), in, &out)
