@@ -85,8 +85,11 @@ crew-agents: build
 	$(TEST) -timeout 30m -count=1 -v -exec '"$(CURDIR)/chaos/e2e/backlog/isolate.sh"' ./chaos/e2e/backlog $(ARGS) \
 		-args -quorate '$(CURDIR)/bin/quorate' -agents '$(or $(abspath $(AGENTS)),$(CURDIR)/chaos/e2e/backlog/testdata/agents)'
 
-# Slim nodes alone, and in a cluster with a full node.
+# Slim nodes alone, and in a cluster with a full node. The smallest program that embeds one must not outgrow its limit.
+MAX_SLIM_BYTES = 40000000
 test-slim: build
+	$(BUILD) -tags quorate_slim -o bin/minimal ./bench/minimal
+	@size=$$(wc -c <bin/minimal); echo "bin/minimal: $$size bytes, limit $(MAX_SLIM_BYTES)"; [ $$size -le $(MAX_SLIM_BYTES) ]
 	$(TEST) -tags quorate_slim $(ARGS) ./node/internal/slim/... -args -quorate '$(CURDIR)/bin/quorate'
 
 # Runs ARM code under qemu-user (Debian: apt-get install qemu-user), without binfmt_misc.
