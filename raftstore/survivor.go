@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -59,7 +60,7 @@ func openSurvivor(cfg Config) *Survivor {
 
 func (s *Survivor) openState() error {
 	d := s.d
-	opts := &pebble.Options{FS: d.fs, ReadOnly: true, ErrorIfNotExists: true, DisableTableStats: true,
+	opts := &pebble.Options{FS: withoutOptions{d.fs}, ReadOnly: true, ErrorIfNotExists: true, DisableTableStats: true,
 		DisableConsistencyCheck: true, // a missing table affects only its own rows
 		Logger:                  &pebbleLogger{name: "state", log: slog.New(slog.DiscardHandler), fatal: d.fatal},
 		EventListener:           &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets the error
@@ -72,6 +73,14 @@ func (s *Survivor) openState() error {
 	}
 	d.state = &stateDB{db: db, opts: opts, fs: d.fs}
 	return nil
+}
+
+// withoutOptions hides Pebble's record of its options, which holds no data but would block a read if damaged.
+type withoutOptions struct{ vfs.FS }
+
+func (fs withoutOptions) List(dir string) ([]string, error) {
+	names, err := fs.FS.List(dir)
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, "OPTIONS-") }), err
 }
 
 func (s *Survivor) openLog() (err error) {

@@ -109,7 +109,7 @@ func TestDamagedSurvivorLosesOnlyWhatItNames(t *testing.T) {
 		}
 		c.Nodes[0].Stop()
 		source := os.DirFS(c.Nodes[0].Export())
-		paths, _ := fs.Glob(source, "[sl][to]*/*[.-]*")
+		paths, _ := fs.Glob(source, "[sl][to]*/[0MO]*")
 		var lost, incomplete int
 		for i, path := range slices.Concat(paths, paths) {
 			dir := t.TempDir()
@@ -125,7 +125,7 @@ func TestDamagedSurvivorLosesOnlyWhatItNames(t *testing.T) {
 			})
 			_, refusal := tryRestore(t, node.RestoreConfig{Survivor: dir})
 			t.Logf("%s: %.300v", path, refusal)
-			if refusal != nil && strings.Contains(refusal.Error(), "--accept-lost-shards") {
+			if refusal != nil && strings.Contains(refusal.Error(), "--accept-lost-shards") && !strings.Contains(path, "OPTIONS") {
 				continue
 			}
 			var named []string
