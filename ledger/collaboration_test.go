@@ -125,6 +125,7 @@ func TestElectionTermsIncrease(t *testing.T) {
 		t.Errorf("term %d after the fleet was evicted", got)
 	}
 	do(&ClusterRestored{ClusterID: [16]byte{1}, Name: "n", Shards: 2, Members: []Node{{RaftID: 1, NodeID: "n1"}}, EpochFloor: 1 << 40})
+	do(&AgentState{ID: "w", State: AgentHealthy})
 	if a, b := lead("a"), lead("new"); a <= 1<<40 || b <= 1<<40 {
 		t.Errorf("terms %d and %d after the cluster was restored", a, b)
 	}

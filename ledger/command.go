@@ -221,6 +221,9 @@ var commands = [256]commandInfo{
 	kindChildReport:  onTxn[ChildReport](Format3),
 	kindChildRelease: onTxn[ChildRelease](Format3),
 
+	// Lost history
+	kindReconcile: onTxn[Reconcile](Format4),
+
 	// Rules and gates
 	kindTighten:            onTxn[Tighten](Format3),
 	kindJudgedVerification: onTxn[JudgedVerification](Format3),

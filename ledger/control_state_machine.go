@@ -160,6 +160,10 @@ func (c *Control) emitEvent(id string, from, to AgentStatus, reason string) {
 
 // restored replaces the cluster's identity and members, and permanently removes the old nodes.
 func (c *Control) restored(x *ClusterRestored) Outcome {
+	if c.journal.rules >= Format4 && x.salvaged() {
+		c.historyLost(x)
+		return Outcome{}
+	}
 	if detail := x.bad(); detail != "" {
 		return invalid(detail)
 	}
@@ -168,7 +172,6 @@ func (c *Control) restored(x *ClusterRestored) Outcome {
 			return invalidf("raft ID %016x belongs to the old cluster; a restored cluster requires new raft IDs", x.Members[i].RaftID)
 		}
 	}
-	c.record(Record{Verb: VerbClusterRestored, Detail: x.detail()})
 	for _, n := range c.nodes.values() {
 		c.removeNode(n.RaftID)
 	}
@@ -178,9 +181,33 @@ func (c *Control) restored(x *ClusterRestored) Outcome {
 	for i := range x.Members {
 		c.nodes.put(&x.Members[i])
 	}
+	c.historyLost(x)
+	return Outcome{}
+}
+
+const lossesDocument = ClassRestore + "/losses"
+
+// historyLost ends the fleet leaders' terms. Since format 4, agents also count as healthy only after their next contact.
+func (c *Control) historyLost(x *ClusterRestored) {
+	loss := c.journal.recordLoss(x, c.index, c.previous, c.now)
 	c.restoredLeaders(x.EpochFloor)
 	c.skipDowntime()
-	return Outcome{}
+	if c.journal.rules < Format4 {
+		return
+	}
+	c.documents.put(&Document{Name: lossesDocument, Text: losses(c.Losses()).with(loss).append(nil), Millis: c.now})
+	for _, a := range c.agents.values() {
+		if a.State == AgentHealthy {
+			c.agentState(&AgentState{ID: a.ID, State: AgentUnresponsive, Reason: "not seen since the cluster was recovered"})
+		}
+	}
+}
+
+// Losses returns the shard's latest losses of history, oldest first.
+func (c *Control) Losses() []Loss {
+	d, _ := c.documents.value(lossesDocument)
+	r := newReader(d.Text)
+	return readLosses(&r)
 }
 
 // MaxClockSteps limits the steps that the control shard stores. A new one replaces the shortest.

@@ -58,7 +58,8 @@
 // still roll it back individually.
 //
 // Dependencies and saga steps cross shards as [Letter] messages, which are redelivered until
-// acknowledged. A task can depend only on existing tasks, so cycles are impossible.
+// acknowledged. A task can depend only on existing tasks, so cycles are impossible. After a loss
+// of history, task_reconcile.go repairs every link between shards.
 //
 // # Files and compatibility
 //

@@ -341,24 +341,24 @@ func (t *Tasks) limitPut(c *LimitPut) Outcome {
 			}
 		}
 		if c.Rule.stricter(old) {
-			t.revokeGrants(l)
+			t.repeatGrants(true, func(q *request) bool { return q.key.of == l && q.state == requestGranted })
 		}
 	}
 	t.serve(l, maxLimitSteps)
 	return Outcome{Replayed: c.Rule == old}
 }
 
-// revokeGrants makes the tasks that have a slot but no agent yet ask again.
-func (t *Tasks) revokeGrants(l *limit) {
+// repeatGrants sends the grants of the selected requests again. With revoke, tasks that have no agent yet ask again.
+func (t *Tasks) repeatGrants(revoke bool, selected func(*request) bool) {
 	var granted []*request
 	for _, q := range t.limits.requests {
-		if q.key.of == l && q.state == requestGranted {
+		if selected(q) {
 			granted = append(granted, q)
 		}
 	}
 	slices.SortFunc(granted, func(a, b *request) int { return cmp.Compare(a.seq, b.seq) })
 	for _, q := range granted {
-		t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: true})
+		t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: revoke})
 	}
 }
 

@@ -79,12 +79,9 @@ func (t *Tasks) withSlot(e *entry, to State) State {
 		return StateSubmitted
 	case to == StateReady:
 		t.freeSlot(e)
+		s.Round = max(s.Round, uint32(t.losses.last().EpochFloor>>EpochTermShift)) // the home shard may remember lost rounds
 		s.Round, s.State, s.Leased = s.Round+1, SlotWaiting, false
-		phase := LimitAsk
-		if s.Resume {
-			phase = LimitAskResume
-		}
-		t.sendToShard(e.x.Terms.Limit.Home, e.slotRequest(phase))
+		t.sendToShard(e.x.Terms.Limit.Home, e.slotRequest(s.asking()))
 		return StateSubmitted
 	case to == StateRunning && s.State == SlotGranted:
 		if !s.Resume {
@@ -119,6 +116,13 @@ func (t *Tasks) freeSlot(e *entry) {
 		s.State = SlotNone
 		t.sendToShard(e.x.Terms.Limit.Home, &LimitUse{ID: e.id, Round: s.Round, Phase: s.ending()})
 	}
+}
+
+func (s Slot) asking() LimitPhase {
+	if s.Resume {
+		return LimitAskResume
+	}
+	return LimitAsk
 }
 
 func (s Slot) ending() LimitPhase {
@@ -168,7 +172,9 @@ func (t *Tasks) limitedTasks() (places []uint32) {
 // slotHolders lists the tasks that use a slot of a limit in the given home shard.
 func (t *Tasks) slotHolders(home uint32) (holds []LimitUse) {
 	for _, i := range t.limitedTasks() {
-		if e := t.slab.at(i); e.x.Slot.State == SlotInUse && e.x.Terms.Limit.Home == home {
+		e := t.slab.at(i)
+		holding := e.x.Slot.State == SlotInUse || e.x.Slot.State == SlotGranted && t.journal.rules >= Format4
+		if holding && e.x.Terms.Limit.Home == home {
 			holds = append(holds, *e.slotRequest(LimitHold))
 		}
 	}

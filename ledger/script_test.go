@@ -156,6 +156,9 @@ func (s *script) spec() Spec {
 	p.DeadlineMillis, p.NotBeforeMillis, p.LeaseMillis = s.num("deadline", 0), s.num("not-before", 0), s.num("lease", 60_000)
 	p.Retry = RetryPolicy{MaxRetries: uint32(s.num("retries", 3)), Backoff: Backoff(s.num("backoff", 0)),
 		InitialDelayMillis: s.num("delay", 1000), MaxDelayMillis: s.num("max-delay", 60_000)}
+	if s.has("parent") {
+		p.Parent = s.idOf(s.args["parent"])
+	}
 	if v := s.text("input", ""); v != "" {
 		p.Input = []byte(v)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"slices"
 )
 
 // At is a command's position and timestamp in the log.
@@ -127,7 +128,8 @@ const kindClusterRestored kind = 110
 
 // ClusterRestored is the first command in every shard of a cluster restored from a backup or a
 // surviving node. It records the new cluster and its members, and revokes all leases of the old
-// cluster.
+// cluster. With a zero From, it reports a salvaged log instead: the shard has lost history in the same
+// way, but the cluster keeps its ID and members.
 type ClusterRestored struct {
 	ClusterID, From [16]byte // IDs of the new and the old cluster
 	Name            string
@@ -181,4 +183,70 @@ func (c *ClusterRestored) bad() string {
 
 func (c *ClusterRestored) detail() string {
 	return cut(fmt.Sprintf("from cluster %s, %s; epochs up to %d are over", hex.EncodeToString(c.From[:]), c.Source, c.EpochFloor), maxDetailBytes)
+}
+
+func (c *ClusterRestored) salvaged() bool { return c.From == [16]byte{} }
+
+// Loss is a period whose log entries a shard has lost. Since format 4.
+type Loss struct {
+	FromMillis, ToMillis int64  // FromMillis is the time of the last entry that was kept; 0: none was
+	EpochFloor           uint64 // as in ClusterRestored
+	Index, Seq           uint64 // the log entry and the audit record that report the loss
+	Salvaged             bool   // the cluster kept its ID
+}
+
+// maxLosses limits the losses that a shard remembers. The audit log has all of them.
+const maxLosses = 32
+
+// losses is immutable, and ordered from the oldest.
+type losses []Loss
+
+func (l losses) last() Loss {
+	if len(l) == 0 {
+		return Loss{}
+	}
+	return l[len(l)-1]
+}
+
+func (l losses) with(x Loss) losses {
+	return append(slices.Clone(l[max(len(l)+1-maxLosses, 0):]), x)
+}
+
+func (l losses) append(dst []byte) []byte {
+	for _, x := range l {
+		dst = appendUint(appendInt(appendInt(dst, x.FromMillis), x.ToMillis), x.EpochFloor)
+		dst = appendBool(appendUint(appendUint(dst, x.Index), x.Seq), x.Salvaged)
+	}
+	return dst
+}
+
+func readLosses(r *reader) (l losses) {
+	for r.err == nil && len(r.rest()) > 0 {
+		l = append(l, Loss{r.int(), r.int(), r.uint(), r.uint(), r.uint(), r.bool()})
+	}
+	return l
+}
+
+const lossDetail = "history after %d is lost: "
+
+// recordLoss writes the shard's record of a loss.
+func (j *journal) recordLoss(c *ClusterRestored, index uint64, from, now int64) Loss {
+	detail := c.detail()
+	if j.rules >= Format4 {
+		if c.salvaged() {
+			detail = c.Source
+		}
+		detail = cut(fmt.Sprintf(lossDetail, from)+detail, maxDetailBytes)
+	}
+	j.write(&Record{Verb: VerbClusterRestored, Index: index, TimeMillis: now, Detail: detail})
+	return Loss{from, now, c.EpochFloor, index, j.head.Seq, c.salvaged()}
+}
+
+// LostSince returns the [Loss].FromMillis of a record that reports a loss.
+func (r *Record) LostSince() (millis int64, ok bool) {
+	if r.Verb != VerbClusterRestored || !r.Task.IsZero() {
+		return 0, false
+	}
+	_, err := fmt.Sscanf(r.Detail, lossDetail, &millis)
+	return millis, err == nil
 }

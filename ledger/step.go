@@ -208,7 +208,7 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 //
 //	'A' task ID, Step.Seq u32, 8 zeros  a step; see Step.appendRow
 //	'B' task ID, 12 bytes of a hash     an index entry: one number
-//	'C' 28 zeros                        the ledger time of the latest restore from a backup
+//	'C' 28 zeros                        when the latest loss of history ended, then each Loss
 //	'F' 28 bytes of a hash              the bytes that a fleet's steps take; see prefixStepBytes
 const (
 	prefixStep      = 'A'
@@ -240,6 +240,8 @@ type stepSet struct {
 	path      *[16]byte // see StepSummary.Path; set if a parent's step created this task
 	open      []openStep
 	parents   []parentStep
+	earliest  int64    // see entry.earliest
+	lost      []string // steps that childLost deleted, and that the holder may still take for open
 
 	// These fields are derived.
 	due    int64     // earliest due time among the open steps; 0: none
@@ -337,7 +339,10 @@ func (x *stepSet) hash(h uint64) uint64 {
 }
 
 func (x *stepSet) rowSize() int {
-	n := 109 + 17*len(x.open)
+	n := 124 + 17*len(x.open)
+	for _, name := range x.lost {
+		n += 5 + len(name)
+	}
 	for i := range x.parents {
 		n += 25 + len(x.parents[i].Name)
 	}
@@ -346,11 +351,13 @@ func (x *stepSet) rowSize() int {
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
+// A third flag, since format 4, adds earliest and lost.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
-	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored)), x.bytes), x.fileBytes)
+	afterLoss := x.earliest != 0 || len(x.lost) > 0
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative)), o.due)
@@ -362,12 +369,19 @@ func (x *stepSet) append(dst []byte) []byte {
 	if x.path != nil {
 		dst = append(dst, x.path[:]...)
 	}
+	if afterLoss {
+		dst = appendStrings(appendInt(dst, x.earliest), x.lost)
+	}
 	return dst
 }
 
 func readStepSet(r *reader) *stepSet {
 	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
-	owned, restored := readTwoFlags(r)
+	flags := r.u8()
+	if flags >= 1<<3 {
+		r.fail("unknown flags")
+	}
+	owned, restored, afterLoss := flags&1 != 0, flags&2 != 0, flags&4 != 0
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
 	for range r.count(4) {
 		o := openStep{seq: r.uint32(), kind: StepKind(r.u8())}
@@ -384,6 +398,9 @@ func readStepSet(r *reader) *stepSet {
 	if x.restored = restored; owned {
 		x.path = new([16]byte)
 		r.fixed(x.path[:])
+	}
+	if afterLoss {
+		x.earliest, x.lost = r.int(), readStrings(r)
 	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}
@@ -664,7 +681,7 @@ func (t *Tasks) retrySteps(i uint32, e *entry, from uint32) {
 			t.clearStep(e, s, t.payloads.noteEvicted)
 			s.Code, s.By, s.First = "", "", e.steps.seq+1 // a late report of the earlier failure must not match
 			t.openStep(i, e, s, false)
-			t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child})
+			t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child}, false)
 		case s.State == StepFailed || from > 0 && s.First >= from, s.Kind == StepChild && s.State == StepOpen && !s.Detached:
 			t.deleteStep(e, s)
 		}

@@ -3,6 +3,7 @@ package ledger
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -397,7 +398,8 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
 	t.openStep(i, e, s, n.Relative)
 	t.recordStep(e, VerbStepOpen, s, s.Question)
 	if n.Kind == StepChild {
-		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child})
+		e.steps.lost = slices.DeleteFunc(e.steps.lost, func(name string) bool { return name == s.Name })
+		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child}, n.Detached)
 	}
 }
 
@@ -455,6 +457,8 @@ func (t *Tasks) expireSteps(i uint32, e *entry) bool {
 		s, value := mustRead(t.stepAt(e, seq)), []byte("null")
 		if s.Kind != StepSleep {
 			s.Error, s.Code, value = "the "+s.Kind.String()+" timed out", StepTimedOut, nil
+		} else {
+			t.slept(e, s)
 		}
 		t.rec = Record{}
 		t.finishStep(i, e, s, value)
@@ -496,6 +500,9 @@ func (t *Tasks) suspend(c *Suspend) Outcome {
 		return e.rejectStep(Invalid, "an exactly_once task cannot be suspended, because its handler would run again")
 	case len(c.Names) > MaxTaskSteps:
 		return e.rejectStep(TooManySteps, "a task has at most %d steps", MaxTaskSteps)
+	}
+	if e.steps != nil && len(e.steps.lost) > 0 { // the task runs again at once, and repeats those steps
+		e.steps.lost, c.Names, c.Need = nil, nil, 0
 	}
 	awaited, o := t.checkAwaited(e, c)
 	if o.Code != OK {

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -38,8 +39,14 @@ func ChildPath(parent TaskID, of StepSummary, step string) [16]byte {
 }
 
 // requestChild sends a Spawn for a step of e.
-func (t *Tasks) requestChild(e *entry, c *Spawn) {
-	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), c.Name), e.steps.restored || e.created <= t.restoredAt
+func (t *Tasks) requestChild(e *entry, c *Spawn, detached bool) {
+	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), c.Name), t.inLostHistory(e)
+	if c.Restored && t.journal.rules >= Format4 {
+		c.earliest = e.earliest()
+		if !detached { // the doubt ends only between independent tasks
+			c.earliest = min(c.earliest, t.restoredAt)
+		}
+	}
 	if shard := childID(c.Task, c.Child).Shard(); shard != t.shard {
 		t.sendToShard(shard, c)
 		return
@@ -52,6 +59,7 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 	if id.IsZero() || id.Shard() != t.shard {
 		return Outcome{Code: Invalid, ID: id, Detail: "the child is invalid or belongs to another shard"}
 	}
+	c.Restored = c.Restored || t.predatesLoss(c.Parent)
 	created := false
 	if len(c.Task) > 0 {
 		r := reader{b: c.Task, alias: true, names: t.names}
@@ -67,6 +75,8 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 		e = t.findTombstone(id)
 	}
 	switch {
+	case e == nil && c.Restored && t.journal.rules >= Format4:
+		t.sendReport(lostChild(c.StepRef))
 	case e == nil:
 		t.rejectChild(c, NotFound, "task "+id.String()+" no longer exists")
 	case id == c.Parent:
@@ -90,10 +100,13 @@ func (t *Tasks) adopt(i uint32, e *entry, c *Spawn, created bool) {
 	if t.touch(i, e); created {
 		x.path, x.restored = new(c.Path), c.Restored
 	}
+	if created && c.Restored && t.journal.rules >= Format4 {
+		x.restored = c.earliest <= t.restoredAt || t.restoredAt == 0
+		x.earliest = cmp.Or(c.earliest, c.Parent.Millis()) + max(e.notBefore-t.now, 0)
+	}
 	t.sendReport(&ChildReport{StepRef: c.StepRef, Child: e.id, State: StepOpen})
-	if created && c.Restored && e.guarantee == ExactlyOnce && !e.state.Terminal() {
+	if created && c.Restored && e.guarantee == ExactlyOnce && !e.state.Terminal() && e.state != StateUnknown {
 		t.mayHaveRun(i, e)
-		e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt // an agent of the old cluster began no later than the restore
 	}
 }
 
@@ -140,17 +153,27 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 	if e != nil {
 		s = t.stepNamed(e, c.Name)
 	}
-	if s == nil || s.Kind != StepChild || s.First != c.First {
-		if c.State == StepOpen {
+	if s == nil || s.Kind != StepChild || s.First != c.First || t.replaced(s, c.Child) {
+		// After a loss, the parent may be about to repeat the step and find this child by its key.
+		if c.State == StepOpen && !t.predatesLoss(c.Child) {
 			t.sendRelease(&ChildRelease{c.StepRef, c.Child})
 		}
 		return Outcome{Code: NotDue, ID: c.Parent}
 	}
 	if s.State != StepOpen || c.State == StepOpen && !s.Child.IsZero() {
-		return e.outcome(OK, true)
+		o := e.outcome(OK, true)
+		unwanted := s.State == StepFailed || s.State == StepDone && s.Effect || e.state.Terminal() && !s.Detached && s.State == StepOpen
+		if c.State == StepOpen && unwanted && t.predatesLoss(c.Child) { // the child has forgotten its release or its end
+			t.sendRelease(&ChildRelease{c.StepRef, c.Child})
+		}
+		return o
 	}
 	if i == 0 {
 		i, e = t.keep(e)
+	}
+	if c.Code == historyLost && t.journal.rules >= Format4 {
+		t.childLost(i, e, s)
+		return e.outcome(OK, false)
 	}
 	if s.Child = c.Child; c.State != StepOpen {
 		t.childFinished(i, e, s, c)
@@ -163,6 +186,11 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 		t.sendRelease(&ChildRelease{c.StepRef, c.Child})
 	}
 	return e.outcome(OK, false)
+}
+
+// replaced reports whether a step that was repeated after a loss has another child than it had in the lost history.
+func (t *Tasks) replaced(s *Step, child TaskID) bool {
+	return t.predatesLoss(child) && s.OpenMillis > t.restoredAt && !s.Child.IsZero() && s.Child != child
 }
 
 // childFinished finishes a child step. The result of an effect is exempt from the size limits, because a failed step
@@ -204,6 +232,11 @@ func (t *Tasks) childRelease(c *ChildRelease) Outcome {
 		return e.outcome(OK, true)
 	}
 	x.parents[k].released = true
+	if t.predatesLoss(e.id) { // the lost history may have subscribed the same step under another number
+		for k, p := range x.parents {
+			x.parents[k].released = p.released || p.Parent == c.Parent && p.Name == c.Name
+		}
+	}
 	if t.touch(i, e); x.path == nil || slices.ContainsFunc(x.parents, func(p parentStep) bool { return !p.released }) {
 		return e.outcome(OK, false)
 	}
@@ -237,25 +270,6 @@ func (t *Tasks) stepsFinished(i uint32, e *entry) {
 	}
 }
 
-// noteRestore remembers that the tasks that exist now may have created effects that the backup lacks.
-func (t *Tasks) noteRestore() {
-	if t.journal.rules >= Format3 {
-		t.restoredAt = t.now
-		t.payloads.set(payloadKey{prefixRestored}, appendInt(nil, t.now))
-	}
-}
-
-// loadRestoreTime reads the row that noteRestore wrote.
-func (t *Tasks) loadRestoreTime() error {
-	b, err := t.readRow(payloadKey{prefixRestored})
-	if b == nil || err != nil {
-		return err
-	}
-	r := newReader(b)
-	t.restoredAt = r.int()
-	return r.end()
-}
-
 // StepRef identifies a step of a parent task. A step that a retry deleted and created again has another First.
 type StepRef struct {
 	Parent TaskID
@@ -280,6 +294,8 @@ type Spawn struct {
 	Child    TaskID
 	Path     [16]byte // see StepSummary.Path
 	Restored bool     // the parent may have created this child after a restored backup was taken
+
+	earliest int64 // if Restored: see entry.earliest; since format 4
 }
 
 func (*Spawn) kind() kind { return kindSpawn }
@@ -287,7 +303,11 @@ func (*Spawn) kind() kind { return kindSpawn }
 // Append implements Command.
 func (c *Spawn) Append(dst []byte) []byte {
 	dst = append(appendBytes(c.appendFields(appendHead(dst, kindSpawn)), c.Task), c.Child[:]...)
-	return appendBool(append(dst, c.Path[:]...), c.Restored)
+	dst = append(append(dst, c.Path[:]...), packFlags(c.Restored, c.earliest != 0))
+	if c.earliest != 0 {
+		dst = appendInt(dst, c.earliest)
+	}
+	return dst
 }
 
 func (c *Spawn) read(r *reader) {
@@ -295,7 +315,14 @@ func (c *Spawn) read(r *reader) {
 	c.Task = r.bytes()
 	r.fixed(c.Child[:])
 	r.fixed(c.Path[:])
-	c.Restored = r.bool()
+	restored, timed := readTwoFlags(r)
+	c.Restored = restored
+	if !timed {
+		return
+	}
+	if c.earliest = r.int(); c.earliest == 0 {
+		r.fail("the time is zero")
+	}
 }
 
 // ChildReport is the cross-shard message that tells a parent its child's ID or outcome.

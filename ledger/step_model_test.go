@@ -17,9 +17,10 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&AnswerStep{ID: id, Name: "angle", First: 300, By: "bob", Value: []byte(`1`)},
 		&FilePart{by, "all.csv", 1 << 40, 300, []byte("a,b"), []byte(`{}`)},
 		&RetryFrom{Retry{id, "bob"}, "plan"},
-		&Spawn{ref, task, id, parent, true},
+		&Spawn{ref, task, id, parent, true, 0},
 		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1"},
 		&ChildRelease{ref, id},
+		&Reconcile{Shard: 2, FromMillis: 1000, ToMillis: 2000},
 	}
 }
 

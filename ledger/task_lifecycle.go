@@ -567,6 +567,14 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	return e.outcome(OK, false)
 }
 
+// retryable reports whether the task has ended in a way that a retry can follow.
+func (e *entry) retryable() bool {
+	if e.ended == endErased || e.x != nil && (e.x.Stuck || e.x.Role == RoleSaga) {
+		return false
+	}
+	return e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled
+}
+
 // retry requeues a finished task. See retrySteps for fromStep.
 func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	if len(c.By) > maxNameBytes {
@@ -580,7 +588,7 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
-	case e.ended == endErased, e.state != StateFailed && e.state != StateTimedOut && e.state != StateCancelled, e.x != nil && (e.x.Stuck || e.x.Role == RoleSaga), !t.awaited(e):
+	case !e.retryable(), !t.awaited(e):
 		return e.outcome(BadState, false)
 	}
 	if i == 0 { // reload from the checkpoint
@@ -599,7 +607,11 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 			e.x.Approvals = slices.Clone(e.x.Approvals[:len(e.x.Approvals)-len(e.x.Consents())])
 		}
 	}
-	if t.journal.rules >= Format2 && e.x != nil && e.ready == 0 && e.epoch == 0 { // its dependencies were never satisfied
+	floor := t.losses.last().EpochFloor
+	if e.guarantee != ExactlyOnce && e.created <= t.restoredAt { // fences the holder of a retry in the lost history
+		e.epoch = max(e.epoch, floor)
+	}
+	if t.journal.rules >= Format2 && e.x != nil && e.ready == 0 && e.epoch <= floor { // its dependencies were never satisfied
 		var v specView
 		r := newReader(e.spec)
 		v.read(&r)

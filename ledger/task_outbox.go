@@ -62,6 +62,9 @@ func (t *Tasks) Outbox(limit int) []Letter {
 func (t *Tasks) Stuck() []TaskID { return slices.Clone(t.stuck) }
 
 func (t *Tasks) sendToShard(shard uint32, c Command) {
+	if !reconciled[c.kind()] {
+		panic(fmt.Sprintf("ledger: invariant: no entry of links repairs a lost message of kind %d", c.kind()))
+	}
 	t.outbox.last++
 	t.outbox.letters = append(t.outbox.letters, Letter{Seq: t.outbox.last, Shard: shard, Command: c.Append(nil)})
 	t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(t.outbox.last)}, extra{prefix: prefixOutbox})

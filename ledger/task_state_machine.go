@@ -69,7 +69,10 @@ type Tasks struct {
 	stepChanges   []TaskID // see StepChanges
 	stepChangesAt uint64   // index of the log entry that they belong to
 	notes         noteCount
-	restoredAt    int64 // ledger time of the latest restore from a backup; 0: none
+
+	restoredAt int64  // when the latest loss of history ended, in any shard; 0: none
+	losses     losses // of this shard
+	previous   int64  // now, before the current log entry
 
 	payloads payloadStore
 	carried  [taskSlots]carriedField // the compressed fields of the current command
@@ -111,13 +114,16 @@ func (t *Tasks) reset() {
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.limits = limitTable{}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
-	t.stepChanges, t.restoredAt, t.notes = nil, 0, noteCount{}
+	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the
 // command cannot be decoded or the checkpoint cannot be read, because the replica cannot safely
 // continue.
 func (t *Tasks) Apply(at At, cmd []byte, events []Event) (Outcome, []Event) {
+	if at.Index != t.index {
+		t.previous = t.now
+	}
 	t.now, t.index, t.term, t.events = max(t.now, at.TimeMillis), at.Index, at.Term, events
 	r := reader{b: cmd, alias: true, names: t.names}
 	o := t.decide(&r)
@@ -200,6 +206,9 @@ func (t *Tasks) decideRare(k kind, r *reader) Outcome {
 		o := t.journal.raise(&c, t.index, t.now)
 		if was < Format3 && t.journal.rules >= Format3 {
 			t.storeOpenTasks()
+		}
+		if was < Format4 && t.journal.rules >= Format4 && t.restoredAt != 0 {
+			t.adoptEarlierLoss()
 		}
 		return o
 	}
@@ -376,6 +385,10 @@ func (t *Tasks) touch(i uint32, e *entry) {
 // move changes a task's state, writes the audit record and emits the event. The caller first sets
 // the verb-specific fields of t.rec and updates the entry's other fields.
 func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
+	if e.guarantee == ExactlyOnce && to == StateReady && t.unverified(e) {
+		t.doubt(i, e)
+		return
+	}
 	if e.x != nil && e.x.Terms.Limit != nil {
 		to = t.withSlot(e, to)
 	}
@@ -561,6 +574,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.judgeResult(c)
 	case *JudgedVerification:
 		return t.judgedVerification(c)
+	case *Reconcile:
+		return t.peerLostHistory(c)
 	case *Tighten:
 		return t.tighten(c)
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:

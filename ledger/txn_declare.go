@@ -222,7 +222,7 @@ func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
 	if t.journal.format != recordVersion1 {
 		t.rec.ParamsDigest = digest(v.input)
 	}
-	if to == StateReady && x.Terms.Self {
+	if to == StateReady && x.Terms.Self && !t.unverified(&fresh) {
 		t.grant(&fresh, c.Agent, c.Node, c.Instance)
 		to, t.rec.Agent, t.rec.Epoch = StateRunning, fresh.agent, fresh.epoch
 	}

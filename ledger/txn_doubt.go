@@ -207,6 +207,9 @@ func (t *Tasks) notifyFinished(id TaskID) {
 		return // the same command reopened the task
 	}
 	if e.steps != nil {
+		if len(e.steps.lost) > 0 && t.reopen(i, e) {
+			return
+		}
 		t.stepsFinished(i, e)
 	}
 	x := e.x
@@ -234,9 +237,15 @@ func (t *Tasks) notifyFinished(id TaskID) {
 	if !x.Saga.IsZero() {
 		t.notifySaga(x.Saga, id, e.state, x.Stuck)
 	}
-	if (e.state == StateFailed || e.state == StateTimedOut && e.epoch > 0) && x.Terms.OnFailureAll && !x.Stuck && x.Saga.IsZero() {
+	if e.requestsSaga() {
 		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
 	}
+}
+
+// requestsSaga reports whether the end of a declared task rolls back its session.
+func (e *entry) requestsSaga() bool {
+	x := e.x
+	return (e.state == StateFailed || e.state == StateTimedOut && e.epoch > 0) && x.Terms.OnFailureAll && !x.Stuck && x.Saga.IsZero()
 }
 
 func (e *entry) session() string {

@@ -116,6 +116,9 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is missing, or the name or the reason is too long"}
 	}
 	if !c.Saga.IsZero() {
+		if c.Reason == historyLost && t.journal.rules >= Format4 {
+			t.alreadyUndone(c)
+		}
 		o, over := t.undoStep(c.ID, c.Saga, c.By)
 		if over {
 			t.notifySaga(c.Saga, c.ID, o.State, o.Code == Irreversible && o.State == StateFailed)

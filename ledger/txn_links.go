@@ -218,6 +218,8 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 		i, e = t.find(id)
 	}
 	switch {
+	case t.verifiesBeforeUndo(i, e, saga):
+		return Outcome{ID: id, State: StateUnknown}, false
 	case e.x != nil && e.x.Stuck:
 		if i == 0 {
 			i, e = t.keep(e)
@@ -269,6 +271,27 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 	t.rec = Record{Verb: VerbCancel, Actor: by, Detail: e.err}
 	t.move(i, e, StateCancelled, false)
 	return e.outcome(OK, false), true
+}
+
+// verifiesBeforeUndo makes a saga wait for the verification of an effect that a lost history may have performed, and
+// reports whether it did. The effect is rolled back only if it happened.
+func (t *Tasks) verifiesBeforeUndo(i uint32, e *entry, saga TaskID) bool {
+	if t.journal.rules < Format4 || e.x == nil || !e.x.Terms.Verifiable() {
+		return false
+	}
+	unverified := t.unverified(e) && (e.retryable() || e.state == StateSubmitted || e.state == StateAwaitingApproval)
+	if !unverified && !e.x.Inquiry.Restored {
+		return false
+	}
+	if i == 0 {
+		i, e = t.keep(e)
+	}
+	e.x.Saga, e.x.Undo = saga, true
+	t.touch(i, e)
+	if unverified {
+		t.mayHaveRun(i, e)
+	}
+	return true
 }
 
 func (t *Tasks) notifySaga(saga, step TaskID, state State, stuck bool) {

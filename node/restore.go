@@ -73,6 +73,8 @@ type Restored struct {
 	KeyStored      bool        `json:"key_stored"`            // the directories contain the key
 	Tokens         []api.Token `json:"tokens"`                // the source's tokens; those revoked after the backup are valid again
 	Warnings       []string    `json:"warnings"`
+
+	InDoubt backup.Doubts `json:"in_doubt"`
 }
 
 // RestoredNode describes one restored data directory.
@@ -164,6 +166,7 @@ func (r *restore) run(ctx context.Context) error {
 			return errors.Join(fmt.Errorf("%s: %w", dir, err), r.undo(dirs))
 		}
 	}
+	r.out.InDoubt = r.listDoubts(dirs[0])
 	if !route.Sleep(ctx, lineage.Headroom-time.Since(r.began)) {
 		return errors.Join(ctx.Err(), r.undo(dirs))
 	}

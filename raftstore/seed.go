@@ -65,6 +65,7 @@ type SeedShard struct {
 type JournalSight struct {
 	Floor  func(note []byte) error   // called first, with the TrimJournal note or nil if the journal is untrimmed
 	Record func(record []byte) error // called for every record; may be nil
+	Row    func(key, value []byte)   // called by CheckStream for every row of the state; may be nil
 }
 
 // SeedInfo describes the data that a shard was seeded with.
@@ -261,6 +262,13 @@ func (f *frameCheck) begin(h snapshotHeader) error {
 		}
 	}
 	return f.snapshotSink.begin(h)
+}
+
+func (f *frameCheck) put(key, value []byte) error {
+	if f.sight.Row != nil {
+		f.sight.Row(key, value)
+	}
+	return f.snapshotSink.put(key, value)
 }
 
 func (f *frameCheck) journal(p []byte) error {

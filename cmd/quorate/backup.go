@@ -107,19 +107,21 @@ type backupVerifyCmd struct {
 }
 
 func (backupVerifyCmd) Help() string {
-	return `Reads the whole backup, checks its checksums and recomputes its audit hash chains. It needs no cluster and no key. The exit code is 1 if the backup is empty, truncated, altered or not a backup.`
+	return `Reads the whole backup, checks its checksums and recomputes its audit hash chains. It lists the tasks that a restore would put in doubt. It needs no cluster and no key. The exit code is 1 if the backup is empty, truncated, altered or not a backup.`
 }
 
 // Run verifies a backup.
-func (c *backupVerifyCmd) Run(con console) (err error) {
-	var m backup.Manifest
-	name := filepath.Base(c.File)
-	if c.File == "-" {
-		name = "standard input"
-		m, err = backup.CheckReader(con.in, name)
-	} else {
-		m, err = backup.Check(c.File)
+func (c *backupVerifyCmd) Run(con console) error {
+	in, name := con.in, "standard input"
+	if c.File != "-" {
+		f, err := os.Open(c.File)
+		if err != nil {
+			return fileError(fmt.Errorf("backup: %w", err))
+		}
+		defer f.Close()
+		in, name = f, c.File
 	}
+	m, err := backup.Inspect(in, name)
 	switch {
 	case errors.Is(err, backup.ErrDamaged):
 		return api.Errorf(500, 5, "backup_damaged", api.RetryNo, "%v", err)
@@ -128,8 +130,9 @@ func (c *backupVerifyCmd) Run(con console) (err error) {
 	case c.JSON:
 		return printJSON(con.out, m)
 	}
-	printManifest(con, m)
-	return say(con.out, "\n%s is intact, %s\n", name, mebibytes(m.Size()))
+	printManifest(con, m.Manifest)
+	printDoubts(con, m.InDoubt)
+	return say(con.out, "\n%s is intact, %s\n", filepath.Base(name), mebibytes(m.Size()))
 }
 
 func printManifest(con console, m backup.Manifest) {
@@ -267,6 +270,7 @@ func printRestored(con console, r node.Restored) {
 		say(w, "\npossibly lost: an unknown number of writes after index LAST that the other nodes acknowledged without %s.\n", strings.Join(s.NodeIDs, ", "))
 		say(w, "kept: UNCERTAIN entries that node FROM did not know to be committed; clients may never have received an acknowledgement for them.\n")
 	}
+	printDoubts(con, r.InDoubt)
 	printRestoredAccess(con, r)
 	flags := ""
 	if len(r.Authorities) > 0 && !r.KeyStored {

@@ -324,7 +324,7 @@ func Check(path string) (Manifest, error) {
 		return Manifest{}, err
 	}
 	defer r.Close()
-	return r.check()
+	return r.check(nil)
 }
 
 // CheckReader is like [Check], but reads the backup from in, which errors call name.
@@ -333,12 +333,16 @@ func CheckReader(in io.Reader, name string) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, err
 	}
-	return r.check()
+	return r.check(nil)
 }
 
-func (r *Reader) check() (Manifest, error) {
+// check passes the rows of the task shards to row, unless that is nil.
+func (r *Reader) check(row func(key, value []byte)) (Manifest, error) {
 	for range r.Header.Shards {
 		err := r.Shard(func(shard uint32, stream *bufio.Reader, audit raftstore.JournalSight) (raftstore.SeedInfo, error) {
+			if shard != ledger.ControlShard {
+				audit.Row = row
+			}
 			return raftstore.CheckStream(stream, audit)
 		})
 		if err != nil {

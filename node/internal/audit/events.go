@@ -31,6 +31,11 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 	if err != nil {
 		return err
 	}
+	for shard, p := range at {
+		if n.lostAt(ctx, shard, p) != 0 {
+			return problem.BadEventID.Errorf("the Last-Event-ID belongs to records that shard %d has lost", shard)
+		}
+	}
 	ready(n.eventID(at))
 	lively := false
 	told := time.Now()

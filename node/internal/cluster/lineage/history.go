@@ -21,9 +21,14 @@ type Restore struct {
 // History lists the restores that led to a cluster, oldest first.
 type History []Restore
 
+const historyDocument = ledger.ClassRestore + "/history"
+
 // Read returns the history stored in a control shard.
 func Read(c *ledger.Control) (h History, err error) {
 	for _, d := range c.Documents(ledger.ClassRestore) {
+		if d.Name != historyDocument {
+			continue
+		}
 		if err := json.Unmarshal(d.Text, &h); err != nil {
 			return nil, fmt.Errorf("restore history: %w", err)
 		}
@@ -38,7 +43,7 @@ func (h History) Extend(clusterID [16]byte, last []uint64) (*ledger.DocumentPut,
 		h = slices.Delete(h, 1, 2) // keep the first entry, which marks where event IDs start to have a suffix
 	}
 	text, err := json.Marshal(h)
-	return &ledger.DocumentPut{Name: ledger.ClassRestore + "/history", Text: text}, err
+	return &ledger.DocumentPut{Name: historyDocument, Text: text}, err
 }
 
 // Suffix returns the event ID suffix of the cluster that wrote a log entry, or "" for the original cluster.

@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 )
@@ -25,4 +26,14 @@ func (s Salvage) Commands() [][]byte {
 		c.Members = []ledger.Node{{RaftID: 1, NodeID: "unused"}}
 	}
 	return [][]byte{c.Append(nil)}
+}
+
+// SalvageSuffix is like [History.Suffix], for the salvages among a shard's losses.
+func SalvageSuffix(losses []ledger.Loss, index uint64) string {
+	for _, l := range slices.Backward(losses) {
+		if l.Salvaged && index >= l.Index {
+			return fmt.Sprintf("-%x", l.EpochFloor>>ledger.EpochTermShift)
+		}
+	}
+	return ""
 }

@@ -36,13 +36,17 @@ func (n *Service) failedEvents(x *ledger.Outlet) (list []api.FailedEvent, refs [
 		return nil, nil, problem.NotThereYet.Errorf("%v", err)
 	}
 	list = []api.FailedEvent{}
+	var indexes []uint64
 	n.Control.View(func(c *ledger.Control) {
 		eachFailed(c, x, func(e *ledger.Undelivered, state string) {
-			refs = append(refs, e.EventRef)
-			list = append(list, api.FailedEvent{ID: formatEventID(history, e.Shard, e.Seq, e.Index), State: state, Verb: e.Verb, TaskID: e.Task, FleetID: e.Fleet,
+			refs, indexes = append(refs, e.EventRef), append(indexes, e.Index)
+			list = append(list, api.FailedEvent{State: state, Verb: e.Verb, TaskID: e.Task, FleetID: e.Fleet,
 				Tries: e.Tries, Since: timeOrZero(e.Millis), Next: timeOrZero(e.NextMillis), Error: e.Why})
 		})
 	})
+	for i, ref := range refs { // outside View, because this reads the shards
+		list[i].ID = n.formatEventID(history, ref.Shard, ref.Seq, indexes[i])
+	}
 	return list, refs, nil
 }
 

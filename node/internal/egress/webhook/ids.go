@@ -12,7 +12,7 @@ import (
 )
 
 // Receivers deduplicate events by ID. An event therefore keeps its ID across retries, and no two events share
-// an ID, even after the cluster is restored from a backup.
+// an ID, even after the cluster is restored from a backup or a log is salvaged.
 
 // restores returns the cluster's restore history.
 func (n *Service) restores() (h lineage.History, err error) {
@@ -31,11 +31,16 @@ func (n *Service) eventID(shard uint32, seq, index uint64) (string, error) {
 		return "0-0-" + rand.Text(), nil
 	}
 	h, err := n.restores()
-	return formatEventID(h, shard, seq, index), err
+	return n.formatEventID(h, shard, seq, index), err
 }
 
-func formatEventID(h lineage.History, shard uint32, seq, index uint64) string {
-	return fmt.Sprintf("%d-%d%s", shard, seq, h.Suffix(shard, index))
+func (n *Service) formatEventID(h lineage.History, shard uint32, seq, index uint64) string {
+	return fmt.Sprintf("%d-%d%s", shard, seq, n.suffix(h, shard, index))
+}
+
+// suffix distinguishes the history that wrote a log entry from the lost ones that had the same index.
+func (n *Service) suffix(h lineage.History, shard uint32, index uint64) string {
+	return h.Suffix(shard, index) + lineage.SalvageSuffix(n.audit.Losses(shard), index)
 }
 
 // pushID returns the ID of the next notification after cursor s. The ID includes a sequence number, so that
@@ -49,5 +54,5 @@ func (n *Service) pushID(task, subscription, mark string, s *ledger.Sent) (strin
 	if s.Seq > 0 {
 		id += fmt.Sprint("-", s.Seq)
 	}
-	return id + h.Suffix(s.Shard, math.MaxUint64), err
+	return id + n.suffix(h, s.Shard, math.MaxUint64), err
 }

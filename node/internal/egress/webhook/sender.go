@@ -61,6 +61,7 @@ type sender struct {
 	disabled bool
 	unread   uint64 // consecutive failed reads
 	readAt   time.Time
+	loss     ledger.Loss // the latest one that the cursor was checked against
 	sending  int
 
 	attempts chan attempt // has room for all attempts in progress
@@ -134,7 +135,7 @@ func (s *sender) room() int {
 
 // readEvents adds new events from the audit log. The result more is true if the log may have further ones.
 func (s *sender) readEvents(ctx context.Context) (more, hasRoom bool) {
-	if s.disabled || time.Now().Before(s.readAt) {
+	if s.disabled || time.Now().Before(s.readAt) || !s.leaveLostHistory(ctx) {
 		return false, false
 	}
 	room, seen, from := s.room(), 0, s.read.Seq
@@ -167,6 +168,23 @@ func (s *sender) readEvents(ctx context.Context) (more, hasRoom bool) {
 		s.unread = 0
 	}
 	return false, false
+}
+
+// leaveLostHistory moves the cursor back if the shard has lost the record that it points to. It reports whether the
+// cursor can be used.
+func (s *sender) leaveLostHistory(ctx context.Context) bool {
+	losses := s.audit.Losses(s.shard)
+	if len(losses) == 0 || losses[len(losses)-1] == s.loss {
+		return true
+	}
+	if s.WaitCaughtUp(ctx, s.shard) != nil {
+		return false
+	}
+	at, err := s.audit.Resume(ctx, s.shard, s.read)
+	if err == nil {
+		s.read, s.loss = at, losses[len(losses)-1]
+	}
+	return err == nil
 }
 
 // skipTo moves the cursor past records that cannot be read, and counts them as lost.

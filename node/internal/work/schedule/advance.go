@@ -31,6 +31,7 @@ func (r *runner) advance(m *route.TaskMachine, jobs []*job, nowMillis int64) {
 			t, ok, err := m.Peek(task)
 			return err != nil || ok && !t.State.Terminal()
 		}}
+	m.View(func(t *ledger.Tasks) { at.lostUntil = t.LostUntilMillis() / 1000 })
 	var steps []*step
 	byAuthor := map[author][]*step{}
 	for _, j := range jobs {

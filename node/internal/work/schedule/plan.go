@@ -18,6 +18,7 @@ type situation struct {
 	now        int64
 	uptime     int64 // of this process
 	cluster    string
+	lostUntil  int64 // a lost history may have fired the times up to this one
 	unfinished func(ledger.TaskID) bool
 }
 
@@ -35,6 +36,9 @@ type plan struct {
 func (s *schedule) plan(old progress, at situation) *plan {
 	p := &plan{progress: old, now: at.now}
 	p.adopt(s, at.cluster)
+	if at.lostUntil > *p.position(at.now) && at.lostUntil <= at.now && !s.Paused {
+		p.skip(s.times, at.lostUntil, api.SkipRestored)
+	}
 	position := *p.position(at.now)
 	first := s.times.Next(position)
 	if s.Paused || first > at.now {

@@ -86,6 +86,9 @@ func (d *document) caveats() []string {
 	if d.archivedUntil >= d.c.From.UnixMilli() {
 		list = append(list, "Some records up to "+stamp(time.UnixMilli(d.archivedUntil))+" UTC are archived. Their actions and rule changes are not in this report.")
 	}
+	for _, p := range d.lost {
+		list = append(list, p.caveat())
+	}
 	for _, name := range d.history.unreadableRemovals() {
 		list = append(list, "Pack "+name+" was removed from a fleet, and its text is not available. Actions that only its rules select may be missing.")
 	}

@@ -37,6 +37,7 @@ type scan struct {
 	partial       bool  // the export withholds the records of other fleets
 	gapsListed    bool  // a fleet may have a period without a pack whose actions are listed
 	archivedUntil int64 // time of the latest record that may follow an archived one
+	lost          []lostPeriod
 
 	sorter  sorter
 	records uint64
@@ -233,6 +234,9 @@ func (s *scan) take(shard uint32) error {
 		return nil
 	}
 	id, at := ledger.TaskID(b[atTask:atTask+16]), int64(binary.BigEndian.Uint64(b[atTime:]))
+	if id.IsZero() {
+		s.noteLoss(b)
+	}
 	known := !id.IsZero() && s.tasks.has(id)
 	first := b[atFrom] == 0 && (b[atTo] != 0 || bytes.Contains(b, asked)) // it creates a task or records a decision
 	during := at >= s.sorter.from && at < s.sorter.to

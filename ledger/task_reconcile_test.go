@@ -1,0 +1,393 @@
+package ledger
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// lossRun runs workflows on three shards, and cuts each shard's history at a different moment. The effects in the outside
+// world survive the cut.
+type lossRun struct {
+	*shardSet
+	r         *rand.Rand
+	floor     uint64
+	ids       []TaskID
+	performed map[string]bool // by idempotency key
+	sent      map[kind]bool
+	calm      bool // nothing fails any more
+}
+
+func newLossRun(t *testing.T, seed uint64) *lossRun {
+	return &lossRun{shardSet: newShardSet(t), r: rand.New(rand.NewPCG(seed, 7)), performed: map[string]bool{}, sent: map[kind]bool{}}
+}
+
+func TestLostHistoryAtRandomCuts(t *testing.T) {
+	sent := map[kind]bool{}
+	for seed := range uint64(60 * *seedsFlag) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			c := newLossRun(t, seed)
+			c.sent = sent
+			c.put(LimitRule{Running: 2})
+			for range 2 {
+				copies := map[uint32]shardCopy{}
+				for _, k := range c.r.Perm(3) {
+					for range c.r.IntN(150) {
+						c.step()
+					}
+					switch shard := uint32(k + 1); c.r.IntN(8) {
+					case 0: // it keeps its history
+					case 1:
+						copies[shard] = shardCopy{cold: newMemCold()}
+					default:
+						copies[shard] = c.checkpoint(shard)
+					}
+				}
+				for range c.r.IntN(100) {
+					c.step()
+				}
+				c.lose(copies)
+				c.put(LimitRule{Running: 2})
+			}
+			c.drain()
+			for _, id := range c.ids {
+				c.apply(id.Shard(), &Retry{ID: id})
+			}
+			c.drain()
+			c.wantIdle()
+		})
+	}
+	for k, listed := range reconciled {
+		if listed && !sent[kind(k)] {
+			t.Errorf("the workload never sends a %T, so its repair is untested", newCommand(kind(k)))
+		}
+	}
+}
+
+// lose returns the given shards to their copies.
+func (c *lossRun) lose(copies map[uint32]shardCopy) {
+	c.now++
+	c.floor += 1 << 40
+	for shard := uint32(1); shard < 4; shard++ {
+		if from, lost := copies[shard]; lost {
+			c.load(shard, from)
+			if from.meta == nil {
+				c.must(shard, &Format{Version: FormatNow})
+			}
+			c.must(shard, &ClusterRestored{ClusterID: [16]byte{1}, Name: "c", Shards: 4, Members: []Node{{RaftID: 1, NodeID: "n"}}, EpochFloor: c.floor})
+		}
+	}
+	c.now++
+}
+
+func (c *lossRun) copyAll() map[uint32]shardCopy {
+	return map[uint32]shardCopy{1: c.checkpoint(1), 2: c.checkpoint(2), 3: c.checkpoint(3)}
+}
+
+// declaration returns a task whose key selects its shard. The action "pay" is an effect.
+func (c *lossRun) declaration(action, key string, change func(*Declare)) *Declare {
+	h := keyHash(nil, []byte(key))
+	d := &Declare{ID: NewTaskID(1+uint32(h[0])%3, c.now, c.r.Uint64()), Spec: testSpec()}
+	d.Spec.Action, d.Spec.Key, d.Spec.LeaseMillis = action, key, 10
+	if action == "pay" {
+		d.Spec.Guarantee, d.Terms.Verify = ExactlyOnce, Hook{Action: "verify", Target: "x"}
+	}
+	if change != nil {
+		change(d)
+	}
+	c.ids = append(c.ids, d.ID)
+	return d
+}
+
+func (c *lossRun) declare(action string, change func(*Declare)) TaskID {
+	d := c.declaration(action, fmt.Sprint(c.serial), change)
+	c.apply(d.ID.Shard(), d)
+	return d.ID
+}
+
+func (c *lossRun) anyTask() TaskID { return c.ids[c.r.IntN(len(c.ids))] }
+
+func (c *lossRun) step() {
+	c.now += 1 + c.r.Int64N(20)
+	shard := 1 + c.r.Uint32N(3)
+	switch n := c.r.IntN(100); {
+	case n < 4 || len(c.ids) == 0:
+		c.declare("root", nil)
+	case n < 12:
+		c.declare([]string{"pay", "leaf"}[c.r.IntN(2)], []func(*Declare){
+			func(d *Declare) { d.Spec.After = []TaskID{c.anyTask()} },
+			func(d *Declare) { d.Spec.NotBeforeMillis = c.now + 20_000 },
+			func(d *Declare) { d.Terms.Approvers = 1 },
+			func(d *Declare) { d.Terms.Limit = &LimitRef{testLimit.Name, "", limitHome} },
+			func(d *Declare) {
+				d.Spec.Session, d.Terms.OnFailureAll, d.Terms.Rollback = "s", true, Hook{Action: "leaf", Target: "undo"}
+			},
+		}[c.r.IntN(5)])
+	case n < 13:
+		c.must(shard, &Saga{ID: NewTaskID(shard, c.now, c.serial), Fleet: "default", By: "ann", Steps: slices.Compact([]TaskID{c.anyTask(), c.anyTask()})})
+	case n < 22:
+		id := c.anyTask()
+		c.apply(id.Shard(), []Command{&Cancel{ID: id}, &Retry{ID: id}, &RetryFrom{Retry{ID: id}, "pay"},
+			&EvictEffects{c.now, []EvictedEffect{{ID: id}}}}[c.r.IntN(4)])
+	case n < 24:
+		c.restart(shard)
+	case n < 55:
+		c.deliver(shard)
+	default:
+		if open := c.open(); len(open) > 0 {
+			c.advance(open[c.r.IntN(len(open))])
+		}
+	}
+}
+
+// deliver delivers some messages in random order, and loses some acknowledgements.
+func (c *lossRun) deliver(shard uint32) {
+	letters := c.shards[shard].Outbox(8)
+	var ack Ack
+	for _, i := range c.r.Perm(len(letters)) {
+		c.applyBytes(letters[i].Shard, letters[i].Command)
+		c.sent[kind(letters[i].Command[1])] = true
+		if c.r.IntN(5) > 0 {
+			ack.Seqs = append(ack.Seqs, letters[i].Seq)
+		}
+	}
+	c.apply(shard, &ack)
+}
+
+func (c *lossRun) open() (list []Brief) {
+	for _, s := range c.shards[1:] {
+		s.Live(func(b Brief) bool {
+			list = append(list, b)
+			return true
+		})
+	}
+	return list
+}
+
+// advance acts as the timer, approver or worker that a task waits for.
+func (c *lossRun) advance(b Brief) {
+	task := c.task(b.ID)
+	switch {
+	case task.State == StateSubmitted && task.NotBeforeMillis != 0:
+		c.apply(b.ID.Shard(), &Due{ID: b.ID})
+	case task.State == StateAwaitingApproval:
+		c.must(b.ID.Shard(), &Decide{ID: b.ID, By: "ann"})
+	case task.State == StateReady && b.Logged:
+		c.lease(b.ID)
+	case task.State == StateReady:
+		c.handle(task, Claim{ID: b.ID, Agent: "w", Epoch: task.Epoch + 1})
+	case task.State == StateRunning:
+		c.handle(task, Claim{ID: b.ID, Agent: "w", Epoch: task.Epoch})
+	}
+}
+
+func (c *lossRun) handle(task Task, claim Claim) {
+	shard, result := task.ID.Shard(), "null"
+	switch action := task.Spec.Action; {
+	case action == "verify":
+		result = fmt.Sprint(c.performed[c.task(task.Txn.Of).Spec.Key])
+	case !c.calm && c.r.IntN(5) == 0:
+		c.must(shard, &EndAttempt{Fail: Fail{ID: task.ID, Agent: "w", Epoch: claim.Epoch}, Observed: ObservedFailure, NotDone: true})
+		return
+	case action == "pay":
+		if c.performed[task.Spec.Key] {
+			c.t.Fatalf("effect %s (%s) runs twice", task.Spec.Key, task.ID)
+		}
+		c.performed[task.Spec.Key] = true
+	}
+	for _, name := range map[string][]string{"root": {"branch", "pay"}, "branch": {"pay", "leaf"}}[task.Spec.Action] {
+		if c.child(claim, name, name == "leaf").State == StepOpen && name != "leaf" {
+			c.must(shard, &Suspend{Claim: claim, Names: []string{name}, Need: 1})
+			return
+		}
+	}
+	c.must(shard, &Complete{ID: task.ID, Agent: "w", Epoch: claim.Epoch, Result: []byte(result)})
+}
+
+// child opens or replays the step that creates a child with the given action.
+func (c *lossRun) child(claim Claim, action string, detached bool) Step {
+	d := c.declaration(action, c.task(claim.ID).Spec.Key+"/"+action, func(d *Declare) { d.Spec.Parent = claim.ID })
+	c.must(claim.ID.Shard(), &SaveSteps{claim, []NewStep{{Name: action, Kind: StepChild, Task: d.Append(nil), Effect: action == "pay", Detached: detached}}})
+	return mustRead(c.shards[claim.ID.Shard()].Steps(StepQuery{ID: claim.ID, Names: []string{action}})).Steps[0]
+}
+
+// drain checks that every task and every step ends.
+func (c *lossRun) drain() {
+	c.t.Helper()
+	c.calm = true
+	c.settle()
+	for round := 0; len(c.open()) > 0; round++ {
+		if round == 100 {
+			task := c.task(c.open()[0].ID)
+			c.t.Fatalf("%d tasks never end, such as %+v with %+v", len(c.open()), task, task.Txn)
+		}
+		c.now += 5000
+		for _, b := range c.open() {
+			c.advance(b)
+		}
+		c.settle()
+	}
+	for _, id := range c.ids {
+		for _, s := range mustRead(c.shards[id.Shard()].Steps(StepQuery{ID: id})).Steps {
+			if s.State == StepOpen {
+				c.t.Fatalf("step %s of %s never ends", s.Name, id)
+			}
+		}
+	}
+	for _, s := range c.shards[1:] {
+		checkInvariants(c.t, s)
+	}
+}
+
+func (c *lossRun) wantState(id TaskID, want State) {
+	c.t.Helper()
+	c.settle()
+	if got := c.task(id).State; got != want {
+		c.t.Fatalf("task %s is %q, want %q", id, got, want)
+	}
+}
+
+func (c *lossRun) claim(id TaskID) Claim {
+	return Claim{ID: id, Agent: "w", Epoch: c.task(id).Epoch + 1}
+}
+
+// spawn returns the child that a step of parent creates.
+func (c *lossRun) spawn(parent TaskID, action string, detached bool) TaskID {
+	c.child(c.claim(parent), action, detached)
+	c.settle()
+	return c.child(c.claim(parent), action, detached).Child
+}
+
+// family returns a parent and its child in another shard, and a copy of that shard without the child.
+func (c *lossRun) family(detached bool) (parent, child TaskID, before map[uint32]shardCopy) {
+	for parent.Shard() == child.Shard() {
+		parent, before = c.declare("parent", nil), c.copyAll()
+		child = c.spawn(parent, "leaf", detached)
+	}
+	delete(before, parent.Shard())
+	return parent, child, before
+}
+
+func TestLostHistoryRepeatsACancellation(t *testing.T) {
+	c := newLossRun(t, 1)
+	parent, child, _ := c.family(false)
+	copies := c.copyAll()
+	c.must(parent.Shard(), &Cancel{ID: parent})
+	c.settle()
+	copies[parent.Shard()] = c.checkpoint(parent.Shard())
+	c.lose(copies)
+	c.wantState(child, StateCancelled)
+}
+
+func TestLostHistoryReplaysTheParentOfALostChild(t *testing.T) {
+	for _, when := range []string{"completed before", "completes after", "suspends after"} {
+		t.Run(when, func(t *testing.T) {
+			c := newLossRun(t, 1)
+			parent, _, before := c.family(true)
+			if when == "completed before" {
+				c.must(parent.Shard(), &Complete{ID: parent, Agent: "w", Epoch: 1})
+			}
+			c.restart(parent.Shard())
+			c.lose(before)
+			c.settle()
+			c.restart(parent.Shard())
+			switch when {
+			case "completes after":
+				c.must(parent.Shard(), &Complete{ID: parent, Agent: "w", Epoch: 1})
+			case "suspends after":
+				c.must(parent.Shard(), &Suspend{c.claim(parent), []string{"leaf"}, 1})
+			}
+			c.wantState(parent, StateReady)
+			c.wantState(c.spawn(parent, "leaf", true), StateReady)
+			c.drain()
+		})
+	}
+}
+
+func TestLostHistoryRepeatsNoRollback(t *testing.T) {
+	c := newLossRun(t, 1)
+	step := c.declare("pay", func(d *Declare) { d.Terms.Rollback = Hook{Action: "leaf", Target: "undo"} })
+	c.drain()
+	copies, home := c.copyAll(), step.Shard()%3+1
+	c.must(home, &Saga{ID: NewTaskID(home, c.now, 1), Fleet: "default", By: "ann", Steps: []TaskID{step}})
+	c.drain()
+	copies[home] = c.checkpoint(home)
+	c.lose(copies)
+	c.wantState(step, StateRolledBack)
+}
+
+func TestLostHistoryRollsBackOnlyWhatHappened(t *testing.T) {
+	c := newLossRun(t, 1)
+	reversible := func(d *Declare) { d.Terms.Rollback = Hook{Action: "leaf", Target: "undo"} }
+	retried, waiting := c.declare("pay", reversible), c.declare("pay", reversible)
+	c.must(retried.Shard(), &Cancel{ID: retried})
+	c.performed[c.task(retried).Spec.Key] = true
+	c.lose(c.copyAll())
+	c.must(1, &Saga{ID: NewTaskID(1, c.now, 1), Fleet: "default", By: "ann", Steps: []TaskID{waiting, retried}})
+	c.drain()
+	c.wantState(retried, StateRolledBack)
+	c.wantState(waiting, StateCancelled)
+}
+
+func TestLostHistoryDoubtEndsInALoop(t *testing.T) {
+	c := newLossRun(t, 1)
+	generation := c.declare("loop", nil)
+	copies := c.copyAll()
+	c.now += 2500 // the lost history can have reached the third generation
+	c.lose(copies)
+	c.now += 60_000 // time without a worker proves nothing
+	for _, want := range []State{StateUnknown, StateUnknown, StateUnknown, StateReady, StateReady} {
+		effect := c.spawn(generation, "pay", false)
+		c.wantState(effect, want)
+		if want == StateReady {
+			c.run(effect)
+		} else {
+			c.must(effect.Shard(), &Resolve{ID: effect, By: "ann", As: ResolveCompleted, Evidence: "e"})
+		}
+		c.settle()
+		c.must(generation.Shard(), &SaveSteps{c.claim(generation), []NewStep{{Name: "sleep", Kind: StepSleep, Millis: 1000, Relative: true}}})
+		c.now += 1000
+		c.must(generation.Shard(), &Due{ID: generation})
+		c.restart(generation.Shard())
+		generation = c.spawn(generation, "loop", true)
+	}
+	c.wantState(c.declare("pay", nil), StateReady)
+}
+
+func TestLostHistoryOfFormat3IsDoubtedAfterTheUpgrade(t *testing.T) {
+	c := newLossRun(t, 1)
+	for shard := uint32(1); shard < 4; shard++ {
+		c.load(shard, shardCopy{cold: newMemCold()})
+		c.must(shard, &Format{Version: Format3})
+	}
+	id := c.declare("pay", nil)
+	c.must(id.Shard(), &Cancel{ID: id})
+	c.lose(c.copyAll())
+	if s := c.shards[id.Shard()]; len(s.Outbox(1))+len(s.Losses()) > 0 {
+		t.Fatal("a shard of format 3 stores state of format 4")
+	}
+	c.must(id.Shard(), &Format{Version: Format4})
+	c.must(id.Shard(), &Retry{ID: id})
+	c.wantState(id, StateUnknown)
+}
+
+func TestLostHistoryKeepsItsLatestLossesAndMessageNumber(t *testing.T) {
+	c := newLossRun(t, 1)
+	for range maxLosses + 1 {
+		c.lose(c.copyAll())
+	}
+	c.restart(1)
+	if s := c.shards[1]; len(s.losses) != maxLosses || s.losses.last().EpochFloor != c.floor || s.mail.last != c.floor {
+		t.Errorf("message number %d, losses %+v", s.mail.last, s.losses)
+	}
+}
+
+func TestLostHistoryCoversEveryMessage(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("a message without a repair was sent")
+		}
+	}()
+	newShardSet(t).shards[1].sendToShard(2, &Cancel{})
+}
