@@ -38,12 +38,15 @@ func (n *nemesis) restoreStaleCopy(ctx context.Context, v *proc.Node) error {
 	if n.target.Kill(v.ID); err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(v.Data), os.Rename(old, v.Data))
+	return errors.Join(os.RemoveAll(v.Data), os.Rename(old, v.Data), n.processes.syncVolume(v.ID))
 }
 
 // copyData copies the data directory of a stopped node.
 func copyData(from, to string) error {
-	_ = os.Remove(filepath.Join(from, "admin.sock")) // sockets cannot be copied
+	nested, _ := filepath.Glob(filepath.Join(from, "*", "admin.sock"))
+	for _, socket := range append(nested, filepath.Join(from, "admin.sock")) {
+		_ = os.Remove(socket) // sockets cannot be copied
+	}
 	return os.CopyFS(to, os.DirFS(from))
 }
 
@@ -70,13 +73,15 @@ func flipLastBit(dir string) error {
 // awaitRecovered waits until a node has recovered every entry that it had acknowledged. The cluster
 // tolerates data loss on only one node at a time.
 func awaitRecovered(ctx context.Context, c wire.Client) error {
-	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error {
-		d, err := c.Doctor(ctx)
-		if slices.ContainsFunc(d.Checks, func(x api.DoctorCheck) bool { return x.Hint == raftstore.DoubtHint }) {
-			return fmt.Errorf("%s has not recovered the entries that its disk lost", c.Base)
-		}
-		return err
-	})
+	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error { return checkRecovered(ctx, c) })
+}
+
+func checkRecovered(ctx context.Context, c wire.Client) error {
+	d, err := c.Doctor(ctx)
+	if slices.ContainsFunc(d.Checks, func(x api.DoctorCheck) bool { return x.Hint == raftstore.DoubtHint }) {
+		return fmt.Errorf("%s has not recovered the entries that its disk lost", c.Base)
+	}
+	return err
 }
 
 const (
@@ -134,10 +139,10 @@ func (n *nemesis) withoutSpace(ctx context.Context, f fault, v *proc.Node, fill,
 	return errors.Join(err, ctx.Err())
 }
 
-// startAgain starts a node that has stopped for lack of space, which it must do without a panic.
+// startAgain starts a node that has stopped because of its disk, which it must do without a panic.
 func (n *nemesis) startAgain(v *proc.Node) error {
 	if log := proc.LogTail(v.Log(), crashLogBytes); v.Process().ExitCode() != 1 && panicPattern.Match(log) {
-		n.log.Report(oracle.RuleCrash, "%s crashed on a full disk: %s", v.ID, crashReason(log))
+		n.log.Report(oracle.RuleCrash, "%s crashed on a full or damaged disk: %s", v.ID, crashReason(log))
 	}
 	return v.Start()
 }
@@ -150,7 +155,7 @@ func (n *nemesis) moveData(ctx context.Context, v *proc.Node, to string) error {
 	}
 	from := v.Data
 	v.Data = to
-	if err := errors.Join(os.RemoveAll(from), n.target.Start(v.ID)); err != nil {
+	if err := errors.Join(os.RemoveAll(from), n.processes.syncVolume(v.ID), n.target.Start(v.ID)); err != nil {
 		return err
 	}
 	return n.awaitReady(ctx)

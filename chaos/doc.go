@@ -33,5 +33,6 @@
 //	holder     Run    one reservation at a time  the last fault
 //	hook       Run    verify and rollback tasks  the context, after the last task
 //	nemesis    Run    the fault schedule         the context
+//	sampler    Run    the spared node's metrics  the last fault
 //	watcher    Demo   counts per agent and node  the context, after the last task
 package chaos

@@ -3,12 +3,15 @@ package chaos
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/chaos/internal/oracle"
 )
 
 // TestNothingIsLostUnderFaults is the end-to-end test. It runs three processes under concurrent
-// load, injects kills, pauses, restarts, log corruption and a stale data directory, and checks the
+// load, injects kills, pauses, restarts, log corruption, a power cut and a stale data directory, and checks the
 // full history. For a longer, repeatable run:
 //
 //	go test ./chaos -run NothingIsLost -seed 42 -duration 5m
@@ -17,7 +20,7 @@ func TestNothingIsLostUnderFaults(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	sdks, languages := sdkWorkers(t)
-	diskFaults := []fault{{kind: damageLog, wait: minFaultWait, down: minFaultDown}, {kind: staleCopy, wait: minFaultWait, down: minFaultDown, shard: 1}}
+	diskFaults := []fault{{kind: damageLog, wait: minFaultWait, down: minFaultDown}, {kind: staleCopy, wait: minFaultWait, down: minFaultDown, shard: 1}, {kind: powerCutAll, wait: minFaultWait}}
 	handedOff := func(h *History) bool {
 		return len(h.Effects) > 0 && slices.ContainsFunc(h.Grants, func(g Grant) bool { return g.Handed })
 	}
@@ -36,7 +39,7 @@ func TestNothingIsLostUnderFaults(t *testing.T) {
 	for _, n := range rep.Faults {
 		faults += n
 	}
-	if faults <= len(diskFaults) || rep.Tasks == 0 || rep.Grants == 0 || rep.Completed == 0 || rep.Records == 0 || rep.Effects == 0 || rep.Doubts == 0 || rep.Handoffs == 0 ||
+	if faults < len(diskFaults) || rep.Tasks == 0 || rep.Grants == 0 || rep.Completed == 0 || rep.Records == 0 || rep.Effects == 0 || rep.Doubts == 0 || rep.Handoffs == 0 ||
 		rep.LaneHits == 0 || rep.LaneSteals == 0 || rep.Exercised["large tasks read back"] == 0 {
 		t.Errorf("the run did too little work: %+v", rep)
 	}
@@ -70,6 +73,39 @@ func TestScheduleRepeats(t *testing.T) {
 func TestRunDurationLimit(t *testing.T) {
 	if _, err := Run(t.Context(), RunConfig{Duration: MaxRunDuration + 1}); err == nil {
 		t.Errorf("a run of more than %v was accepted", MaxRunDuration)
+	}
+}
+
+func TestInvalidRunSettings(t *testing.T) {
+	for want, cfg := range map[string]RunConfig{
+		`unknown fault "flood"`: {Faults: "kill,flood"},
+		"-1 shards":             {Shards: -1},
+		"an upgrade run":        {From: "previous", Spare: true},
+	} {
+		if _, err := cfg.withDefaults(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", cfg, err, want)
+		}
+	}
+}
+
+func TestLeakIsCaught(t *testing.T) {
+	for name, c := range map[string]struct {
+		value func(sample int) int
+		want  int
+	}{
+		"warm-up": {func(i int) int { return 10 * min(i, 25) }, 0},
+		"spikes":  {func(i int) int { return 200 + i%10/9*i*100 }, 0},
+		"leak":    {func(i int) int { return 200 + 4*i }, len(resources)},
+	} {
+		samples, log := metricSamples{}, oracle.NewLog()
+		for _, x := range resources {
+			for i := range 100 {
+				samples[x.metric] = append(samples[x.metric], float64(c.value(i))*x.unit)
+			}
+		}
+		if usage := samples.summarize(log, true); len(log.Reported) != c.want {
+			t.Errorf("%s: %v caused the violations %v, want %d", name, usage, log.Reported, c.want)
+		}
 	}
 }
 

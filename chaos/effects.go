@@ -63,7 +63,7 @@ func (l *load) act(begin, drain context.Context, n int) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	slots := make(chan struct{}, actorActions)
-	for i := 0; pause(begin, actorInterval); i++ {
+	for i := 0; l.rest(begin, actorInterval); i++ {
 		select {
 		case slots <- struct{}{}:
 		case <-begin.Done():

@@ -52,7 +52,7 @@ func TestEffectRules(t *testing.T) {
 func TestLyingVerifierIsCaught(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: 5, Duration: 4 * time.Second, Out: &out, lyingVerifier: true, pollingOnly: true, until: new(hasRepeatedEffect)})
+	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: 5, Faults: string(killLeader), Duration: 4 * time.Second, Out: &out, lyingVerifier: true, pollingOnly: true, until: new(hasRepeatedEffect)})
 	if err == nil || !slices.ContainsFunc(rep.Violations, func(v Violation) bool { return v.Rule == RuleEffect && strings.Contains(v.Detail, "happened 2 times") }) {
 		t.Errorf("the repeated effect was not detected: %v\n%s", err, out.String())
 	}

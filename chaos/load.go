@@ -41,6 +41,7 @@ type load struct {
 	h             *History
 	nodes         []wire.Client
 	seed          uint64
+	slowdown      int          // multiplies the pauses between requests; the default is 1
 	faultsOver    atomic.Bool  // faults are over: workers complete every task and actors stop crashing
 	actorCrashes  atomic.Int64 // actor crashes
 	lyingVerifier bool         // for tests: verify tasks always report no effect
@@ -48,12 +49,16 @@ type load struct {
 
 func (l *load) any(rng *rand.Rand) wire.Client { return l.nodes[rng.IntN(len(l.nodes))] }
 
+func (l *load) rest(ctx context.Context, d time.Duration) bool {
+	return pause(ctx, d*time.Duration(max(1, l.slowdown)))
+}
+
 // submit submits tasks until ctx is done. It retries each submission until the cluster acknowledges it or
 // the context drain is done. One submission in six reuses an earlier key.
 func (l *load) submit(ctx, drain context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedSubmitter+uint64(n)))
 	var old []api.TaskSpec
-	for i := 0; pause(ctx, submitInterval); {
+	for i := 0; l.rest(ctx, submitInterval); {
 		specs := make([]api.TaskSpec, 1+rng.IntN(maxSubmitBatch))
 		for k := range specs {
 			if len(old) > 0 && rng.IntN(6) == 0 {

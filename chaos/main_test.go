@@ -15,7 +15,7 @@ import (
 
 // Length and schedule of the end-to-end test; a failure prints both.
 var (
-	seedFlag     = flag.Uint64("seed", 1249734221, "fault seed for the end-to-end tests; the default starts by replacing a node, and 0 picks a random one")
+	seedFlag     = flag.Uint64("seed", 70, "fault seed for the end-to-end tests; the default starts by replacing a node, and 0 picks a random one")
 	durationFlag = flag.Duration("duration", 15*time.Second, "how long the end-to-end test injects faults")
 )
 

@@ -29,10 +29,11 @@ const (
 // nemesis injects faults. It repairs each node fault before the next one.
 type nemesis struct {
 	*run
-	admin  *client.Client
-	done   map[string]int // number of injected faults, by kind
-	added  int            // number of nodes added
-	probes int            // number of clock probes
+	admin   *client.Client
+	done    map[string]int // number of injected faults, by kind
+	damaged map[string]int // damaged files since the node's repair history was empty, by node ID
+	added   int            // number of nodes added
+	probes  int            // number of clock probes
 }
 
 // inject injects at least atLeast faults, and continues with the list until the deadline. It returns an
@@ -47,6 +48,9 @@ func (n *nemesis) inject(ctx context.Context, faults []fault, atLeast int, deadl
 		}
 		if !pause(ctx, f.wait) {
 			break
+		}
+		if n.workload != nil {
+			n.workload.AwaitIdleAgents(ctx)
 		}
 		if f.kind == formatBarrier {
 			if err := n.awaitFormat(ctx, f.format); err != nil {
@@ -68,7 +72,14 @@ func (n *nemesis) inject(ctx context.Context, faults []fault, atLeast int, deadl
 }
 
 func (n *nemesis) supports(k faultKind) bool {
+	if !n.cfg.selects(k) || n.cfg.Spare && k.victims() == len(n.ids) {
+		return false
+	}
 	switch k {
+	case powerCut, powerCutAll:
+		return n.processes != nil && n.processes.noVolumes == nil
+	case flipBit, truncateFile:
+		return !n.cfg.pollingOnly && n.processes != nil
 	case staleCopy, damageLog:
 		return n.processes != nil
 	case partition, oneWay, unplugNode:
@@ -101,10 +112,15 @@ func (n *nemesis) victim(ctx context.Context, f fault) int {
 }
 
 func (n *nemesis) injectOne(ctx context.Context, f fault) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*recoveryWait)
+	ctx, cancel := context.WithTimeout(ctx, 4*recoveryWait)
 	defer cancel()
 	i := n.victim(ctx, f)
+	if n.cfg.Spare && !f.kind.silent() && f.kind != thinLink && (i == 0 || f.kind == killTwo) {
+		i = 1
+	}
 	switch {
+	case f.kind == flipBit, f.kind == truncateFile:
+		i = n.withRepairsLeft(i)
 	case f.kind == rotateKey:
 		n.progress.Printf("rotate the cluster key")
 		return n.rotate(ctx)
@@ -117,8 +133,7 @@ func (n *nemesis) injectOne(ctx context.Context, f fault) error {
 	if n.cfg.Edge && (f.kind == thinLink || f.kind == fullDisk) {
 		f.down *= edgeFaultFactor
 	}
-	count := max(1, map[faultKind]int{killTwo: 2, killAll: len(n.ids), wrongClocks: len(n.ids)}[f.kind])
-	victims := slices.Concat(n.ids[i:], n.ids[:i])[:count]
+	victims := slices.Concat(n.ids[i:], n.ids[:i])[:f.kind.victims()]
 	n.progress.Printf("%-5s %s for %v", f.kind, strings.Join(victims, ", "), f.down.Round(time.Millisecond))
 	switch {
 	case f.kind.silent():
@@ -130,6 +145,8 @@ func (n *nemesis) injectOne(ctx context.Context, f fault) error {
 		return nil
 	case f.kind == fullDisk:
 		return n.fillDisk(ctx, f, victims[0])
+	case f.kind == flipBit, f.kind == truncateFile:
+		return n.damageFile(ctx, f, i)
 	case f.offset != 0:
 		n.progress.Printf("      the clock is off by %v at boot", f.offset)
 		return n.bootWithWrongClock(ctx, f, victims)
@@ -183,6 +200,9 @@ func (n *nemesis) silenceWorkers(ctx context.Context) {
 
 // restart stops nodes, waits, and starts them again. It starts them even if stopping them failed.
 func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err error) {
+	if f.kind == powerCut || f.kind == powerCutAll {
+		err = n.processes.cutPower(victims)
+	}
 	for _, id := range victims {
 		if f.kind == stopLeader || f.kind == upgradeNode {
 			err = errors.Join(err, n.target.Stop(ctx, id))
@@ -196,7 +216,7 @@ func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err e
 	case staleCopy:
 		err = n.restoreStaleCopy(ctx, n.cluster.Node(victims[0]))
 	case damageLog:
-		err = flipLastBit(filepath.Join(n.cluster.Node(victims[0]).Data, "log"))
+		err = errors.Join(flipLastBit(filepath.Join(n.cluster.Node(victims[0]).Data, "log")), n.processes.syncVolume(victims[0]))
 	}
 	pause(ctx, f.down)
 	for _, id := range victims {
@@ -207,23 +227,25 @@ func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err e
 
 // awaitReady waits until every member reports that it is ready.
 func (n *nemesis) awaitReady(ctx context.Context) error {
-	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error {
-		for i, c := range n.nodes {
-			req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Base+"/readyz", nil)
-			if err != nil {
-				return err
-			}
-			resp, err := c.HTTP.Do(req)
-			if err != nil {
-				return fmt.Errorf("%s is not ready: %w", n.ids[i], err)
-			}
-			resp.Body.Close()
-			if resp.StatusCode != http.StatusOK {
-				return fmt.Errorf("%s is not ready: %s", n.ids[i], resp.Status)
-			}
+	return workload.Await(ctx, recoveryWait, n.checkReady)
+}
+
+func (n *nemesis) checkReady(ctx context.Context) error {
+	for i, c := range n.nodes {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Base+"/readyz", nil)
+		if err != nil {
+			return err
 		}
-		return nil
-	})
+		resp, err := c.HTTP.Do(req)
+		if err != nil {
+			return fmt.Errorf("%s is not ready: %w", n.ids[i], err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			return fmt.Errorf("%s is not ready: %s", n.ids[i], resp.Status)
+		}
+	}
+	return nil
 }
 
 // pause waits for d and returns false if ctx is done first.
@@ -271,8 +293,12 @@ func (n *nemesis) replaceMember(ctx context.Context, i int) error {
 		return err
 	}
 	n.replace(i, id)
-	defer n.target.Kill(old)
-	return n.awaitMembership(ctx, old, "removed")
+	err = n.awaitMembership(ctx, old, "removed")
+	n.target.Kill(old)
+	if n.processes != nil {
+		err = errors.Join(err, n.processes.closeVolume(old))
+	}
+	return err
 }
 
 func (n *nemesis) awaitMembership(ctx context.Context, id, state string) error {
@@ -285,14 +311,13 @@ func (n *nemesis) awaitMembership(ctx context.Context, id, state string) error {
 	})
 }
 
-// restore kills the cluster and restores a backup that was taken before the latest effects. It then adds a
-// node and checks that all nodes require a token.
+// restore kills the cluster and restores a backup that was taken before the latest effects.
 func (n *nemesis) restore(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, finalReadWait+2*n.cfg.Drain)
+	ctx, cancel := context.WithTimeout(ctx, 2*finalReadWait+4*n.cfg.Drain)
 	defer cancel()
 	var path string
-	backup := func(ctx context.Context) (err error) {
-		path, err = n.target.Backup(ctx)
+	backup := func(ctx context.Context, advance func()) (err error) {
+		path, err = n.slowBackup(ctx, advance)
 		return err
 	}
 	err := n.workload.AcrossRestore(ctx, backup, func(ctx context.Context) error {
@@ -308,6 +333,13 @@ func (n *nemesis) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return n.affinity.CheckRestored(ctx)
+}
+
+// probeAuthentication adds a node to the restored cluster, and checks that all nodes require a token.
+func (n *nemesis) probeAuthentication(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, finalReadWait)
+	defer cancel()
 	added, err := n.addNode(ctx)
 	if err != nil {
 		return err

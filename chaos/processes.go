@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/chaos/internal/faultdisk"
 	"github.com/quorate/quorate/chaos/internal/faultnet"
 	"github.com/quorate/quorate/chaos/internal/oracle"
 	"github.com/quorate/quorate/chaos/proc"
@@ -32,6 +33,9 @@ type processes struct {
 	secure      bool
 	setsClocks  bool // the binary has clockFlag
 	advertised  map[string]advertised
+	keep        bool
+	volumes     map[string]*faultdisk.Volume // by node ID
+	noVolumes   error                        // why the nodes have none
 	token       string
 	fingerprint string // fingerprint of the current CA
 	watchers    sync.WaitGroup
@@ -51,10 +55,18 @@ const (
 
 func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	p := &processes{log: log, secure: !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
+	p.keep, p.volumes = cfg.Keep, map[string]*faultdisk.Volume{}
+	if !cfg.cutsPower() {
+		p.noVolumes = errors.New("the run has no power cuts")
+	}
 	p.setsClocks = p.secure && acceptsFlag(cfg.Binary, clockFlag, "none")
 	nodes := proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}}
 	if cfg.Edge {
 		nodes.Shards, nodes.Args = 1, append(nodes.Args, "--preset", "edge", "--disk-policy", "prune")
+	}
+	nodes.Shards = cmp.Or(cfg.Shards, nodes.Shards)
+	if cfg.Spare {
+		nodes.Args = append(nodes.Args, "--memory-budget", spareMemoryBudget)
 	}
 	var err error
 	p.cluster, err = proc.New(nodes)
@@ -68,7 +80,7 @@ func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 // form starts the initial nodes and waits until they form a cluster.
 func (p *processes) form(ctx context.Context) error {
 	for _, n := range p.cluster.Nodes() {
-		if err := p.proxy(n); err != nil {
+		if err := errors.Join(p.addVolume(n), p.proxy(n)); err != nil {
 			return err
 		}
 	}
@@ -102,6 +114,12 @@ func (p *processes) Close() {
 	p.mu.Lock()
 	clear(p.running)
 	p.mu.Unlock()
+	for id := range p.volumes {
+		p.Kill(id)
+		if err := p.closeVolume(id); err != nil {
+			p.log.Report(oracle.RuleOperation, "delete the volume of %s: %v", id, err)
+		}
+	}
 	p.cluster.Close()
 	p.watchers.Wait()
 	p.Network.Close()
@@ -141,22 +159,27 @@ func (p *processes) Start(id string) (err error) {
 	n := p.cluster.Node(id)
 	if n == nil {
 		if n, err = p.cluster.Add(id); err == nil {
-			err = p.proxy(n)
+			err = errors.Join(p.addVolume(n), p.proxy(n))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	n.Join = nil
-	for _, a := range p.advertised {
-		n.Join = append(n.Join, a.gossip)
-	}
+	p.updateJoin(n)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.supervise(id, func() (*proc.Process, error) {
 		err := n.Start()
 		return n.Process(), err
 	})
+}
+
+// updateJoin gives a stopped node the addresses of the current members.
+func (p *processes) updateJoin(n *proc.Node) {
+	n.Join = nil
+	for _, a := range p.advertised {
+		n.Join = append(n.Join, a.gossip)
+	}
 }
 
 // watch treats an exit of a running node as a crash again, after expectExit.
@@ -212,12 +235,14 @@ func (p *processes) supervise(host string, start func() (*proc.Process, error)) 
 
 var panicPattern = regexp.MustCompile(`(?m)^((?:panic|fatal error): .*)(?s:.*?)^github.com/quorate/quorate/(.*)\(`)
 
-// crashReason returns the last panic in a log and the function that panicked, or else the log's last line.
+var hintPattern = regexp.MustCompile(`(?m)^\s+hint: .*`)
+
+// crashReason returns the last panic in a log and the function that panicked, or else the log's last line before any hint.
 func crashReason(log []byte) string {
 	if all := panicPattern.FindAllSubmatch(log, -1); all != nil {
 		return fmt.Sprintf("%s, in %s", all[len(all)-1][1], all[len(all)-1][2])
 	}
-	log = bytes.TrimSpace(log)
+	log = bytes.TrimSpace(hintPattern.ReplaceAll(log, nil))
 	return string(log[bytes.LastIndexByte(log, '\n')+1:])
 }
 
@@ -243,12 +268,19 @@ func (p *processes) Freeze(id string) (thaw func()) {
 	return func() { _ = process.Resume() }
 }
 
-// command runs an operator command with the binary under test and decodes its output. The command gets a
-// temporary home directory, so it cannot touch the user's logins and keys.
+// newCommand returns an operator command for the binary under test. The command gets a temporary home
+// directory, so it cannot touch the user's logins and keys.
+func (p *processes) newCommand(ctx context.Context, args []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, p.cluster.Binary(), args...)
+	cmd.Env = []string{"HOME=" + p.cluster.Dir()}
+	return cmd
+}
+
+// command runs an operator command and decodes its output.
 func (p *processes) command(ctx context.Context, out any, args ...string) error {
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, p.cluster.Binary(), append(args, "--json")...)
-	cmd.Env, cmd.Stderr = []string{"HOME=" + p.cluster.Dir()}, &stderr
+	cmd := p.newCommand(ctx, append(args, "--json"))
+	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
 	if err != nil {
 		return fmt.Errorf("quorate %s: %w: %s", args[0], err, bytes.TrimSpace(stderr.Bytes()))
@@ -297,7 +329,9 @@ func (p *processes) Restore(ctx context.Context, backup string, nodes []string) 
 		return err
 	}
 	for _, id := range nodes {
-		p.cluster.Node(id).Data = filepath.Join(dir, id)
+		if err := p.replaceData(p.cluster.Node(id), filepath.Join(dir, id)); err != nil {
+			return err
+		}
 		if err := p.Start(id); err != nil {
 			return err
 		}

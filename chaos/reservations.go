@@ -37,7 +37,7 @@ type Stay struct {
 func (l *load) hold(ctx context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedHolder+uint64(n)))
 	r := api.NewReservation{AgentID: fmt.Sprint("holder", n), TTLSeconds: holdTTL.Seconds()}
-	for pause(ctx, retryPause/2+rand.N(retryPause)) {
+	for l.rest(ctx, retryPause/2+rand.N(retryPause)) {
 		r.Name = fmt.Sprint("name", rng.IntN(holdNames))
 		sent := time.Now()
 		rctx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -11,6 +11,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,7 +38,7 @@ type RunConfig struct {
 	Seed uint64
 	// Duration is how long faults are injected: one minute by default, at most a day. A run of a
 	// minute or more continues until it has injected every kind of fault. The run then waits for
-	// all tasks and restores a backup.
+	// all tasks, restores a backup and, if it lasted a minute or more, makes the nodes prune.
 	Duration time.Duration
 	// Drain is how long the run waits for any task to finish, once the faults are over. The default is 60
 	// s.
@@ -44,6 +46,15 @@ type RunConfig struct {
 	// Edge runs the nodes with the edge preset, and omits the faults that need an operator: key rotation and
 	// node replacement.
 	Edge bool
+	// Shards is the number of task shards. The default is 4, or 1 with Edge.
+	Shards int
+	// Faults is a comma-separated list of the kinds of faults to inject, as in [RunReport.Faults]. The default is all.
+	Faults string
+	// LowLoad makes clients pause ten times as long, so that several runs fit on a small machine.
+	LowLoad bool
+	// Spare keeps one node's process alive while faults are injected, and reports its resource use. In a run of
+	// 20 minutes or more, growth is a violation.
+	Spare bool
 	// Keep leaves the data directories, the logs and the history for inspection.
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
@@ -56,6 +67,7 @@ type RunConfig struct {
 	lyingVerifier bool                 // see load
 	extraFaults   *[]fault             // injected after the schedule
 	until         *func(*History) bool // after the last fault, the load continues until this returns true
+	beforeFaults  *func(*run) error    // called under load
 	external      *externalWorkers
 	later         release // all nodes but one start on this release instead of From
 }
@@ -69,6 +81,7 @@ const MaxRunDuration = 24 * time.Hour
 const (
 	defaultRunDuration = time.Minute
 	defaultDrain       = 60 * time.Second
+	lowLoadSlowdown    = 10
 	pollInterval       = 250 * time.Millisecond
 	finalReadWait      = 5 * time.Minute // timeout to verify and read all ledgers
 	headsWait          = time.Minute     // time for replicas to catch up with one another
@@ -101,6 +114,8 @@ type RunReport struct {
 	Replay     string         `json:"replay"`
 	// Exercised counts how often the application workload did each kind of work.
 	Exercised map[string]int `json:"exercised,omitempty"`
+	// Spared is the resource use of the node that [RunConfig.Spare] keeps alive.
+	Spared []Usage `json:"spared,omitempty"`
 }
 
 func (c RunConfig) withDefaults() (RunConfig, error) {
@@ -114,8 +129,29 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	if c.Edge && c.From != "" {
 		return c, errors.New("chaos: an upgrade run cannot use the edge preset")
 	}
+	if c.From != "" && (c.Spare || c.Faults != "") {
+		return c, errors.New("chaos: an upgrade run has its own faults and restarts every node; omit --faults and --spare")
+	}
+	if c.Shards < 0 {
+		return c, fmt.Errorf("chaos: %d shards: use a positive number, or 0 for the default", c.Shards)
+	}
 	c.pollingOnly = c.pollingOnly || c.From != ""
-	return c, nil
+	return c, checkFaults(c.Faults)
+}
+
+func (c RunConfig) selects(k faultKind) bool {
+	return c.Faults == "" || slices.Contains(strings.Split(c.Faults, ","), string(k))
+}
+
+func (c RunConfig) cutsPower() bool {
+	return c.From == "" && (c.selects(powerCut) || c.selects(powerCutAll))
+}
+
+func (c RunConfig) slowdown() int {
+	if c.LowLoad {
+		return lowLoadSlowdown
+	}
+	return 1
 }
 
 // Run injects faults into a three-process cluster and checks the history. It returns an error if a
@@ -128,8 +164,8 @@ func Run(ctx context.Context, cfg RunConfig) (RunReport, error) {
 // RunOn is [Run] on a cluster that the caller provides, for example in virtual
 // time. It has no disk faults, no thin links and no `agent run` workers.
 func RunOn(ctx context.Context, c Cluster, cfg RunConfig) (RunReport, error) {
-	if cfg.Binary != "" || cfg.From != "" || cfg.Keep || cfg.Edge {
-		return RunReport{}, errors.New("chaos: Binary, From, Edge and Keep apply to processes only; use Run")
+	if cfg.Binary != "" || cfg.From != "" || cfg.Keep || cfg.Edge || cfg.Spare || cfg.Shards != 0 {
+		return RunReport{}, errors.New("chaos: Binary, From, Edge, Shards, Spare and Keep apply to processes only; use Run")
 	}
 	return execute(cfg, func(r *run, rep *RunReport) error { return r.on(ctx, c, rep) })
 }
@@ -197,6 +233,9 @@ func (r *run) onProcesses(ctx context.Context, rep *RunReport) (err error) {
 	if err := r.processes.form(ctx); err != nil {
 		return err
 	}
+	if err := r.processes.noVolumes; err != nil && r.cfg.cutsPower() {
+		r.progress.Printf("no power cuts: %v", err)
+	}
 	return r.on(ctx, r.processes, rep)
 }
 
@@ -206,7 +245,7 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 	}
 	r.target, r.nodes = c, r.clients("pollers")
 	defer r.nodes[0].HTTP.CloseIdleConnections()
-	nem := &nemesis{run: r, done: rep.Faults}
+	nem := &nemesis{run: r, done: rep.Faults, damaged: map[string]int{}}
 	if nem.admin, err = client.New(r.config("operator")); err != nil {
 		return err
 	}
@@ -217,7 +256,7 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 		}
 		defer r.workload.Close()
 	}
-	if r.affinity, err = workload.NewAffinity(ctx, workload.Config{Seed: r.cfg.Seed, Log: r.log, Client: r.config, Drain: r.cfg.Drain}); err != nil {
+	if r.affinity, err = workload.NewAffinity(ctx, workload.Config{Seed: r.cfg.Seed, Log: r.log, Client: r.config, Drain: r.cfg.Drain, Slowdown: r.cfg.slowdown()}); err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
 	defer r.affinity.Close()
@@ -241,13 +280,16 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 	if err := nem.restore(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, finalReadWait)
-	defer cancel()
-	return r.affinity.CheckRestored(ctx)
+	if r.prunes() {
+		if err := nem.prune(ctx); err != nil {
+			return err
+		}
+	}
+	return nem.probeAuthentication(ctx)
 }
 
 func (r *run) workloadConfig() workload.Config {
-	cfg := workload.Config{Seed: r.cfg.Seed, Log: r.log, Client: r.config, Listen: r.target.Listen, Drain: r.cfg.Drain}
+	cfg := workload.Config{Seed: r.cfg.Seed, Log: r.log, Client: r.config, Listen: r.target.Listen, Drain: r.cfg.Drain, Slowdown: r.cfg.slowdown()}
 	if r.processes == nil {
 		return cfg
 	}
@@ -276,6 +318,14 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 	shards, deadline := uint32(len(v.Shards)), time.Now().Add(n.cfg.Duration)
 	n.progress.Printf("cluster formed with %d shards", shards)
 	faults, atLeast := schedule(n.cfg.Seed, shards, n.cfg.Duration), 1
+	if n.cfg.Faults != "" {
+		for name := range strings.SplitSeq(n.cfg.Faults, ",") {
+			if !n.supports(faultKind(name)) {
+				return fmt.Errorf("chaos: this run cannot inject the fault %s; omit it", name)
+			}
+		}
+		faults, atLeast = schedule(n.cfg.Seed, shards, n.cfg.Duration*time.Duration(len(faultRound))), len(faultRound)
+	}
 	if n.cfg.From != "" {
 		faults = upgrade(n.cfg.Seed, shards, n.upgradeOrder, n.cfg.later.format)
 		if err := n.inject(ctx, faults, len(faults), deadline); err != nil {
@@ -291,6 +341,11 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 		atLeast = len(faultRound)
 	}
 	n.affinity.Start()
+	if n.cfg.beforeFaults != nil {
+		if err := (*n.cfg.beforeFaults)(n.run); err != nil {
+			return err
+		}
+	}
 	if err := n.inject(ctx, faults, atLeast, deadline); err != nil || n.cfg.extraFaults == nil {
 		return err
 	}
@@ -304,7 +359,7 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	defer stopWork()
 	submit, stopSubmit := context.WithCancel(work)
 	defer stopSubmit()
-	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, lyingVerifier: r.cfg.lyingVerifier}
+	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, slowdown: r.cfg.slowdown(), lyingVerifier: r.cfg.lyingVerifier}
 	var submitterGroup, workerGroup sync.WaitGroup
 	for n := range workers {
 		workerGroup.Go(func() { l.worker(work, n) })
@@ -322,6 +377,9 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 		submitterGroup.Go(func() { l.submit(submit, work, n) })
 	}
 	submitterGroup.Go(func() { nem.silenceWorkers(submit) })
+	if r.cfg.Spare {
+		submitterGroup.Go(func() { rep.Spared = r.watchSpared(submit) })
+	}
 	err := nem.injectAll(ctx)
 	if err == nil && r.cfg.until != nil {
 		err = r.h.await(ctx, *r.cfg.until)
@@ -338,7 +396,11 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 			r.workload.Drain()
 		}
 		draining.Wait()
-		r.awaitFinished(ctx)
+		if r.workload != nil {
+			err = r.workload.AwaitAllFinished(ctx)
+		} else {
+			r.awaitFinished(ctx)
+		}
 	}
 	stopWork()
 	submitterGroup.Wait()

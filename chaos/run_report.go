@@ -23,6 +23,18 @@ func (c RunConfig) replay() string {
 	if c.Edge {
 		s += " --preset edge"
 	}
+	if c.Shards != 0 {
+		s += fmt.Sprint(" --shards ", c.Shards)
+	}
+	if c.Faults != "" {
+		s += " --faults " + c.Faults
+	}
+	if c.LowLoad {
+		s += " --load low"
+	}
+	if c.Spare {
+		s += " --spare"
+	}
 	if c.From != "" {
 		s += " --from " + c.From
 	}
@@ -146,6 +158,9 @@ func (r *run) print(rep RunReport, passed bool) {
 	fmt.Fprintf(out, "affinity: %d lane hits, %d lane steals\n", rep.LaneHits, rep.LaneSteals)
 	fmt.Fprintf(out, "ledger: %d records on each of %d nodes\n", rep.Records, len(r.h.Books))
 	printExercised(out, rep.Exercised)
+	for _, u := range rep.Spared {
+		fmt.Fprintf(out, "spared node, %s by quarter: %.0f\n", u.Resource, u.Quarters)
+	}
 	printViolations(out, rep.Violations)
 	if passed {
 		fmt.Fprintln(out, "every rule holds")

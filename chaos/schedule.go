@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/chaos/internal/driver"
@@ -29,11 +31,16 @@ const (
 	stopLeader    faultKind = "stop"    // SIGTERM, then start again
 	freezeLeader  faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
 	killTwo       faultKind = "kill2"   // kill two of the three nodes, so there is no quorum until they restart
-	killAll       faultKind = "kill3"   // simulates a power failure
+	killAll       faultKind = "kill3"   // kill all nodes
 	upgradeNode   faultKind = "upgrade" // SIGTERM, then start the other release
 	formatBarrier faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
 	staleCopy     faultKind = "copy"    // restore a stale copy of the data directory
 	damageLog     faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
+
+	powerCut     faultKind = "power"    // SIGKILL, and unsynced writes are lost
+	powerCutAll  faultKind = "power3"   // the same on all nodes at once
+	flipBit      faultKind = "flip"     // SIGKILL, then flip a bit in any file
+	truncateFile faultKind = "truncate" // SIGKILL, then truncate any file
 
 	partition   faultKind = "partition" // cut the node off from its peers; clients still reach it
 	oneWay      faultKind = "oneway"    // a partition in one direction
@@ -51,6 +58,7 @@ const (
 var faultRound = []faultKind{
 	killLeader, killLeader, freezeLeader, stopLeader, killTwo, killAll, staleCopy, damageLog,
 	partition, oneWay, unplugNode, rotateKey, replaceNode, wrongClock, wrongClocks, fullDisk, thinLink,
+	powerCut, powerCutAll, flipBit, truncateFile,
 }
 
 const thinLinkBytes = 1_000_000 / 8
@@ -58,6 +66,27 @@ const thinLinkBytes = 1_000_000 / 8
 // silent reports whether other hosts can detect this kind of fault only through a timeout.
 func (k faultKind) silent() bool {
 	return k == freezeLeader || k == partition || k == oneWay || k == unplugNode
+}
+
+// victims returns the number of nodes that this kind of fault hits.
+func (k faultKind) victims() int {
+	switch k {
+	case killAll, powerCutAll, wrongClocks:
+		return 3
+	case killTwo:
+		return 2
+	}
+	return 1
+}
+
+// checkFaults validates a comma-separated list of kinds.
+func checkFaults(list string) error {
+	for name := range strings.SplitSeq(list, ",") {
+		if list != "" && !slices.Contains(faultRound, faultKind(name)) {
+			return fmt.Errorf("chaos: unknown fault %q; use any of %v", name, slices.Compact(slices.Sorted(slices.Values(faultRound))))
+		}
+	}
+	return nil
 }
 
 // Bounds of the delays in a schedule.

@@ -191,7 +191,7 @@ func (c *Cluster) start(binary, name, log string, args []string) (*Process, erro
 	}
 	cmd := exec.Command(binary, args...)
 	inherited := slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "QUORATE_") })
-	cmd.Env = append(inherited, c.cfg.Env...)
+	cmd.Env = slices.Concat(inherited, []string{"XDG_STATE_HOME=" + c.dir}, c.cfg.Env) // for the saved outcomes of `agent run`
 	var p *Process
 	var err error
 	done := make(chan struct{})

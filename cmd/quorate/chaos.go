@@ -44,6 +44,10 @@ type chaosRunCmd struct {
 	Binary   string        `placeholder:"BINARY" help:"The quorate executable to test; default this one."`
 	From     string        `placeholder:"BINARY" help:"Start with this older binary and perform a rolling upgrade under load."`
 	Preset   string        `enum:"none,edge" default:"none" help:"none, or edge: run unattended edge nodes, without key rotation and node replacement."`
+	Shards   int           `placeholder:"N" help:"Number of task shards. Default: 4, or 1 with --preset edge."`
+	Faults   string        `placeholder:"KIND,..." help:"Inject only these faults, such as power3,flip,truncate. Default: all."`
+	Load     string        `enum:"normal,low" default:"normal" help:"normal, or low: clients pause ten times as long."`
+	Spare    bool          `help:"Never kill one node, and report its memory, goroutines and descriptors. From 20m on, growth is a violation."`
 	Keep     bool          `help:"Keep data and logs."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
@@ -51,13 +55,15 @@ type chaosRunCmd struct {
 func (chaosRunCmd) Help() string {
 	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
 workers. It kills, freezes, partitions and replaces nodes, boots them with wrong
-clocks, fills their disks, throttles their links, rotates the key and restores a
-backup. It exits with 1 if a guarantee is violated. It does not need root.`
+clocks, cuts their power, damages their files, fills their disks, throttles their
+links, rotates the key, restores a slow backup and prunes. It exits with 1 if a
+guarantee is violated. Only power cuts need root; without it they are omitted.`
 }
 
 // Run injects faults into a cluster and checks its guarantees.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
-	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge", Keep: c.Keep, JSON: c.JSON, Out: con.out})
+	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge",
+		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Spare: c.Spare, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
 }
 

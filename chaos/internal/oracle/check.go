@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/ledger"
 )
 
 // Rules that a run can violate.
@@ -20,6 +22,12 @@ const (
 	RuleLeader        = "leader"
 	RuleCrash         = "crash"
 	RuleStalled       = "stalled"
+	RuleUnfinished    = "unfinished"
+	RuleIdle          = "idle"
+	RuleRepair        = "repair"
+	RuleLimit         = "limit"
+	RulePrunedKey     = "pruned_key"
+	RuleLeak          = "leak"
 	RuleClock         = "clock"
 	RuleRestoreEffect = "restore_effect"
 	RuleRestoreOpen   = "restore_open"
@@ -36,7 +44,7 @@ const (
 // Guarantee returns the guarantee that a rule checks, or "" for an unknown rule.
 func Guarantee(rule string) string {
 	switch rule {
-	case RuleEffect:
+	case RuleEffect, RulePrunedKey:
 		return "no repeat without evidence"
 	case RuleResult, RulePayload:
 		return "nothing acknowledged is lost"
@@ -48,6 +56,16 @@ func Guarantee(rule string) string {
 		return "no input ends a node or stalls a queue"
 	case RuleRestoreEffect, RuleRestoreOpen, RuleRestoreKey, RuleEventID:
 		return "restore is safe"
+	case RuleUnfinished:
+		return "every accepted task ends"
+	case RuleIdle:
+		return "an idle, capable agent gets a ready task"
+	case RuleRepair:
+		return "a damaged node repairs itself"
+	case RuleLimit:
+		return "a limit is never exceeded"
+	case RuleLeak:
+		return "a node's resource use stays flat"
 	case RuleSchedule:
 		return "a scheduled time fires at most once"
 	case RuleStep:
@@ -81,7 +99,7 @@ func (l *Log) Check(required []string) []Violation {
 		t.checkOutcome(key, bad)
 		t.checkStarts(bad)
 	}
-	found = slices.Concat(found, overlaps(l.Holds), reusedIDs(l.Events), overdrafts(l.Bills))
+	found = slices.Concat(found, overlaps(l.Holds, RuleReserved, "held the exclusive reservation"), overlaps(l.Slots, RuleLimit, "ran under the limit key"), reusedIDs(l.Events), overdrafts(l.Bills))
 	for _, kind := range required {
 		if l.Counts[kind] == 0 {
 			found = append(found, Violation{Rule: RuleCoverage, Detail: "never exercised: " + kind})
@@ -132,8 +150,10 @@ func (t *Task) checkOutcome(key string, bad reporter) {
 func (t *Task) checkStarts(bad reporter) {
 	for i, first := range t.Starts {
 		for _, next := range t.Starts[i+1:] {
+			reserved := !first.Reserved.IsZero() && !next.At.Before(first.Reserved)
+			sameLeader := t.Steady && first.Epoch>>ledger.EpochTermShift == next.Epoch>>ledger.EpochTermShift
 			// A start with a lower epoch is not a restart: it is an older lease that the network delivered late.
-			if !first.Reserved.IsZero() && next.Epoch >= first.Epoch && !next.At.Before(first.Reserved) && next.At.Before(t.LeasedUntil) {
+			if (reserved || sameLeader) && next.Epoch >= first.Epoch && next.At.Before(t.LeasedUntil) {
 				bad(RuleRestarted, "was started again by %s %v after %s started it, with at least %v of the lease left",
 					next.Agent, next.At.Sub(first.At).Round(time.Millisecond), first.Agent, t.LeasedUntil.Sub(next.At).Round(time.Second))
 				return
@@ -142,7 +162,7 @@ func (t *Task) checkStarts(bad reporter) {
 	}
 }
 
-func overlaps(holds []Hold) (found []Violation) {
+func overlaps(holds []Hold, rule, what string) (found []Violation) {
 	holds = slices.SortedStableFunc(slices.Values(holds), func(a, b Hold) int { return a.From.Compare(b.From) })
 	for i, a := range holds {
 		for _, b := range holds[i+1:] {
@@ -152,7 +172,7 @@ func overlaps(holds []Hold) (found []Violation) {
 			if a.Name != b.Name || a.Leader != b.Leader || a.Agent == b.Agent {
 				continue
 			}
-			rule, what := RuleReserved, "held the exclusive reservation"
+			rule, what := rule, what
 			if a.Leader {
 				rule, what = RuleLeader, "led the fleet"
 			}

@@ -19,6 +19,17 @@ func TestPlantedViolations(t *testing.T) {
 	start := func(epoch uint64, second int64) func(*Log, *Task) {
 		return func(_ *Log, t *Task) { t.Starts = append(t.Starts, Start{Agent: "b", Epoch: epoch, At: at(second)}) }
 	}
+	steady := func(epoch uint64) func(*Log, *Task) {
+		return func(l *Log, t *Task) {
+			t.Steady, t.Starts[0].Reserved = true, time.Time{}
+			start(epoch, 10)(l, t)
+		}
+	}
+	slot := func(key string) func(*Log, *Task) {
+		return func(l *Log, _ *Task) {
+			l.Slots = []Hold{{"k", false, "t1", at(0), at(9)}, {key, false, "t2", at(5), at(6)}}
+		}
+	}
 	hold := func(name string, leader bool) func(*Log, *Task) {
 		return func(l *Log, _ *Task) { l.Holds = append(l.Holds, Hold{name, leader, "b", at(5), at(5)}) }
 	}
@@ -39,6 +50,10 @@ func TestPlantedViolations(t *testing.T) {
 		"restarted":               {start(3, 10), []string{RuleRestarted}},
 		"restarted after lease":   {start(3, 60), nil},
 		"older lease, late":       {start(1, 10), nil},
+		"restarted by one leader": {steady(3), []string{RuleRestarted}},
+		"restarted by the next":   {steady(1 << 60), nil},
+		"limit exceeded":          {slot("k"), []string{RuleLimit}},
+		"another limit key":       {slot("l"), nil},
 		"two holders":             {hold("n", false), []string{RuleReserved}},
 		"two leaders":             {hold("n", true), []string{RuleLeader}},
 		"another name":            {hold("m", false), nil},

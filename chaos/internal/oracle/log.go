@@ -13,6 +13,8 @@ type Task struct {
 	Gated  bool   `json:"gated,omitempty"`
 	// MayFail is true if the task is expected to fail, because it is rejected or has a bad input.
 	MayFail bool `json:"may_fail,omitempty"`
+	// Steady is true if the task's workers neither fail nor return it. Only a new leader may then end its lease early.
+	Steady bool `json:"steady,omitempty"`
 	// LeasedUntil is the earliest time at which the task's first lease can expire.
 	LeasedUntil time.Time `json:"leased_until"`
 	// Approved is when the task's approval was first sent.
@@ -62,6 +64,7 @@ type Event struct {
 type Log struct {
 	Tasks    map[string]*Task `json:"tasks"` // by idempotency key
 	Holds    []Hold           `json:"holds"`
+	Slots    []Hold           `json:"slots,omitempty"` // uses of the one slot of a limit's key; Agent is the task's key
 	Events   []Event          `json:"events"`
 	Bills    []Bill           `json:"bills,omitempty"`
 	Counts   map[string]int   `json:"counts"`

@@ -16,16 +16,29 @@ const restoredTasks = 12
 
 // AcrossRestore approves some exactly_once tasks, calls backup, lets the tasks run and then calls restore.
 // The restored cluster must finish those tasks again, along with new ones, while a webhook records event
-// IDs. Call AcrossRestore after Stop.
-func (w *Workload) AcrossRestore(ctx context.Context, backup, restore func(context.Context) error) error {
+// IDs. The same holds for [workflows], which progress whenever backup calls advance. Call AcrossRestore after Stop.
+func (w *Workload) AcrossRestore(ctx context.Context, backup func(ctx context.Context, advance func()) error, restore func(context.Context) error) error {
 	if _, err := w.admin.PutWebhook(ctx, api.NewWebhook{Name: "chaos", URL: w.targetURL + "/events", Target: poolRestore}); err != nil {
 		return fmt.Errorf("add webhook: %w", err)
 	}
-	open := w.submitEffects(ctx)
-	if err := backup(ctx); err != nil {
+	workers := newGroup(ctx)
+	defer workers.stop()
+	advance, complete := func() {}, func(bool) error { return nil }
+	if w.hasSteps {
+		f, err := w.newWorkflows(workers)
+		if err != nil {
+			return fmt.Errorf("start workflows: %w", err)
+		}
+		advance, complete = f.advance, f.complete
+	}
+	open := w.submitMany(ctx, poolRestore, modePrompt, restoredTasks)
+	if err := backup(ctx, advance); err != nil {
 		return fmt.Errorf("backup: %w", err)
 	}
 	if err := w.completeEffects(ctx, open); err != nil {
+		return err
+	}
+	if err := complete(false); err != nil {
 		return err
 	}
 	if err := restore(ctx); err != nil {
@@ -35,16 +48,10 @@ func (w *Workload) AcrossRestore(ctx context.Context, backup, restore func(conte
 		w.log.Task(t.key, func(t *oracle.Task) { t.Restored, t.State = time.Now(), "" })
 		w.log.Count(countRestored)
 	}
-	return w.completeEffects(ctx, append(open, w.submitEffects(ctx)...))
-}
-
-func (w *Workload) submitEffects(ctx context.Context) (tasks []task) {
-	for range restoredTasks {
-		if t, ok := w.submit(ctx, poolRestore, modePrompt); ok {
-			tasks = append(tasks, t)
-		}
+	if err := w.completeEffects(ctx, append(open, w.submitMany(ctx, poolRestore, modePrompt, restoredTasks)...)); err != nil {
+		return err
 	}
-	return tasks
+	return complete(true)
 }
 
 // completeEffects runs workers until the tasks have finished and their webhook events have arrived.

@@ -45,15 +45,9 @@ func (w *Workload) checkSchedule(ctx context.Context) {
 		if err != nil || s.Counts == nil {
 			return fmt.Errorf("read the schedule: %v %s", err, s.Warning)
 		}
-		tasks = nil
-		for f := (api.TaskFilter{Target: poolSchedule, Limit: api.MaxPage}); ; {
-			page, err := w.submitter.Tasks(ctx, f)
-			if err != nil {
-				return err
-			}
-			if tasks, f.Cursor = append(tasks, page.Tasks...), page.NextCursor; f.Cursor == "" {
-				break
-			}
+		tasks, err = w.listTasks(ctx, api.TaskFilter{Target: poolSchedule})
+		if err != nil {
+			return err
 		}
 		if int64(len(tasks)) != s.Counts.Fired || s.Counts.Rejected > 0 {
 			return fmt.Errorf("the schedule has %d tasks, but its counts are %+v", len(tasks), *s.Counts)

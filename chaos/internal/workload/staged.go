@@ -73,6 +73,9 @@ func (w *Workload) awaitSilenceEnd(ctx context.Context) {
 // Pin starts a long task on the given shard, using a worker that is connected to the node at url. It also
 // starts a spare worker on another node. Call Pin before making the node at url fail.
 func (w *Workload) Pin(ctx context.Context, url string, shard uint32) {
+	if w.draining.Load() {
+		return
+	}
 	pool := fmt.Sprint("pinned-", w.serial.Add(1))
 	workers := newGroup(w.workers.ctx)
 	var started atomic.Bool

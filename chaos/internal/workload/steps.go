@@ -60,7 +60,7 @@ func (w *Workload) startSteps(ctx context.Context) error {
 	for i := range 3 { // more than the limit, so that a leaked slot stalls a task
 		w.repeat(fmt.Sprint(poolSteps, i), j.run)
 	}
-	return w.startSchedule(ctx)
+	return errors.Join(w.startKeyedLimit(ctx), w.startSchedule(ctx))
 }
 
 // drawNonce runs a task's first step, and reports a holder that runs it although an earlier one saw it saved.

@@ -104,14 +104,17 @@ func (w *Workload) runTask(ctx context.Context, pool string, m mode) {
 }
 
 // submit submits a task and, if it needs approval, approves or rejects it.
-func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool) {
+func (w *Workload) submit(ctx context.Context, pool string, m mode, options ...func(*api.TaskSpec)) (task, bool) {
 	serial := w.serial.Add(1)
 	key := fmt.Sprintf("%s.%s.%d", pool, m, serial)
 	spec, sent := taskSpec(pool, key), time.Now()
+	for _, option := range options {
+		option(&spec)
+	}
 	if w.modes[pool] != nil && serial%2 == 0 { // lanes must keep every guarantee, for every kind of worker
 		spec.Affinity, spec.AffinityWaitSeconds = pool, affinityWait.Seconds()
 	}
-	v, err := w.submitter.Submit(ctx, spec)
+	v, err := w.submitWithSpace(ctx, spec)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status < http.StatusInternalServerError {
 		// Older releases do not support a person as the verifier, attempt timeouts or affinity.
 		if m == modePerson {
@@ -140,6 +143,15 @@ func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool)
 		}
 	}
 	return task{key, v.TaskID}, true
+}
+
+func (w *Workload) submitMany(ctx context.Context, pool string, m mode, count int, options ...func(*api.TaskSpec)) (tasks []task) {
+	for range count {
+		if t, ok := w.submit(ctx, pool, m, options...); ok {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
 }
 
 // finish waits for a task and records its outcome. It reports whether the task finished.
@@ -182,12 +194,8 @@ func (w *Workload) resolve(ctx context.Context, t task) {
 func (w *Workload) abandon(ctx context.Context, t task) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	why, err := w.admin.Why(ctx, t.id)
-	if err != nil {
-		why.Summary = err.Error()
-	}
-	summary := strings.Join(append([]string{why.Summary}, why.Details...), "; ")
-	w.log.Task(t.key, func(t *oracle.Task) { t.Why = why.State + ": " + summary })
+	why := w.explain(ctx, t.id)
+	w.log.Task(t.key, func(t *oracle.Task) { t.Why = why })
 	_, _ = w.admin.Cancel(ctx, t.id, "stalled") // the stall is reported even if this fails
 }
 

@@ -62,8 +62,12 @@ func (w *Workload) startStream(g *group, id, pool string, cfg client.Config) {
 
 // startHandler runs a worker with the given handler until the workload stops.
 func (w *Workload) startHandler(id, pool string, h client.Handler) {
+	w.startHandlerIn(w.workers, id, pool, h)
+}
+
+func (w *Workload) startHandlerIn(g *group, id, pool string, h client.Handler) {
 	m := api.Manifest{AgentID: id, MaxTasks: workerSlots, Capabilities: []api.Capability{{Action: action, Target: pool}}}
-	w.workers.run(func(ctx context.Context) {
+	g.run(func(ctx context.Context) {
 		w.work(ctx, w.cfg.Client(clientHost), client.WorkConfig{Manifest: m, Handler: h})
 	})
 }

@@ -35,6 +35,8 @@ type Config struct {
 	External map[string]func(token, target string) error
 	// Drain is how long a healthy cluster may take to finish runnable tasks.
 	Drain time.Duration
+	// Slowdown multiplies the pauses between tasks. The default is 1.
+	Slowdown int
 }
 
 // Worker pools. Each "cut" pool has one worker, whose connection is periodically cut.
@@ -76,6 +78,7 @@ type Workload struct {
 	agentToken                        string
 	hasSteps                          bool // the cluster supports steps, limits and schedules
 	hasBudgets                        bool // the cluster charges calls to budgets in its ledger
+	idleAgents                        []*idleAgent
 	targetURL                         string
 	modes                             map[string][]mode // task modes of each pool
 	serial                            atomic.Int64
@@ -124,7 +127,7 @@ func Start(ctx context.Context, cfg Config) (*Workload, error) {
 	}
 	setup, cancel := context.WithTimeout(ctx, cfg.Drain+time.Minute)
 	defer cancel()
-	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSteps, w.startBudgets} {
+	for _, step := range []func(context.Context) error{w.connect, w.startTarget, w.startWorkers, w.startContests, w.startSteps, w.startBudgets, w.startIdleAgents} {
 		if err := step(setup); err != nil {
 			w.Close()
 			return nil, fmt.Errorf("start workload: %w", err)
@@ -144,10 +147,20 @@ func (w *Workload) repeat(name string, round func(context.Context)) {
 	rng := rand.New(rand.NewPCG(w.cfg.Seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
 	w.tasks.run(func(ctx context.Context) {
 		round(ctx)
-		for Sleep(ctx, time.Duration(rng.Int64N(int64(2*meanPause)))) && !w.draining.Load() {
+		for w.rest(ctx, time.Duration(rng.Int64N(int64(2*meanPause)))) {
 			round(ctx)
 		}
 	})
+}
+
+// rest waits for d times the slowdown. It returns false, and earlier, once the workload drains.
+func (w *Workload) rest(ctx context.Context, d time.Duration) bool {
+	for range max(1, w.cfg.Slowdown) {
+		if !Sleep(ctx, d) || w.draining.Load() {
+			return false
+		}
+	}
+	return true
 }
 
 // connect creates one token and one client for each role.
@@ -210,9 +223,9 @@ func (w *Workload) httpClient(timeout time.Duration) *http.Client {
 
 // Required returns the kinds of work that a full-length run must exercise at least once.
 func (w *Workload) Required() []string {
-	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent}
+	kinds := []string{countApproval, countVerification, countReserved, countRelease, countResign, countSilence, countRestored, countEvent, countIdle}
 	if w.hasSteps {
-		kinds = append(kinds, countSteps, countFiring)
+		kinds = append(kinds, countSteps, countFiring, countKeyed, countWorkflow, countRetried)
 	}
 	if w.hasBudgets {
 		kinds = append(kinds, countBudget)
