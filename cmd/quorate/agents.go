@@ -57,7 +57,8 @@ type agentRunCmd struct {
 	Command    []string `arg:"" passthrough:"" help:"Command to run, after --. It reads the task's JSON on standard input, writes the result to standard output, and exits with 0 on success. It has no terminal, so it cannot prompt for a password."`
 	logFlags   `embed:""`
 
-	exitCodeFlags `embed:""`
+	exitCodeFlags   `embed:""`
+	agentStateFlags `embed:""`
 }
 
 // Run runs the agent until it receives a signal, then drains its running tasks.
@@ -85,7 +86,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	if err := checkExecutable(c.Command); err != nil {
 		return usageError{err}
 	}
-	a, err := execagent.New(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
+	a, err := c.newAgent(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
 		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes(), Sources: c.Source, Revision: c.Revision,
 		LastLine: c.LastLine, Env: taskHeaderEnv()})
 	if err != nil {

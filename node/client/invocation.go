@@ -157,12 +157,18 @@ func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
 		w.forget(v.tasks[0].held)
 		list = nil
 	}
+	if w.cfg.Store != nil {
+		w.save(v, list)
+	}
 	if cause != nil {
 		w.reportLate(v, list)
 	}
 	v.cancel(nil)
 	hasSlot = v.timeout == 0 || w.endTimeLimit(v)
-	w.settle(list)
+	unsent := w.settle(list)
+	if w.cfg.Store != nil {
+		w.releaseSaved(unsent, nil)
+	}
 	return hasSlot
 }
 

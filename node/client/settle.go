@@ -21,8 +21,9 @@ const (
 	resumeEvery     = 10 * time.Millisecond
 )
 
-// settle queues settlements for the writer, and returns the finished tasks' credit.
-func (w *worker) settle(list []api.Settlement) {
+// settle queues settlements for the writer, and returns the finished tasks' credit. The result lists the
+// settlements of tasks that the agent no longer holds.
+func (w *worker) settle(list []api.Settlement) (unsent []api.Settlement) {
 	w.mu.Lock()
 	w.mu.grant += w.mu.owed
 	w.mu.owed = 0
@@ -37,6 +38,8 @@ func (w *worker) settle(list []api.Settlement) {
 			}
 			w.count(&list[i])
 			w.mu.settle = append(w.mu.settle, list[i])
+		} else {
+			unsent = append(unsent, list[i])
 		}
 	}
 	if len(w.mu.young) == 1 && w.mu.young[0].ended { // the only start to report is obsolete
@@ -45,6 +48,7 @@ func (w *worker) settle(list []api.Settlement) {
 	}
 	w.mu.Unlock()
 	w.poke()
+	return unsent
 }
 
 // tail returns the last errorBytes of s as valid UTF-8.
@@ -89,10 +93,13 @@ func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 		delete(w.mu.held, h.id)
 		h.call = nil // a long task in the same chunk must not keep this one's input alive
 	}
-	if len(w.mu.settle) > 0 || w.mu.draining { // otherwise the writer is not waiting for this response
+	if len(w.mu.settle) > 0 || w.mu.draining || w.mu.resending { // otherwise the writer is not waiting for this response
 		w.poke()
 	}
 	w.mu.Unlock()
+	if w.cfg.Store != nil {
+		w.releaseSaved(list, refused)
+	}
 	if w.cfg.Settled != nil && len(done) > 0 {
 		w.cfg.Settled(done)
 	}

@@ -90,6 +90,8 @@ type WorkConfig struct {
 	// on the goroutine that reads from the node.
 	Settled func([]api.Settlement)
 	Logger  *slog.Logger // default: none
+	// Store, if set, keeps unacknowledged settlements through a restart; default: only memory does.
+	Store SettlementStore
 }
 
 func (c WorkConfig) withDefaults() (WorkConfig, error) {

@@ -56,6 +56,7 @@ type worker struct {
 		owed             int64 // credit of recalled tasks, sent when a handler returns
 		returned         []api.Held
 		kept             []api.Held // recalled tasks that had already started
+		resending        bool       // credit is withheld; see hello
 		draining         bool
 		drained          bool // the drain was sent to the node
 		token            string
@@ -73,6 +74,7 @@ type holding struct {
 	epoch    uint64
 	once     bool          // exactly_once
 	ended    bool          // its settlement is queued or in flight
+	saved    bool          // its settlement is in the store
 	offered  bool          // offered to another agent
 	pause    time.Duration // backoff for resending its settlement
 	received time.Duration // when the lease arrived
@@ -106,6 +108,9 @@ func newWorker(cfg WorkConfig) (*worker, error) {
 	w.mu.held = map[string]*holding{}
 	w.mu.reports = map[string]api.HeldClaim{}
 	w.mu.flight = map[uint64][]api.Settlement{}
+	if cfg.Store != nil {
+		w.loadSaved()
+	}
 	return w, nil
 }
 
@@ -165,6 +170,9 @@ func (w *worker) run(ctx context.Context, r route) error {
 		r.next()
 		if time.Since(began) > backoffResetAfter || errors.Is(err, errNodeLeaves) {
 			pause = backoff{}
+		}
+		if ctx.Err() != nil && !pause.since.IsZero() && time.Since(pause.since) > drainAckTimeout && w.allSaved() {
+			return nil // the next start sends the settlements
 		}
 		if pause.since.IsZero() || time.Since(loggedAt) > reconnectLogInterval {
 			loggedAt = time.Now()

@@ -99,6 +99,7 @@ func (w *worker) session(ctx context.Context, r route) error {
 	w.mu.Lock()
 	w.mu.token = first.Welcome.ResumeToken
 	w.mu.Unlock()
+	w.skipForeign(first.Revoked)
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		err := w.write(ctx, st)
@@ -165,7 +166,8 @@ func (w *worker) maybeSelfFenced() bool {
 }
 
 // hello returns a session's first message, which lists the held leases. It also requeues all
-// unacknowledged settlements.
+// unacknowledged settlements. If one may be late, the agent asks for no task until the node has responded: it would
+// get the same task with a new epoch, which invalidates the result.
 func (w *worker) hello() *wire.SessionRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,13 +186,15 @@ func (w *worker) hello() *wire.SessionRequest {
 		h.Held = append(h.Held, &pb.Claim{TaskId: x.id, Epoch: x.epoch})
 		if !x.ended {
 			waiting++
+		} else if time.Since(w.origin)-x.received >= mayExpireAfter {
+			w.mu.resending = true
 		}
 	}
 	w.mu.grant, w.mu.owed = max(int64(w.cfg.Credit-waiting), 0), 0
 	w.mu.drained = false
 	m := &wire.SessionRequest{}
 	m.Hello = h
-	if !w.mu.draining {
+	if !w.mu.draining && !w.mu.resending {
 		m.Credit, w.mu.grant = w.mu.grant, 0
 	}
 	w.poke()
@@ -263,12 +267,15 @@ func (w *worker) write(ctx context.Context, st Link) error {
 func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.mu.resending && len(w.mu.settle)+len(w.mu.flight) == 0 {
+		w.mu.resending = false
+	}
 	if !starts && !w.mu.draining && w.mu.grant <= 0 && len(w.mu.kept)+len(w.mu.reports)+len(w.mu.returned)+len(w.mu.settle) == 0 {
 		return nil, false // the common case after a send, which needs no allocation
 	}
 	m = &wire.SessionRequest{}
 	some := false
-	if !w.mu.draining && w.mu.grant > 0 {
+	if !w.mu.draining && !w.mu.resending && w.mu.grant > 0 {
 		m.Credit, w.mu.grant, some = w.mu.grant, 0, true
 	}
 	if w.mu.draining && !w.mu.drained {

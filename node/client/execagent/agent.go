@@ -35,7 +35,13 @@ type Config struct {
 	LastLine bool
 	// Env, if set, returns additional environment variables for a task's command, as NAME=VALUE.
 	Env func(api.Lease) []string
+	// StateDir, if set, is where outcomes are kept until the cluster has them, also through a restart. Agents
+	// can share it.
+	StateDir string
 }
+
+// ErrStateDir means that [Config.StateDir] is not usable.
+var ErrStateDir = errors.New("cannot keep outcomes in the state directory")
 
 // Agent runs a command for each task it is given.
 type Agent struct {
@@ -48,6 +54,7 @@ type Agent struct {
 	stdin  []byte // the command's input; nil: the lease
 
 	version *version       // nil if the manifest declares a version
+	spool   *spool         // nil without a StateDir
 	steps   *stepServer    // set by Run; nil if commands cannot use steps
 	uploads sync.WaitGroup // goroutines that upload task logs
 }
@@ -86,6 +93,12 @@ func New(cfg Config) (*Agent, error) {
 			return nil, fmt.Errorf("execagent: %w", err)
 		}
 	}
+	if cfg.StateDir != "" {
+		var err error
+		if a.spool, err = openSpool(cfg.StateDir, cfg.Manifest.AgentID, cfg.Logger); err != nil {
+			return nil, fmt.Errorf("execagent: %w: %w", ErrStateDir, err)
+		}
+	}
 	a.abort, a.stop = context.WithCancel(context.Background())
 	return a, nil
 }
@@ -110,7 +123,13 @@ func (a *Agent) Run(ctx context.Context) error {
 		work.Version = a.version.String
 		watcher.Go(func() { a.watchVersion(ctx) })
 	}
+	worked := make(chan struct{})
+	if a.spool != nil {
+		work.Store = a.spool
+		watcher.Go(func() { a.spool.syncLoop(worked) })
+	}
 	err = a.cfg.Client.WorkWith(ctx, work)
+	close(worked)
 	stop()
 	watcher.Wait()
 	a.uploads.Wait()

@@ -6,7 +6,8 @@
 // fails over to another node. It runs the command in a new session for each task, up
 // to Max at a time, and resends each outcome until it is acknowledged or rejected. On
 // shutdown it stops taking tasks and waits up to Drain for running commands. It then
-// stops the rest and releases their tasks without using an attempt.
+// stops the rest and releases their tasks without using an attempt. With a StateDir,
+// unacknowledged outcomes survive a restart (spool.go).
 //
 // # The command
 //
@@ -51,6 +52,7 @@
 //	name            owner    exits when
 //	the client's    Run      Run returns
 //	step server     Run      Run returns
+//	spool sync      Run      Run returns
 //	renewer         Perform  the command exits
 //	waiter, copies  command  the process exits and its output pipes are closed
 package execagent
