@@ -335,7 +335,8 @@ func (c *checker) recorded(id string, l *taskHistory) {
 // finishes once, and that attempt epochs strictly increase.
 func (c *checker) steps(id string, l *taskHistory) {
 	state, epoch, ended := "", uint64(0), false
-	stolen := uint64(0) // epoch of the last steal record; the next record may repeat it
+	stolen := uint64(0)   // epoch of the last steal record; the next record may repeat it
+	var expiry api.Record // the last one
 	for _, r := range l.records {
 		if !isTransition(r) {
 			continue
@@ -347,11 +348,14 @@ func (c *checker) steps(id string, l *taskHistory) {
 			c.report(RuleSteps, id, "ledger record %d/%d starts from %q, but the previous state is %q", r.Shard, r.Seq, r.From, state)
 		case isUnsafeRetry(r):
 			c.report(RuleOnce, id, "ledger record %d/%d moves the task from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
-		case r.Epoch != 0 && (r.Epoch < epoch || r.Epoch == epoch && !logged(r) && (r.Epoch != stolen || r.Verb == "stolen")):
+		case r.Epoch != 0 && (r.Epoch < epoch || r.Epoch == epoch && !logged(r) && !late(r, expiry) && (r.Epoch != stolen || r.Verb == "stolen")):
 			c.report(RuleEpoch, id, "ledger record %d/%d has epoch %d after %d", r.Shard, r.Seq, r.Epoch, epoch)
 		}
 		if stolen = 0; r.Verb == "stolen" {
 			stolen = r.Epoch
+		}
+		if r.Verb == "expire" {
+			expiry = r
 		}
 		state, ended = r.To, terminal(r.To)
 		epoch = max(epoch, r.Epoch)
@@ -361,6 +365,11 @@ func (c *checker) steps(id string, l *taskHistory) {
 			c.report(RuleSteps, id, "%s reports %q, but the last state in the ledger is %q", s.NodeID, s.State, state)
 		}
 	}
+}
+
+// late reports whether r is the completion of an attempt whose lease had expired.
+func late(r, expiry api.Record) bool {
+	return r.Verb == "complete" && r.Epoch == expiry.Epoch && r.AgentID == expiry.AgentID
 }
 
 // logged reports whether r belongs to a lease that is stored in the ledger. The epoch of such a lease

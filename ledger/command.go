@@ -283,6 +283,7 @@ var commands = [256]commandInfo{
 	kindAuditFormat:     onControl(Format1, (*Control).auditFormat),
 	kindFormat:          onControl(Format1, (*Control).raiseFormat),
 	kindClockStep:       onControl(Format3, (*Control).clockStep),
+	kindClockStepSince:  onTasks[ClockStepSince](Format4),
 	kindErase:           onTasks[Erase](Format1),
 	kindEvict:           onTasks[Evict](Format1),
 	kindEvictSettled:    onTasks[EvictSettled](Format1),

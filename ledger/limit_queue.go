@@ -574,9 +574,12 @@ func (t *Tasks) LimitsDueMillis() (millis int64, requests int) {
 }
 
 // postponeLimits keeps a forward jump of the clock from emptying the windows.
-func (t *Tasks) postponeLimits(step SkippedTime) {
+func (t *Tasks) postponeLimits(step SkippedTime, since int64) {
 	for _, l := range t.limits.limits { // the result does not depend on the order
 		for _, q := range l.window { // the heap keeps its order
+			if q.started < since {
+				continue
+			}
 			q.started += step.Millis()
 			t.saveLimitRow(prefixLimitRequest, &q.limitRow, q.appendRow(t.row[:0]))
 		}

@@ -27,6 +27,7 @@ func fullCollaborationCommands() []Command {
 		&CutoffPut{Key: [16]byte{1, 15: 2}, Cutoff: "0:300"},
 		&ClockStep{ToMillis: 1_790_000_000_000},
 		&LeadersDue{},
+		&ClockStepSince{ToMillis: 1_790_000_000_000, SinceMillis: 1000},
 	}
 }
 

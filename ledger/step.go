@@ -250,11 +250,17 @@ type stepSet struct {
 
 // openStep is the part of an open step that stays in memory.
 type openStep struct {
-	due      int64 // overrides the row's due time
-	seq      uint32
-	kind     StepKind
-	awaited  bool
-	relative bool // due is the end of a duration, so a clock step postpones it
+	due     int64 // overrides the row's due time
+	seq     uint32
+	kind    StepKind
+	awaited bool
+	dueBasis
+}
+
+// dueBasis records how a step's due time was computed.
+type dueBasis struct {
+	relative    bool // it is the end of a duration, so a clock step may postpone it
+	clockBehind bool // the clock was known to be wrong, so the next clock step does postpone it
 }
 
 // parentStep is a step of another task that waits for this one.
@@ -360,7 +366,7 @@ func (x *stepSet) append(dst []byte) []byte {
 	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
-		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative)), o.due)
+		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative, o.clockBehind)), o.due)
 	}
 	dst = appendUint(dst, uint64(len(x.parents)))
 	for i := range x.parents {
@@ -385,7 +391,11 @@ func readStepSet(r *reader) *stepSet {
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
 	for range r.count(4) {
 		o := openStep{seq: r.uint32(), kind: StepKind(r.u8())}
-		o.awaited, o.relative = readTwoFlags(r)
+		flags := r.u8()
+		if flags >= 1<<3 {
+			r.fail("unknown flags of an open step")
+		}
+		o.awaited, o.relative, o.clockBehind = flags&1 != 0, flags&2 != 0, flags&4 != 0
 		o.due = r.int()
 		x.addOpen(o)
 	}
@@ -680,7 +690,7 @@ func (t *Tasks) retrySteps(i uint32, e *entry, from uint32) {
 		case effect:
 			t.clearStep(e, s, t.payloads.noteEvicted)
 			s.Code, s.By, s.First = "", "", e.steps.seq+1 // a late report of the earlier failure must not match
-			t.openStep(i, e, s, false)
+			t.openStep(i, e, s, dueBasis{})
 			t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child}, false)
 		case s.State == StepFailed || from > 0 && s.First >= from, s.Kind == StepChild && s.State == StepOpen && !s.Detached:
 			t.deleteStep(e, s)

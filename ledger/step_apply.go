@@ -46,6 +46,7 @@ type NewStep struct {
 	Error, Code string   // a failed StepValue, or a StepChild that was rejected before it was created
 	Millis      int64    // the due time, 0 for none; for a StepValue, how long its work took
 	Relative    bool     // the due time counts from now, and may be 0
+	ClockBehind bool     // with Relative: the clock is known to be wrong; since format 4
 	Streamed    bool
 	Detached    bool
 	Effect      bool
@@ -56,7 +57,7 @@ type NewStep struct {
 }
 
 func (s *NewStep) append(dst []byte) []byte {
-	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect))
+	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect, s.ClockBehind))
 	dst = appendInt(appendString(appendString(appendBytes(dst, s.Value), s.Error), s.Code), s.Millis)
 	if s.Kind != StepChild {
 		return dst
@@ -67,10 +68,11 @@ func (s *NewStep) append(dst []byte) []byte {
 func (s *NewStep) read(r *reader) {
 	s.Name, s.Kind = r.text(), StepKind(r.u8())
 	flags := r.u8()
-	if flags >= 1<<4 {
+	if flags >= 1<<5 {
 		r.fail("unknown flags of a step")
 	}
 	s.Relative, s.Streamed, s.Detached, s.Effect = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
+	s.ClockBehind = flags&16 != 0
 	s.Value, s.Error, s.Code, s.Millis = r.bytes(), r.text(), r.text(), r.int()
 	if s.Kind == StepChild {
 		s.Task = r.bytes()
@@ -395,7 +397,7 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
 	if n.Kind == StepQuestion {
 		s.Question = n.Value
 	}
-	t.openStep(i, e, s, n.Relative)
+	t.openStep(i, e, s, dueBasis{n.Relative, n.ClockBehind && t.journal.rules >= Format4})
 	t.recordStep(e, VerbStepOpen, s, s.Question)
 	if n.Kind == StepChild {
 		e.steps.lost = slices.DeleteFunc(e.steps.lost, func(name string) bool { return name == s.Name })
@@ -404,11 +406,11 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
 }
 
 // openStep stores a new step as open.
-func (t *Tasks) openStep(i uint32, e *entry, s *Step, relative bool) {
+func (t *Tasks) openStep(i uint32, e *entry, s *Step, basis dueBasis) {
 	s.State = StepOpen
 	t.publishStep(i, e, s)
 	t.countStepBytes(e, s.size(), 0)
-	e.steps.addOpen(openStep{due: s.DueMillis, seq: s.Seq, kind: s.Kind, relative: relative})
+	e.steps.addOpen(openStep{due: s.DueMillis, seq: s.Seq, kind: s.Kind, dueBasis: basis})
 }
 
 // finishStep stores a new or open step as done, or as failed if it has an Error. The caller sets the actor in
@@ -669,12 +671,14 @@ func (t *Tasks) answerStep(c *AnswerStep) Outcome {
 }
 
 // postponeSteps keeps the remaining duration of a task's sleeps and timeouts across a clock step.
-func (t *Tasks) postponeSteps(i uint32, step SkippedTime) {
+func (t *Tasks) postponeSteps(i uint32, step SkippedTime, since int64) {
 	e := t.entryForUpdate(i)
 	for k := range e.steps.open {
-		if o := &e.steps.open[k]; o.relative {
+		o := &e.steps.open[k]
+		if o.relative && (since == 0 || o.clockBehind || t.openedSince(e, o.seq, since)) {
 			step.postpone(&o.due)
 		}
+		o.clockBehind = false
 	}
 	e.steps.updateDue()
 	t.touch(i, e)

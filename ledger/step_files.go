@@ -64,7 +64,7 @@ func (t *Tasks) filePart(c *FilePart) Outcome {
 	}
 	if s == nil {
 		s = &Step{Name: c.Name, Kind: StepFile, OpenMillis: t.now}
-		t.openStep(i, e, s, false)
+		t.openStep(i, e, s, dueBasis{})
 	}
 	if restart {
 		t.dropParts(e, s, t.payloads.noteEvicted)

@@ -2,7 +2,29 @@ package ledger
 
 import "slices"
 
-func (t *Tasks) clockStep(x *ClockStep) Outcome {
+// Skipped time is either real, as after days without power, or the correction of a clock that was behind. Durations
+// that protect a holder or data are always postponed, because ending them late is safe. A wait, such as a sleep, a
+// retry delay or a rate window, is postponed only if it began under the clock that is being corrected.
+
+const kindClockStepSince kind = 194
+
+// ClockStepSince is a [ClockStep] of a task shard in which the waits that began before SinceMillis keep their
+// announced end. Since format 4.
+type ClockStepSince struct {
+	ToMillis    int64
+	SinceMillis int64 // ledger time from which the clock may have been behind
+}
+
+func (*ClockStepSince) kind() kind { return kindClockStepSince }
+
+// Append implements Command.
+func (c *ClockStepSince) Append(dst []byte) []byte {
+	return appendInt(appendInt(appendHead(dst, kindClockStepSince), c.ToMillis), c.SinceMillis)
+}
+
+func (c *ClockStepSince) read(r *reader) { c.ToMillis, c.SinceMillis = r.int(), r.int() }
+
+func (t *Tasks) clockStep(x *ClockStepSince) Outcome {
 	step := SkippedTime{t.now, x.ToMillis}
 	if step.ToMillis <= step.FromMillis {
 		return Outcome{Replayed: true}
@@ -10,8 +32,8 @@ func (t *Tasks) clockStep(x *ClockStep) Outcome {
 	t.now = step.ToMillis
 	t.postponeReservations(step)
 	t.postponeMessages(step)
-	t.postponeTasks(step)
-	t.postponeLimits(step)
+	t.postponeTasks(step, x.SinceMillis)
+	t.postponeLimits(step, x.SinceMillis)
 	t.rec = Record{Verb: VerbClockStep, Index: t.index, TimeMillis: t.now, Detail: step.detail()}
 	t.journal.write(&t.rec)
 	return Outcome{}
@@ -41,7 +63,7 @@ func (t *Tasks) postponeMessages(step SkippedTime) {
 	t.changes = mix(t.changes, sum)
 }
 
-func (t *Tasks) postponeTasks(step SkippedTime) {
+func (t *Tasks) postponeTasks(step SkippedTime, since int64) {
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
 		if !ok {
@@ -52,20 +74,30 @@ func (t *Tasks) postponeTasks(step SkippedTime) {
 			continue
 		}
 		if e.steps != nil && e.steps.due != 0 {
-			t.postponeSteps(it.place, step)
+			t.postponeSteps(it.place, step, since)
 		}
-		byLedger := e.attempts > 0 || e.x != nil && !e.x.Of.IsZero() // a retry or a hook, rather than a submitted start time
-		delayed := e.state == StateSubmitted && e.notBefore > step.FromMillis && byLedger && !e.suspended()
+		recent := e.updated >= since
+		retry := e.attempts > 0 || e.ended == endReleased && since != 0
+		hook := e.x != nil && !e.x.Of.IsZero() // it waits until a former holder can no longer act
+		delayed := e.state == StateSubmitted && e.notBefore > step.FromMillis && (retry && recent || hook) && !e.suspended()
 		if !delayed && (e.x == nil || max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) <= step.FromMillis) {
 			continue
 		}
 		if e = t.entryForUpdate(it.place); e.x != nil {
 			step.postpone(&e.x.Inquiry.ActiveMillis)
-			step.postpone(&e.x.Inquiry.RetryMillis)
+			if recent {
+				step.postpone(&e.x.Inquiry.RetryMillis)
+			}
 		}
 		if t.touch(it.place, e); delayed {
 			step.postpone(&e.notBefore)
 			t.emitEvent(e, e.state, "", false)
 		}
 	}
+}
+
+// openedSince reports whether a step was opened at or after a time.
+func (t *Tasks) openedSince(e *entry, seq uint32, since int64) bool {
+	s := mustRead(t.stepAt(e, seq))
+	return s != nil && s.OpenMillis >= since
 }

@@ -352,6 +352,7 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 		return 0, nil, t.refuse(e, StaleLease, c) // the ledger assigns this task's epochs and never issued this one
 	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
 		return 0, nil, t.refuse(e, BadState, c) // the task cannot be leased yet
+	case c.epoch == e.epoch && c.verb == VerbComplete && t.acceptsLate(e, c.agent, c.epoch):
 	case c.epoch <= e.epoch, e.suspended():
 		return 0, nil, t.refuse(e, StaleLease, c)
 	case e.state.Terminal():
@@ -383,6 +384,7 @@ func (t *Tasks) complete(c *Complete) Outcome {
 
 // completed accepts the result of a valid claim.
 func (t *Tasks) completed(i uint32, e *entry, c *Complete) Outcome {
+	t.reopenIfLate(e, c)
 	if e.x != nil {
 		t.settle(e)
 	}

@@ -216,6 +216,12 @@ func (t *Tasks) decideRare(k kind, r *reader) Outcome {
 		var c ClockStep
 		c.read(r)
 		t.mustReadAll(r)
+		return t.clockStep(&ClockStepSince{ToMillis: c.ToMillis})
+	}
+	if k == kindClockStepSince {
+		var c ClockStepSince
+		c.read(r)
+		t.mustReadAll(r)
 		return t.clockStep(&c)
 	}
 	if k == kindCompressed {

@@ -130,6 +130,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		}
 		return t.refuse(e, ResultDiffers, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	}
+	t.reopenIfLate(e, &c.Complete)
 	t.settle(e)
 	t.setResult(e, t.pack.keep(c.Result))
 	e.notBefore = 0
@@ -407,6 +408,7 @@ func (t *Tasks) checkBroken(i uint32, e *entry, c *Complete) Outcome {
 	if len(c.Result) == 0 {
 		reason += "nothing"
 	}
+	t.reopenIfLate(e, c)
 	t.settle(e)
 	t.setResult(e, clone(c.Result))
 	t.rec = Record{Verb: VerbFail, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,

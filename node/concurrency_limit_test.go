@@ -70,7 +70,7 @@ func TestConcurrencyLimitSurvivesNodeLoss(t *testing.T) {
 				}
 				return err
 			})
-			if v := c.settle(n, "a", first, "complete"); v.Error == nil || v.Error.Code != "stale_lease" {
+			if v := c.settle(n, "a", first, "fail"); v.Error == nil || v.Error.Code != "stale_lease" {
 				t.Errorf("%s was leased while %s was held: %+v", next.TaskID, first.TaskID, v)
 			}
 		})

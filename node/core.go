@@ -195,7 +195,8 @@ func closeCycles(n *core, rank sched.Config) {
 	rank.OnBacklog = func() { route.Wake(n.Backlog) }
 	n.Sched = sched.New(rank)
 	n.Policy = n.tasks.LeaderPolicy()
-	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
+	n.Control.Observers = []route.AgentObserver{n.agents}
+	n.Control.OnLead, n.Control.OnFollow = n.onLead, n.onFollow
 
 	// Changing or reading a fleet's record involves services that read such records.
 	n.fleets.CheckRules, n.fleets.UsageOf = n.rules.CheckFleet, n.tasks.Quotas.UsageOf
@@ -276,7 +277,8 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 		return n.Control, nil
 	}
 	d := n.agents.NewTable(shard)
-	m := &route.TaskMachine{Shard: shard, LeaseTable: d, Notify: n.taskEvents, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
+	m := &route.TaskMachine{Shard: shard, LeaseTable: d, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
+	m.Observers = []route.TaskObserver{&n.Applied, n.meter, n.tasks, n.streams, n.agents, n.handoffs, n.reserve}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
 	m.MemoryBudget, m.MemoryFull, m.Limits.Earlier = n.Cfg.MemoryBudgetBytes, n.MemoryFull, n.limits.Timer
@@ -290,17 +292,6 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 
 // wrapMachine lets tests observe calls to a state machine.
 var wrapMachine func(raftstore.Machine) raftstore.Machine
-
-// taskEvents handles a shard's ledger events. It runs on every replica, after the lease table has seen them.
-func (n *core) taskEvents(shard uint32, events []ledger.Event) {
-	n.Applied.Ring()
-	n.meter.Changed(shard, events)
-	n.tasks.Changed(shard, events)
-	n.streams.Changed(events)
-	n.agents.Changed(events)
-	n.handoffs.Changed(shard, events)
-	n.reserve.TasksChanged(events)
-}
 
 // onLead runs on the shard's goroutine once this node leads the shard and has applied all entries
 // of earlier terms.

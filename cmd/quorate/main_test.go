@@ -46,7 +46,7 @@ func clean(e *testscript.Env) error {
 			vars = append(vars, v)
 		}
 	}
-	e.Vars = vars
+	e.Vars = append(vars, "XDG_STATE_HOME="+e.WorkDir+"/.state")
 	return nil
 }
 

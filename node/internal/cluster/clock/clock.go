@@ -22,9 +22,10 @@ import (
 //     stored as offsets from Steady, so peer readings stay valid when the local wall clock changes.
 //   - If that median is behind the ledger, ledger time follows the floor instead; see floor.go.
 type Clock struct {
-	own    func() time.Time
-	Steady func() time.Time
-	Ahead  atomic.Int64 // offset of ledger time from Steady, in ms
+	own       func() time.Time
+	Steady    func() time.Time
+	suspended func() time.Duration // total time that the machine was suspended
+	Ahead     atomic.Int64         // offset of ledger time from Steady, in ms
 
 	newest  atomic.Int64 // the latest time of any local replica
 	gap     atomic.Int64 // see Gap; in ms
@@ -39,8 +40,9 @@ type Clock struct {
 		agreed  int64     // offset of the median clock
 		floor   int64     // lowest offset that keeps ledger time passing, as of floorAt
 		floorAt time.Time
-		told    int64  // skew that was last logged
-		jumps   []jump // disjoint, oldest first
+		slept   time.Duration // the last result of suspended
+		told    int64         // skew that was last logged
+		jumps   []jump        // disjoint, oldest first
 	}
 }
 
@@ -51,7 +53,9 @@ type Changes struct {
 	Set time.Duration
 	// Settled reports that a change of the local wall clock was accepted.
 	Settled bool
-	apart   bool // the skew between ledger time and the local wall clock changed
+	// Woke reports that the machine was suspended since the last check.
+	Woke  bool
+	apart bool // the skew between ledger time and the local wall clock changed
 }
 
 const (
@@ -65,7 +69,8 @@ const (
 func New(own func() time.Time) *Clock { return newClockOf(own, monotonic(own)) }
 
 func newClockOf(own, steady func() time.Time) *Clock {
-	c := &Clock{own: own, Steady: steady}
+	c := &Clock{own: own, Steady: steady, suspended: suspendedTime}
+	c.mu.slept = c.suspended()
 	c.mu.peers, c.mu.since = map[uint64]peerClock{}, steady()
 	c.mu.floor, c.mu.floorAt = math.MinInt64/2, c.mu.since
 	return c
@@ -117,6 +122,11 @@ func (c *Clock) Check() (news Changes) {
 		news.Set = time.Duration(set) * time.Millisecond
 	}
 	news.Settled = !near(accepted, c.mu.own)
+	if news.Set > 0 {
+		slept := c.suspended()
+		news.Woke = slept-c.mu.slept > news.Set/2
+		c.mu.slept = slept
+	}
 	return news
 }
 

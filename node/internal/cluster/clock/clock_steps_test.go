@@ -209,3 +209,18 @@ func TestClockSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestSuspendDiffersFromACorrection(t *testing.T) {
+	m := newMachineClock(time.Unix(1_790_000_000, 0), 0)
+	slept := m.clock.suspended()
+	m.clock.suspended = func() time.Duration { return slept }
+	m.asleep(time.Hour)
+	slept += time.Hour
+	if !m.clock.Check().Woke {
+		t.Error("the suspend was missed")
+	}
+	m.set(time.Hour)
+	if m.clock.Check().Woke {
+		t.Error("a correction counts as a suspend")
+	}
+}

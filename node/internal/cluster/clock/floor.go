@@ -82,3 +82,11 @@ func (c *Clock) LedgerMillis(t time.Time) int64 {
 	}
 	return millis + gap
 }
+
+// earliestDate is the start of the year 2000, in ms. A clock that shows less has never been set.
+const earliestDate = 946_684_800_000
+
+// Behind reports whether the wall clocks are evidently wrong, so that ledger time lags by an unknown amount.
+func (c *Clock) Behind() bool {
+	return c.gap.Load() > maxDowntime || c.Now().UnixMilli() < earliestDate
+}

@@ -22,13 +22,14 @@ func (h *Holdings) Renewed(id ledger.TaskID, agent string, epoch uint64, leaseMi
 	}
 }
 
-// Overdue returns the leases that should have expired unless they were renewed through another node, and
-// schedules their next check. It leaves out the connected agents, whose leases this node renews.
-func (h *Holdings) Overdue(connected map[string]struct{}, nowMillis int64) (list []Report) {
+// Overdue returns the leases that are due for a check with their leader, including all in shards that are not
+// hosted on this node, and schedules their next check. It leaves out
+// the connected agents, whose leases this node renews.
+func (h *Holdings) Overdue(connected map[string]struct{}, hosted func(shard uint32) bool, nowMillis int64) (list []Report) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id, x := range h.mu.byTask.all() {
-		if x.checkAt > nowMillis {
+		if x.checkAt > nowMillis && hosted(id.Shard()) {
 			continue
 		}
 		if _, ok := connected[x.agent]; !ok {
@@ -37,6 +38,19 @@ func (h *Holdings) Overdue(connected map[string]struct{}, nowMillis int64) (list
 		}
 	}
 	return list
+}
+
+// Recheck makes the leases in a shard due for a renewal or a check, and reports whether there are any.
+func (h *Holdings) Recheck(shard uint32) (found bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id, x := range h.mu.byTask.all() {
+		if id.Shard() == shard {
+			x.renewAt, x.checkAt = 0, 0
+			found = true
+		}
+	}
+	return found
 }
 
 // RenewNow makes all leases due for renewal.

@@ -35,6 +35,7 @@ func (h *Holdings) ReportUsage(q *UsageRequest) UsageReport {
 	}
 	x := UsageReport{Aside: h.mu.aside[q.Agent]}
 	for id, t := range h.leasesOf(q.Agent) {
+		t.checkAt = 0 // the agent may have finished it through the other node
 		if x.Held = append(x.Held, remoteLease{ID: id, Capability: t.capability}); len(x.Held) == MaxLeases {
 			break // the lease tables count the rest
 		}

@@ -230,6 +230,28 @@ func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, no
 	return s.lease.Assigned + d.Offset(), started + d.Offset(), s.lease.From(), v
 }
 
+// AdmitLate validates a completion whose lease has expired; see [ledger.Tasks.AcceptsLate]. If no newer lease was
+// granted, it keeps the task out of the queue while the completion commits.
+func (d *Table) AdmitLate(id ledger.TaskID, epoch uint64, nowMillis int64) ClaimVerdict {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.mu.opened { // a node may still report a newer lease
+		return ClaimNotLeader
+	}
+	i, ok := d.find(id)
+	if !ok {
+		return claimUnknown
+	}
+	s := d.mu.slots[i]
+	if s.epoch > epoch || s.leasing {
+		return ClaimStale
+	}
+	s.deferred, s.nextTry = true, nowMillis+ProposeAgainMs
+	s.gen++ // makes the task's scheduler entry stale
+	d.rearm(i)
+	return ClaimValid
+}
+
 // Overlay returns a task's in-memory lease, for display with its replicated state.
 func (d *Table) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	d.mu.Lock()

@@ -64,3 +64,10 @@ func (h *Holdings) dropWitness(e *ledger.Event) {
 		delete(h.mu.witnessed, e.ID)
 	}
 }
+
+// DropWitness removes the copy of a lease.
+func (h *Holdings) DropWitness(id ledger.TaskID, epoch uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dropWitness(&ledger.Event{Brief: ledger.Brief{ID: id, Epoch: epoch}})
+}

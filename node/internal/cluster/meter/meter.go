@@ -63,9 +63,12 @@ func (m *Meter) of(fleet string) *series {
 	return all[Other]
 }
 
-// Changed counts the tasks that were created or finished. Only the shard's leader counts them, so that the sum
+// TasksReloaded implements [route.TaskObserver]. The shard's leader has counted the skipped events.
+func (m *Meter) TasksReloaded(uint32) {}
+
+// TasksChanged counts the tasks that were created or finished. Only the shard's leader counts them, so that the sum
 // over all nodes is the cluster's total.
-func (m *Meter) Changed(shard uint32, events []ledger.Event) {
+func (m *Meter) TasksChanged(shard uint32, events []ledger.Event) {
 	if id, _ := m.r.Leaders.Of(shard); id != m.r.ID.RaftID {
 		return
 	}

@@ -338,10 +338,10 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	switch c := c.(type) {
 	case *ledger.Complete:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
-		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+		v = n.admitCompletion(d, c, nowMillis)
 	case *ledger.Judged:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
-		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+		v = n.admitCompletion(d, &c.Complete, nowMillis)
 	case *ledger.JudgedVerification:
 		return n.admit(shard, &c.Complete, nowMillis)
 	case *ledger.HandoffAccept:
@@ -390,6 +390,24 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 		return problem.Stale(id, epoch)
 	}
 	return nil
+}
+
+// admitCompletion validates a completion, which may be late, and adds the details of its lease.
+func (n *Router) admitCompletion(d *lease.Table, c *ledger.Complete, nowMillis int64) (v lease.ClaimVerdict) {
+	c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	if v != lease.ClaimStale {
+		return v
+	}
+	late := false
+	if m := n.TaskShard(c.ID.Shard()); m != nil {
+		m.View(func(t *ledger.Tasks) { late = t.AcceptsLate(c.ID, c.Agent, c.Epoch) })
+	}
+	registered := false // deregistration revokes an agent's leases on purpose
+	n.Control.View(func(x *ledger.Control) { _, registered = x.Agent(c.Agent) })
+	if !late || !registered {
+		return v
+	}
+	return d.AdmitLate(c.ID, c.Epoch, nowMillis)
 }
 
 // admitAgain re-evaluates the compliance rules when an existing intent, found by key or ID, is declared

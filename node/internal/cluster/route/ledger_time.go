@@ -9,11 +9,28 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// ShardTime reports a replica's ledger time to the node's clock. Only the shard's goroutine writes it.
+// ShardTime reports a replica's ledger time to the node's clock. Only the shard's goroutine writes the
+// time and the format.
 type ShardTime struct {
 	Clock  *clock.Clock // nil in a sandbox
 	millis atomic.Int64
 	steps  atomic.Bool // the shard's format has [ledger.ClockStep]
+	// since is the ledger time at which the replica went into service after the last start or suspend. A clock
+	// that turns out to be behind has lost its time during that break, so earlier waits were timed correctly.
+	since atomic.Int64
+}
+
+// resume records that the shard is in service after a break.
+func (s *ShardTime) resume() {
+	millis := s.millis.Load()
+	s.since.Store(max(millis, s.Clock.Timestamp(millis)) + 1)
+}
+
+// leaderKnown calls resume for the first leader that the replica learns of.
+func (s *ShardTime) leaderKnown() {
+	if s.since.Load() == 0 {
+		s.resume()
+	}
 }
 
 // loaded records the time and format of a replica that was loaded from a checkpoint or snapshot.
@@ -69,6 +86,11 @@ func (n *Router) CheckClock() {
 	c := n.Cfg.Clock
 	news := c.Check()
 	c.LogChanges(n.Cfg.Logger, news)
+	if news.Woke {
+		for _, r := range *n.Replicas.Of.Load() {
+			r.Machine.Time.resume()
+		}
+	}
 	if news.Set != 0 || news.Settled {
 		n.BroadcastClock()
 	}
@@ -78,9 +100,18 @@ func (n *Router) CheckClock() {
 	n.clockAhead = c.Ahead.Load()
 	for shard := range n.LedHere() {
 		if s := n.timeOf(shard); s != nil && c.Pending(s.millis.Load()) > 0 {
-			n.Propose(shard, []ledger.Command{&ledger.ClockStep{ToMillis: n.LedgerMillis()}})
+			n.Propose(shard, []ledger.Command{n.clockStep(shard, s)})
 		}
 	}
+}
+
+// clockStep returns the command that moves a shard to the current ledger time.
+func (n *Router) clockStep(shard uint32, s *ShardTime) ledger.Command {
+	if shard == spec.ControlShard || n.FormatOf(shard) < ledger.Format4 {
+		return &ledger.ClockStep{ToMillis: n.LedgerMillis()}
+	}
+	s.leaderKnown()
+	return &ledger.ClockStepSince{ToMillis: n.LedgerMillis(), SinceMillis: s.since.Load()}
 }
 
 // ClockMoved resets the lease tables' timers after ledger time jumps.

@@ -18,9 +18,9 @@ import (
 type TaskMachine struct {
 	Shard       uint32
 	LeaseTable  *lease.Table
-	Notify      func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
-	OutboxReady chan<- struct{}                           // signalled when cross-shard messages are pending
-	OnLead      func(shard uint32, term uint64)           // called when this node becomes leader, before the lease table opens
+	Observers   []TaskObserver
+	OutboxReady chan<- struct{}                 // signalled when cross-shard messages are pending
+	OnLead      func(shard uint32, term uint64) // called when this node becomes leader, before the lease table opens
 	OnFollow    func(shard uint32, leader uint64)
 	Waits       prometheus.Observer // time that Apply waits for the lock
 	Reserved    Reserved
@@ -70,13 +70,15 @@ var (
 
 func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	m.Mu.Lock()
-	defer m.Mu.Unlock()
-	defer m.updateMemoryUsage()
-	defer m.noteReserved(true)
-	defer m.noteInboxes()
-	defer m.Steps.restored()
 	err := m.Mu.Tasks.Restore(meta)
 	m.Time.loaded(m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
+	m.noteInboxes()
+	m.noteReserved(true)
+	m.updateMemoryUsage()
+	m.Mu.Unlock()
+	if err == nil {
+		m.reloaded()
+	}
 	return err
 }
 
@@ -100,10 +102,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 		}
 	}
 	m.Time.applied(&e, m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
-	if m.Mu.progress != nil {
-		close(m.Mu.progress)
-		m.Mu.progress = nil
-	}
+	m.noteProgress()
 	mail, reserved, told := m.hasOutbox(), m.noteReserved(false), m.noteInboxes()
 	m.updateMemoryUsage()
 	m.enablePins()
@@ -124,7 +123,9 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	}
 	if len(events) > 0 {
 		m.LeaseTable.Applied(events)
-		m.Notify(m.Shard, events)
+		for _, o := range m.Observers {
+			o.TasksChanged(m.Shard, events)
+		}
 	}
 	m.events = events
 	return outcomes
@@ -233,6 +234,7 @@ func (m *TaskMachine) thawSome() bool {
 func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
+	m.Time.leaderKnown()
 	m.rlock()
 	m.LeaseTable.Lead(term, m.Mu.Tasks.Live)
 	m.enablePins()
@@ -242,6 +244,9 @@ func (m *TaskMachine) Lead(term uint64) {
 }
 
 func (m *TaskMachine) Follow(leader uint64) {
+	if leader != 0 {
+		m.Time.leaderKnown()
+	}
 	m.LeaseTable.Follow()
 	m.OnFollow(m.Shard, leader)
 }
@@ -285,12 +290,12 @@ func (m *TaskMachine) View(fn func(*ledger.Tasks)) {
 
 // ControlMachine is the control shard's state machine: nodes and agents.
 type ControlMachine struct {
-	Notify   func(events []ledger.AgentEvent)
-	OnLead   func(shard uint32, term uint64)
-	OnFollow func(shard uint32, leader uint64)
-	Time     ShardTime
-	raised   Notifier // signalled when the ledger format changes
-	Mu       struct {
+	Observers []AgentObserver
+	OnLead    func(shard uint32, term uint64)
+	OnFollow  func(shard uint32, leader uint64)
+	Time      ShardTime
+	raised    Notifier // signalled when the ledger format changes
+	Mu        struct {
 		sync.RWMutex
 		Control *ledger.Control
 		watches []watch
@@ -348,15 +353,22 @@ func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
 
 func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	m.Mu.Lock()
-	defer m.unlockAndNotify(true)
 	c := m.Mu.Control
+	before := c.Agents()
 	err := c.Restore(meta)
 	if m.Time.loaded(c.NowMillis(), c.Format()); m.Time.Clock != nil {
 		for _, x := range c.SkippedTimes() {
 			m.Time.Clock.RecordStep(x.FromMillis, x.ToMillis)
 		}
 	}
-	return err
+	m.unlockAndNotify(true)
+	if err != nil {
+		return err
+	}
+	for _, o := range m.Observers {
+		o.AgentsReloaded(before)
+	}
+	return nil
 }
 
 func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
@@ -374,7 +386,9 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 	m.Time.applied(&e, m.Mu.Control.NowMillis(), m.Mu.Control.Format())
 	m.unlockAndNotify(false)
 	if len(events) > 0 {
-		m.Notify(events)
+		for _, o := range m.Observers {
+			o.AgentsChanged(events)
+		}
 	}
 	return outcomes
 }

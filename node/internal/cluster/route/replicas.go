@@ -43,10 +43,14 @@ func (r *replicas) Put(shard uint32, x TaskReplica) {
 // Drop removes a replica.
 func (r *replicas) Drop(shard uint32) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	next := maps.Clone(*r.Of.Load())
+	m := next[shard].Machine
 	delete(next, shard)
 	r.Of.Store(&next)
+	r.mu.Unlock()
+	if m != nil {
+		m.reloaded()
+	}
 }
 
 // TaskShard returns a shard's state machine, or nil if there is no local replica.

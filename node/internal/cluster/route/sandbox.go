@@ -42,7 +42,6 @@ func (n *Router) Sandbox(ctx context.Context, cfg *Settings, create func(*Router
 		s.Stop()
 		return nil, err
 	}
-	s.Control.Notify = func([]ledger.AgentEvent) {}
 	s.Control.Mu.Lock()
 	n.Control.View(func(c *ledger.Control) { s.Control.Mu.Control = c.Clone() })
 	s.Control.unlockAndNotify(true)

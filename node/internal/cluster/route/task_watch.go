@@ -64,8 +64,8 @@ func (w *TaskWatch) Wake(id ledger.TaskID) {
 	w.wake(id)
 }
 
-// restored wakes all waiters, because a snapshot replaces the state without events.
-func (w *TaskWatch) restored() {
+// WakeAll wakes all waiters.
+func (w *TaskWatch) WakeAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for id := range w.mu.on {

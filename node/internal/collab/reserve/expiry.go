@@ -98,9 +98,12 @@ func (n *Reserve) ownerLoop() {
 	})
 }
 
+// TasksReloaded implements [route.TaskObserver]. Events are only a shortcut: ownerLoop finds the skipped changes.
+func (n *Reserve) TasksReloaded(uint32) {}
+
 // TasksChanged handles task events on every replica. It releases a task's reservations as soon as
 // the attempt finishes, and transfers them after a handoff.
-func (n *Reserve) TasksChanged(events []ledger.Event) {
+func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
 	owned := n.owned.Load()
 	if owned == nil {
 		return

@@ -63,9 +63,9 @@ func (n *Agents) removeSlot(id string) {
 	}
 }
 
-// Registered handles agent events from the control shard on every node. Each shard leader expires
+// AgentsChanged handles agent events from the control shard on every node. Each shard leader expires
 // the leases of lost or removed agents.
-func (n *Agents) Registered(events []ledger.AgentEvent) {
+func (n *Agents) AgentsChanged(events []ledger.AgentEvent) {
 	n.Applied.Ring()
 	for _, e := range events {
 		if e.From == 0 || e.Reason == registeredAgain {
@@ -73,11 +73,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			n.scores.Registered(e.ID)
 		}
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
-			n.removeSlot(e.ID) // the next lease sees the new capabilities
-			n.drainLanes(e.ID)
-			if n.Sessions.Connected(e.ID) {
-				n.Background(func() { n.checkHeartbeatInterval(e.ID) })
-			}
+			n.refreshAgent(e.ID)
 		} else if e.State != ledger.AgentHealthy {
 			n.drainLanes(e.ID)
 		}
@@ -99,6 +95,32 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			n.Background(func() { n.expireAgent(e.ID, pool) })
 		}
 	}
+}
+
+// refreshAgent discards the state that depends on an agent's manifest, permit or certificates.
+func (n *Agents) refreshAgent(id string) {
+	n.removeSlot(id) // the next lease sees the new capabilities
+	n.drainLanes(id)
+	if n.Sessions.Connected(id) {
+		n.Background(func() { n.checkHeartbeatInterval(id) })
+	}
+}
+
+// AgentsReloaded refreshes every known agent, and handles the changes of state that a snapshot has skipped. The
+// trust and eligibility services find new agents through their own watches.
+func (n *Agents) AgentsReloaded(before []ledger.Agent) {
+	var events []ledger.AgentEvent
+	for _, was := range before {
+		now, ok := n.directory.Local(was.ID)
+		if !ok {
+			now.State = ledger.AgentGone
+		}
+		if now.State != was.State {
+			events = append(events, ledger.AgentEvent{ID: was.ID, From: was.State, State: now.State, Reason: now.Reason})
+		}
+		n.refreshAgent(was.ID)
+	}
+	n.AgentsChanged(events)
 }
 
 // registeredAgain is the event reason for a replaced manifest.

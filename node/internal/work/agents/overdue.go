@@ -1,35 +1,46 @@
 package agents
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// A node normally forgets a lease when its replica applies the end of the attempt, or when its own renewal is
-// rejected. It can miss both: a hello message or a slow renewal may record a lease that has already ended, and the
-// agent may then move to another node. That lease would count against the agent's concurrency limit on every node.
+// Only a shard's leader knows which leases exist. A node's own list is a cache, whose entries count against the
+// agent's concurrency limit on every node. The node normally deletes an entry when its replica applies the end of the
+// attempt, or when its own renewal is rejected. Where it can miss both, it asks the leader:
+//
+//   - after its replica has skipped entries, and periodically if it has no replica;
+//   - after it has reported the lease to another node at which the agent wants work;
+//   - when the lease should have expired. A hello message or a slow renewal may record one that has already ended.
 
-// overdueLoop drops the ended leases of agents that have no work session on this node.
-func (n *Agents) overdueLoop() {
-	n.Every(lease.OverdueMillis*time.Millisecond, func() {
-		if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older releases cannot list an agent's leases
-			return
+func (n *Agents) overdueLoop() { n.Every(lease.OverdueMillis*time.Millisecond, n.dropOverdue) }
+
+// dropOverdue drops the ended leases of agents that have no work session on this node.
+func (n *Agents) dropOverdue() {
+	if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older releases cannot list an agent's leases
+		return
+	}
+	groups := map[leasesOfRequest][]lease.Report{}
+	hosted := func(shard uint32) bool { return n.TaskShard(shard) != nil }
+	for _, r := range n.Holds.Overdue(n.Sessions.working(), hosted, n.NowMillis()) {
+		q := leasesOfRequest{r.ID.Shard(), r.Agent}
+		groups[q] = append(groups[q], r)
+	}
+	failed := map[uint32]bool{} // one timeout per shard is enough
+	for q, list := range groups {
+		if !failed[q.Shard] && !n.dropEnded(q, list) {
+			failed[q.Shard] = true
+			n.Holds.Recheck(q.Shard)
 		}
-		groups := map[leasesOfRequest][]lease.Report{}
-		for _, r := range n.Holds.Overdue(n.Sessions.working(), n.NowMillis()) {
-			q := leasesOfRequest{r.ID.Shard(), r.Agent}
-			groups[q] = append(groups[q], r)
-		}
-		failed := map[uint32]bool{} // one timeout per shard is enough
-		for q, list := range groups {
-			failed[q.Shard] = failed[q.Shard] || !n.dropEnded(q, list)
-		}
-	})
+	}
 }
 
 // dropEnded drops the listed leases that the shard leader does not know. It reports whether the leader responded.
@@ -45,7 +56,7 @@ func (n *Agents) dropEnded(q leasesOfRequest, list []lease.Report) bool {
 		epochs[g.ID] = g.Epoch
 	}
 	var gone []lease.Revoked
-	for _, r := range slices.DeleteFunc(list, func(r lease.Report) bool { return epochs[r.ID] == r.Epoch || n.runningAction(r.ID) }) {
+	for _, r := range slices.DeleteFunc(list, func(r lease.Report) bool { return epochs[r.ID] == r.Epoch || n.stillRunning(ctx, r) }) {
 		if n.Holds.Yield(r.ID, r.Agent, r.Epoch) {
 			gone = append(gone, lease.Revoked{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Reason: "stale_lease"})
 		}
@@ -54,12 +65,11 @@ func (n *Agents) dropEnded(q leasesOfRequest, list []lease.Report) bool {
 	return true
 }
 
-// runningAction reports whether a task may be a self-declared action in progress, whose lease the leader does not list.
-func (n *Agents) runningAction(id ledger.TaskID) bool {
-	m := n.TaskShard(id.Shard())
-	if m == nil {
-		return false
+// stillRunning reports whether a lease that the leader does not list may be that of a self-declared action in progress.
+func (n *Agents) stillRunning(ctx context.Context, r lease.Report) bool {
+	t, err := n.tasks.Task(ctx, r.ID.String(), 0) // the local replica may be missing or behind
+	if err != nil {
+		return problem.From(err).Retry != api.RetryNo
 	}
-	t, ok, err := m.Peek(id)
-	return err != nil || ok && t.State == ledger.StateRunning && t.Txn != nil && t.Txn.Terms.Self
+	return t.State == ledger.StateRunning.String() && t.Epoch == r.Epoch
 }

@@ -23,12 +23,25 @@ func (n *Agents) CloseSlots() {
 	}
 }
 
-// Changed updates statistics and local leases from task events, and notifies agents of revocations.
-func (n *Agents) Changed(events []ledger.Event) {
+// TasksChanged updates statistics and local leases from task events, and notifies agents of revocations.
+func (n *Agents) TasksChanged(_ uint32, events []ledger.Event) {
 	n.scores.Applied(events)
 	n.followHandoffs(events)
 	if gone := n.Holds.Applied(events); len(gone) > 0 {
 		n.Sessions.tell(gone)
+	}
+}
+
+// TasksReloaded checks this node's leases in the shard with its leader. The leader also replicates the skipped
+// attempts' trust counts. Affinity owners are only hints.
+func (n *Agents) TasksReloaded(shard uint32) {
+	for _, w := range n.Holds.WitnessedOf(shard) {
+		if e, known := n.CurrentEvent(w.ID); !known || e.State.Terminal() || e.Epoch >= w.Epoch {
+			n.Holds.DropWitness(w.ID, w.Epoch)
+		}
+	}
+	if n.Holds.Recheck(shard) {
+		n.Background(n.dropOverdue)
 	}
 }
 

@@ -2,6 +2,8 @@ package handoff
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -75,9 +77,9 @@ func notificationOf(b *ledger.Brief, h *ledger.Handoff) notification {
 	return x
 }
 
-// Changed handles the events from applying log entries to a task shard. It wakes local waiters and,
+// TasksChanged handles the events from applying log entries to a task shard. It wakes local waiters and,
 // on the leader, notifies the other nodes.
-func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
+func (n *Handoffs) TasksChanged(shard uint32, events []ledger.Event) {
 	var list []notification
 	for i := range events {
 		if h := events[i].Handoff; h != nil {
@@ -88,6 +90,9 @@ func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
 		n.announce(shard, list)
 	}
 }
+
+// TasksReloaded wakes all calls that wait for an offer or a message. The leader announces open offers periodically.
+func (n *Handoffs) TasksReloaded(uint32) { n.notifiers.notifyAll() }
 
 // Tell wakes the local calls that wait on the given names. If this node leads the shard, it also notifies the
 // other nodes.
@@ -207,4 +212,11 @@ func (b *notifiers) notify(names ...string) {
 			x.changed = make(chan struct{})
 		}
 	}
+}
+
+func (b *notifiers) notifyAll() {
+	b.mu.Lock()
+	names := slices.Collect(maps.Keys(b.of))
+	b.mu.Unlock()
+	b.notify(names...)
 }

@@ -128,6 +128,7 @@ func (s *Service) parseDue(r *api.StepRequest, n *ledger.NewStep) *api.Error {
 		return invalid(r, "due_in_seconds %g is not between 0 and a year", *r.DueInSeconds)
 	case r.DueInSeconds != nil:
 		n.Millis, n.Relative = int64(*r.DueInSeconds*1000+0.999), true
+		n.ClockBehind = s.Cfg.Clock.Behind() && s.FormatOf(spec.ControlShard) >= ledger.Format4
 	case r.DueAt != nil:
 		n.Millis = max(s.LedgerTimeOf(*r.DueAt), 1)
 		wait = time.Duration(min(n.Millis-s.LedgerMillis(), 2*api.MaxStepWait.Milliseconds())) * time.Millisecond

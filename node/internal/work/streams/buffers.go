@@ -238,3 +238,14 @@ func (b *buffers) expire() {
 		b.remove(e.Value.(*text))
 	}
 }
+
+// forgetShard deletes the texts of all tasks of a shard.
+func (b *buffers) forgetShard(shard uint32) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id := range b.mu.of {
+		for id.Shard() == shard && len(b.mu.of[id]) > 0 {
+			b.remove(b.mu.of[id][0])
+		}
+	}
+}

@@ -47,11 +47,18 @@ func (s *Service) Run() {
 // Forget deletes this node's text of a task.
 func (s *Service) Forget(id ledger.TaskID) { s.buffers.forget(id) }
 
-// Changed handles the events of a local replica.
-func (s *Service) Changed(events []ledger.Event) {
+// TasksChanged handles the events of a local replica.
+func (s *Service) TasksChanged(_ uint32, events []ledger.Event) {
 	for i := range events {
 		if e := &events[i]; e.From.Terminal() && !e.State.Terminal() { // a retry may have deleted the texts' steps
 			s.buffers.forget(e.ID)
 		}
 	}
+}
+
+// TasksReloaded deletes this node's text of the shard, whose tasks may have been retried or erased. Readers fetch
+// the current text from the other replicas.
+func (s *Service) TasksReloaded(shard uint32) {
+	s.buffers.forgetShard(shard)
+	s.readers.WakeAll()
 }

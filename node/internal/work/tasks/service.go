@@ -51,9 +51,21 @@ func (n *Tasks) Run() {
 	n.Loop(n.retentionLoop)
 }
 
-// Changed handles the events from applying log entries to a task shard.
-func (n *Tasks) Changed(shard uint32, events []ledger.Event) {
+// TasksChanged handles the events from applying log entries to a task shard.
+func (n *Tasks) TasksChanged(shard uint32, events []ledger.Event) {
 	n.watchRollbacks(shard, events)
 	n.waiters.applied(events)
 	n.followers.Applied(nil, events)
+}
+
+// TasksReloaded wakes the calls that wait for a change which the replica may have skipped.
+func (n *Tasks) TasksReloaded(shard uint32) {
+	n.followers.WakeAll()
+	for _, id := range n.waiters.inShard(shard) {
+		e, known := n.CurrentEvent(id)
+		if !known {
+			e.State = ledger.StateCancelled // any final state makes the waiter read the task from its leader
+		}
+		n.waiters.applied([]ledger.Event{e})
+	}
 }

@@ -391,6 +391,18 @@ func (w *waiters) locked(id ledger.TaskID) (*waiter, func()) {
 	}
 }
 
+// inShard returns the tasks of a shard that have waiters.
+func (w *waiters) inShard(shard uint32) (ids []ledger.TaskID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id := range w.mu.on {
+		if id.Shard() == shard {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 func (w *waiters) applied(events []ledger.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
