@@ -183,7 +183,7 @@ func restartNode(t *testing.T, n *proc.Node) {
 	}
 }
 
-// TestDamagedIdentityIsRejected checks that an unreadable identity is not treated as a missing one.
+// TestDamagedIdentityIsRejected checks that an unreadable identity without a spare copy is not treated as a missing one.
 func TestDamagedIdentityIsRejected(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, 1)
@@ -193,6 +193,9 @@ func TestDamagedIdentityIsRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := n.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(n.Data + "/repair"); err != nil {
 		t.Fatal(err)
 	}
 	path := n.Data + "/identity.json"

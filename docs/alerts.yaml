@@ -74,6 +74,15 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations: {summary: "The last backup is {{ $value | humanizeDuration }} old."}
+      - alert: QuorateDataDamaged
+        expr: quorate_l5_data_damaged > 0
+        for: 15m
+        labels: {severity: page}
+        annotations: {summary: "{{ $labels.instance }} has damaged data that it has not repaired."}
+      - alert: QuorateDataRepaired
+        expr: quorate_l5_recent_repairs > 0
+        labels: {severity: ticket}
+        annotations: {summary: "{{ $labels.instance }} repaired damaged files {{ $value }} times in 24 hours."}
       - alert: QuorateBackupFailing
         expr: quorate_l5_backup_failing > 0
         for: 10m

@@ -129,7 +129,9 @@ func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
 		if r.Error == "" {
 			r.Error = "the child task is " + r.Code
 		}
-	} else if r.Value = t.resultOf(e); len(r.Value) == 0 {
+	} else if r.Value = t.resultOf(e); len(r.Value) == 0 && e.stored.ref(slotResult).size > 0 {
+		r.State, r.Code, r.Error = StepFailed, "payload_damaged", "the child task completed, but its result is damaged"
+	} else if len(r.Value) == 0 {
 		r.Value = []byte("null")
 	}
 	return r

@@ -40,7 +40,8 @@ type payloadRef struct {
 }
 
 // ErrPayloadGone means that a payload is not in the state checkpoint. Its task was erased, evicted or
-// retried after it was read, so the caller should read the task again.
+// retried after it was read, so the caller should read the task again. If the task still refers to the payload, its only
+// copy was damaged.
 var ErrPayloadGone = errors.New("the payload was deleted or replaced")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -79,7 +80,7 @@ func (p *payloadRef) fetch(cold Cold, owner TaskID, s slot) ([]byte, error) {
 	key := p.key(owner, s)
 	stored, found, err := cold.Get(key[:])
 	switch {
-	case err != nil:
+	case err != nil && !errors.As(err, new(interface{ Irreparable() })): // another replica may be able to read it
 		return nil, err
 	case !found || checksum(stored) != p.sum:
 		return nil, ErrPayloadGone
@@ -414,7 +415,7 @@ func (t *Tasks) storeOpenTasks() {
 }
 
 // field returns a field of a task for Apply, given the part that is in the entry. It panics if the
-// checkpoint cannot be read.
+// checkpoint cannot be read, and returns nil for a payload that no replica has.
 func (t *Tasks) field(e *entry, s slot, inline []byte) []byte {
 	ref := e.stored.ref(s)
 	if ref.size == 0 {
@@ -423,7 +424,11 @@ func (t *Tasks) field(e *entry, s slot, inline []byte) []byte {
 	stored := t.payloads.inMemory(e.id, s, &ref)
 	if stored == nil {
 		var err error
-		if stored, err = ref.fetch(t.cold, e.id, s); err != nil {
+		stored, err = ref.fetch(t.cold, e.id, s)
+		if errors.Is(err, ErrPayloadGone) {
+			return nil
+		}
+		if err != nil {
 			panic(fmt.Sprintf("ledger: shard %d task %s: reading a payload: %v", t.shard, e.id, err))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
@@ -208,6 +209,7 @@ type Config struct {
 
 	hooks         testhook.Hooks     // set by package nodetest only
 	ring          *keyring.Ring      // the cluster's keys; nil without a cluster key
+	repair        *repair.State      // set by Open
 	certificate   *pki.Server        // the API's certificate files; nil without TLSCert
 	healthyFor    time.Duration      // tests only; 0: HealthyFor
 	archives      func(string) error // tests only: injects a failure between archiving steps

@@ -9,12 +9,14 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/admin/prune"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/lineage"
 	"github.com/quorate/quorate/node/internal/cluster/meter"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
@@ -105,7 +107,11 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return nil, err
 	}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers, Timing: cfg.timing()},
-		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnFatal: fatal}
+		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnFatal: fatal, OnDamage: cfg.repair.Found}
+	sc.HistoryLost = func(shard uint32, lastTerm, kept uint64) [][]byte {
+		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: id.Shards, LastTerm: lastTerm, Kept: kept}.Commands()
+	}
+	n.audit.JournalRepaired = cfg.repair.RepairedInPlace
 	cfg.storeTiming(&sc, peers)
 	cfg.storeBudget(&sc, id.Shards)
 	if cfg.logRetain > 0 {
@@ -233,6 +239,7 @@ func listServices(n *core, cfg Config) {
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
+	n.services = append(n.services, repair.New(n.Router, cfg.repair, n.audit, n.members, cfg.keyVersion))
 	n.services = append(n.services, buildChecks(n)...)
 	if n.spans != nil {
 		n.services = append(n.services, n.spans)

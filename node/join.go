@@ -46,7 +46,7 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 				n.fail(members.ErrRetired)
 				return
 			}
-			if refused != nil && refused.Code == "node_id_taken" {
+			if refused != nil && refused.Code == "node_id_taken" && n.replacedID() == 0 { // an older leader knows no repairs
 				n.fail(problem.NodeIDTaken(id.NodeID, refused.Detail))
 				return
 			}
@@ -70,6 +70,11 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 // requestJoin sends a join request to each member in turn, and opens this node's store when one
 // accepts.
 func (n *Node) requestJoin(id bootstrap.Identity) error {
+	if n.replacedID() != 0 {
+		if err := n.cfg.repair.Permit(); err != nil {
+			return err
+		}
+	}
 	told := n.advertised.Load()
 	j := api.JoinRequest{ClusterID: id.ClusterID.String(), RaftID: fmt.Sprintf("%016x", id.RaftID), NodeID: id.NodeID,
 		PeerAddr: told.peer, APIAddr: told.api, GossipAddr: told.gossip, Version: Version()}
@@ -101,7 +106,8 @@ const joinPrefix = "join "
 // joinRequest is a join request on the peer transport.
 type joinRequest struct {
 	api.JoinRequest
-	Rejoin bool `json:"rejoin,omitempty"` // see Config.Rejoin; not part of the API, whose callers do not prove that they hold the cluster key
+	Rejoin   bool   `json:"rejoin,omitempty"`          // see Config.Rejoin; not part of the API, whose callers do not prove that they hold the cluster key
+	Replaces uint64 `json:"replaces,omitempty,string"` // the raft ID of the node's damaged store
 }
 
 // joinResponse is the response to a join request.
@@ -127,7 +133,7 @@ func (a joinResponse) mode() string {
 // joinByPeer sends a join request over the peer transport, which authenticates nodes and works even
 // if the member's API is on loopback.
 func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joinResponse, error) {
-	body, err := json.Marshal(joinRequest{j, n.cfg.Rejoin})
+	body, err := json.Marshal(joinRequest{j, n.cfg.Rejoin, n.replacedID()})
 	if err != nil {
 		return joinResponse{}, err
 	}
@@ -174,6 +180,10 @@ func (n *Node) handleNonPeer(req []byte) []byte {
 	err := json.Unmarshal(body, &j)
 	switch {
 	case err != nil:
+	case j.Replaces != 0:
+		a.JoinAnswer, err = n.answerJoin(ctx, j.JoinRequest, func(m *members.Members, ctx context.Context, q api.JoinRequest) (api.JoinAnswer, error) {
+			return m.Replace(ctx, q, members.Damaged{RaftID: j.Replaces})
+		})
 	case j.Rejoin && n.cfg.ring != nil: // the transport has verified the requester's certificate
 		a.JoinAnswer, err = n.answerJoin(ctx, j.JoinRequest, (*members.Members).Rejoin)
 	default:
@@ -239,7 +249,12 @@ func (n *Node) onAdmitted(id bootstrap.Identity, a joinResponse) error {
 	}
 	c := n.core.Load()
 	if c == nil {
-		err := n.adoptSecurity(id, a)
+		var err error
+		if n.replacedID() != 0 {
+			err = n.cfg.repair.SetAside(id)
+		} else {
+			err = n.adoptSecurity(id, a)
+		}
 		if err == nil {
 			err = n.join(id)
 		}
@@ -261,7 +276,8 @@ func (n *Node) onAdmitted(id bootstrap.Identity, a joinResponse) error {
 // wasMember reports whether a joining node was admitted before, that is, whether it has a store.
 func (n *Node) wasMember() bool {
 	there, _ := files.FS{FS: n.cfg.FS}.Exists(filepath.Join(n.cfg.DataDir, "log")) // opening the store reports read errors
-	return there
+	marked, _ := files.FS{FS: n.cfg.FS}.Exists(filepath.Join(n.cfg.DataDir, "marks"))
+	return there || marked
 }
 
 // admit accepts a peer connection only from a member whose raft ID and node ID match.

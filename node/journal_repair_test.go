@@ -159,23 +159,6 @@ func TestDamagedDirectory(t *testing.T) {
 		return n, &log, err
 	}
 	path := func(name string) string { return filepath.Join(cfg.DataDir, filepath.FromSlash(name)) }
-	refusals := func(name, says string) {
-		b, err := os.ReadFile(path(name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		overwrite(t, path(name), len(b)/2, b[len(b)/2]^0x10)
-		n, _, err := again()
-		if err == nil {
-			t.Fatal(name, "is damaged, and nobody minds", n.Close())
-		}
-		if e := problem.From(err); !strings.Contains(e.Hint, "`quorate node "+says+"`, then `quorate node add`") {
-			t.Errorf("%s is damaged: %v", name, err)
-		}
-		overwrite(t, path(name), 0, b...)
-	}
-	refusals("marks", "remove n2")
-	refusals("identity.json", "remove ID")
 	for _, err := range []error{os.Truncate(path("journal/0001.qj"), 700), os.Remove(path("journal/0002.qj")), os.Remove(path("audit/key")), os.WriteFile(path("audit/0001.tree"), []byte("{"), 0o600)} {
 		if err != nil {
 			t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/gossip"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -81,8 +82,9 @@ var version string // set by the linker
 
 // Open starts a node and returns once it is listening. The node forms or joins a cluster in the
 // background. Open fails if the data directory is locked by another process, belongs to another
-// node or cluster, or is damaged.
+// node or cluster, or is damaged and has no peers to repair it from.
 func Open(cfg Config) (*Node, error) {
+	restored := cfg.restoreFiles()
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		cfg.closeListeners()
@@ -95,6 +97,9 @@ func Open(cfg Config) (*Node, error) {
 		n.Close()
 		cfg.closeListeners()
 		return nil, err
+	}
+	for _, name := range restored {
+		n.cfg.repair.RepairedInPlace(name + " was damaged or missing")
 	}
 	return n, nil
 }
@@ -111,6 +116,7 @@ func (n *Node) open() (err error) {
 		return startError(1, err)
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)
+	n.cfg.repair = repair.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.id, n.cfg.Logger, n.cfg.Now)
 	if err = n.setupSecurity(decision); err != nil {
 		return startError(2, err)
 	}
@@ -130,18 +136,18 @@ func (n *Node) open() (err error) {
 	here := gossip.HostIPs()
 	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
 	n.advertised.Store(&told)
+	n.peers.SetHandler(n)
+	if !n.id.ClusterID.IsZero() && (!n.id.Joined || n.wasMember()) {
+		if err := n.openReplicas(); err != nil {
+			return startError(5, err)
+		}
+	}
 	n.bootstrapper, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
 		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Cautious: n.cfg.Rejoin, Call: n.peers.CallForm, Timing: n.cfg.timing(), Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
 	}
 	n.peers.SetForm(n.handleNonPeer)
-	n.peers.SetHandler(n)
-	if !n.id.ClusterID.IsZero() && (!n.id.Joined || n.wasMember()) {
-		if err := n.join(n.id); err != nil { // an existing member fails here if its data is unreadable
-			return startError(5, err)
-		}
-	}
 	n.peers.Start()
 	if err := n.openGossip(n.id); err != nil {
 		return startError(3, fmt.Errorf("gossip address: %w", err))
@@ -254,6 +260,7 @@ func (n *Node) meta(id bootstrap.Identity) gossip.Meta {
 // fail reports a fatal error, after which the process must exit.
 func (n *Node) fail(err error) {
 	n.failed.Store(true)
+	err = n.repairable(err)
 	select {
 	case n.fatal <- err:
 		n.cfg.Logger.Error("this node is stopping: it cannot continue safely", "layer", "L5", "error", err)
@@ -262,7 +269,7 @@ func (n *Node) fail(err error) {
 }
 
 // Fatal returns a channel that receives an error when the node cannot continue. The process must
-// then exit.
+// then exit, unless [NeedsRepair] is true.
 func (n *Node) Fatal() <-chan error { return n.fatal }
 
 // closeTimeout limits how long Close waits for the node to drain.

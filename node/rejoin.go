@@ -33,15 +33,15 @@ func (c *Config) validateUnattended(bad func(format string, args ...any)) {
 	}
 }
 
-// settled returns an error until a node with Config.Rejoin has received its replicas. Otherwise an
+// settled returns an error until a node with Config.Rejoin or under repair has received its replicas. Otherwise an
 // orchestrator would count it as available and stop the next node.
 func (n *Node) settled() error {
-	if !n.cfg.Rejoin || n.hasReplicas.Load() {
+	if !n.cfg.Rejoin && n.cfg.repair.Pending().New != n.id.RaftID || n.hasReplicas.Load() {
 		return nil
 	}
 	c := n.core.Load()
 	switch reason := n.joinBlockedReason.Load(); {
-	case c == nil && !n.gateway.Load():
+	case c == nil && !n.gateway.Load() && !n.id.Joined:
 		return nil // forming
 	case c == nil && reason != nil:
 		return problem.NotThereYet.Errorf("this node is not a member yet: %s", *reason)

@@ -124,6 +124,7 @@ func (n *Node) nonMemberMetrics() http.Handler {
 			members.Inc()
 		}
 	}
+	r.MustRegister(n.cfg.repair.Metrics()...)
 	r.MustRegister(members, health.CertificateGauge(n.cfg.certificate))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

@@ -71,6 +71,12 @@ type Config struct {
 	// divergence. It must not block or call the store, and the process should exit. If nil, the
 	// store panics.
 	OnFatal func(error)
+	// OnDamage, if set, is called instead of OnFatal for each read of a damaged table, and only that read fails.
+	// It must not call the store.
+	OnDamage func(error)
+	// HistoryLost, if set, returns the commands that tell a shard's machine that acknowledged entries may be lost.
+	// Such entries had an index above kept and a term of at most lastTerm. The commands precede all new ones.
+	HistoryLost func(shard uint32, lastTerm, kept uint64) [][]byte
 }
 
 func (c Config) withDefaults() Config {

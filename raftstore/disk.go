@@ -22,16 +22,17 @@ const (
 
 // disk holds the open contents of a store's directory.
 type disk struct {
-	cfg     Config
-	fs      vfs.FS
-	logDB   *wal.Log
-	state   *stateDB
-	marks   *marks
-	purges  *purgeQueue
-	present []uint32 // shards with a local replica, ascending
-	known   bool     // the directory holds or once held shards
-	accept  bool     // see acceptFile
-	fatal   func(error)
+	cfg      Config
+	fs       vfs.FS
+	logDB    *wal.Log
+	state    *stateDB
+	marks    *marks
+	purges   *purgeQueue
+	present  []uint32 // shards with a local replica, ascending
+	known    bool     // the directory holds or once held shards
+	accept   bool     // see acceptFile
+	salvaged error    // see Store.Salvaged
+	fatal    func(error)
 }
 
 func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
@@ -74,15 +75,27 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	if d.purges, err = openPurgeQueue(d.logDB); err != nil {
 		return d, err
 	}
-	db, opts, err := openPebble("state", d.path("state"), cfg.FS, cache, stateOptions, cfg.Logger, fatal)
+	db, opts, err := openPebble("state", d.path("state"), cfg.FS, cache, d.tuneState, cfg.Logger, fatal)
 	if err != nil {
-		return d, err
+		return d, asDamage(err)
 	}
 	d.state = &stateDB{db: db, opts: opts, fs: d.fs, staging: staging, tops: tops{}, narrow: cfg.DiskBudgetBytes > 0}
+	if cfg.OnDamage != nil {
+		d.state.tolerantID = cfg.RaftID
+	}
 	if err := d.identify(); err != nil {
 		return d, err
 	}
 	return d, d.salvage()
+}
+
+func (d *disk) tuneState(o *pebble.Options) {
+	stateOptions(o)
+	if d.cfg.OnDamage != nil {
+		o.EventListener.DataCorruption = func(info pebble.DataCorruptionInfo) {
+			d.cfg.OnDamage(fmt.Errorf("%s: %w", info.Path, readError(info.Details)))
+		}
+	}
 }
 
 // makeDir creates a directory durably. If it already exists, the parent, which may belong to
@@ -126,6 +139,9 @@ func (d *disk) identify() error {
 	}
 	var err error
 	if d.marks, err = readMarks(d.fs, d.cfg.Dir, d.cfg.RaftID); err != nil {
+		if errors.Is(err, os.ErrNotExist) {
+			err = asDamage(err)
+		}
 		return fmt.Errorf("high-water marks: %w", err)
 	}
 	if d.present, d.known, err = d.readPresent(); err != nil {
@@ -203,7 +219,7 @@ func (d *disk) openShard(id uint32) (*shardLog, *journal, error) {
 		return nil, nil, err
 	}
 	if l.doubtTerm != 0 && d.accept {
-		if err := l.noteDoubt(0); err != nil {
+		if err := l.acceptLoss(); err != nil {
 			return nil, nil, err
 		}
 	}

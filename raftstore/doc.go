@@ -41,6 +41,7 @@
 //	Lead follows an applied entry of the leader's term       Replica.apply
 //	reads are never stale, even with one voter               Replica.startReads
 //	a replica with a damaged or stale log does not vote      disk.salvage, Replica.attachKnownPosition, doubt.go
+//	lost history is reported before any new command          lost_history.go
 //	log corruption is detected                               wal.Open (chained checksums, durable positions)
 //	data of another raft ID is rejected                      disk.identify, readMarks
 //	snapshot installation is atomic                          readSnapshot, shard.install, shardLog.finishInstall

@@ -87,7 +87,11 @@ func (e *engine) run() {
 	}()
 	defer func() {
 		if p := recover(); p != nil {
-			e.env.fatal(fmt.Errorf("shard %d: broken invariant: %v\n%s", e.current.id, p, debug.Stack()))
+			cause, ok := p.(error) // raft panics with the error of an unreadable log
+			if !ok {
+				cause = fmt.Errorf("%v", p)
+			}
+			e.env.fatal(fmt.Errorf("shard %d: broken invariant: %w\n%s", e.current.id, cause, debug.Stack()))
 		}
 		e.announcer.Stop()
 		close(e.syncs)

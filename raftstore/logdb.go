@@ -20,6 +20,7 @@ import (
 //	'l' shard u32 's'  index u64 of a snapshot being installed
 //	'l' shard u32 't'  last truncated entry: index, term u64
 //	'l' shard u32 'q'  term u64 of recovery mode; see doubt.go
+//	'l' shard u32 'a'  term u64 since which a report of lost history is owed; see lost_history.go
 //	'l' shard u32 'd'  tombstone of a dropped replica: term, vote, last index u64
 //	'e'                unfinished purges; see purge_queue.go
 //	'p'                list of local shards; see present_shards.go
@@ -78,6 +79,7 @@ type shardLog struct {
 	last          uint64
 	silentUntil   uint64 // see Replica.excludedFromElections
 	doubtTerm     uint64 // see doubt
+	lossTerm      uint64 // see lossReport.owed
 	installing    uint64 // index of an unfinished snapshot installation, or 0
 	checkpoint    checkpoint
 	cache         []*pb.Entry // cacheFirst..last
@@ -120,6 +122,11 @@ func openShardLog(db *wal.Log, shard uint32, m *marks) (*shardLog, error) {
 		return nil, err
 	} else if found {
 		l.doubtTerm = term[0]
+	}
+	if term, found, err := readU64s(db, logKey(shard, 'a'), 1); err != nil {
+		return nil, err
+	} else if found {
+		l.lossTerm = term[0]
 	}
 	l.setHard(hs[0], hs[1], hs[2])
 	l.truncated, l.truncatedTerm, l.last = tr[0], tr[1], tr[0]

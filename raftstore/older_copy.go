@@ -49,7 +49,7 @@ func (r *Replica) checkKnownPosition(m *pb.Message) error {
 		return nil
 	}
 	had, have := logEnd{m.GetVote(), m.GetRejectHint()}, r.logEnd()
-	if !have.before(had) {
+	if !have.before(had) || had.term < r.loss.owed { // an accepted loss is not news
 		return nil
 	}
 	return r.handleLostEntries(m, had.index)

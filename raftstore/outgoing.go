@@ -47,11 +47,14 @@ func superseded(m *pb.Message, later []*pb.Message) bool {
 // send sends m unless it repeats an acknowledgement from the same tick. Repeats in later ticks are
 // sent, because the first may have been lost.
 func (r *Replica) send(m *pb.Message) {
-	if r.doubt.term != 0 && (m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgVote) {
+	if (r.doubt.term != 0 || r.loss.owed != 0) && (m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgVote) {
 		m.Context = doubtMark
 	}
 	r.shrinkProbe(m)
 	r.attachKnownPosition(m)
+	if r.loss.owed != 0 && m.GetType() == pb.MsgVoteResp {
+		m.Context = lossMark
+	}
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() {
 		a := acknowledged{m.GetTerm(), m.GetIndex(), r.ticks}
 		last := r.acked[m.GetTo()]

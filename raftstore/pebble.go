@@ -1,8 +1,10 @@
 package raftstore
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"runtime"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -26,7 +28,13 @@ func (l *pebbleLogger) Errorf(format string, args ...any) {
 }
 
 func (l *pebbleLogger) Fatalf(format string, args ...any) {
-	l.fatal(fmt.Errorf("%s: %s", l.name, fmt.Sprintf(format, args...)))
+	err := fmt.Errorf("%s: %s", l.name, fmt.Sprintf(format, args...))
+	for _, arg := range args {
+		if cause, ok := arg.(error); ok && (errors.Is(cause, os.ErrNotExist) || pebble.IsCorruptionError(cause)) {
+			err = asDamage(err)
+		}
+	}
+	l.fatal(err)
 	runtime.Goexit()
 }
 
@@ -46,7 +54,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 			// Typically a full disk or an unreadable table. A failed fsync stops the store through
 			// bufferedFS.
 			BackgroundError: func(err error) { logger.Errorf("background work failed, it will be retried: %v", err) },
-			// The reader also gets the error, but no data in this store can be trusted any more.
+			// The reader also gets the error, but see Config.OnDamage.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				fatal(fmt.Errorf("%s: %s: %v: %w", name, info.Path, info.Details, ErrCorrupt))
 			},

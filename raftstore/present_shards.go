@@ -103,7 +103,7 @@ func (d *disk) dropReplica(l *shardLog) error {
 	}
 	var b wal.Batch
 	b.Cut(l.shard, 0)
-	for _, kind := range []byte("hstq") {
+	for _, kind := range []byte("hstqa") {
 		b.Delete(logKey(l.shard, kind))
 	}
 	b.Set(logKey(l.shard, 'd'), u64s(l.hard.GetTerm(), l.hard.GetVote(), max(l.last, l.silentUntil)))

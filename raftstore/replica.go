@@ -61,6 +61,7 @@ type Replica struct {
 	spoke      map[uint64]heardMessage // peer → its last message while no leader was known
 	denials    map[uint64]denial
 	doubt      doubt
+	loss       lossReport
 	reached    map[uint64]logEnd // last known log positions of peers; see attachKnownPosition
 
 	trail       lagWindow
@@ -96,7 +97,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{
-		cfg: cfg, rn: rn, confState: cs,
+		cfg: cfg, rn: rn, confState: cs, loss: lossReport{owed: cfg.LossTerm},
 		term: hs.GetTerm(), commit: hs.GetCommit(),
 		applied: cfg.Applied, appliedTerm: appliedTerm,
 		heard: make(map[uint64]uint64), acked: make(map[uint64]acknowledged), spoke: make(map[uint64]heardMessage), denials: make(map[uint64]denial),
@@ -146,6 +147,11 @@ func (r *Replica) Step(m *pb.Message) error {
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow:
 		if !r.acceptsElectionMessage(m) {
 			return nil
+		}
+		fallthrough
+	case pb.MsgVoteResp:
+		if err := r.observeLoss(m); err != nil {
+			return err
 		}
 	}
 	if r.lead == 0 {
@@ -231,8 +237,10 @@ func (r *Replica) Process() error {
 // Collect is the first half of a step. It proposes queued commands, sends messages and appends
 // entries to the log. more is false if there was nothing to do.
 func (r *Replica) Collect() (more bool, err error) {
-	r.proposeQueued()
-	r.proposeChange()
+	if r.reportLoss() {
+		r.proposeQueued()
+		r.proposeChange()
+	}
 	r.pursueTransfer()
 	r.startReads()
 	if !r.rn.HasReady() {
@@ -448,7 +456,7 @@ func (r *Replica) apply(entries []*pb.Entry) error {
 		return err
 	}
 	r.wake()
-	if r.role == raft.StateLeader && r.appliedTerm == r.term && r.ledTerm != r.term {
+	if r.role == raft.StateLeader && r.appliedTerm == r.term && r.ledTerm != r.term && !r.awaitsLossReport() {
 		r.ledTerm = r.term
 		r.cfg.Machine.Lead(r.term)
 	}
@@ -475,7 +483,7 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 		batch.answer(e.GetIndex(), outcomes)
 		r.pending.recycle(batch)
 	}
-	return nil
+	return r.settleLoss(e.GetTerm())
 }
 
 // wake completes the reads and waits whose index has been applied.

@@ -44,4 +44,9 @@ type ReplicaConfig struct {
 	MaxBatchCommands, MaxBatchBytes int
 	MaxInflightEntries              int
 	Logger                          raft.Logger
+
+	// HistoryLost is as in Config. It requires Loss, which durably stores the next start's LossTerm.
+	HistoryLost func(shard uint32, lastTerm, kept uint64) [][]byte
+	Loss        func(term uint64) error
+	LossTerm    uint64 // see lossReport.owed
 }

@@ -20,6 +20,9 @@ func (d *disk) accepted() error {
 	return errors.Join(d.fs.Remove(d.path(acceptFile)), syncDir(d.fs, d.cfg.Dir))
 }
 
+// Salvaged returns the damage that made Open drop the tail of the log, or nil.
+func (s *Store) Salvaged() error { return s.salvaged }
+
 // lostTail returns an error if the log or the high-water marks show that durable data was lost.
 func (d *disk) lostTail() error {
 	if err := d.logDB.Lost(); err != nil {
@@ -75,6 +78,7 @@ func (d *disk) salvage() error {
 	if slices.ContainsFunc(d.marks.shards(), func(id uint32) bool { return !slices.Contains(d.present, id) }) {
 		return why // the shard list was lost too
 	}
+	d.salvaged = why
 	var b wal.Batch
 	for _, id := range d.present {
 		if err := d.salvageShard(&b, id, why); err != nil {

@@ -88,6 +88,7 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 	var err error
 	s.replica, err = NewReplica(ReplicaConfig{
 		Shard: id, ID: cfg.RaftID, Log: l, Machine: m, Applied: l.checkpoint.index, SilentUntil: l.silentUntil, DoubtTerm: l.doubtTerm, Doubt: s.doubt,
+		HistoryLost: cfg.HistoryLost, Loss: l.noteLoss, LossTerm: l.lossTerm,
 		Send: s.send, Install: s.install, Crowded: env.engine(id).backlogged, NowMillis: func() int64 { return cfg.Timestamp(id) }, Digested: s.emitDigest,
 		ElectionTicks: cfg.ElectionTicks, HeartbeatTicks: cfg.raftHeartbeatTicks(), StaggerTicks: cfg.HeartbeatTicks,
 		MaxBatchCommands: cfg.MaxBatchCommands, MaxBatchBytes: cfg.MaxBatchBytes,

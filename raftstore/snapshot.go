@@ -129,7 +129,7 @@ func streamState(d *stateDB, shard uint32, term uint64, base journalBase, w io.W
 	if d.life.closed {
 		return ErrStopped
 	}
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: shardPrefix(shard), UpperBound: shardPrefix(shard + 1)})
+	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: shardPrefix(shard), UpperBound: stateKey(shard, nil)})
 	if err != nil {
 		return err
 	}
@@ -152,17 +152,7 @@ func streamState(d *stateDB, shard uint32, term uint64, base journalBase, w io.W
 	if err := sw.header(snapshotHeader{shard: shard, term: term, base: base, checkpoint: c}); err != nil {
 		return err
 	}
-	prefix := len(stateKey(0, nil))
-	for it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		if err := sw.put(it.Key()[prefix:], v); err != nil {
-			return err
-		}
-	}
-	if err := it.Error(); err != nil {
+	if err := d.streamRows(it, shard, sw.put); err != nil {
 		return err
 	}
 	if err := journal(sw, max(base.bytes, c.floor.bytes), c.journalBytes); err != nil {

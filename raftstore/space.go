@@ -155,7 +155,7 @@ func diskBytes(fs vfs.FS, dir string) (n int64) {
 	for _, name := range names {
 		path := fs.PathJoin(dir, name)
 		switch info, err := fs.Stat(path); {
-		case err != nil:
+		case err != nil, name == SetAsideDir:
 		case info.IsDir():
 			n += diskBytes(fs, path)
 		default:

@@ -146,14 +146,15 @@ func decodeCheckpoint(b []byte) (checkpoint, error) {
 
 // stateDB is the state database of all shards.
 type stateDB struct {
-	db      *pebble.DB
-	opts    *pebble.Options
-	fs      vfs.FS
-	staging string
-	tops    tops         // only write uses it
-	narrow  bool         // never let a table span a shard's checkpoint key and its rows; see tableSet.checkpoints
-	garbage atomic.Int64 // sum of Changes.FreedBytes since the last compactGarbage
-	life    struct {
+	db         *pebble.DB
+	opts       *pebble.Options
+	fs         vfs.FS
+	staging    string
+	tops       tops         // only write uses it
+	narrow     bool         // never let a table span a shard's checkpoint key and its rows; see tableSet.checkpoints
+	garbage    atomic.Int64 // sum of Changes.FreedBytes since the last compactGarbage
+	tolerantID uint64       // the local raft ID if Config.OnDamage is set; see isOnlyCopy
+	life       struct {
 		sync.RWMutex // read-locked by readers, write-locked by close
 		closed       bool
 	}
@@ -401,6 +402,9 @@ func (r stateReader) Get(key []byte) ([]byte, bool, error) {
 		return nil, false, nil
 	}
 	if err != nil {
+		if pebble.IsCorruptionError(err) && r.d.isOnlyCopy(r.shard) {
+			return nil, false, irreparableError{r.wrap(err)}
+		}
 		return nil, false, r.wrap(err)
 	}
 	out := append([]byte{}, v...)

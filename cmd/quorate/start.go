@@ -202,6 +202,9 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 		return n.Close()
 	case err := <-n.Fatal():
 		_ = n.Close() // report the fatal error instead
+		if node.NeedsRepair(err) {
+			return restartProgram(err)
+		}
 		return restartWithSpace(ctx, &cfg, api.Errorf(500, 5, "node_stopped", api.RetryNo, "%v", err).WithHint("see the node's log for details"))
 	}
 }
@@ -328,6 +331,11 @@ func restartWithSpace(ctx context.Context, cfg *node.Config, cause error) error 
 			break
 		}
 	}
+	return restartProgram(cause)
+}
+
+// restartProgram replaces this process with a new run of the same command. If it cannot, it returns cause.
+func restartProgram(cause error) error {
 	program, err := os.Executable()
 	if err == nil {
 		err = syscall.Exec(program, os.Args, os.Environ()) // returns only on failure, which is always on Windows

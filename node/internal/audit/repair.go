@@ -57,7 +57,7 @@ func (m *repairLimiter) end(shard uint32, now time.Time) {
 // errCorrupt returns the error for a damaged record and starts a repair.
 func (n *Audit) errCorrupt(bad *api.BadRecord) error {
 	e := problem.Corrupt(bad)
-	n.startRepair(bad.Shard, e)
+	n.RepairJournal(bad.Shard, e)
 	return e.WithHint("%s", n.DamageHint())
 }
 
@@ -70,9 +70,9 @@ func (n *Audit) DamageHint() string {
 	return "the node repairs it from its peers and logs when it has finished. If the error persists: " + problem.ReplaceNode(n.ID.NodeID)
 }
 
-// startRepair starts a background repair of a shard's local journal and returns immediately. The repair
+// RepairJournal starts a background repair of a shard's local journal and returns immediately. The repair
 // retries with backoff until a peer supplies the records.
-func (n *Audit) startRepair(shard uint32, what error) {
+func (n *Audit) RepairJournal(shard uint32, what error) {
 	if n.Store.Journal(shard) == nil || !n.MerkleLogs.RepairLimit.begin(shard, n.Cfg.Now()) {
 		return
 	}
@@ -85,6 +85,9 @@ func (n *Audit) startRepair(shard uint32, what error) {
 			err := m.run()
 			if err == nil {
 				n.MerkleLogs.clearDamage(shard)
+				if n.JournalRepaired != nil {
+					n.JournalRepaired(what.Error())
+				}
 				n.Cfg.Logger.Warn("audit journal repaired", "layer", "L7", "shard", shard, "records", m.repaired, "first", m.first,
 					"altered", m.evidence(), "hashes_rebuilt", m.renew)
 				return

@@ -5,6 +5,8 @@ import "github.com/quorate/quorate/node/internal/cluster/route"
 // Audit serves the audit log. It maintains the hashes, index and archives of each shard that has a
 // local replica.
 type Audit struct {
+	JournalRepaired func(damage string) // may be nil
+
 	*route.Router
 	MerkleLogs *merkleLogs
 	archives   archiver

@@ -141,7 +141,7 @@ func (n *Audit) trailBad(shard uint32, err error) error {
 		n.MerkleLogs.mu.Lock()
 		n.MerkleLogs.mu.bad[shard] = err
 		n.MerkleLogs.mu.Unlock()
-		n.startRepair(shard, err)
+		n.RepairJournal(shard, err)
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func (n *Audit) trailLoop() {
 	signed, trails := n.Cfg.Now(), make([]trail, n.Shards)
 	for _, shard := range n.Store.Shards() {
 		if n.Store.JournalPatched(shard) {
-			n.startRepair(shard, errJournalGone)
+			n.RepairJournal(shard, errJournalGone)
 		}
 	}
 	for {

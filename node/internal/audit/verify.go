@@ -28,7 +28,7 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 		if bad != nil {
 			v.OK = false
 			v.Bad = append(v.Bad, *bad)
-			n.startRepair(shard, errors.New(bad.Reason))
+			n.RepairJournal(shard, errors.New(bad.Reason))
 		}
 		v.Heads = append(v.Heads, head)
 	}

@@ -62,9 +62,9 @@ func (f FS) MkdirAll(dir string) error {
 // unreadable, it syncs the directory itself and relies on the file system's journal to persist
 // both.
 func (f FS) syncEntry(dir string) error {
-	err := f.syncDir(filepath.Dir(dir))
+	err := f.SyncDir(filepath.Dir(dir))
 	if errors.Is(err, os.ErrPermission) {
-		return f.syncDir(dir)
+		return f.SyncDir(dir)
 	}
 	return err
 }
@@ -189,10 +189,11 @@ func (f FS) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	return f.syncDir(filepath.Dir(to))
+	return f.SyncDir(filepath.Dir(to))
 }
 
-func (f FS) syncDir(dir string) error {
+// SyncDir makes the entries of a directory durable.
+func (f FS) SyncDir(dir string) error {
 	var d interface {
 		Sync() error
 		Close() error

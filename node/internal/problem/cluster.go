@@ -10,11 +10,19 @@ import (
 
 // ReplaceNode returns the hint for a node whose data cannot be repaired.
 func ReplaceNode(nodeID string) string {
-	return fmt.Sprintf("keep its data directory; run `quorate node remove %s`, then `quorate node add` with a new node ID, and start the new node with an empty directory. "+
-		"For a single-node cluster, restore a backup with `quorate restore`", nodeID)
+	return fmt.Sprintf("keep its data directory, and start the node with an empty one and --rejoin; without a cluster key, first run `quorate node remove %s`, then `quorate node add` with --reuse-id. "+
+		"For a single node, %s", nodeID, RestoreNode)
 }
 
+// RestoreNode is the hint for damaged data that no quorum can replace.
+const RestoreNode = "restore a backup with `quorate restore`, or rescue the intact data with `quorate restore --from-survivor DIR --skip-damaged`"
+
 var (
+	PayloadDamaged = declare(entry{
+		code: "payload_damaged", status: 410, layer: 5, retry: api.RetryNo,
+		meaning: "The only copy of a task's input, context, result or step value is damaged. A task that needs it to run fails with this code.",
+		hint:    "submit the task again with a new key, and run `quorate doctor` to check the node's storage",
+	})
 	cannotStart = declare(entry{
 		code: "cannot_start", status: 500, retry: api.RetryNo, local: true,
 		meaning: "The node failed to start.",

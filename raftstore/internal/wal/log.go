@@ -185,7 +185,7 @@ func (l *Log) changeLocked(seg *segment, pos int64, body []byte) error {
 			r = new(run)
 			l.mu.runs[c.shard] = r
 		}
-		p := place{seg, uint32(pos - seg.start + headBytes + int64(c.at)), uint32(len(c.value))}
+		p := place{seg, uint32(pos - seg.start + headBytes + int64(c.at)), uint32(len(c.value)), crc32.Checksum(c.value, castagnoli)}
 		switch c.op {
 		case opPut:
 			if !l.opening && len(r.places) > 0 && c.index != r.last()+1 {
@@ -283,7 +283,7 @@ func (l *Log) entry(shard uint32, index uint64, buf []byte) ([]byte, bool, error
 			buf = make([]byte, p.n)
 		}
 		if buf = buf[:p.n]; p.n > 0 {
-			_, err = p.seg.file.ReadAt(buf, int64(p.at))
+			err = p.read(buf)
 		}
 		l.files.RUnlock()
 		return buf, err == nil, err

@@ -127,7 +127,7 @@ func (l *Log) rewriteLocked(spare int64) {
 	var err error
 	for i, e := range list {
 		entries[i] = make([]byte, e.n)
-		if _, err = oldest.file.ReadAt(entries[i], int64(e.at)); err != nil {
+		if err = e.read(entries[i]); err != nil {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ type place struct {
 	seg *segment // nil if unknown
 	at  uint32   // file offset
 	n   uint32
+	sum uint32 // CRC32C; only in memory
 }
 
 // run indexes a shard's consecutive entries, starting at first. During recovery it may have gaps,

@@ -30,7 +30,8 @@ type nodesRequest struct {
 	PeerAddr string          `json:"peer_addr,omitempty"`
 	By       string          `json:"by,omitempty"`
 	Join     api.JoinRequest `json:"join"`
-	Reuse    bool            `json:"reuse,omitempty"` // add and join: the node ID may have belonged to another raft ID
+	Reuse    bool            `json:"reuse,omitempty"`  // add and join: the node ID may have belonged to another raft ID
+	Damaged  Damaged         `json:"damaged,omitzero"` // join
 }
 
 type nodesResponse struct {
@@ -134,7 +135,7 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 	case "list":
 		return nodesResponse{Nodes: n.listNodes("")}, nil
 	case "join":
-		return n.joinHere(ctx, q.Join, q.Reuse)
+		return n.joinHere(ctx, q.Join, q.Reuse, q.Damaged)
 	case "add":
 		cmd = &ledger.NodeAdmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
 		if q.Reuse {
@@ -209,12 +210,18 @@ func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Comm
 }
 
 // joinHere registers an admitted node and returns the member list.
-func (n *Members) joinHere(ctx context.Context, j api.JoinRequest, reuse bool) (nodesResponse, error) {
+func (n *Members) joinHere(ctx context.Context, j api.JoinRequest, reuse bool, damaged Damaged) (nodesResponse, error) {
+	if reuse || damaged.RaftID != 0 { // two replacements must not each count on the other node
+		if !n.replacing.CompareAndSwap(false, true) {
+			return nodesResponse{}, problem.ReplacementWaits.Errorf("another node is being replaced")
+		}
+		defer n.replacing.Store(false)
+	}
 	raftID, err := strconv.ParseUint(j.RaftID, 16, 64)
 	if err != nil || j.ClusterID != hex.EncodeToString(n.ID.ClusterID[:]) {
 		return nodesResponse{}, problem.InvalidJoin(n.ID.ClusterID[:])
 	}
-	cmd, err := n.joinCommand(ctx, ledger.Node{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version}, reuse)
+	cmd, err := n.joinCommand(ctx, ledger.Node{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version}, reuse, damaged)
 	if err == nil {
 		err = n.decideNode(ctx, cmd)
 	}

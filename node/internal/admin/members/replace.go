@@ -30,22 +30,38 @@ func (n *Members) Rejoin(ctx context.Context, j api.JoinRequest) (api.JoinAnswer
 	return a.Joined, err
 }
 
+// Damaged identifies a member that gives up its damaged replicas.
+type Damaged struct {
+	RaftID  uint64 `json:"raft_id,string"`
+	Running bool   `json:"running,omitempty"` // the member itself asks, over its peer connection
+}
+
+// Replace is like Join, but replaces a damaged member once every shard has a quorum without it.
+func (n *Members) Replace(ctx context.Context, j api.JoinRequest, old Damaged) (api.JoinAnswer, error) {
+	a, err := n.onNodes(ctx, nodesRequest{Verb: "join", Join: j, Damaged: old})
+	return a.Joined, err
+}
+
 // joinCommand returns the command that makes x a member. If reuse is true, it may be a replacement.
-func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool) (ledger.Command, error) {
+func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool, damaged Damaged) (ledger.Command, error) {
 	var old uint64
 	for _, m := range n.Members() {
 		if m.NodeID == x.NodeID && m.RaftID != x.RaftID {
 			old = m.RaftID
 		}
 	}
-	if !reuse || old == 0 {
+	if old == 0 || !reuse && old != damaged.RaftID {
 		return (*ledger.NodeJoin)(&x), nil
 	}
 	if err := n.RequireFormat(ctx, ledger.Format3, "replacing a node under its ID"); err != nil {
 		return nil, err
 	}
-	if err := n.checkDown(ctx, old, x.NodeID); err != nil {
-		return nil, err
+	if old != damaged.RaftID {
+		if err := n.checkDown(ctx, old, x.NodeID); err != nil {
+			return nil, err
+		}
+	} else if old == n.ID.RaftID || !damaged.Running && n.Peers.Up(old) { // the request may come from a copy of its directory
+		return nil, problem.ReplacementWaits.Errorf("the previous node %s still leads or is connected", x.NodeID)
 	}
 	if err := n.checkQuorumsWithout(ctx, old, x.NodeID); err != nil {
 		return nil, err
@@ -92,7 +108,7 @@ func (n *Members) checkQuorumsWithout(ctx context.Context, old uint64, nodeID st
 		cancel()
 		up := 0
 		for _, id := range v.Voters {
-			if id != old && (id == v.Leader || slices.Contains(v.Active, id)) {
+			if id != old && !n.IsRemoved(id) && (id == v.Leader || slices.Contains(v.Active, id)) {
 				up++
 			}
 		}

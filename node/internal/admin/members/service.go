@@ -11,6 +11,7 @@ import (
 
 // Members manages cluster membership and replica placement.
 type Members struct {
+	replacing atomic.Bool // a request to replace a raft ID is being decided
 	*route.Router
 	audit     *audit.Audit
 	depths    queueDepths

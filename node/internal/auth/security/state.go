@@ -55,6 +55,23 @@ type State struct {
 	Ring    *pki.Ring `json:"-"` // the contents of KeyFile; nil if it is missing
 }
 
+// stateFile is the layout of StateFile. Earlier releases ignore the checksum, and write none.
+type stateFile struct {
+	State
+	Checksum string `json:"checksum"`
+}
+
+func (s *State) checksum() string {
+	b, _ := json.Marshal(s) // plain fields always marshal
+	return fmt.Sprintf("%x", sha256.Sum256(b))
+}
+
+// Intact reports whether b is a valid StateFile.
+func Intact(b []byte) bool {
+	var f stateFile
+	return json.Unmarshal(b, &f) == nil && slices.Contains(modes, f.Authentication) && (f.Checksum == "" || f.Checksum == f.checksum())
+}
+
 // Dir is a data directory.
 type Dir struct {
 	FS   files.FS
@@ -92,7 +109,7 @@ func (d Dir) Load() (State, error) {
 	case err != nil:
 		return s, err
 	case found:
-		if json.Unmarshal(b, &s) != nil || !slices.Contains(modes, s.Authentication) {
+		if !Intact(b) || json.Unmarshal(b, &s) != nil {
 			return s, fmt.Errorf("%s is damaged: copy it from another member", filepath.Join(d.Path, StateFile))
 		}
 	case id.Asks:
@@ -142,7 +159,7 @@ func (d Dir) Save(s State) error {
 }
 
 func (d Dir) writeState(s State) error {
-	b, err := json.MarshalIndent(s, "", "  ")
+	b, err := json.MarshalIndent(stateFile{s, s.checksum()}, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -67,6 +67,12 @@ func Load(fsys files.FS, dir string) (Identity, error) {
 	return id, nil
 }
 
+// Intact reports whether b is a valid identity file.
+func Intact(b []byte) bool {
+	_, err := decode(b)
+	return err == nil
+}
+
 func decode(b []byte) (Identity, error) {
 	var f file
 	if err := strict(b, &f); err != nil {
@@ -156,7 +162,7 @@ func Create(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %s contains %s but no %s", ErrCorrupt, dir, name, FileName)
 		}
 	}
-	id := Identity{NodeID: nodeID, RaftID: drawRaftID(), Cluster: cluster}
+	id := Identity{NodeID: nodeID, RaftID: NewRaftID(), Cluster: cluster}
 	if id.NodeID == "" {
 		b := binary.BigEndian.AppendUint64(nil, id.RaftID)
 		id.NodeID = "node-" + strings.ToLower(base32.HexEncoding.EncodeToString(b[:5]))
@@ -167,9 +173,9 @@ func Create(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 	return id, id.Save(fsys, dir)
 }
 
-// drawRaftID returns a random, nonzero 62-bit ID. The chance of a collision among 1,000 nodes is 1
+// NewRaftID returns a random, nonzero 62-bit ID. The chance of a collision among 1,000 nodes is 1
 // in 10^13. The top bits are zero to avoid raft's reserved IDs.
-func drawRaftID() uint64 {
+func NewRaftID() uint64 {
 	for {
 		var b [8]byte
 		_, _ = rand.Read(b[:]) // never fails

@@ -20,7 +20,7 @@ func NewIdentities(cluster string, shards uint32, members []Voter, avoid []uint6
 		}
 		names[voters[i].NodeID] = true
 		for voters[i].RaftID == 0 || slices.Contains(avoid, voters[i].RaftID) {
-			voters[i].RaftID = drawRaftID()
+			voters[i].RaftID = NewRaftID()
 		}
 		avoid = append(slices.Clip(avoid), voters[i].RaftID)
 	}

@@ -65,6 +65,13 @@ func Listen(cfg Config) (*Transport, error) {
 // Addr returns the bound address.
 func (t *Transport) Addr() net.Addr { return t.ln.Addr() }
 
+// SetRaftID changes the local raft ID. Call it before Start and SetCluster.
+func (t *Transport) SetRaftID(id uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cfg.Self.RaftID, t.mu.self.RaftID = id, id
+}
+
 // SetForm sets the handler for bootstrap requests. Without one, such requests get no response.
 func (t *Transport) SetForm(answer func(req []byte) []byte) {
 	t.mu.Lock()

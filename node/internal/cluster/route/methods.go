@@ -30,6 +30,7 @@ const (
 	MethodHosts   Method = 64 // list a node's replicas
 	MethodCreate  Method = 65 // create a replica
 	MethodDrop    Method = 66 // drop a replica
+	MethodDamage  Method = 74 // a node's report on its damaged files
 	MethodRetired Method = 67
 	MethodNodes   Method = 68 // an operation on nodes, on the control shard's leader
 

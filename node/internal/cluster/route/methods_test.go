@@ -29,6 +29,7 @@ var (
 		MethodSteal:           14,
 		MethodRenewMany:       40,
 		MethodBodies:          60,
+		MethodDamage:          74,
 		MethodRecords:         61,
 		MethodShard:           62,
 		MethodChange:          63,

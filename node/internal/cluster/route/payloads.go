@@ -40,13 +40,21 @@ const maxReloads = 3
 // in the meantime, Load replaces t with the task's current state. found is false if the task was evicted.
 func (m *TaskMachine) Load(t *ledger.Task, want ledger.Payloads) (found bool, err error) {
 	for n := 0; ; n++ {
-		if err = t.Load(want); n == maxReloads || !errors.Is(err, ledger.ErrPayloadGone) {
+		if err = t.Load(want); !errors.Is(err, ledger.ErrPayloadGone) {
 			return err == nil, err
+		}
+		if n == maxReloads {
+			return false, problem.PayloadDamaged.Errorf("the input, context or result of task %s is damaged", t.ID)
 		}
 		if *t, found, err = m.Peek(t.ID); !found {
 			return false, err
 		}
 	}
+}
+
+// IsPayloadDamaged reports whether err means that a payload is permanently lost.
+func IsPayloadDamaged(err error) bool {
+	return err != nil && problem.From(err).Code == "payload_damaged"
 }
 
 // compressors is a pool of *ledger.Compressor.

@@ -378,6 +378,9 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 	}
 	for i, g := range got {
 		lease := fetched[i]
+		if lease.TaskID == "" {
+			n.failIfDamaged(ctx, agent, g)
+		}
 		fleet := cmp.Or(lease.FleetID, api.DefaultFleet)
 		if lease.TaskID == "" || scoped && !n.eligibility.Serves(pool, fleet) || n.eligibility.Unqualified(&lease, fleet, agent) {
 			refused = append(refused, g)

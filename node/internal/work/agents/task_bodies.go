@@ -135,6 +135,22 @@ func (n *Agents) bodiesHere(ctx context.Context, list []lease.WireGrant) ([]api.
 	return out, nil
 }
 
+// failIfDamaged fails a granted task that has lost a payload. It would otherwise return to the head of its queue forever.
+func (n *Agents) failIfDamaged(ctx context.Context, agent string, g lease.Grant) {
+	m := n.TaskShard(g.ID.Shard())
+	if m == nil {
+		return
+	}
+	t, found, err := m.Task(g.ID)
+	if found {
+		_, err = steps.Kept(m, &t, new(keptStepsBytes))
+	}
+	if route.IsPayloadDamaged(err) {
+		fail := &ledger.Fail{ID: g.ID, Agent: agent, Epoch: g.Epoch, Error: "payload_damaged: " + problem.From(err).Detail, Node: n.ID.NodeID}
+		n.Do(ctx, g.ID.Shard(), []ledger.Command{fail}) // after an error, the next lease tries again
+	}
+}
+
 // leasable reports whether a task is still in the state in which it was granted.
 func leasable(t *ledger.Task, g lease.Grant) bool {
 	return t.State == ledger.StateReady || g.Logged && t.State == ledger.StateRunning

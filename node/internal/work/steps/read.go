@@ -74,6 +74,9 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 			break
 		}
 	}
+	if errors.Is(err, ledger.ErrPayloadGone) {
+		return r, problem.PayloadDamaged.Errorf("a step of task %s is damaged", q.ID)
+	}
 	if err != nil {
 		return r, problem.Internal(err)
 	}

@@ -144,6 +144,9 @@ func (n *Tasks) stuckHere(m *route.TaskMachine, q *listRequest) (out listRespons
 			continue
 		}
 		t, ok, err := m.Task(id)
+		if route.IsPayloadDamaged(err) {
+			t, ok, err = m.Peek(id)
+		}
 		if err != nil {
 			return out, problem.Internal(err)
 		}

@@ -67,7 +67,9 @@ func (n *Tasks) renderMatch(m *route.TaskMachine, t ledger.Task, q *listRequest,
 	if ok := q.matches(&out); !ok || t.Loaded() {
 		return out, ok, nil
 	}
-	if found, err := m.Load(&t, want); err != nil {
+	if found, err := m.Load(&t, want); route.IsPayloadDamaged(err) {
+		t.Error = "payload_damaged: " + problem.From(err).Detail
+	} else if err != nil {
 		return api.Task{}, false, problem.Internal(err)
 	} else if !found {
 		return api.Task{}, false, nil

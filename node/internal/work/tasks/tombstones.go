@@ -50,9 +50,13 @@ func taskOrTombstone(m *route.TaskMachine, id ledger.TaskID) (t ledger.Tombstone
 	if t.Task, live, err = m.Task(id); err == nil && !live {
 		m.View(func(s *ledger.Tasks) { t, evicted, err = s.Tombstone(id) })
 	}
+	if route.IsPayloadDamaged(err) { // only the result is essential: a caller would take a missing one for null
+		t.Task, live, err = m.TaskWith(id, ledger.PayloadResult)
+		t.Task.Error = cmp.Or(t.Task.Error, "payload_damaged: the input or context is damaged")
+	}
 	switch {
 	case err != nil:
-		return t, false, problem.Internal(err)
+		return t, false, problem.From(err)
 	case !live && !evicted:
 		return t, false, problem.NoTask(id.String())
 	}

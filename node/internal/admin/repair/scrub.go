@@ -1,0 +1,59 @@
+package repair
+
+import (
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/raftstore"
+)
+
+const (
+	scrubBytesPerSecond = 8 << 20
+	scrubBurstBytes     = 512 << 10
+	scrubDelay          = 5 * time.Second // after a start
+	scrubPauseFactor    = 100             // a pause lasts this many times as long as the pass before it
+	minScrubPause       = time.Minute
+	maxScrubPause       = 24 * time.Hour
+)
+
+func (s *Service) scrubLoop() {
+	for pause := scrubDelay; route.Sleep(s.r.Ctx, pause); {
+		began := time.Now()
+		s.scrub()
+		s.passes.Add(1)
+		pause = min(max(scrubPauseFactor*time.Since(began), minScrubPause), maxScrubPause)
+	}
+}
+
+// scrub reads the log, the tables and the journals once.
+func (s *Service) scrub() {
+	burst := 0
+	pace := func(bytes int) error {
+		if burst += bytes; burst >= scrubBurstBytes {
+			route.Sleep(s.r.Ctx, time.Duration(burst)*time.Second/scrubBytesPerSecond)
+			burst = 0
+		}
+		return s.r.Ctx.Err()
+	}
+	known := s.Pending()
+	switch err := s.r.Store.Scrub(pace); {
+	case errors.Is(err, raftstore.ErrCorrupt):
+		s.Found(err)
+	case err != nil && s.r.Ctx.Err() == nil:
+		s.log.Warn("the scrub did not finish", "error", err)
+	case err == nil && known.Old == s.r.ID.RaftID && len(s.r.Others()) < 2:
+		s.finish(known) // the damaged file is gone, and so small a cluster cannot have a swap in flight
+	}
+	for _, shard := range s.r.Store.Shards() {
+		journal := s.r.Store.Journal(shard)
+		if journal == nil {
+			continue
+		}
+		floor, _ := s.r.Store.JournalFloor(shard)
+		err := journal.Read(floor, func(_, _ int64, record []byte) bool { return pace(len(record)) == nil })
+		if errors.Is(err, raftstore.ErrCorrupt) {
+			s.audit.RepairJournal(shard, err)
+		}
+	}
+}

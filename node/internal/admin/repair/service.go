@@ -1,0 +1,156 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/raftstore"
+)
+
+const (
+	mirrorInterval   = 10 * time.Second
+	transferInterval = 10 * time.Second // two damaged nodes must not pass a leadership back and forth without pause
+	// keepSetAside limits how long damaged data stays, because erasures do not reach it.
+	keepSetAside = 7 * 24 * time.Hour
+)
+
+// Service finds and repairs damage on a running member.
+type Service struct {
+	*State
+	r       *route.Router
+	audit   *audit.Audit
+	members *members.Members
+	waiting atomic.Value // string: why the swap has not happened
+
+	// The loop that calls step owns these fields.
+	asideBytes   int64
+	asideSince   time.Time
+	mirrored     time.Time
+	transferred  time.Time
+	keys         func() string
+	mirroredKeys string
+}
+
+// New returns the service. The function keys returns a text that changes with the node's cluster keys.
+func New(r *route.Router, state *State, a *audit.Audit, m *members.Members, keys func() string) *Service {
+	s := &Service{State: state, r: r, audit: a, members: m, keys: keys}
+	route.Handle(r, route.MethodDamage, func(context.Context, struct{}) (report, error) { return s.report(), nil })
+	return s
+}
+
+// Run starts the repairs and the scrub.
+func (s *Service) Run() {
+	s.r.Counters.Registry.MustRegister(s.Metrics()...)
+	if lost := s.r.Store.Salvaged(); lost != nil {
+		s.RepairedInPlace(lost.Error())
+	}
+	_ = s.fs.Walk(s.asideDir(), func(_ string, size int64) { s.asideBytes += size }) // an estimate suffices
+	if info, err := s.disk().Stat(filepath.Join(s.asideDir(), bootstrap.FileName)); err == nil {
+		s.asideSince = info.ModTime()
+	}
+	s.mirror()
+	s.r.Loop(func() { s.r.Every(time.Second, s.step) })
+	s.r.Loop(s.scrubLoop)
+}
+
+func (s *Service) step() {
+	self := s.rememberPeers()
+	s.mirror()
+	s.expireSetAside()
+	switch p := s.Pending(); {
+	case p.New == s.r.ID.RaftID && s.members.HoldsReplicas():
+		s.finish(p)
+	case p.Old == s.r.ID.RaftID && len(s.r.Others()) > 0:
+		err := s.requestSwap(p, self)
+		if err == nil {
+			s.r.Fatal(ErrRestart)
+		} else if s.waiting.Swap(err.Error()) != err.Error() {
+			s.log.Warn("the repair of this node waits", "reason", err)
+		}
+	}
+}
+
+func (s *Service) requestSwap(p Pending, self ledger.Node) error {
+	if p.Swapped {
+		return nil
+	}
+	// A damaged leader fails reads, and cannot send a snapshot to a node whose repair comes first.
+	if time.Since(s.transferred) >= transferInterval {
+		s.members.TransferLeaderships(s.r.Ctx)
+		s.transferred = time.Now()
+	}
+	if err := s.Permit(); err != nil {
+		return err
+	}
+	ctx, cancel := s.r.WithPeerTimeout(s.r.Ctx, members.JoinTimeout)
+	defer cancel()
+	j := api.JoinRequest{ClusterID: s.r.ID.ClusterID.String(), RaftID: fmt.Sprintf("%016x", p.New), NodeID: s.r.ID.NodeID,
+		PeerAddr: self.PeerAddr, APIAddr: self.APIAddr, GossipAddr: self.GossipAddr, Version: self.Version}
+	if _, err := s.members.Replace(ctx, j, members.Damaged{RaftID: p.Old, Running: true}); err != nil {
+		return err
+	}
+	return s.Swapped()
+}
+
+// rememberPeers saves the other members' addresses, which a node cannot read from a damaged store. It returns this
+// node's registration.
+func (s *Service) rememberPeers() (self ledger.Node) {
+	peers := []string{}
+	s.r.Registry(func(c *ledger.Control) {
+		for _, x := range c.Nodes() {
+			if x.RaftID == s.r.ID.RaftID {
+				self = x
+			} else if x.GossipAddr != "" {
+				peers = append(peers, x.GossipAddr)
+			}
+		}
+	})
+	if self.RaftID == 0 || len(peers) < len(s.r.Others()) {
+		return self // the replica is behind
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.peers == nil || !slices.Equal(s.peers, peers) {
+		s.peers = peers
+		_ = s.saveLocked(peersFile, peers) // the join addresses remain
+	}
+	return self
+}
+
+func (s *Service) mirror() {
+	keys := s.keys()
+	if keys == s.mirroredKeys && time.Since(s.mirrored) < mirrorInterval {
+		return
+	}
+	s.mirrored, s.mirroredKeys = time.Now(), keys
+	restored, err := Mirror(s.fs, s.dir)
+	if err != nil {
+		s.log.Warn("cannot update the spare copies of the identity and the keys", "error", err)
+	}
+	for _, name := range restored {
+		s.RepairedInPlace(name + " was damaged or missing")
+	}
+}
+
+// expireSetAside deletes the damaged data when it is old, or when the node needs its space.
+func (s *Service) expireSetAside() {
+	if s.asideBytes == 0 {
+		return
+	}
+	space := s.r.Store.Space()
+	if space.Level < raftstore.SpaceTight && space.RoomBytes > s.asideBytes && time.Since(s.asideSince) < keepSetAside {
+		return
+	}
+	s.log.Info("deleting the data that a repair set aside", "bytes", s.asideBytes, "error", s.deleteSetAside())
+	s.asideBytes = 0
+}

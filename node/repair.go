@@ -1,0 +1,102 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/quorate/quorate/node/internal/admin/repair"
+	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// This file connects a node's start and failure to package repair, which describes the steps.
+
+// NeedsRepair reports whether an error from [Node.Fatal] was caused by damaged data that the node can copy from its
+// peers. Close the node and open it again with the same configuration to continue the repair.
+func NeedsRepair(err error) bool { return errors.Is(err, repair.ErrRestart) }
+
+// restoreFiles restores the identity and the keys before the configuration reads them, and returns the names of the
+// restored files. Later steps of Open report every error that matters.
+func (c *Config) restoreFiles() []string {
+	disk := files.FS{FS: c.FS}
+	if member, _ := disk.Exists(filepath.Join(c.DataDir, "state")); !member || c.DataDir == "" || c.AcceptNewKey {
+		return nil
+	}
+	lock, err := lockDir(disk, c.DataDir)
+	if err != nil {
+		return nil
+	}
+	defer lock.Close()
+	restored, _ := repair.Mirror(disk, c.DataDir)
+	if c.ClusterKey != nil && repair.SetAsideKey(disk, c.DataDir) {
+		restored = append(restored, secretFile)
+	}
+	return restored
+}
+
+// openReplicas opens an existing member's store. If damage prevents that, the node continues as a gateway under its
+// next raft ID, which is not saved until the cluster has accepted it.
+func (n *Node) openReplicas() error {
+	state := n.cfg.repair
+	seeds, hasPeers := state.Peers()
+	defer func() {
+		if state.Pending().New != 0 {
+			n.cfg.Join = slices.Compact(slices.Sorted(slices.Values(slices.Concat(n.cfg.Join, seeds))))
+		}
+	}()
+	if p := state.Pending(); !state.Damaged() || !p.Failed && !p.Swapped {
+		err := n.join(n.id)
+		if err == nil || !hasPeers || !n.causedByDamage(err) {
+			return err
+		}
+	}
+	n.id.RaftID, n.id.Joined = state.Pending().New, true
+	n.peers.SetRaftID(n.id.RaftID)
+	n.cfg.Logger.Error("this node's replicas stay closed until they are repaired", "layer", "L5", "damage", state.Pending().Reason,
+		"hint", "if the other nodes cannot regain a quorum, "+problem.RestoreNode)
+	return state.SetFailed(false)
+}
+
+// causedByDamage records the damage that err reports, and returns whether a repair can remove err. Once a store is
+// known to be damaged, its failures take many forms.
+func (n *Node) causedByDamage(err error) bool {
+	if OutOfSpace(err) || errors.Is(err, raftstore.ErrDiverged) {
+		return false
+	}
+	if errors.Is(err, raftstore.ErrCorrupt) {
+		n.cfg.repair.Found(err)
+	}
+	return n.cfg.repair.Damaged()
+}
+
+// repairable marks a fatal error for NeedsRepair if the next start will not meet it again.
+func (n *Node) repairable(err error) error {
+	state := n.cfg.repair
+	if _, hasPeers := state.Peers(); !hasPeers || NeedsRepair(err) || !n.causedByDamage(err) {
+		return err
+	}
+	if state.Pending().Old != n.id.RaftID || state.SetFailed(true) != nil {
+		return err
+	}
+	return fmt.Errorf("%w: %w", repair.ErrRestart, err)
+}
+
+// replacedID returns the raft ID of the damaged store that this gateway has yet to set aside, or 0.
+func (n *Node) replacedID() uint64 {
+	if p := n.cfg.repair.Pending(); p.New == n.id.RaftID && n.cfg.repair.Damaged() {
+		return p.Old
+	}
+	return 0
+}
+
+// keyVersion returns a text that changes at each stage of a key rotation.
+func (c *Config) keyVersion() string {
+	if c.ring == nil {
+		return ""
+	}
+	ring := c.ring.Now()
+	return fmt.Sprint(len(ring.Keys), c.ring.Authority())
+}
