@@ -107,7 +107,7 @@ func (a *actor) perform(ctx context.Context) {
 		v, err := a.declare(ctx)
 		switch {
 		case err != nil:
-		case v.Decision == api.DecisionDone, v.Error != nil && v.Error.Code == "subjectended":
+		case v.Decision == api.DecisionDone, v.Error != nil && v.Error.Code == "action_ended":
 			return
 		case v.Decision == api.DecisionGo && time.Since(sent) < leaseTrustedFor:
 			a.effect(ctx, v)

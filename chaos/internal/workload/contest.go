@@ -33,7 +33,7 @@ type contest struct {
 func (w *Workload) startContests(ctx context.Context) error {
 	agents := []string{"contender-1", "contender-2"}
 	for _, id := range agents {
-		if _, err := w.agent.Register(ctx, api.Manifest{AgentID: id, Capabilities: []api.Capability{{Action: "lead", Target: contestName}}}); err != nil {
+		if err := w.registerContender(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -59,6 +59,11 @@ func (w *Workload) startContests(ctx context.Context) error {
 		})
 	}
 	return nil
+}
+
+func (w *Workload) registerContender(ctx context.Context, id string) error {
+	_, err := w.agent.Register(ctx, api.Manifest{AgentID: id, Capabilities: []api.Capability{{Action: "lead", Target: contestName}}})
+	return err
 }
 
 // round makes the owner acquire, release and acquire again. It then replays the release request and lets
@@ -89,6 +94,7 @@ func (c *contest) acquire(ctx context.Context, agent string) (h oracle.Hold, ok 
 	// Count on only half of the lease, to allow for error in the cluster's clock.
 	h = oracle.Hold{Name: contestName, Leader: c.leader, Agent: agent, Until: time.Now().Add(contestLease / 2)}
 	if c.leader {
+		c.failed(ctx, "register "+agent, c.registerContender(ctx, agent)) // an agent that is silent for long cannot lead
 		got, err := c.client.StandForLeader(ctx, api.Candidacy{FleetID: contestName, AgentID: agent, LeaseSeconds: contestLease.Seconds()}, contestWait)
 		ok = !c.failed(ctx, "stand for leader", err) && got.Role == api.FleetRoleLeader
 	} else {
