@@ -168,3 +168,10 @@ func TestFullHistoryFitsIntoCursor(t *testing.T) {
 		t.Errorf("%d entries in %d bytes", len(p.Recent), len(state))
 	}
 }
+
+func TestTimesOfALostHistoryDoNotFireAgain(t *testing.T) {
+	b := newBench(t, "* * * * *", api.OverlapAllow, api.MissedAll)
+	b.expect(t, 60, 60)
+	b.at.lostUntil = start + 200
+	b.expect(t, 250, 240)
+}
