@@ -73,7 +73,7 @@ func growLog(ctx context.Context, c wire.Client) {
 }
 
 // TestDiskFull fills one node's disk under load, first to the reserve and then completely. At the
-// reserve, new tasks are rejected but existing ones can finish. When the disk is full, the node
+// reserve, the other nodes take over and accept new tasks. When the disk is full, the node
 // stops and the others continue. Once space is freed, it recovers without losing acknowledged data.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
@@ -103,7 +103,11 @@ func TestDiskFull(t *testing.T) {
 
 	ballast := filepath.Join(disk, "ballast")
 	fill(t, ballast, diskReserve/2)
-	probe.submit("disk_full")
+	await(t, "the node has noticed that its disk is almost full", func(context.Context) (bool, error) {
+		log, err := os.ReadFile(small.Log)
+		return strings.Contains(string(log), "the disk is almost full"), err
+	})
+	probe.submit("")
 	probe.complete()
 
 	fill(t, ballast, 0)

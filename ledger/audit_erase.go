@@ -74,6 +74,9 @@ func (t *Tasks) erase(c *Erase) Outcome {
 func (t *Tasks) eraseEvicted(c *Erase) Outcome {
 	t.purge(c.ID)
 	fleet, found := t.eraseNotes(c.ID)
+	if its, pruned := t.erasePruned(c.ID); pruned {
+		fleet, found = its, true
+	}
 	if !found {
 		return Outcome{Code: NotFound, ID: c.ID}
 	}

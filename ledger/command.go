@@ -240,6 +240,8 @@ var commands = [256]commandInfo{
 	// Tombstones
 	kindEvictEffects:     onTxn[EvictEffects](Format3),
 	kindExpireTombstones: onTxn[ExpireTombstones](Format3),
+	kindPrune:            onTxn[Prune](Format4),
+	kindTrim:             onTxn[Trim](Format4),
 
 	// Concurrency and rate limits
 	kindLimitPut:     onTxn[LimitPut](Format3),

@@ -22,6 +22,8 @@ func fullCollaborationCommands() []Command {
 		&LeaderRenew{Fleet: "fleet", Term: 7},
 		&AgentDeregisterAsOf{ID: "w1", AsOf: 300},
 		&UnreserveAsOf{ID: NewTaskID(3, 1_790_000_000_000, 9), AsOf: 300, Epoch: 7, By: "w1", Reason: "done"},
+		&Prune{BeforeMillis: 1_790_000_000_000, Effects: []EvictedEffect{{NewTaskID(3, 1000, 9), [32]byte{1, 31: 2}}}},
+		&Trim{BeforeMillis: 1_790_000_000_000, Effects: []EvictedEffect{{NewTaskID(3, 1000, 9), [32]byte{1, 31: 2}}}},
 		&EvictEffects{BeforeMillis: 1_790_000_000_000, Effects: []EvictedEffect{{NewTaskID(3, 1000, 9), [32]byte{1, 31: 2}}}},
 		&ExpireTombstones{BeforeMillis: 1_790_000_000_000, IDs: []TaskID{NewTaskID(3, 1000, 9)}},
 		&CutoffPut{Key: [16]byte{1, 15: 2}, Cutoff: "0:300"},

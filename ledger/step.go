@@ -238,6 +238,7 @@ type stepSet struct {
 	epoch     uint64    // highest epoch that wrote a step
 	sum       uint64    // hash of all row changes
 	path      *[16]byte // see StepSummary.Path; set if a parent's step created this task
+	trimmed   *[32]byte // set by Trim, even if the task has no steps; see Task.Trimmed
 	open      []openStep
 	parents   []parentStep
 	earliest  int64    // see entry.earliest
@@ -345,7 +346,7 @@ func (x *stepSet) hash(h uint64) uint64 {
 }
 
 func (x *stepSet) rowSize() int {
-	n := 124 + 17*len(x.open)
+	n := 156 + 17*len(x.open)
 	for _, name := range x.lost {
 		n += 5 + len(name)
 	}
@@ -357,13 +358,13 @@ func (x *stepSet) rowSize() int {
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
-// A third flag, since format 4, adds earliest and lost.
+// A third flag, since format 4, adds earliest and lost, and a fourth the fingerprint of a trimmed task.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
 	afterLoss := x.earliest != 0 || len(x.lost) > 0
-	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss)), x.bytes), x.fileBytes)
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative, o.clockBehind)), o.due)
@@ -378,16 +379,19 @@ func (x *stepSet) append(dst []byte) []byte {
 	if afterLoss {
 		dst = appendStrings(appendInt(dst, x.earliest), x.lost)
 	}
+	if x.trimmed != nil {
+		dst = append(dst, x.trimmed[:]...)
+	}
 	return dst
 }
 
 func readStepSet(r *reader) *stepSet {
 	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
 	flags := r.u8()
-	if flags >= 1<<3 {
+	if flags >= 1<<4 {
 		r.fail("unknown flags")
 	}
-	owned, restored, afterLoss := flags&1 != 0, flags&2 != 0, flags&4 != 0
+	owned, restored, afterLoss, trimmed := flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.int(), r.int(), r.uint(), r.uint()
 	for range r.count(4) {
 		o := openStep{seq: r.uint32(), kind: StepKind(r.u8())}
@@ -411,6 +415,10 @@ func readStepSet(r *reader) *stepSet {
 	}
 	if afterLoss {
 		x.earliest, x.lost = r.int(), readStrings(r)
+	}
+	if trimmed {
+		x.trimmed = new([32]byte)
+		r.fixed(x.trimmed[:])
 	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}
@@ -649,6 +657,9 @@ func (t *Tasks) evictSteps(e *entry) {
 
 // eraseSteps clears the payloads of a task's steps. Their names, states and times remain.
 func (t *Tasks) eraseSteps(i uint32, e *entry) {
+	if e.trimmed() != nil {
+		e.steps.trimmed = nil // a fingerprint can confirm a guess
+	}
 	if !e.hasSteps() {
 		return
 	}

@@ -595,7 +595,8 @@ func (t *Tasks) signal(c *Signal) Outcome {
 		return o
 	}
 	if s := mustRead(t.stepByIndex(e, indexSignalKey, signalKey(c.Name, c.Key))); s != nil && e.ended != endErased {
-		if o = e.outcome(OK, true); !s.holdsValue(c.Value) {
+		o = e.outcome(OK, true)
+		if deleted := e.trimmed() != nil && s.ValueBytes() == 0; !deleted && !s.holdsValue(c.Value) {
 			o = e.outcome(KeyReused, false)
 		}
 		o.Detail = s.Name

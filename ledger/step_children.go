@@ -129,6 +129,9 @@ func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
 		if r.Error == "" {
 			r.Error = "the child task is " + r.Code
 		}
+	} else if e.ended == endPruned && e.guarantee != ExactlyOnce { // a failed step would claim that an effect did not happen
+		r.State, r.Code = StepFailed, StepResultPruned
+		r.Error = "task " + e.id.String() + " has this idempotency key and completed, but its result was pruned for lack of disk space; use a new key to run it again"
 	} else if r.Value = t.resultOf(e); len(r.Value) == 0 && e.stored.ref(slotResult).size > 0 {
 		r.State, r.Code, r.Error = StepFailed, "payload_damaged", "the child task completed, but its result is damaged"
 	} else if len(r.Value) == 0 {

@@ -142,7 +142,7 @@ func (p *payloadStore) put(owner TaskID, s slot, ref *payloadRef, stored []byte)
 // delete removes a payload. The next checkpoint deletes its row.
 func (p *payloadStore) delete(owner TaskID, s slot, ref *payloadRef) { p.set(ref.key(owner, s), nil) }
 
-// noteErased counts an erased payload. The purge of the whole store removes it from the disk.
+// noteErased counts an erased or trimmed payload. A purge, or the reclaiming of a full disk, removes it from the files.
 func (p *payloadStore) noteErased(_ TaskID, _ slot, ref *payloadRef) { p.freedBytes += int64(ref.size) }
 
 // noteEvicted asks for a deleted payload to be removed from the disk together with its neighbors.

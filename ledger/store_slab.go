@@ -42,6 +42,7 @@ const (
 	endSettled  // ended by someone other than the holder
 	endErased   // the payloads were erased
 	endReleased // given back by the holder; since format 3
+	endPruned   // only in the tombstone of a pruned task; since format 4
 	endingEnd
 )
 

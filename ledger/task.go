@@ -51,6 +51,8 @@ type Task struct {
 	Txn             *Txn   // nil for a plain task
 	Steps           StepSummary
 	Erased          bool
+	Pruned          bool           // [Prune] or [Trim] has deleted payloads
+	Trimmed         *[32]byte      // after [Trim], the fingerprint of the request; read-only
 	Verdict         *ResultVerdict // nil: the result has not been judged; read-only
 
 	unloaded *unloadedFields // see Load

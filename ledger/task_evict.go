@@ -135,7 +135,7 @@ func (t *Tasks) encodeGone(e *entry) {
 // evicted reports whether the entry was evicted and only awaits the next checkpoint.
 func (e *entry) evicted() bool { return e.flags&flagEvicted != 0 }
 
-// An evicted exactly_once task leaves a tombstone, so that its idempotency key still
+// A pruned task or an evicted exactly_once task leaves a tombstone, so that its idempotency key still
 // deduplicates and the effect is not repeated. Tombstones are read from the checkpoint.
 // Their only memory cost is an entry in the Bloom filter of keys.
 //
@@ -146,7 +146,7 @@ const (
 	prefixTombstoneKey = 'u'
 )
 
-// Tombstone is the record kept for an evicted exactly_once task.
+// Tombstone is the record kept for a pruned task or an evicted exactly_once task.
 type Tombstone struct {
 	Task                 // without payloads and without the text of its key
 	Fingerprint [32]byte // see [EvictedEffect]
@@ -235,13 +235,21 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	if err != nil {
 		panic("ledger: invariant: task " + e.id.String() + " in memory: " + err.Error())
 	}
-	terms := e.x.Terms
+	var terms Terms
+	if e.x != nil {
+		terms = e.x.Terms
+	}
 	StripPayloads(&s, &terms)
 	kept := *e
+	if e.trimmed() != nil {
+		kept.steps = nil // the tombstone has the fingerprint, and is marked only if it is pruned
+	}
 	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))
-	t.putTombstoneRow(prefixTombstoneKey, e.key, clone(e.id[:]))
-	t.renewal.noteKey(&e.key)
+	if e.key != ([16]byte{}) {
+		t.putTombstoneRow(prefixTombstoneKey, e.key, clone(e.id[:]))
+		t.renewal.noteKey(&e.key)
+	}
 }
 
 // StripPayloads clears the parts of a request that a [Tombstone] does not keep.
@@ -313,8 +321,10 @@ type EvictedEffect struct {
 func (*EvictEffects) kind() kind { return kindEvictEffects }
 
 // Append implements Command.
-func (c *EvictEffects) Append(dst []byte) []byte {
-	dst = appendUint(appendInt(appendHead(dst, kindEvictEffects), c.BeforeMillis), uint64(len(c.Effects)))
+func (c *EvictEffects) Append(dst []byte) []byte { return c.appendAs(dst, kindEvictEffects) }
+
+func (c *EvictEffects) appendAs(dst []byte, k kind) []byte {
+	dst = appendUint(appendInt(appendHead(dst, k), c.BeforeMillis), uint64(len(c.Effects)))
 	for i := range c.Effects {
 		dst = append(append(dst, c.Effects[i].ID[:]...), c.Effects[i].Fingerprint[:]...)
 	}
@@ -331,12 +341,17 @@ func (c *EvictEffects) read(r *reader) {
 	}
 }
 
-func (t *Tasks) evictEffects(c *EvictEffects) Outcome {
-	all := Evict{BeforeMillis: c.BeforeMillis}
+// plain returns the command without its fingerprints.
+func (c *EvictEffects) plain() *Evict {
+	all := &Evict{BeforeMillis: c.BeforeMillis}
 	for i := range c.Effects {
 		all.IDs = append(all.IDs, c.Effects[i].ID)
 	}
-	return t.evictEach(&all, true, func(k int, e *entry) {
+	return all
+}
+
+func (t *Tasks) evictEffects(c *EvictEffects) Outcome {
+	return t.evictEach(c.plain(), true, func(k int, e *entry) {
 		if e.x != nil && e.key != ([16]byte{}) {
 			t.putTombstone(e, c.Effects[k].Fingerprint)
 		}
@@ -367,8 +382,13 @@ func (t *Tasks) expireTombstones(c *ExpireTombstones) Outcome {
 	for _, id := range c.IDs {
 		if e := t.findTombstone(id); e != nil && e.completed < c.BeforeMillis {
 			t.putTombstoneRow(prefixTombstone, id, nil)
-			t.putTombstoneRow(prefixTombstoneKey, e.key, nil)
+			if e.key != ([16]byte{}) {
+				t.putTombstoneRow(prefixTombstoneKey, e.key, nil)
+			}
 			t.payloads.freedBytes += deletedRowBytes
+			if e.ended == endPruned {
+				t.countEarlyDeletions(EarlyDeletions{Tombstones: -1})
+			}
 			n++
 		}
 	}

@@ -592,6 +592,10 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.decideLimit(c)
 	case *EvictEffects:
 		return t.evictEffects(c)
+	case *Prune:
+		return t.prune(c)
+	case *Trim:
+		return t.trim(c)
 	case *ExpireTombstones:
 		return t.expireTombstones(c)
 	case *MessageSend:

@@ -21,7 +21,7 @@ func (t *Tasks) validateDependencies(id TaskID, on []TaskID) Outcome {
 		case d.Shard() != t.shard:
 			continue
 		}
-		switch _, e := t.find(d); {
+		switch _, e := t.findPruned(d); {
 		case e == nil:
 			return Outcome{Code: DependencyMissing, ID: id, Detail: "after: there is no task " + d.String()}
 		case e.x != nil && len(e.x.Watchers) >= maxWatchers:
@@ -60,7 +60,7 @@ func tooManyDependentsDetail(id TaskID) string {
 // watchLocal registers a dependent on a task in this shard. over is true if the task has finished,
 // does not exist (state 0), or already has maxWatchers dependents (a non-terminal state).
 func (t *Tasks) watchLocal(id, dependent TaskID) (state State, over bool) {
-	i, e := t.find(id)
+	i, e := t.findPruned(id)
 	switch {
 	case e == nil:
 		return 0, true

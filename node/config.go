@@ -152,7 +152,8 @@ type Config struct {
 	DiskBudgetBytes int64
 	// DiskPolicy is what the node does as it nears DiskBudgetBytes or DiskReserveBytes. The default, DiskRefuse,
 	// rejects new tasks. DiskPrune deletes the oldest finished tasks and audit records, whatever their retention.
-	// A pruned task is deleted on every node, so use the same value on all of them. See docs/operations.md#disk-space.
+	// Tasks are pruned only if a majority of the nodes has this policy and needs the space. Under either policy, completed
+	// tasks lose their inputs and steps if unfinished ones run out of space. See docs/operations.md#disk-space.
 	DiskPolicy string
 	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
 	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in

@@ -36,6 +36,7 @@ var methodNames = map[route.Method]string{
 	route.MethodTokens: "tokens", route.MethodTokenUses: "token_uses", route.MethodClusterKey: "cluster_key", route.MethodKeyring: "keyring", route.MethodIdentity: "identity",
 	route.MethodStreamAppend: "stream_append", route.MethodStreamCopy: "stream_copy", route.MethodStreamRead: "stream_read", route.MethodFileRead: "file_read",
 	route.MethodLanes: "lanes", route.MethodLastHolder: "last_holder", route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
+	route.MethodPressure: "pressure", route.MethodSpaceDemands: "space_demands",
 	route.MethodSteps: "steps", route.MethodQuestions: "questions",
 	route.MethodQuota: "quota", route.MethodFleetUsage: "fleet_usage", route.MethodKnownKeys: "known_keys",
 	route.MethodIdleAgents: "idle_agents", route.MethodEvidence: "evidence",

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -172,4 +173,27 @@ func (t *tableSet) oldDeletions(shard uint32, rows *rowSet, kind int) (rest []ro
 		return sorted, nil
 	}
 	return sorted[n:], errors.Join(t.cut(), t.rows(shard, rows, sorted, 0, n), t.cut())
+}
+
+// A table of deletions spans about this part of the data between the first and the last one, or at least minSpanBytes.
+const (
+	deletionSpanPart = 16
+	minSpanBytes     = 4 << 20
+)
+
+// splitDeletions returns the indexes at which the tables of the deletions sorted[from:] start. Compacting a table
+// rewrites all rows in its span, and a full disk has no room for a copy of the live rows between distant deletions.
+func (t *tableSet) splitDeletions(shard uint32, rows *rowSet, sorted []rowRef, from int) (starts []int) {
+	span := func(i, k int) uint64 {
+		first, _ := rows.row(sorted[i].rowAt)
+		last, _ := rows.row(sorted[k].rowAt)
+		size, _ := t.d.db.EstimateDiskUsage(stateKey(shard, first), stateKey(shard, last)) // without an estimate, one table is still correct
+		return size
+	}
+	limit := max(span(from, len(sorted)-1)/deletionSpanPart, minSpanBytes)
+	for from < len(sorted) && len(starts) <= deletionSpanPart {
+		starts = append(starts, from)
+		from += 1 + sort.Search(len(sorted)-from-1, func(k int) bool { return span(from, from+1+k) > limit })
+	}
+	return starts
 }

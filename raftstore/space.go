@@ -117,6 +117,12 @@ func (s *Store) checkSpace() {
 	s.updateTrouble(time.Now())
 }
 
+// BudgetLimits returns the sizes of the directory above which a budget makes space tight and low.
+func BudgetLimits(budget int64) (tight, low int64) {
+	low = budget - budget/8
+	return low - min(low/marginPart, maxMarginBytes), low
+}
+
 // gradeSpace compares the usage with the limits. Leaving SpaceLow takes some extra room, so that the level does not flap.
 func gradeSpace(used, free, budget, reserve int64, wasLow bool) Space {
 	x := Space{UsedBytes: used, RoomBytes: math.MaxInt64}
@@ -131,7 +137,8 @@ func gradeSpace(used, free, budget, reserve int64, wasLow bool) Space {
 		}
 	}
 	if budget > 0 {
-		limit(budget-budget/8-used, budget/64, used > budget-budget/16, used > budget)
+		_, low := BudgetLimits(budget)
+		limit(low-used, budget/64, used > budget-budget/16, used > budget)
 	}
 	if reserve > 0 && free >= 0 {
 		limit(free-reserve, reserve/8, free < reserve/2, free < min(reserve/4, exhaustedBytes))

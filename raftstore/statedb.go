@@ -310,7 +310,7 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 			starts = []int{0}
 		}
 		if at := trailingDeletions(sorted); kind == DescendingKind && at < len(sorted) {
-			starts, own = append(starts[:min(len(starts), 1)], at), true
+			starts, own = append(starts[:min(len(starts), 1)], t.splitDeletions(shard, rows, sorted, at)...), true
 		}
 		from := 0
 		for i, start := range starts {

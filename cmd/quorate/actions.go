@@ -332,7 +332,7 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		say(con.err, "already completed: task %s\n", v.TaskID)
 	}
 	if v.Evicted {
-		say(con.err, "the result was deleted when the task retention period expired\n")
+		say(con.err, "the result was deleted when the task retention period expired, or pruned for lack of disk space\n")
 	}
 	if len(v.Result) > 0 {
 		say(con.out, "%s\n", display.JSON(v.Result))

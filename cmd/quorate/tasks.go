@@ -305,7 +305,7 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 		h := &t.Handoffs[n-1]
 		rows = append(rows, []string{"handoff", fmt.Sprintf("%s, %s to %s", h.State, h.From, h.To)})
 	}
-	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"steps", formatSteps(&t)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}} {
+	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"steps", formatSteps(&t)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}, {"pruned", formatPruned(&t)}} {
 		if f.value != "" {
 			rows = append(rows, []string{f.name, short(f.value, 200)})
 		}
@@ -481,4 +481,15 @@ func commandLine(args []string) string {
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+// formatPruned names the parts of a task that were deleted before their retention ended.
+func formatPruned(t *api.Task) string {
+	switch {
+	case !t.Pruned:
+		return ""
+	case t.Evicted:
+		return "the input, steps and result were deleted for lack of disk space"
+	}
+	return "large inputs and step values were deleted for lack of disk space"
 }

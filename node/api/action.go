@@ -118,7 +118,7 @@ type ActionVerdict struct {
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"With go: the lease is revoked when the attempt has run this long"`
 
-	Evicted bool `json:"evicted,omitempty" doc:"With done: true if retention has deleted the result"`
+	Evicted bool `json:"evicted,omitempty" doc:"With done: true if retention or pruning has deleted the result"`
 }
 
 // Judgement is a request to approve or reject a task.

@@ -58,7 +58,8 @@ type RetryPolicy struct {
 type Task struct {
 	TaskID string `json:"task_id"`
 	TaskSpec
-	Evicted      bool            `json:"evicted,omitempty" doc:"Retention has deleted the input, result and other payloads of this exactly_once task"`
+	Evicted      bool            `json:"evicted,omitempty" doc:"Retention or pruning has deleted the input, result and other payloads"`
+	Pruned       bool            `json:"pruned,omitempty" doc:"Payloads were deleted early for lack of disk space: all of them if evicted is set, otherwise a large input, context and step values"`
 	State        string          `json:"state" schema:"TaskState"`
 	L5           string          `json:"l5_state,omitempty" doc:"The state's name in the Coordination Protocol"`
 	L7           string          `json:"l7_state,omitempty" doc:"The state's name in the Transaction Protocol"`

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client/internal/retrywatch"
 )
 
 // Backoff between rounds of retries. It doubles, with jitter.
@@ -123,6 +124,7 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 				return err
 			}
 		}
+		retrywatch.Report(ctx, last)
 		if !r.again(ctx, last) {
 			return ended(ctx, last)
 		}

@@ -50,6 +50,8 @@ func (h *Handle[Out]) Result(ctx context.Context) (out Out, err error) {
 	switch {
 	case t.State != "completed":
 		return out, &FailedError{h.ID, t.State, t.LastError}
+	case t.Evicted && t.Pruned:
+		err = errors.New("its result was pruned for lack of disk space")
 	case t.Evicted:
 		err = errors.New("retention has deleted its result")
 	case len(t.Result) > 0:

@@ -68,10 +68,11 @@ func RunStep(ctx context.Context, cfg StepConfig) error {
 		return fmt.Errorf("cannot reach `quorate agent run`, which must be running on the same host and in the same container: %w", err)
 	}
 	defer conn.Close()
-	agent := agentConn{conn, json.NewDecoder(conn)}
+	agent := agentConn{conn, json.NewDecoder(conn), cfg.Stderr}
 	reply, err := agent.ask(ctx, stepBegin{secret, os.Getenv(stepParentEnv), cfg.Name, fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", cfg.Command)))})
 	if err == nil && reply.Step == nil {
 		end, failure := cfg.run(ctx, reply.Name)
+		end.Notify = cfg.Stderr != nil
 		if reply, err = agent.ask(ctx, end); failure != nil {
 			return failure
 		}
@@ -89,12 +90,18 @@ func RunStep(ctx context.Context, cfg StepConfig) error {
 type agentConn struct {
 	net.Conn
 	replies *json.Decoder
+	notices io.Writer
 }
 
 func (c agentConn) ask(ctx context.Context, request any) (reply stepReply, err error) {
 	err = json.NewEncoder(c).Encode(request)
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	if err == nil {
+		err = c.replies.Decode(&reply)
+	}
+	if e := reply.Waiting; err == nil && e != nil {
+		fmt.Fprintf(c.notices, "quorate: waiting to save step %q: %s: %s\nhint: %s\n", reply.Name, e.Code, e.Detail, e.Hint)
+		reply = stepReply{}
 		err = c.replies.Decode(&reply)
 	}
 	switch {

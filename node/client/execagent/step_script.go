@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/internal/retrywatch"
 )
 
 // script is the state of the steps in one run of a command.
@@ -105,10 +106,11 @@ func (s *script) forgetInside(step string) {
 	}
 }
 
-// end saves the outcome of the step name, unless its command has failed.
-func (s *script) end(b stepBegin, name string, e stepEnd) (reply stepReply) {
+// end saves the outcome of the step name, unless its command has failed. It calls waiting when the cluster
+// rejects the step for lack of space.
+func (s *script) end(b stepBegin, name string, e stepEnd, waiting func(*api.Error)) (reply stepReply) {
 	if e.Value != nil || e.Error != "" {
-		reply = s.save(api.StepRequest{Name: name, Value: e.Value, Error: e.Error, TookSeconds: e.TookSeconds})
+		reply = s.save(api.StepRequest{Name: name, Value: e.Value, Error: e.Error, TookSeconds: e.TookSeconds}, waiting)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,13 +123,19 @@ func (s *script) end(b stepBegin, name string, e stepEnd) (reply stepReply) {
 	return reply
 }
 
-func (s *script) save(q api.StepRequest) stepReply {
-	page, err := s.client.SaveSteps(s.ctx, s.task, api.StepsRequest{AgentID: s.agent, Epoch: s.epoch, Steps: []api.StepRequest{q}})
+func (s *script) save(q api.StepRequest, waiting func(*api.Error)) stepReply {
+	ctx := retrywatch.With(s.ctx, func(err error) {
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Status == http.StatusInsufficientStorage {
+			waiting(e)
+		}
+	})
+	request := api.StepsRequest{AgentID: s.agent, Epoch: s.epoch, Steps: []api.StepRequest{q}}
+	page, err := s.client.SaveSteps(ctx, s.task, request)
 	e, _ := errors.AsType[*api.Error](err)
 	switch {
 	case e != nil && e.Status == http.StatusRequestEntityTooLarge && q.Value != nil: // so that the command does not run again
 		q.Value, q.Error = nil, "its output is too large: "+e.Detail
-		return s.save(q)
+		return s.save(q, waiting)
 	case err != nil:
 		return failureReply(err)
 	case len(page.Steps) != 1:

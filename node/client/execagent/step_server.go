@@ -40,6 +40,7 @@ type stepEnd struct {
 	Value       json.RawMessage `json:",omitempty"`
 	Error       string
 	TookSeconds float64
+	Notify      bool // the caller understands stepReply.Waiting
 }
 
 type stepReply struct {
@@ -48,6 +49,8 @@ type stepReply struct {
 	Error *api.Error // from the cluster
 	Wrong string     // a mistake in the script, which another attempt would repeat
 	Fault string     // any other failure
+
+	Waiting *api.Error `json:",omitempty"` // why the step cannot be saved yet; another reply follows
 }
 
 // stepServer is the socket of one agent.
@@ -133,7 +136,13 @@ func (s *stepServer) serve(conn net.Conn) {
 	if limited.N = api.MaxStepValueBytes + maxBeginBytes; in.Decode(&end) != nil {
 		end = stepEnd{}
 	}
-	_ = out.Encode(sc.end(begin, reply.Name, end))
+	notify := end.Notify
+	_ = out.Encode(sc.end(begin, reply.Name, end, func(e *api.Error) {
+		if notify {
+			notify = false
+			_ = out.Encode(stepReply{Name: reply.Name, Waiting: e})
+		}
+	}))
 }
 
 func failureReply(err error) stepReply {

@@ -135,8 +135,8 @@ var (
 	})
 	diskFull = declare(entry{
 		code: "disk_full", status: 507, layer: 5, retry: api.RetryLater,
-		meaning: "A node has too little free disk space to accept new tasks.",
-		hint:    "free space on the node that `quorate doctor` reports, or start the nodes with --disk-policy prune; existing tasks can still finish",
+		meaning: "A node has too little free disk space to accept new tasks or, once its headroom is used up too, their steps.",
+		hint:    "free space on the node that `quorate doctor` reports, or start the nodes with --disk-policy prune; existing tasks continue while the headroom lasts",
 	})
 	MemoryFull = declare(entry{
 		code: "memory_full", status: 507, layer: 5, retry: api.RetryLater,
@@ -289,6 +289,15 @@ func RequestTimeout(seconds uint64) *api.Error {
 func Overloaded(what string) *api.Error { return overloaded.Errorf("%s is over its limit", what) }
 
 func DiskFull() *api.Error { return diskFull.Errorf("too little disk space is left for new work") }
+
+// FreeDiskHint lists the ways to free space after the headroom is used up.
+const FreeDiskHint = "raise --disk-budget or free space on the file system; or cancel tasks and delete finished ones with " +
+	"`quorate ledger retention --fleet '*' --tasks 1m --keys 1m`; tasks can still be completed, failed and cancelled"
+
+// DiskExhausted reports that a node has no space left even for the work of admitted tasks. cause names the limit.
+func DiskExhausted(node, cause string) *api.Error {
+	return diskFull.Errorf("node %s has no disk space left for steps, child tasks, signals, files, reservations, messages and actions: %s", node, cause).WithHint(FreeDiskHint)
+}
 
 func NodeClosed() *api.Error { return nodeClosed.Errorf("the node in this process was closed") }
 

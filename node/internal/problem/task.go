@@ -10,7 +10,7 @@ var (
 	TaskNotFound = declare(entry{
 		code: "task_not_found", status: 404, layer: 5, retry: api.RetryNo,
 		meaning: "The task does not exist.",
-		hint:    "it may belong to another cluster or have been evicted after its retention period; find its records with quorate ledger log --task",
+		hint:    "it may belong to another cluster, have been evicted after its retention period, or have been pruned earlier, which quorate doctor reports; find its records with quorate ledger log --task",
 	})
 	badTaskID = declare(entry{
 		code: "bad_task_id", status: 400, layer: 5, retry: api.RetryNo,
@@ -84,6 +84,13 @@ func TaskEvicted(id, state string) *api.Error {
 	e := TaskNotFound.TaskErrorf(id, "task %s ended as %s and was evicted after its retention period", id, state)
 	e.State = state
 	return e.WithHint("its idempotency key is still taken: use a new key to run it again")
+}
+
+// TaskPruned reports a task that the disk policy prune has deleted.
+func TaskPruned(id, state string) *api.Error {
+	e := TaskNotFound.TaskErrorf(id, "task %s ended as %s and was pruned early for lack of disk space", id, state)
+	e.State = state
+	return e.WithHint("its idempotency key is still taken: use a new key to run it again; raise --disk-budget or free disk space to keep tasks longer")
 }
 
 func BadTaskID(id string) *api.Error { return badTaskID.Errorf("%q is not a task ID", id) }

@@ -40,7 +40,7 @@ func TestWorkResumesAfterRetention(t *testing.T) {
 			nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 				n := c.Nodes[0]
 				fill(c, n, size, "disk_full", func(ids []string) { finish(t, n, ids) })
-				if check := policyCheck(t, n); check.Status != "warn" || !strings.Contains(check.Hint, "--disk-policy prune") {
+				if check := diskCheck(t, n, "disk_policy"); check.Status != "warn" || !strings.Contains(check.Hint, "--disk-policy prune") {
 					t.Errorf("%+v", check)
 				}
 				if _, code := submit(t, n, "other", 1, size); code != "disk_full" {

@@ -76,16 +76,16 @@ func usedBytes(t *testing.T, n *nodetest.Node) (sum int64) {
 	return sum
 }
 
-// policyCheck returns the doctor's check of the disk policy.
-func policyCheck(t *testing.T, n *nodetest.Node) api.DoctorCheck {
+// diskCheck returns one of the doctor's checks.
+func diskCheck(t *testing.T, n *nodetest.Node, name string) api.DoctorCheck {
 	t.Helper()
 	d, err := n.Doctor(t.Context())
 	for _, c := range d.Checks {
-		if c.Name == "disk_policy" {
+		if c.Name == name {
 			return c
 		}
 	}
-	t.Fatal(errors.Join(errors.New("doctor does not check the disk policy"), err))
+	t.Fatal(errors.Join(errors.New("doctor has no check "+name), err))
 	return api.DoctorCheck{}
 }
 

@@ -60,7 +60,7 @@ func TestTenBudgets(t *testing.T) {
 		if again := n.MustDeclare(payment("invoice-1")); again.Decision == api.DecisionGo || again.TaskID != paid.TaskID {
 			t.Errorf("the payment can be repeated: %+v", again)
 		}
-		if check := policyCheck(t, n); check.Status != "ok" {
+		if check := diskCheck(t, n, "disk_policy"); check.Status != "ok" {
 			t.Errorf("%+v", check)
 		}
 

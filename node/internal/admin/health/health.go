@@ -43,7 +43,7 @@ func checkDisks(c *api.Cluster, add route.AddCheck) {
 	}
 	switch {
 	case len(low) > 0:
-		add(5, "disks", "fail", "free up disk space, or let --disk-policy prune delete the oldest finished data: until then, new tasks are rejected (disk_full) while existing tasks can finish; a node stops if its disk fills up completely",
+		add(5, "disks", "fail", "free up disk space, or let --disk-policy prune delete the oldest finished data: new tasks are rejected (disk_full) unless a majority of the nodes has space, and existing tasks continue while the headroom lasts; a node stops if its disk fills up completely",
 			"almost full: %s", strings.Join(low, ", "))
 	case len(stalled) > 0:
 		add(5, "disks", "warn", "check the storage device: the node leads no shards while its log writes are stalled", "log writes are stalled on %s", strings.Join(stalled, ", "))
@@ -122,7 +122,7 @@ func (n *Health) checkMemory(add route.AddCheck) {
 	case budget == 0:
 		add(5, "memory", "ok", "", "live tasks use about %d MiB on this node; no budget is set", live)
 	case n.MemoryFull():
-		add(5, "memory", "fail", "wait for tasks to finish, cancel some, or raise the budget: until then, the shards this node leads reject new tasks (memory_full)",
+		add(5, "memory", "fail", "wait for tasks to finish, cancel some, or raise the budget: new tasks are rejected (memory_full) unless a majority of the nodes has memory left",
 			"live tasks use about %d MiB on this node, which exhausts the budget", live)
 	default:
 		add(5, "memory", "ok", "", "live tasks use about %d of %d MiB on this node", live, budget)

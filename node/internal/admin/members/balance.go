@@ -16,8 +16,8 @@ const (
 )
 
 // balanceLoop transfers leadership to each shard's preferred node, so that leaders are spread evenly
-// over the nodes near the quorum. A leader that is about to lose its replica gives up leadership in
-// the very next iteration.
+// over the nodes near the quorum. A leader that is about to lose its replica, or rejects work that the majority
+// can take, gives up leadership in the very next iteration.
 func (n *Members) balanceLoop() {
 	turn := 0
 	n.Every(balanceInterval, func() {
@@ -26,7 +26,7 @@ func (n *Members) balanceLoop() {
 				continue
 			}
 			p, ok := n.Placement(s.Shard)
-			if !ok || turn%balanceTurns != 0 && slices.Contains(p.Voters, n.ID.RaftID) {
+			if !ok || turn%balanceTurns != 0 && slices.Contains(p.Voters, n.ID.RaftID) && n.pressure() < pressureFull {
 				continue
 			}
 			n.transferLead(&s, p.Voters)
@@ -35,19 +35,30 @@ func (n *Members) balanceLoop() {
 	})
 }
 
-// transferLead transfers a shard's leadership to the first of the given nodes that is a caught-up voter near the
-// quorum; see [nearness.successor]. A leader that may stay waits until the distances are known and the links
-// are not saturated.
-func (n *Members) transferLead(s *raftstore.ShardStatus, to []uint64) {
+// successor returns the first of the given nodes that is a caught-up voter near the quorum, or 0; see
+// [nearness.successor]. A leader that may stay waits until the distances are known and the links are not saturated.
+func (n *Members) successor(s *raftstore.ShardStatus, to []uint64) uint64 {
 	x, measured := n.nearness(s.Voters)
 	if slices.Contains(to, n.ID.RaftID) && (!measured || n.Peers.Saturated(balanceTurns*balanceInterval)) {
-		return
+		return 0
 	}
-	id := x.successor(n.ID.RaftID, to, func(id uint64) bool { return slices.Contains(s.Voters, id) && n.Peers.Up(id) && CaughtUp(s, id) })
-	if id == 0 {
+	return x.successor(n.ID.RaftID, to, func(id uint64) bool { return slices.Contains(s.Voters, id) && n.Peers.Up(id) && CaughtUp(s, id) })
+}
+
+// transferLead transfers a shard's leadership to its successor among those of the given nodes that have room for work.
+func (n *Members) transferLead(s *raftstore.ShardStatus, to []uint64) {
+	fallback := n.successor(s, to)
+	if fallback == 0 && n.pressure() < pressureFull {
 		return
 	}
 	n.Background(func() { // a repeated request is harmless
+		id := n.successor(s, n.unpressed(s.Voters, to))
+		if id == 0 && !slices.Contains(to, n.ID.RaftID) { // this node must leave in any case
+			id = fallback
+		}
+		if id == 0 {
+			return
+		}
 		if err := n.Store.TransferLeader(n.Ctx, s.Shard, id); err != nil {
 			n.Cfg.Logger.Debug("leadership transfer failed", "layer", "L5", "shard", s.Shard, "error", err)
 		}

@@ -316,6 +316,7 @@ func IsNodeID(id string) bool { return len(id) <= MaxNodeIDBytes && NodeIDPatter
 
 // registerRPCs registers the package's peer RPC handlers.
 func (n *Members) registerRPCs() {
+	route.Handle(n.Router, route.MethodPressure, n.pressureHere)
 	route.Handle(n.Router, route.MethodShard, n.shardHere)
 	route.Handle(n.Router, route.MethodChange, n.changeHere)
 	route.Handle(n.Router, route.MethodHosts, n.hostsHere)

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -32,9 +33,46 @@ func (s *Service) checkErasure(add route.AddCheck) {
 	}
 }
 
+// earlyDeletionWarning is how long an early deletion is reported as a warning.
+const earlyDeletionWarning = 24 * time.Hour
+
+// checkEarlyDeletions reports the tasks in this node's replicas that lost data before their retention ended.
+func (s *Service) checkEarlyDeletions(add route.AddCheck) {
+	var sum ledger.EarlyDeletions
+	s.eachShard(func(t *ledger.Tasks) {
+		x, err := t.EarlyDeletions()
+		if err != nil {
+			add(5, "early_deletion", "warn", "check this node's log and storage device", "cannot read the count of pruned tasks: %v", err)
+		}
+		sum.Pruned, sum.Trimmed, sum.LastMillis = sum.Pruned+x.Pruned, sum.Trimmed+x.Trimmed, max(sum.LastMillis, x.LastMillis)
+	})
+	if sum.LastMillis == 0 {
+		return
+	}
+	status, hint := "ok", ""
+	age := time.Duration(max(s.r.LedgerMillis()-sum.LastMillis, 0)) * time.Millisecond
+	if age < earlyDeletionWarning {
+		status, hint = "warn", "raise --disk-budget, free disk space, or set a retention that fits with `quorate ledger retention`"
+	}
+	add(5, "early_deletion", status, hint, "for lack of disk space, %d finished tasks were pruned and %d lost their inputs and step values, most recently %s ago",
+		sum.Pruned, sum.Trimmed, age.Round(time.Second))
+}
+
+// checkHeadroom reports that admitted tasks are blocked, and which data takes the space.
+func (s *Service) checkHeadroom(add route.AddCheck) {
+	if s.r.Store.Space().Level < raftstore.SpaceExhausted || !s.r.CannotTrim.Load() {
+		return
+	}
+	e := s.r.DiskExhausted()
+	_, backlog := s.r.Backlogs()
+	add(5, "headroom", "fail", e.Hint, "%s; %d unfinished tasks have %d MiB of input, and wait if a shard's leader is this full", e.Detail, s.unfinishedTasks(), backlog.Bytes>>20)
+}
+
 // Check reports whether this node will run out of disk space, and whether an erasure is overdue.
 func (s *Service) Check(_ context.Context, add route.AddCheck) {
 	s.checkErasure(add)
+	s.checkEarlyDeletions(add)
+	s.checkHeadroom(add)
 	space, disk := s.r.Store.Space(), s.r.Store.DiskHealth()
 	switch {
 	case s.r.Cfg.PruneDisk:
@@ -62,8 +100,10 @@ func (s *Service) checkPruning(space raftstore.Space, add route.AddCheck) {
 	})
 	switch {
 	case s.r.CannotPrune.Load() && space.Level >= raftstore.SpaceLow:
-		add(5, "disk_policy", "warn", "let waiting tasks finish or cancel them, shorten --effect-key-retention, free disk space, or raise --disk-budget",
-			"prune: nothing more can be deleted; unfinished tasks, keys of exactly_once effects or other programs use the space")
+		add(5, "disk_policy", "warn", "let waiting tasks finish or cancel them, shorten the retention of keys, free disk space, or raise --disk-budget",
+			"prune: nothing more can be deleted; unfinished tasks, idempotency keys or other programs use the space, or a majority of the nodes has enough")
+	case s.r.FormatOf(spec.ControlShard) < ledger.Format4:
+		add(5, "disk_policy", "warn", "finish the upgrade", "prune: until ledger format 4, a pruned task loses its idempotency key unless it is exactly_once")
 	case retained && audit.Inside(s.r.Cfg.DataDir, s.r.Cfg.ArchiveDir):
 		add(5, "disk_policy", "warn", "set --archive-dir to a directory on another disk, so that records are archived there before they are pruned",
 			"prune: a retention for audit records is set, but this node deletes them and their archives earlier if it needs the space")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -28,46 +29,68 @@ const (
 	extraPart = 4
 )
 
-// Service prunes a node's data, and forecasts its growth under the policy refuse.
+// Service prunes and trims a node's data, and forecasts its growth under the policy refuse.
 type Service struct {
 	r       *route.Router
 	tasks   *tasks.Tasks
 	audit   *audit.Audit
 	measure func() (api.DiskParts, error)
 
+	// The loop publishes the missing bytes for the peers; see demand.
+	pruneShort, trimShort atomic.Int64
+
 	// The loop owns these fields.
+	trimmer  *tasks.Trimmer
 	progress time.Time // when space was last ample or something was pruned
 	logged   string    // the last error
 }
 
 // New returns the service. measure returns the node's current disk usage.
 func New(r *route.Router, t *tasks.Tasks, a *audit.Audit, measure func() (api.DiskParts, error)) *Service {
-	return &Service{r: r, tasks: t, audit: a, measure: measure}
+	s := &Service{r: r, tasks: t, audit: a, measure: measure, trimmer: t.NewTrimmer()}
+	route.Handle(r, route.MethodSpaceDemands, s.demandsHere)
+	return s
 }
 
-// Run starts pruning, if that is the node's policy.
+// Run starts the loops that free space.
 func (s *Service) Run() {
-	if !s.r.Cfg.PruneDisk {
-		return
-	}
 	s.progress = time.Now()
 	s.r.Loop(func() { s.r.Every(interval, s.makeRoom) })
-	s.r.Loop(func() { s.r.Every(agentInterval, s.pruneAgents) })
+	if s.r.Cfg.PruneDisk {
+		s.r.Loop(func() { s.r.Every(agentInterval, s.pruneAgents) })
+	}
 }
 
-// makeRoom prunes until the node has its margin again, or nothing is old enough.
+// makeRoom prunes if that is the node's policy, and trims if admitted tasks still lack space.
 func (s *Service) makeRoom() {
+	for again := true; again && s.r.Ctx.Err() == nil; {
+		if s.r.Cfg.PruneDisk {
+			s.prune()
+		}
+		freed, err := s.trim()
+		s.logFailure(err)
+		again = freed > 0 && err == nil
+	}
+}
+
+func (s *Service) logFailure(err error) {
+	if err != nil && err.Error() != s.logged && s.r.Ctx.Err() == nil {
+		s.logged = err.Error()
+		s.r.Cfg.Logger.Warn("cannot free disk space; retrying", "layer", "L5", "error", err)
+	}
+}
+
+// prune deletes until the node has its margin again, or may delete nothing more.
+func (s *Service) prune() {
 	for s.r.Ctx.Err() == nil {
 		if s.r.Store.Space().Level < raftstore.SpaceTight {
 			s.progress = time.Now()
+			s.pruneShort.Store(0)
 			s.r.CannotPrune.Store(false)
 			return
 		}
 		result, err := s.round()
-		if err != nil && err.Error() != s.logged && s.r.Ctx.Err() == nil {
-			s.logged = err.Error()
-			s.r.Cfg.Logger.Warn("cannot prune; retrying", "layer", "L5", "error", err)
-		}
+		s.logFailure(err)
 		if result >= pruned {
 			s.progress = time.Now()
 		}
@@ -83,32 +106,44 @@ type outcome uint8
 
 const (
 	nothingLeft  outcome = iota
-	notNow               // the data is too new, a snapshot pins it, or the round failed
+	notNow               // the data is too new, a snapshot pins it, no majority needs the space, or the round failed
 	pruned               // it deleted less than it wanted, or had no need to
 	prunedEnough         // by estimate; the next round measures the effect
 )
 
 func (s *Service) round() (outcome, error) {
-	if spare, err := s.spareBytes(); err != nil || spare <= 0 {
+	if _, spare, err := s.sizes(); err != nil || spare <= 0 {
+		s.pruneShort.Store(0)
 		return nothingLeft, err
 	}
 	space, err := s.r.Store.Reclaim(s.r.Ctx)
 	if err != nil || space.Pinned {
+		s.pruneShort.Store(0)
 		return notNow, err
 	}
 	short := space.MarginBytes - space.RoomBytes - space.TrimmedBytes
+	s.pruneShort.Store(short)
 	if space.Level < raftstore.SpaceTight || short <= 0 {
 		return pruned, nil
 	}
-	spare, err := s.spareBytes()
+	data, spare, err := s.sizes()
 	if err != nil || spare <= 0 {
 		return nothingLeft, err
 	}
-	need := min(short+space.MarginBytes/extraPart, spare)
+	x := shortage{short, data}
+	shards, wanted := s.agreedShards(x, func(d demands) demand { return d.Prune })
+	if wanted == 0 { // the node may still delete its own audit records, but only for its own budget
+		tight, _ := raftstore.BudgetLimits(s.r.Store.DiskHealth().BudgetBytes)
+		wanted = x.over(tight)
+	}
+	if wanted == 0 {
+		return notNow, nil
+	}
+	need := min(wanted+space.MarginBytes/extraPart, spare)
 	freed, err := s.deleteFiles(need)
 	if err == nil && freed < need {
 		var more int64
-		more, err = s.deleteOldest(need - freed)
+		more, err = s.deleteOldest(need-freed, shards)
 		freed += more
 	}
 	if freed == 0 {
@@ -120,27 +155,29 @@ func (s *Service) round() (outcome, error) {
 	return prunedEnough, err
 }
 
-// spareBytes estimates how much finished data can be pruned.
-func (s *Service) spareBytes() (int64, error) {
+// sizes returns the size of the node's replicas and archives, and estimates how much of it can be pruned.
+func (s *Service) sizes() (data, spare int64, err error) {
 	p, err := s.measure()
 	keep := int64(keepBytes)
 	if budget := s.r.Store.DiskHealth().BudgetBytes; budget > 0 {
 		keep = min(keep, budget/keepPart)
 	}
 	space := s.r.Store.Space()
+	finished := p.State
 	if space.Level < raftstore.SpaceLow { // the backlog's size is before compression, so do not reject work on this estimate
 		_, backlog := s.r.Backlogs()
-		p.State = max(p.State-backlog.Bytes, 0)
+		finished = max(p.State-backlog.Bytes, 0)
 	}
 	if !audit.Inside(s.r.Cfg.DataDir, s.r.Cfg.ArchiveDir) {
 		p.Archive = 0
 	}
 	err = errors.Join(err, s.audit.MerkleLogs.Fs.Walk(s.removedDir(), func(_ string, size int64) { p.Archive += size }))
-	spare := p.State + p.Journal - space.TrimmedBytes + p.Hashes + p.Index + p.Archive - keep
+	records := p.Journal - space.TrimmedBytes + p.Hashes + p.Index + p.Archive
+	spare = finished + records - keep
 	if spare < keep/extraPart && space.Level < raftstore.SpaceLow { // not worth a compaction
 		spare = 0
 	}
-	return spare, err
+	return p.Log + p.State + records, spare, err
 }
 
 // removedDir holds the journals of the replicas that have moved to other nodes.
@@ -175,8 +212,8 @@ func (s *Service) deleteFiles(need int64) (freed int64, err error) {
 }
 
 // deleteOldest deletes about need bytes of finished tasks and audit records. It lowers the age limit in steps of a
-// quarter, and at each age takes the tasks first.
-func (s *Service) deleteOldest(need int64) (freed int64, err error) {
+// quarter, and at each age takes the tasks first, but only from the agreed shards.
+func (s *Service) deleteOldest(need int64, agreed []uint32) (freed int64, err error) {
 	shards, now := s.r.Store.Shards(), s.r.LedgerMillis()
 	files, ends, evicted := map[uint32][]audit.JournalFile{}, map[uint32]int64{}, 0
 	var errs []error
@@ -187,7 +224,7 @@ func (s *Service) deleteOldest(need int64) (freed int64, err error) {
 	planned, failed := map[uint32]int64{}, map[uint32]bool{}
 	for age, last := maxAge, false; !last && freed < need; age = max(age-age/4, minAge) {
 		last = age == minAge
-		for _, shard := range shards {
+		for _, shard := range agreed {
 			if freed < need && !failed[shard] {
 				count, bytes, err := s.tasks.Prune(shard, age, need-freed)
 				if errs, failed[shard] = append(errs, err), err != nil; err == nil {

@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -17,6 +18,7 @@ import (
 //	classTask     1               7/8           reserve
 //	  small fleet 5/4             15/16         half of the reserve
 //	classHelper   2               1             a quarter of the reserve, at most 16 MiB
+//	  small step  2               9/8           4 MiB
 //	classOther    never           never         never
 //
 // A fleet counts as small only while the backlogs of other fleets fill the budget.
@@ -94,7 +96,10 @@ func (a *admission) check(c ledger.Command) (needsDisk bool, err error) {
 		if a.repeatsReservation(c) {
 			return false, nil
 		}
-		needsDisk, memoryFull = space.Level >= raftstore.SpaceExhausted, memoryFull && a.live >= helperMemory*budget
+		if a.diskLow && space.Level >= raftstore.SpaceExhausted && !a.fitsBeyondHeadroom(c) {
+			return false, a.n.DiskExhausted()
+		}
+		memoryFull = memoryFull && a.live >= helperMemory*budget
 	} else {
 		fleet, size := fleetAndSize(c)
 		own, others := a.backlogOf(fleet)
@@ -113,6 +118,34 @@ func (a *admission) check(c ledger.Command) (needsDisk bool, err error) {
 		return false, problem.MemoryFull.Errorf("unfinished tasks have used up the shard leader's memory budget")
 	}
 	return needsDisk, nil
+}
+
+// A small step costs no more than a completion, which is never rejected, and its task frees space by completing.
+const (
+	smallStepBytes     = 4 << 10
+	smallStepPart      = 8 // small steps may exceed the disk budget by this part of it
+	smallStepFreeBytes = 4 << 20
+)
+
+// fitsBeyondHeadroom reports whether a command of classHelper is admitted although the headroom is used up.
+func (a *admission) fitsBeyondHeadroom(c ledger.Command) bool {
+	switch ledger.Unwrap(c).(type) {
+	case *ledger.Declare, *ledger.MessageSend: // these need no task, so they would use up any limit
+		return false
+	}
+	h := a.n.Store.DiskHealth()
+	return h.UsedBytes <= h.BudgetBytes+h.BudgetBytes/smallStepPart && (h.FreeBytes < 0 || h.FreeBytes >= smallStepFreeBytes) &&
+		len(c.Append(nil)) <= smallStepBytes
+}
+
+// DiskExhausted returns the error of a node that has used up its headroom.
+func (n *Router) DiskExhausted() *api.Error {
+	h := n.Store.DiskHealth()
+	cause := fmt.Sprintf("its file system has %d MiB free", h.FreeBytes>>20)
+	if h.UsedBytes > h.BudgetBytes {
+		cause = fmt.Sprintf("it uses %d MiB of a budget of %d MiB", h.UsedBytes>>20, h.BudgetBytes>>20)
+	}
+	return problem.DiskExhausted(n.ID.NodeID, cause)
 }
 
 // onDisk estimates the disk space of a backlog, with its keys and audit records.
@@ -168,29 +201,43 @@ func fleetAndSize(c ledger.Command) (fleet string, size int64) {
 	return fleet, int64(len(c.Append(nil)))
 }
 
-// With the disk policy prune, a writer that outpaces pruning is delayed instead of rejected.
+// A writer that outpaces pruning or trimming is delayed instead of rejected.
 const (
 	pruneWait = 8 * time.Second
 	prunePoll = 100 * time.Millisecond
 )
 
-// retryWhilePruning repeats the commands that were rejected for lack of disk space, while this node is freeing some.
-func (n *Router) retryWhilePruning(ctx context.Context, shard uint32, cmds []ledger.Command, answers []CommandResult) {
-	for waited := time.Duration(0); waited < pruneWait && !n.CannotPrune.Load(); waited += prunePoll {
+// freesSpaceFor reports whether this node is freeing disk space that a command may use.
+func (n *Router) freesSpaceFor(c ledger.Command) bool {
+	return n.Cfg.PruneDisk && !n.CannotPrune.Load() || classOf(c) == classHelper && !n.CannotTrim.Load()
+}
+
+// retryWhileFreeing repeats the commands that were rejected for lack of disk space, while this node is freeing some.
+func (n *Router) retryWhileFreeing(ctx context.Context, shard uint32, cmds []ledger.Command, answers []CommandResult) {
+	var firstLeader uint64
+	for waited := time.Duration(0); waited < pruneWait; waited += prunePoll {
 		var at []int
 		var batch []ledger.Command
-		for i, a := range answers {
-			if e := (*api.Error)(nil); a.Err != nil && errors.As(a.Err, &e) && e.Code == problem.DiskFull().Code {
+		for i := range answers {
+			if e, ok := errors.AsType[*api.Error](answers[i].Err); ok && e.Code == problem.DiskFull().Code && n.freesSpaceFor(cmds[i]) {
 				at, batch = append(at, i), append(batch, cmds[i])
 			}
 		}
 		if len(at) == 0 || waited == 0 && n.Store.Space().Level < raftstore.SpaceTight {
 			return
 		}
-		if Sleep(ctx, prunePoll); ctx.Err() != nil || n.Closing() {
+		if waited == 0 {
+			firstLeader, _ = n.Leaders.Of(shard)
+		}
+		Sleep(ctx, prunePoll)
+		if ctx.Err() != nil || n.Closing() {
 			return
 		}
-		if n.Store.Space().Level < raftstore.SpaceLow {
+		rejecting := raftstore.SpaceLow
+		if classOf(batch[0]) == classHelper {
+			rejecting = raftstore.SpaceExhausted
+		}
+		if leader, _ := n.Leaders.Of(shard); leader != firstLeader || n.Store.Space().Level < rejecting {
 			for k, a := range n.doWithRetries(ctx, shard, batch) {
 				answers[at[k]] = a
 			}

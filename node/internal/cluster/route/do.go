@@ -55,9 +55,7 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 		return n.applyInSandbox(shard, cmds)
 	}
 	answers := n.doWithRetries(ctx, shard, cmds)
-	if n.Cfg.PruneDisk {
-		n.retryWhilePruning(ctx, shard, cmds, answers)
-	}
+	n.retryWhileFreeing(ctx, shard, cmds, answers)
 	return answers
 }
 

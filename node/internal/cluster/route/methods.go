@@ -34,6 +34,9 @@ const (
 	MethodRetired Method = 67
 	MethodNodes   Method = 68 // an operation on nodes, on the control shard's leader
 
+	MethodPressure     Method = 78 // how short a node is of disk space or memory
+	MethodSpaceDemands Method = 79 // how much finished data a node needs deleted
+
 	MethodReturnLeases   Method = 90
 	MethodHolding        Method = 91
 	MethodJournal        Method = 92 // extent of a node's journal for a shard

@@ -19,6 +19,8 @@ var (
 		MethodAgents:          8,
 		MethodLiveness:        9,
 		MethodAgentGone:       10,
+		MethodPressure:        78,
+		MethodSpaceDemands:    79,
 		MethodWhy:             11,
 		MethodPendingAttempts: 171,
 		MethodBackup:          217,

@@ -53,6 +53,7 @@ type Router struct {
 	Applied           Notifier      // signalled after entries are applied
 	Draining          atomic.Bool
 	CannotPrune       atomic.Bool   // disk space is short, and the disk policy prune has nothing more to delete
+	CannotTrim        atomic.Bool   // the headroom is short, and no completed task has an input or steps to delete
 	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving           chan struct{} // closed when draining starts
 

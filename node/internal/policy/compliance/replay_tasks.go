@@ -105,7 +105,7 @@ func (r *Replayer) ReadTasks(ctx context.Context, read func(ctx context.Context,
 
 // replayTask evaluates the pack against a task as it was requested. ok is false if its input is gone.
 func (p *Pack) replayTask(past *Past, t *api.Task) (out ReplayResult, ok bool) {
-	if t == nil || t.Evicted || t.Erased || t.Role != "" { // a hook is evaluated with the input of its task
+	if t == nil || t.Evicted || t.Pruned || t.Erased || t.Role != "" { // a hook is evaluated with the input of its task
 		return out, false
 	}
 	in := Intent{Fleet: past.Fleet, Session: t.SessionID, Action: past.Action, Target: past.Target, Description: t.Description, Guarantee: past.Guarantee,

@@ -57,6 +57,9 @@ func statusOf(t *api.Task) a2awire.Status {
 	if len(t.Gate) > 0 && t.LastError != "" && t.CompletedAt == nil && s.State != a2awire.StateInput { // such as the gate's reason
 		say = strings.TrimSpace("The last attempt was not accepted: " + t.LastError + "\n" + say)
 	}
+	if t.Evicted && t.Pruned {
+		say = "The task has finished, but its result was pruned for lack of disk space."
+	}
 	if say != "" {
 		s.Message = statusMessage(t, t.State, a2awire.TextPart(say))
 	}

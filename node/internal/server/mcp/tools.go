@@ -109,6 +109,8 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 	out := toolOutput{State: t.State, Result: t.Result, Error: t.LastError, Progress: progressOf(&t)}
 	if t.State == "unknown" {
 		out.Next = nextIfUnknown
+	} else if t.Evicted {
+		out.Next = "it has finished, but retention or pruning has deleted its result"
 	} else if t.CompletedAt == nil {
 		out.Next = "it has not finished: call await_task again, or status to see what it is waiting for"
 	}

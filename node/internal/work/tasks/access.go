@@ -63,11 +63,11 @@ func holderOf(ctx context.Context, t *ops.Table, a *api.ActionRequest) (string, 
 // its own tasks, so each is read from its own shard. A parent need not exist.
 func (n *Tasks) checkLinks(ctx context.Context, s *ledger.Spec) *api.Error {
 	for _, id := range s.After {
-		t, err := n.readTask(ctx, id)
+		t, err := n.readStored(ctx, id)
 		if e := problem.FromOrNil(err); e != nil && e.Code != "task_not_found" {
 			return e
 		}
-		if err != nil || !api.CallerOf(ctx).Sees(t.FleetID) {
+		if err != nil || t.Evicted && !t.Pruned || !api.CallerOf(ctx).Sees(t.FleetID) {
 			return problem.DependencyMissing.Errorf("after: there is no task %s", id)
 		}
 		if e := n.checkCrossing("after", id, t.FleetID, s.Fleet); e != nil {

@@ -13,6 +13,7 @@ package tasks
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -56,10 +57,37 @@ func (n *Tasks) admit(ctx context.Context, a admission) []api.SubmitVerdict {
 	n.rules.RecordRulings(ctx, a.rulings, a.reject)
 	a.commit(a.cmds, a.verdicts)
 	if !a.compareFirst {
+		n.replayWithoutSpace(ctx, &a)
 		n.recheckReusedKeys(ctx, &a)
 	}
 	n.Counters.Submitted.Add(float64(a.size))
 	return a.verdicts
+}
+
+// replayWithoutSpace looks up the keys of the items that were rejected for lack of disk space or memory, because a
+// repeated request needs neither.
+func (n *Tasks) replayWithoutSpace(ctx context.Context, a *admission) {
+	var repeats rules.Rulings
+	for i, c := range a.cmds {
+		e := a.verdicts[i].Error
+		if e == nil || c == nil || e.Status != http.StatusInsufficientStorage {
+			continue
+		}
+		if sealed, ok := c.(*ledger.Sealed); ok {
+			c = sealed.Open()
+		}
+		s, known := spec.DeclaredSpec(c), true
+		if m := n.TaskShard(spec.DeclaredID(c).Shard()); m != nil { // a lookup writes to the log
+			m.View(func(t *ledger.Tasks) { known = t.MayHaveKey(s.Fleet, s.Key) })
+		}
+		if known {
+			repeats.Add(i, c, nil, e)
+		}
+	}
+	if len(repeats.Asked) > 0 {
+		a.rulings.Asked = append(a.rulings.Asked, repeats.Asked...) // for recheckReusedKeys
+		n.rules.ReplayStored(ctx, &repeats, a.replay)
+	}
 }
 
 // validate builds the commands and collects the rules' decisions. It returns false if the caller aborts.

@@ -53,15 +53,20 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	if err != nil {
 		return compareResponse{}, err
 	}
-	if evicted {
-		differs := differingFromTombstone(&t, c)
-		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
-	}
 	if asked := spec.DeclaredSpec(c); n.Cfg.Clock.Gap() > 0 { // both were converted to ledger time, with different gaps
 		t.Spec.DeadlineMillis, t.Spec.NotBeforeMillis = ifBothSet(t.Spec.DeadlineMillis, asked.DeadlineMillis), ifBothSet(t.Spec.NotBeforeMillis, asked.NotBeforeMillis)
 	}
 	if asked := spec.DeclaredSpec(c); q.Child {
 		t.Spec.Parent, t.Spec.Session = asked.Parent, asked.Session
+	}
+	if t.Trimmed != nil && !evicted { // compare it like a tombstone
+		terms := termsOf(&t.Task)
+		ledger.StripPayloads(&t.Spec, &terms)
+		t.Txn, t.Fingerprint, evicted = &ledger.Txn{Terms: terms}, *t.Trimmed, true
+	}
+	if evicted {
+		differs := differingFromTombstone(&t, c)
+		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
 	}
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)

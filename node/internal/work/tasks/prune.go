@@ -31,7 +31,7 @@ func (p *pruning) fail(err error) {
 }
 
 // Prune evicts the tasks of a local replica that finished at least age ago, oldest first and whatever their retention,
-// until their uncompressed size reaches need. It keeps the same tasks and exactly_once keys that retention keeps.
+// until their uncompressed size reaches need. It keeps the tasks that others still need and, since format 4, every key.
 // The node need not lead the shard.
 func (n *Tasks) Prune(shard uint32, age time.Duration, need int64) (tasks int, freed int64, err error) {
 	m, now := n.TaskShard(shard), n.LedgerMillis()

@@ -57,11 +57,15 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 	if p.pruning != nil {
 		return p.pruning.ageMillis
 	}
-	x, ok := p.fleets[t.Spec.Fleet]
+	return p.ofFleet(t.Spec.Fleet, t.Spec.Key != "")
+}
+
+func (p *retentionPolicy) ofFleet(fleet string, keyed bool) int64 {
+	x, ok := p.fleets[fleet]
 	if !ok {
 		x = p.rest
 	}
-	return p.withClockJumps(x.KeepMillis(t.Spec.Key != ""))
+	return p.withClockJumps(x.KeepMillis(keyed))
 }
 
 // withClockJumps extends a retention period by the size of any clock jumps during that period, so that tasks
@@ -169,7 +173,7 @@ type evictions struct {
 // checks only that each task finished no later than the newest task being evicted.
 func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	var plain, settled []ledger.TaskID
-	var effects []ledger.EvictedEffect
+	var effects, pruned []ledger.EvictedEffect
 	var before int64
 	for i := range tasks {
 		t := &tasks[i]
@@ -179,20 +183,26 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 			continue
 		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent) >= s.now-keep:
 			continue
+		case t.Txn != nil && (t.Txn.Stuck || s.undoable(t)):
+			continue
+		case s.policy.pruning != nil && s.n.FormatOf(t.ID.Shard()) >= ledger.Format4:
+			x, ok := withFingerprint(*t)
+			if !ok {
+				continue
+			}
+			pruned = append(pruned, x)
 		case t.Txn == nil:
 			plain = append(plain, t.ID)
-		case t.Txn.Stuck || s.undoable(t):
-			continue
 		case t.Spec.Guarantee != ledger.ExactlyOnce:
 			settled = append(settled, t.ID)
 		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // older formats have no tombstone in which to keep the idempotency key
 			continue
 		default:
-			whole := *t // a copy, so that the page does not retain every payload
-			if whole.Load(ledger.PayloadInput|ledger.PayloadContext) != nil {
-				continue // the next round reads the task again
+			x, ok := withFingerprint(*t)
+			if !ok {
+				continue
 			}
-			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&whole.Spec, &t.Txn.Terms)})
+			effects = append(effects, x)
 		}
 		before = max(before, t.CompletedMillis+1)
 		s.policy.pruning.count(t)
@@ -205,6 +215,9 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	}
 	if len(effects) > 0 {
 		cmds = append(cmds, &ledger.EvictEffects{BeforeMillis: before, Effects: effects})
+	}
+	if len(pruned) > 0 {
+		cmds = append(cmds, &ledger.Prune{BeforeMillis: before, Effects: pruned})
 	}
 	return cmds
 }

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
@@ -28,6 +29,7 @@ type Tasks struct {
 	outputs     *outputs
 	followers   route.TaskWatch // readers of logs
 	nextShard   atomic.Uint64
+	expiryFrom  sync.Map // by shard, the ledger.TaskID after which expireTombstones continues
 
 	// The node sets these fields, because their services depend on this one. RenewActionLease renews the lease
 	// of an action. AppendStream stores a log chunk that names a step, and ForgetStreams deletes this node's

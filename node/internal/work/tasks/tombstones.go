@@ -25,23 +25,68 @@ func (n *Tasks) effectKeyMillis() int64 {
 	return max(cmp.Or(n.Cfg.EffectKeyRetention, DefaultEffectKeyRetention), 0).Milliseconds()
 }
 
-// expireTombstones deletes a shard's tombstones whose retention has expired at now.
+// tombstoneMillis returns the retention of a tombstone; 0 means forever. The key of a pruned task stays as long as it
+// would have without pruning. If that is forever, it stays as long as an effect's, or keys would fill the disk.
+func (n *Tasks) tombstoneMillis(p *retentionPolicy, t *ledger.Task) int64 {
+	effect, own := p.withClockJumps(n.effectKeyMillis()), p.ofFleet(t.Spec.Fleet, true)
+	switch {
+	case t.Spec.Guarantee != ledger.ExactlyOnce:
+		return cmp.Or(own, effect)
+	case t.Pruned && effect != 0:
+		return max(own, effect)
+	}
+	return effect
+}
+
+// expireTombstones deletes a shard's tombstones whose retention has expired at now. After many that have not, it
+// leaves the rest to the next call.
 func (n *Tasks) expireTombstones(shard uint32, p *retentionPolicy, now int64) {
-	m, keep := n.TaskShard(shard), p.withClockJumps(n.effectKeyMillis())
-	if m == nil || keep == 0 {
+	m := n.TaskShard(shard)
+	if m == nil {
 		return
 	}
-	for next := (ledger.TaskID{}); n.Ctx.Err() == nil; {
-		c := &ledger.ExpireTombstones{BeforeMillis: now - keep}
+	saved, _ := n.expiryFrom.LoadAndDelete(shard)
+	next, _ := saved.(ledger.TaskID)
+	for barren := 0; barren < retentionIdlePages && n.Ctx.Err() == nil; {
+		var c ledger.ExpireTombstones
 		var err error
-		if m.View(func(t *ledger.Tasks) { c.IDs, next, err = t.ExpiredTombstones(c.BeforeMillis, next) }); err != nil {
+		m.View(func(t *ledger.Tasks) { c, next, err = n.expiredTombstones(t, p, now, next) })
+		if err != nil {
 			n.Cfg.Logger.Warn("cannot scan for expired idempotency keys", "layer", "L7", "shard", shard, "error", err)
 			return
 		}
-		if len(c.IDs) > 0 && n.Do(n.Ctx, shard, []ledger.Command{c})[0].Err != nil || next.IsZero() {
+		if len(c.IDs) > 0 && n.Do(n.Ctx, shard, []ledger.Command{&c})[0].Err != nil || next.IsZero() {
 			return
 		}
+		if len(c.IDs) == 0 {
+			barren++
+		}
 	}
+	n.expiryFrom.Store(shard, next)
+}
+
+// expiredTombstones returns the command for one page of tombstones, and the cursor of the next page or zero.
+func (n *Tasks) expiredTombstones(t *ledger.Tasks, p *retentionPolicy, now int64, after ledger.TaskID) (c ledger.ExpireTombstones, next ledger.TaskID, err error) {
+	least := p.withClockJumps(n.effectKeyMillis())
+	early, err := t.EarlyDeletions()
+	if shortest := p.shortest(); early.Tombstones > 0 && shortest > 0 && (least == 0 || shortest < least) {
+		least = shortest
+	}
+	if err != nil || least == 0 {
+		return c, next, err
+	}
+	c.BeforeMillis = now - least
+	ids, next, err := t.ExpiredTombstones(c.BeforeMillis, after)
+	for _, id := range ids {
+		x, _, err := t.Tombstone(id)
+		if err != nil {
+			return c, next, err
+		}
+		if keep := n.tombstoneMillis(p, &x.Task); keep > 0 && x.CompletedMillis < now-keep {
+			c.IDs = append(c.IDs, id)
+		}
+	}
+	return c, next, err
 }
 
 // taskOrTombstone reads a task from a replica. If only its tombstone is left, evicted is true.
@@ -76,7 +121,29 @@ func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error)
 	if fleet := api.CallerOf(ctx).Fleet; fleet != "" && fleet != t.FleetID {
 		return api.Task{}, problem.NoTask(t.TaskID)
 	}
+	if t.Pruned {
+		return api.Task{}, problem.TaskPruned(t.TaskID, t.State)
+	}
 	return api.Task{}, problem.TaskEvicted(t.TaskID, t.State)
+}
+
+// withFingerprint returns a task's entry in a command that deletes its payloads. It takes a copy, so that a page of
+// tasks does not retain every payload. ok is false if they cannot be read now.
+func withFingerprint(t ledger.Task) (x ledger.EvictedEffect, ok bool) {
+	if t.Trimmed != nil {
+		return ledger.EvictedEffect{ID: t.ID, Fingerprint: *t.Trimmed}, true
+	}
+	if t.Load(ledger.PayloadInput|ledger.PayloadContext) != nil {
+		return x, false
+	}
+	return ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, new(termsOf(&t)))}, true
+}
+
+func termsOf(t *ledger.Task) ledger.Terms {
+	if t.Txn == nil {
+		return ledger.Terms{}
+	}
+	return t.Txn.Terms
 }
 
 // fingerprint hashes the parts of a request that [differing] compares but a tombstone does not keep. The

@@ -317,6 +317,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 // adds those fields too.
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
+	out.Pruned = t.Pruned
 	out.StepCount, out.Suspended, out.CreatedByStep = int(t.Steps.Count), t.Steps.Need > 0, t.Steps.Owned
 	x := t.Txn
 	if x == nil {

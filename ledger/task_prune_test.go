@@ -1,0 +1,75 @@
+package ledger
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+// A task is trimmed, pruned, erased and forgotten, with restarts at random points. Its key holds until the last step.
+func TestKeyOutlivesTrimAndPrune(t *testing.T) {
+	large := []byte(`"` + strings.Repeat("secret", 1000) + `"`)
+	for seed := range uint64(50) {
+		rng, cold := rand.New(rand.NewPCG(seed, 2)), newMemCold()
+		s, at := NewTasks(1, cold, func([]byte) {}), At{Term: 1, TimeMillis: 1000}
+		restart := func() {
+			puts, deletes, meta := s.Freeze()
+			cold.write(puts, deletes)
+			if err := s.Restore(meta); err != nil {
+				t.Fatal(err)
+			}
+		}
+		apply := func(c Command, replayed bool) {
+			t.Helper()
+			at.Index, at.TimeMillis = at.Index+1, at.TimeMillis+1
+			if o, _ := s.Apply(at, c.Append(nil), nil); o.Code != OK || o.Replayed != replayed {
+				t.Fatalf("seed %d: %T: %+v", seed, c, o)
+			}
+			if rng.IntN(2) == 0 {
+				restart()
+			}
+		}
+		absent := func(text string) {
+			t.Helper()
+			restart()
+			for key, row := range cold.rows {
+				if bytes.Contains(row, []byte(text)) {
+					t.Fatalf("seed %d: row %x keeps %s", seed, key, text)
+				}
+			}
+		}
+		id := NewTaskID(1, 1000, 1)
+		spec := Spec{Fleet: "f", Action: "a", Target: "b", Guarantee: AtLeastOnce, Key: "k", Input: large, Context: large[:600], LeaseMillis: 1000}
+		repeat := &Submit{ID: NewTaskID(1, 1000, 2), Spec: spec}
+		signal := &Signal{ID: id, Name: "go", Key: "once", By: "ann", Value: large}
+		list := EvictEffects{BeforeMillis: 2000, Effects: []EvictedEffect{{id, [32]byte([]byte(strings.Repeat("hash", 8)))}}}
+		apply(&Format{Version: Format4}, false)
+		apply(&Submit{ID: id, Spec: spec}, false)
+		apply(&SaveSteps{Claim{ID: id, Agent: "w", Epoch: 1}, []NewStep{{Name: "s", Kind: StepValue, Value: large}}}, false)
+		apply(signal, false)
+		apply((*Trim)(&list), true) // it is unfinished
+		apply((*Prune)(&list), true)
+		apply(&Complete{ID: id, Agent: "w", Epoch: 1, Result: []byte("7")}, false)
+
+		apply((*Trim)(&list), false)
+		apply((*Trim)(&list), true)
+		apply(repeat, true)
+		apply(signal, true)
+		absent("secret")
+		if task, _, err := s.Task(id); err != nil || !task.Pruned || string(task.Result) != "7" || task.Steps.Bytes != 0 {
+			t.Fatalf("seed %d: %+v, %v", seed, task, err)
+		}
+
+		apply((*Prune)(&list), false)
+		apply(repeat, true)
+		apply(&Erase{ID: id}, false)
+		absent("hash")
+		apply(repeat, true)
+		apply(&ExpireTombstones{BeforeMillis: 2000, IDs: []TaskID{id}}, false)
+		apply(repeat, false)
+		if x, err := s.EarlyDeletions(); err != nil || x.Pruned != 1 || x.Trimmed != 1 || x.Tombstones != 0 {
+			t.Fatalf("seed %d: %+v, %v", seed, x, err)
+		}
+	}
+}

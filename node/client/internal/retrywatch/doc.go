@@ -1,0 +1,2 @@
+// Package retrywatch lets the caller of a client method observe the errors that the client retries.
+package retrywatch
