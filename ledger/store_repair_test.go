@@ -1,0 +1,83 @@
+package ledger
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// loseRows deletes a random tenth of a shard's rows, and loads the repaired checkpoint.
+func loseRows(t *testing.T, r *rand.Rand, s *Tasks, cold *memCold) {
+	t.Helper()
+	puts, deletes, meta := s.Freeze()
+	cold.write(puts, deletes)
+	var before []TaskID
+	for _, key := range slices.Clone(cold.keys) {
+		if key[0] == prefixOpen || key[0] == prefixEnded {
+			before = append(before, TaskID([]byte(key[1:])))
+		}
+		if r.IntN(10) == 0 {
+			cold.write(nil, [][]byte{[]byte(key)})
+		}
+	}
+	fix := must(RepairCheckpoint(1, meta, nil, func(fn func(key, value []byte) error) error {
+		for _, key := range cold.keys {
+			if err := fn([]byte(key), cold.rows[key]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+	for _, row := range fix.Rows {
+		if row.Value == nil {
+			cold.write(nil, [][]byte{row.Key})
+		} else {
+			cold.write([]KV{row}, nil)
+		}
+	}
+	if err := s.Restore(fix.Meta); err != nil {
+		t.Fatal(err)
+	}
+	var lost uint64
+	for _, id := range before {
+		switch _, e := s.find(id); {
+		case e == nil:
+			lost++
+		case slices.Contains(fix.Lost, id):
+			t.Errorf("task %s is reported as lost, but exists", id)
+		case e.key != [16]byte{}:
+			if owner := s.findKey(new(e.key)); owner == nil || owner.id != id {
+				t.Errorf("task %s lost its key", id)
+			}
+		}
+	}
+	if lost == 0 || lost != fix.LostCount {
+		t.Errorf("%d tasks are lost, and %d reported", lost, fix.LostCount)
+	}
+}
+
+// After a repair, the rest of the log and the restore apply without a panic, whichever rows were lost.
+func TestRepairedCheckpointContinues(t *testing.T) {
+	for seed := range uint64(20) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		log, at := randomLog(r, 2000)
+		if seed%2 == 0 {
+			w := newStepWorld(t, seed)
+			w.run(3000)
+			log, at = w.log, w.at
+		}
+		restored := &ClusterRestored{ClusterID: [16]byte{1}, Name: "n", Shards: 3, Members: []Node{{RaftID: 1, NodeID: "n1"}}, EpochFloor: 1 << 40}
+		p := newReplica(t)
+		for i, command := range log {
+			if i == len(log)*4/5 {
+				loseRows(t, r, p.s, p.cold)
+			}
+			p.s.Apply(at[i], command, nil)
+		}
+		for _, c := range []Command{&Format{Version: FormatNow}, restored} {
+			if o, _ := p.s.Apply(at[len(at)-1], c.Append(nil), nil); o.Code != OK {
+				t.Fatalf("seed %d: %T: %+v", seed, c, o)
+			}
+		}
+	}
+}
