@@ -167,6 +167,9 @@ func (r *restore) run(ctx context.Context) error {
 		}
 	}
 	r.out.InDoubt = r.listDoubts(dirs[0])
+	if why := r.out.InDoubt.Error; why != "" && r.survivor != nil && len(r.out.Survivor.Damaged) > 0 { // the nodes would fail likewise
+		return errors.Join(fmt.Errorf("the data that remains is unusable: %s", why), r.undo(dirs))
+	}
 	if !route.Sleep(ctx, lineage.Headroom-time.Since(r.began)) {
 		return errors.Join(ctx.Err(), r.undo(dirs))
 	}

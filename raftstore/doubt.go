@@ -52,9 +52,11 @@ var doubtMark = []byte("in doubt")
 // every entry committed in either.
 type logEnd struct{ term, index uint64 }
 
-func (a logEnd) before(b logEnd) bool {
-	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index)) < 0
+func (a logEnd) compare(b logEnd) int {
+	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
 }
+
+func (a logEnd) before(b logEnd) bool { return a.compare(b) < 0 }
 
 func (r *Replica) logEnd() logEnd {
 	last := r.lastIndex()

@@ -30,11 +30,11 @@ type ShardCopy struct {
 	patch map[string][]byte // replaces rows; nil deletes
 }
 
-func (c *ShardCopy) end() logPosition {
+func (c *ShardCopy) end() logEnd {
 	if c.log != nil {
 		return c.log.end
 	}
-	return logPosition{c.state.term, c.state.index}
+	return logEnd{c.state.term, c.state.index}
 }
 
 // verify reads the checkpoint and the journal.

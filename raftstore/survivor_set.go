@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,13 +61,6 @@ func (set *SurvivorSet) Best(ctx context.Context, shard uint32) (*ShardCopy, err
 	return nil, errors.Join(append([]error{ErrNoCopy}, found.damage...)...)
 }
 
-// logPosition is the position of the last entry of a log or a checkpoint.
-type logPosition struct{ term, index uint64 }
-
-func (a logPosition) compare(b logPosition) int {
-	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
-}
-
 // survivorState is a store's checkpoint, or the empty state if store is nil.
 type survivorState struct {
 	store *Survivor
@@ -79,7 +71,7 @@ type survivorState struct {
 type survivorLog struct {
 	store *Survivor
 	*shardLog
-	end logPosition
+	end logEnd
 }
 
 // termAt returns the term of an entry, or 0 if the log does not know it.
@@ -147,7 +139,7 @@ func (p *shardParts) addLog(s *Survivor, shard uint32) error {
 		return err
 	}
 	l := &survivorLog{store: s, shardLog: opened}
-	l.end = logPosition{l.termAt(l.last), l.last}
+	l.end = logEnd{l.termAt(l.last), l.last}
 	p.logs = append(p.logs, l)
 	if err != nil || s.logDamage != nil {
 		return err
