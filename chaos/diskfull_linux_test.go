@@ -97,17 +97,17 @@ func TestDiskFull(t *testing.T) {
 	}
 	u := newUnderLoad(t, c)
 	probe := newProber(t, u.nodes[1])
-	probe.submit("")
+	probe.submit()
 
 	u.begin(t, u.nodes)
 
 	ballast := filepath.Join(disk, "ballast")
 	fill(t, ballast, diskReserve/2)
 	await(t, "the node has noticed that its disk is almost full", func(context.Context) (bool, error) {
-		log, err := os.ReadFile(small.Log)
+		log, err := os.ReadFile(small.Log())
 		return strings.Contains(string(log), "the disk is almost full"), err
 	})
-	probe.submit("")
+	probe.submit()
 	probe.complete()
 
 	fill(t, ballast, 0)
@@ -120,13 +120,13 @@ func TestDiskFull(t *testing.T) {
 		}
 	}
 	expectRejected(t, small, "no space left")
-	probe.submit("")
+	probe.submit()
 
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
 	restartNode(t, small)
-	probe.submit("")
+	probe.submit()
 	probe.complete()
 	u.end(t, &members{t: t}, c.Nodes())
 }
@@ -144,9 +144,8 @@ func newProber(t *testing.T, c wire.Client) *prober {
 	return &prober{t: t, c: c, open: map[string]bool{}}
 }
 
-// submit submits to all shards until some task is rejected with code or, if code is empty, until
-// all are acknowledged.
-func (p *prober) submit(code string) {
+// submit submits to all shards until all tasks are acknowledged.
+func (p *prober) submit() {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), diskWait)
 	defer cancel()
@@ -161,19 +160,15 @@ func (p *prober) submit(code string) {
 		for _, v := range verdicts {
 			if v.Error == nil {
 				p.open[v.TaskID] = true
-			}
-			if v.Error == nil && code == "" || v.Error != nil && v.Error.Code == code {
 				matching++
 			}
 		}
-		if err == nil && (code != "" || matching == len(specs)) {
+		if err == nil && matching == len(specs) {
 			p.keys += len(specs) // use new keys: known ones are replayed even on a full disk
-		}
-		if err == nil && (matching == len(specs) || code != "" && matching > 0) {
 			return
 		}
 		if !pause(ctx, pollInterval) {
-			p.t.Fatalf("submissions did not get the code %q: %v %+v", code, err, verdicts)
+			p.t.Fatalf("submissions were not acknowledged: %v %+v", err, verdicts)
 		}
 	}
 }

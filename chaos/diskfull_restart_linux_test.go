@@ -45,7 +45,7 @@ func TestDiskFullRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	probe := newProber(t, u.nodes[0])
-	probe.submit("")
+	probe.submit()
 	probe.complete()
 	u.end(t, &members{t: t}, c.Nodes())
 }
