@@ -21,6 +21,7 @@ type Network struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	pids   func() map[int]string
+	owners socketOwners
 
 	mu      sync.Mutex // guards the fields below
 	cuts    map[*cut]struct{}
@@ -109,7 +110,7 @@ func (n *Network) source(c net.Conn) string {
 	if ok {
 		return host
 	}
-	return socketOwner(c, n.pids())
+	return n.owners.of(c, n.pids)
 }
 
 // Proxy listens on the address front and forwards TCP and UDP to back, which is the host's real address.

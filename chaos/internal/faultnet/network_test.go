@@ -86,7 +86,7 @@ func TestSocketOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	if got := socketOwner(in, map[int]string{os.Getpid(): "test"}); got != "test" {
+	if got := new(socketOwners).of(in, func() map[int]string { return map[int]string{os.Getpid(): "test"} }); got != "test" {
 		t.Errorf("the owner is %q", got)
 	}
 }
