@@ -39,6 +39,8 @@ var alertCases = []struct {
 	{"QuorateDeadLetters", "5 tasks have failed permanently.", nil, map[string]string{`quorate_l5_tasks{state="failed"}`: "5"}},
 	{"QuorateAgentsSilent", "6 agents are offline.", map[string]string{"state": "offline"}, map[string]string{`quorate_l3_agents{state="offline"}`: "6"}},
 	{"QuorateBackupOld", "The last backup is 1d 0h 0m 0s old.", nil, map[string]string{"quorate_l5_backup_age_seconds": "86400", "quorate_l5_backup_interval_seconds": "3600"}},
+	{"QuorateDataDamaged", "n1 has damaged data that it has not repaired.", onN1, map[string]string{"quorate_l5_data_damaged": "1"}},
+	{"QuorateDataRepaired", "n1 repaired damaged files 2 times in 24 hours.", onN1, map[string]string{"quorate_l5_recent_repairs": "2"}},
 	{"QuorateBackupFailing", "n1 reports a failed backup.", onN1, map[string]string{"quorate_l5_backup_failing": "1"}},
 	{"QuorateCertificateExpires", "The API certificate of n1 has expired or expires within seven days.", onN1, map[string]string{"quorate_l2_api_certificate_expiry_timestamp_seconds": "200000"}},
 	{"QuorateVersionsDiffer", "Nodes have run 2 different versions for a day.", nil, map[string]string{`quorate_build_info{version="other"}`: "1"}},

@@ -119,11 +119,17 @@ func TestLostLogTailAllNodes(t *testing.T) {
 		}
 		for id, n := range w.nodes {
 			n.cfg.FS = disks[id]
+			n.cfg.HistoryLost = func(uint32, uint64, uint64) [][]byte { return [][]byte{[]byte("history=lost")} }
 			n.open(t)
 		}
 		w.must(0, "they=go on")
 		w.must(1, "they=go on")
 		w.converge(2)
+		for shard := range uint32(2) {
+			if w.nodes[1].toy(shard).get("history") != "lost" {
+				t.Errorf("of %d nodes: shard %d did not learn of the loss", nodes, shard)
+			}
+		}
 		for i := range 50 { // the first node lost 500 bytes
 			if got := w.nodes[1].toy(uint32(i % 2)).get(fmt.Sprintf("k%d", i)); got != fmt.Sprint(i) {
 				t.Fatalf("of %d nodes: k%d = %q", nodes, i, got)
