@@ -26,9 +26,7 @@
 //	staging/  unfinished tables and snapshots; emptied at open
 //	removed/  journals of dropped replicas
 //
-// # Invariants
-//
-// The right column names the code that enforces each invariant. faults_test.go lists the fault tests.
+// # Invariants, and the code that enforces them
 //
 //	no acknowledgement precedes a quorum's fsync             Replica.handleReady (responses follow Log.Sync)
 //	a leader's term is durable on its own disk               Replica.handleReady (vote requests follow Log.Sync)

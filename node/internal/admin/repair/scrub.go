@@ -41,7 +41,7 @@ func (s *Service) scrub() {
 	case errors.Is(err, raftstore.ErrCorrupt):
 		s.Found(err)
 	case err != nil && s.r.Ctx.Err() == nil:
-		s.log.Warn("the scrub did not finish", "error", err)
+		s.log.Warn("the scrub did not finish", "layer", "L5", "error", err)
 	case err == nil && known.Old == s.r.ID.RaftID && len(s.r.Others()) < 2:
 		s.finish(known) // the damaged file is gone, and so small a cluster cannot have a swap in flight
 	}

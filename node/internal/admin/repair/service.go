@@ -75,7 +75,7 @@ func (s *Service) step() {
 		if err == nil {
 			s.r.Fatal(ErrRestart)
 		} else if s.waiting.Swap(err.Error()) != err.Error() {
-			s.log.Warn("the repair of this node waits", "reason", err)
+			s.log.Warn("the repair of this node waits", "layer", "L5", "error", err)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func (s *Service) mirror() {
 	s.mirrored, s.mirroredKeys = time.Now(), keys
 	restored, err := Mirror(s.fs, s.dir)
 	if err != nil {
-		s.log.Warn("cannot update the spare copies of the identity and the keys", "error", err)
+		s.log.Warn("cannot update the spare copies of the identity and the keys", "layer", "L5", "error", err)
 	}
 	for _, name := range restored {
 		s.RepairedInPlace(name + " was damaged or missing")
@@ -151,6 +151,6 @@ func (s *Service) expireSetAside() {
 	if space.Level < raftstore.SpaceTight && space.RoomBytes > s.asideBytes && time.Since(s.asideSince) < keepSetAside {
 		return
 	}
-	s.log.Info("deleting the data that a repair set aside", "bytes", s.asideBytes, "error", s.deleteSetAside())
+	s.log.Info("deleting the data that a repair set aside", "layer", "L5", "bytes", s.asideBytes, "error", s.deleteSetAside())
 	s.asideBytes = 0
 }

@@ -49,7 +49,7 @@ func (s *State) SetAside(id bootstrap.Identity) error {
 		return err
 	}
 	s.id = id
-	s.log.Warn("set the damaged data aside; copying the replicas from peers", "directory", s.asideDir())
+	s.log.Warn("set the damaged data aside; copying the replicas from peers", "layer", "L5", "directory", s.asideDir())
 	_, err = Mirror(s.fs, s.dir)
 	return err
 }

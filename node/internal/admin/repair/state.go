@@ -64,7 +64,7 @@ type State struct {
 
 // Open reads the repair state. Its own files count as empty if they are damaged.
 func Open(fs files.FS, dir string, id bootstrap.Identity, log *slog.Logger, now func() time.Time) *State {
-	s := &State{fs: fs, dir: dir, id: id, log: log.With("layer", "L5"), now: now}
+	s := &State{fs: fs, dir: dir, id: id, log: log, now: now}
 	s.peers = load[[]string](s, peersFile)
 	if p := load[Pending](s, pendingFile); p.New != 0 && (p.Old == id.RaftID || p.New == id.RaftID) {
 		s.pending = p
@@ -85,7 +85,7 @@ func load[T any](s *State, name string) T {
 func (s *State) saveLocked(name string, v any) error {
 	err := errors.Join(s.fs.MkdirAll(s.path("")), s.fs.WriteJSON(s.path(name), v))
 	if err != nil {
-		s.log.Warn("cannot save the repair state", "error", err)
+		s.log.Warn("cannot save the repair state", "layer", "L5", "error", err)
 	}
 	return err
 }
@@ -118,7 +118,7 @@ func (s *State) Found(damage error) {
 	if s.pending.Old == s.id.RaftID {
 		return
 	}
-	s.log.Error("this node's data is damaged; it is copied from other nodes once they have a quorum without this one", "error", damage)
+	s.log.Error("this node's data is damaged; it is copied from other nodes once they have a quorum without this one", "layer", "L5", "error", damage)
 	s.pending = Pending{Reason: damage.Error(), Old: s.id.RaftID, New: bootstrap.NewRaftID()}
 	_ = s.saveLocked(pendingFile, s.pending) // Permit saves it again
 }
@@ -157,7 +157,7 @@ func (s *State) exhausted() bool {
 func (s *State) RepairedInPlace(reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.log.Warn("a damaged file is repaired in place", "reason", reason)
+	s.log.Warn("a damaged file is repaired in place", "layer", "L5", "reason", reason)
 	if history := s.recent(); len(history) < maxHistory {
 		_ = s.saveLocked(historyFile, append(history, event{s.now(), reason, true})) // only a report
 	}
@@ -189,6 +189,6 @@ func (s *State) finish(p Pending) {
 	}
 	if err := s.fs.Remove(s.path(pendingFile)); err == nil || errors.Is(err, os.ErrNotExist) {
 		s.pending = Pending{}
-		s.log.Warn("repair finished", "damage", p.Reason)
+		s.log.Warn("repair finished", "layer", "L5", "damage", p.Reason)
 	}
 }
