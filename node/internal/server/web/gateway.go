@@ -44,6 +44,8 @@ func newGateway(s *server) *httputil.ReverseProxy {
 		ErrorLog:      slog.NewLogLogger(s.cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 		Transport:     relay,
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			// In full duplex, net/http panics if it reuses a connection whose request body is unread.
+			w.Header().Set("Connection", "close")
 			var tooLarge *http.MaxBytesError
 			switch {
 			case r.Context().Err() != nil:
