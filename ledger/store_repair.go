@@ -86,6 +86,35 @@ func (p *repair) deleteUnless(keep bool, key []byte) {
 	}
 }
 
+// checkKey replaces the row of an idempotency key whose task is lost by a mark.
+func (p *repair) checkKey(hasTask bool, key []byte) {
+	p.deleteUnless(hasTask, key)
+	if !hasTask {
+		p.markKeyLost((*[16]byte)(key[len(key)-16:]))
+	}
+}
+
+func (p *repair) markKeyLost(hash *[16]byte) {
+	if *hash != [16]byte{} {
+		p.putIfLost(appendRowKey(nil, prefixLostKey, hash), []byte{1})
+	}
+}
+
+// prefixLostKey starts the row, named by the key's hash, that marks the idempotency key of a lost task. A new task
+// with that key repeats the lost one, so its effects are verified first. Only a repair writes such rows.
+const prefixLostKey = 'Q'
+
+func (t *Tasks) loadLostKeys() error {
+	t.lostKeys = map[[16]byte]bool{}
+	from, to := prefixRange(prefixLostKey)
+	return t.cold.Scan(from, to, func(key, _ []byte) bool {
+		if len(key) == rowKeySize {
+			t.lostKeys[[16]byte(key[1:])] = true
+		}
+		return true
+	})
+}
+
 func (p *repair) index(key, _ []byte) error {
 	p.has[string(key)] = true
 	if key[0] == prefixStep {
@@ -107,6 +136,7 @@ func (p *repair) checkTask(key, value []byte) error {
 	e := w.entry(p.t.names)
 	if e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool { return !p.hasKey(stepKey(id, o.seq)) }) {
 		p.deleteUnless(false, key)
+		p.markKeyLost(&e.key)
 		p.lost[id] = true
 		return nil
 	}
@@ -137,7 +167,7 @@ func (p *repair) checkPayload(id TaskID, x stepPayload) {
 func (p *repair) checkReferences(key, value []byte) error {
 	switch key[0] {
 	case prefixKey, prefixOldKey:
-		p.deleteUnless(p.exists(TaskID(value)), key)
+		p.checkKey(p.exists(TaskID(value)), key)
 	case prefixPin, prefixStuck:
 		p.deleteUnless(p.exists(TaskID(key[1:])), key)
 	case prefixPayload:
@@ -155,7 +185,7 @@ func (p *repair) checkReferences(key, value []byte) error {
 		p.putIfLost(appendRowKey(nil, prefixTombstoneKey, &w.e.key), clone(key[1:]))
 	case prefixTombstoneKey:
 		p.exists(TaskID(value))
-		p.deleteUnless(p.hasRow(prefixTombstone, value), key)
+		p.checkKey(p.hasRow(prefixTombstone, value), key)
 	case prefixLimitKey:
 		p.deleteUnless(p.hasRow(prefixLimit, value), key)
 	case prefixLimitRequest:

@@ -20,6 +20,8 @@ type Tasks struct {
 	now      int64 // ledger time
 	counts   [NumStates]uint64
 	endedSum uint64 // checksum of all finished tasks; see entry.sum
+
+	lostKeys map[[16]byte]bool // see prefixLostKey
 	journal  journal
 	waiting  waitingIndex
 
@@ -115,6 +117,7 @@ func (t *Tasks) reset() {
 	t.limits = limitTable{}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
+	t.lostKeys = nil
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the

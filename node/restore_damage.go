@@ -47,7 +47,7 @@ func (r *restore) repairCopy(shard uint32, c *raftstore.ShardCopy) error {
 		}
 		c.Patch(fix.Meta, rows)
 		d.LostCount = max(fix.LostCount, uint64(len(fix.Lost)))
-		d.Lost = r.warnTasks(shard, "lost with their idempotency keys", d.LostCount, fix.Lost)
+		d.Lost = r.warnTasks(shard, "that are lost", d.LostCount, fix.Lost)
 		d.Incomplete = r.warnTasks(shard, "that lost an input, a result, a file or a finished step", uint64(len(fix.Incomplete)), fix.Incomplete)
 	}
 	r.out.Survivor.Damaged = append(r.out.Survivor.Damaged, d)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/admin/health"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/merkle"
@@ -52,7 +53,7 @@ func (r *restore) openSurvivors(ctx context.Context) error {
 	s, out := r.survivor, new(RestoredSurvivor)
 	r.out.Survivor = out
 	for i, dir := range s.dirs {
-		id, err := bootstrap.Load(files.FS{}, dir)
+		id, err := loadSurvivorIdentity(dir)
 		switch {
 		case err != nil:
 			return err
@@ -87,6 +88,17 @@ func (r *restore) openSurvivors(ctx context.Context) error {
 		return errors.New(strings.Join(append([]string{err.Error()}, r.out.Warnings...), "\n"))
 	}
 	return nil
+}
+
+// loadSurvivorIdentity reads a directory's identity or its spare copy.
+func loadSurvivorIdentity(dir string) (bootstrap.Identity, error) {
+	id, err := bootstrap.Load(files.FS{}, dir)
+	if err != nil {
+		if spare, err := bootstrap.Load(files.FS{}, repair.SpareDir(dir)); err == nil {
+			return spare, nil
+		}
+	}
+	return id, err
 }
 
 func (r *restore) chooseCopies(ctx context.Context) error {

@@ -27,6 +27,16 @@ type Doubt struct {
 	Missing    string `json:"missing_task_id,omitempty"`
 }
 
+// Consequence describes what happens to the task after a restore.
+func (d Doubt) Consequence() string {
+	return map[string]string{
+		ledger.DoubtOpenEffect:     "may have run; verified before it runs",
+		ledger.DoubtEndedEffect:    "may have been retried; verified before a retry",
+		ledger.DoubtLostChild:      "repeats the step of its lost child " + d.Missing,
+		ledger.DoubtLostDependency: "fails without its lost dependency " + d.Missing,
+	}[d.Reason]
+}
+
 // NewDoubts returns the result of a survey, during which err occurred unless it is nil.
 func NewDoubts(s *ledger.Survey, err error) Doubts {
 	all := s.InDoubt()

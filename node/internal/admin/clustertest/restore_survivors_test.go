@@ -93,6 +93,7 @@ func TestSurvivorsCombineOneLogWithOtherTables(t *testing.T) {
 		tables, log := c.Nodes[0].Export(), c.Nodes[1].Export()
 		os.RemoveAll(filepath.Join(tables, "log"))
 		os.RemoveAll(filepath.Join(log, "state"))
+		os.Truncate(filepath.Join(log, "identity.json"), 10)
 		c.Restore(node.RestoreConfig{Survivors: []string{tables, log}})
 		tasks.check(c)
 		c.VerifyLedgers()

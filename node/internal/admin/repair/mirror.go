@@ -19,6 +19,9 @@ var mirrored = map[string]func([]byte) bool{
 	security.KeyFile:   intactKey,
 }
 
+// SpareDir returns the directory that holds the spare copies of a data directory's small files.
+func SpareDir(dir string) string { return filepath.Join(dir, ownDir) }
+
 func intactKey(b []byte) bool {
 	_, err := pki.ReadRing(b)
 	return err == nil

@@ -1,4 +1,4 @@
-package main
+package backup_test
 
 import (
 	"fmt"
@@ -22,11 +22,8 @@ func TestDoubtsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var out strings.Builder
 	d := backup.NewDoubts(survey, nil)
-	printDoubts(console{out: &out}, d)
-	if text := out.String(); len(d.Tasks) != backup.MaxDoubts || strings.Count(text, "verified before it runs") != printedDoubts ||
-		!strings.Contains(text, "restore: 10001") {
-		t.Errorf("%d tasks are listed, as:\n%s", len(d.Tasks), text)
+	if len(d.Tasks) != backup.MaxDoubts || d.Total != backup.MaxDoubts+1 || !strings.Contains(d.Tasks[0].Consequence(), "verified before it runs") {
+		t.Errorf("%d of %d tasks are listed, the first as %+v", len(d.Tasks), d.Total, d.Tasks[0])
 	}
 }
