@@ -17,6 +17,8 @@ import (
 )
 
 const (
+	// repairWait allows for a scrub, a copy of every shard and another scrub on a heavily loaded machine.
+	repairWait = 5 * time.Minute
 	// maxRepairExits is how often a node may exit over one damaged file before that counts as a restart loop.
 	maxRepairExits = 3
 	// setAsidePattern matches the directories in which a node keeps damaged data. It never reads them again.
@@ -85,7 +87,7 @@ func (n *nemesis) awaitRepair(ctx context.Context, v *proc.Node, c wire.Client) 
 	if err := v.Start(); err != nil {
 		return err
 	}
-	for exits, end := 0, time.Now().Add(recoveryWait); pause(ctx, 2*pollInterval); {
+	for exits, end := 0, time.Now().Add(repairWait); pause(ctx, 2*pollInterval); {
 		err := n.checkIntact(ctx, c)
 		if err == nil || time.Now().After(end) {
 			return err

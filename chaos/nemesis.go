@@ -112,7 +112,7 @@ func (n *nemesis) victim(ctx context.Context, f fault) int {
 }
 
 func (n *nemesis) injectOne(ctx context.Context, f fault) error {
-	ctx, cancel := context.WithTimeout(ctx, 4*recoveryWait)
+	ctx, cancel := context.WithTimeout(ctx, 2*repairWait+recoveryWait)
 	defer cancel()
 	i := n.victim(ctx, f)
 	if n.cfg.Spare && !f.kind.silent() && f.kind != thinLink && (i == 0 || f.kind == killTwo) {
