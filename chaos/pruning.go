@@ -12,6 +12,9 @@ import (
 // snapshotLag is long enough for a node to miss more entries than the logs of full nodes keep.
 const snapshotLag = 10 * time.Second
 
+// bulkPayloadBytes admits the large results, which exceed the limit of the edge preset.
+const bulkPayloadBytes = 1 << 20
+
 // prunes reports whether the run has a pruning phase. That phase comes last, because the other checks need the whole
 // history.
 func (r *run) prunes() bool { return r.processes != nil && r.cfg.fullLength() }
@@ -23,7 +26,7 @@ func (n *nemesis) prune(ctx context.Context) error {
 	for _, id := range n.ids {
 		n.target.Kill(id)
 		v := n.cluster.Node(id)
-		v.Args = append(v.Args, "--disk-policy", "prune", "--disk-budget", fmt.Sprint(node.MinDiskBudget))
+		v.Args = append(v.Args, "--disk-policy", "prune", "--disk-budget", fmt.Sprint(node.MinDiskBudget), "--max-payload", fmt.Sprint(bulkPayloadBytes))
 		if err := n.target.Start(id); err != nil {
 			return err
 		}
