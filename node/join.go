@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -27,7 +28,7 @@ import (
 
 // joinLoop sends join requests until this node is a member, then leaves gateway mode.
 func (n *Node) joinLoop(id bootstrap.Identity) {
-	last := ""
+	last, began := "", time.Now()
 	for n.ctx.Err() == nil {
 		err := n.requestJoin(id)
 		if c := n.core.Load(); c != nil && c.Serving() {
@@ -46,10 +47,14 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 				n.fail(members.ErrRetired)
 				return
 			}
-			if refused != nil && refused.Code == "node_id_taken" && n.replacedID() == 0 { // an older leader knows no repairs
+			if refused != nil && n.isIDTaken(refused) {
 				n.fail(problem.NodeIDTaken(id.NodeID, refused.Detail))
 				return
 			}
+		}
+		if n.replacedID() != 0 && n.cfg.repair.BeginRetry(time.Since(began)) {
+			n.fail(repair.ErrRestart)
+			return
 		}
 		if text != "" && text != last {
 			n.cfg.Logger.Info("this node is not a member; it forwards requests as a gateway", "layer", "L5", "reason", text)
@@ -65,6 +70,12 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 			t.Stop()
 		}
 	}
+}
+
+// isIDTaken reports whether a refusal means that another data directory owns this node's ID. A leader of an older
+// release refuses every repair with the same code, so a damaged node stops only if the owner has responded.
+func (n *Node) isIDTaken(refused *api.Error) bool {
+	return refused.Code == "node_id_taken" && (n.replacedID() == 0 || refused.Detail == problem.NodeIsAlive(n.id.NodeID).Detail)
 }
 
 // requestJoin sends a join request to each member in turn, and opens this node's store when one

@@ -66,7 +66,8 @@ func (n *Node) causedByDamage(err error) bool {
 	if OutOfSpace(err) || errors.Is(err, raftstore.ErrDiverged) {
 		return false
 	}
-	if errors.Is(err, raftstore.ErrCorrupt) {
+	badSector := repair.IsMediaError(err) && errors.As(err, new(*unreadableDataError))
+	if badSector || errors.Is(err, raftstore.ErrCorrupt) {
 		n.cfg.repair.Found(err)
 	}
 	return n.cfg.repair.Damaged()

@@ -41,6 +41,9 @@ func (d *stateDB) isOnlyCopy(shard uint32) bool {
 	return found && slices.Equal(c.conf.GetVoters(), []uint64{d.tolerantID})
 }
 
+// IncompleteSnapshots counts the backups and snapshots that have omitted damaged rows since the store was opened.
+func (s *Store) IncompleteSnapshots() uint64 { return s.state.incomplete.Load() }
+
 // streamRows passes a shard's rows, as the iterator sees them, to put. The only copy of a shard omits unreadable rows
 // of DescendingKind, each of which affects only its owner. Any other damage is an error.
 func (d *stateDB) streamRows(it *pebble.Iterator, shard uint32, put func(key, value []byte) error) error {
@@ -69,6 +72,7 @@ func (d *stateDB) streamRows(it *pebble.Iterator, shard uint32, put func(key, va
 	if err := putRange(payloads, shardPrefix(shard+1)); !pebble.IsCorruptionError(err) || !d.isOnlyCopy(shard) {
 		return err
 	}
+	d.incomplete.Add(1)
 	keys, _, err := d.readableKeys(d.fs.PathJoin(d.fs.PathDir(d.staging), "state"), shard)
 	for _, key := range keys {
 		switch {

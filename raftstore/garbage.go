@@ -114,6 +114,9 @@ func (s *Store) compactGarbage(ctx context.Context, eager bool) (compacted bool,
 		return false, nil
 	}
 	tables, err := d.shadowingTables()
+	if pebble.IsCorruptionError(err) { // of a table's properties; the other compactions still free space
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
@@ -121,6 +124,9 @@ func (s *Store) compactGarbage(ctx context.Context, eager bool) (compacted bool,
 	for _, t := range tables {
 		first, end := t.Smallest.UserKey, append(slices.Clone(t.Largest.UserKey), 0)
 		size, err := d.db.EstimateDiskUsage(first, end)
+		if pebble.IsCorruptionError(err) {
+			continue
+		}
 		if err != nil {
 			return compacted, err
 		}
@@ -128,7 +134,11 @@ func (s *Store) compactGarbage(ctx context.Context, eager bool) (compacted bool,
 			whole = false
 			continue
 		}
-		if err := d.db.Compact(ctx, first, end, false); err != nil {
+		err = d.compact(ctx, first, end)
+		if errors.Is(err, ErrCorrupt) {
+			continue
+		}
+		if err != nil {
 			return compacted, err
 		}
 		compacted = true

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,16 +28,25 @@ func (s *Store) PurgePending() (age time.Duration, pending bool) { return s.purg
 
 func (s *Store) purgeLoop() {
 	ctx := s.env.ctx
+	var retry <-chan time.Time // set after damage has blocked a purge
 	for logged := ""; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.purges.due:
+		case <-retry:
 		}
 		if pause(ctx, purgeDelay) != nil {
 			return
 		}
 		err := s.purge(ctx, s.purges.begin())
+		retry = nil
+		if errors.Is(err, ErrCorrupt) {
+			s.purges.postpone()
+			retry = time.After(damageRetryInterval)
+			s.cfg.Logger.Error("raftstore: erased data may remain in a damaged file; on a single node, take a backup and restore it", "layer", "L7", "error", err)
+			continue
+		}
 		if err = errors.Join(err, s.purges.end(err == nil)); err != nil && err.Error() != logged && ctx.Err() == nil && !errors.Is(err, ErrStopped) {
 			logged = err.Error()
 			s.cfg.Logger.Warn("raftstore: cannot remove erased data from the files; retrying", "layer", "L7", "error", logged)
@@ -120,13 +130,20 @@ func (d *stateDB) compactOldVersions(ctx context.Context, ranges []KeyRange) err
 	for _, t := range slices.Concat(levels...) {
 		newest = max(newest, t.LargestSeqNum)
 	}
+	var damage error
 	for _, r := range ranges {
-		for err == nil {
+		for err == nil && bytes.Compare(r.First, r.Last) <= 0 {
 			shared, found := firstOverlap(slices.Concat(levels...), r, newest)
 			if !found {
 				break
 			}
-			if err = d.db.Compact(ctx, shared.First, append(slices.Clone(shared.Last), 0), false); err == nil {
+			end := append(slices.Clone(shared.Last), 0)
+			err = d.compact(ctx, shared.First, end)
+			if errors.Is(err, ErrCorrupt) {
+				damage, err = err, nil
+				r.First = end
+			}
+			if err == nil {
 				levels, err = d.db.SSTables()
 			}
 		}
@@ -141,7 +158,7 @@ func (d *stateDB) compactOldVersions(ctx context.Context, ranges []KeyRange) err
 			levels, err = d.db.SSTables()
 		}
 	}
-	return err
+	return cmp.Or(err, damage)
 }
 
 // firstOverlap returns the first keys of r that two tables with rows up to a sequence number both span.
@@ -179,7 +196,7 @@ func (d *stateDB) rewrite(ctx context.Context, table *pebble.SSTableInfo) error 
 	if err := d.db.Ingest(ctx, t.paths); err != nil {
 		return err
 	}
-	return d.db.Compact(ctx, first, end, false)
+	return d.compact(ctx, first, end)
 }
 
 // awaitDeletedTables waits until the files of replaced tables are deleted. A backup or a snapshot transfer keeps

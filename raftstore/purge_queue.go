@@ -134,7 +134,7 @@ func (q *purgeQueue) after(shard uint32, index uint64, rows []KeyRange, change f
 	return nil
 }
 
-// begin returns the job that is ready. The caller must call end.
+// begin returns the job that is ready. The caller must call end or postpone.
 func (q *purgeQueue) begin() purgeJob {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -155,6 +155,14 @@ func (q *purgeQueue) end(done bool) error {
 		}
 		q.running = purgeJob{}
 	})
+}
+
+// postpone leaves the running job pending until the next purge, without requesting one.
+func (q *purgeQueue) postpone() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.ready.add(q.running)
+	q.running = purgeJob{}
 }
 
 // update calls change with the lock held, and stores the result durably.

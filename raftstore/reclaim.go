@@ -48,7 +48,7 @@ func (s *shard) compact(ranges []KeyRange) error {
 		if d.life.closed || s.env.ctx.Err() != nil {
 			return ErrStopped
 		}
-		if err := d.db.Compact(s.env.ctx, stateKey(s.id, r.First), append(stateKey(s.id, r.Last), 0), false); err != nil {
+		if err := d.compact(s.env.ctx, stateKey(s.id, r.First), append(stateKey(s.id, r.Last), 0)); err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
 		}
 	}

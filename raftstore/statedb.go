@@ -150,10 +150,12 @@ type stateDB struct {
 	opts       *pebble.Options
 	fs         vfs.FS
 	staging    string
-	tops       tops         // only write uses it
-	narrow     bool         // never let a table span a shard's checkpoint key and its rows; see tableSet.checkpoints
-	garbage    atomic.Int64 // sum of Changes.FreedBytes since the last compactGarbage
-	tolerantID uint64       // the local raft ID if Config.OnDamage is set; see isOnlyCopy
+	tops       tops          // only write uses it
+	narrow     bool          // never let a table span a shard's checkpoint key and its rows; see tableSet.checkpoints
+	garbage    atomic.Int64  // sum of Changes.FreedBytes since the last compactGarbage
+	tolerantID uint64        // the local raft ID if Config.OnDamage is set; see isOnlyCopy
+	incomplete atomic.Uint64 // see Store.IncompleteSnapshots
+	blocked    blockedRanges
 	life       struct {
 		sync.RWMutex // read-locked by readers, write-locked by close
 		closed       bool

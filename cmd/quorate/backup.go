@@ -60,7 +60,22 @@ func (r warningRecorder) RecordBackup(ctx context.Context, report api.BackupRepo
 	if err != nil && report.Error == "" {
 		say(r.con.err, "warning: the backup is complete, but is missing from the audit log and the metrics: %v\n", err)
 	}
+	if report.Error == "" {
+		r.warnOfDamage(ctx)
+	}
 	return err
+}
+
+// warnOfDamage repeats the health check's warning about a backup that omits damaged payloads.
+func (r warningRecorder) warnOfDamage(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	health, _ := r.Doctor(ctx) // the node also logs the warning
+	for _, check := range health.Checks {
+		if strings.Contains(check.Detail, "omits damaged payloads") {
+			say(r.con.err, "warning: %s\n", check.Detail)
+		}
+	}
 }
 
 func (c *backupCreateCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
@@ -140,6 +155,9 @@ func printManifest(con console, m backup.Manifest) {
 	printList(con.out, "SHARD INDEX ROWS RECORDS HEAD SIZE", m.Contents, func(s backup.Shard) []string {
 		return []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.Itoa(s.Rows), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20), mebibytes(s.Bytes)}
 	})
+	if m.OmitsPayloads {
+		say(con.out, "\nwarning: this backup omits damaged payloads\n")
+	}
 	if m.Authority != "" {
 		say(con.out, "\nrestoring this backup requires the cluster key %s\n", m.Authority)
 	}

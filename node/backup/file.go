@@ -59,6 +59,9 @@ type Shard struct {
 type Manifest struct {
 	Header
 	Contents []Shard `json:"contents"`
+
+	// OmitsPayloads is true if the node left out damaged payloads. Only scheduled backups record it.
+	OmitsPayloads bool `json:"omits_payloads,omitempty"`
 }
 
 // Size returns the total size of the shards' streams.

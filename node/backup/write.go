@@ -143,6 +143,9 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 			return err
 		}
 	}
+	if local, ok := src.(interface{ OmittedPayloads() bool }); ok {
+		m.OmitsPayloads = local.OmittedPayloads()
+	}
 	if err := writeFrame(f, m); err != nil {
 		return err
 	}

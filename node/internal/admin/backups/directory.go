@@ -31,6 +31,7 @@ type checkedFile struct {
 	modified time.Time
 	taken    time.Time
 	complete bool
+	omits    bool // see backup.Manifest.OmitsPayloads
 }
 
 // file is a file whose name is that of a scheduled backup.
@@ -61,11 +62,11 @@ func (d *directory) list() (list []file, err error) {
 	return list, err
 }
 
-// verify reads a file, and returns its time if it is a complete backup of this cluster.
-func (d *directory) verify(ctx context.Context, path string) (time.Time, error) {
+// verify reads a file, and returns its manifest if it is a complete backup of this cluster.
+func (d *directory) verify(ctx context.Context, path string) (backup.Manifest, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return time.Time{}, err
+		return backup.Manifest{}, err
 	}
 	defer f.Close()
 	m, err := backup.CheckReader(readerFunc(func(p []byte) (int, error) {
@@ -77,7 +78,7 @@ func (d *directory) verify(ctx context.Context, path string) (time.Time, error) 
 	if err == nil && m.ClusterID != d.clusterID {
 		err = fmt.Errorf("%s belongs to cluster %s", path, m.ClusterID)
 	}
-	return m.Time, err
+	return m, err
 }
 
 type readerFunc func([]byte) (int, error)
@@ -96,7 +97,8 @@ func (d *directory) check(ctx context.Context, f file) checkedFile {
 		return c
 	}
 	c = checkedFile{size: info.Size(), modified: info.ModTime()}
-	c.taken, err = d.verify(ctx, path)
+	m, err := d.verify(ctx, path)
+	c.taken, c.omits = m.Time, m.OmitsPayloads
 	if c.complete = err == nil; err != nil && ctx.Err() == nil {
 		d.log.Warn("a file in the backup directory does not verify; it is neither counted nor deleted", "layer", "L5", "error", err)
 	}
@@ -125,16 +127,20 @@ func (d *directory) removePartial(list []file) {
 	}
 }
 
-// prune keeps the first keep complete backups in list, and deletes the other complete ones.
-func (d *directory) prune(ctx context.Context, list []file, keep int) (err error) {
+// prune keeps the first keep complete backups in list, and deletes the other complete ones. If needIntact is
+// set, it also keeps the newest one that omits no payloads.
+func (d *directory) prune(ctx context.Context, list []file, keep int, needIntact bool) (err error) {
 	kept := map[string]checkedFile{}
 	for _, f := range list {
-		if complete := d.check(ctx, f).complete; complete && keep <= 0 {
+		checked := d.check(ctx, f)
+		lastIntact := needIntact && checked.complete && !checked.omits
+		needIntact = needIntact && !lastIntact
+		if checked.complete && keep <= 0 && !lastIntact {
 			if bad := os.Remove(filepath.Join(d.path, f.name)); !errors.Is(bad, fs.ErrNotExist) {
 				err = errors.Join(err, bad)
 			}
 			continue
-		} else if complete {
+		} else if checked.complete {
 			keep--
 		}
 		if c, known := d.checked[f.name]; known {

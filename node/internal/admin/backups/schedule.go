@@ -155,32 +155,39 @@ func (s *scheduler) attempt() (wait time.Duration, err error) {
 	if len(list) > 0 {
 		seq = list[0].seq + 1
 	}
-	if err := s.take(seq); err != nil {
+	m, err := s.take(seq)
+	if err != nil {
 		return 0, err
 	}
-	if err := s.dir.prune(s.Ctx, list, s.schedule.Keep-1); err != nil {
+	if err := s.dir.prune(s.Ctx, list, s.schedule.Keep-1, m.OmitsPayloads); err != nil {
 		return 0, fmt.Errorf("the backup is complete, but an old one cannot be deleted: %w", err)
 	}
 	return s.schedule.Interval - s.Cfg.Now().Sub(began), nil
 }
 
 // take writes a backup and verifies the file.
-func (s *scheduler) take(seq uint64) error {
+func (s *scheduler) take(seq uint64) (backup.Manifest, error) {
 	now := s.now()
-	path, m, err := backup.Write(s.Ctx, localSource{s.Service}, s.dir.pathOf(now, seq), now)
+	path, m, err := backup.Write(s.Ctx, localSource{s.Service, s.Store.IncompleteSnapshots()}, s.dir.pathOf(now, seq), now)
 	if err != nil {
-		return err
+		return m, err
 	}
 	if _, err := s.dir.verify(s.Ctx, path); err != nil {
-		return errors.Join(err, os.Remove(path))
+		return m, errors.Join(err, os.Remove(path))
 	}
 	s.newest = m.Time
 	s.report(api.BackupReport{StartedAt: now, File: path, Bytes: m.Size()})
-	return nil
+	return m, nil
 }
 
 // localSource is a backup.Source that needs no API connection.
-type localSource struct{ s *Service }
+type localSource struct {
+	s          *Service
+	incomplete uint64 // the store's count of incomplete snapshots before the backup
+}
+
+// OmittedPayloads returns the value for backup.Manifest.OmitsPayloads.
+func (l localSource) OmittedPayloads() bool { return l.s.Store.IncompleteSnapshots() != l.incomplete }
 
 // Cluster implements backup.Source.
 func (l localSource) Cluster(ctx context.Context) (api.Cluster, error) { return l.s.node.Cluster(ctx) }

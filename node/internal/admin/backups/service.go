@@ -100,7 +100,12 @@ func (s *Service) omittedSince(start time.Time) string {
 
 // shardHere writes a snapshot of a shard that this node leads.
 func (s *Service) shardHere(ctx context.Context, shard uint32, w io.Writer) error {
+	before := s.Store.IncompleteSnapshots()
 	err := s.Store.Backup(ctx, shard, w)
+	if err == nil && s.Store.IncompleteSnapshots() != before {
+		s.Cfg.Logger.Warn("the backup omits damaged payloads; keep an earlier backup", "layer", "L5", "shard", shard)
+		s.omitted.Store(&omission{s.now(), "it omits damaged payloads, so keep an earlier backup"})
+	}
 	if errors.As(err, new(*raftstore.NotLeaderError)) || errors.Is(err, raftstore.ErrNoShard) {
 		return problem.ErrNotLeader
 	}

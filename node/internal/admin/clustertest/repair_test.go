@@ -137,6 +137,11 @@ func TestRepairOfTwoRunningNodes(t *testing.T) {
 		if !hasFile(a, "damaged/marks") || !hasFile(b, "damaged/marks") {
 			t.Error("a node did not set its data aside")
 		}
+		c.Advance(2 * time.Minute)
+		if hasFile(a, "damaged") || hasFile(b, "damaged") {
+			t.Error("the damaged data outlasts the repair")
+		}
+		expectDamageCheck(t, a, a.ID+" repaired damaged data")
 		c.Running(a, b)[0].Kill()
 		c.AwaitReady()
 		expectTasks(c, ids)
@@ -202,6 +207,9 @@ func TestDamagedPayloadFailsOnlyItsTask(t *testing.T) {
 			n.MustComplete("worker", c.Lease("worker"), "1")
 		}
 		c.AwaitState(findDamaged(), "failed")
+		if agent, err := c.Admin.Agent(t.Context(), "worker"); err != nil || agent.Failed+agent.Lost != 0 {
+			t.Errorf("the damage counts against the agent: %+v, %v", agent, err)
+		}
 
 		n.Stop()
 		c.Restore(node.RestoreConfig{Backup: backup}, n)

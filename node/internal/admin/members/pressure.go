@@ -21,7 +21,11 @@ const (
 	pressureFull               // it rejects new tasks
 	pressureScarce             // it has used half of its headroom
 	pressureExhausted          // it also rejects the steps of admitted tasks
+	pressureDamaged            // its store is damaged, so it fails reads
 )
+
+// SetDamaged records whether this node's store is damaged. The balancer moves leaderships away from such a node.
+func (n *Members) SetDamaged(damaged bool) { n.damaged.Store(damaged) }
 
 func (n *Members) pressure() pressure {
 	space, memoryEighths := n.Store.Space(), int64(0)
@@ -29,6 +33,8 @@ func (n *Members) pressure() pressure {
 		memoryEighths = 8 * n.LiveBytes() / budget
 	}
 	switch {
+	case n.damaged.Load():
+		return pressureDamaged
 	case space.Level >= raftstore.SpaceExhausted || memoryEighths >= 16:
 		return pressureExhausted
 	case space.Level >= raftstore.SpaceScarce || memoryEighths >= 12:
@@ -47,6 +53,7 @@ func (n *Members) pressureHere(context.Context, struct{}) (pressure, error) { re
 // may be one grade worse, so that nodes that fill up together do not pass the leadership around.
 func (n *Members) unpressed(voters, preferred []uint64) []uint64 {
 	grades := route.Poll(n.Router, voters, route.MethodPressure, n.pressureHere)
+	preferred = slices.DeleteFunc(slices.Clone(preferred), func(id uint64) bool { return grades[id] == pressureDamaged })
 	if len(grades) <= len(voters)/2 {
 		return preferred
 	}
@@ -56,7 +63,7 @@ func (n *Members) unpressed(voters, preferred []uint64) []uint64 {
 		_, known := grades[id]
 		return !known && n.Peers.Up(id)
 	})
-	return slices.DeleteFunc(slices.Clone(preferred), func(id uint64) bool {
+	return slices.DeleteFunc(preferred, func(id uint64) bool {
 		if id == n.ID.RaftID {
 			return grades[id] > majority+1 && !mixed
 		}

@@ -56,12 +56,12 @@ func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool, da
 	if err := n.RequireFormat(ctx, ledger.Format3, "replacing a node under its ID"); err != nil {
 		return nil, err
 	}
-	if old != damaged.RaftID {
+	if old != damaged.RaftID || !damaged.Running { // the request may come from a copy of the member's directory
 		if err := n.checkDown(ctx, old, x.NodeID); err != nil {
 			return nil, err
 		}
-	} else if old == n.ID.RaftID || !damaged.Running && n.Peers.Up(old) { // the request may come from a copy of its directory
-		return nil, problem.ReplacementWaits.Errorf("the previous node %s still leads or is connected", x.NodeID)
+	} else if old == n.ID.RaftID {
+		return nil, problem.ReplacementWaits.Errorf("the previous node %s still leads", x.NodeID)
 	}
 	if err := n.checkQuorumsWithout(ctx, old, x.NodeID); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 // Members manages cluster membership and replica placement.
 type Members struct {
 	replacing atomic.Bool // a request to replace a raft ID is being decided
+	damaged   atomic.Bool // see SetDamaged
 	*route.Router
 	audit     *audit.Audit
 	depths    queueDepths

@@ -26,7 +26,7 @@ const erasureLimit = 10 * time.Minute
 func (s *Service) checkErasure(add route.AddCheck) {
 	switch age, pending := s.r.Store.PurgePending(); {
 	case age > erasureLimit:
-		add(7, "erasure", "warn", "let the running backup or snapshot transfer finish, or free disk space; the node's log has any error",
+		add(7, "erasure", "warn", "let the running backup or snapshot transfer finish, free disk space, or repair damaged data; the node's log has any error",
 			"erased text may still be in this node's files after %s", age.Round(time.Second))
 	case pending:
 		add(7, "erasure", "ok", "", "this node is removing erased or replaced data from its files")

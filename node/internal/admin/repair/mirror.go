@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/quorate/quorate/node/internal/auth/security"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
@@ -22,6 +23,13 @@ var mirrored = map[string]func([]byte) bool{
 // SpareDir returns the directory that holds the spare copies of a data directory's small files.
 func SpareDir(dir string) string { return filepath.Join(dir, ownDir) }
 
+const damagedSuffix = ".damaged"
+
+// IsMediaError reports whether err indicates a bad sector or a failed checksum of the file system.
+func IsMediaError(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+}
+
 func intactKey(b []byte) bool {
 	_, err := pki.ReadRing(b)
 	return err == nil
@@ -38,8 +46,11 @@ func Mirror(fs files.FS, dir string) (restored []string, err error) {
 		b, unreadable := fs.Read(path)
 		spare, _ := fs.Read(sparePath)
 		switch {
-		case bytes.Equal(b, spare), unreadable != nil && !errors.Is(unreadable, os.ErrNotExist):
-		case intact(b):
+		case unreadable == nil && bytes.Equal(b, spare), unreadable != nil && !errors.Is(unreadable, os.ErrNotExist) && !IsMediaError(unreadable):
+		case unreadable == nil && intact(b):
+			if name == security.KeyFile && intact(spare) { // a rotation retires the damaged key too
+				_ = fs.Remove(path + damagedSuffix) // it rarely exists
+			}
 			err = errors.Join(err, fs.MkdirAll(filepath.Dir(sparePath)), fs.Replace(sparePath, b))
 		case intact(spare):
 			if err := fs.Replace(path, spare); err != nil {
@@ -56,5 +67,6 @@ func Mirror(fs files.FS, dir string) (restored []string, err error) {
 func SetAsideKey(fs files.FS, dir string) bool {
 	path := filepath.Join(dir, security.KeyFile)
 	b, err := fs.Read(path)
-	return err == nil && !intactKey(b) && fs.Rename(path, path+".damaged") == nil
+	damaged := IsMediaError(err) || err == nil && !intactKey(b)
+	return damaged && fs.Rename(path, path+damagedSuffix) == nil
 }

@@ -3,7 +3,6 @@ package repair
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -20,8 +18,9 @@ import (
 const (
 	mirrorInterval   = 10 * time.Second
 	transferInterval = 10 * time.Second // two damaged nodes must not pass a leadership back and forth without pause
-	// keepSetAside limits how long damaged data stays, because erasures do not reach it.
-	keepSetAside = 7 * 24 * time.Hour
+	// keepSetAside is how long damaged data outlasts its repair. Erasures and key rotations do not reach it.
+	keepSetAside = time.Minute
+	minFreeBytes = 16 << 20 // applies if the disk reserve is smaller
 )
 
 // Service finds and repairs damage on a running member.
@@ -33,8 +32,8 @@ type Service struct {
 	waiting atomic.Value // string: why the swap has not happened
 
 	// The loop that calls step owns these fields.
-	asideBytes   int64
-	asideSince   time.Time
+	hasAside     bool
+	asideNeeded  time.Time // when the node last lacked intact replicas
 	mirrored     time.Time
 	transferred  time.Time
 	keys         func() string
@@ -54,16 +53,15 @@ func (s *Service) Run() {
 	if lost := s.r.Store.Salvaged(); lost != nil {
 		s.RepairedInPlace(lost.Error())
 	}
-	_ = s.fs.Walk(s.asideDir(), func(_ string, size int64) { s.asideBytes += size }) // an estimate suffices
-	if info, err := s.disk().Stat(filepath.Join(s.asideDir(), bootstrap.FileName)); err == nil {
-		s.asideSince = info.ModTime()
-	}
+	s.hasAside, _ = s.fs.Exists(s.asideDir()) // after an error, the next start looks again
+	s.asideNeeded = time.Now()
 	s.mirror()
 	s.r.Loop(func() { s.r.Every(time.Second, s.step) })
 	s.r.Loop(s.scrubLoop)
 }
 
 func (s *Service) step() {
+	s.members.SetDamaged(s.Damaged())
 	self := s.rememberPeers()
 	s.mirror()
 	s.expireSetAside()
@@ -142,15 +140,23 @@ func (s *Service) mirror() {
 	}
 }
 
-// expireSetAside deletes the damaged data when it is old, or when the node needs its space.
+// expireSetAside deletes the damaged data once the node has its new replicas. Until then it may be a shard's only
+// intact copy, and yields only to a full file system. The disk budget does not count it.
 func (s *Service) expireSetAside() {
-	if s.asideBytes == 0 {
+	if !s.hasAside {
 		return
 	}
-	space := s.r.Store.Space()
-	if space.Level < raftstore.SpaceTight && space.RoomBytes > s.asideBytes && time.Since(s.asideSince) < keepSetAside {
+	if s.Pending().New != 0 || !s.members.HoldsReplicas() {
+		s.asideNeeded = time.Now()
+	}
+	if time.Since(s.asideNeeded) < keepSetAside && !fileSystemFull(s.r.Store.DiskHealth()) {
 		return
 	}
-	s.log.Info("deleting the data that a repair set aside", "layer", "L5", "bytes", s.asideBytes, "error", s.deleteSetAside())
-	s.asideBytes = 0
+	err := s.deleteSetAside()
+	s.log.Info("deleting the data that a repair set aside", "layer", "L5", "error", err)
+	s.hasAside, s.asideNeeded = err != nil, time.Now()
+}
+
+func fileSystemFull(h raftstore.DiskHealth) bool {
+	return h.FreeBytes >= 0 && h.FreeBytes < max(h.ReserveBytes, minFreeBytes)
 }

@@ -33,13 +33,17 @@ func (s *State) SetAside(id bootstrap.Identity) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.fs.MkdirAll(s.asideDir())
+	aside := s.asideDir()
+	if s.pending.Nested {
+		aside = filepath.Join(aside, fmt.Sprintf("%016x", s.pending.Old))
+	}
+	err := s.fs.MkdirAll(aside)
 	for _, name := range replicaFiles {
-		err = errors.Join(err, s.move(filepath.Join(s.dir, name), filepath.Join(s.asideDir(), name)))
+		err = errors.Join(err, s.move(filepath.Join(s.dir, name), filepath.Join(aside, name)))
 	}
 	for _, name := range []string{bootstrap.FileName, security.StateFile, security.KeyFile} {
 		if b, unreadable := s.fs.Read(filepath.Join(s.dir, name)); unreadable == nil {
-			err = errors.Join(err, s.fs.Replace(filepath.Join(s.asideDir(), name), b))
+			err = errors.Join(err, s.fs.Replace(filepath.Join(aside, name), b))
 		}
 	}
 	if err != nil {
@@ -49,7 +53,7 @@ func (s *State) SetAside(id bootstrap.Identity) error {
 		return err
 	}
 	s.id = id
-	s.log.Warn("set the damaged data aside; copying the replicas from peers", "layer", "L5", "directory", s.asideDir())
+	s.log.Warn("set the damaged data aside; copying the replicas from peers", "layer", "L5", "directory", aside)
 	_, err = Mirror(s.fs, s.dir)
 	return err
 }

@@ -21,6 +21,10 @@ const (
 	// Window is also how long a repair is reported.
 	Window = 24 * time.Hour
 
+	// A node that waits with a closed store tries it again after a delay that doubles, up to 16 minutes.
+	firstRetryDelay   = 30 * time.Second
+	maxRetryDoublings = 5
+
 	maxHistory = 64 // repairs in place that are remembered
 
 	ownDir      = "repair"
@@ -39,6 +43,8 @@ type Pending struct {
 	New     uint64 `json:"new_raft_id,string"`
 	Failed  bool   `json:"failed,omitempty"`  // the store stopped, so the next start does not open it
 	Swapped bool   `json:"swapped,omitempty"` // the cluster has replaced Old
+	Nested  bool   `json:"nested,omitempty"`  // an earlier store is still set aside, so this one goes into a subdirectory
+	Retries uint   `json:"retries,omitempty"` // restarts to try the closed store again
 }
 
 // event is a past repair.
@@ -131,6 +137,19 @@ func (s *State) SetFailed(failed bool) error {
 	return s.saveLocked(pendingFile, s.pending)
 }
 
+// BeginRetry reports whether a node that has waited this long with a closed store should restart and open it, and
+// counts the retry. The quorum that the swap waits for may need this store's vote.
+func (s *State) BeginRetry(waited time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pending.Swapped || waited < firstRetryDelay<<min(s.pending.Retries, maxRetryDoublings) {
+		return false
+	}
+	s.pending.Retries++
+	_ = s.saveLocked(pendingFile, s.pending) // at worst, the delay does not grow
+	return true
+}
+
 // Permit returns nil if the node may ask for the swap. The new raft ID is then durable.
 func (s *State) Permit() error {
 	s.mu.Lock()
@@ -163,17 +182,18 @@ func (s *State) RepairedInPlace(reason string) {
 	}
 }
 
-// Swapped records that the cluster has replaced the old raft ID, and deletes the data of the previous repair.
+// Swapped records that the cluster has replaced the old raft ID.
 func (s *State) Swapped() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pending.Swapped {
 		return nil
 	}
-	if err := s.deleteSetAside(); err != nil {
+	occupied, err := s.fs.Exists(s.asideDir())
+	if err != nil {
 		return err
 	}
-	s.pending.Swapped = true
+	s.pending.Swapped, s.pending.Nested = true, occupied
 	if err := s.saveLocked(pendingFile, s.pending); err != nil {
 		return err
 	}

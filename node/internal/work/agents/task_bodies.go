@@ -147,7 +147,11 @@ func (n *Agents) failIfDamaged(ctx context.Context, agent string, g lease.Grant)
 	}
 	if route.IsPayloadDamaged(err) {
 		fail := &ledger.Fail{ID: g.ID, Agent: agent, Epoch: g.Epoch, Error: "payload_damaged: " + problem.From(err).Detail, Node: n.ID.NodeID}
-		n.Do(ctx, g.ID.Shard(), []ledger.Command{fail}) // after an error, the next lease tries again
+		var cmd ledger.Command = fail
+		if n.FormatOf(ledger.ControlShard) >= ledger.Format3 {
+			cmd = &ledger.EndAttempt{Fail: *fail, Observed: ledger.ObservedFailure, Throttled: true} // Throttled excuses the agent
+		}
+		n.Do(ctx, g.ID.Shard(), []ledger.Command{cmd}) // after an error, the next lease tries again
 	}
 }
 
