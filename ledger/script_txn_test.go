@@ -164,7 +164,7 @@ func (s *script) format2Command(name string, id TaskID, agent string, epoch uint
 	case "detach":
 		return &SaveSteps{Claim{ID: id, Agent: agent, Epoch: epoch}, []NewStep{{Name: "next", Kind: StepChild, Child: NewTaskID(9, 1, 1), Detached: true}}}
 	case "child-lost":
-		return lostChild(StepRef{id, "next", 1})
+		return lostChild(StepRef{id, "next", 1}, TaskID{})
 	case "judge":
 		return s.judgedCommand(id, agent, epoch)
 	case "consent":

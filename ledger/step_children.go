@@ -76,7 +76,7 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 	}
 	switch {
 	case e == nil && c.Restored && t.journal.rules >= Format4:
-		t.sendReport(lostChild(c.StepRef))
+		t.sendReport(lostChild(c.StepRef, id))
 	case e == nil:
 		t.rejectChild(c, NotFound, "task "+id.String()+" no longer exists")
 	case id == c.Parent:
@@ -132,7 +132,7 @@ func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
 	} else if e.ended == endPruned && e.guarantee != ExactlyOnce { // a failed step would claim that an effect did not happen
 		r.State, r.Code = StepFailed, StepResultPruned
 		r.Error = "task " + e.id.String() + " has this idempotency key and completed, but its result was pruned for lack of disk space; use a new key to run it again"
-	} else if r.Value = t.resultOf(e); len(r.Value) == 0 && e.stored.ref(slotResult).size > 0 {
+	} else if r.Value = t.resultOf(e); len(r.Value) == 0 && e.stored.ref(slotResult).size > 0 && e.guarantee != ExactlyOnce {
 		r.State, r.Code, r.Error = StepFailed, "payload_damaged", "the child task completed, but its result is damaged"
 	} else if len(r.Value) == 0 {
 		r.Value = []byte("null")
@@ -165,7 +165,7 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 		}
 		return Outcome{Code: NotDue, ID: c.Parent}
 	}
-	if s.State != StepOpen || c.State == StepOpen && !s.Child.IsZero() {
+	if s.State != StepOpen && !e.lostSuccessor(s, c) || c.State == StepOpen && !s.Child.IsZero() {
 		o := e.outcome(OK, true)
 		unwanted := s.State == StepFailed || s.State == StepDone && s.Effect || e.state.Terminal() && !s.Detached && s.State == StepOpen
 		if c.State == StepOpen && unwanted && t.predatesLoss(c.Child) { // the child has forgotten its release or its end

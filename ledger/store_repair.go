@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // A checkpoint that lost arbitrary rows to disk damage breaks the invariants on which Restore and Apply rely.
@@ -24,7 +23,8 @@ type CheckpointRepair struct {
 // RepairCheckpoint examines the remaining rows, which scan yields in key order on each call. unreadable holds the
 // known keys of the lost rows.
 func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(func(key, value []byte) error) error) (CheckpointRepair, error) {
-	p := repair{t: NewTasks(shard, nil, nil), has: map[string]bool{}, steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}}
+	p := repair{t: NewTasks(shard, nil, nil), has: map[string]bool{}, indexed: map[payloadKey]bool{},
+		steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}}
 	if err := p.t.readMeta(meta); err != nil {
 		return p.out, err
 	}
@@ -49,8 +49,9 @@ func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(
 }
 
 type repair struct {
-	t                *Tasks          // holds only the metadata
-	has              map[string]bool // keys of the remaining rows, without the deleted ones
+	t                *Tasks              // holds only the metadata
+	has              map[string]bool     // keys of the remaining rows, without the deleted ones
+	indexed          map[payloadKey]bool // index entries of the remaining steps
 	steps            map[TaskID]uint32
 	lost, incomplete map[TaskID]bool
 	out              CheckpointRepair
@@ -174,9 +175,8 @@ func (p *repair) checkReferences(key, value []byte) error {
 		p.deleteUnless(p.exists(TaskID(key[9:])), key)
 	case prefixStep:
 		return p.checkStep(key, value)
-	case prefixStepIndex:
-		r := newReader(value)
-		p.deleteUnless(p.hasKey(stepKey(TaskID(key[1:]), r.uint32())), key)
+	case prefixStepIndex: // a count of signals is only a shortcut, and would skip a lost one
+		p.deleteUnless(p.indexed[payloadKey(key)], key)
 	case prefixTombstone:
 		var w row
 		if err := w.decode(TaskID(key[1:]), value[len(Tombstone{}.Fingerprint):]); err != nil || w.e.key == [16]byte{} {
@@ -207,9 +207,11 @@ func (p *repair) checkStep(key, value []byte) error {
 		return err
 	}
 	name := indexKey(id, indexName, s.Name)
+	p.indexed[name] = true
 	p.putIfLost(name[:], appendUint(nil, uint64(s.Seq)))
 	if s.key != "" {
-		signal := indexKey(id, indexSignalKey, signalKey(s.Name[:max(0, strings.LastIndexByte(s.Name, '#'))], s.key))
+		signal := indexKey(id, indexSignalKey, signalKey(s.signalName(), s.key))
+		p.indexed[signal] = true
 		p.putIfLost(signal[:], appendUint(nil, uint64(s.Seq)))
 	}
 	for _, x := range append(s.parts, s.stored) {

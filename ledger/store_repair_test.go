@@ -20,24 +20,7 @@ func loseRows(t *testing.T, r *rand.Rand, s *Tasks, cold *memCold) {
 			cold.write(nil, [][]byte{[]byte(key)})
 		}
 	}
-	fix := must(RepairCheckpoint(1, meta, nil, func(fn func(key, value []byte) error) error {
-		for _, key := range cold.keys {
-			if err := fn([]byte(key), cold.rows[key]); err != nil {
-				return err
-			}
-		}
-		return nil
-	}))
-	for _, row := range fix.Rows {
-		if row.Value == nil {
-			cold.write(nil, [][]byte{row.Key})
-		} else {
-			cold.write([]KV{row}, nil)
-		}
-	}
-	if err := s.Restore(fix.Meta); err != nil {
-		t.Fatal(err)
-	}
+	fix := loadRepaired(t, s, cold, meta)
 	var lost uint64
 	for _, id := range before {
 		switch _, e := s.find(id); {
@@ -79,5 +62,42 @@ func TestRepairedCheckpointContinues(t *testing.T) {
 				t.Fatalf("seed %d: %T: %+v", seed, c, o)
 			}
 		}
+	}
+}
+
+func loadRepaired(t *testing.T, s *Tasks, cold *memCold, meta []byte) CheckpointRepair {
+	t.Helper()
+	fix := must(RepairCheckpoint(1, meta, nil, func(fn func(key, value []byte) error) error {
+		for _, key := range cold.keys {
+			if err := fn([]byte(key), cold.rows[key]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+	for _, row := range fix.Rows {
+		if row.Value == nil {
+			cold.write(nil, [][]byte{row.Key})
+		} else {
+			cold.write([]KV{row}, nil)
+		}
+	}
+	if err := s.Restore(fix.Meta); err != nil {
+		t.Fatal(err)
+	}
+	return fix
+}
+
+func TestRepairedCheckpointTakesALostSignalAgain(t *testing.T) {
+	c, id := newShardSet(t), NewTaskID(1, 1, 1)
+	signal := &Signal{ID: id, Name: "go", Key: "k", By: "ann", Value: []byte("1")}
+	c.must(1, submitOf(id, testSpec()))
+	c.must(1, saveValue(Claim{ID: id, Agent: "w", Epoch: 1}, "a", []byte("1")))
+	c.must(1, signal)
+	meta, row := c.checkpoint(1).meta, stepKey(id, 2)
+	c.colds[1].write(nil, [][]byte{row[:]})
+	loadRepaired(t, c.shards[1], c.colds[1], meta)
+	if o := c.apply(1, signal); o.Replayed || o.Detail != "go#1" {
+		t.Errorf("the signal does not replace the lost one: %+v", o)
 	}
 }

@@ -242,7 +242,8 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	StripPayloads(&s, &terms)
 	kept := *e
 	if e.trimmed() != nil {
-		kept.steps = nil // the tombstone has the fingerprint, and is marked only if it is pruned
+		fingerprint = *e.trimmed() // the proposer may have read the task while it was trimmed
+		kept.steps = nil           // the tombstone has the fingerprint, and is marked only if it is pruned
 	}
 	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))

@@ -27,6 +27,7 @@ type link struct {
 func links() []link {
 	return []link{
 		{messages: []kind{kindSpawn, kindChildReport, kindChildRelease}, task: (*Tasks).reconcileChildren},
+		{task: (*Tasks).reconcileSuccessors},
 		{messages: []kind{kindWatch, kindDependency}, task: (*Tasks).reconcileDependencies},
 		{messages: []kind{kindRollback, kindStepEnded}, task: (*Tasks).reconcileSaga},
 		{messages: []kind{kindSagaAsk}, task: (*Tasks).reconcileSagaRequest},
@@ -116,7 +117,7 @@ func (e *entry) linked() bool {
 	if !e.state.Terminal() {
 		return e.x != nil || e.steps != nil
 	}
-	return e.steps != nil && len(e.steps.open) > 0 || e.x != nil && (e.x.Role == RoleSaga || e.requestsSaga())
+	return e.steps != nil && len(e.steps.open) > 0 || e.outlived() || e.x != nil && (e.x.Role == RoleSaga || e.requestsSaga())
 }
 
 // linkedTasks returns the linked tasks in ID order, optionally with the finished ones.
@@ -181,21 +182,44 @@ func (t *Tasks) reconcileChildren(e *entry, g *gap) {
 		switch ref := (StepRef{e.id, s.Name, s.First}); {
 		case g.spawning[ref]:
 		case s.Child.IsZero() && s.OpenMillis <= g.ToMillis: // the step does not even know the child's shard
-			t.sendToShard(t.shard, lostChild(ref))
+			t.sendToShard(t.shard, lostChild(ref, s.Child))
 		case !s.Child.IsZero() && g.affects(s.Child):
 			t.sendToShard(s.Child.Shard(), &Spawn{StepRef: ref, Child: s.Child, Restored: true})
 		}
 	}
 }
 
-func lostChild(ref StepRef) *ChildReport {
-	return &ChildReport{StepRef: ref, State: StepFailed, Code: historyLost, Error: "the child was lost with a part of the history"}
+// outlived reports whether a step of a completed task may have changed since, which only that of a child does.
+func (e *entry) outlived() bool { return e.hasSteps() && e.reopenable() && e.updated > e.completed }
+
+// reconcileSuccessors looks for the detached children that outlived a task and completed in another shard's lost
+// history. Such a child may have created the next task of a loop, which would otherwise end silently. The parent has
+// not used its result, so it can be repeated. A shard that has lost everything would repeat too much.
+func (t *Tasks) reconcileSuccessors(e *entry, g *gap) {
+	if g.own || g.FromMillis == 0 || !e.outlived() || e.updated < g.FromMillis {
+		return
+	}
+	t.eachStep(e, func(s *Step) {
+		if s.Detached && !s.Effect && s.State == StepDone && g.affects(s.Child) && s.Millis > e.completed && s.Millis >= g.FromMillis {
+			t.sendToShard(g.Shard, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child, Restored: true})
+		}
+	})
+}
+
+// lostSuccessor reports whether a child that reconcileSuccessors looked for is missing, and e can still create it.
+func (e *entry) lostSuccessor(s *Step, c *ChildReport) bool {
+	return c.Code == historyLost && c.Child == s.Child && s.Detached && s.State == StepDone && (e.reopenable() || !e.state.Terminal())
+}
+
+func lostChild(ref StepRef, child TaskID) *ChildReport {
+	return &ChildReport{StepRef: ref, Child: child, State: StepFailed, Code: historyLost, Error: "the child was lost with a part of the history"}
 }
 
 // childLost deletes the step of a missing child. Only the parent's handler has the child's request, so the parent runs
 // again and repeats the step. A child with an idempotency key that does exist is found by that key.
 func (t *Tasks) childLost(i uint32, e *entry, s *Step) {
 	t.deleteStep(e, s)
+	e.steps.seq++ // an open sleep is no longer the latest change; see slept
 	t.touch(i, e)
 	t.noteStepChange(e.id)
 	t.rec = Record{Verb: VerbClusterRestored, Detail: t.recordText("the child of step " + s.Name + " was lost")}
@@ -204,17 +228,22 @@ func (t *Tasks) childLost(i uint32, e *entry, s *Step) {
 	case e.suspended():
 		e.steps.stopWaiting()
 		t.resume(i, e, true)
-	case e.state == StateReady || e.state == StateRunning:
+	case !e.state.Terminal(): // a late result or a passed check can complete even a waiting task
 		e.steps.lost = append(e.steps.lost, s.Name)
 	case s.Detached:
 		t.reopen(i, e)
 	}
 }
 
+// reopenable reports whether a task has completed, may run again, and still has its input and step values.
+func (e *entry) reopenable() bool {
+	return e.state == StateCompleted && e.guarantee == AtLeastOnce && e.ended != endErased && e.trimmed() == nil
+}
+
 // reopen runs a completed task again, so that it creates a lost child. It reports whether that is possible.
 func (t *Tasks) reopen(i uint32, e *entry) bool {
 	e.steps.lost = nil
-	if e.state != StateCompleted || e.guarantee != AtLeastOnce || e.ended == endErased {
+	if !e.reopenable() {
 		return false
 	}
 	t.setResult(e, nil)
@@ -257,7 +286,10 @@ func (t *Tasks) reconcileSaga(e *entry, g *gap) {
 func (t *Tasks) alreadyUndone(c *Rollback) {
 	i, e := t.find(c.ID)
 	if e == nil || e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased || e.epoch > t.losses.last().EpochFloor ||
-		e.state != StateCompleted && e.state != StateUnknown {
+		e.state != StateCompleted && e.state != StateUnknown && e.state != StateRollingBack {
+		return
+	}
+	if e.state == StateRollingBack && !t.dropUndo(e) {
 		return
 	}
 	if i == 0 {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -390,4 +391,124 @@ func TestLostHistoryCoversEveryMessage(t *testing.T) {
 		}
 	}()
 	newShardSet(t).shards[1].sendToShard(2, &Cancel{})
+}
+
+func (c *lossRun) finish(id TaskID) {
+	c.t.Helper()
+	c.now++
+	c.must(id.Shard(), &Complete{ID: id, Agent: "w", Epoch: c.claim(id).Epoch})
+	c.settle()
+}
+
+// Wherever each shard's history is cut, a loop of keyed, detached children reaches its last task.
+func TestLostHistoryKeepsALoopRunning(t *testing.T) {
+	const generations = 30
+	for seed := range uint64(40) {
+		c := newLossRun(t, seed)
+		c.declare("loop", nil)
+		ends := 0
+		next := func() {
+			id := c.open()[0].ID
+			if strings.Count(c.task(id).Spec.Key, "/") == generations {
+				ends++
+			} else {
+				c.spawn(id, "loop", true)
+			}
+			c.finish(id)
+		}
+		copies := map[uint32]shardCopy{}
+		for _, k := range c.r.Perm(3) {
+			for range c.r.IntN(generations / 3) {
+				next()
+			}
+			copies[uint32(k+1)] = c.checkpoint(uint32(k + 1))
+		}
+		c.lose(copies)
+		c.settle()
+		for len(c.open()) > 0 {
+			next()
+		}
+		if ends != 1 {
+			t.Fatalf("seed %d: the last task ran %d times", seed, ends)
+		}
+		c.drain()
+	}
+}
+
+func TestLostHistoryDoubtsAChildCreatedBeforeASleepEnded(t *testing.T) {
+	sleep := []NewStep{{Name: "sleep", Kind: StepSleep, Millis: 60_000, Relative: true}}
+	for _, when := range []string{"before the sleep", "during the sleep"} {
+		t.Run(when, func(t *testing.T) {
+			c := newLossRun(t, 1)
+			parent, _, copies := c.family(true)
+			if when == "during the sleep" {
+				parent = c.declare("parent", nil)
+			}
+			c.must(parent.Shard(), &SaveSteps{c.claim(parent), sleep})
+			if when == "during the sleep" {
+				copies = c.copyAll()
+			} else {
+				c.must(parent.Shard(), &Suspend{c.claim(parent), []string{"sleep"}, 1})
+			}
+			c.lose(copies)
+			c.settle()
+			c.now += 60_000
+			c.must(parent.Shard(), &Due{ID: parent})
+			c.wantState(c.spawn(c.spawn(parent, "leaf", true), "pay", false), StateUnknown)
+		})
+	}
+}
+
+func TestLostHistoryRunsNoTrimmedTask(t *testing.T) {
+	c := newLossRun(t, 1)
+	parent, _, before := c.family(true)
+	c.finish(parent)
+	c.must(parent.Shard(), &Trim{c.now + 1, []EvictedEffect{{ID: parent}}})
+	c.lose(before)
+	c.wantState(parent, StateCompleted)
+}
+
+func TestLostHistoryReplaysAParentThatCompletesLate(t *testing.T) {
+	c := newLossRun(t, 1)
+	parent, _, before := c.family(true)
+	c.must(parent.Shard(), &Expire{ID: parent, Agent: "w", Epoch: 1})
+	c.lose(before)
+	c.wantState(parent, StateSubmitted)
+	c.must(parent.Shard(), &Complete{ID: parent, Agent: "w", Epoch: 1})
+	c.wantState(parent, StateReady)
+}
+
+func TestLostHistoryCancelsARollbackThatItsSagaSawFinish(t *testing.T) {
+	c := newLossRun(t, 1)
+	step := c.declare("pay", func(d *Declare) { d.Terms.Rollback = Hook{Action: "leaf", Target: "undo"} })
+	c.drain()
+	home := step.Shard()%3 + 1
+	c.must(home, &Saga{ID: NewTaskID(home, c.now, 1), Fleet: "default", By: "ann", Steps: []TaskID{step}})
+	c.wantState(step, StateRollingBack)
+	copies := c.copyAll()
+	c.drain()
+	copies[home] = c.checkpoint(home)
+	c.lose(copies)
+	c.wantState(step, StateRolledBack)
+	c.wantState(c.task(step).Txn.Rollback, StateCancelled)
+}
+
+func TestLostResultOfAnEffectDoesNotFailItsStep(t *testing.T) {
+	c := newLossRun(t, 1)
+	parent := c.declare("parent", nil)
+	d := c.declaration("pay", "rent", nil)
+	shard := d.ID.Shard()
+	c.must(shard, d)
+	c.lease(d.ID)
+	c.must(shard, &Complete{ID: d.ID, Agent: "w", Epoch: c.task(d.ID).Epoch, Result: []byte(strings.Repeat("1", 10_000))})
+	c.restart(shard)
+	_, e := c.shards[shard].find(d.ID)
+	ref := e.stored.ref(slotResult)
+	row := ref.key(d.ID, slotResult)
+	c.colds[shard].write(nil, [][]byte{row[:]})
+	c.must(parent.Shard(), &SaveSteps{c.claim(parent), []NewStep{{Name: "pay", Kind: StepChild, Task: d.Append(nil), Effect: true}}})
+	c.settle()
+	if s := mustRead(c.shards[parent.Shard()].Steps(StepQuery{ID: parent})).Steps[0]; s.State != StepDone || string(s.Value) != "null" {
+		t.Errorf("got %+v", s)
+	}
 }

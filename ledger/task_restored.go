@@ -139,6 +139,9 @@ func (t *Tasks) slept(e *entry, s *Step) {
 	if t.restoredAt == 0 || t.journal.rules < Format4 || !t.inLostHistory(e) || len(x.open) != 1 || !x.open[0].relative || s.Seq != x.seq {
 		return
 	}
+	if len(x.lost) > 0 || s.OpenMillis <= t.restoredAt && !x.open[0].awaited {
+		return // the lost history may have created children during the sleep
+	}
 	opened := mustRead(decodeStep(s.Seq, mustRead(t.readRow(stepKey(e.id, s.Seq))))) // without later clock steps
 	x.earliest = e.earliest() + opened.DueMillis - opened.OpenMillis
 }

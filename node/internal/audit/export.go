@@ -14,7 +14,7 @@ import (
 
 // Export streams records in the export format of package ledger/proof, using constant memory. The map sizes
 // gives the number of records per shard; if it is nil, Export writes every record that this node has.
-// For a caller that is restricted to a fleet, it withholds all other records.
+// For a caller that is restricted to a fleet, it withholds all other records, except those that report a loss of history.
 func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
 	caller := api.CallerOf(ctx)
 	if caller.Fleet == "" && caller.Confined() {
@@ -69,7 +69,8 @@ func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, fleet
 		return nil
 	}
 	bad, err := n.walkShard(ctx, s.Shard, from.position, func(r *ledger.Record, body []byte, at position) bool {
-		if fleet == "" || r.Fleet == fleet {
+		_, loss := r.LostSince()
+		if fleet == "" || r.Fleet == fleet || loss {
 			out = lines.Append(out[:0], body, r)
 		} else {
 			out = lines.Withhold(out[:0], body)

@@ -67,7 +67,7 @@ func approvalsOf(t *ledger.Task, r policy.Ruling) (have, need int) {
 func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Command, stop bool, e *api.Error) {
 	t, ok, e := n.localTask(id, intentPayloads)
 	if e != nil {
-		return nil, true, e
+		return n.cancelIfDamaged(id, e), true, e
 	}
 	ready := t.State == ledger.StateReady
 	if !ok || !ready && t.State != ledger.StateAwaitingApproval && t.State != ledger.StateSubmitted {
@@ -85,7 +85,7 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 	}
 	in, d, e := n.decideStored(&t)
 	if e != nil { // the task waits until the rules can be evaluated
-		return nil, true, e
+		return n.cancelIfDamaged(id, e), true, e
 	}
 	if d.packs.Triggered > 0 {
 		c := ruled(id, &in, t.RequestHash, &d.packs)
@@ -107,6 +107,18 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 		return nil, false, nil
 	}
 	return cmds, false, nil
+}
+
+// cancelIfDamaged cancels a ready task whose rules can never be evaluated, because an input is lost. It would
+// otherwise return to its queue forever.
+func (n *Rules) cancelIfDamaged(id ledger.TaskID, cause *api.Error) []ledger.Command {
+	if cause.Code != "payload_damaged" {
+		return nil
+	}
+	if t, ok, _ := n.localTask(id, 0); !ok || t.State != ledger.StateReady {
+		return nil
+	}
+	return []ledger.Command{&ledger.Cancel{ID: id, By: "ledger", Reason: cause.Code + ": " + cause.Detail}}
 }
 
 // onRecord reports whether allowing a task again needs no audit record: its leases are not in the

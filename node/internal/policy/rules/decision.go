@@ -188,7 +188,7 @@ func (n *Rules) localTask(id ledger.TaskID, want ledger.Payloads) (t ledger.Task
 	}
 	t, ok, err := m.TaskWith(id, want)
 	if err != nil {
-		return t, false, problem.Internal(err)
+		return t, false, problem.From(err)
 	}
 	return t, ok, nil
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"time"
 
@@ -128,13 +129,14 @@ func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error)
 }
 
 // withFingerprint returns a task's entry in a command that deletes its payloads. It takes a copy, so that a page of
-// tasks does not retain every payload. ok is false if they cannot be read now.
+// tasks does not retain every payload. ok is false if they cannot be read now. If one is lost, the fingerprint is
+// zero, and only an identical request repeats the key.
 func withFingerprint(t ledger.Task) (x ledger.EvictedEffect, ok bool) {
 	if t.Trimmed != nil {
 		return ledger.EvictedEffect{ID: t.ID, Fingerprint: *t.Trimmed}, true
 	}
-	if t.Load(ledger.PayloadInput|ledger.PayloadContext) != nil {
-		return x, false
+	if err := t.Load(ledger.PayloadInput | ledger.PayloadContext); err != nil {
+		return ledger.EvictedEffect{ID: t.ID}, errors.Is(err, ledger.ErrPayloadGone)
 	}
 	return ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, new(termsOf(&t)))}, true
 }
