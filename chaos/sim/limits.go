@@ -162,7 +162,11 @@ func (c *checker) checkStart(key string) {
 func (s *sim) checkSlotsAreFreed() {
 	leader := func(shard uint32) *ledger.Tasks { return shardOf(s.nodes[s.leader(shard).Leader-1].replicas[shard]) }
 	apply := func(shard uint32, cmd []byte) { leader(shard).Apply(ledger.At{}, cmd, nil) }
+	now := s.millis() + maxSkewMillis
 	for busy := true; busy; {
+		// A repeated request for a past round waits for the rate like any other, so time must pass.
+		now += limitRule.WindowMillis + 1
+		leader(0).Apply(ledger.At{TimeMillis: now}, (&ledger.LimitsDue{}).Append(nil), nil)
 		busy = false
 		for shard := range uint32(s.shards) {
 			t := leader(shard)
