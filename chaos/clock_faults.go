@@ -23,6 +23,10 @@ type ClockSetter interface {
 // clockOffsets are the errors of a clock at boot.
 var clockOffsets = []time.Duration{-25 * 365 * 24 * time.Hour, -48 * time.Hour, -3 * time.Hour, 3 * time.Hour, 7 * 24 * time.Hour, 365 * 24 * time.Hour}
 
+// minDetectableOffset is the least by which all clocks are ahead at once. Nodes must take less than a day for
+// downtime, which ends reservations and terms.
+const minDetectableOffset = 25 * time.Hour
+
 const (
 	probeTTL     = 2 * time.Second
 	probeTimeout = 30 * time.Second // longer than probeTTL by enough for an election on a busy machine

@@ -111,6 +111,9 @@ func schedule(seed uint64, shards uint32, duration time.Duration) (out []fault) 
 			if f.kind == wrongClock || f.kind == wrongClocks {
 				f.offset = clockOffsets[rng.IntN(len(clockOffsets))]
 			}
+			if f.kind == wrongClocks && f.offset > 0 {
+				f.offset = max(f.offset, minDetectableOffset)
+			}
 			if f.kind.silent() || f.kind == fullDisk || f.kind == thinLink {
 				f.down = between(minSilentDown, maxSilentDown)
 			}
