@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -76,7 +77,9 @@ func TestSnapshotFailures(t *testing.T) {
 			_, _ = w.Write(randomBytes(1 << 20))
 			return disk
 		}), disk)
-		wantErr(t, <-seen, io.ErrUnexpectedEOF)
+		if err := <-seen; !errors.Is(err, syscall.ECONNRESET) { // TCP resets a connection that is closed with unread data
+			wantErr(t, err, io.ErrUnexpectedEOF)
+		}
 	})
 	t.Run("cancelled", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
