@@ -84,6 +84,7 @@ type slot struct {
 	epoch      uint64          // epoch of the latest lease
 	last       string          // holder of the latest lease
 	old        bool            // the task predates this term, so an earlier leader may have leased it
+	inherited  uint64          // the ledger's epoch when this term began
 	lease      lease           // Agent is "" if the task is not leased
 	ending     bool            // a completion is being committed; the lease must not change
 	nextTry    int64           // earliest time to repeat a proposal
@@ -155,6 +156,7 @@ func (d *Table) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 		}
 		i := d.put(&b)
 		d.mu.slots[i].old = true
+		d.mu.slots[i].inherited = b.Epoch
 		if !d.watch(i) {
 			d.rearm(i)
 		}

@@ -243,7 +243,9 @@ func (d *Table) AdmitLate(id ledger.TaskID, epoch uint64, nowMillis int64) Claim
 		return claimUnknown
 	}
 	s := d.mu.slots[i]
-	if s.epoch > epoch || s.leasing {
+	// If the lease expired under an earlier leader, that leader may have granted another that the log does not show.
+	uncertain := s.inherited == epoch && !s.brief.Logged
+	if s.epoch > epoch || s.leasing || uncertain {
 		return ClaimStale
 	}
 	s.deferred, s.nextTry = true, nowMillis+ProposeAgainMs

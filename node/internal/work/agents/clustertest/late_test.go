@@ -61,11 +61,13 @@ func TestLateResultsSurviveAnOutage(t *testing.T) {
 				c.Cut(host, n.Host)
 			}
 			close(cut)
+			if restart {
+				c.MoveLeaders(1, 2, 3, 4)
+			}
 			c.AwaitState(ids[0], "unknown")
 			c.AwaitState(ids[1], "ready")
 			if restart {
 				c.ExpectCode("", stop())
-				c.MoveLeaders(1, 2, 3, 4)
 				start()
 			}
 			c.Heal()
@@ -105,6 +107,13 @@ func TestLateCompletionRules(t *testing.T) {
 			t.Errorf("after a newer lease: %+v", v)
 		}
 		complete("next", newer, `1`)
+
+		l = expired(api.TaskSpec{})
+		c.MoveLeaders(c.ShardOf(l.TaskID))
+		if v := complete("slow", l, `1`); v.Error == nil || v.Error.Code != "stale_lease" {
+			t.Fatalf("after a leader change, which may hide a newer lease: %+v", v)
+		}
+		complete("next", c.Lease("next"), `1`)
 
 		l = expired(shortEffect())
 		complete("next", c.Lease("next"), `false`)
