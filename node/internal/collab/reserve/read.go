@@ -184,17 +184,18 @@ func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, 
 	var wait contain.Group
 	for _, shard := range a.Led {
 		wait.Go(func() {
+			var list []ledger.Reservation
+			var more bool
 			e := n.Barrier(ctx, shard)
+			if e == nil { // outside mu, so that a busy shard does not hold up the others
+				n.TaskShard(shard).View(func(t *ledger.Tasks) { list, more = t.Reservations(q.After, q.Limit, q.selects) })
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if e != nil {
 				err = e
-				return
 			}
-			n.TaskShard(shard).View(func(t *ledger.Tasks) {
-				list, more := t.Reservations(q.After, q.Limit, q.selects)
-				a.List, a.More = append(a.List, list...), a.More || more
-			})
+			a.List, a.More = append(a.List, list...), a.More || more
 		})
 	}
 	wait.Wait()
