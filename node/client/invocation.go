@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -154,8 +155,7 @@ func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
 		}
 	}
 	if v.owner != nil && !v.finishExtension(&list[0]) {
-		w.forget(v.tasks[0].held)
-		list = nil
+		list = w.afterSuspension(v)
 	}
 	if w.cfg.Store != nil {
 		w.save(v, list)
@@ -172,13 +172,18 @@ func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
 	return hasSlot
 }
 
-// forget drops a task whose lease has ended without a settlement.
-func (w *worker) forget(h *holding) {
+// afterSuspension drops a task whose suspension the cluster has acknowledged. Without that acknowledgement it returns
+// a release, because the session's node would renew a lease that is still valid forever.
+func (w *worker) afterSuspension(v *invocation) []api.Settlement {
+	if !errors.Is(v.cause(), ErrSuspended) {
+		return v.settleAll(failure(Release(errors.New("the suspension was not acknowledged"), 0)))
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.holds(h) {
+	if h := v.tasks[0].held; w.holds(h) {
 		w.drop(h)
 	}
+	return nil
 }
 
 // reportLate sends the outcome of revoked exactly_once tasks. The cluster may be waiting to

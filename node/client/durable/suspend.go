@@ -181,9 +181,9 @@ func (r *run) suspend() {
 	r.writers.Go(func() {
 		_, err := persist(r.requests, r, func(ctx context.Context) (api.SettleVerdict, error) { return r.store.Suspend(ctx, r.Lease.TaskID, in) })
 		switch e := rejection(err); {
-		case e == nil: // without a response, the task may be suspended too
+		case err == nil:
 			r.Stop(client.ErrSuspended)
-		case leaseLost(e):
+		case e == nil || leaseLost(e): // without a response, the task may be suspended too
 			r.Stop(fmt.Errorf("%w: %v", client.ErrRevoked, err))
 		default:
 			r.log.Warn("the task cannot be suspended, so its handler keeps waiting", "layer", "L5", "task", r.Lease.TaskID, "error", err)

@@ -58,6 +58,7 @@ type hold struct {
 	asked          int64      // time of the last recall, in ms; 0: never
 	stealInfo      *StealInfo // nil: not stolen
 	begun          bool       // the agent reported a start
+	abandoned      bool       // see [Holdings.StopRenewing]
 
 	throttle *Throttle // nil: no proxied call was refused
 }
@@ -203,7 +204,7 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id, x := range h.mu.byTask.all() {
-		if _, ok := connected[x.agent]; !ok {
+		if _, ok := connected[x.agent]; !ok || x.abandoned {
 			continue
 		}
 		if x.renewAt <= nowMillis || h.mu.byTask.count > manyLeases && x.renewAt-x.leaseMillis/renewEarlyParts <= nowMillis {

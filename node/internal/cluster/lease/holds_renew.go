@@ -32,7 +32,7 @@ func (h *Holdings) Overdue(connected map[string]struct{}, hosted func(shard uint
 		if x.checkAt > nowMillis && hosted(id.Shard()) {
 			continue
 		}
-		if _, ok := connected[x.agent]; !ok {
+		if _, ok := connected[x.agent]; !ok || x.abandoned {
 			list = append(list, Report{ID: id, Agent: x.agent, Epoch: x.epoch})
 			x.checkAt = nowMillis + x.leaseMillis + OverdueMillis
 		}
@@ -59,6 +59,15 @@ func (h *Holdings) RenewNow() {
 	defer h.mu.Unlock()
 	for _, x := range h.mu.byTask.all() {
 		x.renewAt = 0
+	}
+}
+
+// StopRenewing leaves the renewals of a lease to its agent, so that the lease expires if the agent has given it up.
+func (h *Holdings) StopRenewing(id ledger.TaskID, agent string, epoch uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := h.of(id); x != nil && x.agent == agent && x.epoch == epoch {
+		x.abandoned = true
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -201,7 +202,18 @@ func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleV
 		list[i].AgentID = w.agent // a session cannot act as another agent
 		w.n.ended(w.agent, &list[i])
 	}
-	return w.n.settleOwn(ctx, w.agent, list)
+	verdicts, err := w.n.settleOwn(ctx, w.agent, list)
+	for i := range list {
+		rejection := problem.FromOrNil(err)
+		if err == nil {
+			rejection = verdicts[i].Error
+		}
+		if rejection != nil && rejection.Retry == api.RetryNo { // the agent may never mention the task again
+			id, _ := ledger.ParseTaskID(list[i].TaskID) // an invalid ID matches no lease
+			w.n.Holds.StopRenewing(id, w.agent, list[i].Epoch)
+		}
+	}
+	return verdicts, err
 }
 
 // Claim marks tasks as started or stores their progress. It returns revocations for the leases that

@@ -1,0 +1,50 @@
+package clustertest_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+var shortJob = api.TaskSpec{Action: "job", Target: "x", LeaseSeconds: 3}
+
+// The worker gives up while the shard has no leader, but the next leader honours the lease.
+func TestUnacknowledgedSuspensionReleasesTheTask(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n, started := c.Follower(1), make(chan struct{}, 10)
+		c.StartWorker(c.ClientOf(n), worker("a", func(ctx context.Context, _ *client.Task) (any, error) {
+			started <- struct{}{}
+			return 1, durable.Sleep(ctx, "nap", 10*time.Second)
+		}))
+		id := c.Submit(shortJob)
+		<-started
+		c.Advance(50 * time.Millisecond) // the sleep is saved, but the task is not suspended yet
+		others := c.Running(n)
+		for _, x := range others {
+			x.Kill()
+		}
+		c.Advance(5 * time.Second)
+		others[0].Restart()
+		others[1].Restart()
+		expect(t, c.AwaitState(id, "completed"), "1", 1)
+	})
+}
+
+func TestLeaseExpiresAfterARejectedSettlement(t *testing.T) {
+	nodetest.Run(t, oneNode, func(t *testing.T, c *nodetest.Cluster) {
+		cfg := worker("a", nil)
+		cfg.Perform = func(_ context.Context, task *client.Task) api.Settlement {
+			if task.Attempt == 1 {
+				return api.Settlement{Verdict: api.VerdictRelease, NoRetry: true}
+			}
+			return api.Settlement{Verdict: api.VerdictComplete, Result: []byte("1")}
+		}
+		c.StartWorker(c.Admin, cfg)
+		expect(t, c.AwaitState(c.Submit(shortJob), "completed"), "1", 2)
+	})
+}
