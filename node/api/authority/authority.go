@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -53,15 +54,47 @@ func Follow(hash string, newer func(hash string)) (*tls.Config, error) {
 		return nil, fmt.Errorf("%.100q is not a CA fingerprint: want %s followed by 64 hexadecimal digits", hash, Scheme)
 	}
 	protos := []string{HintPrefix + hash[len(Scheme):][:hintDigits], "http/1.1"}
+	trust := &pins{hashes: []string{hash}}
 	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protos, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
-		if err := Check(hash, s.PeerCertificates, time.Now()); err != nil {
-			return err
-		}
-		if now := Of(s.PeerCertificates[1]); now != hash && newer != nil {
+		now, err := trust.verify(s.PeerCertificates)
+		if err == nil && now != hash && newer != nil {
 			newer(now)
 		}
-		return nil
+		return err
 	}}, nil
+}
+
+// maxPins limits the fingerprints that a configuration remembers.
+const maxPins = 8
+
+// pins holds the configured fingerprint, followed by those of the latest CAs that descend from it. A node's chain
+// covers only its last key rotations, which a long-running client would otherwise outlive.
+type pins struct {
+	mu     sync.Mutex
+	hashes []string // immutable
+}
+
+// verify checks a server's chain, and returns and remembers the fingerprint of its CA.
+func (p *pins) verify(chain []*x509.Certificate) (ca string, err error) {
+	p.mu.Lock()
+	hashes := p.hashes
+	p.mu.Unlock()
+	inChain := func(hash string) bool {
+		return slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return Of(c) == hash })
+	}
+	if err := Check(hashes[max(slices.IndexFunc(hashes, inChain), 0)], chain, time.Now()); err != nil {
+		return "", err
+	}
+	ca = Of(chain[1])
+	if chain[0].CheckSignatureFrom(chain[1]) != nil { // the verified path may not include it
+		return ca, nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !slices.Contains(p.hashes, ca) {
+		p.hashes = slices.Concat(p.hashes[:1], p.hashes[max(len(p.hashes)-maxPins+2, 1):], []string{ca})
+	}
+	return ca, nil
 }
 
 // Find returns the CA certificate that a server presents. It does not verify the chain.
