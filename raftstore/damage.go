@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,6 +26,25 @@ func asDamage(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", err, ErrCorrupt)
+}
+
+// isPayloadKey reports whether a database key belongs to a row of DescendingKind. Such rows never share a table
+// with others, so that damage to one cannot hide a row that the machine needs to start.
+func isPayloadKey(key []byte) bool {
+	return len(key) > stateKeyPrefixBytes && key[stateKeyPrefixBytes] >= DescendingKind
+}
+
+// splitAtPayloads is the pebble.SpanPolicyFunc that keeps payloads apart in compactions.
+func splitAtPayloads(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+	if len(first) < len(shardPrefix(0)) {
+		return policy, nil, nil
+	}
+	shard := binary.BigEndian.Uint32(first[1:])
+	end = stateKey(shard, []byte{DescendingKind})
+	if bytes.Compare(first, end) >= 0 {
+		end = shardPrefix(shard + 1)
+	}
+	return policy, end, nil
 }
 
 // irreparableError is damage to the only copy of a row. A machine may continue without the row, because it cannot

@@ -108,6 +108,7 @@ func stateOptions(o *pebble.Options) {
 	o.L0CompactionThreshold, o.L0StopWritesThreshold = 2*stateTables, stateTablesStop // Pebble counts each sublevel twice
 	o.LBaseMaxBytes = stateBaseBytes
 	o.MaxManifestFileSize = stateManifestBytes
+	o.Experimental.SpanPolicyFunc = splitAtPayloads
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = stateBlockBytes
 		o.Levels[i].FilterPolicy = pebble.NoFilterPolicy

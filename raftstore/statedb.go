@@ -28,10 +28,11 @@ import (
 // key gets its own table, because it would otherwise make all data tables overlap. All writes use ingestion: a Set costs
 // each replica 2 µs in memtable, flush and compaction, while a row in a sorted table costs a fraction of that.
 const (
-	stateTableBytes   = 64 << 20
-	checkpointVersion = 1
-	checkpointFloor   = 2 // version used if the journal was trimmed or installed
-	floorSize         = baseSize + 1
+	stateTableBytes     = 64 << 20
+	stateKeyPrefixBytes = 6
+	checkpointVersion   = 1
+	checkpointFloor     = 2 // version used if the journal was trimmed or installed
+	floorSize           = baseSize + 1
 )
 
 func shardPrefix(shard uint32) []byte { return binary.BigEndian.AppendUint32([]byte{'s'}, shard) }
@@ -39,7 +40,7 @@ func checkpointKey(shard uint32) []byte {
 	return append(shardPrefix(shard), 0)
 }
 func stateKey(shard uint32, key []byte) []byte {
-	b := make([]byte, 0, 6+len(key))
+	b := make([]byte, 0, stateKeyPrefixBytes+len(key))
 	b = binary.BigEndian.AppendUint32(append(b, 's'), shard)
 	return append(append(b, 1), key...)
 }
@@ -247,6 +248,8 @@ type tableSet struct {
 	timed bool   // the next table holds only keys above all existing ones, so it needs no Bloom filter
 	frees bool   // the changes delete old rows; see oldDeletions
 	pace  *pacer // may be nil
+
+	payloads bool // the last key was a payload's; see isPayloadKey
 }
 
 func (t *tableSet) open() error {
@@ -283,6 +286,12 @@ func (t *tableSet) set(key, value []byte) error { return t.row(key, value, false
 
 // row adds a row or a deletion. Keys must be ascending.
 func (t *tableSet) row(key, value []byte, deleted bool) error {
+	if isPayloadKey(key) != t.payloads {
+		t.payloads = !t.payloads
+		if err := t.cut(); err != nil {
+			return err
+		}
+	}
 	if err := t.open(); err != nil {
 		return err
 	}

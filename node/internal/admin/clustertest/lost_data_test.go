@@ -23,8 +23,6 @@ func TestEffectWithALostInputEndsAndIsEvicted(t *testing.T) {
 		input, _ := json.Marshal(map[string][]byte{"data": noise})
 		effect := api.TaskSpec{Action: "pay", Target: "bank", Guarantee: "exactly_once", IdempotencyKey: "k", Input: input, Verify: json.RawMessage(`{"action":"find"}`)}
 		id := c.Submit(effect)
-		newest, _ := json.Marshal(map[string][]byte{"data": noise[1 : 12<<10]}) // it shares a block with the rows of the tasks
-		c.Submit(api.TaskSpec{Action: "build", Target: "go", Input: newest})
 		c.Backup() // forces a checkpoint
 		c.Advance(3 * time.Second)
 		n.Stop()

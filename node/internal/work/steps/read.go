@@ -63,11 +63,13 @@ const maxRereads = 3
 // readReplica reads steps from a replica as it is.
 func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err error) {
 	var p ledger.StepPage
+	var loading string
 	for range maxRereads {
 		m.View(func(t *ledger.Tasks) {
 			p, err = t.Steps(ledger.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited})
 		})
 		for i := 0; i < len(p.Steps) && err == nil && !q.NoValues && !q.SmallValues; i++ {
+			loading = p.Steps[i].Name
 			err = p.Steps[i].Load()
 		}
 		if !errors.Is(err, ledger.ErrPayloadGone) {
@@ -75,7 +77,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		}
 	}
 	if errors.Is(err, ledger.ErrPayloadGone) {
-		return r, problem.PayloadDamaged.Errorf("a step of task %s is damaged", q.ID)
+		return r, problem.PayloadDamaged.Errorf("the value of step %q of task %s is damaged", loading, q.ID)
 	}
 	if err != nil {
 		return r, problem.Internal(err)
