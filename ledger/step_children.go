@@ -43,7 +43,7 @@ func (t *Tasks) requestChild(e *entry, c *Spawn, detached bool) {
 	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), c.Name), t.inLostHistory(e)
 	if c.Restored && t.journal.rules >= Format4 {
 		c.earliest = e.earliest()
-		if !detached || t.lostKeys[e.key] { // the doubt ends only between independent tasks
+		if !detached || t.repeatsLost(e) { // the doubt ends only between independent tasks
 			c.earliest = min(c.earliest, t.restoredAt)
 		}
 	}

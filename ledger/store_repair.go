@@ -18,13 +18,48 @@ type CheckpointRepair struct {
 	LostCount  uint64   // number of lost tasks
 	Lost       []TaskID // the lost tasks that another row names
 	Incomplete []TaskID // tasks that lost a finished step or a payload
+	Suspected  []TaskID // see AddRecord
+
+	repair *repair
+}
+
+// AddRecord looks for the lost tasks that no row names. Call it with each audit record in order, if LostCount exceeds
+// the length of Lost. A missing task may only have been evicted, so it is suspected. If it is an effect or has waited
+// for a step, which may be one, its request is marked in place of its unknown key.
+func (c *CheckpointRepair) AddRecord(r *Record) {
+	p, id := c.repair, r.Task
+	if (r.Verb == VerbSubmit || r.Verb == VerbDeclare) && !p.lost[id] && !p.remains(id) && !p.hasRow(prefixTombstone, id[:]) {
+		p.requests[id] = [16]byte(r.RequestDigest[:])
+	}
+	request, missing := p.requests[id]
+	if missing && (r.Guarantee == ExactlyOnce || r.Verb == VerbStepOpen) {
+		c.Suspected = append(c.Suspected, id)
+		c.Rows = append(c.Rows, KV{appendRowKey(nil, prefixLostKey, &request), []byte{1}})
+		delete(p.requests, id)
+	} else if r.To == StateCompleted {
+		delete(p.requests, id)
+	}
+}
+
+// CheckpointHead returns the end of the audit log according to a checkpoint's metadata.
+func CheckpointHead(shard uint32, meta []byte) (h Head, err error) {
+	r := newReader(meta)
+	readMetaVersion(&r)
+	if shard != ControlShard {
+		r.uint() // the shard
+	}
+	r.int() // the time
+	h.Seq = r.uint()
+	r.fixed(h.Hash[:])
+	return h, r.err
 }
 
 // RepairCheckpoint examines the remaining rows, which scan yields in key order on each call. unreadable holds the
 // known keys of the lost rows.
 func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(func(key, value []byte) error) error) (CheckpointRepair, error) {
 	p := repair{t: NewTasks(shard, nil, nil), has: map[string]bool{}, indexed: map[payloadKey]bool{},
-		steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}}
+		steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}, requests: map[TaskID][16]byte{}}
+	p.out.repair = &p
 	if err := p.t.readMeta(meta); err != nil {
 		return p.out, err
 	}
@@ -54,6 +89,7 @@ type repair struct {
 	indexed          map[payloadKey]bool // index entries of the remaining steps
 	steps            map[TaskID]uint32
 	lost, incomplete map[TaskID]bool
+	requests         map[TaskID][16]byte // of the missing tasks that are not suspected yet
 	out              CheckpointRepair
 }
 
@@ -63,9 +99,13 @@ func (p *repair) hasRow(prefix byte, name []byte) bool {
 
 func (p *repair) hasKey(key payloadKey) bool { return p.has[string(key[:])] }
 
+func (p *repair) remains(id TaskID) bool {
+	return p.hasRow(prefixOpen, id[:]) || p.hasRow(prefixEnded, id[:])
+}
+
 // exists reports whether a task remains, and otherwise notes it as lost.
 func (p *repair) exists(id TaskID) bool {
-	if p.hasRow(prefixOpen, id[:]) || p.hasRow(prefixEnded, id[:]) {
+	if p.remains(id) {
 		return true
 	}
 	if !p.hasRow(prefixTombstone, id[:]) {
@@ -104,6 +144,18 @@ func (p *repair) markKeyLost(hash *[16]byte) {
 // prefixLostKey starts the row, named by the key's hash, that marks the idempotency key of a lost task. A new task
 // with that key repeats the lost one, so its effects are verified first. Only a repair writes such rows.
 const prefixLostKey = 'Q'
+
+// lostRequestMillis is how long after a loss the mark of a request applies: the default retention of an effect's key.
+// Such a mark also matches new work that happens to be identical.
+const lostRequestMillis = 90 * 24 * 3_600_000
+
+// repeatsLost reports whether a task has the key of a lost one, or the request of one whose key is unknown.
+func (t *Tasks) repeatsLost(e *entry) bool {
+	if len(t.lostKeys) == 0 || e.key == [16]byte{} {
+		return false
+	}
+	return t.lostKeys[e.key] || t.lostKeys[[16]byte(e.request[:])] && e.created <= t.restoredAt+lostRequestMillis
+}
 
 func (t *Tasks) loadLostKeys() error {
 	t.lostKeys = map[[16]byte]bool{}

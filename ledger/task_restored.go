@@ -95,7 +95,7 @@ func (t *Tasks) predatesLoss(id TaskID) bool {
 
 // inLostHistory reports whether a lost history can have run this task, or one that it replaces.
 func (t *Tasks) inLostHistory(e *entry) bool {
-	return e.created <= t.restoredAt || e.steps != nil && e.steps.restored || t.lostKeys[e.key]
+	return e.created <= t.restoredAt || e.steps != nil && e.steps.restored || t.repeatsLost(e)
 }
 
 // unverified reports whether a lost history can have performed an effect that has not been in doubt since.
@@ -104,7 +104,7 @@ func (t *Tasks) unverified(e *entry) bool {
 	if e.guarantee != ExactlyOnce || e.epoch >= t.losses.last().EpochFloor || e.open() {
 		return false
 	}
-	return e.state != 0 && t.inLostHistory(e) || t.lostKeys[e.key] || t.predatesLoss(e.brief().Parent)
+	return e.state != 0 && t.inLostHistory(e) || t.repeatsLost(e) || t.predatesLoss(e.brief().Parent)
 }
 
 // mayHaveRun marks as unknown an exactly_once task that was waiting when the backup was taken. If

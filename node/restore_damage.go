@@ -1,10 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -17,19 +21,32 @@ type RestoredDamage struct {
 	LostCount   uint64   `json:"lost_task_count,omitempty"`
 	Lost        []string `json:"lost_tasks,omitempty"`       // those of the lost tasks whose IDs are known
 	Incomplete  []string `json:"incomplete_tasks,omitempty"` // tasks that lost an input, a result, a file or a finished step
+	// Suspected lists the effects and workflows that are either lost or were evicted. It is set if Lost is incomplete.
+	Suspected   []string `json:"suspected_tasks,omitempty"`
+	LostRecords uint64   `json:"lost_audit_records,omitempty"` // the audit log continues after this many records
 }
 
 // maxWarnedTasks limits the task IDs in one warning.
 const maxWarnedTasks = 50
 
 // repairCopy makes a damaged copy consistent, and reports what it has lost.
-func (r *restore) repairCopy(shard uint32, c *raftstore.ShardCopy) error {
-	if !c.LostEntries && !c.LostRows {
+func (r *restore) repairCopy(ctx context.Context, shard uint32, c *raftstore.ShardCopy) error {
+	if !c.LostEntries && !c.LostRows && !c.LostJournal {
 		return nil
 	}
 	d := RestoredDamage{Shard: shard, LostEntries: c.LostEntries, Tables: c.Tables}
 	if c.LostEntries {
 		r.warn(fmt.Sprintf("shard %d: writes after index %d are unreadable, if there were any", shard, c.Last))
+	}
+	if c.LostJournal {
+		head, err := ledger.CheckpointHead(shard, c.Meta())
+		if err != nil {
+			return err
+		}
+		floor := merkle.LostFloor(files.FS{}, filepath.Join(c.Dir, "audit"), shard, head)
+		c.SetFloorNote(floor.Note())
+		d.LostRecords = head.Seq
+		r.warn(fmt.Sprintf("shard %d: the audit journal is damaged, so its first %d records are left out; keep %s as evidence", shard, head.Seq, c.Dir))
 	}
 	if c.LostRows {
 		r.warn(fmt.Sprintf("shard %d: rows are unreadable in %s", shard, strings.Join(c.Tables, ", ")))
@@ -37,20 +54,29 @@ func (r *restore) repairCopy(shard uint32, c *raftstore.ShardCopy) error {
 	if c.LostRows && shard == spec.ControlShard {
 		r.warn("the control shard may have lost tokens, fleets, rules or budgets: review quorate export, or apply your configuration again, before you start agents")
 	} else if c.LostRows {
-		fix, err := ledger.RepairCheckpoint(shard, c.Meta(), c.Unreadable, c.RemainingRows)
-		if err != nil {
+		if err := r.repairTasks(ctx, c, &d); err != nil {
 			return err
 		}
-		rows := make([]raftstore.KV, len(fix.Rows))
-		for i, row := range fix.Rows {
-			rows[i] = raftstore.KV{Key: row.Key, Value: row.Value}
-		}
-		c.Patch(fix.Meta, rows)
-		d.LostCount = max(fix.LostCount, uint64(len(fix.Lost)))
-		d.Lost = r.warnTasks(shard, "that are lost", d.LostCount, fix.Lost)
-		d.Incomplete = r.warnTasks(shard, "that lost an input, a result, a file or a finished step", uint64(len(fix.Incomplete)), fix.Incomplete)
 	}
 	r.out.Survivor.Damaged = append(r.out.Survivor.Damaged, d)
+	return nil
+}
+
+// repairTasks patches a task shard that has lost rows, and adds the affected tasks to d.
+func (r *restore) repairTasks(ctx context.Context, c *raftstore.ShardCopy, d *RestoredDamage) error {
+	fix, err := ledger.RepairCheckpoint(d.Shard, c.Meta(), c.Unreadable, c.RemainingRows)
+	if err == nil && fix.LostCount > uint64(len(fix.Lost)) {
+		var head ledger.Head
+		err = c.ReadJournal(ctx, verifiedJournal(d.Shard, &head, fix.AddRecord))
+	}
+	if err != nil {
+		return err
+	}
+	c.Patch(fix.Meta, fix.Rows)
+	d.LostCount = max(fix.LostCount, uint64(len(fix.Lost)))
+	d.Lost = r.warnTasks(d.Shard, "that are lost", d.LostCount, fix.Lost)
+	d.Suspected = r.warnTasks(d.Shard, "with effects or steps that only the audit log still knows", uint64(len(fix.Suspected)), fix.Suspected)
+	d.Incomplete = r.warnTasks(d.Shard, "that lost an input, a result, a file or a finished step", uint64(len(fix.Incomplete)), fix.Incomplete)
 	return nil
 }
 

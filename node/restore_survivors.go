@@ -119,7 +119,7 @@ func (r *restore) chooseCopies(ctx context.Context) error {
 		for _, damage := range c.Damage {
 			r.warn(fmt.Sprintf("a copy of shard %d is damaged: %v", shard, damage))
 		}
-		if err := r.repairCopy(shard, c); err != nil {
+		if err := r.repairCopy(ctx, shard, c); err != nil {
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}
 	}
@@ -163,14 +163,7 @@ func (r *restore) fromSurvivors(ctx context.Context, s *raftstore.Seed, report b
 		}
 		sh.FirstTerm = func(own uint64) uint64 { return r.firstTerm(max(own, highest)) }
 		head := ledger.NewChain(shard)
-		sh.Journal.Floor = func(note []byte) (err error) {
-			_, head, _, err = merkle.ReadFloor(shard, note)
-			return err
-		}
-		sh.Journal.Record = func(record []byte) (err error) {
-			head, _, _, err = ledger.VerifyChain(shard, head, record)
-			return err
-		}
+		sh.Journal = verifiedJournal(shard, &head, func(*ledger.Record) {})
 		info, err := s.Add(sh)
 		if err != nil {
 			return err
@@ -182,4 +175,22 @@ func (r *restore) fromSurvivors(ctx context.Context, s *raftstore.Seed, report b
 		}
 	}
 	return nil
+}
+
+// verifiedJournal verifies a shard's audit chain, advances head, and passes each record to visit.
+func verifiedJournal(shard uint32, head *ledger.Head, visit func(*ledger.Record)) raftstore.JournalSight {
+	return raftstore.JournalSight{
+		Floor: func(note []byte) (err error) {
+			_, *head, _, err = merkle.ReadFloor(shard, note)
+			return err
+		},
+		Record: func(b []byte) error {
+			next, record, _, err := ledger.VerifyChain(shard, *head, b)
+			if err == nil {
+				*head = next
+				visit(record)
+			}
+			return err
+		},
+	}
 }

@@ -20,6 +20,7 @@ type ShardCopy struct {
 	Damage      []error  // found in any survivor; harmless unless one of the next fields is set
 	LostEntries bool     // damage may have destroyed entries after Last
 	LostRows    bool     // damage has destroyed rows of the checkpoint; see Patch
+	LostJournal bool     // damage has destroyed a part of the journal, so the copy has none before its checkpoint; see SetFloorNote
 	Tables      []string // the tables that held those rows
 	Unreadable  [][]byte // the keys of those rows that other tables mention
 
@@ -39,12 +40,17 @@ func (c *ShardCopy) end() logEnd {
 
 // verify reads the checkpoint and the journal.
 func (c *ShardCopy) verify(ctx context.Context) error {
+	return c.ReadJournal(ctx, JournalSight{Record: func([]byte) error { return nil }})
+}
+
+// ReadJournal passes the journal up to the checkpoint to sight.
+func (c *ShardCopy) ReadJournal(ctx context.Context, sight JournalSight) error {
 	if c.state.store == nil {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_, err := CheckStream(bufio.NewReader(c.Seed(ctx, nil).Stream), JournalSight{Record: func([]byte) error { return nil }})
+	_, err := CheckStream(bufio.NewReader(c.Seed(ctx, nil).Stream), sight)
 	return err
 }
 
@@ -69,6 +75,16 @@ func (c *ShardCopy) skipDamage(ctx context.Context) error {
 	c.LostRows = len(c.Tables)+len(c.Unreadable) > 0 // otherwise only a neighboring shard's block is damaged
 	return c.verify(ctx)
 }
+
+// skipJournal trims the whole journal of a copy that skipDamage could not make readable.
+func (c *ShardCopy) skipJournal(ctx context.Context) error {
+	c.LostJournal = true
+	c.state.floor = journalFloor{journalBase: journalBase{c.state.journalBytes, c.state.journalSum}}
+	return c.verify(ctx)
+}
+
+// SetFloorNote describes the missing records of a copy that has LostJournal, like the note of [Store.TrimJournal].
+func (c *ShardCopy) SetFloorNote(note []byte) { c.state.floor.note = note }
 
 // row returns a row's value, or nil if there is none.
 func (c *ShardCopy) row(key string) (value []byte, err error) {
@@ -155,6 +171,9 @@ func (c *ShardCopy) stream(w io.Writer) error {
 	}
 	if err := c.eachRow(sw.put); err != nil {
 		return err
+	}
+	if state.floor.bytes == state.journalBytes {
+		return sw.end()
 	}
 	used, _, err := openSegments(d.fs, d.path("journal"), c.shard, extent{state.floor.journalBase, state.journalBytes, state.whole})
 	if err != nil {

@@ -43,7 +43,7 @@ func (set *SurvivorSet) Best(ctx context.Context, shard uint32) (*ShardCopy, err
 		for equal < len(pairs) && pairs[equal].end() == pairs[0].end() {
 			equal++
 		}
-		for _, read := range []func(*ShardCopy, context.Context) error{(*ShardCopy).verify, (*ShardCopy).skipDamage} {
+		for _, read := range []func(*ShardCopy, context.Context) error{(*ShardCopy).verify, (*ShardCopy).skipDamage, (*ShardCopy).skipJournal} {
 			for _, c := range pairs[:equal] {
 				err := read(c, ctx)
 				if err == nil {

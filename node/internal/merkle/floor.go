@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"path/filepath"
 
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
+	"github.com/quorate/quorate/node/internal/files"
 )
 
 // Floor summarizes the records trimmed from the start of a journal: their count, hashes and archive
@@ -40,6 +42,30 @@ func NewFloor(head ledger.Head, tree proof.Tree) Floor {
 	for _, p := range tree.Peaks {
 		f.Peaks = append(f.Peaks, hex.EncodeToString(p[:]))
 	}
+	return f
+}
+
+// LostFloor returns the Floor for records that damage has destroyed, with the peaks from the hash file in dir.
+// A missing peak gets a placeholder, so that the tree can continue, but matches no earlier checkpoint.
+func LostFloor(fs files.FS, dir string, shard uint32, head ledger.Head) Floor {
+	var stored *hashFile
+	path := filepath.Join(dir, fmt.Sprintf("%04d.hashes", shard))
+	if exists, _ := fs.Exists(path); exists {
+		stored, _ = openHashFile(fs, path) // nil if it is unreadable
+	}
+	if stored != nil {
+		defer stored.Close()
+	}
+	tree := proof.Tree{Size: head.Seq}
+	for _, at := range peakIndexes(head.Seq) {
+		var peak tlog.Hash
+		if stored == nil || stored.read(peak[:], at) != nil || peak == (tlog.Hash{}) {
+			peak = tlog.RecordHash([]byte("lost"))
+		}
+		tree.Peaks = append(tree.Peaks, peak)
+	}
+	f := NewFloor(head, tree)
+	f.Pruned = f.Records
 	return f
 }
 

@@ -152,3 +152,58 @@ func TestDamagedSurvivorLosesOnlyWhatItNames(t *testing.T) {
 		}
 	})
 }
+
+func TestDamagedJournalsCostNoTask(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1, LogRetain: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		tasks := keyedTasks{}
+		tasks.submit(c, 40, 10)
+		c.Backup() // forces a checkpoint
+		c.Advance(time.Minute)
+		c.Nodes[0].Stop()
+		dir := c.Nodes[0].Export()
+		rewriteFile(t, filepath.Join(dir, "journal/0000.qj"), func(b []byte) []byte { return b[:10] })
+		rewriteFile(t, filepath.Join(dir, "journal/0001.qj"), func(b []byte) []byte { b[100] ^= 1; return b })
+		os.Remove(filepath.Join(dir, "audit/0000.hashes"))
+		if _, err := tryRestore(t, node.RestoreConfig{Survivor: dir}); err == nil || !strings.Contains(err.Error(), "--skip-damaged") {
+			t.Fatalf("without SkipDamaged: %v", err)
+		}
+		damaged := c.Restore(node.RestoreConfig{Survivor: dir, SkipDamaged: true}).Survivor.Damaged
+		if len(damaged) != 2 || damaged[1].LostRecords < 40 {
+			t.Errorf("%+v", damaged)
+		}
+		tasks.submit(c, 2, 10)
+		c.VerifyLedgers()
+		c.Restore(node.RestoreConfig{Backup: c.Backup()})
+		tasks.check(c)
+	})
+}
+
+func TestEffectThatLostEveryRowIsVerified(t *testing.T) {
+	o := nodetest.Options{Nodes: 1, Shards: 1, LogRetain: 1, Config: func(cfg *node.Config) { cfg.AutoApprove = []string{"*:*"} }}
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
+		pay := func(order int) string {
+			return c.Submit(api.TaskSpec{Action: "pay", Target: "bank", Guarantee: "exactly_once", IdempotencyKey: fmt.Sprint("order", order),
+				Input: fmt.Append(nil, order), Verify: json.RawMessage(`{"action":"find"}`)})
+		}
+		const orders = 30
+		for i := range orders {
+			pay(i)
+		}
+		c.Backup() // forces a checkpoint
+		c.Advance(time.Minute)
+		keyedTasks{}.submit(c, 1, 1)
+		c.Backup() // and another, whose record stays intact
+		c.Nodes[0].Stop()
+		damageFile(t, c.Nodes[0], "state/*.sst", "truncate")
+		damaged := c.Restore(node.RestoreConfig{Survivor: c.Nodes[0].Export(), SkipDamaged: true}).Survivor.Damaged
+		if len(damaged) == 0 || len(damaged[len(damaged)-1].Suspected) == 0 {
+			t.Fatalf("%+v", damaged)
+		}
+		for i := range orders {
+			if state := c.Task(pay(i)).State; state != "unknown" {
+				t.Errorf("order %d is %s", i, state)
+			}
+		}
+		c.AwaitState(pay(orders), "ready")
+	})
+}
