@@ -26,6 +26,9 @@ func (c *clusterFormatCmd) Run(ctx context.Context, con console, cl *client.Clie
 func (c *clusterFormatCmd) status(ctx context.Context, cl *client.Client) (*api.FormatStatus, error) {
 	if c.Release {
 		f, err := cl.ReleaseFormat(ctx)
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "no_such_resource" {
+			err = e.WithHint("this node runs an earlier release; upgrade every node first")
+		}
 		return &f, err
 	}
 	v, err := cl.Cluster(ctx)

@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lineage"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
 var heldByOneNode = nodetest.Options{Shards: 4, Secure: true, MaxFormat: func(string) uint8 { return ledger.FormatNow }, Config: func(c *node.Config) {
+	c.AutoApprove = []string{"pay:*"}
 	if c.NodeID == "n2" {
 		c.HoldFormat = ledger.Format3
 	}
@@ -64,5 +66,25 @@ func TestInterruptedFormatReleaseFinishes(t *testing.T) {
 		awaitFormat(c, ledger.Format3)
 		c.Nodes[0].Router().Do(t.Context(), 1, []ledger.Command{&ledger.Format{Version: ledger.FormatNow}})
 		awaitFormat(c, ledger.FormatNow)
+	})
+}
+
+func TestRetryAfterALossWaitsForTheFormat(t *testing.T) {
+	nodetest.Run(t, heldByOneNode, func(t *testing.T, c *nodetest.Cluster) {
+		awaitFormat(c, ledger.Format3)
+		id := c.Submit(api.TaskSpec{Action: "pay", Target: "bank", Guarantee: "exactly_once", IdempotencyKey: "k", Verify: []byte(`{"action":"find"}`)})
+		must(t, nodetest.Err(c.Admin.Cancel(t.Context(), id, "")))
+		r := c.Nodes[0].Router()
+		loss, err := ledger.DecodeCommand(lineage.Salvage{ClusterID: r.ID.ClusterID, Shard: c.ShardOf(id), Shards: 5}.Commands()[0])
+		must(t, err)
+		must(t, r.Do(t.Context(), c.ShardOf(id), []ledger.Command{loss})[0].Err)
+		for _, n := range c.Nodes {
+			c.ExpectCode("upgrade_not_finished", nodetest.Err(n.Retry(t.Context(), id, "ann")))
+		}
+
+		must(t, nodetest.Err(c.Admin.ReleaseFormat(t.Context())))
+		awaitFormat(c, ledger.FormatNow)
+		must(t, nodetest.Err(c.Admin.Retry(t.Context(), id)))
+		c.AwaitState(id, "unknown")
 	})
 }

@@ -261,6 +261,7 @@ func TestAcceptedLossRepeatsNoEffectOrEpoch(t *testing.T) {
 			if task := n.MustTask(id); task.State != "unknown" {
 				t.Errorf("the effect is %s", task.State)
 			}
+			expectDamageCheck(t, n, "may have lost acknowledged writes")
 			if next := n.MustReserve(door, time.Hour); next.Epoch <= lost.Epoch {
 				t.Errorf("epoch %d follows %d", next.Epoch, lost.Epoch)
 			}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,7 +25,9 @@ func (s *State) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorate_l5_data_damaged", Help: "1 from the discovery of damaged data until its repair has finished."}, damaged),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorate_l5_recent_repairs", Help: "Repairs of damaged files in the last 24 hours."},
-			func() float64 { return float64(len(s.recent())) }),
+			func() float64 {
+				return float64(len(slices.DeleteFunc(s.recent(), func(e event) bool { return e.Lost })))
+			}),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "quorate_l5_scrub_passes_total", Help: "Finished checksum scans of the log, the tables and the journals."},
 			func() float64 { return float64(s.passes.Load()) }),
 	}
@@ -40,6 +44,12 @@ func (s *Service) report() report {
 	const device = "check the storage device if this repeats"
 	p, recent := s.Pending(), s.recent()
 	waiting, _ := s.waiting.Load().(string)
+	var lost []string
+	for _, e := range recent {
+		if e.Lost {
+			lost = append(lost, e.Reason)
+		}
+	}
 	switch {
 	case p.Swapped:
 		return report{"warn", "is copying its data from its peers after damage: " + p.Reason, device}
@@ -47,6 +57,9 @@ func (s *Service) report() report {
 		return report{"fail", "has damaged data, and a repair needs three nodes: " + p.Reason, problem.RestoreNode}
 	case p.New != 0:
 		return report{"fail", "has damaged data: " + p.Reason, "the repair waits: " + cmp.Or(waiting, "it begins shortly")}
+	case len(lost) > 0:
+		return report{"warn", "may have lost acknowledged writes that no other node has: " + strings.Join(lost, ", "),
+			"check the target systems before clients resubmit recent effects; see quorate help backup"}
 	case len(recent) > 0:
 		return report{"warn", fmt.Sprintf("repaired damaged data (%d in 24 hours); the latest: %s", len(recent), recent[len(recent)-1].Reason), device}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/problem"
 )
 
 const (
@@ -52,6 +53,7 @@ type event struct {
 	At      time.Time `json:"at"`
 	Reason  string    `json:"reason"`
 	InPlace bool      `json:"in_place,omitempty"` // it does not count toward MaxRepairs
+	Lost    bool      `json:"lost,omitempty"`     // no peer could supply the data
 }
 
 // State is the repair state of a locked data directory. It is safe for concurrent use.
@@ -114,7 +116,11 @@ func (s *State) Damaged() bool {
 func (s *State) Peers() (addrs []string, exist bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.peers, len(s.peers) > 0 || s.peers == nil && (s.id.Joined || len(s.id.Voters) > 1)
+	return s.peers, s.hasPeersLocked()
+}
+
+func (s *State) hasPeersLocked() bool {
+	return len(s.peers) > 0 || s.peers == nil && (s.id.Joined || len(s.id.Voters) > 1)
 }
 
 // Found records damage to the store.
@@ -124,7 +130,11 @@ func (s *State) Found(damage error) {
 	if s.pending.Old == s.id.RaftID {
 		return
 	}
-	s.log.Error("this node's data is damaged; it is copied from other nodes once they have a quorum without this one", "layer", "L5", "error", damage)
+	hint := "it is copied from other nodes once they have a quorum without this one"
+	if !s.hasPeersLocked() {
+		hint = problem.RestoreNode
+	}
+	s.log.Error("this node's data is damaged", "layer", "L5", "error", damage, "hint", hint)
 	s.pending = Pending{Reason: damage.Error(), Old: s.id.RaftID, New: bootstrap.NewRaftID()}
 	_ = s.saveLocked(pendingFile, s.pending) // Permit saves it again
 }
@@ -174,11 +184,22 @@ func (s *State) exhausted() bool {
 
 // RepairedInPlace records a repair that needs no new raft ID.
 func (s *State) RepairedInPlace(reason string) {
+	s.log.Warn("continuing after damage to a file", "layer", "L5", "reason", reason)
+	s.remember(event{At: s.now(), Reason: reason, InPlace: true})
+}
+
+// LostWrites records that a shard continues from a log entry although later ones may have been acknowledged.
+func (s *State) LostWrites(shard uint32, kept uint64) {
+	s.log.Error("acknowledged writes may be lost; open effects are verified before they run", "layer", "L5", "shard", shard, "after_index", kept)
+	s.remember(event{At: s.now(), Reason: fmt.Sprintf("shard %d after index %d", shard, kept), InPlace: true, Lost: true})
+}
+
+func (s *State) remember(e event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.log.Warn("a damaged file is repaired in place", "layer", "L5", "reason", reason)
-	if history := s.recent(); len(history) < maxHistory {
-		_ = s.saveLocked(historyFile, append(history, event{s.now(), reason, true})) // only a report
+	history := s.recent()
+	if len(history) < maxHistory || e.Lost && !history[len(history)-1].Lost {
+		_ = s.saveLocked(historyFile, append(history, e)) // only a report
 	}
 }
 

@@ -360,6 +360,10 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 		c.AssignedMillis, c.StartedMillis, v = d.AdmitOffer(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.Expire:
 		return d.AdmitExpire(c)
+	case *ledger.Retry:
+		return n.admitRetry(c.ID)
+	case *ledger.RetryFrom:
+		return n.admitRetry(c.ID)
 	case *ledger.MessageSend:
 		return n.admitMessage(shard, c)
 	case *ledger.Declare:

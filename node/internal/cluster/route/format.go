@@ -226,3 +226,20 @@ func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string
 
 // AddCheck adds a check result to the doctor report.
 type AddCheck func(layer int, name, status, hint, format string, args ...any)
+
+// admitRetry rejects the retry of an effect that a lost history can have performed, until the shard has the format
+// that verifies it first.
+func (n *Router) admitRetry(id ledger.TaskID) error {
+	m := n.TaskShard(id.Shard())
+	if m == nil || n.FormatOf(id.Shard()) >= ledger.Format4 {
+		return nil
+	}
+	var lostUntil int64
+	m.View(func(t *ledger.Tasks) { lostUntil = t.LostUntilMillis() })
+	t, found, err := m.Peek(id)
+	if !found || t.Spec.Guarantee != ledger.ExactlyOnce || t.CreatedMillis > lostUntil {
+		return err
+	}
+	return problem.UpgradeNotFinished("verifying an effect that may have run in lost history").
+		WithHint("finish the upgrade, with `quorate cluster format --release` if the format is held, and retry the task again")
+}
