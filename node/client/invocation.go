@@ -166,6 +166,11 @@ func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
 	v.cancel(nil)
 	hasSlot = v.timeout == 0 || w.endTimeLimit(v)
 	unsent := w.settle(list)
+	if w.cfg.Batch != nil && len(list)-len(unsent) < len(v.tasks) { // settle ignores the tasks that have ended
+		s := api.Settlement{Verdict: api.VerdictUnknown, Error: "the batch returned no settlement for the task"}
+		interrupt(&s, cause)
+		w.settle(v.settleAll(s))
+	}
 	if w.cfg.Store != nil {
 		w.releaseSaved(unsent, nil)
 	}

@@ -32,6 +32,8 @@ type renewal struct {
 	claim api.Claim
 	start bool
 	every time.Duration // the lease's renewal interval
+	// session is set if a session renews the lease too. The worker may then forget the lease only once it has ended.
+	session bool
 }
 
 // send repeats the request until it is acknowledged or rejected, or ctx is done. Requests are
@@ -70,7 +72,8 @@ func (r renewal) send(ctx context.Context, next func() Renewer) (time.Time, erro
 			if got.err == nil {
 				return got.sent, nil
 			}
-			if last = got.err; leaseRefused(last) {
+			last = got.err
+			if leaseRefused(last) && (!r.session || leaseEnded(last)) {
 				return time.Time{}, fmt.Errorf("%w: %w", ErrRevoked, last)
 			}
 			again.Reset(pause)
@@ -93,6 +96,12 @@ func (r renewal) sendOnce(ctx context.Context, via Renewer) (err error) {
 func leaseRefused(err error) bool {
 	e, ok := errors.AsType[*api.Error](err)
 	return ok && e.Retry == api.RetryNo && e.Status < http.StatusInternalServerError && e.Code != "unexpected_answer"
+}
+
+// leaseEnded reports whether a rejection is about the task, rather than about the caller or the address.
+func leaseEnded(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	return ok && (e.Status == http.StatusConflict || e.Status == http.StatusNotFound || e.Status == http.StatusGone)
 }
 
 // nodeRenewer sends a request to one node, and prefers that node from then on if it acknowledges.

@@ -65,7 +65,7 @@ func (w *worker) sweep() {
 	for _, h := range w.mu.held {
 		switch v := h.call; {
 		case v == nil:
-		case v.abandoned && !h.ended:
+		case v.abandoned && h.timed && !h.ended:
 			w.drop(h) // nothing to report while the handler still runs; the node ends the attempt
 		case !v.watched:
 		case now-v.lastRenewal() >= v.every*3/4: // early, so that one sweep serves many tasks
@@ -125,7 +125,7 @@ func (w *worker) renewAll(held []*holding, every time.Duration, start bool) rene
 			}
 			calls.Go(func() {
 				defer func() { <-w.renewSlots }()
-				r := renewal{task: h.id, claim: api.Claim{AgentID: w.cfg.Manifest.AgentID, Epoch: h.epoch}, start: start, every: every}
+				r := renewal{task: h.id, claim: api.Claim{AgentID: w.cfg.Manifest.AgentID, Epoch: h.epoch}, start: start, every: every, session: true}
 				if sent[i], errs[i] = w.renew(ctx, r); errors.Is(errs[i], ErrRevoked) {
 					w.revoke(h.id, h.epoch, errs[i].Error())
 					errs[i] = nil

@@ -73,6 +73,7 @@ type holding struct {
 	id       string
 	epoch    uint64
 	once     bool          // exactly_once
+	timed    bool          // it has an attempt timeout
 	ended    bool          // its settlement is queued or in flight
 	saved    bool          // its settlement is in the store
 	offered  bool          // offered to another agent
@@ -228,7 +229,7 @@ func (w *worker) take(list []api.Lease) {
 		if len(room) == 0 {
 			room = make([]holding, min(holdingChunk, len(list)-i))
 		}
-		room[0] = holding{id: l.TaskID, epoch: l.Epoch, once: api.ExactlyOnce(l.Guarantee), received: now}
+		room[0] = holding{id: l.TaskID, epoch: l.Epoch, once: api.ExactlyOnce(l.Guarantee), timed: l.AttemptTimeoutSeconds > 0, received: now}
 		w.mu.queue = append(w.mu.queue, Task{Lease: *l, w: w, held: &room[0]})
 		w.mu.held[l.TaskID], room = &room[0], room[1:]
 	}

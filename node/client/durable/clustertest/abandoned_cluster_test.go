@@ -48,3 +48,24 @@ func TestLeaseExpiresAfterARejectedSettlement(t *testing.T) {
 		expect(t, c.AwaitState(c.Submit(shortJob), "completed"), "1", 2)
 	})
 }
+
+func TestBatchEndsEveryAttempt(t *testing.T) {
+	nodetest.Run(t, oneNode, func(t *testing.T, c *nodetest.Cluster) {
+		timed := shortJob
+		timed.AttemptTimeoutSeconds = 1
+		ids := []string{c.Submit(timed), c.Submit(shortJob)}
+		c.StartWorker(c.Admin, client.WorkConfig{Manifest: nodetest.Manifest("a", 2, "job:*"), Batch: func(_ context.Context, tasks []client.Task) (list []api.Settlement) {
+			if tasks[0].Attempt == 1 {
+				c.Advance(2 * time.Second)
+				return nil
+			}
+			for _, task := range tasks {
+				list = append(list, api.Settlement{TaskID: task.TaskID, Epoch: task.Epoch, Verdict: api.VerdictComplete, Result: []byte("1")})
+			}
+			return list
+		}})
+		for _, id := range ids {
+			expect(t, c.AwaitState(id, "completed"), "1", 2)
+		}
+	})
+}

@@ -62,7 +62,7 @@ export class Renewer {
         this.preferred = url;
         return sent;
       }
-      if (body.retry === "no" && response.status < 500) throw new Refused(body.code);
+      if (body.retry === "no" && [404, 409, 410].includes(response.status)) throw new Refused(body.code);
     } catch (e) {
       if (e instanceof Refused) throw e;
     } finally {
