@@ -53,7 +53,7 @@ func Follow(hash string, newer func(hash string)) (*tls.Config, error) {
 	if b, err := hex.DecodeString(strings.TrimPrefix(hash, Scheme)); err != nil || len(b) != sha256.Size || !strings.HasPrefix(hash, Scheme) {
 		return nil, fmt.Errorf("%.100q is not a CA fingerprint: want %s followed by 64 hexadecimal digits", hash, Scheme)
 	}
-	protos := []string{HintPrefix + hash[len(Scheme):][:hintDigits], "http/1.1"}
+	protos := []string{HintPrefix + hash[len(Scheme):][:hintDigits], HintPrefix, "http/1.1"} // the cluster forgets an old CA
 	trust := &pins{hashes: []string{hash}}
 	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protos, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		now, err := trust.verify(s.PeerCertificates)
@@ -87,7 +87,7 @@ func (p *pins) verify(chain []*x509.Certificate) (ca string, err error) {
 	}
 	ca = Of(chain[1])
 	if chain[0].CheckSignatureFrom(chain[1]) != nil { // the verified path may not include it
-		return ca, nil
+		return hashes[0], nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
