@@ -23,30 +23,12 @@ type CheckpointRepair struct {
 	repair *repair
 }
 
-// AddRecord looks for the lost tasks that no row names. Call it with each audit record in order, if LostCount exceeds
-// the length of Lost. A missing task may only have been evicted, so it is suspected. If it is an effect or has waited
-// for a step, which may be one, its request is marked in place of its unknown key.
-func (c *CheckpointRepair) AddRecord(r *Record) {
-	p, id := c.repair, r.Task
-	if (r.Verb == VerbSubmit || r.Verb == VerbDeclare) && !p.lost[id] && !p.remains(id) && !p.hasRow(prefixTombstone, id[:]) {
-		p.requests[id] = [16]byte(r.RequestDigest[:])
-	}
-	request, missing := p.requests[id]
-	if missing && (r.Guarantee == ExactlyOnce || r.Verb == VerbStepOpen) {
-		c.Suspected = append(c.Suspected, id)
-		c.Rows = append(c.Rows, KV{appendRowKey(nil, prefixLostKey, &request), []byte{1}})
-		delete(p.requests, id)
-	} else if r.To == StateCompleted {
-		delete(p.requests, id)
-	}
-}
-
 // CheckpointHead returns the end of the audit log according to a checkpoint's metadata.
 func CheckpointHead(shard uint32, meta []byte) (h Head, err error) {
 	r := newReader(meta)
 	readMetaVersion(&r)
-	if shard != ControlShard {
-		r.uint() // the shard
+	if shard > 0 {
+		r.uint() // a task shard's number
 	}
 	r.int() // the time
 	h.Seq = r.uint()
@@ -58,7 +40,7 @@ func CheckpointHead(shard uint32, meta []byte) (h Head, err error) {
 // known keys of the lost rows.
 func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(func(key, value []byte) error) error) (CheckpointRepair, error) {
 	p := repair{t: NewTasks(shard, nil, nil), has: map[string]bool{}, indexed: map[payloadKey]bool{},
-		steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}, requests: map[TaskID][16]byte{}}
+		steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}, marked: map[TaskID]bool{}, requests: map[TaskID][16]byte{}}
 	p.out.repair = &p
 	if err := p.t.readMeta(meta); err != nil {
 		return p.out, err
@@ -77,6 +59,10 @@ func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(
 			p.exists(TaskID(key[1:]))
 		}
 	}
+	p.unmarked = max(int(p.out.LostCount), len(p.lost)) - len(p.marked)
+	if p.out.LacksKeys() {
+		p.out.mark(anyCapability)
+	}
 	p.out.Meta = p.t.appendMeta(nil)
 	p.out.Lost = slices.SortedFunc(maps.Keys(p.lost), TaskID.Compare)
 	p.out.Incomplete = slices.SortedFunc(maps.Keys(p.incomplete), TaskID.Compare)
@@ -89,6 +75,8 @@ type repair struct {
 	indexed          map[payloadKey]bool // index entries of the remaining steps
 	steps            map[TaskID]uint32
 	lost, incomplete map[TaskID]bool
+	marked           map[TaskID]bool     // lost tasks whose key is known
+	unmarked         int                 // other lost tasks that AddRecord has yet to find
 	requests         map[TaskID][16]byte // of the missing tasks that are not suspected yet
 	out              CheckpointRepair
 }
@@ -128,44 +116,18 @@ func (p *repair) deleteUnless(keep bool, key []byte) {
 }
 
 // checkKey replaces the row of an idempotency key whose task is lost by a mark.
-func (p *repair) checkKey(hasTask bool, key []byte) {
+func (p *repair) checkKey(hasTask bool, key []byte, id TaskID) {
 	p.deleteUnless(hasTask, key)
 	if !hasTask {
-		p.markKeyLost((*[16]byte)(key[len(key)-16:]))
+		p.markKeyLost(id, (*[16]byte)(key[len(key)-16:]))
 	}
 }
 
-func (p *repair) markKeyLost(hash *[16]byte) {
+func (p *repair) markKeyLost(id TaskID, hash *[16]byte) {
+	p.marked[id] = true
 	if *hash != [16]byte{} {
 		p.putIfLost(appendRowKey(nil, prefixLostKey, hash), []byte{1})
 	}
-}
-
-// prefixLostKey starts the row, named by the key's hash, that marks the idempotency key of a lost task. A new task
-// with that key repeats the lost one, so its effects are verified first. Only a repair writes such rows.
-const prefixLostKey = 'Q'
-
-// lostRequestMillis is how long after a loss the mark of a request applies: the default retention of an effect's key.
-// Such a mark also matches new work that happens to be identical.
-const lostRequestMillis = 90 * 24 * 3_600_000
-
-// repeatsLost reports whether a task has the key of a lost one, or the request of one whose key is unknown.
-func (t *Tasks) repeatsLost(e *entry) bool {
-	if len(t.lostKeys) == 0 || e.key == [16]byte{} {
-		return false
-	}
-	return t.lostKeys[e.key] || t.lostKeys[[16]byte(e.request[:])] && e.created <= t.restoredAt+lostRequestMillis
-}
-
-func (t *Tasks) loadLostKeys() error {
-	t.lostKeys = map[[16]byte]bool{}
-	from, to := prefixRange(prefixLostKey)
-	return t.cold.Scan(from, to, func(key, _ []byte) bool {
-		if len(key) == rowKeySize {
-			t.lostKeys[[16]byte(key[1:])] = true
-		}
-		return true
-	})
 }
 
 func (p *repair) index(key, _ []byte) error {
@@ -189,7 +151,7 @@ func (p *repair) checkTask(key, value []byte) error {
 	e := w.entry(p.t.names)
 	if e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool { return !p.hasKey(stepKey(id, o.seq)) }) {
 		p.deleteUnless(false, key)
-		p.markKeyLost(&e.key)
+		p.markKeyLost(id, &e.key)
 		p.lost[id] = true
 		return nil
 	}
@@ -220,7 +182,7 @@ func (p *repair) checkPayload(id TaskID, x stepPayload) {
 func (p *repair) checkReferences(key, value []byte) error {
 	switch key[0] {
 	case prefixKey, prefixOldKey:
-		p.checkKey(p.exists(TaskID(value)), key)
+		p.checkKey(p.exists(TaskID(value)), key, TaskID(value))
 	case prefixPin, prefixStuck:
 		p.deleteUnless(p.exists(TaskID(key[1:])), key)
 	case prefixPayload:
@@ -237,7 +199,7 @@ func (p *repair) checkReferences(key, value []byte) error {
 		p.putIfLost(appendRowKey(nil, prefixTombstoneKey, &w.e.key), clone(key[1:]))
 	case prefixTombstoneKey:
 		p.exists(TaskID(value))
-		p.checkKey(p.hasRow(prefixTombstone, value), key)
+		p.checkKey(p.hasRow(prefixTombstone, value), key, TaskID(value))
 	case prefixLimitKey:
 		p.deleteUnless(p.hasRow(prefixLimit, value), key)
 	case prefixLimitRequest:

@@ -65,7 +65,7 @@ func (r *restore) repairCopy(ctx context.Context, shard uint32, c *raftstore.Sha
 // repairTasks patches a task shard that has lost rows, and adds the affected tasks to d.
 func (r *restore) repairTasks(ctx context.Context, c *raftstore.ShardCopy, d *RestoredDamage) error {
 	fix, err := ledger.RepairCheckpoint(d.Shard, c.Meta(), c.Unreadable, c.RemainingRows)
-	if err == nil && fix.LostCount > uint64(len(fix.Lost)) {
+	if err == nil && fix.LacksKeys() {
 		var head ledger.Head
 		err = c.ReadJournal(ctx, verifiedJournal(d.Shard, &head, fix.AddRecord))
 	}

@@ -183,7 +183,7 @@ func TestEffectThatLostEveryRowIsVerified(t *testing.T) {
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 		pay := func(order int) string {
 			return c.Submit(api.TaskSpec{Action: "pay", Target: "bank", Guarantee: "exactly_once", IdempotencyKey: fmt.Sprint("order", order),
-				Input: fmt.Append(nil, order), Verify: json.RawMessage(`{"action":"find"}`)})
+				Input: fmt.Append(nil, order), Deadline: new(time.Now().Add(time.Hour)), Verify: json.RawMessage(`{"action":"find"}`)})
 		}
 		const orders = 30
 		for i := range orders {
@@ -204,6 +204,5 @@ func TestEffectThatLostEveryRowIsVerified(t *testing.T) {
 				t.Errorf("order %d is %s", i, state)
 			}
 		}
-		c.AwaitState(pay(orders), "ready")
 	})
 }

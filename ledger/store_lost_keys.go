@@ -1,0 +1,88 @@
+package ledger
+
+// A client may submit a task again after damage has destroyed it. Its effects must then be verified first, so a repair
+// leaves the most exact marks that it can:
+//
+//   - The hash of the task's idempotency key, which never expires.
+//   - If the key is lost too, the digest of its request in the audit log. That misses a request with a relative time,
+//     other white space or a salt, so the task's fleet and capability are marked as well.
+//   - If the audit log lacks the task too, every capability.
+//
+// The inexact marks also match new work, so they expire.
+const (
+	lostRequestMillis    = 90 * 24 * 3_600_000 // the default retention of an effect's key
+	lostCapabilityMillis = 24 * 3_600_000      // and that of other keys
+)
+
+// prefixLostKey starts the row of a mark. Only a repair writes such rows.
+const prefixLostKey = 'Q'
+
+var anyCapability = capabilityMark("", "")
+
+// capabilityMark cannot equal the hash of a key, which has no control characters.
+func capabilityMark(fleet, capability string) [16]byte {
+	return keyHash([]byte(fleet), []byte("\x00"+capability))
+}
+
+func (c *CheckpointRepair) mark(hash [16]byte) {
+	c.Rows = append(c.Rows, KV{appendRowKey(nil, prefixLostKey, &hash), []byte{1}})
+}
+
+// LacksKeys reports whether the key of some lost task is unknown. Then pass each audit record to AddRecord, in order.
+func (c *CheckpointRepair) LacksKeys() bool { return c.repair.unmarked > 0 }
+
+// AddRecord marks the missing tasks that are effects or have waited for a step, which may be one. A task that no row
+// names may only have been evicted, so it is listed as suspected.
+func (c *CheckpointRepair) AddRecord(r *Record) {
+	p, id := c.repair, r.Task
+	if (r.Verb == VerbSubmit || r.Verb == VerbDeclare) && p.mayLackKey(id) {
+		p.requests[id] = [16]byte(r.RequestDigest[:])
+		p.unmarked--
+		if p.unmarked == 0 && !p.hasRow(prefixLostKey, anyCapability[:]) {
+			c.Rows = append(c.Rows, KV{Key: appendRowKey(nil, prefixLostKey, &anyCapability)})
+		}
+	}
+	request, missing := p.requests[id]
+	hasEffects := missing && (r.Guarantee == ExactlyOnce || r.Verb == VerbStepOpen)
+	if hasEffects {
+		c.mark(request)
+		c.mark(capabilityMark(r.Fleet, r.Capability))
+	}
+	if hasEffects && !p.lost[id] {
+		c.Suspected = append(c.Suspected, id)
+	}
+	if hasEffects || r.To == StateCompleted {
+		delete(p.requests, id)
+	}
+}
+
+// mayLackKey reports whether a task can be a lost one whose key is unknown.
+func (p *repair) mayLackKey(id TaskID) bool {
+	if p.lost[id] {
+		return !p.marked[id]
+	}
+	return p.out.LostCount > uint64(len(p.lost)) && !p.remains(id) && !p.hasRow(prefixTombstone, id[:])
+}
+
+// repeatsLost reports whether a task matches a mark.
+func (t *Tasks) repeatsLost(e *entry) bool {
+	if len(t.lostKeys) == 0 || e.key == [16]byte{} {
+		return false
+	}
+	age := e.created - t.restoredAt
+	if t.lostKeys[e.key] || age <= lostRequestMillis && t.lostKeys[[16]byte(e.request[:])] {
+		return true
+	}
+	return age <= lostCapabilityMillis && (t.lostKeys[anyCapability] || t.lostKeys[capabilityMark(e.class.fleet, e.class.capability)])
+}
+
+func (t *Tasks) loadLostKeys() error {
+	t.lostKeys = map[[16]byte]bool{}
+	from, to := prefixRange(prefixLostKey)
+	return t.cold.Scan(from, to, func(key, _ []byte) bool {
+		if len(key) == rowKeySize {
+			t.lostKeys[[16]byte(key[1:])] = true
+		}
+		return true
+	})
+}
