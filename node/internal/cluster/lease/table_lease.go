@@ -111,6 +111,10 @@ func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, Cla
 	return i, claimUnknown
 }
 
+// Predates reports whether an epoch belongs to a later term than the table's. The node must then confirm that it still
+// leads before it rejects a claim.
+func (d *Table) Predates(epoch uint64) bool { return epoch>>EpochTermShift > d.LeaderTerm() }
+
 // held is the result of a renewal.
 type held struct {
 	Expires     int64

@@ -263,6 +263,10 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 		if _, ok := c.(*ledger.Cancel); ok {
 			c = n.Interrupting(shard, c)
 		}
+		if claim, ok := err.(laterClaim); ok {
+			n.rejectIfLeader(shard, claim.Refused, uint32(i), done)
+			continue
+		}
 		if err != nil {
 			done(raftstore.Result{Err: err, Ref: uint32(i)})
 			continue
@@ -388,10 +392,30 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case lease.ClaimNotLeader:
 		return problem.ErrNotLeader
 	case lease.ClaimStale:
+		if d.Predates(epoch) {
+			return laterClaim{ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}}
+		}
 		n.Refused(shard, id, agent, epoch, verb)
 		return problem.Stale(id, epoch)
 	}
 	return nil
+}
+
+// laterClaim is the error of admit for an epoch of a later term. Either no leader has granted it, or this node does
+// not know yet that it is deposed.
+type laterClaim struct{ ledger.Refused }
+
+func (laterClaim) Error() string { return "the epoch belongs to a later term" }
+
+// rejectIfLeader rejects a claim once the record of that has committed, which proves that this node still leads.
+func (n *Router) rejectIfLeader(shard uint32, c ledger.Refused, ref uint32, done func(raftstore.Result)) {
+	n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Done: func(r raftstore.Result) {
+		var err error = problem.ErrNotLeader
+		if r.Err == nil {
+			err = problem.Stale(c.ID, c.Epoch)
+		}
+		done(raftstore.Result{Err: err, Ref: ref})
+	}}})
 }
 
 // admitCompletion validates a completion, which may be late, and adds the details of its lease.

@@ -125,12 +125,12 @@ func (n *Agents) leads(shard uint32) bool {
 }
 
 // renewManyHere runs on the shard leader and handles a batch sent by [Agents.claims].
-func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]claimResult, error) {
+func (n *Agents) renewManyHere(ctx context.Context, list []lease.RenewRequest) ([]claimResult, error) {
 	if len(list) > lease.MaxRenewals {
 		return nil, problem.ErrShort
 	}
 	out := make([]claimResult, len(list))
-	now := n.NowMillis()
+	now, confirmed := n.NowMillis(), false
 	for i := range list {
 		q := &list[i]
 		d := n.LeaseTable(q.ID.Shard())
@@ -144,6 +144,12 @@ func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]
 		case lease.ClaimNotLeader:
 			return nil, problem.ErrNotLeader
 		default:
+			if !confirmed && d.Predates(q.Epoch) {
+				if err := n.Barrier(ctx, q.ID.Shard()); err != nil {
+					return nil, err
+				}
+				confirmed = true
+			}
 			out[i].Code = n.lapsed(q)
 		}
 	}

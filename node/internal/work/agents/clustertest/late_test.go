@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -140,6 +141,22 @@ func TestLateCompletionRules(t *testing.T) {
 		c.AwaitState(l.TaskID, "ready")
 		if v := complete("ousted", l, `1`); v.Error == nil {
 			t.Errorf("a deregistered agent: %+v", v)
+		}
+	})
+}
+
+func TestDeposedLeaderRejectsNoLaterLease(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		leader := c.Leader(1)
+		id, _ := ledger.ParseTaskID(c.Submit(api.TaskSpec{Action: "x", Target: "y"}))
+		complete := func() error {
+			return leader.Router().DoLocal(t.Context(), 1, []ledger.Command{&ledger.Complete{ID: id, Agent: "a", Epoch: 1 << 30}})[0].Err
+		}
+		c.ExpectCode("stale_lease", complete())
+		c.Partition(leader)
+		if err := complete(); err == nil || nodetest.Code(err) == "stale_lease" {
+			t.Errorf("a leader without a quorum responds with %v", err)
 		}
 	})
 }
