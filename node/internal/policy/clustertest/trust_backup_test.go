@@ -97,9 +97,9 @@ func TestNewLeaderReplicatesAttemptsThatItSkipped(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{LogRetain: 4}, func(t *testing.T, c *nodetest.Cluster) {
 		c.Register("bad", "build:go")
 		c.Advance(trust.BatchInterval)
-		first, late := c.Nodes[0], c.Nodes[2]
-		c.TransferLeader(0, first)
-		c.TransferLeader(1, first)
+		c.AwaitPlacement() // the balancer would move any other leader, whose successor sends a batch
+		first := c.Leader(1)
+		late := c.Running(first, c.Leader(0))[0]
 		c.Admin = c.ClientOf(first)
 		fail(t, c, 1)
 		for start := controlRevision(first); controlRevision(first) == start; {
@@ -114,10 +114,10 @@ func TestNewLeaderReplicatesAttemptsThatItSkipped(t *testing.T) {
 		}
 		late.Restart()
 		c.AwaitReady()
-		c.TransferLeader(1, late)
 		if controlRevision(first) != revision {
-			t.Fatal("the former leader has sent the batch")
+			t.Fatal("the leader has sent the batch")
 		}
+		c.TransferLeader(1, late)
 		fail(t, c, 1)
 		c.Advance(2 * trust.BatchInterval)
 		awaitFailed(t, c, 22)
