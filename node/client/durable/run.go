@@ -147,7 +147,7 @@ func (r *run) fail(err error) error {
 
 // differs fails a task whose code no longer matches a kept step.
 func (r *run) differs(name, format string, args ...any) error {
-	return r.fail(fmt.Errorf("step_differs: step %q %s; give the changed step a new name, or run `quorate task retry %s --from-step NAME`",
+	return r.fail(fmt.Errorf("step_differs: step %q %s; unless it is an effect, give the changed step a new name, or run `quorate task retry %s --from-step NAME`",
 		name, fmt.Sprintf(format, args...), r.Lease.TaskID))
 }
 

@@ -21,7 +21,7 @@ var (
 	PayloadDamaged = declare(entry{
 		code: "payload_damaged", status: 410, layer: 5, retry: api.RetryNo,
 		meaning: "The only copy of a task's input, context, result or step value is damaged. A task that needs it to run fails with this code.",
-		hint:    "run `quorate doctor` to check the storage. `quorate task retry --from-step` repeats a damaged step. A new task would repeat the effects that this one has performed",
+		hint:    "run `quorate doctor` to check the storage. `quorate task retry --from-step` repeats a damaged step and the later ones, except effects. A new task would repeat the effects that this one has performed",
 	})
 	cannotStart = declare(entry{
 		code: "cannot_start", status: 500, retry: api.RetryNo, local: true,

@@ -15,7 +15,7 @@ var (
 	stepDiffers = declare(entry{
 		code: "step_differs", status: 409, layer: 4, retry: api.RetryNo,
 		meaning: "The task has a saved step of that name with another kind, or with another child.",
-		hint:    "give the changed step a new name, or run the task again with `quorate task retry ID --from-step NAME`",
+		hint:    "if the step is an effect, make the handler repeat its earlier request, because under a new name it would run again. Otherwise give the changed step a new name, or run `quorate task retry ID --from-step NAME`",
 	})
 	StepTooLarge = declare(entry{
 		code: "step_too_large", status: 413, layer: 4, retry: api.RetryNo,
