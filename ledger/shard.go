@@ -242,11 +242,11 @@ func (j *journal) recordLoss(c *ClusterRestored, index uint64, from, now int64) 
 	return Loss{from, now, c.EpochFloor, index, j.head.Seq, c.salvaged()}
 }
 
-// LostSince returns the [Loss].FromMillis of a record that reports a loss.
+// LostSince returns the [Loss].FromMillis of a record that reports a loss, or 0 if that is unknown.
 func (r *Record) LostSince() (millis int64, ok bool) {
 	if r.Verb != VerbClusterRestored || !r.Task.IsZero() {
 		return 0, false
 	}
-	_, err := fmt.Sscanf(r.Detail, lossDetail, &millis)
-	return millis, err == nil
+	_, _ = fmt.Sscanf(r.Detail, lossDetail, &millis) // before format 4, the record has no time
+	return millis, true
 }

@@ -38,6 +38,9 @@ func (c *CheckpointRepair) AddRecord(r *Record) {
 	if (r.Verb == VerbSubmit || r.Verb == VerbDeclare) && p.mayLackKey(id) {
 		p.requests[id] = [16]byte(r.RequestDigest[:])
 		p.unmarked--
+		if p.unmarked >= 0 && !p.lost[id] {
+			p.missing = append(p.missing, id)
+		}
 		if p.unmarked == 0 && !p.hasRow(prefixLostKey, anyCapability[:]) {
 			c.Rows = append(c.Rows, KV{Key: appendRowKey(nil, prefixLostKey, &anyCapability)})
 		}
@@ -53,6 +56,13 @@ func (c *CheckpointRepair) AddRecord(r *Record) {
 	}
 	if hasEffects || r.To == StateCompleted {
 		delete(p.requests, id)
+	}
+}
+
+// EndRecords follows the last AddRecord. If no more tasks are missing than lost, it adds them to Lost.
+func (c *CheckpointRepair) EndRecords() {
+	if c.repair.unmarked == 0 {
+		c.Lost, c.Suspected = append(c.Lost, c.repair.missing...), nil
 	}
 }
 

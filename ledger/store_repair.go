@@ -77,6 +77,7 @@ type repair struct {
 	lost, incomplete map[TaskID]bool
 	marked           map[TaskID]bool     // lost tasks whose key is known
 	unmarked         int                 // other lost tasks that AddRecord has yet to find
+	missing          []TaskID            // the first of those that no row names
 	requests         map[TaskID][16]byte // of the missing tasks that are not suspected yet
 	out              CheckpointRepair
 }

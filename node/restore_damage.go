@@ -68,6 +68,8 @@ func (r *restore) repairTasks(ctx context.Context, c *raftstore.ShardCopy, d *Re
 	if err == nil && fix.LacksKeys() {
 		var head ledger.Head
 		err = c.ReadJournal(ctx, verifiedJournal(d.Shard, &head, fix.AddRecord))
+		fix.EndRecords()
+		r.warn(fmt.Sprintf("shard %d: idempotency keys may be lost; for a day, effects that could repeat a lost one are verified first", d.Shard))
 	}
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -86,5 +87,12 @@ func TestRetryAfterALossWaitsForTheFormat(t *testing.T) {
 		awaitFormat(c, ledger.FormatNow)
 		must(t, nodetest.Err(c.Admin.Retry(t.Context(), id)))
 		c.AwaitState(id, "unknown")
+		c.Advance(time.Second)
+		report, err := c.Admin.ComplianceReport(t.Context(), api.ReportRequest{Format: "json"})
+		must(t, err)
+		defer report.Close()
+		if text, err := io.ReadAll(report); !strings.Contains(string(text), "may be lost") {
+			t.Errorf("the report does not show the loss: %v", err)
+		}
 	})
 }

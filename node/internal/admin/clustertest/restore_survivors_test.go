@@ -196,7 +196,7 @@ func TestEffectThatLostEveryRowIsVerified(t *testing.T) {
 		c.Nodes[0].Stop()
 		damageFile(t, c.Nodes[0], "state/*.sst", "truncate")
 		damaged := c.Restore(node.RestoreConfig{Survivor: c.Nodes[0].Export(), SkipDamaged: true}).Survivor.Damaged
-		if len(damaged) == 0 || len(damaged[len(damaged)-1].Suspected) == 0 {
+		if !slices.ContainsFunc(damaged, func(d node.RestoredDamage) bool { return d.LostCount > 0 && len(d.Lost) == int(d.LostCount) }) {
 			t.Fatalf("%+v", damaged)
 		}
 		for i := range orders {

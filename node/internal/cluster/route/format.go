@@ -240,6 +240,7 @@ func (n *Router) admitRetry(id ledger.TaskID) error {
 	if !found || t.Spec.Guarantee != ledger.ExactlyOnce || t.CreatedMillis > lostUntil {
 		return err
 	}
-	return problem.UpgradeNotFinished("verifying an effect that may have run in lost history").
-		WithHint("finish the upgrade, with `quorate cluster format --release` if the format is held, and retry the task again")
+	e := problem.UpgradeNotFinished("")
+	e.Detail, e.Retry = "the effect may have run in lost history, and verifying that needs ledger format 4", api.RetryNo
+	return e.WithHint("finish the upgrade, with `quorate cluster format --release` if the format is held, and retry the task again")
 }

@@ -25,6 +25,9 @@ func (s *scan) noteLoss(body []byte) {
 		return
 	}
 	from, lost := r.LostSince()
+	if from == 0 && s.previous.shard == r.Shard {
+		from = s.previous.millis
+	}
 	if !lost || from >= s.sorter.to || r.TimeMillis < s.sorter.from {
 		return
 	}

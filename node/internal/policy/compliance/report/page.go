@@ -84,7 +84,7 @@ func (d *document) caveats() []string {
 		list = append(list, "The export has only this fleet's records, and the hashes of all others. It cannot show rules that apply to all fleets, or that no action is missing.")
 	}
 	if d.archivedUntil >= d.c.From.UnixMilli() {
-		list = append(list, "Some records up to "+stamp(time.UnixMilli(d.archivedUntil))+" UTC are archived. Their actions and rule changes are not in this report.")
+		list = append(list, "Some records up to "+stamp(time.UnixMilli(d.archivedUntil))+" UTC are archived or deleted. Their actions and rule changes are not in this report.")
 	}
 	for _, p := range d.lost {
 		list = append(list, p.caveat())

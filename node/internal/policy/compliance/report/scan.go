@@ -38,6 +38,10 @@ type scan struct {
 	gapsListed    bool  // a fleet may have a period without a pack whose actions are listed
 	archivedUntil int64 // time of the latest record that may follow an archived one
 	lost          []lostPeriod
+	previous      struct { // the record before the current one
+		shard  uint32
+		millis int64
+	}
 
 	sorter  sorter
 	records uint64
@@ -237,6 +241,7 @@ func (s *scan) take(shard uint32) error {
 	if id.IsZero() {
 		s.noteLoss(b)
 	}
+	s.previous.shard, s.previous.millis = shard, at
 	known := !id.IsZero() && s.tasks.has(id)
 	first := b[atFrom] == 0 && (b[atTo] != 0 || bytes.Contains(b, asked)) // it creates a task or records a decision
 	during := at >= s.sorter.from && at < s.sorter.to
