@@ -392,13 +392,17 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case lease.ClaimNotLeader:
 		return problem.ErrNotLeader
 	case lease.ClaimStale:
-		if d.Predates(epoch) {
-			return laterClaim{ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}}
-		}
-		n.Refused(shard, id, agent, epoch, verb)
-		return problem.Stale(id, epoch)
+		return n.rejectStale(d, ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease})
 	}
 	return nil
+}
+
+func (n *Router) rejectStale(d *lease.Table, c ledger.Refused) error {
+	if d.Predates(c.Epoch) {
+		return laterClaim{c}
+	}
+	n.Refused(c.ID.Shard(), c.ID, c.Agent, c.Epoch, c.Verb)
+	return problem.Stale(c.ID, c.Epoch)
 }
 
 // laterClaim is the error of admit for an epoch of a later term. Either no leader has granted it, or this node does
