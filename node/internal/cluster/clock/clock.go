@@ -43,6 +43,7 @@ type Clock struct {
 		slept   time.Duration // the last result of suspended
 		told    int64         // skew that was last logged
 		jumps   []jump        // disjoint, oldest first
+		steps   []jump        // those that the ledger has recorded, which no later timestamp can disprove
 	}
 }
 

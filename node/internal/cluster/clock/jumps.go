@@ -19,34 +19,55 @@ func (j jump) negligible() bool {
 	return j.millis() < Tolerance || j.atStart && j.millis() <= maxDowntime
 }
 
-// setJumps stores the list without its negligible jumps. The caller must hold mu, as for the next three methods.
-func (c *Clock) setJumps(list []jump) {
-	if list = slices.DeleteFunc(list, jump.negligible); len(list) > maxJumps {
+// significant sorts a list and removes its negligible jumps.
+func significant(list []jump) []jump {
+	list = slices.DeleteFunc(list, jump.negligible)
+	if len(list) > maxJumps {
 		shortest := slices.Index(list, slices.MinFunc(list, func(a, b jump) int { return cmp.Compare(a.millis(), b.millis()) }))
 		list = slices.Delete(list, shortest, shortest+1)
 	}
 	slices.SortFunc(list, func(a, b jump) int { return cmp.Compare(a.to, b.to) })
-	end := int64(0)
-	if c.mu.jumps = list; len(list) > 0 {
-		end = list[len(list)-1].to
-	}
-	c.jumpEnd.Store(end)
+	return list
 }
 
-// addJump records a jump, merged with those that it overlaps.
-func (c *Clock) addJump(j jump) {
-	if j.negligible() {
-		return
-	}
-	var rest []jump
-	for _, old := range c.mu.jumps {
+// merged returns a copy of a list with j, which absorbs the jumps that it overlaps.
+func merged(list []jump, j jump) (rest []jump) {
+	for _, old := range list {
 		if old.to < j.from || old.from > j.to {
 			rest = append(rest, old)
 		} else {
 			j = jump{min(j.from, old.from), max(j.to, old.to), j.atStart && old.atStart}
 		}
 	}
-	c.setJumps(append(rest, j))
+	return append(rest, j)
+}
+
+// setJumps stores the significant jumps of a list. The caller must hold mu, as for the next four methods.
+func (c *Clock) setJumps(list []jump) {
+	c.mu.jumps = significant(list)
+	end := int64(0)
+	if n := len(c.mu.jumps); n > 0 {
+		end = c.mu.jumps[n-1].to
+	}
+	c.jumpEnd.Store(end)
+}
+
+func (c *Clock) addJump(j jump) {
+	if !j.negligible() {
+		c.setJumps(merged(c.mu.jumps, j))
+	}
+}
+
+// allJumps returns the union of the jumps and the steps.
+func (c *Clock) allJumps() []jump {
+	all := slices.Clone(c.mu.jumps)
+	for _, step := range c.mu.steps {
+		covers := func(j jump) bool { return j.from <= step.from && step.to <= j.to }
+		if !slices.ContainsFunc(all, covers) {
+			all = merged(all, step)
+		}
+	}
+	return significant(all)
 }
 
 // shortenJumps takes note of a timestamp inside a jump, which shows that the cluster did not skip the time before it.
@@ -71,14 +92,16 @@ func (c *Clock) cutJumps(now int64) {
 func (c *Clock) RecordStep(fromMillis, toMillis int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.addJump(jump{from: fromMillis, to: toMillis})
+	step := jump{from: fromMillis, to: toMillis}
+	c.addJump(step)
+	c.mu.steps = significant(merged(c.mu.steps, step))
 }
 
 // skipped reports whether a time lies inside a jump.
 func (c *Clock) skipped(millis int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.mu.jumps, func(j jump) bool { return j.from-Tolerance <= millis && millis < j.to })
+	return slices.ContainsFunc(c.allJumps(), func(j jump) bool { return j.from-Tolerance <= millis && millis < j.to })
 }
 
 // Pending returns the length in ms of the jumps that a shard with the given time has not made yet.
@@ -109,7 +132,7 @@ func (c *Clock) RecentJumps(millis int64) (sum int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	began := c.Now().UnixMilli() - millis
-	for _, j := range slices.Backward(c.mu.jumps) {
+	for _, j := range slices.Backward(c.allJumps()) {
 		if j.to >= began-sum {
 			sum += j.millis()
 		}
