@@ -91,6 +91,7 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 
 func (d *disk) tuneState(o *pebble.Options) {
 	stateOptions(o)
+	o.MaxOpenFiles = int(min(max(d.cfg.CacheBytes/cacheBytesPerFile, minOpenFiles), maxOpenFiles))
 	if d.cfg.OnDamage != nil {
 		o.EventListener.DataCorruption = func(info pebble.DataCorruptionInfo) {
 			d.cfg.OnDamage(fmt.Errorf("%s: %w", info.Path, readError(info.Details)))

@@ -48,7 +48,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 		FormatMajorVersion:          pebble.FormatNewest,
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
-		MaxOpenFiles:                512,
+		MaxOpenFiles:                maxOpenFiles,
 		Logger:                      logger,
 		EventListener: &pebble.EventListener{
 			// Typically a full disk or an unreadable table. A failed fsync stops the store through
@@ -83,6 +83,12 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	told.opening.Store(false)
 	return db, opts, nil
 }
+
+// Each open table costs a descriptor and memory, so a small block cache comes with a small cache of open tables.
+const (
+	minOpenFiles, maxOpenFiles = 128, 512
+	cacheBytesPerFile          = 32 << 10
+)
 
 // stateMemTableBytes is small because the state is written only by ingestion.
 const stateMemTableBytes = 1 << 20
