@@ -103,6 +103,9 @@ func (b *browser) call(method string, params any) json.RawMessage {
 			b.said = append(b.said, string(a.Params))
 		}
 		if a.ID == b.last {
+			if method == "Runtime.evaluate" && strings.Contains(string(a.Error), "target navigated") {
+				return json.RawMessage("{}") // the page was replaced meanwhile; await polls the next one
+			}
 			if a.Error != nil {
 				b.t.Fatalf("%s: %s", method, a.Error)
 			}
