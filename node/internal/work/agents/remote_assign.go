@@ -238,6 +238,17 @@ type remoteAssignment struct {
 	Agent      string            `json:"agent"`
 	Capability string            `json:"c"`
 	Tasks      []lease.WireGrant `json:"tasks"`
+	SentMillis int64             `json:"sent_ms,omitempty"` // ledger time; 0 from older releases
+}
+
+// assignmentSlackMillis allows for clock differences and for an agent that has just repeated its lease call.
+const assignmentSlackMillis = 250
+
+// outdated reports whether a lease call began only after an assignment was sent. The network has then delayed the
+// assignment, and another agent may already hold a later lease.
+func (n *Agents) outdated(g *remoteAssignment, call *parkedCall) bool {
+	began := n.LedgerMillis() - (n.NowMillis() - call.since)
+	return g.SentMillis != 0 && began > g.SentMillis+assignmentSlackMillis
 }
 
 // assignRemote leases a task to an idle remote agent. The past argument names the local agent that was passed
@@ -253,7 +264,7 @@ func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past st
 		return
 	}
 	n.announceShards(got)
-	b, err := json.Marshal(remoteAssignment{Agent: agent, Capability: capability, Tasks: got})
+	b, err := json.Marshal(remoteAssignment{Agent: agent, Capability: capability, Tasks: got, SentMillis: n.LedgerMillis()})
 	if err != nil {
 		panic("agents: encode remote assignment: " + err.Error()) // plain fields always marshal
 	}
@@ -274,7 +285,7 @@ func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
 	n.AgentSlots.Unlock()
 	got := grantsOf(g.Tasks)
 	if s != nil {
-		if call, ok := s.Parked(); ok && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) {
+		if call, ok := s.Parked(); ok && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) && !n.outdated(&g, &call) {
 			s.incoming.Add(1)
 			n.Background(func() {
 				defer s.incoming.Add(-1)

@@ -161,12 +161,18 @@ func (n *Agents) stealFrom(s *agentSlot, victims uint64, call *parkedCall) (some
 	q := stealUnstartedRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.maxTasks, lease.StealBatch), Load: n.loadOf(s.agent, held)}
 	var got []lease.WireGrant
 	var err error
+	asked := n.NowMillis()
 	if victims == n.ID.RaftID {
 		got, err = n.serveStealUnstarted(n.Ctx, q)
 	} else {
 		got, err = route.CallPeer[stealUnstartedRequest, []lease.WireGrant](n.Ctx, n.Router, victims, route.MethodStealUnstarted, q)
 	}
 	if err != nil || len(got) == 0 {
+		return false
+	}
+	waited := n.NowMillis() - asked
+	if slices.ContainsFunc(got, func(g lease.WireGrant) bool { return g.LeaseMillis <= waited }) { // it may have expired in transit
+		n.returnGrants(grantsOf(got))
 		return false
 	}
 	n.pass(s, grantsOf(got))

@@ -160,3 +160,28 @@ func TestDeposedLeaderRejectsNoLaterLease(t *testing.T) {
 		}
 	})
 }
+
+// The leader assigns a task to an idle agent of a node that has just stopped receiving.
+func TestDelayedAssignmentReachesNoLaterCall(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		leader := c.Leader(1)
+		cut := c.Running(leader, c.Leader(0))[0]
+		cut.MustRegister("a", "x:y")
+		leader.MustRegister("b", "x:y")
+		c.Go(func(ctx context.Context) { _, _ = cut.Lease(ctx, api.LeaseRequest{AgentID: "a", WaitSeconds: 1}) })
+		c.Advance(900 * time.Millisecond)
+		c.CutOneWay(leader.Host, cut.Host)
+		leader.MustSubmit(api.TaskSpec{Action: "x", Target: "y", LeaseSeconds: 0.5, RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 0.01}})
+		c.Advance(300 * time.Millisecond)
+		current := leader.MustLease("b")
+		if current.Attempt != 2 {
+			t.Fatalf("the task was not assigned to the idle agent: %+v", current)
+		}
+		time.AfterFunc(50*time.Millisecond, c.Heal)
+		got, err := cut.Lease(t.Context(), api.LeaseRequest{AgentID: "a", WaitSeconds: 0.4})
+		if err != nil || len(got.Tasks) > 0 {
+			t.Errorf("while epoch %d is valid, a new call returns %+v, %v", current.Epoch, got.Tasks, err)
+		}
+	})
+}
