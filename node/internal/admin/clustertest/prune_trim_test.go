@@ -20,10 +20,14 @@ import (
 func fillWithBacklog(c *nodetest.Cluster, size int) (backlog []string, cl *client.Client) {
 	n := c.Nodes[0]
 	fill(c, n, size, "disk_full", func(ids []string) { backlog = append(backlog, ids...) })
+	registerGreedyWorker(c)
+	return backlog, c.Client(client.Config{URLs: c.URLs(), Patience: 10 * time.Second})
+}
+
+func registerGreedyWorker(c *nodetest.Cluster) {
 	m := nodetest.Manifest("worker", 4, "build:greedy")
 	m.FleetID = "greedy"
-	c.ExpectCode("", nodetest.Err(n.Register(c.T().Context(), m)))
-	return backlog, c.Client(client.Config{URLs: c.URLs(), Patience: 10 * time.Second})
+	c.ExpectCode("", nodetest.Err(c.Nodes[0].Register(c.T().Context(), m)))
 }
 
 func saveStep(t *testing.T, cl *client.Client, l api.Lease, step api.StepRequest) error {
@@ -44,10 +48,15 @@ func TestBacklogWithStepsDrains(t *testing.T) {
 			nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 				n, ctx, text, file := c.Nodes[0], t.Context(), randomInput(size), randomInput(8<<10)
 				spec := api.TaskSpec{FleetID: "greedy", Action: "build", Target: "greedy", IdempotencyKey: "first", Input: fmt.Appendf(nil, `{"a":1,"b":%s}`, text)}
+				spec.LeaseSeconds = 3600
 				first := n.MustSubmit(spec)
+				registerGreedyWorker(c)
+				l := n.MustLease("worker") // now, because a task that finishes late need not be trimmed
 				backlog, cl := fillWithBacklog(c, size)
 				for i := range len(backlog) + 1 {
-					l := n.MustLease("worker")
+					if i > 0 {
+						l = n.MustLease("worker")
+					}
 					err := errors.Join(
 						saveStep(t, cl, l, api.StepRequest{Name: "value", Value: randomInput(size)}),
 						saveStep(t, cl, l, api.StepRequest{Name: "child", Task: &api.TaskSpec{Action: "check", Target: "it", Input: file}}),
