@@ -206,6 +206,9 @@ func TestDamagedPayloadFailsOnlyItsTask(t *testing.T) {
 		for range len(ids) - 1 {
 			n.MustComplete("worker", c.Lease("worker"), "1")
 		}
+		if more, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "worker", WaitSeconds: 1}); err != nil || len(more.Tasks) > 0 { // the damaged task may be last
+			t.Fatalf("%d more tasks: %v", len(more.Tasks), err)
+		}
 		c.AwaitState(findDamaged(), "failed")
 		if agent, err := c.Admin.Agent(t.Context(), "worker"); err != nil || agent.Failed+agent.Lost != 0 {
 			t.Errorf("the damage counts against the agent: %+v, %v", agent, err)
