@@ -35,14 +35,11 @@ func (c *CheckpointRepair) LacksKeys() bool { return c.repair.unmarked > 0 }
 // names may only have been evicted, so it is listed as suspected.
 func (c *CheckpointRepair) AddRecord(r *Record) {
 	p, id := c.repair, r.Task
+	p.wholeLog = p.wholeLog || r.Seq == 1
 	if (r.Verb == VerbSubmit || r.Verb == VerbDeclare) && p.mayLackKey(id) {
 		p.requests[id] = [16]byte(r.RequestDigest[:])
-		p.unmarked--
-		if p.unmarked >= 0 && !p.lost[id] {
-			p.missing = append(p.missing, id)
-		}
-		if p.unmarked == 0 && !p.hasRow(prefixLostKey, anyCapability[:]) {
-			c.Rows = append(c.Rows, KV{Key: appendRowKey(nil, prefixLostKey, &anyCapability)})
+		if r.From == 0 { // otherwise it restates the task
+			p.countMissing(id)
 		}
 	}
 	request, missing := p.requests[id]
@@ -51,7 +48,7 @@ func (c *CheckpointRepair) AddRecord(r *Record) {
 		c.mark(request)
 		c.mark(capabilityMark(r.Fleet, r.Capability))
 	}
-	if hasEffects && !p.lost[id] {
+	if hasEffects && !p.lost[id] && (r.From == 0 || r.Verb == VerbStepOpen) {
 		c.Suspected = append(c.Suspected, id)
 	}
 	if hasEffects || r.To == StateCompleted {
@@ -59,10 +56,25 @@ func (c *CheckpointRepair) AddRecord(r *Record) {
 	}
 }
 
-// EndRecords follows the last AddRecord. If no more tasks are missing than lost, it adds them to Lost.
+func (p *repair) countMissing(id TaskID) {
+	p.unmarked--
+	if p.unmarked >= 0 && !p.lost[id] {
+		p.missing = append(p.missing, id)
+	}
+}
+
+// EndRecords follows the last AddRecord. If the log has covered every lost task, it deletes the mark of all capabilities.
+// If no other task is missing, it also adds them to Lost.
 func (c *CheckpointRepair) EndRecords() {
-	if c.repair.unmarked == 0 {
-		c.Lost, c.Suspected = append(c.Lost, c.repair.missing...), nil
+	p := c.repair
+	if p.unmarked > 0 || !p.wholeLog && len(p.missing) > 0 { // evicted tasks may have been counted in place of older ones
+		return
+	}
+	if !p.hasRow(prefixLostKey, anyCapability[:]) {
+		c.Rows = append(c.Rows, KV{Key: appendRowKey(nil, prefixLostKey, &anyCapability)})
+	}
+	if p.unmarked == 0 {
+		c.Lost, c.Suspected = append(c.Lost, p.missing...), nil
 	}
 }
 

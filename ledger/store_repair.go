@@ -78,6 +78,7 @@ type repair struct {
 	marked           map[TaskID]bool     // lost tasks whose key is known
 	unmarked         int                 // other lost tasks that AddRecord has yet to find
 	missing          []TaskID            // the first of those that no row names
+	wholeLog         bool                // the audit log has its first record
 	requests         map[TaskID][16]byte // of the missing tasks that are not suspected yet
 	out              CheckpointRepair
 }

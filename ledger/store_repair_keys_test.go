@@ -9,11 +9,13 @@ func TestRepeatOfALostEffectIsVerified(t *testing.T) {
 	const day = 24 * 3_600_000
 	for name, c := range map[string]struct {
 		keyRow, named, journal bool
+		trimmed                uint64
 		verified               []string
 	}{
 		"key":     {keyRow: true, verified: []string{"lost"}},
 		"journal": {journal: true, verified: []string{"same capability", "lost"}},
 		"named":   {named: true, journal: true, verified: []string{"same capability", "lost"}},
+		"trimmed": {journal: true, trimmed: 9, verified: []string{"same capability", "other capability", "lost"}},
 		"nothing": {verified: []string{"same capability", "other capability"}},
 	} {
 		p, id := newReplica(t), NewTaskID(1, 1000, 1)
@@ -45,7 +47,8 @@ func TestRepeatOfALostEffectIsVerified(t *testing.T) {
 			return err
 		}))
 		if c.journal && fix.LacksKeys() {
-			fix.AddRecord(&Record{Verb: VerbDeclare, Task: id, Guarantee: ExactlyOnce, Fleet: "web", Capability: "pay:bank", RequestDigest: digest([]byte("lost"))})
+			fix.AddRecord(&Record{Seq: c.trimmed + 1, Verb: VerbDeclare, Task: id, Guarantee: ExactlyOnce, Fleet: "web", Capability: "pay:bank", RequestDigest: digest([]byte("lost"))})
+			fix.EndRecords()
 		}
 		patch := map[string]KV{}
 		for _, row := range fix.Rows {
