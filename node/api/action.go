@@ -82,6 +82,14 @@ type TaskTxn struct {
 	StepCount     int  `json:"step_count,omitempty" doc:"Number of durable steps; GET /v1/tasks/{id}/steps lists them"`
 	Suspended     bool `json:"suspended,omitempty" doc:"The task is submitted because it waits for steps. not_before is then the next due time among them"`
 	CreatedByStep bool `json:"created_by_step,omitempty" doc:"A step of the parent created this task, so the parent's submitter cannot approve it"`
+
+	Versions        []string        `json:"versions,omitempty" doc:"The code versions of the workers that ran its steps, oldest first; the last 16"`
+	UnreadSignals   int             `json:"unread_signals,omitempty" doc:"Number of acknowledged signals that no handler has received"`
+	MismatchedSteps int             `json:"mismatched_steps,omitempty" doc:"Number of steps whose outcome a replay gave to a call with other arguments"`
+	Continuations   int             `json:"continuations,omitempty" doc:"How often the task has continued with a new input and without steps"`
+	ContinuedAt     *time.Time      `json:"continued_at,omitempty"`
+	ForkedFrom      string          `json:"forked_from,omitempty" doc:"The task that this one is a copy of"`
+	SimilarEffects  []SimilarEffect `json:"similar_effects,omitempty" doc:"For an effect that awaits approval: up to 10 earlier effects with its capability under the same topmost task, those with the same input first"`
 }
 
 // ActionRequest declares an intent, which the declaring agent then performs itself.

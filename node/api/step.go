@@ -17,6 +17,10 @@ const (
 	MaxStepWait       = 366 * 24 * time.Hour
 )
 
+// StepProtocol is the version of the step protocol since ledger format 4. A worker sends the fields of this version
+// only if its [Lease] or a [StepPage] names it, because an older node rejects them.
+const StepProtocol = 2
+
 // Kinds of a [Step].
 const (
 	StepValue    = "value"    // written by the task's holder
@@ -42,17 +46,21 @@ type Step struct {
 	State       string          `json:"state" enum:"open,done,failed"`
 	Value       json.RawMessage `json:"value,omitempty" doc:"Present if the step is done, unless the task was erased"`
 	Error       string          `json:"error,omitempty" doc:"Why the step failed"`
-	ErrorCode   string          `json:"error_code,omitempty" doc:"timed_out for a signal or question; for a child, its final state or the code with which it was rejected"`
+	ErrorCode   string          `json:"error_code,omitempty" doc:"timed_out or withdrawn for a signal or question; for a child, its final state or the code with which it was rejected"`
 	TaskID      string          `json:"task_id,omitempty" doc:"The child task"`
 	Question    *Question       `json:"question,omitempty"`
 	DueAt       *time.Time      `json:"due_at,omitempty" doc:"When a sleep ends, or a signal or question times out"`
 	Unread      bool            `json:"unread,omitempty" doc:"A signal that no handler has waited for yet"`
 	Streamed    bool            `json:"streamed,omitempty" doc:"The value is the text of a token stream"`
 	Awaited     bool            `json:"awaited,omitempty" doc:"The task is suspended and waits for this step"`
-	Fingerprint string          `json:"fingerprint,omitempty" doc:"As given when the child was created"`
+	Fingerprint string          `json:"fingerprint,omitempty" doc:"As given when the step was created. An unreached child has none"`
 	By          string          `json:"by,omitempty" doc:"The agent, sender or person that finished the step"`
 	OpenedAt    time.Time       `json:"opened_at" doc:"When the step was created; for a value, when its work began"`
 	At          time.Time       `json:"at" doc:"Time of the last change"`
+
+	Scope      string `json:"scope,omitempty" doc:"As given when the step was created"`
+	Unreached  bool   `json:"unreached,omitempty" doc:"A child that the handler has not reached since a retry or a change of its code. Request it again before using its outcome"`
+	Mismatched bool   `json:"mismatched,omitempty" doc:"A replay gave this step's outcome to a call with other arguments"`
 }
 
 // Question is a request for a person's answer.
@@ -76,7 +84,8 @@ type StepRequest struct {
 	TookSeconds  float64         `json:"took_seconds,omitempty" doc:"With value or error: how long the work took"`
 	Streamed     bool            `json:"streamed,omitempty" doc:"With value: it is the whole text that the step sent to the stream"`
 	Detached     bool            `json:"detached,omitempty" doc:"With task: the child continues when this task ends"`
-	Fingerprint  string          `json:"fingerprint,omitempty" doc:"With task: up to 64 bytes that identify the request, so that a later attempt need not send it again"`
+	Fingerprint  string          `json:"fingerprint,omitempty" doc:"Up to 64 bytes that identify the call, so that a replay can recognize it. Before step protocol 2, only with task"`
+	Scope        string          `json:"scope,omitempty" doc:"Up to 256 bytes that identify the calls that enclose this one. Step protocol 2"`
 }
 
 // StepsRequest saves or opens steps of a held task: all of them or none. A step that exists is returned unchanged.
@@ -84,6 +93,10 @@ type StepsRequest struct {
 	AgentID string        `json:"agent_id"`
 	Epoch   uint64        `json:"epoch"`
 	Steps   []StepRequest `json:"steps"`
+
+	Unreached  []string `json:"unreached,omitempty" doc:"The saved children that this run has not reached. A new effect with the capability and input of one of their effects is that effect. Step protocol 2"`
+	Mismatched []string `json:"mismatched,omitempty" doc:"The saved steps whose outcome this run gave to a call with other arguments. Step protocol 2"`
+	Withdrawn  []string `json:"withdrawn,omitempty" doc:"The signals and questions that the handler no longer waits for. Step protocol 2"`
 }
 
 // StepsBatch saves steps of several tasks.
@@ -115,6 +128,9 @@ type StepPage struct {
 	Next  uint64 `json:"next" doc:"In a listing, the value of after for the next request"`
 	More  bool   `json:"more,omitempty" doc:"The listing has further steps now"`
 	State string `json:"state,omitempty" schema:"TaskState" doc:"The task's state in the ledger"`
+
+	StepProtocol int    `json:"step_protocol,omitempty" doc:"In a listing, the version of the step protocol; absent before version 2"`
+	Version      string `json:"version,omitempty" doc:"In a listing, the latest code version that has run the task"`
 }
 
 // SuspendRequest ends a lease without using an attempt. The task waits until enough steps have finished.
@@ -123,6 +139,30 @@ type SuspendRequest struct {
 	Epoch   uint64   `json:"epoch"`
 	Names   []string `json:"names,omitempty" doc:"The awaited steps. Without names, the task is ready again at once"`
 	Need    int      `json:"need,omitempty" doc:"How many of them must have finished; default 1"`
+}
+
+// ContinueRequest ends a lease, and starts the task again with a new input and without steps. Its unread signals stay.
+type ContinueRequest struct {
+	AgentID   string          `json:"agent_id"`
+	Epoch     uint64          `json:"epoch"`
+	Input     json.RawMessage `json:"input,omitempty" doc:"Any JSON; default null"`
+	Withdrawn []string        `json:"withdrawn,omitempty" doc:"The signal steps whose value the handler has not received. Their signals stay too"`
+}
+
+// ForkRequest copies a task with the steps before a given one. The copy does not repeat the original's effects.
+type ForkRequest struct {
+	FromStep string `json:"from_step,omitempty" doc:"The copy runs this step and all later ones again. By default it keeps the steps that a retry would keep"`
+	Key      string `json:"key,omitempty" doc:"Idempotency key. A repeated request returns the same copy"`
+	By       string `json:"by,omitempty" doc:"The caller's name, if the cluster has no authentication"`
+}
+
+// SimilarEffect is another effect with the same capability under the same topmost task.
+type SimilarEffect struct {
+	TaskID    string          `json:"task_id"`
+	State     string          `json:"state" schema:"TaskState"`
+	Step      string          `json:"step,omitempty" doc:"The step that called it"`
+	Input     json.RawMessage `json:"input,omitempty" doc:"Absent above 1 KiB"`
+	SameInput bool            `json:"same_input,omitempty"`
 }
 
 // SignalRequest sends a signal to a task, or answers its question of that name.

@@ -159,7 +159,8 @@ type Lease struct {
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 	Affinity              string  `json:"affinity,omitempty" doc:"The task's affinity key, which identifies the state that the agent should load or reuse"`
 
-	KeptSteps *StepPage `json:"kept_steps,omitempty" doc:"The first page of the task's steps; absent if it has none"`
+	KeptSteps    *StepPage `json:"kept_steps,omitempty" doc:"The first page of the task's steps; absent if it has none"`
+	StepProtocol int       `json:"step_protocol,omitempty" doc:"The version of the step protocol; absent before version 2"`
 }
 
 // Leases is the response to a [LeaseRequest]. It is empty if the wait timed out.
@@ -196,6 +197,7 @@ type Settlement struct {
 
 	NotDone           bool    `json:"not_done,omitempty" doc:"With fail or release: the effect certainly did not happen, so an exactly_once task needs no verification"`
 	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"Minimum delay before the next attempt; at most one year. With unknown, the effect may still happen during this time, so an earlier 'did not happen' verification is ignored"`
+	Unreadable        bool    `json:"unreadable,omitempty" doc:"With fail: this worker's code cannot read the task's input or steps. Other capable workers try first, and no attempt is used. Step protocol 2"`
 }
 
 // SettleVerdict is the result of one [Settlement].

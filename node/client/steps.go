@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"net/url"
 	"strconv"
 	"time"
@@ -23,4 +24,18 @@ func (c *Client) Steps(ctx context.Context, id string, after uint64, wait time.D
 // signals are kept.
 func (c *Client) RetryFrom(ctx context.Context, id, step string) (api.Task, error) {
 	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]string{"from_step": step})
+}
+
+// Fork copies a task with the steps before in.FromStep, and returns the copy. The copy does not repeat the
+// original's effects.
+func (c *Client) Fork(ctx context.Context, id string, in api.ForkRequest) (api.Task, error) {
+	if in.Key == "" { // the request may be repeated
+		in.Key = rand.Text()
+	}
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/fork", in)
+}
+
+// Continue ends a lease, and starts the task again with a new input and without steps. Its unread signals stay.
+func (c *Client) Continue(ctx context.Context, id string, in api.ContinueRequest) (api.SettleVerdict, error) {
+	return post[api.SettleVerdict](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/continue", in)
 }
