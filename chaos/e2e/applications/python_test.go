@@ -9,7 +9,7 @@ var frameworkPython = flag.String("python", "", "path of a Python that has the p
 
 func TestPythonSteps(t *testing.T) {
 	t.Parallel()
-	runPythonTests(t, findPython(t), "test_steps")
+	runPythonTests(t, findPython(t), "test_steps", "test_replay", "test_runner", "test_values")
 }
 
 func TestPythonFrameworks(t *testing.T) {
@@ -19,7 +19,7 @@ func TestPythonFrameworks(t *testing.T) {
 	runPythonTests(t, *frameworkPython, "test_frameworks")
 }
 
-func runPythonTests(t *testing.T, python, module string) {
+func runPythonTests(t *testing.T, python string, modules ...string) {
 	env := startCluster(t, "--auto-approve", "pay:*").environment(t, "default")
-	run(t, "../../../node/client/python/tests", env, python, "-m", "unittest", module)
+	run(t, "../../../node/client/python/tests", env, append([]string{python, "-m", "unittest"}, modules...)...)
 }

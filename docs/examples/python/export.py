@@ -8,7 +8,7 @@ from urllib.request import urlopen
 
 import quorate
 
-app = quorate.App()
+app = quorate.App(strict=True)
 
 
 @dataclass

@@ -10,7 +10,7 @@ from urllib.request import Request, urlopen
 
 import quorate
 
-app = quorate.App()
+app = quorate.App(strict=True)
 
 
 @dataclass

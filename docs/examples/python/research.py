@@ -9,7 +9,7 @@ from urllib.request import Request, urlopen
 
 import quorate
 
-app = quorate.App()
+app = quorate.App(strict=True)
 
 
 def prompt(route: str, text: str) -> HTTPResponse:

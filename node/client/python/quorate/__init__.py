@@ -14,7 +14,7 @@ Connection failures and failed attempts go to the logger "quorate".
 """
 
 from ._app import App
-from ._context import AsyncContext, Context, Handoff, Reservation
+from ._context import AsyncContext, Context, Handoff, Proxy, Reservation
 from ._effects import Verdict
 from ._errors import (
     Cancelled,
@@ -33,7 +33,7 @@ from ._errors import (
     WaitTimeoutError,
 )
 from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitOptions, TaskOptions
-from ._records import Event, File, Step
+from ._records import Event, File, Step, Ticket
 from ._rules import Limit
 from ._task import Handle, Task
 
@@ -55,6 +55,7 @@ __all__ = [
     "NotDoneError",
     "OutcomeUnknownError",
     "PermanentError",
+    "Proxy",
     "QuorateError",
     "ReleaseError",
     "Reservation",
@@ -67,6 +68,7 @@ __all__ = [
     "Task",
     "TaskFailedError",
     "TaskOptions",
+    "Ticket",
     "UnavailableError",
     "Verdict",
     "WaitTimeoutError",

@@ -11,7 +11,9 @@ import socket
 import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, Protocol, TypeVar, Unpack, overload
+from urllib.parse import urlencode
 
+from ._attempt import block, bridge
 from ._config import resolve
 from ._context import AsyncContext, Context
 from ._effects import EffectHandler, Verdict, VerifyHandler
@@ -24,6 +26,8 @@ from ._worker import MAX_HELD, Worker, WorkerOptions
 
 In = TypeVar("In")
 Out = TypeVar("Out")
+
+MAX_PAGE = 1000
 
 Verifier = (
     Callable[[Context, In], Verdict | bool]
@@ -54,6 +58,7 @@ class App:
         fleet: The fleet to submit to and to work for. Default: the token's.
         patience: How long a request is retried; 0 retries forever. Default: QUORATE_PATIENCE or 30 seconds.
         discover: Whether to fail over to nodes that the cluster lists.
+        strict: Whether a task fails if a replay calls a saved step with other arguments. Default: QUORATE_STRICT=1.
     """
 
     def __init__(
@@ -66,11 +71,13 @@ class App:
         fleet: str | None = None,
         patience: Duration | None = None,
         discover: bool = True,
+        strict: bool | None = None,
     ) -> None:
         if patience is None:
             text = os.environ.get("QUORATE_PATIENCE") or "30s"
             patience = 0 if text == "0" else text
         self._link = Link(resolve(api, token, ca, login), fleet, seconds(patience) or math.inf, discover)
+        self._strict = os.environ.get("QUORATE_STRICT", "").lower() in ("1", "true") if strict is None else strict
         self._handlers: dict[str, Handler] = {}
         self._tasks: list[Task[Any, Any]] = []
         self._schedules: dict[str, dict[str, Any]] = {}
@@ -94,7 +101,9 @@ class App:
 
         def declare(function: Callable[..., Any], /) -> Task[Any, Any]:
             handler = Handler(function)
-            task: Task[Any, Any] = Task(self._link, capability, defaults, {}, lambda: handler.result_type, limit)
+            task: Task[Any, Any] = Task(
+                self._link, capability, defaults, {}, lambda: handler.result_type, limit, lambda: handler.input_type
+            )
             schedule = {**timing, "task": task._spec(None, {})} if timing else None
             self._add(task, {capability: handler})
             if schedule:
@@ -187,11 +196,13 @@ class App:
         handlers: dict[str, Handler] = {capability: effect}
         terms: dict[str, object] = {"guarantee": "exactly_once", "verify": {"person": "*"}}
         if verify:
-            handlers[f"{action}.verify:{target}"] = VerifyHandler(verify)
+            handlers[f"{action}.verify:{target}"] = VerifyHandler(verify, effect)
             terms["verify"] = {"action": f"{action}.verify"}
         if approvers:
             terms["approval"] = {"approvers": approvers}
-        task: Task[Any, Any] = Task(self._link, capability, defaults, terms, lambda: effect.result_type | None, limit)
+        task: Task[Any, Any] = Task(
+            self._link, capability, defaults, terms, lambda: effect.result_type | None, limit, lambda: effect.input_type
+        )
         self._add(task, handlers)
         return task
 
@@ -202,6 +213,37 @@ class App:
     def handle(self, task_id: str) -> Handle[Any]:
         """Returns the handle of any task."""
         return Handle(self._link, task_id)
+
+    def tasks(self, *, limit: int = 100, **filters: str) -> list[dict[str, Any]]:
+        """Lists tasks. The filters are those of GET /v1/tasks, such as state="failed,cancelled", action and session_id."""
+        return block(self._list(limit, filters))
+
+    async def tasks_async(self, *, limit: int = 100, **filters: str) -> list[dict[str, Any]]:
+        return await bridge(self._list(limit, filters))
+
+    def request(self, method: str, path: str, body: object = None) -> Any:
+        """Calls a JSON route with the app's TLS settings, token and failover. It may be repeated, so it must be idempotent."""
+        return block(self._request(method, path, body))
+
+    async def request_async(self, method: str, path: str, body: object = None) -> Any:
+        return await bridge(self._request(method, path, body))
+
+    async def _request(self, method: str, path: str, body: object) -> Any:
+        if not re.fullmatch(r"[A-Za-z]+ /[!-~]*", f"{method} {path}"):
+            raise ValueError(f"{method!r} {path!r} is not a request; use a method and a percent-encoded path such as /v1/tasks")
+        return await self._link.cluster.call(method.upper(), path, body)
+
+    async def _list(self, limit: int, filters: dict[str, str]) -> list[dict[str, Any]]:
+        query = ({"fleet_id": self._link.fleet} if self._link.fleet else {}) | filters
+        tasks: list[dict[str, Any]] = []
+        while len(tasks) < limit:
+            query["limit"] = str(min(limit - len(tasks), MAX_PAGE))
+            page = await self._link.cluster.call("GET", f"/v1/tasks?{urlencode(query)}")
+            tasks += page["tasks"] or ()
+            if not page.get("next_cursor"):
+                break
+            query["cursor"] = page["next_cursor"]
+        return tasks
 
     def _add(self, task: Task[Any, Any], handlers: dict[str, Handler]) -> None:
         if self._workers:
@@ -280,7 +322,9 @@ class App:
             raise ValueError("pass either agent_id or name")
         prefix = name or re.sub(r"[^\w.-]", "-", socket.gethostname())
         worker_id = agent_id or f"{prefix}-{secrets.token_hex(6)}"
-        options = WorkerOptions(worker_id, not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules, version)
+        options = WorkerOptions(
+            worker_id, not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules, version, self._strict
+        )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)
         running = asyncio.wrap_future(start(worker.run()))

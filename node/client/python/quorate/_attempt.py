@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from ._cluster import Cluster, Node
 from ._config import log
-from ._errors import Cancelled, QuorateError, Suspended
+from ._errors import Cancelled, QuorateError, ReleaseError, Suspended
 from ._frames import enclosing
 from ._link import io_loop, start
 
@@ -29,6 +29,7 @@ TIMED_OUT = "attempt_timeout: the attempt exceeded its time limit"
 LEASE_LOST = "no node acknowledged a renewal of the lease"
 HANDED_OFF = "the task was handed off"
 SUSPENDED = "the task was suspended until an awaited step finishes"
+YIELDED = "the task continues in another run of its handler"
 
 current: contextvars.ContextVar["Attempt | None"] = contextvars.ContextVar("quorate_attempt", default=None)
 
@@ -47,7 +48,15 @@ class Attempt:
         self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
         self.noticed_outside_steps = False  # possibly on a thread that a step's function has started
         self.fatal = ""  # why the task must fail, whatever the handler returns
-        self.suspension: dict[str, Any] = {}
+        self.step_refused = False  # a step's function has raised PermanentError
+        self.unreadable = False  # this code cannot decode the input or a step, but another worker's might
+        self.ending: dict[str, Any] | ReleaseError | None = None  # replaces the handler's own outcome
+        self.protocol: int = lease.get("step_protocol") or (lease.get("kept_steps") or {}).get("step_protocol", 1)
+        self.strict = False
+        self.version: str | None = None
+        self.input_type: Any = Any
+        self.draining = False  # the worker is stopping, so no further step starts
+        self.replay_due = False  # the test runner wants a replay as soon as no function runs
         self.close_steps: Callable[[float, asyncio.Task[None]], Coroutine[Any, Any, None]] | None = None
         self.offering = False  # a handoff is open; its acceptance looks like a lost lease
         self.abandoned = False  # the handler ignored the stop signal and lost its slot
@@ -84,7 +93,7 @@ class Attempt:
 
     def check(self) -> None:
         if reason := self.notice():
-            raise (Suspended if reason == SUSPENDED else Cancelled)(reason)
+            raise (Suspended if reason in (SUSPENDED, YIELDED) else Cancelled)(reason)
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
@@ -102,6 +111,16 @@ class Attempt:
 
     def _usable_until(self) -> float:
         return self._renewed + USABLE_LEASE * float(self.lease["lease_seconds"])
+
+    async def load_steps(self) -> None:
+        """Completes the lease's first page, because any saved step may match the handler's first call."""
+        kept = self.lease["kept_steps"]
+        try:
+            while kept.pop("more", False):
+                page = await self.cluster.call("GET", f"/v1/tasks/{self.id}/steps?after={kept['next']}", patience=math.inf)
+                kept |= page | {"steps": (kept["steps"] or []) + (page["steps"] or [])}
+        except QuorateError as error:
+            self.stop(f"cannot read the task's steps: {error}")
 
     async def keep_lease(self, started: bool) -> None:
         """Renews the lease until it is lost."""
@@ -156,6 +175,18 @@ class TaskLog:
         self._text, self._start, self._sent = bytearray(), 0, 0
         self._uploader: concurrent.futures.Future[None] | None = None
         self._closed = asyncio.Event()
+        self._held: list[str] = []
+
+    def hold(self, text: str) -> None:
+        """Delays a line of a replay until the next operation shows whether an earlier run has written it."""
+        with self._lock:
+            self._held.append(text)
+
+    def release(self, repeated: bool) -> None:
+        with self._lock:
+            held, self._held = self._held, []
+        if held and not repeated:
+            self.write("".join(held))
 
     def write(self, text: str) -> None:
         with self._lock:
@@ -168,6 +199,7 @@ class TaskLog:
             self._uploader = self._uploader or start(self._upload())
 
     async def close(self) -> None:
+        self.release(repeated=False)
         self._closed.set()
         if self._uploader:
             uploader = asyncio.wrap_future(self._uploader)

@@ -55,8 +55,10 @@ class Node(Endpoint):
 class Cluster:
     """Must be used on one event loop."""
 
+    in_memory = False
+
     def __init__(self, settings: Settings, trust: Trust, patience: float, discover: bool) -> None:
-        self._trust, self._patience, self._discover = trust, patience, discover
+        self.trust, self._patience, self._discover = trust, patience, discover
         self._configured = [Node(url, trust) for url in settings.urls]
         self._nodes = self._configured
         self._default = self._nodes[0] if settings.default_address else None
@@ -188,7 +190,7 @@ class Cluster:
         urls = [n.url for n in self._configured]
         urls += [f"{node.parts.scheme}://{a}" for a in listed.split(",") if _reachable(a, node.parts.hostname or "")]
         urls = list(dict.fromkeys(urls))[: max(MAX_NODES, len(self._configured))]
-        self._nodes = [known.pop(url) if url in known else Node(url, self._trust) for url in urls]
+        self._nodes = [known.pop(url) if url in known else Node(url, self.trust) for url in urls]
         for removed in known.values():
             removed.close()
 

@@ -16,8 +16,9 @@ from ._cluster import Raw
 from ._config import log
 from ._errors import PermanentError, QuorateError
 from ._frames import promise
+from ._history import Json
 from ._runners import on_thread, resolve
-from ._store import Future, Json, StepStore
+from ._store import Future, StepStore
 
 MAX_STEP_BYTES = 1 << 20
 MAX_FILE_BYTES = 64 << 20

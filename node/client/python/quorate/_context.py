@@ -3,14 +3,16 @@
 import asyncio
 import concurrent.futures
 import math
+import ssl
 import time
 import uuid
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
+from urllib.parse import quote
 
-from . import _codec
+from . import _codec, _round_trip
 from ._attempt import HANDED_OFF, Attempt, block, bridge
 from ._cluster import LONG_POLL_SECONDS
 from ._config import log
@@ -37,6 +39,17 @@ class Handoff:
 
     written_by: str
     context: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Proxy:
+    """Settings for an HTTP or model client whose calls use a stored credential and are charged to the task."""
+
+    base_url: str
+    """Stands for the credential's origin. OpenAI's client needs "/v1" after it, and Anthropic's nothing."""
+    token: str = field(repr=False)
+    headers: dict[str, str]
+    ssl_context: ssl.SSLContext
 
 
 def _seconds(duration: Duration) -> float:
@@ -84,9 +97,16 @@ class _BaseContext:
         """Raises Cancelled if the handler must stop. Call it immediately before a side effect."""
         self._attempt.check()
 
-    def log(self, *values: object, end: str = "\n") -> None:
-        """Appends to the task's log, like print. It does not wait for the upload."""
-        self._attempt.log.write(" ".join(map(str, values)) + end)
+    def proxy(self, credential: str) -> Proxy:
+        """Returns the settings for calls through the credential proxy. Call it inside the step, so that a retry can fail over."""
+        cluster = self._attempt.cluster
+        token = cluster.headers.get("Authorization", "").removeprefix("Bearer ")
+        return Proxy(
+            f"{cluster.current.url}/v1/proxy/{quote(credential, safe='')}",
+            token or "quorate-no-token",  # model clients require a key
+            {"X-Quorate-Task": self.id, "X-Quorate-Agent": self.agent_id},
+            cluster.trust.for_clients(),
+        )
 
     async def _call(self, method: str, path: str, body: object = None, wait: float = 0, patience: float = math.inf) -> Any:
         try:
@@ -186,7 +206,7 @@ class Context(_BaseContext, BlockingSteps):
 
     def save(self, state: object) -> None:
         """Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`."""
-        block(self._save(_codec.encode(state)))
+        block(self._save(_round_trip.encode(Any, state, "the checkpoint")))
 
     @contextmanager
     def reserve(
@@ -230,7 +250,7 @@ class AsyncContext(_BaseContext, AsyncSteps):
 
     async def save(self, state: object) -> None:
         """See Context.save."""
-        await bridge(self._save(_codec.encode(state)))
+        await bridge(self._save(_round_trip.encode(Any, state, "the checkpoint")))
 
     @asynccontextmanager
     async def reserve(

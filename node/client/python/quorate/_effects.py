@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from . import _codec, _round_trip
 from ._attempt import Attempt
 from ._errors import NotDoneError, PermanentError
 from ._handler import Handler, Settlement
@@ -22,6 +23,10 @@ class EffectHandler(Handler):
         super().__init__(function, context_optional=True)
         self._verify_after = verify_after
 
+    def encode_result(self, result: Any) -> Any:
+        # The effect has happened, so a date as text is better than no result.
+        return _codec.encode(result) if self.result_type is Any else super().encode_result(result)
+
     async def load_input(self, attempt: Attempt) -> Any:
         if not attempt.is_effect:
             raise NotDoneError("this capability is an effect; submit it with the guarantee exactly_once", retry=False)
@@ -38,8 +43,16 @@ class EffectHandler(Handler):
 class VerifyHandler(Handler):
     """Receives the effect's input and key."""
 
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., Any], effect: EffectHandler) -> None:
         super().__init__(function, context_optional=True)
+        self._effect = effect
+
+    def encode_result(self, result: Any) -> Any:
+        try:
+            self._effect.encode_result(result.get("result"))
+        except _round_trip.ChangedError:
+            result = result | {"result": {"result_not_encodable": True}}
+        return _codec.encode(result)
 
     async def load_input(self, attempt: Attempt) -> Any:
         effect = attempt.lease.get("context")

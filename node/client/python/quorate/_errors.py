@@ -1,11 +1,21 @@
 """Errors that the client raises, and errors with which a handler reports an outcome."""
 
-from collections.abc import Mapping
+import os
+import re
+import time
+import traceback
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from email.utils import parsedate_to_datetime
 from typing import Any
 
 from ._options import Duration, seconds
 
 MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
+MAX_STEP_ERROR_BYTES = 4000
+MAX_CAUSES = 16
+_TRACEBACK = "\nTraceback (most recent call last):\n"
+_CAUSE = "\nCaused by: "
 
 
 class ConfigError(ValueError):
@@ -59,12 +69,26 @@ class PermanentError(Exception):
     """Fails the task without further attempts. An effect is verified first."""
 
 
+class SavedError(Exception):
+    """Stands for a function's exception as the cause of a StepError. A replay lacks the original, so no run gets it."""
+
+
 class StepError(PermanentError):
     """A step has failed. Every replay raises the same error, so the task fails unless the handler catches it."""
 
     def __init__(self, step: str, message: str, code: str = "", task_id: str = "") -> None:
         super().__init__(step, message, code, task_id)
-        self.step, self.message = step, message
+        self.step = step
+        summary, heading, frames = (message, "", "") if code else message.partition(_TRACEBACK)
+        self.message = summary.partition(_CAUSE)[0] if heading else summary
+        self.error_type = match[1] if (match := re.match(r"(\w+):", message)) else ""
+        """The class name of the original exception, such as "KeyError"."""
+        self.cause = summary.partition(_CAUSE)[2]
+        """The type and message of the original exception's root cause, if it had one."""
+        self.traceback = heading.lstrip() + frames
+        """Where the function failed."""
+        if heading:
+            self.__cause__ = SavedError(message)
         self.code = code
         """Empty for a function's error. For a child, its final state or the code with which it was rejected."""
         self.task_id = task_id
@@ -110,6 +134,10 @@ class Suspended(Cancelled):
     """A plain handler ends because its task waits for a step. It runs again from the top when the step has finished."""
 
 
+class ThrottledError(ReleaseError):
+    """The cluster accepts no further children for now."""
+
+
 class RestartError(Exception):
     """Passes through steps without being saved, and fails the attempt. Part of a step's output was already used."""
 
@@ -119,3 +147,46 @@ def describe(error: BaseException) -> str:
         return f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS].encode(errors="replace").decode()
     except Exception:  # its __str__ failed
         return type(error).__name__
+
+
+def describe_in_full(error: BaseException) -> str:
+    """Returns the text that a failed step saves, and that StepError parses."""
+    *_, root = _causes(error)
+    text = describe(error) + ("" if root is error else _CAUSE + describe(root)) + _TRACEBACK
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if os.path.dirname(f.filename) != os.path.dirname(__file__)]
+    stack = "".join(traceback.format_list(frames)).rstrip().encode(errors="replace")
+    room = MAX_STEP_ERROR_BYTES - len(text.encode())
+    return text + stack[-room:].decode(errors="ignore") if stack and room > 0 else describe(error)
+
+
+def _causes(error: BaseException) -> Iterator[BaseException]:
+    pending = [error]
+    for _ in range(MAX_CAUSES):
+        if not pending:
+            return
+        yield (error := pending.pop())
+        if cause := error.__cause__ or (None if error.__suppress_context__ else error.__context__):
+            pending.append(cause)
+        if isinstance(error, BaseExceptionGroup):
+            pending += error.exceptions
+
+
+def rate_limit(error: BaseException) -> ReleaseError | None:
+    """Recognizes a 429 response with a reset time of more than a second, in the errors of the common HTTP clients."""
+    if isinstance(error, PermanentError | ReleaseError | NotDoneError):  # the handler has decided
+        return None
+    for cause in _causes(error):
+        with suppress(Exception):  # not an HTTP error, or no valid reset time
+            response: Any = getattr(cause, "response", cause)
+            if (getattr(response, "status_code", None) or response.status) == 429 and (delay := _reset(response.headers)) > 1:
+                return ReleaseError(f"rate limited: {describe(cause)}", after=delay)
+    return None
+
+
+def _reset(headers: Mapping[str, str]) -> float:
+    headers = {name.lower(): value for name, value in headers.items()}
+    with suppress(KeyError, ValueError):
+        return float(headers["retry-after-ms"]) / 1000
+    with suppress(ValueError):
+        return float(headers["retry-after"])
+    return parsedate_to_datetime(headers["retry-after"]).timestamp() - time.time()

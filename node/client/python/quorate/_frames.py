@@ -1,11 +1,11 @@
-"""The step operations in progress, and the names that they use."""
+"""The step operations in progress."""
 
 import concurrent.futures
 import contextvars
-from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+from ._history import Names
 from ._lineage import Point
 
 
@@ -14,31 +14,6 @@ def promise() -> concurrent.futures.Future[Any]:
     future: concurrent.futures.Future[Any] = concurrent.futures.Future()
     future.set_running_or_notify_cancel()
     return future
-
-
-class Names:
-    """Gives each operation of a handler, or of one try of a step's function, a name of its own.
-
-    A replay skips the function of a finished step. The operations inside it therefore have their own prefix and
-    counters, or later operations would get their results.
-    """
-
-    def __init__(self, prefix: str = "") -> None:
-        self.prefix = prefix
-        self.active: set[str] = set()  # names, as the handler wrote them, of the operations in progress
-        self.last_use: dict[str, Point] = {}  # by the same names
-        self.signals: Counter[str] = Counter()
-        self._counts: Counter[str] = Counter()
-        self._used: set[str] = set()
-
-    def claim(self, name: str) -> str:
-        """Returns the name without the prefix."""
-        while True:
-            self._counts[name] += 1
-            unique = name if self._counts[name] == 1 else f"{name}~{self._counts[name]}"
-            if unique not in self._used:
-                self._used.add(unique)
-                return unique
 
 
 class Branch:
@@ -56,9 +31,13 @@ class Frame:
 
     def __init__(self, parent: "Frame | None", names: Names, name: str, written: str, branch: Branch | None) -> None:
         self.parent, self.names, self.written, self.branch = parent, names, written, branch
-        self.name = names.prefix + name
-        self.inner = names  # names the operations inside this one
+        self.name = name
+        self.steps = [name]  # for a map, its items
+        self.kind = self.fingerprint = ""
+        self.inner: Names | None = names  # names the operations inside this one; None until a function starts one
         self.point: Point | None = None  # None for an item of a map
+        self.is_ordered = False
+        self.is_stray: bool = bool(parent and parent.is_stray)  # it runs on a thread of unknown origin
         self.has_inner = False
         self.signal = ""  # the signal whose number it has taken
         self.ended = False

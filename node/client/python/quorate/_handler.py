@@ -9,12 +9,14 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import Any
 
-from . import _codec
-from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, Attempt, current
+from . import _codec, _round_trip
+from ._attempt import HANDED_OFF, STOPPED, Attempt, current
 from ._config import log
 from ._context import AsyncContext, Context
-from ._errors import Cancelled, NotDoneError, PermanentError, ReleaseError, describe
+from ._errors import Cancelled, NotDoneError, PermanentError, ReleaseError, StepError, describe, rate_limit
+from ._link import test_cluster
 from ._runners import is_async
+from ._threads import track_threads
 
 MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
 
@@ -39,7 +41,7 @@ class Handler:
         self._is_async = is_async(function)
 
     @cached_property
-    def _input_type(self) -> Any:  # resolved on first use, when forward references exist
+    def input_type(self) -> Any:  # resolved on first use, when forward references exist
         index = 0 if self._input_only else 1
         return _codec.annotation(self._function, self._parameters[index]) if len(self._parameters) > index else Any
 
@@ -51,19 +53,24 @@ class Handler:
         """Returns the handler's input as JSON. An exception fails the attempt."""
         return attempt.lease.get("input")
 
+    def encode_result(self, result: Any) -> Any:
+        return _round_trip.encode(self.result_type, result, "the result")
+
     def settle(self, attempt: Attempt, result: Any, error: BaseException | None) -> Settlement:
-        if error is None and (attempt.noticed or attempt.fatal or attempt.reason() == SUSPENDED):
+        if error is None and (attempt.noticed or attempt.fatal or attempt.ending):
             error = Cancelled()  # it may have returned without doing the work
         if error is None and isinstance(result, Exception):  # `return` in place of `raise`
             error = result
         if error is not None:
             return failure(attempt, error)
         try:
-            return {"verdict": "complete", "result": _codec.encode(result)}
+            return {"verdict": "complete", "result": self.encode_result(result)}
         except _codec.UnfinishedError as unfinished:
             return failure(attempt, PermanentError(f"the result is not JSON: {unfinished}"))
         except _codec.TooLargeError as large:
             return without_result(attempt, "result_too_large", str(large))
+        except _round_trip.ChangedError as changed:
+            return without_result(attempt, "result_not_encodable", str(changed))
         except Exception as invalid:
             return without_result(attempt, "result_not_encodable", f"it is not JSON: {invalid}")
 
@@ -71,6 +78,9 @@ class Handler:
         """Runs the handler on the given loop, or on a new thread if it is not async."""
         scope = contextvars.Context()
         scope.run(current.set, attempt)
+        if attempt.cluster.in_memory:
+            scope.run(test_cluster.set, attempt.cluster)
+        track_threads()
         attempt.handler_loop = loop
         if self._is_async:
             return scope.run(asyncio.run_coroutine_threadsafe, self._run_async(attempt, input), loop)
@@ -84,10 +94,12 @@ class Handler:
     def _call(self, attempt: Attempt, t: Context | AsyncContext, input: Any) -> Any:
         if reason := attempt.reason():
             raise ReleaseError(f"the handler was not started: {reason}", not_done=True)
+        attempt.input_type = self.input_type
         try:
-            arguments = t, _codec.decode(self._input_type, input, "input")
+            arguments = t, _codec.decode(self.input_type, input, "input")
         except ValueError as error:
-            raise self.invalid_input(f"invalid input: {error}") from None
+            attempt.unreadable = True
+            raise self.invalid_input(f"invalid input: {error} (invalid_value)") from None
         return self._function(*(arguments[1:] if self._input_only else arguments[: self._arguments]))
 
     def invalid_input(self, reason: str) -> Exception:
@@ -148,13 +160,18 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     reason = attempt.reason()
     if attempt.fatal:
         reason, error = None, PermanentError(attempt.fatal)
-    if reason == SUSPENDED:
-        return {"verdict": "suspend", **attempt.suspension}
+    elif isinstance(attempt.ending, dict):
+        return attempt.ending
+    elif not attempt.is_effect:
+        attempt.ending = attempt.ending or rate_limit(error)
+        error = attempt.ending or error
     while isinstance(error, ExceptionGroup) and error.split(PermanentError)[1] is None:  # from a TaskGroup
         error = error.exceptions[0]
     text = reason if reason and not isinstance(error, Exception) else describe(error)
     not_done = error.not_done if isinstance(error, ReleaseError) else isinstance(error, NotDoneError)
     final = isinstance(error, PermanentError) or (isinstance(error, NotDoneError) and not error.retry)
+    if attempt.is_effect and attempt.protocol >= 2 and isinstance(error, StepError) and not error.code:
+        final = attempt.step_refused  # if the effect did not happen, the cluster deletes its failed steps
     settlement = {"error": text, "not_done": not_done}
     if isinstance(error, ReleaseError):
         return {**settlement, "verdict": "release", "retry_after_seconds": min(max(error.after, MIN_DELAY), MAX_DELAY)}
@@ -166,6 +183,8 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
             "task %s failed in attempt %d: %s", attempt.id, attempt.lease["attempt"], text, exc_info=None if expected else error
         )
     verdict = "unknown" if attempt.is_effect and not not_done else "fail"
+    if attempt.unreadable and attempt.protocol >= 2 and verdict == "fail":
+        settlement["unreadable"] = True
     return {**settlement, "verdict": verdict, "no_retry": final and not reason}
 
 

@@ -6,6 +6,7 @@ them. The blocking and the async API submit the same coroutines to that loop.
 
 import asyncio
 import concurrent.futures
+import contextvars
 import os
 import threading
 import weakref
@@ -19,6 +20,8 @@ from ._tls import Trust
 T = TypeVar("T")
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # by process ID: a forked child has no I/O thread
+# Keeps the requests of a handler under test away from the app's real cluster.
+test_cluster: contextvars.ContextVar[Cluster | None] = contextvars.ContextVar("quorate_test_cluster", default=None)
 
 
 def io_loop() -> asyncio.AbstractEventLoop:
@@ -45,7 +48,7 @@ class Link:
 
     @property
     def cluster(self) -> Cluster:
-        if (cluster := self._clusters.get(os.getpid())) is None:
+        if (cluster := test_cluster.get() or self._clusters.get(os.getpid())) is None:
             cluster = self._clusters.setdefault(os.getpid(), Cluster(*self._arguments))
             weakref.finalize(self, io_loop().call_soon_threadsafe, cluster.close)
         return cluster

@@ -31,6 +31,8 @@ class TaskOptions(TypedDict, total=False):
     attempt_timeout: Duration
     deadline: Duration
     priority: Literal["low", "normal", "high", "critical"]
+    data_class: str
+    compliance: Mapping[str, object]
 
 
 class _Placement(TaskOptions, total=False):
@@ -62,11 +64,17 @@ class MapOptions(_Placement, total=False):
     key: Callable[[Any], str]
     detached: bool
     concurrency: int
+    identity: Callable[[Any], object] | None
 
 
 class StepOptions(TypedDict, total=False):
-    """How often a step's function is tried beyond the first time (default 2), and the first backoff (default 0.2 s)."""
+    """How often a step's function is tried beyond the first time (default 2), and the first backoff (default 0.2 s).
 
+    A replay recognizes a call by its arguments. identity replaces them, and None matches by position alone.
+    In a map, it is a function of the item.
+    """
+
+    identity: object
     retries: int
     retry_delay: Duration
 
@@ -88,6 +96,8 @@ _FIELDS: dict[str, tuple[str, Callable[[Any], object] | None]] = {
     "attempt_timeout": ("attempt_timeout_seconds", seconds),
     "deadline": ("deadline", _from_now),
     "priority": ("priority", None),
+    "compliance": ("compliance", dict),
+    "data_class": ("data_class", None),
     "key": ("idempotency_key", None),
     "delay": ("not_before", _from_now),
     "after": ("after", None),
@@ -109,4 +119,6 @@ def spec_fields(options: Mapping[str, object], allowed: type[TaskOptions]) -> di
         field, convert = _FIELDS[name]
         parent = spec.setdefault("retry_policy", {}) if name in ("retries", "retry_delay") else spec
         parent[field] = convert(value) if convert else value
+    if data_class := spec.pop("data_class", None):
+        spec.setdefault("compliance", {})["data_classification"] = data_class
     return spec

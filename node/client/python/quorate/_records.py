@@ -1,6 +1,7 @@
-"""Steps, files and stream events as the cluster reports them."""
+"""Steps, files, tickets and stream events as the cluster reports them."""
 
 from dataclasses import dataclass, fields
+from datetime import datetime
 from typing import Any, Literal, Self
 
 
@@ -50,3 +51,12 @@ class Event:
     """The new text of a "text" event; otherwise empty."""
     data: dict[str, Any]
     """The whole event: a step, or the task's "state", "result" and "error"."""
+
+
+@dataclass(frozen=True)
+class Ticket:
+    """Lets a browser read one task's stream and files without a token."""
+
+    url: str
+    ticket: str
+    expires_at: datetime

@@ -79,6 +79,9 @@ class BlockingRunner:
         if not any(future.done() for future in futures):
             self.check()
 
+    async def interleave(self) -> None:
+        """Lets concurrent operations start."""
+
     async def call(self, work: Callable[[], Any], blocks: bool, accept: Callable[[Any], T]) -> T:
         """Calls work, awaits its result if that is awaitable, and passes it to accept."""
         value = work()
@@ -146,6 +149,9 @@ class AsyncRunner:
             return await asyncio.sleep(0)
         self.check()
         await self._await(asyncio.sleep(timeout) if timeout is not None else self._any_done(futures))
+
+    async def interleave(self) -> None:
+        await asyncio.sleep(0)
 
     async def _any_done(self, futures: Sequence[Future]) -> None:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()

@@ -5,7 +5,7 @@ import os
 import threading
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
-from typing import Any, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
+from typing import Any, NoReturn, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
 
 from ._attempt import Attempt
 from ._errors import StepError
@@ -30,13 +30,28 @@ _creating = threading.Lock()
 class _HasSteps:
     def __init__(self, attempt: Attempt, owner: object, blocking: bool) -> None:
         self._steps_arguments = attempt, owner, blocking
-        self._created_steps: Steps | None = None
+        self._created_steps: Steps | None = Steps(attempt, owner, blocking) if attempt.lease.get("kept_steps") else None
 
     @property
     def _steps(self) -> Steps:
         with _creating:  # on first use, so that a task without steps pays nothing
             self._created_steps = self._created_steps or Steps(*self._steps_arguments)
             return self._created_steps
+
+    @property
+    def step_count(self) -> int:
+        """The number of steps that this run has reached. It is the same at this point of every replay."""
+        return self._steps.operations.count
+
+    def continue_with(self, input: object = None, /) -> NoReturn:
+        """Ends the handler, and starts the task again with this input and no steps. It keeps its ID and unread signals."""
+        self._steps.continue_with(input)
+
+    def log(self, *values: object, end: str = "\n") -> None:
+        """Appends to the task's log, like print, unless a replay is repeating the line. It does not wait for the upload."""
+        log = self._steps_arguments[0].log
+        is_replay = self._created_steps and self._created_steps.operations.is_replaying()
+        (log.hold if is_replay else log.write)(" ".join(map(str, values)) + end)
 
 
 class BlockingSteps(_HasSteps):
@@ -81,9 +96,9 @@ class BlockingSteps(_HasSteps):
         """Runs a task or an effect as a child and returns its result. Raises StepError if it does not complete."""
         return cast(T, drive(self._steps.call(name, task, input, options)))
 
-    def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> None:
-        """Creates a child without waiting for it. Unless it is detached, it is cancelled when this task ends."""
-        drive(self._steps.call(name, task, input, options, wait=False))
+    def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> str:
+        """Creates a child and returns its ID, or "" if it was rejected. Unless it is detached, it ends with this task."""
+        return str(drive(self._steps.call(name, task, input, options, wait=False)))
 
     def sleep(self, name: str, until: Duration | datetime, /) -> None:
         """Waits for a duration, counted from the first run, or until a time. The cluster's clock decides."""
@@ -99,7 +114,16 @@ class BlockingSteps(_HasSteps):
 
     @overload
     def ask(
-        self, name: str, text: str, /, *, returns: type[T], to: str = "", schema: Schema = None, timeout: Duration | None = None
+        self,
+        name: str,
+        text: str,
+        /,
+        *,
+        returns: type[T],
+        to: str = "",
+        schema: Schema = None,
+        timeout: Duration | None = None,
+        identity: object = None,
     ) -> T: ...
     @overload
     def ask(
@@ -112,6 +136,7 @@ class BlockingSteps(_HasSteps):
         to: str = "",
         schema: Schema = None,
         timeout: Duration | None = None,
+        identity: object = None,
     ) -> Any: ...
     def ask(
         self,
@@ -123,12 +148,14 @@ class BlockingSteps(_HasSteps):
         to: str = "",
         schema: Schema = None,
         timeout: Duration | None = None,
+        identity: object = None,
     ) -> Any:
         """Returns a person's answer, or raises StepTimeoutError.
 
         `to` names the only caller who may answer. The answer must match `schema`, which defaults to that of `returns`.
+        A replay recognizes the question by its text and addressee, or by `identity` if the text varies.
         """
-        return drive(self._steps.ask(name, {"text": text, "to": to, "schema": schema}, returns, timeout))
+        return drive(self._steps.ask(name, {"text": text, "to": to, "schema": schema}, returns, timeout, identity))
 
     def first(self, name: str, /, **branches: Callable[[], Any]) -> tuple[str, Any]:
         """Returns the label and the result of the branch that finishes first, and saves which one it was.
@@ -195,9 +222,9 @@ class AsyncSteps(_HasSteps):
         """See Context.call."""
         return cast(T, await self._steps.call(name, task, input, options))
 
-    async def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> None:
+    async def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> str:
         """See Context.start."""
-        await self._steps.call(name, task, input, options, wait=False)
+        return str(await self._steps.call(name, task, input, options, wait=False))
 
     async def sleep(self, name: str, until: Duration | datetime, /) -> None:
         """See Context.sleep."""
@@ -213,7 +240,16 @@ class AsyncSteps(_HasSteps):
 
     @overload
     async def ask(
-        self, name: str, text: str, /, *, returns: type[T], to: str = "", schema: Schema = None, timeout: Duration | None = None
+        self,
+        name: str,
+        text: str,
+        /,
+        *,
+        returns: type[T],
+        to: str = "",
+        schema: Schema = None,
+        timeout: Duration | None = None,
+        identity: object = None,
     ) -> T: ...
     @overload
     async def ask(
@@ -226,6 +262,7 @@ class AsyncSteps(_HasSteps):
         to: str = "",
         schema: Schema = None,
         timeout: Duration | None = None,
+        identity: object = None,
     ) -> Any: ...
     async def ask(
         self,
@@ -237,9 +274,10 @@ class AsyncSteps(_HasSteps):
         to: str = "",
         schema: Schema = None,
         timeout: Duration | None = None,
+        identity: object = None,
     ) -> Any:
         """See Context.ask."""
-        return await self._steps.ask(name, {"text": text, "to": to, "schema": schema}, returns, timeout)
+        return await self._steps.ask(name, {"text": text, "to": to, "schema": schema}, returns, timeout, identity)
 
     async def first(self, name: str, /, **branches: Awaitable[Any] | Callable[[], Awaitable[Any]]) -> tuple[str, Any]:
         """See Context.first."""

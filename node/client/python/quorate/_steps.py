@@ -9,14 +9,14 @@ import math
 import mimetypes
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NoReturn
 
-from . import _codec, _lineage
-from ._attempt import Attempt
+from . import _codec, _identity, _round_trip
+from ._attempt import YIELDED, Attempt
 from ._config import log
 from ._content import MAX_STEP_BYTES, FileContent, TextStream, feed
 from ._errors import (
@@ -28,16 +28,20 @@ from ._errors import (
     RestartError,
     StepError,
     StepTimeoutError,
+    ThrottledError,
     describe,
+    describe_in_full,
+    rate_limit,
 )
-from ._frames import Branch, Frame, Names, enclosing, racing
+from ._frames import Branch, Frame, enclosing, promise, racing
+from ._history import DiffersError, Json, question_identity
+from ._operations import Operations
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._records import File
 from ._runners import AsyncRunner, BlockingRunner, is_async
-from ._store import IDLE_SECONDS, Future, Json, StepStore
+from ._store import IDLE_SECONDS, Future, StepStore
 from ._task import Task
 
-MAX_NAME_BYTES = 256
 MAX_STEPS = 10_000
 MAX_CONCURRENCY = 1024
 MAX_RETRY_SECONDS = 30
@@ -55,6 +59,10 @@ class Steps:
         self._attempt, self._store = attempt, StepStore(attempt)
         self._runner = BlockingRunner(attempt, owner) if blocking else AsyncRunner(attempt, owner, self._store)
         self._runs: Counter[str] = Counter()  # of each streamed step
+        self._unreceived: set[str] = set()  # signals that this run has awaited without getting their values
+        self._withdrawn: set[str] = set()  # signals that are unread again, whatever `known` says
+        self.operations = Operations(attempt, self._store, self._runner)
+        self._check = self.operations.check
         attempt.close_steps = self._store.close
 
     async def step(self, name: str, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, options: StepOptions) -> Any:
@@ -62,16 +70,23 @@ class Steps:
         if not callable(function):
             _discard(function)
             raise self._store.fatal(f"step {name!r} needs a function, as in t.step(name, function, argument), not its result")
-        with self._operation(name) as frame:
-            return await self._step(frame, function, args, hint or _codec.returned(function), retry)
+        hint = hint or _codec.returned(function)
+        with self.operations.open(name, "value", _identity.of_call(function, args, options)) as frame:
+            await self._step(frame, function, args, hint, retry)
+            await self._turn(frame)
+            return self._value(frame.name, hint)
 
-    async def _step(self, frame: Frame, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, retry: _Retry) -> Any:
+    async def _step(self, frame: Frame, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, retry: _Retry) -> None:
         def save(value: object, took: float) -> Future:
-            return self._store.save([{"name": frame.name, "value": _step_value(value), "took_seconds": took}])[0]
+            encoded = _step_value(value)
+            try:
+                _round_trip.check(hint, value, encoded, "its value")
+            except Exception as error:  # the function has succeeded, so this must not look like its failure
+                raise self._store.fatal(f"step {frame.name!r} cannot be saved (invalid_value): {error}") from error
+            return self._store.save([self._request(frame, value=encoded, took_seconds=took)])[0]
 
         if not await self._kept(frame.name, "value"):
             await self._perform(frame, lambda: function(*args), not is_async(function), save, retry)
-        return self._value(frame.name, hint)
 
     async def stream(self, name: str, source: Any, args: tuple[Any, ...], options: StepOptions) -> str:
         retry, runs = self._retry(name, options, callable(source)), list[TextStream]()
@@ -84,19 +99,21 @@ class Steps:
             return feed(source(*args) if callable(source) else source, runs[0].write)
 
         def save(_: object, took: float) -> Future:
-            request = {"name": frame.name, "value": _step_value(runs[0].text()), "took_seconds": took, "streamed": True}
-            return runs[0].finish(request)
+            return runs[0].finish(self._request(frame, value=_step_value(runs[0].text()), took_seconds=took, streamed=True))
 
-        with self._operation(name) as frame:
+        with self.operations.open(name, "value", _identity.of_call(source, args, options)) as frame:
             if await self._kept(frame.name, "value"):
                 _discard(source)
             else:
                 await self._perform(frame, work, _blocks(source), save, retry)
+            await self._turn(frame)
             return str(self._value(frame.name, str))
 
     async def file(self, name: str, source: Any, content_type: str | None, options: StepOptions) -> File:
         retry, contents = self._retry(name, options, callable(source)), list[FileContent]()
-        media_type = content_type or mimetypes.guess_type(self._valid(name))[0] or "application/octet-stream"
+        if "identity" in options:
+            raise self._store.fatal(f"file {name!r} cannot have an identity; give each file its own name")
+        media_type = content_type or mimetypes.guess_type(self.operations.valid(name))[0] or "application/octet-stream"
         if not (isinstance(media_type, str) and media_type.isascii() and media_type.isprintable()):
             raise self._store.fatal(f"the content type {media_type!r} of file {name!r} is not printable ASCII")
 
@@ -104,11 +121,12 @@ class Steps:
             contents[:] = [FileContent(self._attempt, self._store, frame.name, media_type)]
             return feed(source() if callable(source) else source, contents[0].write)
 
-        with self._operation(name) as frame:
+        with self.operations.open(name, "file") as frame:
             if await self._kept(frame.name, "file"):
                 _discard(source)
             else:
                 await self._perform(frame, work, _blocks(source), lambda *_: contents[0].finish(), retry)
+            await self._turn(frame)
             file: File = self._value(frame.name, File)
             return file
 
@@ -147,33 +165,50 @@ class Steps:
 
         for tries in itertools.count(1):
             self._check()
-            frame.inner = Names(f"{frame.name}/")
+            if release := self._reason_to_yield(frame, tries):
+                await self._defer(release)
             try:
-                saved = await self._runner.call(work, blocks, accept)
+                with self.operations.running(frame):
+                    saved = await self._runner.call(work, blocks, accept)
                 break
             except Exception as error:
                 self._check()
+                if not self._attempt.is_effect and (release := rate_limit(error)):
+                    await self._defer(release)
                 final = isinstance(error, PermanentError)
                 if isinstance(error, ReleaseError | NotDoneError | RestartError) or not (final or retry.repeatable):
                     raise
+                self._attempt.step_refused |= final and not isinstance(error, StepError)
                 text = describe(error)
                 message = "step %r of task %s failed in try %d: %s"
                 log.warning(message, frame.name, self._attempt.id, tries, text, exc_info=None if final else error)
                 if final or tries > retry.retries:
-                    await self._save([{"name": frame.name, "error": text, "took_seconds": time.monotonic() - began}])
+                    await self._save(self._request(frame, error=describe_in_full(error), took_seconds=time.monotonic() - began))
                     return
             await self._runner.wait(timeout=delay)
             delay = min(2 * delay, max(MAX_RETRY_SECONDS, retry.delay))
         await self._join(saved)
 
+    def _reason_to_yield(self, frame: Frame, tries: int) -> ReleaseError | None:
+        """A run ends only between top-level steps, because an enclosing function would have to run again."""
+        attempt = self._attempt
+        if tries > 1 or frame.names.prefix or attempt.is_effect:
+            return None
+        if attempt.draining or attempt.ending or (attempt.replay_due and not self.operations.functions):
+            return ReleaseError("the worker has stopped between two steps")
+        return None
+
     async def call(self, name: str, task: Task[Any, Any], input: object, options: CallOptions, wait: bool = True) -> Any:
         if not isinstance(task, Task):
             raise self._store.fatal(f"step {name!r} needs a task from app.task, app.effect or app.remote")
-        with self._operation(name) as frame:
-            await self._open_children(task, [self._child(frame.name, task, input, options)])
+        child = self._child(name, task, input, options)
+        with self.operations.open(name, "child", child["fingerprint"]) as frame:
+            await self._open_children(frame, task, [child])
             if not wait:  # whether it has failed by now differs between runs
-                return None
-            await self._finished(frame, [frame.name])
+                while (step := self._store.known[frame.name])["state"] == "open" and not step.get("task_id"):
+                    await self._save(self._request(frame, **child))  # the node waits for the child's shard
+                return step.get("task_id", "")
+            await self._finished(frame)
             return self._value(frame.name, task._result_type())
 
     async def map(self, name: str, target: Any, items: Iterable[Any], options: MapOptions) -> list[Any]:
@@ -184,50 +219,53 @@ class Steps:
         items = list(itertools.islice(items, MAX_STEPS + 1))
         if len(items) > MAX_STEPS:
             raise self._store.fatal(f"map {name!r} has more than {MAX_STEPS} items; map over batches in child tasks")
-        rest: Any = dict(options)
-        with self._operation(name) as frame:
-            with self._store.lock:
-                local = frame.name.removeprefix(frame.names.prefix)
-                names = [frame.names.claim(f"{local}/{i}") for i in range(len(items))]
-            full_names = [self._valid(frame.names.prefix + name) for name in names]
-            if isinstance(target, Task):
-                hint, key = target._result_type(), rest.pop("key", None)
-                if key is not None and not callable(key):
-                    raise self._store.fatal(f"the key of map {name!r} is {key!r}; use a function of the item")
-                requests = [
-                    self._child(name, target, item, rest | ({"key": key(item)} if key else {}))
-                    for name, item in zip(full_names, items, strict=True)
-                ]
-                await self._open_children(target, requests)
-                await self._finished(frame, full_names, is_map=frame.branch is None)
-            else:
-                hint = _codec.returned(target)
-                await self._map_steps(frame, target, zip(names, items, strict=True), len(items), rest)
-            return [self._error(name) or self._value(name, hint) for name in full_names]
+        if isinstance(target, Task):
+            return await self._map_children(name, target, items, dict(options))
+        return await self._map_steps(name, target, items, dict(options))
 
-    async def _map_steps(
-        self, parent: Frame, function: Callable[..., Any], items: Iterator[tuple[str, Any]], count: int, options: Any
-    ) -> None:
+    async def _map_children(self, name: str, task: Task[Any, Any], items: list[Any], options: Any) -> list[Any]:
+        key = options.pop("key", None)
+        if key is not None and not callable(key):
+            raise self._store.fatal(f"the key of map {name!r} is {key!r}; use a function of the item")
+        children = [
+            self._child(f"{name}/{i}", task, item, options | ({"key": key(item)} if key else {})) for i, item in enumerate(items)
+        ]
+        kind = "effect" if "guarantee" in task._terms else "child"
+        with self.operations.open(name, kind, items=[child["fingerprint"] for child in children]) as frame:
+            await self._open_children(frame, task, children)
+            await self._finished(frame, is_map=frame.branch is None)
+            hint = task._result_type()
+            return [self._error(step) or self._value(step, hint) for step in frame.steps]
+
+    async def _map_steps(self, name: str, function: Callable[..., Any], items: list[Any], options: Any) -> list[Any]:
         concurrency = options.pop("concurrency", 8)
         if not isinstance(concurrency, int) or not 1 <= concurrency <= MAX_CONCURRENCY:
-            raise self._store.fatal(f"the concurrency of map {parent.name!r} is {concurrency!r}; use 1 to {MAX_CONCURRENCY}")
-        retry = self._retry(parent.name, options)
+            raise self._store.fatal(f"the concurrency of map {name!r} is {concurrency!r}; use 1 to {MAX_CONCURRENCY}")
+        identity = options.get("identity", lambda item: item)
+        if identity is not None and not callable(identity):
+            raise self._store.fatal(f"the identity of map {name!r} is {identity!r}; use a function of the item")
+        fingerprints = [_identity.of_value([identity(item)]) if identity else "" for item in items]
+        retry, hint = self._retry(name, options), _codec.returned(function)
+        indexes = iter(range(len(items)))
 
         async def lane() -> None:
             while not parent.ended:
                 with self._store.lock:
-                    if (item := next(items, None)) is None:
+                    if (i := next(indexes, None)) is None:
                         return
-                frame = Frame(parent, parent.names, item[0], "", parent.branch)
-                with self._inside(frame), suppress(StepError):
-                    await self._step(frame, function, item[1:], Any, retry)
+                frame = Frame(parent, parent.names, parent.steps[i], "", parent.branch)
+                frame.fingerprint = fingerprints[i]
+                with self.operations.inside(frame):
+                    await self._step(frame, function, (items[i],), hint, retry)
 
-        with ExitStack() as lanes:
-            started = [self._runner.spawn(lane()) for _ in range(min(concurrency, count))]
+        with self.operations.open(name, "value", items=fingerprints) as parent, ExitStack() as lanes:
+            started = [self._runner.spawn(lane()) for _ in range(min(concurrency, len(items)))]
             for _, cancel in started:
                 lanes.callback(cancel)
             for done, _ in started:
                 await self._join(done)
+            await self._turn(parent)
+            return [self._error(step) or self._value(step, hint) for step in parent.steps]
 
     def _child(self, name: str, task: Task[Any, Any], input: object, options: CallOptions) -> Json:
         rest: Any = {option: value for option, value in options.items() if option != "detached"}
@@ -239,52 +277,79 @@ class Steps:
             raise self._store.fatal(f"step {name!r} cannot call {task.capability}: {error}") from error
         identity = [task.capability, spec.get("idempotency_key", ""), spec.get("input")]
         fingerprint = hashlib.sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()[:32]
-        return {"name": name, "task": spec, "detached": options.get("detached", False), "fingerprint": fingerprint}
+        return {"task": spec, "detached": options.get("detached", False), "fingerprint": fingerprint}
 
-    async def _open_children(self, task: Task[Any, Any], requests: list[Json]) -> None:
-        await self._join(self._store.loaded)
-        known = self._store.known
-        new = [request for request in requests if known.get(request["name"], {}).get("fingerprint") != request["fingerprint"]]
-        if new and task._limit:
+    async def _open_children(self, frame: Frame, task: Task[Any, Any], children: list[Json]) -> None:
+        new = [
+            self._request(frame, name=name, **child)
+            for name, child in zip(frame.steps, children, strict=True)
+            if self._store.known.get(name, {}).get("fingerprint") != child["fingerprint"]
+        ]
+        await self._runner.interleave()
+        if not new:
+            return
+        if task._limit and not self._attempt.cluster.in_memory:
             try:
                 await self._join(self._store.background(task._put_limit(self._attempt.lease.get("fleet_id"), forever=True)))
             except QuorateError as error:
                 raise self._store.fatal(f"the limit of {task.capability} is invalid: {error}") from error
-        await self._save(new)
+        await self._save(*new)
+        self.operations.reorder(frame)  # the response may have replaced a finished step with an open one
 
     async def sleep(self, name: str, until: Duration | datetime) -> None:
         if isinstance(until, datetime) and until.utcoffset() is None:
             raise self._store.fatal(f"the end of sleep {name!r} has no time zone")
         with self._arguments(name):
             due: Json = {"due_at": until.isoformat()} if isinstance(until, datetime) else {"due_in_seconds": seconds(until)}
-        with self._operation(name) as frame:
+        with self.operations.open(name, "sleep") as frame:
             if not await self._kept(frame.name, "sleep"):
-                await self._save([{"name": frame.name, **due}])
+                await self._save(self._request(frame, **due))
             due_at = self._store.known[frame.name].get("due_at")
             is_long = due_at is not None and datetime.fromisoformat(due_at).timestamp() - time.time() > IDLE_SECONDS
             # Only the handler's own sleep shows that it has nothing else to do.
-            await self._finished(frame, [frame.name], is_long_sleep=is_long and self._runner.in_handler())
+            await self._finished(frame, is_long_sleep=is_long and self._runner.in_handler())
             self._value(frame.name, Any)
 
     async def signal(self, name: str, hint: Any, timeout: Duration | None) -> Any:
         due = self._timeout(name, timeout)
-        with self._operation(name, is_signal=True) as frame:
+        with self.operations.open(name, "signal") as frame:
             kept = await self._kept(frame.name, "signal")
-            if not kept or kept.get("unread"):
-                await self._save([{"name": frame.name, "signal": True, **due}])
-            await self._finished(frame, [frame.name])
+            with self._store.lock:
+                self._check()
+                self._unreceived.add(frame.name)
+            if not kept or kept.get("unread") or frame.name in self._withdrawn:
+                await self._save(self._request(frame, signal=True, **due))
+            await self._finished(frame)
+            with self._store.lock:
+                self._unreceived.discard(frame.name)
             return self._value(frame.name, hint or Any)
 
-    async def ask(self, name: str, question: Json, hint: Any, timeout: Duration | None) -> Any:
+    async def ask(self, name: str, question: Json, hint: Any, timeout: Duration | None, identity: object) -> Any:
         due = self._timeout(name, timeout)
         with self._arguments(name):
             question["schema"] = question["schema"] or _codec.schema(hint)  # so that the cluster rejects an unusable answer
-            _codec.dump(question)
-        with self._operation(name) as frame:
-            if not await self._kept(frame.name, "question"):
-                await self._save([{"name": frame.name, "question": {k: v for k, v in question.items() if v}, **due}])
-            await self._finished(frame, [frame.name])
+            question = _codec.encode({key: value for key, value in question.items() if value})
+
+        with self.operations.open(
+            name, "question", question_identity(question) if identity is None else _identity.of_value([identity])
+        ) as frame:
+            kept = await self._kept(frame.name, "question")
+            if not kept or self._is_reworded(frame, kept, question):
+                await self._save(self._request(frame, question=question, **due))
+            await self._finished(frame)
             return self._value(frame.name, hint or Any)
+
+    def _is_reworded(self, frame: Frame, kept: Json, question: Json) -> bool:
+        """Returns whether the cluster must decide if this is the saved question. Fails the task if it is not."""
+        saved = kept.get("question") or question  # an erased task has none
+        if frame.fingerprint and kept.get("fingerprint", "").startswith(_identity.TAG):
+            if kept["fingerprint"] == frame.fingerprint and saved.get("to") == question.get("to"):
+                return False
+        elif question_identity(saved) == question_identity(question):
+            return False
+        elif self._attempt.protocol >= 2 and not self._attempt.strict:
+            return True
+        raise self._store.fatal(str(DiffersError(frame.name, "as a question with another text, addressee or identity")))
 
     async def first(self, name: str, contenders: Mapping[str, Callable[[], Any] | Awaitable[Any]]) -> tuple[str, Any]:
         if not contenders:
@@ -294,27 +359,44 @@ class Steps:
             racing.set(branch)
             return await self._runner.enter(contenders[branch.label])
 
-        with self._operation(name) as frame, ExitStack() as stack:
+        with self.operations.open(name, "first") as frame, ExitStack() as stack:
             saved = self._value(frame.name, str) if await self._kept(frame.name, "value") else ""
             branches = [Branch(label, saved) for label in contenders]
-            for branch in branches:  # in order, and the losers too, so that every run uses the same names
-                branch.outcome, branch.cancel = self._runner.spawn(run(branch))
-                stack.callback(self._leave, branch)
-                await self._runner.wait(branch.started, branch.outcome)
-                if not branch.frames:
-                    branch.outcome.result()
-                    raise self._store.fatal(f"branch {branch.label!r} of first {name!r} is not a step operation")
-            if not saved:
-                await self._runner.wait(*(branch.outcome for branch in branches))
-                saved = min(branches, key=self._finishing_order).frames[0].name
-                await self._save([{"name": frame.name, "value": saved}])
+            starting = self._store.track_write(promise())  # an earlier branch's wait must not suspend the task yet
+            try:
+                for branch in branches:  # in order, and the losers too, so that every run uses the same names
+                    branch.outcome, branch.cancel = self._runner.spawn(run(branch))
+                    stack.callback(self._leave, branch)
+                    await self._runner.wait(branch.started, branch.outcome)
+                    if not branch.frames:
+                        branch.outcome.result()
+                        raise self._store.fatal(f"branch {branch.label!r} of first {name!r} is not a step operation")
+            finally:
+                starting.set_result(None)
+            saved = saved or await self._decide(frame, branches)
             winner = next((branch for branch in branches if branch.frames[0].name == saved), None)
             if winner is None:
                 raise self._store.fatal(f"step_differs: {saved!r} was first in step {frame.name!r}, but is no longer a branch")
             for branch in branches:
                 if branch is not winner:
                     self._leave(branch, unread=True)
-            return winner.label, await self._join(winner.outcome)
+            await self._runner.wait(winner.outcome)
+            await self._turn(frame)
+            return winner.label, winner.outcome.result()
+
+    async def _decide(self, frame: Frame, branches: list[Branch]) -> str:
+        """Saves the winner, and withdraws the signals and questions that have lost."""
+        await self._runner.wait(*(branch.outcome for branch in branches))
+        winner = min(branches, key=self._finishing_order)
+        withdrawn: list[str] = []
+        for branch in branches:
+            if branch is not winner and (waits := [f.name for f in branch.frames if f.kind in ("signal", "question")]):
+                self._leave(branch)
+                withdrawn += waits
+        await self._save(self._request(frame, value=winner.frames[0].name), withdrawn=withdrawn)
+        with self._store.lock:
+            self._withdrawn.update(withdrawn)
+        return winner.frames[0].name
 
     def _finishing_order(self, branch: Branch) -> tuple[float, bool]:
         """After a suspension, several branches may have finished. The ledger's order decides."""
@@ -330,91 +412,68 @@ class Steps:
                 self._store.end(frame)
                 if unread and frame.signal:  # the next wait gets this signal
                     frame.names.signals[frame.signal] -= 1
+                    (self._unreceived.add if frame.name in self._store.known else self._unreceived.discard)(frame.name)
 
-    @contextmanager
-    def _operation(self, name: str, is_signal: bool = False) -> Iterator[Frame]:
-        parent, branch = enclosing.get(), racing.get()
-        names = parent.inner if parent else self._store.names
-        if parent:
-            parent.has_inner = True
-        written = f"{self._valid(name)}#" if is_signal else self._valid(name)
-        with self._store.lock:
-            if written in names.active:
-                raise self._store.fatal(f"two concurrent steps are named {name!r}; give each its own name, or use t.map")
-            point = _lineage.advance(self._attempt.stopped)
-            if written in names.last_use and not point.follows(names.last_use[written]):
-                raise self._store.fatal(
-                    f"two concurrent branches use the step name {name!r}, so a replay could swap their results; "
-                    "give each its own name, or use t.map"
-                )
-            if is_signal and names.prefix:
-                raise self._store.fatal(f"step {names.prefix[:-1]!r} waits for the signal {name!r}; wait outside the step")
-            if is_signal:
-                names.signals[name] += 1
-            frame = Frame(parent, names, f"{written}{names.signals[name]}" if is_signal else names.claim(name), written, branch)
-            frame.signal = name if is_signal else ""
-            self._valid(frame.name)
-            names.active.add(written)
-            names.last_use[written] = frame.point = point
-            if branch and (parent is None or parent.branch is not branch):
-                branch.frames.append(frame)
-                if not branch.started.done():
-                    if branch.saved_winner not in ("", frame.name):
-                        branch.lost.set_result(None)
-                    branch.started.set_result(None)
-        with self._inside(frame):
-            yield frame
-
-    @contextmanager
-    def _inside(self, frame: Frame) -> Iterator[None]:
-        token, lineage = None, _lineage.latest.set(_lineage.latest.get())
+    def continue_with(self, input: object) -> NoReturn:
+        attempt = self._attempt
+        if attempt.is_effect or self.operations.parent():
+            raise self._store.fatal("continue_with was called in a step or an effect; call it in a task's handler itself")
         try:
-            with self._store.lock:
-                if not frame.ended:
-                    self._store.begin(frame)
-                self._check()
-            token = enclosing.set(frame)
-            yield
-        finally:
-            self._store.end(frame)
-            with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in another context
-                _lineage.latest.reset(lineage)  # a replay skips the inner operations
-                if token:
-                    enclosing.reset(token)
+            encoded = _codec.encode(input)
+            _round_trip.check(attempt.input_type, input, encoded, "the input")
+        except (TypeError, ValueError, RecursionError) as error:
+            raise self._store.fatal(f"cannot continue: {error}") from error
+        with self._store.lock:
+            self._check()
+            if attempt.protocol < 2:
+                attempt.ending = ReleaseError("continue_with needs step protocol 2; finish the cluster's upgrade", after="1m")
+            elif not attempt.ending:
+                attempt.ending = {"verdict": "continue", "input": encoded, "withdrawn": sorted(self._unreceived)}
+            attempt.stop(YIELDED)
+        self._check()
+        raise AssertionError("the attempt has not stopped")
 
-    def _valid(self, name: str) -> str:
-        if not isinstance(name, str) or not name or len(name.encode(errors="replace")) > MAX_NAME_BYTES:
-            raise self._store.fatal(f"the step name {name!r:.300} is invalid; use 1 to {MAX_NAME_BYTES} bytes of text")
-        if any("\ud800" <= character <= "\udfff" for character in name):
-            raise self._store.fatal(f"the step name {name!r} is not valid Unicode")
-        return name
-
-    def _check(self) -> None:
-        self._runner.check()
-        if self._attempt.fatal:
-            raise PermanentError(self._attempt.fatal)
+    async def _defer(self, release: ReleaseError) -> None:
+        """Ends only with the attempt, so that the handler cannot mistake the release for a failure."""
+        self._store.defer(enclosing.get(), release)
+        await self._runner.wait(promise())
 
     async def _join(self, future: Future) -> Any:
         await self._runner.wait(future)
         if future.cancelled():  # the attempt has ended
             self._check()
+        if isinstance(error := future.exception(), ThrottledError):
+            await self._defer(error)
         return future.result()
 
     async def _kept(self, name: str, kind: str) -> Json | None:
-        await self._join(self._store.loaded)
+        await self._runner.interleave()
         step = self._store.known.get(name)
         if step and step["kind"] != kind and (kind, step["kind"], step["state"]) != ("file", "value", "failed"):
             raise self._store.fatal(f"step_differs: step {name!r} was saved as a {step['kind']}, not a {kind}; use another name")
         return step
 
-    async def _save(self, requests: list[Json]) -> None:
-        self._check()
-        for saved in self._store.save(requests):
+    def _request(self, frame: Frame, **fields: Any) -> Json:
+        identity = {"fingerprint": frame.fingerprint, "scope": frame.names.scope()} if self._attempt.protocol >= 2 else {}
+        return {"name": frame.name, **{key: value for key, value in identity.items() if value}, **fields}
+
+    async def _save(self, *requests: Json, withdrawn: Sequence[str] = ()) -> None:
+        with self._store.lock:  # a branch that has lost opens nothing after its withdrawal
+            self._check()
+            groups = self._store.save(list(requests), withdrawn)
+        for saved in groups:
             await self._join(saved)
 
-    async def _finished(self, frame: Frame, names: list[str], is_map: bool = False, is_long_sleep: bool = False) -> None:
-        with self._store.watch(frame, names, is_map, is_long_sleep) as done:
+    async def _finished(self, frame: Frame, is_map: bool = False, is_long_sleep: bool = False) -> None:
+        with self._store.watch(frame, frame.steps, is_map, is_long_sleep) as done:
             await self._join(done)
+        await self._turn(frame)
+
+    async def _turn(self, frame: Frame) -> None:
+        with self._store.lock:
+            granted = self._store.order.request(frame)
+        if granted:
+            await self._join(granted)
 
     def _error(self, name: str) -> StepError | None:
         step = self._store.known[name]
@@ -435,7 +494,12 @@ class Steps:
         try:
             return _codec.decode(hint, value, "its value")
         except ValueError as invalid:
-            raise StepError(name, str(invalid), "invalid_value") from None
+            if self._store.known[name]["kind"] in ("signal", "question"):  # or any sender could fail the task
+                raise StepError(name, str(invalid), "invalid_value") from None
+            self._attempt.unreadable |= not self._attempt.fatal
+            raise self._store.fatal(
+                f"step {name!r} has succeeded, but this code cannot read it (invalid_value): {invalid}"
+            ) from None
 
 
 def _step_value(value: object) -> Any:

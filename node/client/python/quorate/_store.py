@@ -4,29 +4,33 @@ import asyncio
 import concurrent.futures
 import math
 import threading
+import time
 from collections import deque
-from collections.abc import Coroutine, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Coroutine, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 from . import _codec
-from ._attempt import STOPPED, SUSPENDED, Attempt
-from ._cluster import LONG_POLL_SECONDS
-from ._errors import PermanentError, QuorateError
-from ._frames import Frame, Names, promise
+from ._attempt import STOPPED, SUSPENDED, YIELDED, Attempt
+from ._cluster import LONG_POLL_SECONDS, Node
+from ._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
+from ._frames import Frame, promise
+from ._history import History, Json, Names
 from ._lineage import clock
 from ._link import start
+from ._order import Order
 from ._timeouts import has_pending_timeout
 
 MAX_BATCH = 256
 BATCH_BYTES = 900 << 10  # below the request limit of nginx; a larger step is sent alone
 IDLE_SECONDS = 1.0  # of waiting before the handler suspends
+TEST_IDLE_SECONDS = 0.1  # the same in the test runner
+THROTTLED_SECONDS = 2.0  # of repeating a child beyond the quota before the task is released, and the least delay then
 SETTLE_SECONDS = 0.02  # for callbacks that became ready while the handlers' loop was blocked
 LAST_SAVE_SECONDS = 8  # the longest that unsaved values delay an outcome
 FINAL_STATES = ("completed", "failed", "cancelled", "timed_out", "rolled_back")
 
-Json = dict[str, Any]
 Future = concurrent.futures.Future[Any]
 
 
@@ -36,6 +40,7 @@ class _Group:
 
     requests: list[Json] = field(default_factory=list)
     size: int = 0
+    withdrawn: Sequence[str] = ()
     saved: Future = field(default_factory=promise)
 
 
@@ -57,8 +62,9 @@ class StepStore:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt, self._path = attempt, f"/v1/tasks/{attempt.id}"
         self.lock = threading.RLock()
-        self.names = Names()
-        self.known: dict[str, Json] = {}
+        self.history = History(attempt.strict)
+        self.known = self.history.known
+        self.order = Order(self.lock, self.known, lambda seq: bool(self._waits) and self._cursor < seq)
         self._cursor = 0
         self._queue: deque[_Group] = deque()
         self._sending = self._polling = False
@@ -70,13 +76,11 @@ class StepStore:
         self._requests: set[Future] = set()
         self._writes: set[Future] = set()
         self._threads: set[Future] = set()
-        self.loaded = promise()
         kept = attempt.lease.pop("kept_steps", None) or {}
         self._learn_page(kept)
-        if kept.get("more"):
-            self.background(self._load())
-        else:
-            self.loaded.set_result(None)
+        self.order.replayed = self._cursor
+        self.names = Names(self.history)
+        self._has_new_version = bool(kept and attempt.version and attempt.version != kept.get("version"))
 
     def fatal(self, reason: str) -> PermanentError:
         """Fails the task permanently, even if the handler catches the returned error."""
@@ -95,9 +99,20 @@ class StepStore:
                 if frame.point:
                     frame.point.ended = next(clock)
                 frame.names.active.discard(frame.written)
+                self.order.leave(frame)
                 self._unwatch(frame)
                 self._busy.discard(frame)
                 self._changed()
+
+    def defer(self, frame: Frame | None, release: ReleaseError) -> None:
+        """Releases the task as soon as all other running functions are saved. The operation must not continue."""
+        with self.lock:
+            self._attempt.ending = self._attempt.ending or release
+            self._block(frame, 1)
+            while frame:
+                self.order.leave(frame)
+                frame = frame.parent
+            self._changed()
 
     def background(self, coroutine: Coroutine[Any, Any, Any]) -> Future:
         """Starts a coroutine that ends with the attempt at the latest."""
@@ -130,8 +145,14 @@ class StepStore:
     async def close(self, grace: float, keeper: asyncio.Task[None]) -> None:
         """Saves the values of finished functions while the lease lasts, then ends all requests."""
         loop = asyncio.get_running_loop()
+        if isinstance(self._attempt.ending, ReleaseError):  # a rate limit outside steps lets the running ones finish
+            self.defer(None, self._attempt.ending)
+            either: list[asyncio.Future[Any]] = [asyncio.wrap_future(self._attempt.stopped), keeper]
+            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
         if self._attempt.reason() == STOPPED:
             await self._flush(self._threads, keeper, loop.time() + grace)
+        if self._attempt.protocol >= 2 and (self.history.mismatched or self._has_new_version):
+            self._enqueue([_Group()])
         await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
         self._attempt.stop("the attempt has ended")
         with self.lock:
@@ -149,15 +170,18 @@ class StepStore:
             waiter.add_done_callback(lambda done: done.cancelled() or done.exception())  # the handler gets the error
             await asyncio.wait([waiter, keeper], timeout=left, return_when=asyncio.FIRST_COMPLETED)
 
-    def save(self, requests: list[Json]) -> list[Future]:
+    def save(self, requests: list[Json], withdrawn: Sequence[str] = ()) -> list[Future]:
         """Sends the requests at once, or with the next batch. When all futures are done, `known` has the steps."""
         groups: list[_Group] = []
         for request in requests:
             size = len(_codec.dump(request))
             if not groups or len(groups[-1].requests) == MAX_BATCH or groups[-1].size + size > BATCH_BYTES:
-                groups.append(_Group())
+                groups.append(_Group(withdrawn=withdrawn))
             groups[-1].requests.append(request)
             groups[-1].size += size
+        return self._enqueue(groups)
+
+    def _enqueue(self, groups: list[_Group]) -> list[Future]:
         with self.lock:
             saved = [self.track_write(group.saved) for group in groups]
             self._queue += groups
@@ -173,7 +197,8 @@ class StepStore:
             with self.lock:
                 while self._queue:
                     count, size = count + len(self._queue[0].requests), size + self._queue[0].size
-                    if batch and (count > MAX_BATCH or size > BATCH_BYTES):
+                    # A step is withdrawn only after the request that opens it.
+                    if batch and (count > MAX_BATCH or size > BATCH_BYTES or self._queue[0].withdrawn):
                         break
                     batch.append(self._queue.popleft())
                 if not batch:
@@ -182,20 +207,66 @@ class StepStore:
             await self._send(batch)
 
     async def _send(self, batch: list[_Group]) -> None:
-        body = {**self._attempt.claim, "steps": [request for group in batch for request in group.requests]}
+        steps = [request for group in batch for request in group.requests]
+        has_child = any("task" in request for request in steps)
+        notes = self._notes(batch[0].withdrawn, has_child)
         try:
-            page = await self._attempt.cluster.call("POST", f"{self._path}/steps", body, patience=math.inf)
+            page = await self._post({**self._attempt.claim, "steps": steps, **notes}, has_child)
+        except ThrottledError as throttled:
+            for group in batch:
+                if any("task" in request for request in group.requests):
+                    group.saved.set_exception(throttled)
+                else:
+                    await self._send([group])
+            return
         except QuorateError as error:
             if len(batch) > 1 and _is_invalid(error):  # one bad step must not lose the others
                 for group in batch:
                     await self._send([group])
                 return
             for group in batch:
-                self.reject(group.saved, group.requests[0]["name"], error)
+                self.reject(group.saved, group.requests[0]["name"] if group.requests else "", error)
             return
-        self.learn(page["steps"])
+        with self.lock:
+            self._has_new_version = False
+            self.history.mismatched.difference_update(notes.get("mismatched", ()))
+            self.history.unreached.difference_update(notes.get("unreached", ()))
+            self.history.reach(*(request["name"] for request in steps))
+            self.learn(page["steps"] or [])
         for group in batch:
             group.saved.set_result(None)
+
+    def _notes(self, withdrawn: Sequence[str], has_child: bool) -> dict[str, list[str]]:
+        if self._attempt.protocol < 2:
+            return {}
+        with self.lock:
+            notes = {
+                "unreached": self.history.mark_unreached() if has_child else [],
+                "mismatched": sorted(self.history.mismatched),
+                "withdrawn": [name for name in withdrawn if name in self.known],
+            }
+        return {kind: names for kind, names in notes.items() if names}
+
+    async def _post(self, body: Json, has_child: bool) -> Any:
+        """At a quota, it frees the slot for the tasks that fill the quota. A value is never given up, as it has been paid for."""
+        attempt, give_up = self._attempt, 0.0
+
+        async def request(node: Node) -> Any:
+            nonlocal give_up
+            try:
+                return await attempt.cluster.send(node, "POST", f"{self._path}/steps", body)
+            except QuorateError as error:
+                if error.status != 429:
+                    raise
+                if not give_up:
+                    give_up = time.monotonic() + THROTTLED_SECONDS
+                    slot.enter_context(attempt.waiting())
+                if has_child and not attempt.is_effect and (attempt.ending or time.monotonic() + error.retry_after >= give_up):
+                    raise ThrottledError(str(error), after=max(error.retry_after, THROTTLED_SECONDS)) from None
+                raise
+
+        with ExitStack() as slot:
+            return await attempt.cluster.retry(request, math.inf)
 
     def reject(self, future: Future, name: str, error: QuorateError) -> None:
         if _is_invalid(error):
@@ -209,11 +280,11 @@ class StepStore:
         with self.lock:
             for step in steps:
                 name = step["name"]
-                if step["seq"] >= self.known.get(name, step)["seq"]:
-                    self.known[name] = step
+                self.history.add(step)
+                self.order.learn(name)
                 if step["seq"] == self._cursor + 1:  # the poll need not download it again
                     self._cursor += 1
-                if step["state"] != "open" and (wait := self._awaited.pop(name, None)):
+                if self.known[name]["state"] != "open" and (wait := self._awaited.pop(name, None)):
                     wait.open.discard(name)
                     if not wait.open:
                         self._unwatch(wait.frame)
@@ -224,6 +295,7 @@ class StepStore:
         with self.lock:
             self.learn(page.get("steps") or [])
             self._cursor = max(self._cursor, page.get("next", 0))
+            self.order.catch_up()
 
     async def _read(self, wait: float) -> Json | None:
         """Returns None if the attempt must stop."""
@@ -238,12 +310,6 @@ class StepStore:
             return None
         self._learn_page(page)
         return page
-
-    async def _load(self) -> None:
-        while page := await self._read(0):
-            if not page.get("more"):
-                self.loaded.set_result(None)
-                return
 
     async def _poll(self) -> None:
         while await self._read(LONG_POLL_SECONDS):
@@ -263,6 +329,8 @@ class StepStore:
                 self._waits[frame] = wait
                 self._awaited |= dict.fromkeys(wait.open, wait)
                 self._block(frame, 1)
+                if frame.parent and frame.parent.name in self.known:  # a decided `first` must not hold up other outcomes
+                    self.order.leave(frame.parent)
                 self._changed()
                 if not self._polling:
                     self._polling = True
@@ -288,13 +356,16 @@ class StepStore:
 
     def _changed(self) -> None:
         self._changes += 1
+        if isinstance(self._attempt.ending, ReleaseError) and not self._busy:
+            self._attempt.stop(YIELDED)
         idle = bool(self._waits) and not self._busy
         if idle != self._idle:
             self._idle = idle
             self._attempt.count_wait(1 if idle else -1)
         loop = self._attempt.handler_loop
         if idle and loop and not self._attempt.is_effect:  # an effect's lease must not end while it may happen
-            delay = 0 if all(wait.is_long_sleep for wait in self._waits.values()) else IDLE_SECONDS
+            patience = TEST_IDLE_SECONDS if self._attempt.cluster.in_memory else IDLE_SECONDS
+            delay = 0 if all(wait.is_long_sleep for wait in self._waits.values()) else patience
             with suppress(RuntimeError):  # the worker has stopped
                 loop.call_soon_threadsafe(loop.call_later, delay, self._prepare_suspension, loop, self._changes)
 
@@ -310,7 +381,7 @@ class StepStore:
         with self.lock:
             if changes == self._changes and not self._attempt.reason():
                 need = len(self._awaited) if all(wait.is_map for wait in self._waits.values()) else 1
-                self._attempt.suspension = {"names": list(self._awaited), "need": need}
+                self._attempt.ending = {"verdict": "suspend", "names": list(self._awaited), "need": need}
                 self._attempt.stop(SUSPENDED)
 
 

@@ -8,14 +8,14 @@ from contextlib import nullcontext
 from typing import Any, Generic, TypeVar, Unpack, cast
 from urllib.parse import quote
 
-from . import _codec
+from . import _codec, _round_trip
 from ._attempt import block, bridge, current
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._errors import OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from ._events import EventReader
 from ._link import Link, start
 from ._options import Duration, SubmitOptions, TaskOptions, seconds, spec_fields
-from ._records import Event, Step
+from ._records import Event, Step, Ticket
 from ._rules import Limit, put_rule
 
 In = TypeVar("In")
@@ -49,6 +49,27 @@ class Handle(Generic[Out]):
 
     async def cancel_async(self, reason: str = "") -> str:
         return await bridge(self._cancel(reason))
+
+    def retry(self, from_step: str = "") -> None:
+        """Runs a failed task again, or wakes a suspended one. from_step also repeats that step and all later ones."""
+        block(self._retry(from_step))
+
+    async def retry_async(self, from_step: str = "") -> None:
+        await bridge(self._retry(from_step))
+
+    def fork(self, from_step: str = "", *, key: str | None = None) -> "Handle[Out]":
+        """Starts a copy of the task with the steps before from_step. The copy does not repeat the task's effects."""
+        return block(self._fork(from_step, key))
+
+    async def fork_async(self, from_step: str = "", *, key: str | None = None) -> "Handle[Out]":
+        return await bridge(self._fork(from_step, key))
+
+    def ticket(self, *, origin: str = "", ttl: Duration = "15m") -> Ticket:
+        """Returns a signed URL of the task's stream, for pages of the given web origin."""
+        return block(self._ticket(origin, ttl))
+
+    async def ticket_async(self, *, origin: str = "", ttl: Duration = "15m") -> Ticket:
+        return await bridge(self._ticket(origin, ttl))
 
     def status(self) -> dict[str, Any]:
         """Returns the task as the HTTP API describes it, with "state", "attempts" and "error"."""
@@ -109,6 +130,28 @@ class Handle(Generic[Out]):
                     yield event
         finally:
             start(reader.close())
+
+    async def _retry(self, from_step: str) -> None:
+        doubted = asyncio.Event()
+        body = {"from_step": from_step} if from_step else {}
+        try:
+            await self._link.cluster.call("POST", f"{self._path}/retry", body, on_doubt=doubted.set)
+        except QuorateError as error:
+            if error.code != "bad_state" or not doubted.is_set():  # otherwise, only the response was lost
+                raise
+
+    async def _fork(self, from_step: str, key: str | None) -> "Handle[Out]":
+        body = {"from_step": from_step, "key": key or f"auto-{uuid.uuid4().hex}"}
+        try:
+            task = await self._link.cluster.call("POST", f"{self._path}/fork", body)
+        except UnavailableError as error:
+            error.key = body["key"]
+            raise
+        return Handle(self._link, task["task_id"], self._result_type)
+
+    async def _ticket(self, origin: str, ttl: Duration) -> Ticket:
+        ticket = await self._link.cluster.call("POST", f"{self._path}/tickets", {"origin": origin, "ttl_seconds": seconds(ttl)})
+        return cast(Ticket, _codec.decode(Ticket, ticket, "the ticket"))
 
     async def _signal(self, name: str, value: Any, key: str | None) -> None:
         if key is not None and not key:
@@ -201,6 +244,7 @@ class Task(Generic[In, Out]):
         terms: Mapping[str, object],
         result_type: Callable[[], Any],
         limit: Limit | None,
+        input_type: Callable[[], Any] | None = None,
     ) -> None:
         action, _, target = capability.partition(":")
         if not action or not target:
@@ -210,6 +254,7 @@ class Task(Generic[In, Out]):
         self._terms = {"action": action, "target": target, **terms}
         if limit is not None and not isinstance(limit, Limit):
             raise TypeError(f"limit is {limit!r}; use quorate.Limit(…)")
+        self._input_type = input_type
         self._limit = limit
         self._limited_fleets: set[str | None] = set()
 
@@ -227,7 +272,13 @@ class Task(Generic[In, Out]):
     def _spec(self, input: object, options: SubmitOptions) -> dict[str, Any]:
         if "*" in (self._terms["action"], self._terms["target"]):
             raise ValueError(f"cannot submit to the wildcard {self.capability}; use app.remote with a full capability")
-        spec = {"input": _codec.encode(input), **self._terms}
+        if self._input_type and input is not None:  # a schedule has none, and is declared before forward references exist
+            encoded = _round_trip.encode(self._input_type(), input, "the input")
+        else:
+            encoded = _codec.encode(input)
+        spec = {"input": encoded, **self._terms}
+        if data_class := (options.get("compliance") or {}).get("data_classification"):  # overrides a declared data_class
+            options = {"data_class": str(data_class), **options}
         if self._limit:
             spec["limit"] = {"name": self.capability, "key": self._limit._key_of(input, spec["input"])}
         return {k: v for k, v in (spec | spec_fields({**self._defaults, **options}, SubmitOptions)).items() if v is not None}

@@ -6,6 +6,7 @@ OpenSSL verifies every connection that carries a request against them.
 """
 
 import asyncio
+import functools
 import hashlib
 import re
 import ssl
@@ -22,6 +23,11 @@ class UntrustedError(ssl.SSLError):
 
     def __str__(self) -> str:
         return str(self.args[0])
+
+
+class _PinningContext(ssl.SSLContext):
+    def set_alpn_protocols(self, alpn_protocols: object) -> None:
+        """Ignores an HTTP library's list, which lacks the protocol name that selects the cluster's certificate."""
 
 
 class Trust:
@@ -41,17 +47,25 @@ class Trust:
             files = ", ".join(filter(None, ["" if self._pin else settings.ca, settings.cert, settings.key]))
             raise ConfigError(f"cannot load {files}: {error}") from None
 
+    def for_clients(self) -> ssl.SSLContext:
+        """Returns a context with the same trust for another HTTP client. A connection must have been made."""
+        return self._verifying if self._pin and self._verifying else self._unpinned
+
+    @functools.cached_property
+    def _unpinned(self) -> ssl.SSLContext:
+        return self._with_client_certificate(ssl.create_default_context(cafile=self._settings.ca or None))
+
     def _with_client_certificate(self, context: ssl.SSLContext) -> ssl.SSLContext:
         if self._settings.cert:
             context.load_cert_chain(self._settings.cert, self._settings.key)
         return context
 
     def _pinning_context(self, anchors: list[bytes]) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context = _PinningContext(ssl.PROTOCOL_TLS_CLIENT)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.check_hostname = False  # the CA issues certificates only to the cluster's nodes
         # A node that also has a certificate from another CA presents its cluster's for this protocol name.
-        context.set_alpn_protocols([f"quorate-ca/{self._pin.removeprefix('sha256:')[:16]}", "http/1.1"])
+        ssl.SSLContext.set_alpn_protocols(context, [f"quorate-ca/{self._pin.removeprefix('sha256:')[:16]}", "http/1.1"])
         if anchors:
             context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # an anchor may be cross-signed
             context.load_verify_locations(cadata=b"".join(anchors))

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, TIMED_OUT, Attempt
+from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, TIMED_OUT, YIELDED, Attempt
 from ._cluster import Cluster
 from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError
@@ -36,6 +36,7 @@ class WorkerOptions:
     drain: float
     prepare: Callable[[], Awaitable[None]]  # runs before the agent registers
     version: str | None = None
+    strict: bool = False
 
 
 class Worker:
@@ -95,6 +96,8 @@ class Worker:
                 await asyncio.wait_for(self._cluster.call("DELETE", self._path), POLL_SECONDS)
 
     async def _drain(self) -> None:
+        for attempt in self._held:
+            attempt.draining = True
         if running := list(self._held.values()):
             await _first(asyncio.wait(running, timeout=self._options.drain), self._hurry.wait())
         for attempt in self._held:
@@ -126,11 +129,20 @@ class Worker:
                 await self._register()  # an operator removed it, or a backup was restored
                 continue
             for lease in leases["tasks"]:
-                attempt = Attempt(self._cluster, self._id, lease, self._slots_changed.set)
-                self._held[attempt] = asyncio.create_task(self._perform(attempt))
+                self.accept(lease, self._slots_changed.set)
             if self._lost_response:
                 self._lost_response = False
                 await self._release_unreceived()
+
+    def accept(self, lease: dict[str, Any], slots_changed: Callable[[], None]) -> tuple[Attempt, asyncio.Task[None]]:
+        attempt = Attempt(self._cluster, self._id, lease, slots_changed)
+        attempt.strict, attempt.version = self._options.strict, self._options.version
+        self._held[attempt] = asyncio.create_task(self._perform(attempt))
+        return attempt, self._held[attempt]
+
+    def handler(self, action: str, target: str) -> Handler | None:
+        names = f"{action}:{target}", f"{action}:*", f"*:{target}", "*:*"
+        return next((self._handlers[name] for name in names if name in self._handlers), None)
 
     async def _release_unreceived(self) -> None:
         """Returns leases whose response was lost, which would otherwise expire and use an attempt."""
@@ -177,14 +189,17 @@ class Worker:
 
     async def _supervise(self, attempt: Attempt) -> Settlement:
         action, target = attempt.lease["action"], attempt.lease["target"]
-        names = f"{action}:{target}", f"{action}:*", f"*:{target}", "*:*"
-        handler = next((self._handlers[name] for name in names if name in self._handlers), None)
+        handler = self.handler(action, target)
         try:
             if handler is None:
-                raise ReleaseError(f"another process with the agent ID {self._id} registered {names[0]}", after=1, not_done=True)
+                raise ReleaseError(
+                    f"another process with the agent ID {self._id} registered {action}:{target}", after=1, not_done=True
+                )
             input = await handler.load_input(attempt)
         except Exception as error:
             return failure(attempt, error)
+        if (attempt.lease.get("kept_steps") or {}).get("more"):
+            await _first(attempt.load_steps(), asyncio.wait([asyncio.wrap_future(attempt.stopped)]))
         if limit := attempt.lease.get("attempt_timeout_seconds"):
             attempt.time_limit = time.monotonic() + limit
         ended = asyncio.wrap_future(handler.start(attempt, input, self._handler_loop))
@@ -193,7 +208,7 @@ class Worker:
             attempt.stop(TIMED_OUT)
         if not (await asyncio.wait([ended], timeout=STOP_SECONDS))[0]:
             log.warning("the handler of task %s has not returned after its stop signal: %s", attempt.id, attempt.reason())
-            if attempt.reason() in (STOPPED, SUSPENDED) and not attempt.is_effect:
+            if attempt.reason() in (STOPPED, SUSPENDED, YIELDED) and not attempt.is_effect:
                 return failure(attempt, Cancelled())
             # A report would tell the cluster that the effect can no longer happen.
             attempt.abandoned = attempt.reason() in (STOPPED, TIMED_OUT)
@@ -205,6 +220,9 @@ class Worker:
             try:
                 await self._settle(attempt.lease, settlement)
             except QuorateError as error:
+                if settlement["verdict"] == "continue" and error.status < 500 and error.code != "stale_lease":
+                    await self._settle(attempt.lease, {"verdict": "fail", "no_retry": True, "error": f"cannot continue: {error}"})
+                    return
                 if error.status not in (400, 413, 422) or settlement["verdict"] != "complete":
                     raise
                 flaw = "result_too_large" if error.status == 413 else "result_refused"

@@ -34,6 +34,8 @@ from agents.tool import (
     ToolOutputImage,
     ToolOutputText,
     invoke_function_tool,
+    resolve_function_tool_failure_error_function,
+    set_function_tool_failure_error_function,
 )
 from agents.tool_context import ToolContext
 from agents.usage import deserialize_usage, serialize_usage
@@ -41,7 +43,7 @@ from openai.types.responses import Response, ResponseCompletedEvent, ResponseTex
 
 from . import _codec
 from ._context import AsyncContext
-from ._errors import PermanentError, RestartError, describe
+from ._errors import PermanentError, RestartError, describe, rate_limit
 
 __all__ = ["run", "run_streamed"]
 
@@ -108,14 +110,26 @@ class _Adapter:
             return original
 
         async def call(context: ToolContext[Any], arguments: str) -> Any:
-            return _tool_output(await invoke_function_tool(function_tool=original, context=context, arguments=arguments))
+            return _tool_output(
+                await invoke_function_tool(function_tool=_deferrable(original), context=context, arguments=arguments)
+            )
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
-            return await self._t.step(f"tool/{context.tool_call_id}", call, context, arguments, retries=0)
+            return await self._t.step(f"tool/{context.tool_call_id}", call, context, arguments, retries=0, identity=arguments)
 
         tool = copy.copy(original)
         tool.on_invoke_tool, tool.timeout_seconds = invoke, None  # the timeout applies inside the step, which saves it
         return tool
+
+
+def _deferrable(tool: FunctionTool) -> FunctionTool:
+    """Returns a copy that raises a rate limit, which defers the task, instead of reporting it to the model."""
+    explain = resolve_function_tool_failure_error_function(tool)
+
+    def on_error(context: Any, error: Exception) -> Any:
+        return explain(context, error) if explain and not rate_limit(error) else None
+
+    return set_function_tool_failure_error_function(copy.copy(tool), on_error)
 
 
 def _tool_output(output: Any) -> Any:
@@ -152,14 +166,16 @@ class _Model(Model):
                 "usage": serialize_usage(response.usage),
             }
 
-        saved = await self._t.step("model", call)
+        saved = await self._t.step("model", call, identity=_conversation(*args, **options))
         return ModelResponse(
             Response.model_construct(output=saved["output"]).output, deserialize_usage(saved["usage"]), saved["id"]
         )
 
     async def stream_response(self, *args: Any, **options: Any) -> AsyncIterator[Any]:
         events: asyncio.Queue[Any] = asyncio.Queue()
-        step = asyncio.create_task(self._t.step("model", self._relay, args, options, events.put_nowait))
+        step = asyncio.create_task(
+            self._t.step("model", self._relay, args, options, events.put_nowait, identity=_conversation(*args, **options))
+        )
         step.add_done_callback(lambda _: events.put_nowait(None))
         live = False
         try:
@@ -195,6 +211,13 @@ class _Model(Model):
                 raise RestartError(describe(error)) from error
             raise
         return _dump(response)
+
+
+def _conversation(system_instructions: object = None, input: Any = (), *_: object, **__: object) -> list[Any]:
+    """Identifies a model call by the user's messages. A deploy may change the instructions, the tools and the model."""
+    if isinstance(input, str):
+        return [input]
+    return [item.get("content") for item in input if isinstance(item, dict) and item.get("role") == "user"]
 
 
 def _dump(model: Any) -> dict[str, Any]:

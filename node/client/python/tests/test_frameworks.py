@@ -10,13 +10,18 @@ import uuid
 from collections import Counter
 from datetime import date
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Generic, TypeVar
 
 import agents
+import httpx
+import openai
 import pydantic
+import test_runner
 import test_steps
+import test_values
 from test_steps import TIMEOUT
 
-from quorate import openai_agents
+from quorate import openai_agents, testing
 
 # The mock model's text and tool calls, by the number of tool results in its input.
 TURNS = {
@@ -138,3 +143,75 @@ class Frameworks(test_steps.Case):
                     await self.suspended(handle)
                     await handle.answer_async(event.step, f"yes to {event.step.removeprefix(f'{prefix}tool/call_')[0]}")
         return handle
+
+
+class Models(test_values.Case):
+    def test_models_survive(self):
+        item = TypeVar("item")
+
+        class Options(pydantic.BaseModel, extra="forbid", strict=True):
+            dry_run: bool = pydantic.Field(False, serialization_alias="dryRun")
+            force: bool = pydantic.Field(False, validation_alias="Force")
+            on: date = pydantic.Field(alias="On")
+
+            @pydantic.computed_field
+            def year(self) -> int:
+                return self.on.year
+
+        class Page(pydantic.BaseModel, Generic[item]):
+            items: list[item] | None
+
+        class Approve(pydantic.BaseModel):
+            order: str
+
+        class Deny(Approve):
+            reason: str
+
+        options = Options(dry_run=True, Force=True, On=date(2030, 1, 2))
+        self.survives(Options, options)
+        self.survives(Page[Options], Page[Options](items=[options]))
+        self.survives(Approve | Deny, Deny(order="o1", reason="fraud"))
+        self.is_refused(Approve, Deny(order="o1", reason="fraud"))
+        self.is_refused(Page[Approve], Page[Approve](items=[Deny(order="o1", reason="fraud")]))
+        self.assertEqual(self.step(dict, options).result(), None)
+        self.assertEqual(self.received[0], {"dryRun": True, "force": True, "On": "2030-01-02", "year": 2030})
+
+    def test_a_secret_is_refused(self):
+        class Login(pydantic.BaseModel):
+            password: pydantic.SecretStr
+
+        self.assertNotIn("hunter2", self.is_refused(Login, Login(password="hunter2")))
+
+
+class RateLimits(test_runner.Case):
+    def test_a_model_and_a_tool_defer_the_task(self):
+        def respond(request):
+            self.calls["model"] += 1
+            self.assertEqual(
+                (request.url.path, request.headers["X-Quorate-Task"]), ("/v1/proxy/llm/v1/chat/completions", "task-1")
+            )
+            if self.calls["model"] == 1:
+                return httpx.Response(429, headers={"Retry-After": "600"})
+            last = json.loads(request.content)["messages"][-1]
+            call = {"id": "c", "type": "function", "function": {"name": "lookup", "arguments": "{}"}}
+            message = {"content": last["content"]} if last["role"] == "tool" else {"tool_calls": [call]}
+            return httpx.Response(200, json={"choices": [{"index": 0, "message": {"role": "assistant", **message}}]})
+
+        @agents.function_tool
+        def lookup() -> str:
+            return self.limited("found")
+
+        async def handler(t):
+            proxy, http = t.proxy("llm"), httpx.AsyncClient(transport=httpx.MockTransport(respond))
+            client = openai.AsyncOpenAI(
+                base_url=f"{proxy.base_url}/v1",
+                api_key=proxy.token,
+                default_headers=proxy.headers,
+                http_client=http,
+                max_retries=0,
+            )
+            agent = agents.Agent(name="clerk", model=agents.OpenAIChatCompletionsModel("mock", client), tools=[lookup])
+            return (await openai_agents.run(t, agent, "help", run_config=agents.RunConfig(tracing_disabled=True))).final_output
+
+        run = testing.run(self.app, self.task(handler))
+        self.assertEqual((run.result(), run.elapsed.seconds, self.calls), ("found", 720, {"model": 3, "found": 2}))

@@ -1,0 +1,172 @@
+"""Begins and ends step operations: it finds the enclosing step, claims the names and queues the outcome."""
+
+from collections.abc import Hashable, Iterator
+from contextlib import contextmanager, suppress
+
+from . import _lineage
+from ._attempt import Attempt
+from ._errors import PermanentError
+from ._frames import Frame, enclosing, racing
+from ._history import DiffersError, Names
+from ._runners import AsyncRunner, BlockingRunner
+from ._store import StepStore
+from ._threads import origin
+
+MAX_NAME_BYTES = 256
+
+
+class Operations:
+    """The lock of the StepStore guards its fields."""
+
+    def __init__(self, attempt: Attempt, store: StepStore, runner: BlockingRunner | AsyncRunner) -> None:
+        self._attempt, self._store, self._runner = attempt, store, runner
+        self.count = 0
+        self.functions: set[Frame] = set()  # the steps whose functions are running
+        self._caught_up = False  # the latest operation is new
+
+    def parent(self) -> Frame | None:
+        caller = origin()
+        return caller if isinstance(caller, Frame) and caller.names.history is self._store.history else None
+
+    def is_replaying(self) -> bool:
+        with self._store.lock:
+            return not self._caught_up and self._names(self.parent()).next_saved() is not None
+
+    def _names(self, parent: Frame | None) -> Names:
+        if not parent:
+            return self._store.names
+        parent.inner = parent.inner or Names(
+            self._store.history, f"{parent.name}/", (*parent.names.enclosing, parent.fingerprint)
+        )
+        return parent.inner
+
+    @contextmanager
+    def open(self, name: str, kind: str, identity: Hashable = "", items: list[str] | None = None) -> Iterator[Frame]:
+        """items has the fingerprints of a map's items."""
+        parent, branch, is_signal = self.parent(), racing.get(), kind == "signal"
+        if parent:
+            parent.has_inner = True
+        written = f"{self.valid(name)}#" if is_signal else self.valid(name)
+        with self._store.lock:
+            names = self._names(parent)
+            if written in names.active:
+                raise self._store.fatal(f"two concurrent steps are named {name!r}; give each its own name, or use t.map")
+            point = _lineage.advance(self._attempt.stopped)
+            if written in names.last_use and not point.follows(names.last_use[written]):
+                raise self._store.fatal(
+                    f"two concurrent branches use the step name {name!r}, so a replay could swap their results; "
+                    "give each its own name, or use t.map"
+                )
+            if is_signal and names.prefix:
+                raise self._store.fatal(f"step {names.prefix[:-1]!r} waits for the signal {name!r}; wait outside the step")
+            frame = Frame(parent, names, "", written, branch)
+            frame.kind, frame.signal = kind, name if is_signal else ""
+            if not parent and origin() is not self._attempt:
+                self._admit_stray(frame)
+            self._claim(frame, identity, items)
+            names.active.add(written)
+            names.last_use[written] = frame.point = point
+            if branch and (parent is None or parent.branch is not branch):
+                branch.frames.append(frame)
+                if not branch.started.done():
+                    if branch.saved_winner not in ("", frame.name):
+                        branch.lost.set_result(None)
+                    branch.started.set_result(None)
+            else:
+                frame.is_ordered = bool(frame.steps)
+            self._reach(frame, items or [frame.fingerprint])
+            self.reorder(frame)
+        try:
+            with self.inside(frame):
+                yield frame
+        finally:
+            if frame.is_ordered and not names.prefix:  # a replay skips inner steps, so they count when the outer one ends
+                with self._store.lock:
+                    self.count += sum(len(self._store.history.below.get(step, ())) for step in frame.steps if kind == "value")
+
+    def _admit_stray(self, frame: Frame) -> None:
+        frame.is_stray = True
+        if running := next((other for other in self.functions if not other.is_stray), None):
+            raise self._store.fatal(
+                f"step {frame.written!r} runs on a thread that may or may not work for step {running.name!r}; "
+                "use a ThreadPoolExecutor, or run the work in contextvars.copy_context()"
+            )
+
+    def _claim(self, frame: Frame, identity: Hashable, items: list[str] | None) -> None:
+        names, in_race = frame.names, frame.branch is not None
+        try:
+            if frame.signal:
+                frame.name = names.claim_signal(frame.signal)
+            elif items is None:
+                frame.name = names.claim(frame.written, frame.kind, identity, in_race)
+            else:
+                frame.name = names.claim(frame.written, "map", frozenset(filter(None, items)), in_race)
+            frame.steps = [frame.name] if items is None else names.claim_items(frame.written, frame.name, frame.kind, items)
+        except DiffersError as error:
+            raise self._store.fatal(str(error)) from None
+        frame.fingerprint = identity if isinstance(identity, str) else ""
+        for name in frame.steps:
+            self.valid(name)
+
+    def _reach(self, frame: Frame, fingerprints: list[str]) -> None:
+        """Records how far the run has come."""
+        history = self._store.history
+        has_lost = frame.branch is not None and frame.branch.lost.done()
+        for name, fingerprint in zip(frame.steps, fingerprints, strict=False):
+            step = history.known.get(name, {})
+            if has_lost or step.get("kind") in ("value", "file"):
+                history.reach(name, *history.below.get(name, ()))
+            elif step.get("fingerprint") == fingerprint:
+                history.reach(name)
+        if not frame.names.prefix:
+            self.count += len(frame.steps)
+        is_saved = history.has(frame.name) and not history.known.get(frame.name, {}).get("unread")
+        if is_saved or (frame.steps and frame.kind != "first" and not has_lost):  # those leave no step behind at once
+            self._caught_up = not is_saved
+            self._attempt.log.release(repeated=is_saved)
+
+    def reorder(self, frame: Frame) -> None:
+        with self._store.lock:
+            if frame.is_ordered and not frame.ended:
+                self._store.order.enter(frame, self._runner.in_handler())
+
+    @contextmanager
+    def running(self, frame: Frame) -> Iterator[None]:
+        """Encloses one try of a step's function."""
+        with self._store.lock:
+            frame.inner = None
+            self.functions.add(frame)
+        try:
+            yield
+        finally:
+            with self._store.lock:
+                self.functions.discard(frame)
+
+    @contextmanager
+    def inside(self, frame: Frame) -> Iterator[None]:
+        token, lineage = None, _lineage.latest.set(_lineage.latest.get())
+        try:
+            with self._store.lock:
+                if not frame.ended:
+                    self._store.begin(frame)
+                self.check()
+            token = enclosing.set(frame)
+            yield
+        finally:
+            self._store.end(frame)
+            with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in another context
+                _lineage.latest.reset(lineage)  # a replay skips the inner operations
+                if token:
+                    enclosing.reset(token)
+
+    def valid(self, name: str) -> str:
+        if not isinstance(name, str) or not name or len(name.encode(errors="replace")) > MAX_NAME_BYTES:
+            raise self._store.fatal(f"the step name {name!r:.300} is invalid; use 1 to {MAX_NAME_BYTES} bytes of text")
+        if any("\ud800" <= character <= "\udfff" for character in name):
+            raise self._store.fatal(f"the step name {name!r} is not valid Unicode")
+        return name
+
+    def check(self) -> None:
+        self._runner.check()
+        if self._attempt.fatal:
+            raise PermanentError(self._attempt.fatal)

@@ -1,0 +1,58 @@
+"""Finds the handler or step for which a thread works.
+
+Threads do not inherit context variables, so a step on a thread would lose the prefix of its enclosing step. Python has
+no hook for this. Thread.start and ThreadPoolExecutor.submit are therefore wrapped to record their caller. Outside a
+handler, the wrappers do nothing.
+"""
+
+import contextvars
+import functools
+import threading
+import weakref
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from ._attempt import Attempt, current
+from ._frames import Frame, enclosing
+
+_submitter: contextvars.ContextVar[Frame | Attempt | None] = contextvars.ContextVar("quorate_submitter", default=None)
+
+
+def origin() -> Frame | Attempt | None:
+    """Returns the operation that encloses the caller, its attempt if there is none, or None if that is unknown."""
+    if found := enclosing.get() or current.get() or _submitter.get():
+        return found
+    reference = getattr(threading.current_thread(), "_quorate_starter", None)
+    starter: Frame | Attempt | None = reference() if reference else None
+    return None if isinstance(starter, Frame) and starter.ended else starter
+
+
+def _run_job(submitter: Frame | Attempt, function: Any, /, *args: Any, **options: Any) -> Any:
+    token = _submitter.set(submitter)
+    try:
+        return function(*args, **options)
+    finally:
+        _submitter.reset(token)
+
+
+@functools.cache
+def track_threads() -> None:
+    plain_start = threading.Thread.start
+    plain_submit: Any = ThreadPoolExecutor.submit
+
+    @functools.wraps(plain_start)
+    def start(thread: Any) -> None:
+        starter = origin()
+        is_pooled = type(thread).__module__ == "multiprocessing.dummy"  # any step may send it work
+        if starter and (isinstance(starter, Frame) or not is_pooled):
+            thread._quorate_starter = weakref.ref(starter)
+        plain_start(thread)
+
+    @functools.wraps(plain_submit)
+    def submit(pool: ThreadPoolExecutor, function: Any, /, *args: Any, **options: Any) -> Any:
+        if (submitter := origin()) and type(pool).__name__ != "InterpreterPoolExecutor":  # which pickles its jobs
+            function = functools.partial(_run_job, submitter, function)
+        return plain_submit(pool, function, *args, **options)
+
+    threading.Thread.start = start  # type: ignore[method-assign, assignment]
+    ThreadPoolExecutor.submit = submit  # type: ignore[method-assign, assignment]

@@ -1,0 +1,261 @@
+"""Runs handlers in unit tests, without a cluster.
+
+    run = testing.run(app, refund, Order("o1"), answers={"approve": True}, results={pay: "receipt"})
+    assert run.result() == "receipt"
+
+The handler runs in strict mode, and is replayed from the top after each saved step, which exposes code that a crash
+would break. Children and effects without a supplied result run their declared handlers, one at a time and without
+approval. When nothing else can happen, a virtual clock jumps to the next sleep or timeout.
+"""
+
+import asyncio
+import functools
+import itertools
+import math
+import os
+import re
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Generic, Self, TypeVar
+
+from . import _codec
+from ._app import App
+from ._attempt import Attempt, block
+from ._errors import describe
+from ._memory import MemoryCluster, Record
+from ._options import Duration, seconds
+from ._records import Step
+from ._store import FINAL_STATES
+from ._task import Task
+from ._worker import Worker, WorkerOptions
+
+__all__ = ["Effect", "Run", "WaitingError", "run"]
+
+In = TypeVar("In")
+Out = TypeVar("Out")
+
+_MAX_RUNS = 1000  # of one task's handler in one call of resume
+_STUCK_SECONDS = 0.5  # after which a waiting handler that keeps its lease, as an effect's does, counts as suspended
+
+
+class WaitingError(AssertionError):
+    """The task has no result, because it waits for something that the test has not supplied."""
+
+
+@dataclass(frozen=True)
+class Effect:
+    """An effect that was called. Its input and result are JSON."""
+
+    capability: str
+    input: Any
+    state: str
+    result: Any
+
+
+def run(
+    app: App,
+    task: Task[In, Out],
+    input: In | None = None,
+    /,
+    *,
+    signals: Mapping[str, Iterable[object]] | None = None,
+    answers: Mapping[str, object] | None = None,
+    results: Mapping[Any, object] | None = None,
+    within: Duration | None = None,
+) -> "Run[Out]":
+    """Runs a task until it ends or waits for something that is not supplied. See the methods of Run for the options."""
+    started = Run(app, task, input)
+    for name, values in (signals or {}).items():
+        if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
+            raise TypeError(f"signals[{name!r}] is {values!r}; use a list with the value of each signal")
+        for value in values:
+            started.signal(name, value)
+    for name, value in (answers or {}).items():
+        started.answer(name, value)
+    for child, outcome in (results or {}).items():
+        started.supply(child, outcome)
+    return started.resume(within=within)
+
+
+@functools.cache
+def _handler_loop(process: int) -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, name="quorate-test", daemon=True).start()
+    return loop
+
+
+class Run(Generic[Out]):
+    """A task under test. Nothing runs until `resume`."""
+
+    def __init__(self, app: App, task: Task[In, Out], input: In | None = None) -> None:
+        self._app, self._cluster = app, MemoryCluster()
+        self._root = self._cluster.create(task._spec(input, {}))
+        self._handle = task.handle(self._root.id)
+        self._answers: dict[str, list[Any]] = {}
+        self._results: dict[str, Callable[[Any], object]] = {}  # by step name or capability
+        self._held: dict[Attempt, asyncio.Task[None]] = {}
+        self._epochs = itertools.count(1)
+
+    def signal(self, name: str, value: object = None) -> Self:
+        """Sends a signal, which is queued until the handler waits for it."""
+        if self._root.state in FINAL_STATES:
+            raise RuntimeError(f"the task is {self._root.state}, so it accepts no signal")
+        self._root.signal(name, _codec.encode(value))
+        return self
+
+    def answer(self, name: str, value: object) -> Self:
+        """Answers the next question with that step name, such as ok, ok~2 or tool/ok, in the task or a child."""
+        self._answers.setdefault(name, []).append(_codec.encode(value))
+        return self
+
+    def supply(self, child: str | Task[Any, Any], outcome: object) -> Self:
+        """Replaces the children of a declaration, a step or a map with a result, an exception or a function of the JSON input."""
+        self._results[child if isinstance(child, str) else child.capability] = outcome if callable(outcome) else lambda _: outcome
+        return self
+
+    def resume(self, app: App | None = None, *, within: Duration | None = None) -> Self:
+        """Continues until the task ends or waits. Another app stands for a deploy, and `within` limits the virtual time."""
+        self._app = app or self._app
+        block(self._run(math.inf if within is None else self._cluster.now + seconds(within)))
+        return self
+
+    def result(self) -> Out:
+        """Raises TaskFailedError or WaitingError unless the task has completed."""
+        if self.state == "waiting":
+            raise WaitingError(
+                f"the task waits for {', '.join(self.waiting_for) or 'its next run'}; supply that and call resume()"
+            )
+        return self._handle._decode({"state": self.state, "result": self._root.result, "error": self.error})
+
+    @property
+    def state(self) -> str:
+        """One of waiting, completed, failed and timed_out."""
+        return self._root.state if self._root.state in FINAL_STATES else "waiting"
+
+    @property
+    def error(self) -> str:
+        return self._root.error
+
+    @property
+    def steps(self) -> list[Step]:
+        """In the order of their last change."""
+        return [Step.from_json(step) for step in self._root.steps.values()]
+
+    @property
+    def waiting_for(self) -> list[str]:
+        """The names of the awaited steps."""
+        names = self._root.suspension["names"] if self._root.state == "suspended" else self._root.steps
+        return [step.name for step in self.steps if step.state == "open" and step.name in names and self.state == "waiting"]
+
+    @property
+    def effects(self) -> list[Effect]:
+        """Those of the task and of all its descendants, in the order of their creation."""
+        return [Effect(t.capability, t.spec.get("input"), t.state, t.result) for t in self._cluster.tasks.values() if t.is_effect]
+
+    @property
+    def unread_signals(self) -> list[tuple[str, Any]]:
+        return self._root.unread_signals()
+
+    @property
+    def elapsed(self) -> timedelta:
+        """The virtual time since the start."""
+        return timedelta(seconds=round(self._cluster.now - self._cluster.began, 3))
+
+    def file(self, name: str) -> bytes:
+        return self._root.files[name]
+
+    def logs(self) -> str:
+        return "".join(self._root.logs.values())
+
+    async def _run(self, limit: float) -> None:
+        options = WorkerOptions("test", False, None, 1, 0, lambda: asyncio.sleep(0), strict=True)
+        worker = Worker(self._cluster, self._app._handlers, options, _handler_loop(os.getpid()))
+        if not worker.handler(self._root.spec["action"], self._root.spec["target"]):
+            raise ValueError(f"the app has no handler for {self._root.capability}")
+        runs: dict[Record, int] = {}
+        while True:
+            await self._settle()
+            if self._deliver():
+                continue
+            if task := self._next_ready(worker):
+                runs[task] = runs.get(task, 0) + 1
+                if runs[task] > _MAX_RUNS:
+                    raise AssertionError(
+                        f"the handler of {task.capability} has run {_MAX_RUNS} times; limit an endless task with within=, "
+                        "and check that its step names are the same in every run"
+                    )
+                self._lease(worker, task)
+            elif self._root.state in FINAL_STATES or not self._cluster.advance(limit):
+                return
+
+    async def _settle(self) -> None:
+        """Waits until every attempt has ended or is stuck in a wait."""
+        self._cluster.notify()
+        while self._held:
+            for attempt in [attempt for attempt, ended in self._held.items() if ended.done()]:
+                self._held.pop(attempt).result()
+            changed = self._cluster.changed
+            with suppress(TimeoutError):
+                await asyncio.wait_for(changed.wait(), _STUCK_SECONDS if self._held else 0)
+            if not changed.is_set() and all(attempt.waits and not attempt.reason() for attempt in self._held):
+                return
+
+    def _deliver(self) -> bool:
+        """Applies the supplied answers and results. Returns whether any was due."""
+        delivered = False
+        for task in self._cluster.tasks.values():
+            if task.state in FINAL_STATES:
+                continue
+            for name, values in self._answers.items():
+                if values and (step := task.steps.get(name)) and (step["kind"], step["state"]) == ("question", "open"):
+                    task.change(name, state="done", value=values.pop(0))
+                    delivered = True
+            names = task.step, re.sub(r"/\d+$", "", task.step), task.capability
+            stub = next((self._results[name] for name in names if name in self._results), None)
+            if stub and task is not self._root and task.ready_at <= self._cluster.now:
+                self._replace(task, stub)
+                delivered = True
+        return delivered
+
+    def _replace(self, task: Record, stub: Callable[[Any], object]) -> None:
+        try:
+            outcome = stub(_codec.encode(task.spec.get("input")))
+        except AssertionError:
+            raise
+        except Exception as error:
+            outcome = error
+        if isinstance(outcome, Exception):
+            self._cluster.finish(task, "failed", error=describe(outcome))
+        else:
+            self._cluster.finish(task, "completed", _codec.encode(outcome))
+
+    def _next_ready(self, worker: Worker) -> Record | None:
+        """Returns the task that has not run for the longest time."""
+        tasks = self._cluster.tasks
+        ready = [
+            task
+            for task in tasks.values()
+            if task.state == "ready"
+            and task.ready_at <= self._cluster.now
+            and all(tasks[other].state == "completed" for other in task.spec.get("after", ()) if other in tasks)
+            and worker.handler(task.spec["action"], task.spec["target"])
+        ]
+        return min(ready, key=lambda task: task.holder.lease["epoch"] if task.holder else 0, default=None)
+
+    def _lease(self, worker: Worker, task: Record) -> None:
+        lease = _codec.encode(task.spec | {"checkpoint": task.checkpoint}) | {
+            "task_id": task.id,
+            "parent_task_id": task.parent.id if task.parent else "",
+            "epoch": next(self._epochs),
+            "attempt": task.attempts,
+            "lease_seconds": 24 * 3600,  # outlasts a breakpoint
+            "step_protocol": 2,
+            "kept_steps": self._cluster.page(task),
+        }
+        task.state = "running"
+        task.holder, ended = worker.accept(lease, self._cluster.notify)
+        self._held[task.holder] = ended
+        ended.add_done_callback(lambda _: self._cluster.notify())
