@@ -240,6 +240,9 @@ func commandName(c Command) string {
 	if c.kind() == kindDeclareFormat3 {
 		return "DeclareFormat3"
 	}
+	if c.kind() == kindSaveStepsFormat4 {
+		return "SaveStepsFormat4"
+	}
 	if c.kind() == kindDeclareGated {
 		return "DeclareGated"
 	}

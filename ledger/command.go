@@ -221,6 +221,12 @@ var commands = [256]commandInfo{
 	kindChildReport:  onTxn[ChildReport](Format3),
 	kindChildRelease: onTxn[ChildRelease](Format3),
 
+	kindSaveStepsFormat4: onTxn[SaveSteps](Format4),
+	kindContinue:         onTxn[Continue](Format4),
+	kindFork:             onTxn[Fork](Format4),
+	kindClaimChild:       onTxn[ClaimChild](Format4),
+	kindDiscardEffect:    onTxn[DiscardEffect](Format4),
+
 	// Lost history
 	kindReconcile: onTxn[Reconcile](Format4),
 

@@ -162,7 +162,7 @@ func (s *script) format2Command(name string, id TaskID, agent string, epoch uint
 	case "cluster-restored":
 		return &ClusterRestored{ClusterID: [16]byte{2}, From: [16]byte{1}, Name: "q", Shards: 2, EpochFloor: epoch, Source: "backup", Members: []Node{{NodeID: "n1", PeerAddr: "n1:1", RaftID: 1}}}
 	case "detach":
-		return &SaveSteps{Claim{ID: id, Agent: agent, Epoch: epoch}, []NewStep{{Name: "next", Kind: StepChild, Child: NewTaskID(9, 1, 1), Detached: true}}}
+		return &SaveSteps{Claim: Claim{ID: id, Agent: agent, Epoch: epoch}, Steps: []NewStep{{Name: "next", Kind: StepChild, Child: NewTaskID(9, 1, 1), Detached: true}}}
 	case "child-lost":
 		return lostChild(StepRef{id, "next", 1}, TaskID{})
 	case "judge":

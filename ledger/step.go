@@ -11,10 +11,14 @@ import (
 // A task's steps are named results that are written once. They exist since format 3.
 //
 //	step.go           the summary in the task's row, the steps' own rows, each fleet's total size,
-//	                  and retry, erase and eviction
+//	                  erasure and eviction
 //	step_apply.go     values, timers, signals, answers and suspension
 //	step_children.go  child tasks, which may be in other shards
 //	step_files.go     files
+//	step_history.go   unreached children, withdrawn waits and code versions
+//	step_rewind.go    retries
+//	step_continue.go  continuation with a new input
+//	step_fork.go      copies
 //	step_read.go      queries
 
 // Limits of a task's steps. They are part of format 3.
@@ -87,6 +91,12 @@ type Step struct {
 	Effect      bool // the child is exactly_once
 	Awaited     bool // the task is suspended on this open step; not stored in the step's row
 
+	// Since format 4; see step_history.go.
+	Scope      string // identifies the enclosing calls
+	Unreached  bool
+	Rewound    bool // it is unreached because of a retry
+	Mismatched bool
+
 	request [32]byte      // identifies the child's request
 	key     string        // a signal's idempotency key
 	upload  uint64        // the upload that the parts belong to
@@ -129,7 +139,10 @@ const (
 	stepStreamed
 	stepDetached
 	stepEffect
-	stepFlagsEnd
+	stepUnreached
+	stepRewound
+	stepMismatched
+	stepIdentified
 )
 
 func packFlags(on ...bool) (flags uint8) {
@@ -143,9 +156,10 @@ func packFlags(on ...bool) (flags uint8) {
 
 // appendRow appends: kind u8, state u8, flags u8, first, name, by, the times opened, changed and due, error,
 // code, value, and the value's payload. A child continues with its ID, request hash and fingerprint, a signal
-// with its key, a question with its content, and a file with its upload and parts.
+// with its key, a question with its content, and a file with its upload and parts. If flagged, a fingerprint and a scope follow.
 func (s *Step) appendRow(dst []byte) []byte {
-	dst = append(dst, uint8(s.Kind), uint8(s.State), packFlags(s.Unread, s.Streamed, s.Detached, s.Effect))
+	identified := hasIdentity(s.Kind, s.Fingerprint, s.Scope)
+	dst = append(dst, uint8(s.Kind), uint8(s.State), packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
 	dst = appendString(appendString(appendUint(dst, uint64(s.First)), s.Name), s.By)
 	dst = appendInt(appendInt(appendInt(dst, s.OpenMillis), s.Millis), s.DueMillis)
 	dst = s.stored.append(appendBytes(appendString(appendString(dst, s.Error), s.Code), s.Value))
@@ -162,7 +176,15 @@ func (s *Step) appendRow(dst []byte) []byte {
 			dst = s.parts[i].append(dst)
 		}
 	}
+	if identified {
+		dst = appendString(appendString(dst, s.Fingerprint), s.Scope)
+	}
 	return dst
+}
+
+// hasIdentity reports whether a step has a fingerprint or scope that format 3 cannot store.
+func hasIdentity(k StepKind, fingerprint, scope string) bool {
+	return scope != "" || fingerprint != "" && k != StepChild
 }
 
 // decodeStep decodes a step's row. The result aliases b.
@@ -170,9 +192,10 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 	r := reader{b: b, alias: true}
 	s := &Step{Seq: seq, Kind: StepKind(r.u8()), State: StepState(r.u8())}
 	flags := r.u8()
-	if s.Kind == 0 || s.Kind >= stepKindEnd || s.State == 0 || s.State >= stepStateEnd || flags >= stepFlagsEnd {
-		r.fail("unknown kind, state or flags of a step")
+	if s.Kind == 0 || s.Kind >= stepKindEnd || s.State == 0 || s.State >= stepStateEnd {
+		r.fail("unknown kind or state of a step")
 	}
+	s.Unreached, s.Rewound, s.Mismatched = flags&stepUnreached != 0, flags&stepRewound != 0, flags&stepMismatched != 0
 	s.Unread, s.Streamed, s.Detached, s.Effect = flags&stepUnread != 0, flags&stepStreamed != 0, flags&stepDetached != 0, flags&stepEffect != 0
 	s.First, s.Name, s.By = r.uint32(), r.text(), r.text()
 	s.OpenMillis, s.Millis, s.DueMillis = r.int(), r.int(), r.int()
@@ -196,6 +219,9 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 			s.parts[i].read(&r)
 		}
 	}
+	if flags&stepIdentified != 0 {
+		s.Fingerprint, s.Scope = r.text(), r.text()
+	}
 	if err := r.end(); err != nil {
 		return nil, fmt.Errorf("step %d: %w", seq, err)
 	}
@@ -218,9 +244,11 @@ const (
 
 // The kinds of index entries. The kind is hashed with the name.
 const (
-	indexName      = 'n' // a step's name → its Seq
-	indexSignalKey = 'k' // a signal's name and idempotency key → the Seq of its step
-	indexSignals   = 's' // a signal's name → n, such that name#1 to name#n are finished
+	indexName       = 'n' // a step's name → its Seq
+	indexSignalKey  = 'k' // a signal's name and idempotency key → the Seq of its step
+	indexSignals    = 's' // a signal's name → n, such that name#1 to name#n are finished
+	indexReadSignal = 'r' // like indexSignalKey, for a deleted step → an odd checksum of its value
+	indexSignalRing = 'R' // a place in the ring of rememberSignal → the key of an indexReadSignal entry
 )
 
 // stepSet summarizes a task's steps and lists the parents that wait for it. It is stored in the task's row.
@@ -241,8 +269,9 @@ type stepSet struct {
 	trimmed   *[32]byte // set by Trim, even if the task has no steps; see Task.Trimmed
 	open      []openStep
 	parents   []parentStep
-	earliest  int64    // see entry.earliest
-	lost      []string // steps that childLost deleted, and that the holder may still take for open
+	earliest  int64        // see entry.earliest
+	lost      []string     // steps that childLost deleted, and that the holder may still take for open
+	history   *StepHistory // nil if it is zero
 
 	// These fields are derived.
 	due    int64     // earliest due time among the open steps; 0: none
@@ -317,6 +346,13 @@ func (x *stepSet) removeOpen(seq uint32) (o openStep) {
 	return o
 }
 
+// setDue changes the due time of an open step.
+func (x *stepSet) setDue(seq uint32, due int64, basis dueBasis) {
+	o := x.findOpen(seq)
+	o.due, o.dueBasis = due, basis
+	x.updateDue()
+}
+
 func (x *stepSet) updateDue() {
 	x.due = 0
 	for i := range x.open {
@@ -347,6 +383,9 @@ func (x *stepSet) hash(h uint64) uint64 {
 
 func (x *stepSet) rowSize() int {
 	n := 156 + 17*len(x.open)
+	if x.history != nil {
+		n += 82 + len(x.history.Versions)
+	}
 	for _, name := range x.lost {
 		n += 5 + len(name)
 	}
@@ -358,13 +397,13 @@ func (x *stepSet) rowSize() int {
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
-// A third flag, since format 4, adds earliest and lost, and a fourth the fingerprint of a trimmed task.
+// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, and a fifth the history.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
 	afterLoss := x.earliest != 0 || len(x.lost) > 0
-	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil)), x.bytes), x.fileBytes)
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative, o.clockBehind)), o.due)
@@ -382,13 +421,16 @@ func (x *stepSet) append(dst []byte) []byte {
 	if x.trimmed != nil {
 		dst = append(dst, x.trimmed[:]...)
 	}
+	if x.history != nil {
+		dst = x.history.append(dst)
+	}
 	return dst
 }
 
 func readStepSet(r *reader) *stepSet {
 	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
 	flags := r.u8()
-	if flags >= 1<<4 {
+	if flags >= 1<<5 {
 		r.fail("unknown flags")
 	}
 	owned, restored, afterLoss, trimmed := flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
@@ -420,18 +462,13 @@ func readStepSet(r *reader) *stepSet {
 		x.trimmed = new([32]byte)
 		r.fixed(x.trimmed[:])
 	}
+	if flags&16 != 0 {
+		x.history = readStepHistory(r)
+	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}
 	}
 	return x
-}
-
-func readTwoFlags(r *reader) (a, b bool) {
-	flags := r.u8()
-	if flags > 3 {
-		r.fail("unknown flags")
-	}
-	return flags&1 != 0, flags&2 != 0
 }
 
 func stepKey(id TaskID, seq uint32) (k payloadKey) {
@@ -535,8 +572,11 @@ func (t *Tasks) writeStep(i uint32, e *entry, s *Step) {
 // publishStep stores a new or changed step under the task's next Seq, so that readers that follow the task see it.
 func (t *Tasks) publishStep(i uint32, e *entry, s *Step) {
 	x := e.stepSet()
-	if x.seq++; s.Seq == 0 {
-		x.count++
+	x.seq++
+	if s.Seq == 0 {
+		if !s.hidden() {
+			x.count++
+		}
 		s.First = x.seq
 	} else {
 		t.payloads.set(stepKey(e.id, s.Seq), nil)
@@ -615,7 +655,7 @@ func (t *Tasks) eachStep(e *entry, fn func(*Step)) {
 	if e.steps == nil {
 		return
 	}
-	for seq := range e.steps.seq {
+	for seq, last := e.steps.past().base, e.steps.seq; seq < last; seq++ {
 		if s := mustRead(t.stepAt(e, seq+1)); s != nil {
 			fn(s)
 		}
@@ -635,9 +675,14 @@ func (t *Tasks) clearStep(e *entry, s *Step, note func(TaskID, slot, *payloadRef
 
 // deleteStep deletes a step with its payloads and index entries.
 func (t *Tasks) deleteStep(e *entry, s *Step) {
-	x := e.steps
 	t.payloads.freedBytes += int64(len(s.Value) + len(s.Name) + deletedRowBytes)
 	t.clearStep(e, s, t.payloads.noteEvicted)
+	t.unlinkStep(e, s)
+}
+
+// unlinkStep deletes a step's row and index entries.
+func (t *Tasks) unlinkStep(e *entry, s *Step) {
+	x := e.steps
 	t.payloads.set(stepKey(e.id, s.Seq), nil)
 	t.payloads.set(indexKey(e.id, indexName, s.Name), nil)
 	if s.Kind == StepSignal {
@@ -645,13 +690,19 @@ func (t *Tasks) deleteStep(e *entry, s *Step) {
 		t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
 	}
 	x.removeOpen(s.Seq)
-	x.count--
+	if !s.hidden() {
+		x.count--
+	}
+	if s.Mismatched {
+		x.history.Mismatched--
+	}
 	x.sum = mix(x.sum, uint64(s.Seq))
 }
 
 // evictSteps deletes all steps of a task that is being evicted.
 func (t *Tasks) evictSteps(e *entry) {
 	t.eachStep(e, func(s *Step) { t.deleteStep(e, s) })
+	t.forgetSignals(e)
 	e.steps = nil
 }
 
@@ -668,43 +719,8 @@ func (t *Tasks) eraseSteps(i uint32, e *entry) {
 		if s.Kind == StepSignal {
 			t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
 		}
-		s.Fingerprint, s.request, s.key = "", [32]byte{}, ""
+		s.Fingerprint, s.Scope, s.request, s.key = "", "", [32]byte{}, ""
 		t.writeStep(i, e, s)
 	})
-}
-
-func (t *Tasks) retryFrom(c *RetryFrom) Outcome {
-	_, e := t.find(c.ID)
-	if e == nil {
-		return Outcome{Code: NotFound, ID: c.ID}
-	}
-	s := t.stepNamed(e, c.Step)
-	if s == nil {
-		return e.rejectStep(Invalid, "from_step: the task has no step %.80q", c.Step)
-	}
-	return t.retry(&c.Retry, s.First)
-}
-
-// retrySteps prepares a task's steps for a retry. It deletes the failed steps, the children that the task released
-// when it finished and, unless from is 0, the steps that were created by that change or later. A signal that was sent
-// stays. So does an effect; if it had failed, its step is opened again, because the effect may have been retried since.
-func (t *Tasks) retrySteps(i uint32, e *entry, from uint32) {
-	if e.steps != nil {
-		e.steps.forgiven = 0 // the retry has reset the attempts
-	}
-	if from > 0 {
-		e.steps.rewinds++
-	}
-	t.eachStep(e, func(s *Step) {
-		switch effect := s.Effect && (s.State == StepOpen || !s.Child.IsZero()); {
-		case s.Kind == StepSignal && s.State == StepDone, effect && s.State != StepFailed:
-		case effect:
-			t.clearStep(e, s, t.payloads.noteEvicted)
-			s.Code, s.By, s.First = "", "", e.steps.seq+1 // a late report of the earlier failure must not match
-			t.openStep(i, e, s, dueBasis{})
-			t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child}, false)
-		case s.State == StepFailed || from > 0 && s.First >= from, s.Kind == StepChild && s.State == StepOpen && !s.Detached:
-			t.deleteStep(e, s)
-		}
-	})
+	t.forgetSignals(e)
 }

@@ -54,6 +54,15 @@ type NewStep struct {
 	Child       TaskID   // an existing child, in place of Task
 	Request     [32]byte // identifies the child's request; a repeated step must have the same
 	Fingerprint string
+
+	// Since format 4. A child may also have a Value, the result of an effect that was evicted.
+	Scope       string
+	Replaces    bool  // the child retires an unreached step of its name
+	RetryMillis int64 // see Spawn
+}
+
+func (s *NewStep) needsFormat4() bool {
+	return s.Replaces || s.RetryMillis != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 }
 
 func (s *NewStep) append(dst []byte) []byte {
@@ -83,21 +92,42 @@ func (s *NewStep) read(r *reader) {
 }
 
 // SaveSteps adds steps to a held task: all of them or none. It leaves existing steps unchanged, except that
-// it marks a signal as read. See [SavedSteps] for its outcome.
+// it marks a signal as read and a child as reached. See [SavedSteps] for its outcome.
 type SaveSteps struct {
 	Claim
 	Steps []NewStep
+	Notes StepNotes // since format 4; applied after Steps
 }
 
-func (*SaveSteps) kind() kind { return kindSaveSteps }
+func (c *SaveSteps) kind() kind {
+	newer := !c.Notes.Empty()
+	for i := 0; i < len(c.Steps) && !newer; i++ {
+		newer = c.Steps[i].needsFormat4()
+	}
+	if newer {
+		return kindSaveStepsFormat4
+	}
+	return kindSaveSteps
+}
 
 // Append implements Command.
 func (c *SaveSteps) Append(dst []byte) []byte {
-	dst = appendUint(c.appendFields(appendHead(dst, kindSaveSteps)), uint64(len(c.Steps)))
+	k := c.kind()
+	dst = appendUint(c.appendFields(appendHead(dst, k)), uint64(len(c.Steps)))
 	for i := range c.Steps {
 		dst = c.Steps[i].append(dst)
 	}
-	return dst
+	if k == kindSaveSteps {
+		return dst
+	}
+	for i := range c.Steps {
+		s := &c.Steps[i]
+		if s.Kind != StepChild {
+			dst = appendString(dst, s.Fingerprint)
+		}
+		dst = appendInt(appendBool(appendString(dst, s.Scope), s.Replaces), s.RetryMillis)
+	}
+	return c.Notes.append(dst)
 }
 
 func (c *SaveSteps) read(r *reader) {
@@ -107,6 +137,20 @@ func (c *SaveSteps) read(r *reader) {
 	}
 	for i := range c.Steps {
 		c.Steps[i].read(r)
+	}
+	if r.err != nil || kind(r.b[1]) == kindSaveSteps {
+		return
+	}
+	for i := range c.Steps {
+		s := &c.Steps[i]
+		if s.Kind != StepChild {
+			s.Fingerprint = r.text()
+		}
+		s.Scope, s.Replaces, s.RetryMillis = r.text(), r.bool(), r.int()
+	}
+	c.Notes.read(r)
+	if c.kind() == kindSaveSteps {
+		r.fail("the steps belong to another command")
 	}
 }
 
@@ -218,6 +262,14 @@ func (t *Tasks) decideSteps(c Command) (o Outcome, ok bool) {
 		return t.childReport(c), true
 	case *ChildRelease:
 		return t.childRelease(c), true
+	case *Continue:
+		return t.continueTask(c), true
+	case *Fork:
+		return t.fork(c), true
+	case *ClaimChild:
+		return t.claimChild(c), true
+	case *DiscardEffect:
+		return t.discardEffect(c), true
 	}
 	return Outcome{}, false
 }
@@ -241,7 +293,7 @@ func (e *entry) rejectStep(code Code, format string, args ...any) Outcome {
 // flaw returns why a step is invalid in any state, or "".
 func (s *NewStep) flaw() string {
 	switch {
-	case s.Name == "" || max(len(s.Name), len(s.Code), len(s.Fingerprint)) > maxNameBytes || len(s.Error) > maxErrorBytes:
+	case s.Name == "" || max(len(s.Name), len(s.Code), len(s.Fingerprint), len(s.Scope)) > maxNameBytes || len(s.Error) > maxErrorBytes:
 		return "its name is missing, or a text is too long"
 	case s.Kind == 0 || s.Kind >= StepFile || s.Millis < 0 || s.Millis > maxDelayMillis && (s.Relative || s.Kind == StepValue):
 		return "its kind or time is out of range"
@@ -298,6 +350,7 @@ func (t *Tasks) checkSteps(e *entry, list []NewStep) ([]*Step, Outcome) {
 			steps, bytes = steps+1, bytes+int64(len(s.Value)+len(s.Error))
 		case found[k].Kind != s.Kind:
 			return nil, e.rejectStep(StepDiffers, "step %.80q was saved as a %s and is now a %s", s.Name, found[k].Kind, s.Kind)
+		case s.Replaces && found[k].Unreached:
 		case found[k].request != s.Request:
 			return nil, e.rejectStep(StepDiffers, "step %.80q created a child with another capability, input or key", s.Name)
 		}
@@ -320,13 +373,15 @@ func (t *Tasks) saveSteps(c *SaveSteps) Outcome {
 		switch {
 		case s == nil:
 			added++
-			t.addStep(i, e, &c.Claim, &c.Steps[k])
-		case s.Unread:
-			s.Unread = false
-			x.unread--
-			t.writeStep(i, e, s)
+			t.addStep(i, e, &c.Claim, &c.Steps[k], c.Steps[k].Name)
+		case c.Steps[k].Replaces && s.Unreached:
+			added++
+			t.replaceChild(i, e, s, &c.Claim, &c.Steps[k])
+		default:
+			t.reach(i, e, s, &c.Steps[k])
 		}
 	}
+	t.applyNotes(i, e, &c.Notes)
 	if t.touch(i, e); added > 0 {
 		e.progressed(c.Epoch)
 	}
@@ -378,22 +433,31 @@ func SavedSteps(o Outcome) (seq uint32, millis int64, allNew bool) {
 	return uint32(n), millis, allNew
 }
 
-// addStep creates a validated step.
-func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
+// dueTime returns the due time of a step that opens now, or 0.
+func (t *Tasks) dueTime(n *NewStep) int64 {
+	if n.Relative {
+		return t.now + n.Millis
+	}
+	return n.Millis
+}
+
+// addStep creates a validated step. A child's path ends in place.
+func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep, place string) {
 	s := &Step{Name: n.Name, Kind: n.Kind, OpenMillis: t.now, Streamed: n.Streamed, Detached: n.Detached, Effect: n.Effect,
-		Fingerprint: n.Fingerprint, request: n.Request}
+		Fingerprint: n.Fingerprint, Scope: n.Scope, request: n.Request}
 	t.rec = Record{Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch}
 	if n.Kind == StepValue {
 		s.OpenMillis, s.By = max(t.now-n.Millis, e.created), c.Agent
 	}
-	if n.Kind == StepValue || n.Error != "" {
+	if n.Kind == StepChild && len(n.Value) > 0 && t.journal.rules >= Format4 {
+		s.Child = n.Child
+	}
+	if n.Kind == StepValue || n.Error != "" || !s.Child.IsZero() {
 		s.Error, s.Code = n.Error, n.Code
 		t.finishStep(i, e, s, n.Value)
 		return
 	}
-	if s.DueMillis = n.Millis; n.Relative {
-		s.DueMillis += t.now
-	}
+	s.DueMillis = t.dueTime(n)
 	if n.Kind == StepQuestion {
 		s.Question = n.Value
 	}
@@ -401,7 +465,7 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep) {
 	t.recordStep(e, VerbStepOpen, s, s.Question)
 	if n.Kind == StepChild {
 		e.steps.lost = slices.DeleteFunc(e.steps.lost, func(name string) bool { return name == s.Name })
-		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child}, n.Detached)
+		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child, RetryMillis: n.RetryMillis}, place, n.Detached)
 	}
 }
 
@@ -602,6 +666,9 @@ func (t *Tasks) signal(c *Signal) Outcome {
 		o.Detail = s.Name
 		return o
 	}
+	if o, repeats := t.repeatsReadSignal(e, c); repeats {
+		return o
+	}
 	if s := t.stepNamed(e, c.Name); s != nil && s.Kind == StepQuestion {
 		return e.outcome(IsQuestion, false)
 	}
@@ -622,12 +689,17 @@ func (t *Tasks) signal(c *Signal) Outcome {
 	s.By, s.key, t.rec = c.By, c.Key, Record{Actor: c.By}
 	t.finishStep(i, e, s, c.Value)
 	e.steps.unread += uint32(added)
-	t.writeIndex(e, indexSignalKey, signalKey(c.Name, c.Key), s.Seq)
-	t.writeIndex(e, indexSignals, c.Name, n)
+	t.indexSignal(e, s, n)
 	t.resume(i, e, was)
 	o = e.outcome(OK, false)
 	o.Detail = s.Name
 	return o
+}
+
+// indexSignal indexes the step of the nth signal of a name.
+func (t *Tasks) indexSignal(e *entry, s *Step, n uint32) {
+	t.writeIndex(e, indexSignalKey, signalKey(s.signalName(), s.key), s.Seq)
+	t.writeIndex(e, indexSignals, s.signalName(), n)
 }
 
 // nextSignal returns the open or new step for the next signal of a name, and its position among them.
@@ -656,6 +728,8 @@ func (t *Tasks) answerStep(c *AnswerStep) Outcome {
 		return e.outcome(OK, true)
 	case s.State == StepDone:
 		return e.rejectStep(AlreadyAnswered, "question %.80q was answered by %s", c.Name, s.By)
+	case s.Code == StepWithdrawn:
+		return e.rejectStep(AlreadyAnswered, "question %.80q was withdrawn: its handler no longer waits for an answer", c.Name)
 	case s.State == StepFailed:
 		return e.rejectStep(AlreadyAnswered, "question %.80q has timed out", c.Name)
 	case e.state.Terminal():

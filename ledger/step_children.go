@@ -31,16 +31,38 @@ func childID(task []byte, existing TaskID) TaskID {
 
 // ChildPath returns the [StepSummary].Path of the child that a task's step creates.
 func ChildPath(parent TaskID, of StepSummary, step string) [16]byte {
-	if !of.Owned {
-		of.Path = parent
-	}
-	sum := sha256.Sum256(append(of.Path[:], step...))
+	path := keyPath(parent, of)
+	sum := sha256.Sum256(append(path[:], step...))
 	return [16]byte(sum[:])
 }
 
-// requestChild sends a Spawn for a step of e.
-func (t *Tasks) requestChild(e *entry, c *Spawn, detached bool) {
-	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), c.Name), t.inLostHistory(e)
+func keyPath(id TaskID, of StepSummary) [16]byte {
+	if of.Owned {
+		id = of.Path
+	}
+	return cmp.Or(of.KeyPath, [16]byte(id))
+}
+
+// replaceChild gives the name of an unreached step to a new one.
+func (t *Tasks) replaceChild(i uint32, e *entry, old *Step, c *Claim, n *NewStep) {
+	place := n.Name
+	t.retire(i, e, old)
+	if !old.Rewound { // the old child may go on under another name, and its effects must not share their keys
+		place = old.Name
+	}
+	t.addStep(i, e, c, n, place)
+}
+
+// releaseChild releases the child of an open step, unless it is detached or has not reported yet.
+func (t *Tasks) releaseChild(e *entry, s *Step) {
+	if s.State == StepOpen && !s.Detached && !s.Child.IsZero() {
+		t.sendRelease(&ChildRelease{StepRef{e.id, OriginalName(s.Name), s.First}, s.Child})
+	}
+}
+
+// requestChild sends a Spawn for a step of e. The child's path ends in place.
+func (t *Tasks) requestChild(e *entry, c *Spawn, place string, detached bool) {
+	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), place), t.inLostHistory(e)
 	if c.Restored && t.journal.rules >= Format4 {
 		c.earliest = e.earliest()
 		if !detached || t.repeatsLost(e) { // the doubt ends only between independent tasks
@@ -71,6 +93,10 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 		id, created = o.ID, !o.Replayed
 	}
 	i, e := t.find(id)
+	if e != nil && c.RetryMillis != 0 && e.completed == c.RetryMillis {
+		t.retry(&Retry{ID: id, By: "ledger"}, 0)
+		i, e = t.find(id)
+	}
 	if e == nil {
 		e = t.findTombstone(id)
 	}
@@ -226,6 +252,9 @@ func (t *Tasks) sendRelease(c *ChildRelease) {
 	t.childRelease(c)
 }
 
+// ReleasedSuffix ends the error of a child that was cancelled because its parents had released it.
+const ReleasedSuffix = " no longer needs it"
+
 func (t *Tasks) childRelease(c *ChildRelease) Outcome {
 	i, e := t.find(c.Child)
 	if e == nil || e.steps == nil || e.state.Terminal() {
@@ -245,7 +274,7 @@ func (t *Tasks) childRelease(c *ChildRelease) Outcome {
 	if t.touch(i, e); x.path == nil || slices.ContainsFunc(x.parents, func(p parentStep) bool { return !p.released }) {
 		return e.outcome(OK, false)
 	}
-	reason := "its parent " + c.Parent.String() + " no longer needs it"
+	reason := "its parent " + c.Parent.String() + ReleasedSuffix
 	if e.state != StateUnknown {
 		return t.cancel(&Cancel{ID: e.id, By: "ledger", Reason: reason}, nil)
 	}
@@ -265,12 +294,16 @@ func (t *Tasks) stepsFinished(i uint32, e *entry) {
 	for _, p := range parents {
 		t.sendReport(t.reportOf(e, p.StepRef))
 	}
+	if x.past().Rewrites > 0 { // retired steps are not listed as open
+		t.eachStep(e, func(s *Step) { t.releaseChild(e, s) })
+		return
+	}
 	for _, o := range slices.Clone(x.open) {
 		if o.kind != StepChild {
 			continue
 		}
-		if s := mustRead(t.stepAt(e, o.seq)); s != nil && !s.Detached && !s.Child.IsZero() {
-			t.sendRelease(&ChildRelease{StepRef{e.id, s.Name, s.First}, s.Child})
+		if s := mustRead(t.stepAt(e, o.seq)); s != nil {
+			t.releaseChild(e, s)
 		}
 	}
 }
@@ -301,6 +334,8 @@ type Spawn struct {
 	Restored bool     // the parent may have created this child after a restored backup was taken
 
 	earliest int64 // if Restored: see entry.earliest; since format 4
+
+	RetryMillis int64 // retry the child if it finished at exactly this time; since format 4
 }
 
 func (*Spawn) kind() kind { return kindSpawn }
@@ -308,9 +343,12 @@ func (*Spawn) kind() kind { return kindSpawn }
 // Append implements Command.
 func (c *Spawn) Append(dst []byte) []byte {
 	dst = append(appendBytes(c.appendFields(appendHead(dst, kindSpawn)), c.Task), c.Child[:]...)
-	dst = append(append(dst, c.Path[:]...), packFlags(c.Restored, c.earliest != 0))
+	dst = append(append(dst, c.Path[:]...), packFlags(c.Restored, c.earliest != 0, c.RetryMillis != 0))
 	if c.earliest != 0 {
 		dst = appendInt(dst, c.earliest)
+	}
+	if c.RetryMillis != 0 {
+		dst = appendInt(dst, c.RetryMillis)
 	}
 	return dst
 }
@@ -320,13 +358,16 @@ func (c *Spawn) read(r *reader) {
 	c.Task = r.bytes()
 	r.fixed(c.Child[:])
 	r.fixed(c.Path[:])
-	restored, timed := readTwoFlags(r)
-	c.Restored = restored
-	if !timed {
-		return
+	flags := r.u8()
+	c.Restored = flags&1 != 0
+	if flags&2 != 0 {
+		c.earliest = r.int()
 	}
-	if c.earliest = r.int(); c.earliest == 0 {
-		r.fail("the time is zero")
+	if flags&4 != 0 {
+		c.RetryMillis = r.int()
+	}
+	if flags != packFlags(c.Restored, c.earliest != 0, c.RetryMillis != 0) {
+		r.fail("unknown flags, or a time is zero")
 	}
 }
 

@@ -13,7 +13,7 @@ func heldTask(t *testing.T) (payloadShard, Claim) {
 }
 
 func saveValue(by Claim, name string, v []byte) *SaveSteps {
-	return &SaveSteps{by, []NewStep{{Name: name, Kind: StepValue, Value: v}}}
+	return &SaveSteps{Claim: by, Steps: []NewStep{{Name: name, Kind: StepValue, Value: v}}}
 }
 
 func (p payloadShard) expect(code Code, c Command) {
@@ -50,7 +50,7 @@ func TestStepSizeLimits(t *testing.T) {
 	p.expect(StepTooLarge, saveValue(by, "more", []byte(`1`)))
 	for k, want := range []StepState{StepFailed, StepDone} { // only an effect's result is exempt
 		child := NewTaskID(1, 1, uint64(2+k))
-		p.must(&SaveSteps{by, []NewStep{{Name: child.String(), Kind: StepChild, Effect: k == 1, Task: submitOf(child, testSpec()).Append(nil)}}})
+		p.must(&SaveSteps{Claim: by, Steps: []NewStep{{Name: child.String(), Kind: StepChild, Effect: k == 1, Task: submitOf(child, testSpec()).Append(nil)}}})
 		p.must(&Complete{ID: child, Agent: "w", Epoch: 1, Result: []byte(`1`)})
 		if s := must(p.s.Steps(StepQuery{ID: by.ID, Names: []string{child.String()}})).Steps[0]; s.State != want {
 			t.Errorf("child %d is %s: %s", k, s.State, s.Error)
@@ -91,7 +91,7 @@ func TestFileParts(t *testing.T) {
 
 func TestClockStepKeepsSleeps(t *testing.T) {
 	p, by := heldTask(t)
-	p.must(&SaveSteps{by, []NewStep{{Name: "for", Kind: StepSleep, Millis: 500, Relative: true}, {Name: "until", Kind: StepSleep, Millis: 5000}}})
+	p.must(&SaveSteps{Claim: by, Steps: []NewStep{{Name: "for", Kind: StepSleep, Millis: 500, Relative: true}, {Name: "until", Kind: StepSleep, Millis: 5000}}})
 	p.must(&Suspend{by, []string{"for", "until"}, 2})
 	p.must(&ClockStep{ToMillis: 1_000_000})
 	p.must(&Due{by.ID})

@@ -10,17 +10,23 @@ import (
 func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 	by, ref, task := Claim{ID: id, Agent: "w1", Epoch: 1 << 21, Node: "n1"}, StepRef{parent, "part/1", 300}, submitOf(id, spec).Append(nil)
 	return []Command{
-		&SaveSteps{by, []NewStep{{Name: "plan", Kind: StepValue, Value: []byte(`1`), Millis: 300, Streamed: true},
+		&SaveSteps{Claim: by, Steps: []NewStep{{Name: "plan", Kind: StepValue, Value: []byte(`1`), Millis: 300, Streamed: true},
 			{Name: "pay", Kind: StepChild, Error: "e", Code: "c", Relative: true, Detached: true, Effect: true, Task: task, Child: parent, Request: [32]byte{1}, Fingerprint: "f"}}},
 		&Suspend{by, []string{"a", "b"}, 2},
 		&Signal{ID: id, Name: "go", Key: "k", By: "bob", Value: []byte(`1`)},
 		&AnswerStep{ID: id, Name: "angle", First: 300, By: "bob", Value: []byte(`1`)},
 		&FilePart{by, "all.csv", 1 << 40, 300, []byte("a,b"), []byte(`{}`)},
 		&RetryFrom{Retry{id, "bob"}, "plan"},
-		&Spawn{ref, task, id, parent, true, 0},
+		&Spawn{ref, task, id, parent, true, 0, 0},
 		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1"},
 		&ChildRelease{ref, id},
 		&Reconcile{Shard: 2, FromMillis: 1000, ToMillis: 2000},
+		&SaveSteps{by, []NewStep{{Name: "a/b", Kind: StepValue, Value: []byte(`1`), Fingerprint: "f", Scope: "s", Replaces: true, RetryMillis: 7}},
+			StepNotes{"v1", []string{"a"}, []string{"b"}, []string{"c"}}},
+		&Continue{by, []byte(`1`), StepNotes{Version: "v1"}},
+		&Fork{parent, 1, "plan", task},
+		&ClaimChild{parent, id, []byte(`1`), []byte(`2`)},
+		&DiscardEffect{id},
 	}
 }
 
@@ -37,6 +43,8 @@ type stepWorld struct {
 	ids    []TaskID
 	mail   []Letter
 	saved  map[string]string // the outcome of each finished step, by task, name and First
+
+	rewrites bool // use the commands of format 4
 }
 
 func newStepWorld(t *testing.T, seed uint64) *stepWorld {
@@ -144,11 +152,14 @@ func (w *stepWorld) command(x Task) Command {
 	if len(list) > 0 {
 		some = list[w.r.IntN(len(list))]
 	}
+	if w.rewrites && w.r.IntN(5) == 0 {
+		return w.rewrite(x, by, some)
+	}
 	switch k := w.r.IntN(24); {
 	case x.Spec.Guarantee == ExactlyOnce && x.State == StateReady && k > 3:
 		return &Lease{ID: x.ID, Agent: "w"}
 	case k < 8:
-		return &SaveSteps{by, []NewStep{w.newStep(x.ID), w.newStep(x.ID)}[:1+w.r.IntN(2)]}
+		return &SaveSteps{Claim: by, Steps: []NewStep{w.newStep(x.ID), w.newStep(x.ID)}[:1+w.r.IntN(2)]}
 	case k < 11:
 		c := &Suspend{Claim: by}
 		for _, s := range list[w.r.IntN(len(list)+1):] {
@@ -168,12 +179,50 @@ func (w *stepWorld) command(x Task) Command {
 	}
 }
 
+// rewrite returns a random command of format 4.
+func (w *stepWorld) rewrite(x Task, by Claim, some Step) Command {
+	names := []string{some.Name}
+	switch w.r.IntN(7) {
+	case 0:
+		return &Continue{by, w.value(), StepNotes{Withdrawn: names}}
+	case 1:
+		id := NewTaskID(x.ID.Shard(), w.now, w.r.Uint64())
+		w.ids = append(w.ids, id)
+		return &Fork{x.ID, x.Steps.Continuations, some.Name[:len(some.Name)*w.r.IntN(2)], submitOf(id, testSpec()).Append(nil)}
+	case 2:
+		return &ClaimChild{ID: x.ID, Child: some.Child, Claim: []byte(`1`)}
+	case 3:
+		return &DiscardEffect{x.ID}
+	case 4:
+		child, _ := w.task(w.ids[w.r.IntN(len(w.ids))])
+		return &SaveSteps{Claim: by, Steps: []NewStep{{Name: some.Name, Kind: StepChild, Child: child.ID, Replaces: true, RetryMillis: child.CompletedMillis}}}
+	}
+	delete(w.saved, fmt.Sprint(x.ID, some.Name, some.First)) // a withdrawn timeout opens again
+	return &SaveSteps{Claim: by, Notes: StepNotes{fmt.Sprint(w.r.IntN(30)), names, names, names}}
+}
+
+// hiddenBytes returns the size of a task's hidden rows.
+func (w *stepWorld) hiddenBytes(id TaskID) (n int64) {
+	if e := must(w.shards[id.Shard()].peekEntry(id)); e != nil {
+		w.shards[id.Shard()].eachStep(e, func(s *Step) {
+			if s.hidden() {
+				n += s.size()
+			}
+		})
+	}
+	return n
+}
+
 // check compares a task's summary with its rows, and its finished steps with their earlier outcomes.
 func (w *stepWorld) check(id TaskID) {
 	x, _ := w.task(id)
 	list, sum := w.steps(id)
 	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Rewinds: sum.Rewinds, Owned: sum.Owned, Path: sum.Path}, uint32(0)
+	want.StepHistory, want.Bytes = sum.StepHistory, w.hiddenBytes(id)
 	for _, s := range list {
+		if s.Unread && s.State == StepDone {
+			want.Unread++
+		}
 		if err := s.Load(); err != nil {
 			w.t.Fatal(err)
 		}
@@ -266,6 +315,10 @@ func (w *stepWorld) replay() {
 func TestStepsUnderRandomCommands(t *testing.T) {
 	for seed := range uint64(*seedsFlag) {
 		w := newStepWorld(t, seed)
+		w.run(*opsFlag / 2)
+		w.apply(1, &Format{Version: Format4})
+		w.apply(2, &Format{Version: Format4})
+		w.rewrites = true
 		w.run(*opsFlag)
 		if n := w.checkChildren(); n < 20 || len(w.saved) < 200 {
 			t.Errorf("seed %d finished only %d children and %d steps", seed, n, len(w.saved))

@@ -15,6 +15,9 @@ type StepSummary struct {
 	// Path is set if Owned. It identifies the task by its topmost ancestor and the names of the steps that lead to it, so it
 	// is the same for the task that replaces this one after a retry of an ancestor.
 	Path [16]byte
+
+	Unread uint32 // signals that no handler has received
+	StepHistory
 }
 
 func (x *stepSet) summary() StepSummary {
@@ -22,6 +25,7 @@ func (x *stepSet) summary() StepSummary {
 		return StepSummary{}
 	}
 	s := StepSummary{Seq: x.seq, Count: x.count, Need: x.need, Rewinds: x.rewinds, Bytes: x.bytes, FileBytes: x.fileBytes, DueMillis: x.due, Owned: x.path != nil}
+	s.Unread, s.StepHistory = x.unread, x.past()
 	if s.Owned {
 		s.Path = *x.path
 	}
@@ -30,10 +34,11 @@ func (x *stepSet) summary() StepSummary {
 
 // StepQuery selects steps of one task.
 type StepQuery struct {
-	ID      TaskID
-	After   uint32   // only steps with a higher Seq
-	Names   []string // if set, these steps in this order; missing ones are omitted
-	Awaited bool     // only the steps that the suspended task waits for
+	ID       TaskID
+	After    uint32   // only steps with a higher Seq
+	Names    []string // if set, these steps in this order; missing ones are omitted
+	Awaited  bool     // only the steps that the suspended task waits for
+	Children bool     // only the child steps, including the retired ones
 }
 
 // StepPage is one page of a task's steps.
@@ -103,8 +108,12 @@ func (t *Tasks) Steps(q StepQuery) (p StepPage, err error) {
 			}
 		}
 	default:
-		for ; p.Next < p.Seq && p.Next-q.After < stepPageReads && size < stepPageBytes && err == nil; p.Next++ {
-			add(t.stepAt(e, p.Next+1))
+		after := max(q.After, p.base)
+		for p.Next = after; p.Next < p.Seq && p.Next-after < stepPageReads && size < stepPageBytes && err == nil; p.Next++ {
+			s, failure := t.stepAt(e, p.Next+1)
+			if s == nil || q.Children && s.hasChild() || !q.Children && !s.hidden() {
+				add(s, failure)
+			}
 		}
 	}
 	return p, wrapCold(t.shard, err)

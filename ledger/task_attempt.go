@@ -150,6 +150,9 @@ func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 		}
 	}
 	t.failed(i, e, to, settled)
+	if e.guarantee == ExactlyOnce && e.hasSteps() && !e.state.Terminal() && t.journal.rules >= Format4 {
+		t.applyRewind(i, e, t.planRewind(e, 0)) // the effect did not happen, and its saved error would end every attempt
+	}
 	if q.Restored {
 		t.awaitAgain(e)
 	}

@@ -174,7 +174,7 @@ func (c *Cancel) read(r *reader) {
 }
 
 // Retry requeues a failed, timed-out or cancelled task and resets its attempt count. Epochs are not
-// reset.
+// reset. Since format 4, it also wakes a suspended task.
 type Retry struct {
 	ID TaskID
 	By string
@@ -577,7 +577,7 @@ func (e *entry) retryable() bool {
 	return e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled
 }
 
-// retry requeues a finished task. See retrySteps for fromStep.
+// retry requeues a finished task. See planRewind for fromStep.
 func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	if len(c.By) > maxNameBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is too long"}
@@ -590,11 +590,18 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
+	case e.suspended() && t.journal.rules >= Format4:
+		return t.wake(i, e, c.By, fromStep)
 	case !e.retryable(), !t.awaited(e):
 		return e.outcome(BadState, false)
 	}
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
+	}
+	var plan *rewind
+	if e.steps != nil {
+		e.steps.forgiven = 0
+		plan = t.planRewind(e, fromStep)
 	}
 	t.storeSpecFields(e) // it may have finished before format 3
 	t.setResult(e, nil)
@@ -622,7 +629,11 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	to := t.waitingState(e)
 	t.rec = Record{Verb: VerbRetry, Actor: c.By}
 	t.move(i, e, to, false)
-	t.retrySteps(i, e, fromStep)
+	if t.journal.rules < Format4 {
+		t.retryStepsFormat3(i, e, fromStep)
+	} else if plan != nil {
+		t.applyRewind(i, e, plan)
+	}
 	if e.x != nil {
 		for _, id := range slices.Clone(e.x.Waits) {
 			t.await(e, id)

@@ -46,7 +46,7 @@ func TestKeyOutlivesTrimAndPrune(t *testing.T) {
 		list := EvictEffects{BeforeMillis: 2000, Effects: []EvictedEffect{{id, [32]byte([]byte(strings.Repeat("hash", 8)))}}}
 		apply(&Format{Version: Format4}, false)
 		apply(&Submit{ID: id, Spec: spec}, false)
-		apply(&SaveSteps{Claim{ID: id, Agent: "w", Epoch: 1}, []NewStep{{Name: "s", Kind: StepValue, Value: large}}}, false)
+		apply(&SaveSteps{Claim: Claim{ID: id, Agent: "w", Epoch: 1}, Steps: []NewStep{{Name: "s", Kind: StepValue, Value: large}}}, false)
 		apply(signal, false)
 		apply((*Trim)(&list), true) // it is unfinished
 		apply((*Prune)(&list), true)

@@ -200,7 +200,7 @@ func (t *Tasks) reconcileSuccessors(e *entry, g *gap) {
 		return
 	}
 	t.eachStep(e, func(s *Step) {
-		if s.Detached && !s.Effect && s.State == StepDone && g.affects(s.Child) && s.Millis > e.completed && s.Millis >= g.FromMillis {
+		if s.Detached && !s.Unreached && !s.Effect && s.State == StepDone && g.affects(s.Child) && s.Millis > e.completed && s.Millis >= g.FromMillis {
 			t.sendToShard(g.Shard, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child, Restored: true})
 		}
 	})

@@ -209,7 +209,7 @@ func (c *lossRun) handle(task Task, claim Claim) {
 // child opens or replays the step that creates a child with the given action.
 func (c *lossRun) child(claim Claim, action string, detached bool) Step {
 	d := c.declaration(action, c.task(claim.ID).Spec.Key+"/"+action, func(d *Declare) { d.Spec.Parent = claim.ID })
-	c.must(claim.ID.Shard(), &SaveSteps{claim, []NewStep{{Name: action, Kind: StepChild, Task: d.Append(nil), Effect: action == "pay", Detached: detached}}})
+	c.must(claim.ID.Shard(), &SaveSteps{Claim: claim, Steps: []NewStep{{Name: action, Kind: StepChild, Task: d.Append(nil), Effect: action == "pay", Detached: detached}}})
 	return mustRead(c.shards[claim.ID.Shard()].Steps(StepQuery{ID: claim.ID, Names: []string{action}})).Steps[0]
 }
 
@@ -347,7 +347,7 @@ func TestLostHistoryDoubtEndsInALoop(t *testing.T) {
 			c.must(effect.Shard(), &Resolve{ID: effect, By: "ann", As: ResolveCompleted, Evidence: "e"})
 		}
 		c.settle()
-		c.must(generation.Shard(), &SaveSteps{c.claim(generation), []NewStep{{Name: "sleep", Kind: StepSleep, Millis: 1000, Relative: true}}})
+		c.must(generation.Shard(), &SaveSteps{Claim: c.claim(generation), Steps: []NewStep{{Name: "sleep", Kind: StepSleep, Millis: 1000, Relative: true}}})
 		c.now += 1000
 		c.must(generation.Shard(), &Due{ID: generation})
 		c.restart(generation.Shard())
@@ -444,7 +444,7 @@ func TestLostHistoryDoubtsAChildCreatedBeforeASleepEnded(t *testing.T) {
 			if when == "during the sleep" {
 				parent = c.declare("parent", nil)
 			}
-			c.must(parent.Shard(), &SaveSteps{c.claim(parent), sleep})
+			c.must(parent.Shard(), &SaveSteps{Claim: c.claim(parent), Steps: sleep})
 			if when == "during the sleep" {
 				copies = c.copyAll()
 			} else {
@@ -506,7 +506,7 @@ func TestLostResultOfAnEffectDoesNotFailItsStep(t *testing.T) {
 	ref := e.stored.ref(slotResult)
 	row := ref.key(d.ID, slotResult)
 	c.colds[shard].write(nil, [][]byte{row[:]})
-	c.must(parent.Shard(), &SaveSteps{c.claim(parent), []NewStep{{Name: "pay", Kind: StepChild, Task: d.Append(nil), Effect: true}}})
+	c.must(parent.Shard(), &SaveSteps{Claim: c.claim(parent), Steps: []NewStep{{Name: "pay", Kind: StepChild, Task: d.Append(nil), Effect: true}}})
 	c.settle()
 	if s := mustRead(c.shards[parent.Shard()].Steps(StepQuery{ID: parent})).Steps[0]; s.State != StepDone || string(s.Value) != "null" {
 		t.Errorf("got %+v", s)

@@ -95,6 +95,9 @@ func (t *Tasks) predatesLoss(id TaskID) bool {
 
 // inLostHistory reports whether a lost history can have run this task, or one that it replaces.
 func (t *Tasks) inLostHistory(e *entry) bool {
+	if e.steps.past().reachedMillis > t.restoredAt {
+		return t.repeatsLost(e)
+	}
 	return e.created <= t.restoredAt || e.steps != nil && e.steps.restored || t.repeatsLost(e)
 }
 

@@ -1,0 +1,143 @@
+package ledger
+
+import "errors"
+
+// MaxForkBytes limits the step values and files that one [Fork] copies.
+const MaxForkBytes = 128 << 20
+
+// Fork creates a task with a copy of another task's steps, and rewinds the copy like a retry. Both tasks derive the
+// same keys for their effects. The outcome is that of Task. Since format 4.
+type Fork struct {
+	Source        TaskID
+	Continuations uint32 // of the source when the proposer read its input
+	Step          string // as in RetryFrom; optional
+	Task          []byte // the encoded Submit or Declare, for the same shard
+}
+
+func (*Fork) kind() kind { return kindFork }
+
+// Append implements Command.
+func (c *Fork) Append(dst []byte) []byte {
+	dst = appendUint(append(appendHead(dst, kindFork), c.Source[:]...), uint64(c.Continuations))
+	return appendBytes(appendString(dst, c.Step), c.Task)
+}
+
+func (c *Fork) read(r *reader) {
+	r.fixed(c.Source[:])
+	c.Continuations, c.Step, c.Task = r.uint32(), r.text(), r.bytes()
+}
+
+func (t *Tasks) fork(c *Fork) Outcome {
+	_, source := t.find(c.Source)
+	if source == nil || childID(c.Task, TaskID{}).IsZero() {
+		return Outcome{Code: Invalid, ID: c.Source, Detail: "the original no longer exists, or the copy is invalid"}
+	}
+	source = new(*source) // the next find may overwrite it
+	var from uint32
+	if c.Step != "" {
+		from = t.firstChangeOf(source, c.Step)
+	}
+	switch {
+	case c.Step != "" && from == 0:
+		return source.rejectStep(Invalid, "from_step: the task has no step %.80q", c.Step)
+	case source.guarantee == ExactlyOnce || source.ended == endErased || source.trimmed() != nil:
+		return source.rejectStep(Invalid, "the task is an effect, or its payloads were erased or pruned")
+	case source.steps.past().Continuations != c.Continuations:
+		return source.rejectStep(Invalid, "the task has continued meanwhile; fork it again")
+	}
+	w := t.planRewind(source, from)
+	rows := w.steps[:len(w.steps):len(w.steps)]
+	t.eachStep(source, func(s *Step) {
+		if s.hidden() {
+			rows = append(rows, s)
+		}
+	})
+	content, o := t.readForCopy(source, rows, w)
+	if o.Code != OK {
+		return o
+	}
+	o = t.decide(&reader{b: c.Task, alias: true, names: t.names})
+	if o.Code != OK || o.Replayed || o.State.Terminal() {
+		return o
+	}
+	i, e := t.find(o.ID)
+	t.inheritSteps(e, source)
+	for _, s := range rows {
+		t.copyStep(i, e, source, s, content)
+	}
+	t.applyRewind(i, e, w)
+	for _, s := range w.steps {
+		if s.Kind == StepChild && e.steps.findOpen(s.Seq) != nil {
+			t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child}, s.Name, s.Detached)
+		}
+	}
+	t.rec = Record{Verb: VerbStepOpen, Detail: t.recordText("copied from task " + source.id.String())}
+	t.record(e, e.state, e.state)
+	return o
+}
+
+// readForCopy returns the payloads that survive a rewind, and removes the others from rows.
+func (t *Tasks) readForCopy(source *entry, rows []*Step, w *rewind) (map[slot][]byte, Outcome) {
+	content, size := map[slot][]byte{}, int64(0)
+	for _, s := range rows {
+		if s.hasChild() && s.Child.IsZero() {
+			return nil, source.rejectStep(Invalid, "the child of step %.80q is still being created; fork the task again", s.Name)
+		}
+		if w.dropped[s] && !s.Effect && s.Kind != StepSignal {
+			s.stored, s.parts = stepPayload{}, nil
+		}
+		size += s.size() + s.FileBytes()
+	}
+	if size > MaxForkBytes {
+		return nil, source.rejectStep(StepTooLarge, "a fork copies at most %d bytes of step values and files; fork from an earlier step", MaxForkBytes)
+	}
+	for _, s := range rows {
+		t.attachStep(source.id, s)
+		for _, p := range s.payloads() {
+			b, err := s.source.read(p)
+			if errors.Is(err, ErrPayloadGone) {
+				return nil, source.rejectStep(Invalid, "the value of step %.80q is damaged; fork from that step", s.Name)
+			}
+			content[p.slot] = mustRead(b, err)
+		}
+	}
+	return content, Outcome{}
+}
+
+// payloads returns the step's stored value and file parts.
+func (s *Step) payloads() (list []*stepPayload) {
+	if s.stored.ref.size > 0 {
+		list = append(list, &s.stored)
+	}
+	for k := range s.parts {
+		list = append(list, &s.parts[k])
+	}
+	return list
+}
+
+// inheritSteps gives a new task the summary of another one's steps, without their sizes.
+func (t *Tasks) inheritSteps(e, source *entry) {
+	x, from := e.stepSet(), source.steps.summary()
+	x.seq, x.count, x.unread = from.Seq, from.Count, from.Unread
+	x.history = &StepHistory{Rewrites: from.Rewrites, Mismatched: from.Mismatched, Versions: from.Versions,
+		ForkedFrom: source.id, KeyPath: keyPath(source.id, from), base: from.base}
+	if x.restored = t.inLostHistory(source); x.restored {
+		x.earliest = source.created
+	}
+}
+
+// copyStep stores a step of source in e, under the same Seq.
+func (t *Tasks) copyStep(i uint32, e, source *entry, s *Step, content map[slot][]byte) {
+	for _, p := range s.payloads() {
+		*p = t.storePayload(e, content[p.slot])
+	}
+	if o := source.steps.findOpen(s.Seq); o != nil {
+		e.steps.addOpen(openStep{due: o.due, seq: o.seq, kind: o.kind, dueBasis: o.dueBasis})
+	}
+	t.countStepBytes(e, s.size(), s.FileBytes())
+	t.writeIndex(e, indexName, s.Name, s.Seq)
+	if s.key != "" {
+		t.indexSignal(e, s, mustRead(t.readIndex(source, indexSignals, s.signalName())))
+	}
+	t.writeStep(i, e, s)
+}
