@@ -172,6 +172,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.agents = agents.New(r, n.directory, n.eligibility, n.rules, n.tasks, n.trust, n.pitfalls.Warn, weights)
 	n.handoffs = handoff.New(r, n.fleets, n.directory, n.eligibility, n.tasks, n.agents, n.messages, n.reserve)
 	n.steps = steps.New(r, n.tasks, n.quality, n.directory.Tracker, n.agents.Holds)
+	n.tasks.SimilarEffects = n.steps.SimilarEffects
 	n.streams = streams.New(r, n.tasks)
 	n.files = taskfile.New(r, n.tasks, n.directory.Tracker)
 	n.limits = limit.New(r, n.resources, n.fleets)

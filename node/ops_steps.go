@@ -26,6 +26,11 @@ func (n *Node) Suspend(ctx context.Context, id string, r api.SuspendRequest) (ap
 	return on(n, func(c *core) (api.SettleVerdict, error) { return c.steps.Suspend(ctx, id, r) })
 }
 
+// Continue ends a lease, and starts the task again with a new input and without steps.
+func (n *Node) Continue(ctx context.Context, id string, r api.ContinueRequest) (api.SettleVerdict, error) {
+	return on(n, func(c *core) (api.SettleVerdict, error) { return c.steps.Continue(ctx, id, r) })
+}
+
 // Signal sends a signal to a task, or answers its question of that name.
 func (n *Node) Signal(ctx context.Context, id string, r api.SignalRequest) (api.Step, error) {
 	return on(n, func(c *core) (api.Step, error) { return c.steps.Signal(ctx, id, r) })

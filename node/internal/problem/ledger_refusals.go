@@ -142,7 +142,7 @@ var refusals = map[ledger.Code]*entry{
 	ledger.TooManyDependents: tooManyDependents, ledger.UpgradeNotFinished: upgradeNotFinished,
 	ledger.InLine: inLine, ledger.Reserved: reserved, ledger.CircularWait: circularWait, ledger.ReservationsFull: tooManyReservations,
 	ledger.MailboxFull: mailboxFull, ledger.HandoffOpen: duplicate, ledger.HandoffOver: handoffOver, ledger.NotReceiver: notTheReceiver,
-	ledger.StepDiffers: stepDiffers, ledger.StepTooLarge: StepTooLarge, ledger.TooManySteps: TooManySteps, ledger.TaskFinished: taskFinished,
+	ledger.StepDiffers: StepDiffers, ledger.StepTooLarge: StepTooLarge, ledger.TooManySteps: TooManySteps, ledger.TaskFinished: taskFinished,
 	ledger.AlreadyAnswered: alreadyAnswered, ledger.IsQuestion: isQuestion,
 }
 

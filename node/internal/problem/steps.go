@@ -12,10 +12,15 @@ var (
 		meaning: "A step, signal or suspension has a missing or invalid field.",
 		hint:    "correct the request; the task's saved steps are unchanged",
 	})
-	stepDiffers = declare(entry{
+	StepDiffers = declare(entry{
 		code: "step_differs", status: 409, layer: 4, retry: api.RetryNo,
-		meaning: "The task has a saved step of that name with another kind, or with another child.",
-		hint:    "if the step is an effect, make the handler repeat its earlier request, because under a new name it would run again. Otherwise give the changed step a new name, or run `quorate task retry ID --from-step NAME`",
+		meaning: "A call does not match the saved step of its name: it has another kind, child or question, or in strict mode other arguments.",
+		hint:    "make the handler repeat its earlier request, or run `quorate task retry ID --from-step NAME`. An effect that has happened stays; under a new name and with another input, a second one is performed",
+	})
+	StepUnreached = declare(entry{
+		code: "step_unreached", status: 429, layer: 4, retry: api.RetryLater,
+		meaning: "The request depends on a child that is still being created, or that its parent's changed code has not reached.",
+		hint:    "repeat the request later; a child that its parent never reaches is cancelled when the parent ends",
 	})
 	StepTooLarge = declare(entry{
 		code: "step_too_large", status: 413, layer: 4, retry: api.RetryNo,
@@ -25,7 +30,7 @@ var (
 	TooManySteps = declare(entry{
 		code: "too_many_steps", status: 422, layer: 4, retry: api.RetryNo,
 		meaning: "The request or the task has too many steps, or the task has too many unread signals.",
-		hint:    "send at most 256 steps at once, continue a long loop in a detached child task, and let a task read its signals",
+		hint:    "send at most 256 steps at once, let a long loop continue with fresh steps, and let a task read its signals",
 	})
 	taskFinished = declare(entry{
 		code: "task_finished", status: 409, layer: 4, retry: api.RetryNo,

@@ -34,7 +34,7 @@ const (
 
 func classOf(c ledger.Command) class {
 	switch c := ledger.Unwrap(c).(type) {
-	case *ledger.Sealed, *ledger.Submit:
+	case *ledger.Sealed, *ledger.Submit, *ledger.Fork:
 		return classTask
 	case *ledger.Declare:
 		if c.Terms.Self { // an action, which its agent performs
@@ -197,6 +197,10 @@ func fleetAndSize(c ledger.Command) (fleet string, size int64) {
 		fleet = x.Spec.Fleet
 	case *ledger.ScheduleAdvance:
 		fleet = x.Fleet
+	case *ledger.Fork:
+		if task, err := ledger.DecodeCommand(x.Task); err == nil {
+			return fleetAndSize(task)
+		}
 	}
 	return fleet, int64(len(c.Append(nil)))
 }

@@ -12,6 +12,8 @@ func stepClaim(c ledger.Command) (*ledger.Claim, string) {
 		return &c.Claim, ledger.VerbStep
 	case *ledger.FilePart:
 		return &c.Claim, ledger.VerbStep
+	case *ledger.Continue:
+		return &c.Claim, ledger.VerbSuspend
 	case *ledger.Suspend:
 		return &c.Claim, ledger.VerbSuspend
 	}

@@ -106,7 +106,7 @@ func TestBatchFailsOnlyTheBadEntry(t *testing.T) {
 func TestRetryAndErase(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		h := start(c)
-		h.save(value("a", "1"), api.StepRequest{Name: "b", Error: "broken"}, value("c", `"secret"`))
+		h.save(value("a", "1"), value("c", `"secret"`), api.StepRequest{Name: "b", Error: "broken"})
 		must(h.signal("go", `"secret"`, ""))(t)
 		h.fail("b failed")
 		must(h.cl.Retry(t.Context(), h.TaskID))(t)

@@ -34,6 +34,12 @@ var (
 		ops.View, ops.OfTask(""), (*Service).Outline)
 	_ = ops.Declare(Ops, "suspend", "POST /v1/tasks/{id}/suspend", "End a lease without using an attempt. The task is ready again when enough of the named steps have finished.",
 		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Service).Suspend), ops.Client("Suspend"), ops.Limit(ops.Many))
+	_ = ops.Declare(Ops, "continue", "POST /v1/tasks/{id}/continue", "End a lease, and start the task again with a new input and without steps. Its unread signals stay.",
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Service).Continue))
+	ForkOp = ops.Declare(Ops, "fork", "POST /v1/tasks/{id}/fork", "Submit a copy of a task that has its steps before from_step. The copy does not repeat the original's effects.",
+		ops.Submit, ops.OfTask("ID"), ops.WithID(func(s *Service, ctx context.Context, id string, r api.ForkRequest) (api.Task, error) {
+			return s.tasks.Fork(ops.As(ctx, r.By), id, r)
+		}))
 	SignalOp = ops.Declare(Ops, "signal", "POST /v1/tasks/{id}/signals", "Send a signal to a task, which needs the role submitter or agent, or answer its question of that name. The addressee of a question may answer with any role.",
 		ops.View, ops.OfTask("ID"), ops.WithID((*Service).Signal), ops.Client("Signal"))
 	QuestionsOp = ops.Declare(Ops, "list_questions", "GET /v1/questions", "List the open questions of unfinished tasks.",

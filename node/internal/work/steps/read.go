@@ -24,6 +24,7 @@ type readRequest struct {
 	NoValues    bool          `json:"no_values,omitempty"`
 	SmallValues bool          `json:"small_values,omitempty"` // omit the values that exceed maxOutlineValue
 	Inherited   bool          `json:"inherited,omitempty"`    // also read the fields that a child inherits
+	Children    bool          `json:"children,omitempty"`     // read the task's place in its tree; without Names, list only children
 	MinSeq      uint32        `json:"min_seq,omitempty"`      // a replica that has this change needs no read barrier
 	// If the task's newest change is still Seen, the leader waits this long for the next.
 	Wait time.Duration `json:"wait,omitempty"`
@@ -44,6 +45,13 @@ type readResponse struct {
 	Session     string   `json:"session,omitempty"`
 	Traceparent string   `json:"traceparent,omitempty"`
 	Tracestate  string   `json:"tracestate,omitempty"`
+
+	// For a request with Children, since format 4; see ledger.StepHistory.
+	Children      []childRow    `json:"children,omitempty"`
+	Parent        ledger.TaskID `json:"parent,omitzero"` // if a step of it created the task
+	KeyPath       []byte        `json:"key_path,omitempty"`
+	Rewrites      uint32        `json:"rewrites,omitempty"`
+	Continuations uint32        `json:"continuations,omitempty"`
 }
 
 // Render converts a step to its API form.
@@ -51,6 +59,10 @@ func Render(s *ledger.Step) api.Step {
 	out := api.Step{Seq: uint64(s.Seq), Name: s.Name, Kind: s.Kind.String(), State: s.State.String(), Value: text.Within(s.Value), Error: s.Error,
 		ErrorCode: s.Code, DueAt: spec.TimePtr(s.DueMillis), Unread: s.Unread, Streamed: s.Streamed, Awaited: s.Awaited, Fingerprint: s.Fingerprint,
 		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
+	out.Scope, out.Unreached, out.Mismatched = s.Scope, s.Unreached, s.Mismatched
+	if s.Unreached { // so that every SDK, also an older one, requests the child again
+		out.Fingerprint = ""
+	}
 	if !s.Child.IsZero() {
 		out.TaskID = s.Child.String()
 	}
@@ -64,9 +76,11 @@ const maxRereads = 3
 func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err error) {
 	var p ledger.StepPage
 	var loading string
+	var format uint8
 	for range maxRereads {
 		m.View(func(t *ledger.Tasks) {
-			p, err = t.Steps(ledger.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited})
+			p, err = t.Steps(ledger.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited, Children: q.Children})
+			format = t.Format()
 		})
 		for i := 0; i < len(p.Steps) && err == nil && !q.NoValues && !q.SmallValues; i++ {
 			loading = p.Steps[i].Name
@@ -86,7 +100,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		return r, problem.NoTask(q.ID.String())
 	}
 	r = readResponse{Seq: p.Seq, Need: p.Need, DueMillis: p.DueMillis, Finished: p.State.Terminal(), Fleet: p.Fleet,
-		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String()}}
+		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String(), Version: p.Version()}}
 	for i := range p.Steps {
 		if q.NoValues || q.SmallValues && len(p.Steps[i].Value) > maxOutlineValue {
 			p.Steps[i].Value = nil
@@ -104,7 +118,29 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		r.Salted = t.Txn != nil && t.Txn.Terms.Salt != [16]byte{}
 		r.Traceparent, r.Tracestate, _ = spec.TraceOf(t.Spec.Context)
 	}
-	return r, nil
+	if q.Children && format >= ledger.Format4 {
+		err = r.addTree(m, q.ID, &p)
+	}
+	return r, err
+}
+
+// addTree adds a task's parent and children.
+func (r *readResponse) addTree(m *route.TaskMachine, id ledger.TaskID, p *ledger.StepPage) error {
+	r.Path, r.KeyPath, r.Rewrites, r.Continuations = p.Path[:], p.KeyPath[:], p.Rewrites, p.Continuations
+	for i := range p.Steps {
+		if p.Steps[i].Kind == ledger.StepChild {
+			r.Children = append(r.Children, childRowOf(&p.Steps[i]))
+		}
+	}
+	if !p.Owned {
+		return nil
+	}
+	t, _, err := m.Peek(id)
+	if err != nil {
+		return problem.Internal(err)
+	}
+	r.Parent = t.Spec.Parent
+	return nil
 }
 
 // Kept returns the first page of a task's steps for its lease, or nil if it has none. The replica must be current.
@@ -226,6 +262,9 @@ func (s *Service) List(ctx context.Context, id string, after uint64, wait time.D
 	}
 	q := readRequest{ID: tid, After: uint32(min(after, 1<<32-1))}
 	r, err := s.await(ctx, q, min(wait, lease.MaxWait), func(r *readResponse) bool { return len(r.Steps) > 0 || r.More })
+	if s.protocol2() {
+		r.StepProtocol = api.StepProtocol
+	}
 	return r.StepPage, err
 }
 

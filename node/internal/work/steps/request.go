@@ -17,6 +17,7 @@ import (
 const (
 	maxErrorBytes       = 4 << 10 // a longer error is truncated
 	maxFingerprintBytes = 64
+	maxScopeBytes       = 256
 	maxQuestionText     = 16 << 10
 	maxQuestionSchema   = 16 << 10
 	maxRequestBytes     = 6 << 20 // values and inputs of one request; it must fit in one forwarded command
@@ -47,15 +48,15 @@ func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
 		return "a due time"
 	case kind != ledger.StepValue && (r.Streamed || r.TookSeconds != 0):
 		return "streamed or took_seconds"
-	case kind != ledger.StepChild && (r.Detached || r.Fingerprint != ""):
-		return "detached or fingerprint"
+	case kind != ledger.StepChild && r.Detached:
+		return "detached"
 	}
 	return ""
 }
 
 // parseStep validates a request and converts it. A child still lacks its task.
 func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error) {
-	n = ledger.NewStep{Name: r.Name, Kind: kindOf(r), Streamed: r.Streamed, Detached: r.Detached, Fingerprint: r.Fingerprint}
+	n = ledger.NewStep{Name: r.Name, Kind: kindOf(r), Streamed: r.Streamed, Detached: r.Detached, Fingerprint: r.Fingerprint, Scope: r.Scope}
 	limit := api.MaxStepNameBytes
 	if n.Kind == ledger.StepSignal {
 		limit += signalSuffixBytes
@@ -69,6 +70,9 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 	if field := misplaced(r, n.Kind); field != "" {
 		return n, invalid(r, "a %s cannot have %s", n.Kind, field)
 	}
+	if len(r.Fingerprint) > maxFingerprintBytes || len(r.Scope) > maxScopeBytes {
+		return n, invalid(r, "the fingerprint exceeds %d bytes, or the scope %d", maxFingerprintBytes, maxScopeBytes)
+	}
 	switch n.Kind {
 	case ledger.StepValue:
 		if r.TookSeconds < 0 || r.TookSeconds > api.MaxStepWait.Seconds() {
@@ -77,9 +81,6 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 		n.Value, n.Error, n.Millis = r.Value, spec.SanitizeText(spec.Abbreviate(r.Error, maxErrorBytes)), int64(r.TookSeconds*1000)
 		return n, checkValue(r.Name, r.Value)
 	case ledger.StepChild:
-		if len(r.Fingerprint) > maxFingerprintBytes {
-			return n, invalid(r, "the fingerprint exceeds %d bytes", maxFingerprintBytes)
-		}
 		return n, childDigest(r, &n)
 	case ledger.StepSignal:
 		if n.Name = signalStep(r.Name); len(n.Name) > limit {
@@ -142,14 +143,20 @@ func (s *Service) parseDue(r *api.StepRequest, n *ledger.NewStep) *api.Error {
 // childDigest sets the digest that tells whether a repeated step asks for the same child. It ignores the options,
 // so that new code may change them.
 func childDigest(r *api.StepRequest, n *ledger.NewStep) *api.Error {
-	t, input := r.Task, []byte("null")
+	t := r.Task
 	if len(t.Input) > 0 {
 		if f := text.JSON(t.Input); f != nil {
 			return invalid(r, "the child's input is not valid JSON: %v", f)
 		}
-		input = t.Input
+	}
+	n.Request = requestDigest(t.Action, t.Target, t.IdempotencyKey, t.Input)
+	return nil
+}
+
+func requestDigest(action, target, key string, input []byte) [32]byte {
+	if len(input) == 0 {
+		input = []byte("null")
 	}
 	sum := text.Digest(input)
-	n.Request = sha256.Sum256(fmt.Appendf(sum[:], "%q %q %q", t.Action, t.Target, t.IdempotencyKey))
-	return nil
+	return sha256.Sum256(fmt.Appendf(sum[:], "%q %q %q", action, target, key))
 }

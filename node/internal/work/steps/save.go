@@ -1,9 +1,7 @@
 package steps
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,8 +11,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Save saves or opens steps of a held task, and returns each as the ledger has it.
@@ -100,12 +96,16 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	switch {
 	case err != nil:
 		return nil, err
-	case len(r.Steps) == 0:
-		return nil, problem.InvalidStep.Errorf("the request has no steps")
 	case len(r.Steps) > api.MaxStepBatch:
 		return nil, problem.TooManySteps.Errorf("the request has %d steps; the limit is %d", len(r.Steps), api.MaxStepBatch)
 	}
 	c, size := &ledger.SaveSteps{Claim: claim, Steps: make([]ledger.NewStep, len(r.Steps))}, 0
+	if c.Notes, err = s.parseNotes(ctx, r); err != nil {
+		return nil, err
+	}
+	if len(r.Steps) == 0 && !s.protocol2() {
+		return nil, problem.InvalidStep.Errorf("the request has no steps")
+	}
 	for i := range r.Steps {
 		var e *api.Error
 		if c.Steps[i], e = s.parseStep(&r.Steps[i]); e != nil {
@@ -119,90 +119,6 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 		return nil, problem.StepTooLarge.Errorf("the steps of the request have %d bytes; the limit is %d", size, maxRequestBytes).WithHint("send fewer steps at once")
 	}
 	return c, nil
-}
-
-// commitWithChildren applies the cluster's policy to the new children of c, and commits it. If a child must wait, as for
-// a quota, the other steps are saved and the result is that child's error, so that a repeated request makes progress.
-func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) (o ledger.Outcome, err error) {
-	have, err := s.read(ctx, readRequest{ID: c.ID, Names: namesOf(c), NoValues: true, Inherited: true})
-	if err != nil {
-		return o, err
-	}
-	have.Traceparent = s.Cfg.Sampler.Span(c.ID, 0, have.Traceparent) // children belong below the span of their parent
-	var specs []api.TaskSpec
-	var at []int
-	for i := range c.Steps {
-		n := &c.Steps[i]
-		if n.Kind != ledger.StepChild {
-			continue
-		}
-		if slices.ContainsFunc(have.Steps, func(x api.Step) bool { return x.Name == n.Name }) {
-			n.Child = c.ID // any ID: the ledger only compares the digests
-			continue
-		}
-		spec, e := childSpec(c.ID, &asked[i], &have)
-		if e != nil {
-			return o, e
-		}
-		specs, at = append(specs, spec), append(at, i)
-	}
-	var deferred *api.Error
-	bad, err := s.tasks.SubmitChildren(ctx, specs, have.Salted, func(children []tasks.Child) (err error) {
-		deferred = addChildren(c, at, children)
-		if len(c.Steps) > 0 {
-			o, err = s.commit(ctx, c.ID, c)
-		}
-		return err
-	})
-	if bad >= 0 {
-		e := *problem.From(err)
-		e.Detail = fmt.Sprintf("step %.80q: %s", c.Steps[at[bad]].Name, e.Detail)
-		return o, &e
-	}
-	if err == nil && deferred != nil {
-		return o, deferred
-	}
-	return o, err
-}
-
-// addChildren completes the steps of c at the given indexes. It removes those whose error may pass, and returns such an error.
-func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferred *api.Error) {
-	for k, child := range children {
-		n := &c.Steps[at[k]]
-		switch n.Child, n.Effect = child.Existing, child.Effect; {
-		case child.Command != nil:
-			n.Task = child.Command.Append(nil)
-		case child.Rejected():
-			n.Error, n.Code = "the child was rejected: "+spec.Abbreviate(child.Error.Detail, maxErrorBytes), child.Error.Code
-		case child.Error != nil:
-			n.Kind, deferred = 0, child.Error
-		}
-	}
-	c.Steps = slices.DeleteFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind == 0 })
-	return deferred
-}
-
-// childSpec returns a child's spec with the fields that it inherits.
-func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (api.TaskSpec, *api.Error) {
-	t := *r.Task
-	switch {
-	case t.FleetID != "" && t.FleetID != from.Fleet:
-		return t, invalid(r, "a child belongs to its parent's fleet %s, not to %.80q", from.Fleet, t.FleetID)
-	case t.ParentTaskID != "" && t.ParentTaskID != parent.String():
-		return t, invalid(r, "a child cannot name another parent")
-	case !r.Detached && slices.Contains(t.After, parent.String()):
-		return t, invalid(r, "a child that runs after its parent must be detached")
-	}
-	t.FleetID, t.ParentTaskID = from.Fleet, parent.String()
-	if t.SessionID = cmp.Or(t.SessionID, from.Session); t.Traceparent == "" {
-		t.Traceparent, t.Tracestate = from.Traceparent, from.Tracestate
-	}
-	if t.IdempotencyKey == "" && api.ExactlyOnce(t.Guarantee) {
-		of := ledger.StepSummary{Owned: from.Owned}
-		copy(of.Path[:], from.Path)
-		t.IdempotencyKey = fmt.Sprintf("step-%x", ledger.ChildPath(parent, of, r.Name)) // a retry of any ancestor finds the same effect
-	}
-	return t, nil
 }
 
 func namesOf(c *ledger.SaveSteps) []string {
@@ -223,11 +139,11 @@ const childIDWait = 2 * time.Second
 // response returns the steps of an applied command. New values need no read.
 func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Outcome) (api.StepPage, error) {
 	seq, millis, allNew := ledger.SavedSteps(o)
-	if allNew && onlyValues(c) {
+	if allNew && onlyValues(c) || len(c.Steps) == 0 {
 		page := api.StepPage{Steps: make([]api.Step, len(c.Steps)), State: o.State.String()}
 		for i, n := range c.Steps {
 			x := ledger.Step{Seq: seq - uint32(len(c.Steps)-1-i), Name: n.Name, Kind: n.Kind, State: ledger.StepDone, Value: n.Value, Error: n.Error,
-				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed}
+				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed, Fingerprint: n.Fingerprint, Scope: n.Scope}
 			if n.Error != "" {
 				x.State = ledger.StepFailed
 			}
@@ -242,7 +158,13 @@ func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Ou
 	if err == nil && len(r.Steps) != len(c.Steps) { // a retry of the task has deleted some
 		err = problem.Stale(c.ID, c.Epoch)
 	}
-	return api.StepPage{Steps: r.Steps, State: r.State}, err
+	if err == nil {
+		err = s.compareQuestions(ctx, c, r.Steps)
+	}
+	if err != nil {
+		return api.StepPage{}, err
+	}
+	return api.StepPage{Steps: r.Steps, State: r.State}, nil
 }
 
 // commitWithinQuota applies a step command if the values that it adds fit into the quota of the task's fleet. A person's

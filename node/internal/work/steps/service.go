@@ -21,6 +21,9 @@ type Service struct {
 	quality *quality.Quality
 	tracker *directory.Tracker
 	holds   *lease.Holdings
+
+	pools    poolCache
+	versions versionCache
 }
 
 // New returns a Service that submits children through t and validates answers with q.
@@ -80,15 +83,37 @@ func (s *Service) Suspend(ctx context.Context, id string, r api.SuspendRequest) 
 	if r.Need < 0 || r.Need > len(r.Names) {
 		return api.SettleVerdict{}, problem.InvalidStep.Errorf("need is %d, but there are %d names", r.Need, len(r.Names))
 	}
-	if len(r.Names) > api.MaxSteps {
-		return api.SettleVerdict{}, problem.TooManySteps.Errorf("the request has %d names; a task has at most %d steps", len(r.Names), api.MaxSteps)
+	if err := checkNames(r.Names); err != nil {
+		return api.SettleVerdict{}, err
 	}
-	for _, name := range r.Names {
-		if e := checkName(name, api.MaxStepNameBytes+signalSuffixBytes); e != nil {
-			return api.SettleVerdict{}, e
-		}
+	return s.endLease(ctx, claim, &ledger.Suspend{Claim: claim, Names: r.Names, Need: uint32(max(r.Need, min(len(r.Names), 1)))})
+}
+
+// Continue ends a lease, and starts the task again with a new input and without steps.
+func (s *Service) Continue(ctx context.Context, id string, r api.ContinueRequest) (api.SettleVerdict, error) {
+	claim, err := s.Claim(ctx, id, r.AgentID, r.Epoch)
+	if err == nil {
+		err = s.RequireFormat(ctx, ledger.Format4, "continuing a task")
 	}
-	o, err := s.commit(ctx, claim.ID, &ledger.Suspend{Claim: claim, Names: r.Names, Need: uint32(max(r.Need, min(len(r.Names), 1)))})
+	if err == nil {
+		err = s.tasks.CheckInput(ctx, claim.ID, r.Input)
+	}
+	if err != nil {
+		return api.SettleVerdict{}, err
+	}
+	notes, err := s.parseNotes(ctx, &api.StepsRequest{AgentID: r.AgentID, Withdrawn: r.Withdrawn})
+	if err != nil {
+		return api.SettleVerdict{}, err
+	}
+	return s.endLease(ctx, claim, &ledger.Continue{Claim: claim, Input: r.Input, Notes: notes})
+}
+
+// endLease commits a Suspend or a Continue.
+func (s *Service) endLease(ctx context.Context, claim ledger.Claim, c ledger.Command) (api.SettleVerdict, error) {
+	o, err := s.commit(ctx, claim.ID, c)
+	if o.Code == ledger.InProgress {
+		err = problem.StepUnreached.Errorf("%s", o.Detail)
+	}
 	if err != nil {
 		return api.SettleVerdict{}, err
 	}

@@ -12,7 +12,7 @@ import (
 // A retried parent resubmits its children with the same idempotency keys and relies on their stored
 // results. A task is therefore retained while any ancestor is unfinished. An ancestor that finished
 // without completing can still be retried, so retention then counts from that ancestor's finish
-// time.
+// time. A task that has continued no longer needs the descendants that had finished by then, unless an ancestor of it does.
 
 const (
 	stillNeeded        = math.MaxInt64
@@ -23,37 +23,46 @@ const (
 type ancestor struct {
 	parent      ledger.TaskID
 	neededUntil int64 // ledger time until which the task's descendants must be kept, or stillNeeded
+	continued   int64 // if stillNeeded: the descendants that finished before this time are exempt
 }
 
 // ancestry caches ancestors during one round of retention, so that each is read once.
 type ancestry struct {
 	read  func(ledger.TaskID) ancestor
-	cache map[ledger.TaskID]int64
+	cache map[ledger.TaskID]ancestor
 }
 
-// neededUntil returns the time until which the task id, or any of its ancestors, needs its descendants to be
-// kept.
-func (a *ancestry) neededUntil(id ledger.TaskID) (until int64) {
+// neededUntil returns the time until which the task id, or any of its ancestors, needs a descendant that
+// finished at the given time.
+func (a *ancestry) neededUntil(id ledger.TaskID, finished int64) int64 {
+	var need ancestor
 	if a.cache == nil || len(a.cache) > maxCachedAncestors {
-		a.cache = map[ledger.TaskID]int64{}
+		a.cache = map[ledger.TaskID]ancestor{}
 	}
 	var path []ledger.TaskID
 	for !id.IsZero() {
 		if known, ok := a.cache[id]; ok { // also breaks cycles
-			until = known
+			need = known
 			break
 		}
 		x := a.read(id)
-		if a.cache[id], path = x.neededUntil, append(path, id); x.neededUntil == stillNeeded {
+		a.cache[id], path = x, append(path, id)
+		if x.neededUntil == stillNeeded && x.continued == 0 {
 			break
 		}
 		id = x.parent
 	}
 	for i := len(path) - 1; i >= 0; i-- {
-		until = max(until, a.cache[path[i]])
-		a.cache[path[i]] = until
+		x := a.cache[path[i]]
+		if x.neededUntil > need.neededUntil || x.neededUntil == need.neededUntil && x.continued < need.continued {
+			need = x
+		}
+		a.cache[path[i]] = need
 	}
-	return until
+	if finished < need.continued {
+		return 0
+	}
+	return need.neededUntil
 }
 
 // newAncestry returns an ancestry that reads from the cluster. An ancestor that cannot be read counts as
@@ -93,6 +102,9 @@ func (n *Tasks) readAncestor(id ledger.TaskID) (x ancestor, err error) {
 		return x, err
 	case t.CompletedAt == nil:
 		x.neededUntil = stillNeeded
+		if t.ContinuedAt != nil {
+			x.continued = t.ContinuedAt.UnixMilli()
+		}
 	case t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
 		x.neededUntil = t.CompletedAt.UnixMilli()
 	}

@@ -18,7 +18,7 @@ func TestEachAncestorIsReadOnce(t *testing.T) {
 			return ancestor{parent: id(x.Millis() - 1)}
 		}}
 		for i := int64(depth); i > 0; i-- {
-			if got := a.neededUntil(id(i)); got != root.neededUntil {
+			if got := a.neededUntil(id(i), 1); got != root.neededUntil {
 				t.Fatalf("%s: task %d is needed until %d", name, i, got)
 			}
 		}

@@ -15,10 +15,11 @@ import (
 
 // Child is the decision about a task that a step asks for. Exactly one of Command, Existing and Error is set.
 type Child struct {
-	Command  ledger.Command // the Submit or Declare that creates it
-	Existing ledger.TaskID  // the task that has its idempotency key
-	Error    *api.Error
-	Effect   bool // it is exactly_once
+	Command   ledger.Command // the Submit or Declare that creates it
+	Existing  ledger.TaskID  // the task that has its idempotency key
+	Error     *api.Error
+	Effect    bool // it is exactly_once
+	Cancelled bool // the state of Existing
 }
 
 // Rejected reports whether the child was permanently rejected, by a rule or because its key belongs to another request.
@@ -60,7 +61,7 @@ func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, salted
 		verdict: func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 			v := n.existingChild(ctx, c, a)
 			if v.Error == nil {
-				children[i].Existing = a.Outcome.ID
+				children[i].Existing, children[i].Cancelled = a.Outcome.ID, a.Outcome.State == ledger.StateCancelled
 			}
 			return v
 		},

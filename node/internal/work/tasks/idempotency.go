@@ -95,7 +95,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"action", had.Action == asked.Action},
 		{"target", had.Target == asked.Target},
 		{"the task type (queued task or declared action)", was.Self == terms.Self},
-		{"input", text.Same(had.Input, asked.Input)},
+		{"input", text.Same(had.Input, asked.Input) || t.Steps.Continuations > 0}, // the first input is gone
 		{"context", text.Same(contextWithoutCommand(had.Context), contextWithoutCommand(asked.Context))},
 		{"description", had.Description == asked.Description},
 		{"session_id", had.Session == asked.Session},

@@ -66,7 +66,13 @@ var (
 	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first. With idempotency_key, find the task that has this key in one fleet.",
 		ops.View, ops.Checked(scopeList), (*Tasks).visibleTasks, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
-		ops.View, ops.Checked(VisibleOrHeld), ops.WithWait((*Tasks).Task), ops.StaleReads)
+		ops.View, ops.Checked(VisibleOrHeld), ops.WithWait(func(n *Tasks, ctx context.Context, id string, wait time.Duration) (api.Task, error) {
+			t, err := n.Task(ctx, id, wait)
+			if c := api.CallerOf(ctx); t.CreatedByStep && c.Sees(t.FleetID) {
+				t.SimilarEffects = n.SimilarEffects(ctx, &t)
+			}
+			return t, err
+		}), ops.StaleReads)
 	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
 		ops.View, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
 			return n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
@@ -79,7 +85,7 @@ var (
 		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.CancelSession))
 	EraseOp = ops.Declare(Ops, "erase", "POST /v1/tasks/{id}/erase", "Permanently erase the text of a finished task and its children, with their logs, messages and reasons. Nodes remove it from their files within ten minutes.",
 		ops.Operate, ops.OfTask("ID"), withReason((*Tasks).Erase))
-	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task. Its failed steps run again, and its finished steps do not.",
+	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task, or wake a suspended one. The failed steps that ended it run again, with the steps computed from them.",
 		ops.Submit, ops.OfTask("ID"), ops.WithID(func(n *Tasks, ctx context.Context, id string, b RetryBody) (api.Task, error) {
 			return n.RetryFrom(ops.As(ctx, b.By), id, b.FromStep)
 		}))

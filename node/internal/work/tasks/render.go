@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -58,6 +59,18 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 		out.L5 = l5Stolen
 	}
 	return out
+}
+
+func renderSteps(out *api.Task, s *ledger.StepSummary) {
+	out.StepCount, out.Suspended, out.CreatedByStep = int(s.Count), s.Need > 0, s.Owned
+	out.UnreadSignals, out.MismatchedSteps = int(s.Unread), int(s.Mismatched)
+	out.Continuations, out.ContinuedAt = int(s.Continuations), spec.TimePtr(s.ContinuedMillis)
+	if s.Versions != "" {
+		out.Versions = strings.Split(s.Versions, "\n")
+	}
+	if !s.ForkedFrom.IsZero() {
+		out.ForkedFrom = s.ForkedFrom.String()
+	}
 }
 
 // renderMatch converts a task from [ledger.Tasks.Peek] to its API form if it matches q. It loads the payloads only

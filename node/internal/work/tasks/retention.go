@@ -181,7 +181,7 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 		switch {
 		case s.policy.pruning.done():
 			continue
-		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent) >= s.now-keep:
+		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent, t.CompletedMillis) >= s.now-keep:
 			continue
 		case t.Txn != nil && (t.Txn.Stuck || s.undoable(t)):
 			continue

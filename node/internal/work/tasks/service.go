@@ -37,6 +37,7 @@ type Tasks struct {
 	RenewActionLease func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
 	AppendStream     func(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error)
 	ForgetStreams    func(ledger.TaskID)
+	SimilarEffects   func(context.Context, *api.Task) []api.SimilarEffect // for the approvers of a task
 }
 
 // New returns a Tasks that checks submissions against the rules and quotas, and results against quality gates.

@@ -135,6 +135,8 @@ func (n *Tasks) RetryFrom(ctx context.Context, id, step string) (api.Task, error
 	if e := problem.FromOrNil(err); e != nil && e.Code == "bad_state" && slices.Contains([]string{"failed", "cancelled", "timed_out"}, e.State) {
 		e.Detail += ": it was erased, its rollback failed, or it belongs to a rollback or check that is over"
 		return t, e.WithHint("submit a new task, or resolve a failed rollback with `quorate task resolve`")
+	} else if e != nil && e.Code == "bad_state" && e.State == "completed" {
+		return t, e.WithHint("a result is final; run a copy with `quorate task fork %s --from-step NAME`", id)
 	}
 	return t, err
 }

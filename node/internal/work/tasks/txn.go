@@ -318,7 +318,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
 	out.Pruned = t.Pruned
-	out.StepCount, out.Suspended, out.CreatedByStep = int(t.Steps.Count), t.Steps.Need > 0, t.Steps.Owned
+	renderSteps(out, &t.Steps)
 	x := t.Txn
 	if x == nil {
 		return

@@ -1,0 +1,306 @@
+package clustertest_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+func onFourShards(t *testing.T, test func(*testing.T, *nodetest.Cluster)) {
+	nodetest.Run(t, nodetest.Options{Shards: 4}, test)
+}
+
+func paying(name, input string) api.StepRequest {
+	r := payment(name, "")
+	r.Task.Input = json.RawMessage(input)
+	return r
+}
+
+func (h holder) request(r api.StepsRequest) (api.StepPage, error) {
+	r.AgentID, r.Epoch = h.agent, h.Epoch
+	return h.cl.SaveSteps(h.c.T().Context(), h.TaskID, r)
+}
+
+// call opens a child in a run that has not reached the given steps, and returns the child's ID.
+func (h holder) call(step api.StepRequest, unreached ...string) string {
+	h.c.T().Helper()
+	return must(h.request(api.StepsRequest{Steps: []api.StepRequest{step}, Unreached: unreached}))(h.c.T()).Steps[0].TaskID
+}
+
+// pay calls a new effect and performs it.
+func (h holder) pay(name, input string) string {
+	h.c.T().Helper()
+	id := h.call(paying(name, input))
+	must(h.cl.Approve(h.c.T().Context(), id, api.Judgement{By: "lead"}))(h.c.T())
+	take(h.c, "bank", "pay:bank").complete(`"receipt"`)
+	h.await(name)
+	return id
+}
+
+// enter calls a child and leases it.
+func (h holder) enter(name, input string, unreached ...string) holder {
+	h.c.T().Helper()
+	return take(h.c, "w"+h.call(child(name, input), unreached...), "run:part")
+}
+
+// retry fails the task, retries it from a step, and leases it again.
+func (h *holder) retry(why, from string) {
+	h.c.T().Helper()
+	h.fail(why)
+	h.c.Advance(time.Second)
+	must(h.cl.RetryFrom(h.c.T().Context(), h.TaskID, from))(h.c.T())
+	h.Lease = h.c.Lease(h.agent)
+}
+
+func (h holder) names() string { return strings.Join(slices.Sorted(maps.Keys(h.steps())), " ") }
+
+func distinct(t *testing.T, ids ...string) {
+	t.Helper()
+	if slices.Sort(ids); ids[0] == "" || len(slices.Compact(slices.Clone(ids))) != len(ids) {
+		t.Errorf("the effects are not distinct: %q", ids)
+	}
+}
+
+func TestChangedCodeFindsItsEffect(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		paid := h.pay("pay", `{"a":1,"b":2}`)
+		expect(t, "the renamed effect", h.call(paying("checkout/charge", `{"b":2,"a":1}`), "pay"), paid)
+		expect(t, "its result", string(h.await("checkout/charge").Value), `"receipt"`)
+
+		inner := h.enter("wrapped", "1", "checkout/charge")
+		expect(t, "the effect in a child", inner.call(paying("pay", `{"a":1,"b":2}`)), paid)
+		inner.complete("1")
+		expect(t, "the renamed child", h.call(child("renamed", "1"), "wrapped"), inner.TaskID)
+		expect(t, "the effect back in the parent", h.call(paying("last", `{"a":1,"b":2}`), "renamed"), paid)
+		c.ExpectCode("step_differs", nodetest.Err(h.try(child("renamed", "1"))))
+
+		second := h.call(paying("pay", `{"a":1,"b":2}`))
+		distinct(t, paid, second, h.call(paying("third", `{"a":1,"b":2}`)))
+		similar := must(h.cl.Task(t.Context(), second, 0))(t).SimilarEffects
+		if !slices.ContainsFunc(similar, func(x api.SimilarEffect) bool { return x.TaskID == paid && x.SameInput && x.State == "completed" }) {
+			t.Errorf("the approval request names %+v", similar)
+		}
+		c.ExpectCode("step_differs", nodetest.Err(h.request(api.StepsRequest{Steps: []api.StepRequest{paying("last", "2")}, Unreached: []string{"last"}})))
+	})
+}
+
+func TestUnreachedChildCreatesNoEffect(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		old := h.enter("old", "1")
+		h.call(paying("pay", "7"), "old")
+		old.cl = c.Client(client.Config{Patience: time.Second})
+		c.ExpectCode("step_unreached", nodetest.Err(old.try(paying("pay", "7"))))
+		h.call(child("old", "1"))
+		distinct(t, h.steps()["pay"].TaskID, old.call(paying("pay", "7")))
+	})
+}
+
+func TestRetryMatchesEffectsByContent(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h, paid, fees := start(c), map[string]string{}, map[string]bool{}
+		for _, orders := range []string{"1 2", "3 1 2", "2 4 3 1"} {
+			h.save(value("list", "1"))
+			var used []string
+			for i, order := range strings.Fields(orders) {
+				item := h.enter(fmt.Sprint("refund/", i), order)
+				if paid[order] == "" {
+					paid[order] = item.pay("pay", order)
+				}
+				expect(t, "the payment of order "+order, item.call(paying("pay", order)), paid[order])
+				fee := item.call(paying("fee", "0")) // identical in every child
+				fees[fee], used = true, append(used, fee)
+				item.complete("1")
+			}
+			distinct(t, used...)
+			h.retry("the report failed", "list")
+		}
+		expect(t, "the number of fees", len(fees), 4)
+		c.ExpectCode("step_differs", nodetest.Err(h.enter("refund/0", "1").try(paying("pay", "99"))))
+	})
+}
+
+func TestEffectThatNeverRanIsCorrected(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		for _, key := range []string{"", "order-1"} {
+			amount := func(input string) api.StepRequest {
+				r := paying("pay", input)
+				r.Task.IdempotencyKey = key
+				return r
+			}
+			h := start(c)
+			wrong := h.save(value("judge", "1"), amount("900"))[1].TaskID
+			must(h.cl.Reject(t.Context(), wrong, api.Judgement{By: "lead", Reason: "too much"}))(t)
+			h.await("pay")
+			h.retry("rejected", "judge")
+			right := h.save(value("judge", "2"), amount("90"))[1].TaskID
+			expect(t, "the corrected input", string(c.Task(right).Input), "90")
+
+			h.retry("the parent ends during the approval", "")
+			expect(t, "the effect after a retry", h.call(amount("90")), right)
+			c.AwaitState(right, "awaiting_approval")
+			if key != "" {
+				h.fail("again")
+				c.AwaitState(right, "cancelled")
+				h = start(c)
+				expect(t, "the effect of another parent", h.save(value("judge", "2"), amount("90"))[1].TaskID, right)
+			}
+			must(h.cl.Approve(t.Context(), right, api.Judgement{By: "lead"}))(t)
+			take(c, "bank", "pay:bank").complete("1")
+			h.retry("later", "judge")
+			c.ExpectCode("step_differs", nodetest.Err(h.try(amount("91"))))
+			h.complete("1")
+		}
+	})
+}
+
+func TestEffectRepeatsItsFailedStep(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		must(h.cl.Approve(t.Context(), h.call(paying("pay", "1")), api.Judgement{By: "lead"}))(t)
+		bank := take(c, "bank", "pay:bank")
+		bank.save(value("quote", "1"), api.StepRequest{Name: "send", Error: "refused"})
+		bank.settle(api.Settlement{Verdict: api.VerdictUnknown, Error: "refused"})
+		take(c, "finder", "find:bank").complete("false")
+		expect(t, "the steps of the next attempt", take(c, "bank", "pay:bank").names(), "quote")
+	})
+}
+
+func TestRetryLeavesOneHistory(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		// "!" marks a failure, "&" a step that began before its predecessor ended, and "$" an effect.
+		for _, x := range []struct{ steps, why, from, left string }{
+			{"a !ask letter !archive", "step 'archive' failed", "", "a ask letter"},
+			{"a !ask letter", "the archive is down", "", "a"},
+			{"!card $invoice", "the archive is down", "", "card invoice"},
+			{"a !b notify", `step "b" failed`, "", "a"},
+			{"!a &b", `step "a" failed`, "", "b"},
+			{"m/0 !m/1 m/2", "one item failed", "", "m/0 m/2"},
+			{"m/0/x !m/0/y !m/0 m/1/x m/1", "one item failed", "", "m/0/x m/1 m/1/x"},
+			{"!tool/x tool !b", "failed", "", "tool tool/x"},
+			{"!a b m/0 m/1 c", "failed", "m", "a b"},
+		} {
+			h := start(c)
+			for _, word := range strings.Fields(x.steps) {
+				c.Advance(time.Second)
+				r := value(strings.TrimLeft(word, "!&$"), "1")
+				switch word[0] {
+				case '!':
+					r.Value, r.Error = nil, "broken"
+				case '&':
+					r.TookSeconds = 1.5
+				case '$':
+					h.pay(r.Name, "1")
+					continue
+				}
+				h.save(r)
+			}
+			h.retry(x.why, x.from)
+			expect(t, "the rest of "+x.steps, h.names(), x.left)
+			h.complete("1")
+		}
+	})
+}
+
+func TestRetryWakesASuspendedTask(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(value("a", "1"), api.StepRequest{Name: "nap", DueInSeconds: new(1e6)})
+		for _, x := range [][2]string{{"", "a nap"}, {"nap", "a"}} {
+			h.suspend(1, "nap")
+			must(h.cl.RetryFrom(t.Context(), h.TaskID, x[0]))(t)
+			h.Lease = c.Lease("a")
+			expect(t, "the steps", h.names(), x[1])
+		}
+	})
+}
+
+func TestForkRepeatsNoEffect(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h, large := start(c), fmt.Sprintf("%q", strings.Repeat("x", 50_000))
+		h.save(value("read", large), value("plan", "1"))
+		direct := h.pay("pay", "1")
+		inner := h.enter("part", "1")
+		nested := inner.pay("pay", "2")
+		inner.complete("1")
+		h.complete("1")
+		c.ExpectCode("invalid_task", nodetest.Err(h.cl.Fork(t.Context(), h.TaskID, api.ForkRequest{FromStep: "absent"})))
+		c.ExpectCode("invalid_step", nodetest.Err(h.cl.Fork(t.Context(), direct, api.ForkRequest{})))
+		for range 2 { // the second is a fork of the fork
+			request := api.ForkRequest{FromStep: "plan", Key: "k"}
+			fork := must(h.cl.Fork(t.Context(), h.TaskID, request))(t)
+			expect(t, "the original", fork.ForkedFrom, h.TaskID)
+			expect(t, "the repeated fork", must(h.cl.Fork(t.Context(), h.TaskID, request))(t).TaskID, fork.TaskID)
+			c.Restore(node.RestoreConfig{Backup: c.Backup()})
+			h = take(c, "a", "run:job")
+			expect(t, "the copied value", string(h.steps()["read"].Value) == large, true)
+			expect(t, "the repeated step", string(h.save(value("plan", "2"))[0].Value), "2")
+			expect(t, "the direct effect", h.call(paying("charge", "1")), direct)
+			inner = h.enter("other", "5")
+			expect(t, "the nested effect", inner.call(paying("charge", "2")), nested)
+			inner.complete("1")
+			h.complete("2")
+		}
+	})
+}
+
+func TestContinueKeepsUnreadSignals(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		first, open := h.pay("pay", "1"), h.call(child("open", "1"))
+		for i := range 3 {
+			must(h.signal("go", fmt.Sprint(i), fmt.Sprint("k", i)))(t)
+		}
+		h.save(api.StepRequest{Name: "go#1", Signal: true}, api.StepRequest{Name: "go#2", Signal: true})
+		for _, replayed := range []bool{false, true} {
+			v := must(h.cl.Continue(t.Context(), h.TaskID, api.ContinueRequest{AgentID: "a", Epoch: h.Epoch, Input: json.RawMessage("7"), Withdrawn: []string{"go#2"}}))(t)
+			expect(t, "replayed", v.Replayed, replayed)
+		}
+		c.AwaitState(open, "cancelled")
+		for i := range 4 {
+			must(h.signal("go", fmt.Sprint(i), fmt.Sprint("k", i)))(t)
+		}
+		c.ExpectCode("idempotency_key_reused", nodetest.Err(h.signal("go", "9", "k0")))
+		h.Lease = c.Lease("a")
+		expect(t, "the input", string(h.Input), "7")
+		expect(t, "the steps", h.names(), "go#1 go#2 go#3")
+		expect(t, "the first unread signal", string(h.save(api.StepRequest{Name: "go#1", Signal: true})[0].Value), "1")
+		distinct(t, first, h.call(paying("pay", "1")))
+		h.complete("1")
+		task := c.Task(h.TaskID)
+		expect(t, "continuations, unread signals and attempts", fmt.Sprint(task.Continuations, task.UnreadSignals, task.Attempts), "1 2 1")
+	})
+}
+
+func TestAnswerBelongsToItsQuestion(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		c.Advance(7 * time.Second)
+		ask := func(what string, at time.Time) api.StepRequest {
+			return api.StepRequest{Name: "ok", Question: &api.Question{Text: what + " at " + at.Format(time.RFC3339Nano) + "?"}}
+		}
+		h.save(ask("Send 5", time.Now()), api.StepRequest{Name: "go#1", Signal: true})
+		c.ExpectCode("step_differs", nodetest.Err(h.try(ask("Send 6", time.Now()))))
+		h.save(ask("Send 5", time.Now().Add(time.Hour)))
+		expect(t, "mismatched steps", c.Task(h.TaskID).MismatchedSteps, 1)
+
+		must(h.request(api.StepsRequest{Withdrawn: []string{"ok", "go#1"}}))(t)
+		c.ExpectCode("already_answered", nodetest.Err(h.signal("ok", "true", "")))
+		must(h.signal("go", "1", ""))(t)
+		expect(t, "unread signals", c.Task(h.TaskID).UnreadSignals, 1)
+
+		h.retry("failed", "ok")
+		h.save(ask("Fly", time.Now().Add(100*time.Hour)))
+		c.ExpectCode("step_differs", nodetest.Err(h.try(ask("Fly", time.Now().Add(101*time.Hour)))))
+	})
+}

@@ -1,0 +1,163 @@
+package steps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// commitWithChildren applies the cluster's policy to the new children of c, and commits it. If a child must wait, as for
+// a quota, the other steps are saved and the result is that child's error, so that a repeated request makes progress.
+func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) (o ledger.Outcome, err error) {
+	if len(c.Notes.Unreached) > 0 { // the new children may adopt them
+		if o, err = s.commit(ctx, c.ID, &ledger.SaveSteps{Claim: c.Claim, Notes: ledger.StepNotes{Unreached: c.Notes.Unreached}}); err != nil {
+			return o, err
+		}
+		c.Notes.Unreached = nil
+	}
+	have, err := s.read(ctx, readRequest{ID: c.ID, Names: namesOf(c), NoValues: true, Inherited: true, Children: true})
+	if err != nil {
+		return o, err
+	}
+	have.Traceparent = s.Cfg.Sampler.Span(c.ID, 0, have.Traceparent) // children belong below the span of their parent
+	specs, at, err := s.newChildren(ctx, c, asked, &have)
+	if err != nil {
+		return o, err
+	}
+	var deferred *api.Error
+	bad, err := s.tasks.SubmitChildren(ctx, specs, have.Salted, func(children []tasks.Child) (err error) {
+		if err := s.retryReleased(ctx, c, at, children); err != nil {
+			return err
+		}
+		deferred = addChildren(c, at, children)
+		if len(c.Steps) > 0 {
+			o, err = s.commit(ctx, c.ID, c)
+		}
+		return err
+	})
+	if bad >= 0 {
+		e := *problem.From(err)
+		e.Detail = fmt.Sprintf("step %.80q: %s", c.Steps[at[bad]].Name, e.Detail)
+		return o, &e
+	}
+	if err == nil && deferred != nil {
+		return o, deferred
+	}
+	return o, err
+}
+
+// newChildren completes the steps of c whose children exist. It returns the specs of the others, and their indexes.
+func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest, have *readResponse) (specs []api.TaskSpec, at []int, err error) {
+	unreached, effects := map[string]*childRow{}, false
+	for i := range have.Children {
+		if row := &have.Children[i]; row.Unreached {
+			unreached[row.Name] = row
+		}
+	}
+	var wanted []int
+	for i := range c.Steps {
+		switch n := &c.Steps[i]; {
+		case n.Kind != ledger.StepChild:
+		case unreached[n.Name] == nil && slices.ContainsFunc(have.Steps, func(x api.Step) bool { return x.Name == n.Name }):
+			n.Child = c.ID // any ID: the ledger only compares the digests
+		default:
+			n.Replaces = unreached[n.Name] != nil
+			wanted, effects = append(wanted, i), effects || api.ExactlyOnce(asked[i].Task.Guarantee)
+		}
+	}
+	a, err := s.newAdoption(ctx, c.Claim, have, effects)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, i := range wanted { // all adoptions come first, because they free names
+		adopted, err := a.adopt(ctx, &c.Steps[i], unreached[asked[i].Name], asked[i].Task.IdempotencyKey != "")
+		if err != nil {
+			return nil, nil, err
+		}
+		if !adopted {
+			at = append(at, i)
+		}
+	}
+	for _, i := range at {
+		t, e := childSpec(c.ID, &asked[i], have)
+		if e != nil {
+			return nil, nil, e
+		}
+		err := a.checkReplacement(ctx, unreached[asked[i].Name])
+		if err == nil && api.ExactlyOnce(t.Guarantee) {
+			err = a.prepareEffect(ctx, &c.Steps[i], &t, asked[i].Task.IdempotencyKey != "")
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		specs = append(specs, t)
+	}
+	return specs, at, nil
+}
+
+// retryReleased has the ledger retry the children that were found by their keys, but had been cancelled only because
+// their parents ended.
+func (s *Service) retryReleased(ctx context.Context, c *ledger.SaveSteps, at []int, children []tasks.Child) error {
+	for k, child := range children {
+		if !child.Cancelled || !s.protocol2() {
+			continue
+		}
+		t, err := s.tasks.Task(ctx, child.Existing.String(), 0)
+		if err != nil && !isGone(err) {
+			return err
+		}
+		if stopped(&t) && strings.HasSuffix(t.LastError, ledger.ReleasedSuffix) {
+			c.Steps[at[k]].RetryMillis = t.CompletedAt.UnixMilli()
+		}
+	}
+	return nil
+}
+
+// addChildren completes the steps of c at the given indexes. It removes those whose error may pass, and returns such an error.
+func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferred *api.Error) {
+	for k, child := range children {
+		n := &c.Steps[at[k]]
+		switch n.Child, n.Effect = child.Existing, child.Effect; {
+		case child.Command != nil:
+			n.Task = child.Command.Append(nil)
+		case child.Rejected():
+			n.Error, n.Code = "the child was rejected: "+spec.Abbreviate(child.Error.Detail, maxErrorBytes), child.Error.Code
+		case child.Error != nil:
+			n.Kind, deferred = 0, child.Error
+		}
+	}
+	c.Steps = slices.DeleteFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind == 0 })
+	return deferred
+}
+
+// childSpec returns a child's spec with the fields that it inherits.
+func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (api.TaskSpec, *api.Error) {
+	t := *r.Task
+	switch {
+	case t.FleetID != "" && t.FleetID != from.Fleet:
+		return t, invalid(r, "a child belongs to its parent's fleet %s, not to %.80q", from.Fleet, t.FleetID)
+	case t.ParentTaskID != "" && t.ParentTaskID != parent.String():
+		return t, invalid(r, "a child cannot name another parent")
+	case !r.Detached && slices.Contains(t.After, parent.String()):
+		return t, invalid(r, "a child that runs after its parent must be detached")
+	}
+	t.FleetID, t.ParentTaskID = from.Fleet, parent.String()
+	if t.SessionID = cmp.Or(t.SessionID, from.Session); t.Traceparent == "" {
+		t.Traceparent, t.Tracestate = from.Traceparent, from.Tracestate
+	}
+	if t.IdempotencyKey == "" && api.ExactlyOnce(t.Guarantee) {
+		of := ledger.StepSummary{Owned: from.Owned}
+		copy(of.Path[:], from.Path)
+		copy(of.KeyPath[:], from.KeyPath)
+		t.IdempotencyKey = fmt.Sprintf("step-%x", ledger.ChildPath(parent, of, r.Name)) // a retry of any ancestor finds the same effect
+	}
+	return t, nil
+}

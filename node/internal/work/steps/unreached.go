@@ -1,0 +1,203 @@
+package steps
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// This file finds a task's unreached children and the effects below them. It reads only the steps themselves, so it
+// also finds the effects that an older release has created.
+
+// childRow describes a child step; see [ledger.Step].
+type childRow struct {
+	Name      string        `json:"name"`
+	ID        ledger.TaskID `json:"id"`
+	Request   []byte        `json:"request"`
+	Done      bool          `json:"done,omitempty"`
+	Effect    bool          `json:"effect,omitempty"`
+	Unreached bool          `json:"unreached,omitempty"`
+	Rewound   bool          `json:"rewound,omitempty"`
+}
+
+func childRowOf(s *ledger.Step) childRow {
+	request := s.Request()
+	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound}
+}
+
+// childrenOf returns all child steps of a task, including the retired ones, and the task's path.
+func (s *Service) childrenOf(ctx context.Context, id ledger.TaskID) (rows []childRow, path []byte, err error) {
+	for q := (readRequest{ID: id, Children: true, NoValues: true}); ; {
+		r, err := s.read(ctx, q)
+		rows = append(rows, r.Children...)
+		if err != nil || !r.More {
+			return rows, r.Path, err
+		}
+		q.After, q.MinSeq = uint32(r.Next), r.Seq
+	}
+}
+
+// summaryOf reads a task's place in its tree, without any step.
+func (s *Service) summaryOf(ctx context.Context, id ledger.TaskID) (readResponse, error) {
+	return s.read(ctx, readRequest{ID: id, After: math.MaxUint32, Children: true})
+}
+
+func isGone(err error) bool { return err != nil && problem.From(err).Code == "task_not_found" }
+
+// candidate is an unreached child, or an effect below one.
+type candidate struct {
+	childRow
+	parent        ledger.TaskID
+	parentPath    []byte
+	parentRequest []byte
+	branch        ledger.TaskID // the unreached child that it is or descends from
+	positional    bool          // its name is a position in a map or loop
+	belowPosition bool          // so is the name of a step between it and the pool's owner
+}
+
+// pool holds the candidates of one task. It is immutable once built.
+type pool struct {
+	owner     ledger.TaskID
+	byRequest map[string][]*candidate
+	byName    map[string][]*candidate         // effects only
+	below     map[ledger.TaskID][]*candidate  // effects by branch
+	branchOf  map[ledger.TaskID]ledger.TaskID // of every task in the pool
+	rewound   map[ledger.TaskID]bool          // by branch
+	evicted   ledger.TaskID                   // a task whose effects are no longer known
+}
+
+// A pool is cached, so that a large fan-out does not read it for each effect. It expires because a detached child can
+// still create effects.
+const (
+	poolLifetime = 10 * time.Second
+	maxPools     = 64
+)
+
+type poolKey struct {
+	owner                   ledger.TaskID
+	continuations, rewrites uint32
+}
+
+type poolCache struct {
+	mu      sync.Mutex
+	pools   map[poolKey]*pool
+	expires time.Time
+}
+
+func (c *poolCache) get(key poolKey) *pool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Now().After(c.expires) {
+		c.pools = nil
+	}
+	return c.pools[key]
+}
+
+func (c *poolCache) put(key poolKey, p *pool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pools == nil || len(c.pools) >= maxPools {
+		c.pools, c.expires = map[poolKey]*pool{}, time.Now().Add(poolLifetime)
+	}
+	c.pools[key] = p
+}
+
+func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readResponse) (*pool, error) {
+	key := poolKey{id, summary.Continuations, summary.Rewrites}
+	if p := s.pools.get(key); p != nil {
+		return p, nil
+	}
+	p := &pool{owner: id, byRequest: map[string][]*candidate{}, byName: map[string][]*candidate{}, below: map[ledger.TaskID][]*candidate{},
+		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}}
+	for queue := []*candidate{{childRow: childRow{ID: id}}}; len(queue) > 0; queue = queue[1:] {
+		rows, path, err := s.childrenOf(ctx, queue[0].ID)
+		if isGone(err) {
+			p.evicted = queue[0].ID
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		next, err := p.add(queue[0], rows, path)
+		if err != nil {
+			return nil, err
+		}
+		queue = append(queue, next...)
+	}
+	s.pools.put(key, p)
+	return p, nil
+}
+
+// position matches the name of a map's item or of a repeated step, and the names of the steps inside them.
+var position = regexp.MustCompile(`[/~][0-9]+(/|$)`)
+
+// add adds the children of one task, and returns those whose own children are still to be read.
+func (p *pool) add(parent *candidate, rows []childRow, path []byte) (next []*candidate, err error) {
+	repeated := map[string]bool{} // first uses of a name
+	for _, row := range rows {
+		if name := ledger.OriginalName(row.Name); strings.Contains(name, "~2") {
+			repeated[strings.ReplaceAll(name, "~2", "")] = true
+		}
+	}
+	for _, row := range rows {
+		name, direct := ledger.OriginalName(row.Name), parent.ID == p.owner
+		if direct && !row.Unreached || row.ID == p.owner {
+			continue
+		}
+		if row.ID.IsZero() {
+			return nil, problem.StepUnreached.Errorf("the child of step %.80q of task %s is still being created", name, parent.ID)
+		}
+		c := &candidate{childRow: row, parent: parent.ID, parentPath: path, parentRequest: parent.Request, branch: parent.branch,
+			positional: repeated[name] || position.MatchString(name), belowPosition: parent.positional || parent.belowPosition}
+		if direct {
+			c.branch = c.ID
+			p.rewound[c.ID] = p.rewound[c.ID] || c.Rewound
+		}
+		if direct || c.Effect {
+			p.byRequest[string(c.Request)] = append(p.byRequest[string(c.Request)], c)
+		}
+		if c.Effect {
+			p.byName[name], p.below[c.branch] = append(p.byName[name], c), append(p.below[c.branch], c)
+		}
+		if _, seen := p.branchOf[c.ID]; !seen {
+			p.branchOf[c.ID] = c.branch
+			if !c.Effect {
+				next = append(next, c)
+			}
+		}
+	}
+	return next, nil
+}
+
+// claim names the call that has taken over a candidate. The pool's owner stores it before that call's step is saved.
+type claim struct {
+	Task          ledger.TaskID `json:"task,omitzero"` // zero for the owner, so that the claim also holds in a fork
+	Name          string        `json:"name"`
+	Epoch         uint64        `json:"epoch"`
+	Continuations uint32        `json:"continuations,omitempty"`
+	Rewrites      uint32        `json:"rewrites,omitempty"`
+}
+
+// claimOn returns the claim on a candidate and its stored form, which is empty if there is none.
+func (s *Service) claimOn(ctx context.Context, p *pool, id ledger.TaskID) (c claim, stored []byte, err error) {
+	r, err := s.read(ctx, readRequest{ID: p.owner, Names: []string{ledger.ClaimName(id)}})
+	if err != nil || len(r.Steps) == 0 || len(r.Steps[0].Value) == 0 {
+		return c, nil, err
+	}
+	c.Task = p.owner
+	err = json.Unmarshal(r.Steps[0].Value, &c)
+	return c, r.Steps[0].Value, err
+}
+
+// stopped reports whether a task has ended without completing, and was not rolled back.
+func stopped(t *api.Task) bool {
+	return t.State == "failed" || t.State == "cancelled" || t.State == "timed_out"
+}

@@ -1,0 +1,85 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Fork submits a copy of a task that has the steps before r.FromStep. The copy is admitted like any task of the caller.
+func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Task, error) {
+	source, err := n.TaskID(id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if err := n.RequireFormat(ctx, ledger.Format4, "a fork"); err != nil {
+		return api.Task{}, err
+	}
+	t, err := n.readTask(ctx, source)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if t.Role != "" || t.SelfLeased || api.ExactlyOnce(t.Guarantee) {
+		return api.Task{}, problem.InvalidStep.Errorf("task %s is an effect, a declared action or a hook, which cannot be forked", id).
+			WithHint("fork the task that called it, or submit a new task")
+	}
+	s := requestOf(&t)
+	if t.ReadyAt == nil { // it has never passed its dependencies
+		s.After, s.OnDependencyFailure = t.After, t.OnDependencyFailure
+	}
+	request := sha256.Sum256(fmt.Appendf(source[:], "%q %q", r.FromStep, cmp.Or(r.Key, fmt.Sprint(n.Random()))))
+	for i := 0; i == 0 || n.KeyShard(s.FleetID, s.IdempotencyKey) != source.Shard(); i++ { // the ledger copies within one shard
+		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)
+	}
+	verdicts, err := n.SubmitWithin(ctx, []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
+		return &ledger.Fork{Source: source, Continuations: uint32(t.Continuations), Step: r.FromStep, Task: task.Append(nil)}
+	})
+	if err != nil {
+		return api.Task{}, err
+	}
+	if e := verdicts[0].Error; e != nil {
+		return api.Task{}, e
+	}
+	return n.Task(ctx, verdicts[0].TaskID, 0)
+}
+
+// requestOf returns a request for a task like t, without t's times and its links to other tasks.
+func requestOf(t *api.Task) api.TaskSpec {
+	s := t.TaskSpec
+	s.Deadline, s.NotBefore, s.After, s.OnDependencyFailure, s.ParentTaskID = nil, nil, nil, "", ""
+	if s.Affinity == "" {
+		s.AffinityWaitSeconds = 0
+	}
+	return s
+}
+
+// CheckInput returns an error unless the rules would admit a task with another input on its present terms.
+func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.RawMessage) error {
+	t, err := n.readTask(ctx, id)
+	if err != nil {
+		return err
+	}
+	b, err := n.newBuilder(ctx, 1, "tasks")
+	if err != nil {
+		return err
+	}
+	s := requestOf(&t)
+	s.Input, s.Gate = input, nil
+	b.by, b.keyless = t.SubmittedBy, id.Shard()
+	c, _, e := n.taskCommand(&b, new(ledger.Submit), &s, 0, nil)
+	if e != nil {
+		return e
+	}
+	if d, ok := c.(*ledger.Declare); ok && (int(d.Terms.Approvers) > t.ApproversNeeded || spec.DeclaredSpec(c).Guarantee.String() != t.Guarantee) {
+		return problem.InvalidStep.Errorf("rule %s requires more approvals or a higher guarantee for the new input", d.Terms.Rule).
+			WithHint("pass the input to a detached child instead")
+	}
+	return nil
+}
