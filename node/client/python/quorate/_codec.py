@@ -144,8 +144,8 @@ def returned(function: Callable[..., object]) -> Any:
         return function
     if isinstance(function, types.FunctionType) and not vars(function):  # the usual case needs no signature, which is slow
         with suppress(NameError):
-            if isinstance(hint := function.__annotations__.get("return", Any), type):
-                return hint
+            if isinstance(declared := function.__annotations__.get("return", Any), type):
+                return declared
     try:
         hint = annotation(function, "return")
     except (TypeError, ValueError):  # a built-in function has no signature

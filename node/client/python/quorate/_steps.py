@@ -327,7 +327,7 @@ class Steps:
     async def ask(self, name: str, question: Json, hint: Any, timeout: Duration | None, identity: object) -> Any:
         due = self._timeout(name, timeout)
         with self._arguments(name):
-            question["schema"] = question["schema"] or _codec.schema(hint)  # so that the cluster rejects an unusable answer
+            question["schema"] = question["schema"] or _codec.schema(hint or Any)  # the cluster rejects an unusable answer
             question = _codec.encode({key: value for key, value in question.items() if value})
 
         with self.operations.open(
