@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
@@ -52,6 +53,11 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 		}
 		for i, l := range leases {
 			out[places[shard][i]] = l
+		}
+	}
+	if n.FormatOf(spec.ControlShard) >= ledger.Format4 {
+		for i := range out {
+			out[i].StepProtocol = api.StepProtocol
 		}
 	}
 	if s := n.Cfg.Sampler; s != nil {
