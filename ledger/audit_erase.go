@@ -200,7 +200,7 @@ func (t *Tasks) Derived(id TaskID) (hooks, children []TaskID, err error) {
 	if e == nil || err != nil {
 		return nil, nil, err
 	}
-	for seq := range e.steps.summary().Seq {
+	for seq, last := e.steps.past().base, e.steps.summary().Seq; seq < last; seq++ {
 		s, err := t.stepAt(e, seq+1)
 		if err != nil {
 			return nil, nil, err

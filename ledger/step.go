@@ -97,6 +97,7 @@ type Step struct {
 	Rewound    bool // it is unreached because of a retry
 	Mismatched bool
 
+	reached uint32        // see order
 	request [32]byte      // identifies the child's request
 	key     string        // a signal's idempotency key
 	upload  uint64        // the upload that the parts belong to
@@ -156,9 +157,9 @@ func packFlags(on ...bool) (flags uint8) {
 
 // appendRow appends: kind u8, state u8, flags u8, first, name, by, the times opened, changed and due, error,
 // code, value, and the value's payload. A child continues with its ID, request hash and fingerprint, a signal
-// with its key, a question with its content, and a file with its upload and parts. If flagged, a fingerprint and a scope follow.
+// with its key, a question with its content, and a file with its upload and parts. If flagged, the fingerprint, scope and reached follow.
 func (s *Step) appendRow(dst []byte) []byte {
-	identified := hasIdentity(s.Kind, s.Fingerprint, s.Scope)
+	identified := s.reached != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 	dst = append(dst, uint8(s.Kind), uint8(s.State), packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
 	dst = appendString(appendString(appendUint(dst, uint64(s.First)), s.Name), s.By)
 	dst = appendInt(appendInt(appendInt(dst, s.OpenMillis), s.Millis), s.DueMillis)
@@ -177,7 +178,7 @@ func (s *Step) appendRow(dst []byte) []byte {
 		}
 	}
 	if identified {
-		dst = appendString(appendString(dst, s.Fingerprint), s.Scope)
+		dst = appendUint(appendString(appendString(dst, s.Fingerprint), s.Scope), uint64(s.reached))
 	}
 	return dst
 }
@@ -220,7 +221,7 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 		}
 	}
 	if flags&stepIdentified != 0 {
-		s.Fingerprint, s.Scope = r.text(), r.text()
+		s.Fingerprint, s.Scope, s.reached = r.text(), r.text(), r.uint32()
 	}
 	if err := r.end(); err != nil {
 		return nil, fmt.Errorf("step %d: %w", seq, err)
@@ -384,7 +385,7 @@ func (x *stepSet) hash(h uint64) uint64 {
 func (x *stepSet) rowSize() int {
 	n := 156 + 17*len(x.open)
 	if x.history != nil {
-		n += 82 + len(x.history.Versions)
+		n += 87 + len(x.history.Versions)
 	}
 	for _, name := range x.lost {
 		n += 5 + len(name)

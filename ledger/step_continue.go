@@ -31,8 +31,8 @@ func (t *Tasks) continueTask(c *Continue) Outcome {
 	switch {
 	case e == nil:
 		return o
-	case e.guarantee == ExactlyOnce || e.x != nil && (e.x.Role != 0 || e.x.Terms.Self || e.x.Terms.Rollback.Declared()):
-		return e.rejectStep(Invalid, "an effect, a declared action, a hook or a task with a rollback cannot continue")
+	case e.guarantee == ExactlyOnce || e.x != nil && (e.x.Role != 0 || e.x.Terms.Self || e.x.Terms.Approvers > 0 || e.x.Terms.Rollback.Declared()):
+		return e.rejectStep(Invalid, "an effect, a declared action, a hook or a task with approvers or a rollback cannot continue; run the loop in a child task")
 	case e.steps != nil && len(e.steps.lost) > 0: // it must create its lost children first
 		return t.suspend(&Suspend{Claim: c.Claim})
 	case t.awaitsDetachedID(e):
@@ -49,7 +49,7 @@ func (t *Tasks) continueTask(c *Continue) Outcome {
 	t.leaveLostHistory(e)
 
 	if e.x != nil {
-		e.x.Saved, e.x.Approvals = Saved{}, nil // the approvers saw another input
+		e.x.Saved = Saved{}
 	}
 	e.progressed(c.Epoch)
 	e.agent, e.epoch, e.ended, e.err, e.notBefore = c.Agent, c.Epoch, endReleased, "", 0

@@ -73,7 +73,18 @@ func (t *Tasks) fork(c *Fork) Outcome {
 	}
 	t.rec = Record{Verb: VerbStepOpen, Detail: t.recordText("copied from task " + source.id.String())}
 	t.record(e, e.state, e.state)
+	t.countFork(c.Source)
 	return o
+}
+
+// countFork marks an original, so that its erasure looks for the copies.
+func (t *Tasks) countFork(source TaskID) {
+	i, e := t.find(source)
+	if i == 0 {
+		i, e = t.keep(e)
+	}
+	e.stepSet().historyForUpdate().Forks++
+	t.touch(i, e)
 }
 
 // readForCopy returns the payloads that survive a rewind, and removes the others from rows.

@@ -36,6 +36,7 @@ type StepHistory struct {
 	Rewrites        uint32 // increases whenever a child becomes unreached; 0: the task has no such child
 	Mismatched      uint32 // number of mismatched steps
 	Continuations   uint32
+	Forks           uint32 // copies that were made of this task
 	ContinuedMillis int64
 	Versions        string // one line each, oldest first
 	ForkedFrom      TaskID
@@ -47,7 +48,7 @@ type StepHistory struct {
 }
 
 func (h *StepHistory) append(dst []byte) []byte {
-	for _, n := range [...]uint32{h.Rewrites, h.Mismatched, h.Continuations, h.base, h.signalKeys} {
+	for _, n := range [...]uint32{h.Rewrites, h.Mismatched, h.Continuations, h.Forks, h.base, h.signalKeys} {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendString(appendInt(appendInt(dst, h.reachedMillis), h.ContinuedMillis), h.Versions)
@@ -55,7 +56,7 @@ func (h *StepHistory) append(dst []byte) []byte {
 }
 
 func readStepHistory(r *reader) *StepHistory {
-	h := &StepHistory{Rewrites: r.uint32(), Mismatched: r.uint32(), Continuations: r.uint32(), base: r.uint32(), signalKeys: r.uint32(),
+	h := &StepHistory{Rewrites: r.uint32(), Mismatched: r.uint32(), Continuations: r.uint32(), Forks: r.uint32(), base: r.uint32(), signalKeys: r.uint32(),
 		reachedMillis: r.int(), ContinuedMillis: r.int(), Versions: strings.Clone(r.text())}
 	r.fixed(h.ForkedFrom[:])
 	r.fixed(h.KeyPath[:])
@@ -183,9 +184,15 @@ func (t *Tasks) reach(i uint32, e *entry, s *Step, n *NewStep) {
 	default:
 		return
 	}
+	if t.journal.rules >= Format4 {
+		s.reached = e.steps.seq + 1
+	}
 	s.Unread = false
 	t.writeStep(i, e, s)
 }
+
+// order returns the change at which the run came to a step. A signal or an effect of an earlier run exists before that.
+func (s *Step) order() uint32 { return max(s.First, s.reached) }
 
 // hasChild reports whether the step has a child, or is about to learn its ID.
 func (s *Step) hasChild() bool {

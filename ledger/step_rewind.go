@@ -24,7 +24,7 @@ type rewind struct {
 	cause   string // the error that ended the task, if it has failed
 }
 
-// planRewind drops the steps that were created by change from or later, unless it is 0, and the failures that ended the task.
+// planRewind drops the steps that the run reached at change from or later, unless it is 0, and the failures that ended the task.
 func (t *Tasks) planRewind(e *entry, from uint32) *rewind {
 	w := &rewind{inner: map[string][]*Step{}, dropped: map[*Step]bool{}}
 	functions := map[string]bool{}
@@ -41,7 +41,7 @@ func (t *Tasks) planRewind(e *entry, from uint32) *rewind {
 		}
 		w.inner[outer] = append(w.inner[outer], s)
 		released := e.state.Terminal() && s.Kind == StepChild && s.State == StepOpen && !s.Detached
-		w.dropped[s] = released || from > 0 && s.First >= from
+		w.dropped[s] = released || from > 0 && s.order() >= from
 	}
 	if from == 0 && (e.state == StateFailed || e.guarantee == ExactlyOnce) {
 		w.cause = cmp.Or(e.err, "failed")
@@ -64,7 +64,7 @@ func mapOf(name string) string {
 // began returns the latest change that the handler can have seen when it began a step.
 func (w *rewind) began(s *Step) uint32 {
 	if s.Kind != StepValue {
-		return s.First - 1
+		return s.order() - 1
 	}
 	later := sort.Search(len(w.steps), func(k int) bool { return w.steps[k].Millis > s.OpenMillis || w.steps[k].Seq >= s.First })
 	return w.steps[later].Seq - 1
@@ -131,7 +131,7 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 	list := slices.DeleteFunc(slices.Clone(w.steps), func(s *Step) bool {
 		return !w.dropped[s] || s.Kind == StepSignal && s.State == StepFailed && t.hasLaterSignal(e, s) // signals keep their order
 	})
-	if slices.ContainsFunc(list, func(s *Step) bool { return s.State == StepDone }) {
+	if slices.ContainsFunc(list, func(s *Step) bool { return s.State == StepDone || s.hasChild() }) {
 		e.steps.rewinds++
 	}
 	for _, s := range list {
@@ -182,15 +182,15 @@ func (t *Tasks) reopenEffect(i uint32, e *entry, s *Step) {
 	t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child}, s.Name, false)
 }
 
-// firstChangeOf returns the change that created a step, or the first item of a map with that name. It is 0 if there is none.
+// firstChangeOf returns the order of a step, or of the first item of a map with that name. It is 0 if there is none.
 func (t *Tasks) firstChangeOf(e *entry, name string) (first uint32) {
 	if s := t.stepNamed(e, name); s != nil && !s.hidden() {
-		return s.First
+		return s.order()
 	}
 	if t.journal.rules >= Format4 {
 		t.eachStep(e, func(s *Step) {
-			if strings.HasPrefix(s.Name, name+"/") && (first == 0 || s.First < first) {
-				first = s.First
+			if strings.HasPrefix(s.Name, name+"/") && (first == 0 || s.order() < first) {
+				first = s.order()
 			}
 		})
 	}

@@ -236,6 +236,7 @@ func TestForkRepeatsNoEffect(t *testing.T) {
 		h.complete("1")
 		c.ExpectCode("invalid_task", nodetest.Err(h.cl.Fork(t.Context(), h.TaskID, api.ForkRequest{FromStep: "absent"})))
 		c.ExpectCode("invalid_step", nodetest.Err(h.cl.Fork(t.Context(), direct, api.ForkRequest{})))
+		original := h.TaskID
 		for range 2 { // the second is a fork of the fork
 			request := api.ForkRequest{FromStep: "plan", Key: "k"}
 			fork := must(h.cl.Fork(t.Context(), h.TaskID, request))(t)
@@ -251,6 +252,8 @@ func TestForkRepeatsNoEffect(t *testing.T) {
 			inner.complete("1")
 			h.complete("2")
 		}
+		must(h.cl.Erase(t.Context(), original, ""))(t)
+		expect(t, "the copy of an erased value", len(h.steps()["read"].Value), 0)
 	})
 }
 
@@ -302,5 +305,58 @@ func TestAnswerBelongsToItsQuestion(t *testing.T) {
 		h.retry("failed", "ok")
 		h.save(ask("Fly", time.Now().Add(100*time.Hour)))
 		c.ExpectCode("step_differs", nodetest.Err(h.try(ask("Fly", time.Now().Add(101*time.Hour)))))
+	})
+}
+
+func TestMapOfEffectsWithVaryingInputsStops(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(value("list", "1"))
+		a, b := h.pay("pay/0", "1"), h.pay("pay/1", "2")
+		h.retry("failed", "list")
+		c.ExpectCode("step_differs", nodetest.Err(h.try(paying("pay/0", "11"), paying("pay/1", "12"))))
+		got := h.save(paying("pay/0", "3"), paying("pay/1", "2"))
+		expect(t, "the known item", got[1].TaskID, b)
+		distinct(t, a, b, got[0].TaskID)
+	})
+}
+
+func TestRewindFollowsTheOrderOfTheRun(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h, detached := start(c), child("ship", "1")
+		detached.Detached = true
+		must(h.signal("go", "1", ""))(t)
+		h.save(value("judge", "1"), api.StepRequest{Name: "go#1", Signal: true})
+		paid, shipping := h.pay("pay", "1"), h.call(detached)
+		for range 2 {
+			h.retry("failed", "judge")
+			expect(t, "the effect is unreached", h.steps()["pay"].Unreached, true)
+			expect(t, "unread signals", c.Task(h.TaskID).UnreadSignals, 1)
+			expect(t, "the effect", h.save(value("judge", "1"), paying("pay", "1"))[1].TaskID, paid)
+			expect(t, "the running detached child", h.call(detached), shipping)
+		}
+	})
+}
+
+func TestContinuedChildKeepsItsEffects(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		var paid []string
+		for run := range 2 {
+			loop := h.enter("loop", "1")
+			for month := range 3 {
+				must(h.cl.Continue(t.Context(), loop.TaskID, api.ContinueRequest{AgentID: loop.agent, Epoch: loop.Epoch}))(t)
+				loop.Lease = c.Lease(loop.agent)
+				if run == 0 {
+					paid = append(paid, loop.pay("pay", "5"))
+				}
+				expect(t, "the month's payment", loop.call(paying("pay", "5")), paid[month])
+			}
+			loop.fail("failed")
+			h.retry("failed", "")
+		}
+		h.complete("1")
+		must(h.cl.Erase(t.Context(), h.TaskID, ""))(t)
+		expect(t, "the first month's payment is erased", c.Task(paid[0]).Erased, true)
 	})
 }

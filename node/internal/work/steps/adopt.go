@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -35,22 +36,27 @@ type adoption struct {
 	self    *readResponse
 	pools   []*pool // nearest first
 	request []byte  // the digest of the call that created the task; read when needed
+
+	generation map[*pool]uint32 // the caller's; see candidate
+	stable     map[string]bool  // families of which an effect was requested again, so that their inputs do not vary
 }
 
-// newAdoption reads the task's own pool and, for effects, those of its ancestors.
-func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readResponse, effects bool) (*adoption, error) {
-	a := &adoption{Service: s, by: by, self: self}
+// newAdoption reads the task's own pool and, for effects and keyed children, those of its ancestors.
+func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readResponse, ancestors bool) (*adoption, error) {
+	a := &adoption{Service: s, by: by, self: self, generation: map[*pool]uint32{}, stable: map[string]bool{}}
+	var generation uint32
 	id, below, at := by.ID, ledger.TaskID{}, *self
 	for range maxAncestors {
 		if at.Rewrites > 0 {
-			if err := a.addPool(ctx, id, &at, below); err != nil {
+			if err := a.addPool(ctx, id, &at, below, generation); err != nil {
 				return nil, err
 			}
 		}
-		if !effects || at.Parent.IsZero() {
+		if !ancestors || at.Parent.IsZero() {
 			break
 		}
 		var err error
+		generation += at.Continuations
 		id, below = at.Parent, id
 		if at, err = s.summaryOf(ctx, id); isGone(err) {
 			break
@@ -62,21 +68,21 @@ func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readRe
 }
 
 // addPool adds the pool of a task, unless its child below, which leads to the caller, is itself unreached.
-func (a *adoption) addPool(ctx context.Context, id ledger.TaskID, summary *readResponse, below ledger.TaskID) error {
+func (a *adoption) addPool(ctx context.Context, id ledger.TaskID, summary *readResponse, below ledger.TaskID, generation uint32) error {
 	p, err := a.poolOf(ctx, id, summary)
 	if err != nil {
 		return err
 	}
 	if rewound, listed := p.rewound[below]; listed {
 		live, _, err := a.taken(ctx, p, below, "")
-		if err != nil || !live && (rewound || summary.Finished) {
+		if err != nil || !live && (rewound || p.detached[below] || summary.Finished) {
 			return err
 		}
 		if !live { // the child that replaces it may be about to create the same effect
 			return problem.StepUnreached.Errorf("the handler of task %s has not reached its child %s since its code changed", id, below)
 		}
 	}
-	a.pools = append(a.pools, p)
+	a.pools, a.generation[p] = append(a.pools, p), generation
 	return nil
 }
 
@@ -141,19 +147,39 @@ func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, 
 			return c.Name == n.Name && bytes.Equal(c.parentPath, a.self.Path)
 		}))
 		for _, c := range slices.Concat(list[first:], list[:first]) {
-			if !c.Effect && (p.owner != a.by.ID || p.rewound[c.ID] && !keyed) || findPool(a.pools[:k], c.ID) != nil {
+			if c.generation != a.generation[p] || findPool(a.pools[:k], c.ID) != nil {
 				continue
 			}
-			took, err := a.take(ctx, p, c, n.Name)
+			took, err := a.reusable(ctx, p, c, keyed)
+			if took {
+				took, err = a.take(ctx, p, c, n.Name)
+			}
 			if err != nil {
 				return false, err
 			}
 			if took {
+				a.stable[c.family()] = true
 				return true, a.attach(ctx, p, c, n, old)
 			}
 		}
 	}
 	return false, nil
+}
+
+// reusable reports whether a call with the request of a candidate means that task, and not a new run of it.
+func (a *adoption) reusable(ctx context.Context, p *pool, c *candidate, keyed bool) (bool, error) {
+	switch {
+	case c.Effect || keyed:
+		return true, nil
+	case p.owner != a.by.ID || !p.rewound[c.ID]:
+		return p.owner == a.by.ID, nil
+	}
+	t, err := a.summaryOf(ctx, c.ID)
+	if isGone(err) {
+		return false, nil
+	}
+	// A detached child, or one of a fork's original, goes on. A second run beside it would race it to its effects.
+	return err == nil && !t.Finished && (c.Detached || t.Parent != a.by.ID), err
 }
 
 // findPool returns the first pool that contains a task, or nil.
@@ -183,7 +209,7 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 	switch {
 	case err != nil && !isGone(err):
 		return err
-	case p.rewound[c.branch] && stopped(&t) && (t.State == "cancelled" || t.Attempts == 0):
+	case p.rewound[c.branch] && resumable(&t):
 		n.RetryMillis = t.CompletedAt.UnixMilli()
 	case old != nil && old.ID == c.ID:
 		n.Replaces = false
@@ -195,6 +221,15 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 		return err
 	}
 	return nil
+}
+
+// resumable reports whether a retry of its caller also retries a child. One that a person has stopped before it ran
+// runs only after a new approval.
+func resumable(t *api.Task) bool {
+	if t.Attempts > 0 {
+		return t.State == "cancelled"
+	}
+	return stopped(t) && (t.ApproversNeeded > 0 || strings.HasSuffix(t.LastError, ledger.ReleasedSuffix))
 }
 
 // checkReplacement rejects a new child under the name of a saved one, unless a retry or another call has freed the name.
@@ -218,18 +253,19 @@ func (a *adoption) prepareEffect(ctx context.Context, n *ledger.NewStep, t *api.
 		request := requestDigest(self.Action, self.Target, self.IdempotencyKey, self.Input)
 		a.request = request[:]
 	}
-	if err := a.checkChanged(ctx, n); err != nil {
+	if err := a.checkChanged(ctx, n, keyed); err != nil {
 		return err
 	}
 	return a.freeKey(ctx, t, keyed)
 }
 
 // checkChanged rejects a new effect in the place of an earlier one with another request, unless that one did not happen.
-func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep) error {
+// In a map or loop, it is another item if both have keys, or if the inputs of that family have proved stable.
+func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, keyed bool) error {
 	for _, p := range a.pools {
 		for _, c := range p.byName[n.Name] {
 			samePlace := c.parent == a.by.ID || bytes.Equal(c.parentRequest, a.request) || !c.belowPosition && bytes.Equal(c.parentPath, a.self.Path)
-			if !samePlace || c.positional || bytes.Equal(c.Request, n.Request[:]) {
+			if !samePlace || c.generation != a.generation[p] || bytes.Equal(c.Request, n.Request[:]) {
 				continue
 			}
 			free, _, err := a.available(ctx, p, c, n.Name)
@@ -241,12 +277,23 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep) error {
 				return err
 			}
 			harmless := stopped(&t) || t.State == "rolled_back" || err != nil && !c.Done
+			if free && !harmless && c.positional {
+				harmless = keyed && !strings.HasPrefix(t.IdempotencyKey, defaultKeyPrefix) || a.isStable(ctx, p, c.family())
+			}
 			if free && !harmless {
 				return problem.StepDiffers.Errorf("step %.80q has another capability, input or key than its earlier effect %s, which has happened or still may", n.Name, c.ID)
 			}
 		}
 	}
 	return nil
+}
+
+func (a *adoption) isStable(ctx context.Context, p *pool, family string) bool {
+	a.stable[family] = a.stable[family] || slices.ContainsFunc(p.byFamily[family], func(c *candidate) bool {
+		_, stored, _ := a.claimOn(ctx, p, c.ID)
+		return stored != nil
+	})
+	return a.stable[family]
 }
 
 // freeKey gives a new effect a key that no candidate has. A given key is taken from a candidate that did not happen.

@@ -56,7 +56,7 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 
 // newChildren completes the steps of c whose children exist. It returns the specs of the others, and their indexes.
 func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest, have *readResponse) (specs []api.TaskSpec, at []int, err error) {
-	unreached, effects := map[string]*childRow{}, false
+	unreached, shared := map[string]*childRow{}, false
 	for i := range have.Children {
 		if row := &have.Children[i]; row.Unreached {
 			unreached[row.Name] = row
@@ -70,10 +70,11 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []
 			n.Child = c.ID // any ID: the ledger only compares the digests
 		default:
 			n.Replaces = unreached[n.Name] != nil
-			wanted, effects = append(wanted, i), effects || api.ExactlyOnce(asked[i].Task.Guarantee)
+			wanted = append(wanted, i)
+			shared = shared || asked[i].Task.IdempotencyKey != "" || api.ExactlyOnce(asked[i].Task.Guarantee)
 		}
 	}
-	a, err := s.newAdoption(ctx, c.Claim, have, effects)
+	a, err := s.newAdoption(ctx, c.Claim, have, shared)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -138,6 +139,9 @@ func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferre
 	return deferred
 }
 
+// defaultKeyPrefix starts the key of an effect that was called without one.
+const defaultKeyPrefix = "step-"
+
 // childSpec returns a child's spec with the fields that it inherits.
 func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (api.TaskSpec, *api.Error) {
 	t := *r.Task
@@ -157,7 +161,7 @@ func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (ap
 		of := ledger.StepSummary{Owned: from.Owned}
 		copy(of.Path[:], from.Path)
 		copy(of.KeyPath[:], from.KeyPath)
-		t.IdempotencyKey = fmt.Sprintf("step-%x", ledger.ChildPath(parent, of, r.Name)) // a retry of any ancestor finds the same effect
+		t.IdempotencyKey = fmt.Sprintf("%s%x", defaultKeyPrefix, ledger.ChildPath(parent, of, r.Name)) // a retry of any ancestor finds the same effect
 	}
 	return t, nil
 }

@@ -26,20 +26,21 @@ type childRow struct {
 	Effect    bool          `json:"effect,omitempty"`
 	Unreached bool          `json:"unreached,omitempty"`
 	Rewound   bool          `json:"rewound,omitempty"`
+	Detached  bool          `json:"detached,omitempty"`
 }
 
 func childRowOf(s *ledger.Step) childRow {
 	request := s.Request()
-	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound}
+	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached}
 }
 
-// childrenOf returns all child steps of a task, including the retired ones, and the task's path.
-func (s *Service) childrenOf(ctx context.Context, id ledger.TaskID) (rows []childRow, path []byte, err error) {
+// childrenOf returns all child steps of a task, including the retired ones, and its place in its tree.
+func (s *Service) childrenOf(ctx context.Context, id ledger.TaskID) (rows []childRow, summary readResponse, err error) {
 	for q := (readRequest{ID: id, Children: true, NoValues: true}); ; {
 		r, err := s.read(ctx, q)
 		rows = append(rows, r.Children...)
 		if err != nil || !r.More {
-			return rows, r.Path, err
+			return rows, r, err
 		}
 		q.After, q.MinSeq = uint32(r.Next), r.Seq
 	}
@@ -59,6 +60,7 @@ type candidate struct {
 	parentPath    []byte
 	parentRequest []byte
 	branch        ledger.TaskID // the unreached child that it is or descends from
+	generation    uint32        // total continuations of the tasks between it and the pool's owner
 	positional    bool          // its name is a position in a map or loop
 	belowPosition bool          // so is the name of a step between it and the pool's owner
 }
@@ -71,6 +73,8 @@ type pool struct {
 	below     map[ledger.TaskID][]*candidate  // effects by branch
 	branchOf  map[ledger.TaskID]ledger.TaskID // of every task in the pool
 	rewound   map[ledger.TaskID]bool          // by branch
+	detached  map[ledger.TaskID]bool          // by branch
+	byFamily  map[string][]*candidate         // effects only
 	evicted   ledger.TaskID                   // a task whose effects are no longer known
 }
 
@@ -116,9 +120,10 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 		return p, nil
 	}
 	p := &pool{owner: id, byRequest: map[string][]*candidate{}, byName: map[string][]*candidate{}, below: map[ledger.TaskID][]*candidate{},
-		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}}
+		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}, detached: map[ledger.TaskID]bool{},
+		byFamily: map[string][]*candidate{}}
 	for queue := []*candidate{{childRow: childRow{ID: id}}}; len(queue) > 0; queue = queue[1:] {
-		rows, path, err := s.childrenOf(ctx, queue[0].ID)
+		rows, at, err := s.childrenOf(ctx, queue[0].ID)
 		if isGone(err) {
 			p.evicted = queue[0].ID
 			continue
@@ -126,7 +131,7 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 		if err != nil {
 			return nil, err
 		}
-		next, err := p.add(queue[0], rows, path)
+		next, err := p.add(queue[0], rows, &at)
 		if err != nil {
 			return nil, err
 		}
@@ -139,8 +144,13 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 // position matches the name of a map's item or of a repeated step, and the names of the steps inside them.
 var position = regexp.MustCompile(`[/~][0-9]+(/|$)`)
 
+// family identifies the map or loop that a candidate belongs to.
+func (c *candidate) family() string {
+	return c.parent.String() + position.ReplaceAllString(ledger.OriginalName(c.Name), "$1")
+}
+
 // add adds the children of one task, and returns those whose own children are still to be read.
-func (p *pool) add(parent *candidate, rows []childRow, path []byte) (next []*candidate, err error) {
+func (p *pool) add(parent *candidate, rows []childRow, at *readResponse) (next []*candidate, err error) {
 	repeated := map[string]bool{} // first uses of a name
 	for _, row := range rows {
 		if name := ledger.OriginalName(row.Name); strings.Contains(name, "~2") {
@@ -155,17 +165,21 @@ func (p *pool) add(parent *candidate, rows []childRow, path []byte) (next []*can
 		if row.ID.IsZero() {
 			return nil, problem.StepUnreached.Errorf("the child of step %.80q of task %s is still being created", name, parent.ID)
 		}
-		c := &candidate{childRow: row, parent: parent.ID, parentPath: path, parentRequest: parent.Request, branch: parent.branch,
+		c := &candidate{childRow: row, parent: parent.ID, parentPath: at.Path, parentRequest: parent.Request, branch: parent.branch,
 			positional: repeated[name] || position.MatchString(name), belowPosition: parent.positional || parent.belowPosition}
 		if direct {
 			c.branch = c.ID
 			p.rewound[c.ID] = p.rewound[c.ID] || c.Rewound
+			p.detached[c.ID] = c.Detached
+		} else {
+			c.generation = parent.generation + at.Continuations
 		}
 		if direct || c.Effect {
 			p.byRequest[string(c.Request)] = append(p.byRequest[string(c.Request)], c)
 		}
 		if c.Effect {
 			p.byName[name], p.below[c.branch] = append(p.byName[name], c), append(p.below[c.branch], c)
+			p.byFamily[c.family()] = append(p.byFamily[c.family()], c)
 		}
 		if _, seen := p.branchOf[c.ID]; !seen {
 			p.branchOf[c.ID] = c.branch

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -75,8 +76,13 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 // family returns a task followed by the descendants that its steps created, and the hook tasks of all of them.
 // It fails if a descendant has not finished.
 func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family, hooks []ledger.TaskID, err error) {
+	seen := map[derivedRequest]bool{}
 	for queue := []derivedRequest{{ID: root}}; len(queue) > 0; queue = queue[1:] {
 		q := queue[0]
+		if seen[q] {
+			continue
+		}
+		seen[q] = true
 		a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
 		switch {
 		case err != nil:
@@ -86,14 +92,41 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family, hooks [
 		case a.Unfinished && q.ID == root: // the ledger explains the rejection
 			return []ledger.TaskID{root}, nil, nil
 		case a.Unfinished:
-			return nil, nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State, Detail: "it is a child of task " + q.Parent.String() + " and has not finished"}, q.ID)
+			return nil, nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State, Detail: "it is a child or fork of task " + cmp.Or(q.Parent, root).String() + " and has not finished"}, q.ID)
 		}
 		family, hooks = append(family, q.ID), append(hooks, a.Hooks...)
 		for _, id := range a.Children {
 			queue = append(queue, derivedRequest{ID: id, Parent: q.ID})
 		}
+		for _, f := range a.Searches {
+			found, err := n.searchDerived(ctx, q.ID, f)
+			if err != nil {
+				return nil, nil, err
+			}
+			queue = append(queue, found...)
+		}
 	}
 	return family, hooks, nil
+}
+
+// searchDerived lists the children and forks of a task among the tasks that match f.
+func (n *Tasks) searchDerived(ctx context.Context, of ledger.TaskID, f api.TaskFilter) (found []derivedRequest, err error) {
+	for {
+		page, err := n.Tasks(ctx, f)
+		for i := range page.Tasks {
+			id, _ := ledger.ParseTaskID(page.Tasks[i].TaskID)
+			switch of.String() {
+			case page.Tasks[i].ForkedFrom:
+				found = append(found, derivedRequest{ID: id})
+			case page.Tasks[i].ParentTaskID:
+				found = append(found, derivedRequest{ID: id, Parent: of})
+			}
+		}
+		if err != nil || page.NextCursor == "" {
+			return found, err
+		}
+		f.Cursor = page.NextCursor
+	}
 }
 
 // derivedRequest asks a shard's leader for the tasks that were created from a task.
@@ -103,11 +136,12 @@ type derivedRequest struct {
 }
 
 type derivedResponse struct {
-	Foreign    bool            `json:"foreign,omitempty"` // Parent did not create the task, but found it by its idempotency key
-	Unfinished bool            `json:"unfinished,omitempty"`
-	State      ledger.State    `json:"state,omitempty"`
-	Hooks      []ledger.TaskID `json:"hooks,omitempty"`
-	Children   []ledger.TaskID `json:"children,omitempty"`
+	Foreign    bool             `json:"foreign,omitempty"` // Parent did not create the task, but found it by its idempotency key
+	Unfinished bool             `json:"unfinished,omitempty"`
+	State      ledger.State     `json:"state,omitempty"`
+	Hooks      []ledger.TaskID  `json:"hooks,omitempty"`
+	Children   []ledger.TaskID  `json:"children,omitempty"`
+	Searches   []api.TaskFilter `json:"searches,omitempty"` // for the forks, and the children whose steps were deleted
 }
 
 func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedResponse, err error) {
@@ -124,6 +158,12 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		a.State, a.Unfinished = t.State, !t.State.Terminal()
 		if a.Foreign = !q.Parent.IsZero() && (t.Spec.Parent != q.Parent || !t.Steps.Owned); !a.Foreign && !a.Unfinished {
 			a.Hooks, a.Children, err = l.Derived(q.ID)
+		}
+		if t.Steps.Rewinds > 0 {
+			a.Searches = append(a.Searches, api.TaskFilter{ParentTaskID: q.ID.String(), Limit: api.MaxPage})
+		}
+		if t.Steps.Forks > 0 {
+			a.Searches = append(a.Searches, api.TaskFilter{FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target, Limit: api.MaxPage})
 		}
 	})
 	return a, err
