@@ -34,13 +34,32 @@ type Holder struct {
 	Context context.Context         // the handler's
 	Stop    context.CancelCauseFunc // ends Context
 	Logger  *slog.Logger            // may be nil
+
+	Version  func() string // returns the worker's code version; may be nil
+	Draining func() bool   // reports whether the worker is stopping; may be nil
 }
 
 // leaseOwner is a [*Task] or an [ownAttempt].
 type leaseOwner interface{ holder() Holder }
 
 func (t *Task) holder() Holder {
-	return Holder{AgentID: t.w.cfg.Manifest.AgentID, Lease: &t.Lease, Cluster: t.w.cluster, Logger: t.w.cfg.Logger}
+	return Holder{AgentID: t.w.cfg.Manifest.AgentID, Lease: &t.Lease, Cluster: t.w.cluster, Logger: t.w.cfg.Logger,
+		Version: t.w.version, Draining: t.w.isDraining}
+}
+
+func (w *worker) version() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.cfg.Version != nil {
+		return w.cfg.Version()
+	}
+	return w.cfg.Manifest.Version
+}
+
+func (w *worker) isDraining() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.draining
 }
 
 type ownAttempt struct {

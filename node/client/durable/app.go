@@ -27,12 +27,18 @@ type Config struct {
 	// Client, if set, is used instead of a new one. Connection's address and credentials, Patience and
 	// OnlyURLs must then be zero.
 	Client *client.Client
+	// Strict fails a task if a replay calls a saved step with another input, or if a value loses data in JSON.
+	// Otherwise these are warnings. QUORATE_STRICT=1 sets it too, also under [client.Client.Work].
+	Strict bool
 }
+
+func strictByDefault() bool { return os.Getenv("QUORATE_STRICT") == "1" }
 
 // App is a connection to a cluster, and the handlers that a worker runs. It is safe for concurrent use.
 type App struct {
 	client *client.Client
 	fleet  string
+	strict bool
 	*reporter
 
 	mu struct {
@@ -46,6 +52,7 @@ type App struct {
 // New returns an App. It connects on first use.
 func New(cfg Config) (app *App, err error) {
 	app = &App{client: cfg.Client, fleet: cfg.Fleet, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
+	app.strict = cfg.Strict || strictByDefault()
 	app.mu.performers = map[string]performer{}
 	if app.client == nil {
 		app.client, err = cfg.newClient()

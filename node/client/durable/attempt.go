@@ -45,9 +45,12 @@ type Attempt struct {
 	log          taskLog
 	stop         context.CancelCauseFunc // ends the handler's context
 	slotsChanged func()
-	waits        atomic.Int32 // open waits for other tasks, during which the handler needs no slot
-	abandoned    atomic.Bool  // the handler ignored its context and lost its slot
-	verifyAfter  atomic.Int64 // see VerifyAfter
+	version      string
+	draining     func() bool
+	reportIdle   func(seq uint64) // set by the test runner
+	waits        atomic.Int32     // open waits for other tasks, during which the handler needs no slot
+	abandoned    atomic.Bool      // the handler ignored its context and lost its slot
+	verifyAfter  atomic.Int64     // see VerifyAfter
 
 	mu struct {
 		sync.Mutex // held while a checkpoint is saved
@@ -60,6 +63,7 @@ func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attem
 		Key: l.IdempotencyKey, Context: l.Context, Fleet: l.FleetID, Session: l.SessionID, Parent: l.ParentTaskID,
 		Affinity: l.Affinity, Traceparent: l.Traceparent, Pitfalls: l.Pitfalls, Handoff: l.Handoff,
 		app: app, lease: l, slotsChanged: slotsChanged}
+	a.log.replaying = l.KeptSteps != nil && len(l.KeptSteps.Steps) > 0
 	if l.Checkpoint != nil {
 		a.mu.checkpoint = *l.Checkpoint
 	}
@@ -76,22 +80,16 @@ func Current(ctx context.Context) *Attempt {
 
 func (a *Attempt) isEffect() bool { return api.ExactlyOnce(a.lease.Guarantee) }
 
+// countWait does nothing under client.Work, where a is nil.
 func (a *Attempt) countWait(change int32) {
-	a.waits.Add(change)
-	a.slotsChanged()
-}
-
-// freeSlotAfter counts the handler as waiting from d on, until the returned function is called.
-func (a *Attempt) freeSlotAfter(d time.Duration) (done func()) {
-	timer := time.AfterFunc(d, func() { a.countWait(1) })
-	return func() {
-		if !timer.Stop() {
-			a.countWait(-1)
-		}
+	if a != nil {
+		a.waits.Add(change)
+		a.slotsChanged()
 	}
 }
 
-// Logf appends a line to the task's log. It does not wait for the upload.
+// Logf appends a line to the task's log. It does not wait for the upload. A replay does not repeat the lines
+// before its saved steps.
 func (a *Attempt) Logf(format string, args ...any) { a.log.write(fmt.Sprintf(format, args...) + "\n") }
 
 // Checkpoint decodes the last saved state into v. It leaves v unchanged if there is none.

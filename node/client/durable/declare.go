@@ -85,14 +85,24 @@ func Effect[In, Out any](app *App, capability string, handler func(context.Conte
 // performer runs a handler for an attempt.
 type performer func(context.Context, *Attempt) (any, error)
 
+var errInvalidInput = errors.New("invalid input")
+
 func call[In, Out any](ctx context.Context, input json.RawMessage, handler func(context.Context, In) (Out, error)) (any, error) {
 	var in In
 	if len(input) > 0 {
 		if err := json.Unmarshal(input, &in); err != nil {
-			return nil, unfit(fmt.Errorf("invalid input: %w", err))
+			return nil, unfit(fmt.Errorf("%w: %w (invalid_value)", errInvalidInput, err))
 		}
 	}
-	return handler(ctx, in)
+	out, err := handler(ctx, in)
+	if a := Current(ctx); err == nil && a.app.strict {
+		if lost := checkPayload("result", out); lost != nil && a.isEffect() { // it has happened, so it must complete
+			a.app.log.Warn("the effect's result is stored incompletely", "layer", "L1", "task", a.ID, "error", lost)
+		} else if lost != nil {
+			err = client.Permanent(lost)
+		}
+	}
+	return out, err
 }
 
 // unfit marks the error of a task whose handler can never be called.
@@ -129,6 +139,9 @@ func verifier[In, Out any](verify func(context.Context, In) (Out, bool, error)) 
 // the task may exist: submit again with the same [Key].
 func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option) (*Handle[Out], error) {
 	s, err := d.settings(in, forSubmit, options)
+	if err == nil && d.app.strict {
+		err = checkPayload("input", in)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +149,7 @@ func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option
 	if err := d.putLimit(d.app.traced(ctx), s.spec.FleetID); err != nil {
 		return nil, err
 	}
-	v, err := d.app.client.Submit(d.app.traced(ctx), s.spec)
+	v, err := d.app.clientFor(ctx).Submit(d.app.traced(ctx), s.spec)
 	if err != nil {
 		return nil, err
 	}

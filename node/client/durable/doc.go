@@ -31,6 +31,9 @@
 //   - If a step cannot be saved or the task is suspended, the handler's context ends and it cannot
 //     complete the task, so no attempt takes a path that a replay would not take.
 //   - Changed code and concurrent operations with one name fail the task, whatever the handler returns.
+//   - A replay matches steps by name and input, and returns concurrent outcomes in their saved order.
+//
+// Package durabletest runs a handler without a cluster.
 //
 // # Transport
 //

@@ -25,31 +25,37 @@ func File[In any](ctx context.Context, name string, write func(context.Context, 
 	if err != nil {
 		return api.File{}, err
 	}
-	s, err := begin(ctx, name)
+	s, err := beginStep(ctx, name, "")
 	if err != nil {
 		return api.File{}, err
 	}
 	defer s.end()
+	set.contentType = cmp.Or(set.contentType, mime.TypeByExtension(path.Ext(name)))
+	file, err := s.storeFile(ctx, &set, func(ctx context.Context, w io.Writer) error { return write(ctx, in, w) })
+	return inTurn(s, file, err)
+}
+
+func (s *scope) storeFile(ctx context.Context, set *settings, write func(context.Context, io.Writer) error) (api.File, error) {
 	r := s.run
-	if _, kept := r.step(s.name); kept {
+	if s.replays() {
 		return outcome[api.File](r, s.name, api.StepFile)
 	}
 	began, content := time.Now(), new(fileContent)
-	failure, err := s.try(ctx, &set, func(ctx context.Context) error {
+	failure, err := s.try(ctx, set, func(ctx context.Context) error {
 		content = new(fileContent)
-		err := write(ctx, in, content)
+		err := write(ctx, content)
 		return cmp.Or(content.err, err, ctx.Err()) // a source that was cut off may look finished
 	})
 	if err == nil && failure == nil {
 		var file api.File
-		file, err = r.upload(s.name, cmp.Or(set.contentType, mime.TypeByExtension(path.Ext(name))), content.bytes)
+		file, err = r.upload(s.name, set.contentType, content.bytes)
 		if _, large := errors.AsType[tooLarge](err); !large {
 			return file, err
 		}
 		failure, err = err, nil
 	}
 	if err == nil {
-		err = r.saveOutcome(api.StepRequest{Name: s.name, TookSeconds: time.Since(began).Seconds()}, failure)
+		err = s.saveOutcome(api.StepRequest{Name: s.name, TookSeconds: time.Since(began).Seconds()}, failure)
 	}
 	if err != nil {
 		return api.File{}, err
@@ -64,6 +70,7 @@ func (r *run) upload(name, contentType string, content []byte) (api.File, error)
 		return api.File{}, errFinished
 	}
 	r.writers.Add(1)
+	r.mu.saved = true
 	r.mu.Unlock()
 	defer r.writers.Done()
 	file, err := persist(r.requests, r, func(ctx context.Context) (api.File, error) {

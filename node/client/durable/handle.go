@@ -43,7 +43,7 @@ func (h *Handle[Out]) Result(ctx context.Context) (out Out, err error) {
 	}
 	var t api.Task
 	for t.CompletedAt == nil {
-		if t, err = persist(ctx, h.app, func(ctx context.Context) (api.Task, error) { return h.app.client.Task(ctx, h.ID, longPoll) }); err != nil {
+		if t, err = persist(ctx, h.app, func(ctx context.Context) (api.Task, error) { return h.app.clientFor(ctx).Task(ctx, h.ID, longPoll) }); err != nil {
 			return out, h.explain(ctx, err)
 		}
 	}
@@ -82,21 +82,42 @@ func (h *Handle[Out]) explain(ctx context.Context, err error) error {
 
 // Cancel cancels the task and returns its state, which is "unknown" for an effect that was running.
 func (h *Handle[Out]) Cancel(ctx context.Context, reason string) (state string, err error) {
-	t, err := h.app.client.Cancel(h.app.traced(ctx), h.ID, reason)
+	t, err := h.app.clientFor(ctx).Cancel(h.app.traced(ctx), h.ID, reason)
 	if e := rejection(err); e != nil && e.Status == http.StatusConflict { // it has already ended
 		t, err = h.Status(ctx)
 	}
 	return t.State, err
 }
 
+// Retry runs a task that has not completed again, or wakes a suspended one. Unless fromStep is empty, that
+// step and all later ones run again too. Effects are not repeated.
+func (h *Handle[Out]) Retry(ctx context.Context, fromStep string) error {
+	_, err := h.app.clientFor(ctx).RetryFrom(h.app.traced(ctx), h.ID, fromStep)
+	return err
+}
+
+// Fork copies the task with the steps before fromStep, or with those that a retry keeps if that is empty.
+// The copy does not repeat the original's effects. Its only option is [Key].
+func (h *Handle[Out]) Fork(ctx context.Context, fromStep string, options ...Option) (*Handle[Out], error) {
+	set, err := stepSettings(fromStep, forSend, options)
+	if err != nil {
+		return nil, err
+	}
+	t, err := h.app.clientFor(ctx).Fork(h.app.traced(ctx), h.ID, api.ForkRequest{FromStep: fromStep, Key: set.spec.IdempotencyKey})
+	if err != nil {
+		return nil, err
+	}
+	return &Handle[Out]{ID: t.TaskID, app: h.app}, nil
+}
+
 // Status returns the task's current state.
 func (h *Handle[Out]) Status(ctx context.Context) (api.Task, error) {
-	return h.app.client.Task(h.app.traced(ctx), h.ID, 0)
+	return h.app.clientFor(ctx).Task(h.app.traced(ctx), h.ID, 0)
 }
 
 // Logs returns the retained log text of the task's attempts.
 func (h *Handle[Out]) Logs(ctx context.Context) (string, error) {
-	log, err := h.app.client.Log(h.app.traced(ctx), h.ID, "", 0)
+	log, err := h.app.clientFor(ctx).Log(h.app.traced(ctx), h.ID, "", 0)
 	var text strings.Builder
 	for _, a := range log.Attempts {
 		text.WriteString(a.Text)

@@ -24,7 +24,7 @@ func (h *Handle[Out]) Signal(ctx context.Context, name string, value any, option
 	if in.Value, err = json.Marshal(value); err != nil {
 		return fmt.Errorf("durable: the value for %q is not JSON: %w", name, err)
 	}
-	_, err = h.app.client.Signal(h.app.traced(ctx), h.ID, in)
+	_, err = h.app.clientFor(ctx).Signal(h.app.traced(ctx), h.ID, in)
 	return err
 }
 
@@ -44,7 +44,7 @@ func (h *Handle[Out]) Answer(ctx context.Context, name string, value any) error 
 
 // Steps returns the task's steps, in the order of their last change.
 func (h *Handle[Out]) Steps(ctx context.Context) ([]api.Step, error) {
-	return h.app.client.AllSteps(h.app.traced(ctx), h.ID)
+	return h.app.clientFor(ctx).AllSteps(h.app.traced(ctx), h.ID)
 }
 
 // Stream yields the task's events from the beginning until it ends, through any outage. After an event
@@ -53,7 +53,7 @@ func (h *Handle[Out]) Stream(ctx context.Context) iter.Seq2[api.StreamEvent, err
 	return func(yield func(api.StreamEvent, error) bool) {
 		after, left := "", false
 		_, err := persist(ctx, h.app, func(ctx context.Context) (any, error) {
-			err := h.app.client.Stream(ctx, h.ID, after, func(e api.StreamEvent) error {
+			err := h.app.clientFor(ctx).Stream(ctx, h.ID, after, func(e api.StreamEvent) error {
 				if after, left = e.ID, !yield(e, nil); left {
 					return errors.New("the reader has left")
 				}
@@ -72,6 +72,6 @@ func (h *Handle[Out]) Stream(ctx context.Context) iter.Seq2[api.StreamEvent, err
 
 // File opens a file that the task has stored. The caller must close it.
 func (h *Handle[Out]) File(ctx context.Context, name string) (io.ReadCloser, error) {
-	_, content, err := h.app.client.OpenFile(h.app.traced(ctx), h.ID, name)
+	_, content, err := h.app.clientFor(ctx).OpenFile(h.app.traced(ctx), h.ID, name)
 	return content, err
 }

@@ -2,11 +2,15 @@ package durable
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/internal/retrywatch"
 )
 
 const (
@@ -14,13 +18,16 @@ const (
 	batchBytes = 768 << 10
 	// requestOverhead is an estimate of a step request's size without its variable fields.
 	requestOverhead = 1 << 10
+	// quotaWait is how long a handler waits for a quota to admit its children, and then the delay of its release.
+	quotaWait = 2 * time.Second
 )
 
 // save is a step request that awaits its response.
 type save struct {
-	request api.StepRequest
-	err     error
-	done    chan struct{}
+	request   api.StepRequest
+	withdrawn []string
+	err       error
+	done      chan struct{}
 }
 
 func (s *save) size() int {
@@ -48,6 +55,21 @@ func (r *run) readKept() (err error) {
 			return fmt.Errorf("durable: cannot read the task's steps: %w", err)
 		}
 	}
+	r.protocol2 = max(r.Lease.StepProtocol, page.StepProtocol) >= 2
+	version := ""
+	if page.Next > 0 && r.Version != nil {
+		version = r.Version()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.replayed = r.mu.next
+	r.mu.newVersion = version != "" && version != page.Version
+	for name, s := range r.mu.steps {
+		r.mu.expect(name)
+		if !s.Unread && s.OpenedAt.After(r.lastOpened) {
+			r.lastOpened = s.OpenedAt
+		}
+	}
 	return nil
 }
 
@@ -57,6 +79,8 @@ func (r *run) notePage(page api.StepPage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.next = max(r.mu.next, page.Next)
+	close(r.mu.listed)
+	r.mu.listed = make(chan struct{})
 }
 
 // note records steps, and ends the waits that they satisfy.
@@ -64,10 +88,13 @@ func (r *run) note(steps ...api.Step) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range steps {
-		if old, ok := r.mu.steps[s.Name]; ok && old.Seq > s.Seq { // a delayed response
+		if old, ok := r.mu.steps[s.Name]; !ok {
+			r.mu.index(s.Name)
+		} else if old.Seq > s.Seq { // a delayed response
 			continue
 		}
 		r.mu.steps[s.Name] = s
+		r.advanceTurn(&s)
 		if w := r.mu.awaited[s.Name]; w != nil && s.State != api.StepOpen {
 			delete(r.mu.awaited, s.Name)
 			if w.need--; w.need == 0 {
@@ -85,14 +112,15 @@ func (r *run) step(name string) (api.Step, bool) {
 }
 
 // post sends requests, together with those of other goroutines, and records the resulting steps.
-func (r *run) post(requests ...api.StepRequest) error {
-	if len(requests) == 0 {
-		return nil
-	}
-	saves := make([]*save, len(requests))
+// The waits in withdrawn end with the first request.
+func (s *scope) post(withdrawn []string, requests ...api.StepRequest) error {
+	r, saves := s.run, make([]*save, len(requests))
 	for i, q := range requests {
+		s.identify(&q)
 		saves[i] = &save{request: q, done: make(chan struct{})}
 	}
+	saves[0].withdrawn = withdrawn
+	r.attempt.endReplay()
 	r.mu.Lock()
 	if r.mu.finished {
 		r.mu.Unlock()
@@ -103,9 +131,13 @@ func (r *run) post(requests ...api.StepRequest) error {
 		r.writers.Go(r.saveQueued)
 	}
 	r.mu.Unlock()
-	for _, s := range saves {
-		if <-s.done; s.err != nil {
-			return s.err
+	for _, pending := range saves {
+		<-pending.done
+		if errors.Is(pending.err, errThrottled) {
+			return s.release(client.Release(pending.err, quotaWait))
+		}
+		if pending.err != nil {
+			return pending.err
 		}
 	}
 	return nil
@@ -134,11 +166,8 @@ func (r *run) nextBatch() (batch []*save) {
 
 // send splits a rejected batch, so that one bad request loses no other step.
 func (r *run) send(batch []*save) {
-	in := api.StepsRequest{AgentID: r.AgentID, Epoch: r.Lease.Epoch}
-	for _, s := range batch {
-		in.Steps = append(in.Steps, s.request)
-	}
-	page, err := persist(r.requests, r, func(ctx context.Context) (api.StepPage, error) { return r.store.SaveSteps(ctx, r.Lease.TaskID, in) })
+	in := r.requestFor(batch)
+	page, err := r.saveSteps(in)
 	if e := rejection(err); e != nil && !leaseLost(e) && len(batch) > 1 {
 		r.send(batch[:len(batch)/2])
 		r.send(batch[len(batch)/2:])
@@ -147,7 +176,9 @@ func (r *run) send(batch []*save) {
 	if err == nil && len(page.Steps) != len(batch) {
 		err = fmt.Errorf("the response has %d steps instead of %d", len(page.Steps), len(batch))
 	}
-	if err != nil {
+	if err == nil {
+		r.acknowledge(in)
+	} else if !errors.Is(err, errThrottled) {
 		err = r.refused(batch[0].request.Name, err)
 	}
 	r.note(page.Steps...)
@@ -155,6 +186,89 @@ func (r *run) send(batch []*save) {
 		s.err = err
 		close(s.done)
 	}
+}
+
+func isChild(q api.StepRequest) bool { return q.Task != nil }
+
+// requestFor returns the request for a batch, with the run's findings at this moment.
+func (r *run) requestFor(batch []*save) api.StepsRequest {
+	in := api.StepsRequest{AgentID: r.AgentID, Epoch: r.Lease.Epoch, Steps: make([]api.StepRequest, len(batch))}
+	for i, s := range batch {
+		in.Steps[i] = s.request
+		in.Withdrawn = append(in.Withdrawn, s.withdrawn...)
+	}
+	if r.protocol2 {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		in.Mismatched = r.mu.mismatched
+		if slices.ContainsFunc(in.Steps, isChild) {
+			in.Unreached = r.mu.markUnreached()
+		}
+	}
+	return in
+}
+
+// acknowledge records that the cluster has applied a request.
+func (r *run) acknowledge(in api.StepsRequest) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.saved, r.mu.newVersion = true, false
+	r.mu.mismatched = r.mu.mismatched[min(len(in.Mismatched), len(r.mu.mismatched)):]
+	r.mu.unreached = r.mu.unreached[len(in.Unreached):]
+	for i := range in.Steps {
+		delete(r.mu.stale, in.Steps[i].Name)
+	}
+	for _, name := range in.Withdrawn {
+		r.mu.stale[name] = true
+	}
+}
+
+// sendFindings reports mismatches and the code version before the lease ends, if no save has done so.
+func (r *run) sendFindings() {
+	r.mu.Lock()
+	due := (r.mu.newVersion || len(r.mu.mismatched) > 0) && r.protocol2
+	r.mu.Unlock()
+	if due {
+		in := r.requestFor(nil)
+		if _, err := r.saveSteps(in); err == nil { // the task's outcome does not depend on it
+			r.acknowledge(in)
+		}
+	}
+}
+
+var errThrottled = errors.New("the task's children must wait")
+
+// saveSteps frees the handler's slot while the cluster responds with 429, because the quota may be full of
+// tasks that need this worker. It gives up on children after quotaWait, but not on values alone, whose
+// functions would run again.
+func (r *run) saveSteps(in api.StepsRequest) (api.StepPage, error) {
+	ctx, giveUp := context.WithCancelCause(r.requests)
+	defer giveUp(nil)
+	throttled := false
+	observe := func(err error) {
+		e, ok := errors.AsType[*api.Error](err)
+		if !ok || e.Status != http.StatusTooManyRequests || throttled {
+			return
+		}
+		throttled = true
+		r.attempt.countWait(1)
+		if !r.isEffect() && slices.ContainsFunc(in.Steps, isChild) {
+			wait := quotaWait
+			if r.Context.Err() != nil { // an earlier batch has waited
+				wait = 0
+			}
+			time.AfterFunc(wait, func() { giveUp(errThrottled) })
+		}
+	}
+	page, err := persist(retrywatch.With(ctx, observe), r, func(ctx context.Context) (api.StepPage, error) {
+		page, err := r.store.SaveSteps(ctx, r.Lease.TaskID, in)
+		observe(err)
+		return page, err
+	})
+	if throttled {
+		r.attempt.countWait(-1)
+	}
+	return page, err
 }
 
 // leaseLost reports whether e says that the agent no longer holds the task.

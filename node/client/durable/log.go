@@ -13,6 +13,7 @@ import (
 const (
 	uploadInterval = 200 * time.Millisecond
 	lastUpload     = 8 * time.Second // the longest that the final upload delays an outcome
+	maxHold        = time.Second     // a handler may never reach its saved steps
 )
 
 // taskLog keeps the last api.MaxLogBytes of an attempt's log, so that it can resend them to another node.
@@ -20,12 +21,43 @@ type taskLog struct {
 	mu    sync.Mutex
 	text  []byte
 	start int64 // offset of text
+
+	// A replay holds text back until the next operation shows whether an earlier run has written it.
+	replaying bool
+	held      []byte
+	heldSince time.Time
 }
 
 func (l *taskLog) write(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.text = append(l.text, strings.ToValidUTF8(text, "\uFFFD")...)
+	if len(l.held) == 0 {
+		l.heldSince = time.Now()
+	}
+	if l.held = append(l.held, strings.ToValidUTF8(text, "\uFFFD")...); !l.replaying || len(l.held) > api.MaxLogBytes {
+		l.flush()
+	}
+}
+
+func (l *taskLog) dropHeld() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held = nil
+}
+
+// endReplay keeps the held text and all later text. a may be nil.
+func (a *Attempt) endReplay() {
+	if a != nil {
+		a.log.mu.Lock()
+		defer a.log.mu.Unlock()
+		a.log.replaying = false
+		a.log.flush()
+	}
+}
+
+// flush appends the held text. Call with the lock held.
+func (l *taskLog) flush() {
+	l.text, l.held = append(l.text, l.held...), nil
 	cut := max(len(l.text)-api.MaxLogBytes, 0)
 	for cut < len(l.text) && !utf8.RuneStart(l.text[cut]) {
 		cut++
@@ -36,6 +68,9 @@ func (l *taskLog) write(text string) {
 func (l *taskLog) from(sent int64) api.LogPiece {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if time.Since(l.heldSince) > maxHold {
+		l.flush()
+	}
 	offset := max(sent, l.start)
 	return api.LogPiece{Offset: offset, Text: string(l.text[offset-l.start:]), More: offset > l.start}
 }
@@ -46,6 +81,7 @@ func (a *Attempt) uploadLog(ctx context.Context, closed <-chan struct{}) {
 		select {
 		case <-closed:
 			last = true
+			a.endReplay()
 		case <-time.After(uploadInterval):
 		}
 		p := a.log.from(sent)

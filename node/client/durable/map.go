@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 )
 
 const defaultConcurrency = 8
@@ -23,23 +23,38 @@ type Result[Out any] struct {
 
 // Work is what [Map] applies to its items: a [*Declared] task, or a [Func].
 type Work[In, Out any] interface {
-	mapItems(ctx context.Context, s *scope, items []In, options []Option) ([]Result[Out], error)
+	mapItems(ctx context.Context, name string, items []In, options []Option) ([]Result[Out], error)
 }
 
 // Map applies work to each item as the steps name/0, name/1 and so on, and returns the results in the
-// same order. A failed item does not affect the others.
+// same order. A failed item does not affect the others. A replay finds each item's step by its content.
 //
 // A declared task runs as one child for each item, on any agent. A [Func] runs in this handler.
 func Map[In, Out any](ctx context.Context, name string, work Work[In, Out], items []In, options ...Option) ([]Result[Out], error) {
-	s, err := begin(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	defer s.end()
-	if len(items) > api.MaxSteps {
-		return nil, s.run.fail(fmt.Errorf("too_many_steps: the map %q has %d items, but a task has at most %d steps; pass several items to each child", name, len(items), api.MaxSteps))
-	}
-	return work.mapItems(s.context(ctx), s, items, options)
+	return work.mapItems(ctx, name, items, options)
+}
+
+// beginMap starts a map. Its steps are those of the items, which have the given kind.
+func beginMap(ctx context.Context, name, kind string, effect bool, fingerprints []string) (*scope, error) {
+	op := operation{name, kindMap, mapIdentity(fingerprints)}
+	return begin(ctx, func(s *scope) (err error) {
+		if len(fingerprints) > api.MaxSteps {
+			return s.run.failLocked(fmt.Errorf("too_many_steps: the map %q has %d items, but a task has at most %d steps; pass several items to each child", name, len(fingerprints), api.MaxSteps))
+		}
+		if s.name, err = s.claim(op); err != nil {
+			return err
+		}
+		if s.taken, err = s.matchItems(s.familyOf(name), kind, effect, fingerprints); err != nil {
+			return err
+		}
+		for _, item := range s.taken { // before a new item can report their children as unreached
+			if _, saved := s.run.mu.steps[item]; saved {
+				s.run.mu.reach(s.run.mu.below[item]...)
+			}
+		}
+		s.enter(s.taken...)
+		return nil
+	})
 }
 
 // resultOf separates a saved failure from an error that ends the handler.
@@ -50,17 +65,22 @@ func resultOf[Out any](value Out, err error) (Result[Out], error) {
 	return Result[Out]{}, err
 }
 
-func (d *Declared[In, Out]) mapItems(ctx context.Context, _ *scope, items []In, options []Option) ([]Result[Out], error) {
-	waits := make([]Wait, len(items))
+func (d *Declared[In, Out]) mapItems(ctx context.Context, name string, items []In, options []Option) ([]Result[Out], error) {
+	waits, fingerprints := make([]Wait, len(items)), make([]string, len(items))
 	for i, item := range items {
-		waits[i] = d.wait(strconv.Itoa(i), item, forChildren, options)
+		if waits[i] = d.wait(itemName(name, i), item, forChildren, options); waits[i].err != nil {
+			return nil, waits[i].err
+		}
+		fingerprints[i] = waits[i].request.Fingerprint
 	}
-	s, err := begin(ctx)
+	effect := len(waits) > 0 && api.ExactlyOnce(waits[0].request.Task.Guarantee)
+	s, err := beginMap(ctx, name, api.StepChild, effect, fingerprints)
 	if err != nil {
 		return nil, err
 	}
 	defer s.end()
-	names, err := s.openAll(ctx, waits...)
+	names := s.steps
+	err = s.ensure(ctx, names, waits)
 	if err == nil {
 		err = s.run.await(ctx, len(names), names...)
 	}
@@ -71,7 +91,7 @@ func (d *Declared[In, Out]) mapItems(ctx context.Context, _ *scope, items []In, 
 	if err != nil {
 		return nil, err
 	}
-	return results, nil
+	return inTurn(s, results, nil)
 }
 
 // Func makes [Map] call fn like [Step] for each item, for eight at once unless [Concurrency] is given.
@@ -81,11 +101,26 @@ func Func[In, Out any](fn func(context.Context, In) (Out, error)) Work[In, Out] 
 
 type function[In, Out any] func(context.Context, In) (Out, error)
 
-func (fn function[In, Out]) mapItems(ctx context.Context, s *scope, items []In, options []Option) ([]Result[Out], error) {
-	set, err := stepSettings(s.name, forMap, options)
+func (fn function[In, Out]) mapItems(ctx context.Context, name string, items []In, options []Option) ([]Result[Out], error) {
+	set, err := stepSettings(name, forMap, options)
 	if err != nil {
 		return nil, err
 	}
+	identity, ok := set.identityBy.(func(In) any)
+	if set.identityBy == nil {
+		identity = func(item In) any { return item }
+	} else if !ok {
+		return nil, client.Permanent(fmt.Errorf("durable: step %q: the function of IdentityBy must take an element of %T", name, items))
+	}
+	fingerprints := make([]string, len(items))
+	for i, item := range items {
+		fingerprints[i] = fingerprint(identity(item))
+	}
+	s, err := beginMap(ctx, name, api.StepValue, false, fingerprints)
+	if err != nil {
+		return nil, err
+	}
+	defer s.end()
 	results := make([]Result[Out], len(items))
 	var next atomic.Int64
 	var failure atomic.Pointer[error] // the first error that ends the map; the items in progress finish
@@ -102,27 +137,28 @@ func (fn function[In, Out]) mapItems(ctx context.Context, s *scope, items []In, 
 					failure.CompareAndSwap(nil, &err)
 				}
 			}()
-			err = fn.each(ctx, &set, items, results, func() int {
-				if failure.Load() != nil {
-					return len(items)
-				}
-				return int(next.Add(1) - 1)
-			})
+			var stop error
+			for i := int(next.Add(1) - 1); i < len(items) && failure.Load() == nil && stop == nil; i = int(next.Add(1) - 1) {
+				item := &scope{run: s.run, parent: s, name: s.steps[i], fingerprint: fingerprints[i], enclosing: s.enclosing}
+				results[i], stop = resultOf(fn.apply(ctx, item, &set, items[i]))
+			}
+			err = stop
 		})
 	}
 	workers.Wait()
 	if err := failure.Load(); err != nil {
 		return nil, *err
 	}
-	return results, nil
+	return inTurn(s, results, nil)
 }
 
-// each computes the results whose indexes next returns.
-func (fn function[In, Out]) each(ctx context.Context, set *settings, items []In, results []Result[Out], next func() int) (err error) {
-	for i := next(); i < len(items); i = next() {
-		if results[i], err = resultOf(do(ctx, strconv.Itoa(i), set, func(ctx context.Context) (Out, error) { return fn(ctx, items[i]) })); err != nil {
-			return err
-		}
+// apply computes one item as the step s.
+func (fn function[In, Out]) apply(ctx context.Context, s *scope, set *settings, item In) (out Out, err error) {
+	if err := s.run.lockUnlessSuspended(ctx); err != nil {
+		return out, err
 	}
-	return nil
+	s.start()
+	s.run.mu.Unlock()
+	defer s.end()
+	return compute(ctx, s, set, false, func(ctx context.Context) (Out, error) { return fn(ctx, item) })
 }

@@ -46,6 +46,8 @@ type settings struct {
 	question    api.Question
 	concurrency int
 	contentType string
+	identity    *any
+	identityBy  any // a func(In) any
 }
 
 type option struct {
@@ -150,6 +152,27 @@ func Approvers(n int) Option {
 			return fmt.Errorf("%d approvers: want at least 1; to need none, omit the option and run `quorate fleet put F --auto-approve`", n)
 		}
 		s.spec.Approval, err = json.Marshal(api.Approval{Approvers: n})
+		return err
+	}}
+}
+
+// DataClass sets the classification of the data that the task accesses, for compliance rules.
+func DataClass(class string) Option { return Compliance(api.Compliance{Classification: class}) }
+
+// Compliance sets the task's regulations and data classification. An empty field keeps its earlier value.
+func Compliance(c api.Compliance) Option {
+	return option{forTask, "the options Compliance and DataClass apply only to a task", func(s *settings) (err error) {
+		if c.Classification == "" && len(c.Regulations) == 0 {
+			return errors.New("the data class is empty; pass a class or a regulation, or omit the option")
+		}
+		var merged map[string]json.RawMessage
+		given, _ := json.Marshal(c) // has only strings
+		for _, fields := range [][]byte{s.spec.Compliance, given} {
+			if len(fields) > 0 && json.Unmarshal(fields, &merged) != nil {
+				return errors.New("the task's compliance is not a JSON object")
+			}
+		}
+		s.spec.Compliance, err = json.Marshal(merged)
 		return err
 	}}
 }

@@ -30,7 +30,11 @@ func (a *Attempt) withoutResult(flaw string, err error) api.Settlement {
 
 // failure translates a handler's error. cause is why its context ended, or nil.
 func (a *Attempt) failure(err, cause error) api.Settlement {
+	if reason := deferral(err); reason != nil && !a.isEffect() {
+		err = reason
+	}
 	s := client.Failure(err, cause)
+	s.Unreadable = s.NoRetry && errors.Is(err, errInvalidInput) && a.lease.StepProtocol >= 2
 	if cause == nil && s.Verdict != api.VerdictRelease {
 		a.app.log.Warn("the attempt failed", "layer", "L1", "task", a.ID, "attempt", a.Number, "error", err)
 	}

@@ -3,6 +3,7 @@ package durable
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -33,6 +34,12 @@ type run struct {
 	*reporter
 	store   stepStore // nil if the worker has no connection that could save steps
 	attempt *Attempt  // nil under client.Work
+	strict  bool
+
+	// These are set when the kept steps have been read.
+	protocol2  bool
+	replayed   uint64    // the last sequence number of earlier runs
+	lastOpened time.Time // when they opened their last step
 
 	// requests outlasts the handler's context, so that a finished step is saved during a stop.
 	requests    context.Context
@@ -41,19 +48,28 @@ type run struct {
 	loaded      chan struct{}  // closed when they are read, or the handler is stopped
 	writers     sync.WaitGroup // the saver and the suspension
 	poller      sync.WaitGroup
+	functions   atomic.Int32 // of steps, that are running
 
 	mu struct {
 		sync.Mutex
-		steps map[string]api.Step
-		next  uint64 // the listing has been read up to here
+		history
+		next   uint64        // the listing has been read up to here
+		listed chan struct{} // closed and replaced after each page
 
 		root    scope
 		used    map[string]bool // full names
 		signals map[string]int  // how many of each name were consumed
 		streams map[string]int  // how often each step has begun to stream
 
+		unreceived map[string]bool // signal steps that were claimed but not consumed
+		stepCount  int
+
+		turns                    map[string]*scope // by the names of their unfinished steps
+		expiredWaits, headStarts int
+
 		queue  []*save
 		saving bool
+		saved  bool // this run has written a step
 
 		busy       int // operations that neither wait nor have an operation inside them
 		waits      map[*wait]struct{}
@@ -63,8 +79,11 @@ type run struct {
 		suspending chan struct{} // set once the suspension is decided; closed if it is refused
 		keepLease  bool          // the task cannot be suspended
 
-		fatal    error // fails the task, whatever the handler returns
-		finished bool
+		fatal      error           // fails the task, whatever the handler returns
+		unreadable bool            // other code may not have the fatal error
+		release    error           // releases the task, whatever the handler returns
+		nextInput  json.RawMessage // set by [Continue]
+		finished   bool
 	}
 }
 
@@ -92,12 +111,17 @@ func runOf(ctx context.Context) (*run, error) {
 func newRun(h client.Holder, a *Attempt) *run {
 	r := &run{Holder: h, attempt: a, loaded: make(chan struct{})}
 	if r.store, _ = h.Cluster.(stepStore); a != nil {
-		r.reporter = a.app.reporter
+		r.reporter, r.strict = a.app.reporter, a.app.strict
+		r.Version = func() string { return a.version }
+		r.Draining = a.draining
 	} else {
 		r.reporter = newReporter(cmp.Or(h.Logger, slog.Default()))
+		r.strict = strictByDefault()
 	}
 	r.requests, r.endRequests = context.WithCancel(context.WithoutCancel(h.Context))
-	r.mu.steps, r.mu.used, r.mu.signals, r.mu.streams = map[string]api.Step{}, map[string]bool{}, map[string]int{}, map[string]int{}
+	r.mu.history, r.mu.listed = newHistory(), make(chan struct{})
+	r.mu.unreceived, r.mu.turns = map[string]bool{}, map[string]*scope{}
+	r.mu.used, r.mu.signals, r.mu.streams = map[string]bool{}, map[string]int{}, map[string]int{}
 	r.mu.waits, r.mu.awaited = map[*wait]struct{}{}, map[string]*wait{}
 	r.mu.root.run, r.mu.keepLease = r, api.ExactlyOnce(h.Lease.Guarantee)
 	return r
@@ -151,6 +175,23 @@ func (r *run) differs(name, format string, args ...any) error {
 		name, fmt.Sprintf(format, args...), r.Lease.TaskID))
 }
 
+const mismatchHint = "compute varying values in a step, sort the keys of a map or use Map, pass Identity if the difference is harmless, or use another name"
+
+// mismatch fails a task in which a call would get the outcome of another. Call with the lock held.
+func (r *run) mismatch(name, how string) error {
+	return r.failLocked(fmt.Errorf("step_differs: step %q was saved %s; %s", name, how, mismatchHint))
+}
+
+// cannotRead ends the attempt, so that a worker with other code can try.
+func (r *run) cannotRead(name string, err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.fatal == nil {
+		r.mu.unreadable = r.protocol2
+	}
+	return r.failLocked(fmt.Errorf("invalid_value: step %q has succeeded, but this code cannot read its value (%v); use a type that fits, and retry the task", name, err))
+}
+
 // Finish implements [client.Extension].
 func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Lock()
@@ -159,6 +200,8 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Unlock()
 	late := time.AfterFunc(lastSave, r.endRequests)
 	r.writers.Wait()
+	r.sendFindings()
+	continued := r.sendContinuation()
 	late.Stop()
 	r.endRequests()
 	r.poller.Wait()
@@ -166,11 +209,16 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.fatal != nil {
-		r.log.Warn("the task failed permanently", "layer", "L1", "task", r.Lease.TaskID, "error", r.mu.fatal)
+		r.log.Warn("this code cannot run the task", "layer", "L1", "task", r.Lease.TaskID, "error", r.mu.fatal)
 		s.Result, s.Error, s.NoRetry, s.NotDone = nil, r.mu.fatal.Error(), true, false
 		if s.Verdict = api.VerdictUnknown; !api.ExactlyOnce(r.Lease.Guarantee) {
 			s.Verdict, s.RetryAfterSeconds = api.VerdictFail, 0
+			s.Unreadable = r.mu.unreadable
 		}
+	} else if r.mu.release != nil {
+		released := client.Failure(r.mu.release, nil)
+		released.TaskID, released.Epoch = s.TaskID, s.Epoch
+		*s = released
 	}
-	return r.mu.suspending == nil
+	return r.mu.suspending == nil && !continued
 }

@@ -1,15 +1,22 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/node/api"
+)
+
+const (
+	maxScopeBytes = 256
+	signalKey     = "\x00" // precedes the name of an active signal, because a step may have the same name
 )
 
 var errFinished = errors.New("durable: the handler has returned; wait for every goroutine that uses steps")
@@ -21,12 +28,19 @@ type scope struct {
 	parent *scope
 	name   string // the full name; empty for the handler
 
-	held    []string        // the names that it has marked as active in its parent
-	active  map[string]bool // the names of the operations in progress inside it, as given
-	counts  map[string]int  // the last number that each of these names has had
-	claimed []string        // the full names used inside it, at any depth
-	inner   int             // operations in progress directly inside it
-	ended   bool
+	fingerprint string
+	enclosing   []string // the fingerprints of the functions around it, outermost first
+	steps       []string // the full names that its outcome consists of
+	taken       []string // the full names that count towards [StepCount]
+	turn        turn
+	order       order // of the operations inside it
+
+	held     []string           // the names that it has marked as active in its parent
+	active   map[string]bool    // the names of the operations in progress inside it, as given
+	families map[string]*family // by the name as given
+	claimed  []string           // the full names used inside it, at any depth
+	inner    int                // operations in progress directly inside it
+	ended    bool
 }
 
 type scopeKey struct{}
@@ -35,8 +49,8 @@ func (s *scope) context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, scopeKey{}, s)
 }
 
-// begin starts an operation, which the caller must end. With a name, it also claims that name.
-func begin(ctx context.Context, name ...string) (*scope, error) {
+// begin starts an operation, which the caller must end. claim, if set, claims its names with the lock held.
+func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	r, err := runOf(ctx)
 	if err != nil {
 		return nil, err
@@ -50,24 +64,48 @@ func begin(ctx context.Context, name ...string) (*scope, error) {
 		parent = &r.mu.root
 	}
 	s := &scope{run: r, parent: parent}
-	for _, name := range name {
-		if s.name, err = s.claimLocked(name, false); err != nil {
+	if parent.parent != nil {
+		s.enclosing = append(slices.Clip(parent.enclosing), cmp.Or(parent.fingerprint, "-"))
+	}
+	if claim != nil {
+		if err := claim(s); err != nil {
 			return nil, err
 		}
 	}
-	r.mu.busy++
-	r.mu.busy -= parent.busy()
-	parent.inner++
-	r.reconsider()
+	s.start()
 	return s, nil
+}
+
+// beginStep starts an operation that saves the outcome of a function.
+func beginStep(ctx context.Context, name, fingerprint string) (*scope, error) {
+	return begin(ctx, func(s *scope) (err error) {
+		s.fingerprint = fingerprint
+		if s.name, err = s.claim(operation{name, api.StepValue, fingerprint}); err == nil {
+			s.enter(s.name)
+		}
+		return err
+	})
+}
+
+// start counts s as in progress. Call with the lock held.
+func (s *scope) start() {
+	r := s.run
+	r.mu.busy++
+	r.mu.busy -= s.parent.busy()
+	s.parent.inner++
+	r.reconsider()
 }
 
 func (s *scope) end() {
 	r := s.run
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, name := range s.held {
-		delete(s.parent.active, name)
+	defer s.leave() // last, because it wakes the next operation
+	s.freeNames(true)
+	if s.parent.parent == nil {
+		for _, name := range s.taken {
+			r.mu.stepCount += r.mu.size(name)
+		}
 	}
 	r.mu.busy -= s.busy()
 	s.ended = true
@@ -84,56 +122,73 @@ func (s *scope) busy() int {
 	return 1
 }
 
-// claim returns the full step name for the next use of name in the scope that contains s.
-func (s *scope) claim(name string, signal bool) (string, error) {
-	s.run.mu.Lock()
-	defer s.run.mu.Unlock()
-	return s.claimLocked(name, signal)
+// freeNames lets other operations use the names of s. Call with the lock held.
+func (s *scope) freeNames(signals bool) {
+	s.held = slices.DeleteFunc(s.held, func(key string) bool {
+		free := signals || !strings.HasPrefix(key, signalKey)
+		if free {
+			delete(s.parent.active, key)
+		}
+		return free
+	})
 }
 
-func (s *scope) claimLocked(name string, signal bool) (full string, err error) {
-	r, in, key := s.run, s.parent, name
-	if err := checkName(name); err != nil {
+// claim returns the full step name for op in the scope that contains s. Call with the lock held.
+func (s *scope) claim(op operation) (full string, err error) {
+	r, in, key := s.run, s.parent, op.name
+	if err := checkName(op.name); err != nil {
 		return "", r.failLocked(err)
 	}
 	if in.active == nil {
-		in.active, in.counts = map[string]bool{}, map[string]int{}
+		in.active, in.families = map[string]bool{}, map[string]*family{}
 	}
-	switch {
-	case signal && in.parent != nil:
-		return "", r.failLocked(fmt.Errorf("step %q waits for the signal %q, which a replay could not count; wait for it outside the step's function", in.name, name))
-	case signal:
-		full = name + "#" + strconv.Itoa(r.mu.signals[name]+1)
-		key = "\x00" + name // a step may have the same name
-	case in.parent != nil:
-		full = in.unused(in.name + "/" + name)
-	default:
-		full = in.unused(name)
+	signal := op.kind == api.StepSignal
+	if signal {
+		key = signalKey + op.name
 	}
 	switch {
 	case in.active[key]:
-		return "", r.failLocked(fmt.Errorf("two concurrent operations have the name %q, so a replay could swap their values; give each its own name, or use Map", name))
-	case len(full) > api.MaxStepNameBytes:
-		return "", r.failLocked(fmt.Errorf("the step name %q has %d bytes; the limit is %d", full, len(full), api.MaxStepNameBytes))
-	}
-	in.active[key], s.held = true, append(s.held, key)
-	return full, nil
-}
-
-// unused returns the first of name, name~2, name~3… that the run has not used, and marks it as used.
-func (s *scope) unused(name string) (full string) {
-	for full == "" || s.run.mu.used[full] {
-		if s.counts[name]++; s.counts[name] == 1 {
-			full = name
-		} else {
-			full = name + "~" + strconv.Itoa(s.counts[name])
+		return "", r.failLocked(fmt.Errorf("two concurrent operations have the name %q, so a replay could swap their values; give each its own name, or use Map", op.name))
+	case signal && in.parent != nil:
+		return "", r.failLocked(fmt.Errorf("step %q waits for the signal %q, which a replay could not count; wait for it outside the step's function", in.name, op.name))
+	case signal:
+		full = op.name + "#" + strconv.Itoa(r.mu.signals[op.name]+1)
+		r.mu.unreceived[full] = true
+	default:
+		if full, err = s.match(op); err != nil {
+			return "", err
 		}
 	}
+	if err := checkLength(full); err != nil {
+		return "", r.failLocked(err)
+	}
+	if r.attempt != nil && r.mu.has(full) && !r.mu.steps[full].Unread {
+		r.attempt.log.dropHeld()
+	}
+	in.active[key], s.held = true, append(s.held, key)
+	return s.take(full), nil
+}
+
+// take marks a full name as used by s.
+func (s *scope) take(full string) string {
 	s.run.mu.used[full] = true
-	for outer := s; outer.parent != nil; outer = outer.parent {
+	s.taken = append(s.taken, full)
+	for outer := s.parent; outer.parent != nil; outer = outer.parent {
 		outer.claimed = append(outer.claimed, full)
 	}
 	return full
+}
+
+// identify adds the enclosing calls to a request of s, or removes what an older cluster would reject.
+func (s *scope) identify(q *api.StepRequest) {
+	switch {
+	case !s.run.protocol2 && q.Task == nil:
+		q.Fingerprint = ""
+	case s.run.protocol2 && slices.ContainsFunc(s.enclosing, isOurs):
+		if q.Scope = strings.Join(s.enclosing, " "); len(q.Scope) > maxScopeBytes {
+			q.Scope = q.Scope[:strings.LastIndexByte(q.Scope[:maxScopeBytes+1], ' ')]
+		}
+	}
 }
 
 // restart frees the names used inside s, so that the next try of its function finds the same steps.
@@ -144,14 +199,30 @@ func (s *scope) restart() {
 		delete(s.run.mu.used, name)
 	}
 	s.claimed = nil
-	clear(s.counts)
+	s.order.listed = false
+	clear(s.families)
+	for _, name := range s.run.mu.below[s.name] {
+		s.run.mu.expect(name)
+	}
 }
 
-// consume makes the next wait for the signal name use the next number.
-func (r *run) consume(name string) {
+// consume makes the next wait for the signal name use the number after that of the step full.
+func (r *run) consume(name, full string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.mu.nextInput != nil { // the continuation gets the signal
+		return stopError(r.Context)
+	}
 	r.mu.signals[name]++
+	delete(r.mu.unreceived, full)
+	return nil
+}
+
+func checkLength(full string) error {
+	if len(full) > api.MaxStepNameBytes {
+		return fmt.Errorf("the step name %q has %d bytes; the limit is %d", full, len(full), api.MaxStepNameBytes)
+	}
+	return nil
 }
 
 func checkName(name string) error {

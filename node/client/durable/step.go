@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -25,10 +26,12 @@ const (
 type StepError struct {
 	Name string // the step's full name
 	// Code is empty for a function's error. It is "timed_out" for a signal or question, the final state
-	// or the rejection's code for a child, and "invalid_value" for a value of the wrong type.
+	// or the rejection's code for a child, and "invalid_value" for a signal or answer of the wrong type.
 	Code    string
 	Message string
 	TaskID  string // the child, if there is one
+
+	retryable bool // a function of an effect has failed, and may run again if the effect did not happen
 }
 
 func (e *StepError) Error() string {
@@ -41,12 +44,17 @@ func (e *StepError) Error() string {
 var errPermanent = client.Permanent(nil)
 
 // Unwrap marks the error as permanent.
-func (e *StepError) Unwrap() error { return errPermanent }
+func (e *StepError) Unwrap() error {
+	if e.retryable {
+		return nil
+	}
+	return errPermanent
+}
 
 // Step calls fn and saves its result on a quorum, unless an earlier attempt has done so. It returns
 // the saved value, decoded from JSON. A name that the handler uses again becomes name~2, name~3 and so on.
-// Concurrent goroutines must use different names, even at different times: a replay can reach the names
-// in another order, and would then swap their values.
+// A replay finds a call's step among these by its input; see [Identity] and [Config.Strict]. The input is
+// read for that, so no other goroutine may modify it. Concurrent goroutines must use different names.
 //
 // A failing fn is tried three times (see [Retries] and [RetryDelay]), or once if its error is
 // [client.Permanent]. Its error is then saved and returned as a [*StepError]. Any other error means
@@ -54,50 +62,85 @@ func (e *StepError) Unwrap() error { return errPermanent }
 // used its context and that was cancelled, its result is not saved, because it may be incomplete.
 //
 // In the handler of an [Effect], fn is tried once by default, and [client.NotDone] is not saved.
-func Step[In, Out any](ctx context.Context, name string, fn func(context.Context, In) (Out, error), in In, options ...Option) (Out, error) {
-	return Do(ctx, name, func(ctx context.Context) (Out, error) { return fn(ctx, in) }, options...)
-}
-
-// Do is like [Step], for a function without an input.
-func Do[Out any](ctx context.Context, name string, fn func(context.Context) (Out, error), options ...Option) (out Out, err error) {
+func Step[In, Out any](ctx context.Context, name string, fn func(context.Context, In) (Out, error), in In, options ...Option) (out Out, err error) {
 	set, err := stepSettings(name, forStep, options)
 	if err != nil {
 		return out, err
 	}
-	return do(ctx, name, &set, fn)
-}
-
-func do[Out any](ctx context.Context, name string, set *settings, fn func(context.Context) (Out, error)) (out Out, err error) {
-	s, err := begin(ctx, name)
+	s, err := beginStep(ctx, name, set.fingerprint(in))
 	if err != nil {
 		return out, err
 	}
 	defer s.end()
-	return compute(ctx, s, set, false, fn)
+	out, err = compute(ctx, s, &set, false, func(ctx context.Context) (Out, error) { return fn(ctx, in) })
+	return inTurn(s, out, err)
+}
+
+// Do is like [Step], for a function without an input. Its calls match by position, so pass [Identity] if fn
+// captures a variable whose order can vary, such as the key of a map.
+func Do[Out any](ctx context.Context, name string, fn func(context.Context) (Out, error), options ...Option) (out Out, err error) {
+	return Step(ctx, name, func(ctx context.Context, _ any) (Out, error) { return fn(ctx) }, nil, options...)
+}
+
+// inTurn returns the outcome of s when it is its turn. Decoding comes first, because its duration varies.
+func inTurn[Out any](s *scope, out Out, err error) (none Out, _ error) {
+	if _, saved := err.(*StepError); saved || err == nil {
+		if err := s.deliver(); err != nil {
+			return none, err
+		}
+	}
+	return out, err
+}
+
+// replays reports whether the step s is saved. The children inside it then count as reached.
+func (s *scope) replays() bool {
+	r := s.run
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	step, saved := r.mu.steps[s.name]
+	if !saved || step.Kind == api.StepFile && step.State == api.StepOpen { // an upload has broken off
+		return false
+	}
+	r.mu.reach(r.mu.below[s.name]...)
+	return true
 }
 
 // compute returns the value of the step s, and calls fn if there is none yet.
 func compute[Out any](ctx context.Context, s *scope, set *settings, streamed bool, fn func(context.Context) (Out, error)) (out Out, err error) {
 	r := s.run
-	if _, kept := r.step(s.name); !kept {
-		began := time.Now()
-		var value Out
-		failure, err := s.try(ctx, set, func(ctx context.Context) (err error) {
-			value, err = fn(ctx)
-			return err
-		})
-		if err != nil {
-			return out, err
-		}
-		q := api.StepRequest{Name: s.name, Streamed: streamed, TookSeconds: time.Since(began).Seconds()}
-		if failure == nil {
-			q.Value, failure = encodeValue(value)
-		}
-		if err := r.saveOutcome(q, failure); err != nil {
-			return out, err
+	if s.replays() {
+		return outcome[Out](r, s.name, api.StepValue)
+	}
+	began := time.Now()
+	var value Out
+	failure, err := s.try(ctx, set, func(ctx context.Context) (err error) {
+		value, err = fn(ctx)
+		return err
+	})
+	if err != nil {
+		return out, err
+	}
+	retryable := failure != nil && r.isEffect() && r.protocol2 && r.attempt != nil && !client.Failure(failure, nil).NoRetry
+	q := api.StepRequest{Name: s.name, Fingerprint: s.fingerprint, Streamed: streamed, TookSeconds: time.Since(began).Seconds()}
+	if failure == nil {
+		q.Value, failure = encodeValue(value)
+	}
+	if failure == nil {
+		if value, err = roundTrip(s, value, q.Value); err != nil { // fn has succeeded, so this must not look like its failure
+			return out, r.fail(fmt.Errorf("invalid_value: step %q cannot be saved: %w", s.name, err))
 		}
 	}
-	return outcome[Out](r, s.name, api.StepValue)
+	if err := s.saveOutcome(q, failure); err != nil {
+		return out, err
+	}
+	if saved, _ := r.step(s.name); failure == nil && bytes.Equal(saved.Value, q.Value) {
+		return value, nil
+	}
+	out, err = outcome[Out](r, s.name, api.StepValue)
+	if e, ok := err.(*StepError); ok {
+		e.retryable = retryable
+	}
+	return out, err
 }
 
 func encodeValue(v any) (json.RawMessage, error) {
@@ -116,7 +159,12 @@ var errValueTooLarge = fmt.Errorf("its value is too large: the limit is %d bytes
 // try calls fn until it succeeds or has no tries left. It returns the failure to save, or an error
 // if nothing must be saved.
 func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context) error) (failure, err error) {
-	r, effect := s.run, api.ExactlyOnce(s.run.Lease.Guarantee)
+	if err := s.admit(); err != nil {
+		return nil, err
+	}
+	r, effect := s.run, s.run.isEffect()
+	r.functions.Add(1)
+	defer r.functions.Add(-1)
 	retries, delay := set.stepRetries(effect)
 	inside, cancel := context.WithCancelCause(s.context(ctx))
 	defer cancel(nil)
@@ -133,7 +181,10 @@ func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context)
 		if marks.Verdict == api.VerdictRelease || effect && marks.NotDone { // these are about the task
 			return nil, failure
 		}
-		again := tries < retries && !marks.NoRetry && pause(inside, delay)
+		if reason := deferral(failure); reason != nil && !effect {
+			return nil, s.release(reason)
+		}
+		again := tries < retries && !marks.NoRetry && (r.attempt.inTest() && inside.Err() == nil || pause(inside, delay))
 		if err := r.cancelled(ctx); err != nil {
 			return nil, err
 		}
@@ -155,9 +206,9 @@ func (r *run) cancelled(ctx context.Context) error {
 
 // saveOutcome saves q's value, or the failure if there is one. A value that is rejected for its size
 // becomes the step's failure, so that the function does not run again.
-func (r *run) saveOutcome(q api.StepRequest, failure error) error {
+func (s *scope) saveOutcome(q api.StepRequest, failure error) error {
 	if failure == nil {
-		err := r.post(q)
+		err := s.post(nil, q)
 		if _, large := errors.AsType[tooLarge](err); !large {
 			return err
 		}
@@ -165,14 +216,14 @@ func (r *run) saveOutcome(q api.StepRequest, failure error) error {
 	}
 	text := cmp.Or(failure.Error(), "the function failed")
 	q.Value, q.Streamed, q.Error = nil, false, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD")
-	return r.open(q)
+	return s.open(nil, q)
 }
 
 // open is like post for requests that have no smaller form.
-func (r *run) open(requests ...api.StepRequest) error {
-	err := r.post(requests...)
+func (s *scope) open(withdrawn []string, requests ...api.StepRequest) error {
+	err := s.post(withdrawn, requests...)
 	if _, large := errors.AsType[tooLarge](err); large {
-		return r.fail(fmt.Errorf("step %q: %w", requests[0].Name, err))
+		return s.run.fail(fmt.Errorf("step %q: %w", requests[0].Name, err))
 	}
 	return err
 }
@@ -202,8 +253,8 @@ func outcome[Out any](r *run, name, kind string) (out Out, err error) {
 	switch err := json.Unmarshal(s.Value, &decoded); {
 	case err == nil:
 		return decoded, nil
-	case kind == api.StepValue:
-		return out, r.differs(name, "has a saved value of another type (%v)", err)
+	case kind != api.StepSignal && kind != api.StepQuestion:
+		return out, r.cannotRead(name, err)
 	default: // the sender's mistake, which the handler may want to survive
 		return out, &StepError{Name: name, Code: "invalid_value", Message: err.Error(), TaskID: s.TaskID}
 	}

@@ -71,6 +71,31 @@ func ContentType(mediaType string) Option {
 	}}
 }
 
+// Identity replaces the input of a step, or the text of a question, as the value by which a replay recognizes
+// the call. Use it for the variables that a closure captures, or to leave out a part that varies harmlessly.
+// With nil, a step matches by position and its input is not read.
+func Identity(value any) Option {
+	return option{forStep | forQuestion, "the option Identity applies only to Step, Do, Stream or a question; a Map has IdentityBy", func(s *settings) error {
+		s.identity = &value
+		return nil
+	}}
+}
+
+// IdentityBy is [Identity] for the items of a [Map] of a [Func].
+func IdentityBy[In, ID any](identity func(In) ID) Option {
+	return option{forMap, "the option IdentityBy applies only to a Map of a Func", func(s *settings) error {
+		s.identityBy = func(item In) any { return identity(item) }
+		return nil
+	}}
+}
+
+func (s *settings) fingerprint(input any) string {
+	if s.identity != nil {
+		input = *s.identity
+	}
+	return fingerprint(input)
+}
+
 // stepSettings applies the options of the step name.
 func stepSettings(name string, u use, options []Option) (s settings, err error) {
 	s.use = u

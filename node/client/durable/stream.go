@@ -22,12 +22,12 @@ func Stream[In any](ctx context.Context, name string, write func(context.Context
 	if err != nil {
 		return "", err
 	}
-	s, err := begin(ctx, name)
+	s, err := beginStep(ctx, name, set.fingerprint(in))
 	if err != nil {
 		return "", err
 	}
 	defer s.end()
-	return compute(ctx, s, &set, true, func(ctx context.Context) (string, error) {
+	text, err := compute(ctx, s, &set, true, func(ctx context.Context) (string, error) {
 		w := &tokens{written: make(chan struct{}, 1)}
 		sending, stop := context.WithCancel(s.run.requests)
 		var sender sync.WaitGroup
@@ -49,6 +49,7 @@ func Stream[In any](ctx context.Context, name string, write func(context.Context
 		}
 		return text, err
 	})
+	return inTurn(s, text, err)
 }
 
 // firstPiece numbers the runs of a step's function within the attempt.

@@ -16,7 +16,8 @@ const (
 	suspendAfter = time.Second
 	// suspendSoon replaces suspendAfter if only a distant time is awaited. It lets goroutines that the
 	// handler has just started reach their steps.
-	suspendSoon = 100 * time.Millisecond
+	suspendSoon   = 100 * time.Millisecond
+	suspendInTest = 5 * time.Millisecond
 )
 
 // wait is an operation that waits until enough of its steps have finished.
@@ -34,6 +35,9 @@ func (r *run) lockUnlessSuspended(ctx context.Context) error {
 		err := r.stopped(ctx)
 		r.mu.Lock()
 		refused, finished := r.mu.suspending, r.mu.finished
+		if err == nil && r.Context.Err() != nil { // it was stopped under the lock
+			err = stopError(r.Context)
+		}
 		if err == nil && refused == nil && !finished {
 			return nil
 		}
@@ -133,6 +137,9 @@ func (r *run) poll() {
 // reconsider frees the handler's slot and schedules its suspension while it only waits, and undoes
 // both otherwise. Call with the lock held, after a change of busy or waits.
 func (r *run) reconsider() {
+	if r.mu.release != nil && r.mu.busy == 0 {
+		_ = r.interrupt(r.mu.release) // the blocked operations return it
+	}
 	idle := r.mu.busy == 0 && len(r.mu.waits) > 0 && !r.mu.finished
 	if idle == (r.mu.idle != nil) {
 		return
@@ -143,8 +150,15 @@ func (r *run) reconsider() {
 		timer = time.AfterFunc(r.patience(), func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			if r.mu.idle == timer && !r.mu.keepLease && r.mu.suspending == nil && r.Context.Err() == nil {
+			if r.mu.idle != timer || r.mu.suspending != nil || r.Context.Err() != nil {
+				return
+			}
+			if !r.mu.keepLease {
 				r.suspend()
+			}
+			if r.mu.suspending == nil && r.attempt.inTest() {
+				r.attempt.reportIdle(r.mu.next)
+				timer.Reset(suspendInTest)
 			}
 		})
 		r.mu.idle = timer
@@ -152,13 +166,14 @@ func (r *run) reconsider() {
 		r.mu.idle.Stop()
 		r.mu.idle, change = nil, -1
 	}
-	if r.attempt != nil {
-		r.attempt.countWait(change)
-	}
+	r.attempt.countWait(change)
 }
 
 // patience returns how long the handler waits before it is suspended. Call with the lock held.
 func (r *run) patience() time.Duration {
+	if r.attempt.inTest() {
+		return suspendInTest
+	}
 	for name := range r.mu.awaited {
 		if s := r.mu.steps[name]; s.Kind != api.StepSleep || s.DueAt == nil || time.Until(*s.DueAt) <= suspendAfter {
 			return suspendAfter
@@ -179,6 +194,7 @@ func (r *run) suspend() {
 	}
 	r.mu.suspending = make(chan struct{})
 	r.writers.Go(func() {
+		r.sendFindings()
 		_, err := persist(r.requests, r, func(ctx context.Context) (api.SettleVerdict, error) { return r.store.Suspend(ctx, r.Lease.TaskID, in) })
 		switch e := rejection(err); {
 		case err == nil:

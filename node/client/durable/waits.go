@@ -19,6 +19,7 @@ type Wait struct {
 	name, kind string
 	request    api.StepRequest
 	prepare    func(ctx context.Context, fleet string) error // if set, runs before the request is sent
+	check      func() error                                  // if set, runs before that in strict mode
 	err        error
 }
 
@@ -55,16 +56,17 @@ func OnSignal(name string, options ...Option) Wait {
 	return Wait{name: name, kind: api.StepSignal, request: api.StepRequest{Signal: true, DueInSeconds: set.timeout}, err: err}
 }
 
-// Ask returns a person's answer to a question. Its options are [To], [Schema] and [Timeout].
+// Ask returns a person's answer to a question. Its options are [To], [Schema], [Timeout] and [Identity].
+// A replay that asks with another text fails the task, so that no answer goes to another question.
 func Ask[T any](ctx context.Context, name, text string, options ...Option) (T, error) {
 	return awaitOne[T](ctx, OnAnswer(name, text, options...))
 }
 
-// OnAnswer is [Ask] for [First].
+// OnAnswer is [Ask] for [First]. If it does not win, the question is withdrawn.
 func OnAnswer(name, text string, options ...Option) Wait {
 	set, err := stepSettings(name, forQuestion, options)
 	set.question.Text = text
-	return Wait{name: name, kind: api.StepQuestion, request: api.StepRequest{Question: &set.question, DueInSeconds: set.timeout}, err: err}
+	return Wait{name: name, kind: api.StepQuestion, request: api.StepRequest{Question: &set.question, Fingerprint: set.fingerprint(nil), DueInSeconds: set.timeout}, err: err}
 }
 
 // Call creates a child task once, and returns its result. If the child does not complete, the error
@@ -76,19 +78,33 @@ func Call[In, Out any](ctx context.Context, name string, task *Declared[In, Out]
 
 // Start is like [Call], but does not wait for the child.
 func Start[In, Out any](ctx context.Context, name string, task *Declared[In, Out], in In, options ...Option) error {
-	s, err := begin(ctx)
+	_, err := start(ctx, OnCall(name, task, in, options...), false)
+	return err
+}
+
+// StartChild is like [Start], and returns the child's ID.
+func StartChild[In, Out any](ctx context.Context, name string, task *Declared[In, Out], in In, options ...Option) (id string, err error) {
+	return start(ctx, OnCall(name, task, in, options...), true)
+}
+
+func start(ctx context.Context, w Wait, needID bool) (id string, err error) {
+	s, err := begin(ctx, func(s *scope) error { return s.claimWaits(w) })
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer s.end()
-	names, err := s.openAll(ctx, OnCall(name, task, in, options...))
-	if err != nil {
-		return err
+	w.request.Name = s.taken[0]
+	for err = s.ensure(ctx, s.taken, []Wait{w}); err == nil; err = s.open(nil, w.request) { // the node waits for the child's shard
+		switch child, _ := s.run.step(w.request.Name); {
+		case child.TaskID == "" && child.State == api.StepFailed: // it was rejected
+			return outcome[string](s.run, child.Name, api.StepChild)
+		case child.TaskID != "" || child.State != api.StepOpen || !needID:
+			return inTurn(s, child.TaskID, nil)
+		case ctx.Err() != nil:
+			return "", stopError(ctx)
+		}
 	}
-	if child, _ := s.run.step(names[0]); child.TaskID == "" && child.State == api.StepFailed { // it was rejected
-		_, err = outcome[Out](s.run, child.Name, api.StepChild)
-	}
-	return err
+	return "", err
 }
 
 // OnCall is [Call] for [First]. A child that does not win keeps running until this task ends.
@@ -103,62 +119,103 @@ func (d *Declared[In, Out]) wait(name string, in In, u use, options []Option) Wa
 	}
 	spec := &set.spec
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", spec.Action, spec.Target, spec.IdempotencyKey, spec.Input))
-	return Wait{name: name, kind: api.StepChild, prepare: d.putLimit,
+	return Wait{name: name, kind: api.StepChild, prepare: d.putLimit, check: func() error { return checkPayload("input", in) },
 		request: api.StepRequest{Task: spec, Detached: set.detached, Fingerprint: hex.EncodeToString(sum[:16])}}
 }
 
 func awaitOne[T any](ctx context.Context, w Wait) (out T, err error) {
-	s, err := begin(ctx)
+	s, err := begin(ctx, func(s *scope) error {
+		err := s.claimWaits(w)
+		s.enter(s.taken...)
+		return err
+	})
 	if err != nil {
 		return out, err
 	}
 	defer s.end()
-	names, err := s.openAll(ctx, w)
-	if err == nil {
-		err = s.run.await(ctx, 1, names...)
-	}
-	if err != nil {
-		return out, err
-	}
-	if w.kind == api.StepSignal {
-		s.run.consume(w.name)
-	}
-	return outcome[T](s.run, names[0], w.kind)
+	return receive[T](ctx, s, s.taken[0], w)
 }
 
-// claimAll returns the full names of waits.
-func (s *scope) claimAll(waits []Wait) (names []string, err error) {
-	names = make([]string, len(waits))
-	for i, w := range waits {
+// receive returns the outcome of w, whose step is name.
+func receive[T any](ctx context.Context, s *scope, name string, w Wait) (none T, err error) {
+	if err := s.ensure(ctx, []string{name}, []Wait{w}); err != nil {
+		return none, err
+	}
+	if err := s.run.await(ctx, 1, name); err != nil {
+		return none, err
+	}
+	out, failure := outcome[T](s.run, name, w.kind)
+	if err = s.deliver(); err == nil && w.kind == api.StepSignal {
+		err = s.run.consume(w.name, name)
+	}
+	if err != nil {
+		return none, err
+	}
+	return out, failure
+}
+
+// claimWaits appends the full names of waits to s.taken. Call with the lock held.
+func (s *scope) claimWaits(waits ...Wait) error {
+	for _, w := range waits {
 		if w.err != nil {
-			return nil, w.err
+			s.freeNames(true)
+			return w.err
 		}
-		if names[i], err = s.claim(w.name, w.kind == api.StepSignal); err != nil {
-			return nil, err
+		op := operation{w.name, w.kind, w.request.Fingerprint}
+		if w.kind == api.StepQuestion && op.identity == "" {
+			op.identity = questionIdentity(w.request.Question)
+		}
+		if _, err := s.claim(op); err != nil {
+			return err
 		}
 	}
-	return names, nil
+	return nil
 }
 
-// openAll claims the names of waits and makes sure that their steps exist.
-func (s *scope) openAll(ctx context.Context, waits ...Wait) ([]string, error) {
-	names, err := s.claimAll(waits)
-	if err != nil {
-		return nil, err
+// isSaved reports whether the step name already answers the request of w.
+func (r *run) isSaved(name string, w *Wait) (bool, error) {
+	kept, ok := r.step(name)
+	if !ok {
+		return false, nil
 	}
-	return names, s.run.ensure(ctx, names, waits)
+	if err := r.checkKind(kept, w.kind); err != nil {
+		return false, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	q := &w.request
+	switch {
+	case kept.Question == nil:
+		same := !kept.Unread && !kept.Unreached && !r.mu.stale[name] && kept.Fingerprint == q.Fingerprint
+		if same {
+			r.mu.reach(name)
+		}
+		return same, nil
+	case q.Fingerprint != "" && isOurs(kept.Fingerprint):
+		if kept.Fingerprint == q.Fingerprint && kept.Question.To == q.Question.To {
+			return true, nil
+		}
+	case questionIdentity(kept.Question) == questionIdentity(q.Question):
+		return true, nil
+	case r.protocol2 && !r.strict: // the cluster decides
+		return false, nil
+	}
+	return false, r.mismatch(name, "as a question with another text, addressee or identity")
 }
 
 // ensure sends the requests that the kept steps do not already answer.
-func (r *run) ensure(ctx context.Context, names []string, waits []Wait) error {
+func (s *scope) ensure(ctx context.Context, names []string, waits []Wait) error {
+	r := s.run
 	var requests []api.StepRequest
 	for i, w := range waits {
-		if kept, ok := r.step(names[i]); ok {
-			if err := r.checkKind(kept, w.kind); err != nil {
-				return err
-			}
-			if !kept.Unread && kept.Fingerprint == w.request.Fingerprint {
-				continue
+		if saved, err := r.isSaved(names[i], &w); err != nil {
+			return err
+		} else if saved {
+			continue
+		}
+		if w.check != nil && r.strict {
+			if err := w.check(); err != nil {
+				return r.fail(fmt.Errorf("step %q: %w", names[i], err))
 			}
 		}
 		if _, err := json.Marshal(w.request); err != nil { // otherwise it would be retried like an outage
@@ -172,10 +229,16 @@ func (r *run) ensure(ctx context.Context, names []string, waits []Wait) error {
 		w.request.Name = names[i]
 		requests = append(requests, w.request)
 	}
-	if r.attempt != nil && len(requests) > 0 {
-		defer r.attempt.freeSlotAfter(suspendAfter)() // a quota may hold children back until others have run
+	if len(requests) == 0 {
+		return nil
 	}
-	return r.open(requests...)
+	if err := s.open(nil, requests...); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s.enter(s.steps...) // the response may have replaced a finished step with an open one
+	return nil
 }
 
 // Winner is the wait that finished first.
@@ -198,18 +261,23 @@ func First(ctx context.Context, name string, waits ...Wait) (Winner, error) {
 	if len(waits) == 0 {
 		return Winner{}, client.Permanent(errors.New("durable: First needs at least one wait"))
 	}
-	s, err := begin(ctx, name)
+	s, err := begin(ctx, func(s *scope) (err error) {
+		if s.name, err = s.claim(operation{name: name}); err != nil {
+			return err
+		}
+		if err := s.claimWaits(waits...); err != nil {
+			return err
+		}
+		s.enter(s.name)
+		return nil
+	})
 	if err != nil {
 		return Winner{}, err
 	}
 	defer s.end()
-	r := s.run
-	names, err := s.claimAll(waits)
-	if err != nil {
-		return Winner{}, err
-	}
+	r, names := s.run, s.taken[1:]
 	if _, decided := r.step(s.name); !decided {
-		if err := r.race(ctx, s.name, names, waits); err != nil {
+		if err := s.race(ctx, names, waits); err != nil {
 			return Winner{}, err
 		}
 	}
@@ -221,23 +289,21 @@ func First(ctx context.Context, name string, waits ...Wait) (Winner, error) {
 	if i < 0 {
 		return Winner{}, r.differs(s.name, "was won by %q, which it no longer waits for", won)
 	}
-	if err = r.ensure(ctx, names[i:i+1], waits[i:i+1]); err == nil { // a retry of the task deletes a winner that failed
-		err = r.await(ctx, 1, won)
-	}
-	if err != nil {
+	r.mu.Lock()
+	r.mu.reach(names[:i]...)
+	r.mu.reach(names[i+1:]...)
+	r.mu.Unlock()
+	value, err := receive[json.RawMessage](ctx, s, won, waits[i]) // a retry of the task deletes a winner that failed
+	if _, saved := err.(*StepError); err != nil && !saved {
 		return Winner{}, err
 	}
-	if waits[i].kind == api.StepSignal {
-		r.consume(waits[i].name)
-	}
-	value, err := outcome[json.RawMessage](r, won, waits[i].kind)
 	return Winner{waits[i].name, value}, err
 }
 
-// race saves the name of the step that finishes first as the step name.
-func (r *run) race(ctx context.Context, name string, names []string, waits []Wait) error {
-	began := time.Now()
-	if err := r.ensure(ctx, names, waits); err != nil {
+// race saves the name of the step that finishes first as the step s, and withdraws the other signals and questions.
+func (s *scope) race(ctx context.Context, names []string, waits []Wait) error {
+	r, began := s.run, time.Now()
+	if err := s.ensure(ctx, names, waits); err != nil {
 		return err
 	}
 	if err := r.await(ctx, 1, names...); err != nil {
@@ -249,6 +315,12 @@ func (r *run) race(ctx context.Context, name string, names []string, waits []Wai
 			first = s
 		}
 	}
+	var withdrawn []string
+	for i, w := range waits {
+		if r.protocol2 && names[i] != first.Name && (w.kind == api.StepSignal || w.kind == api.StepQuestion) {
+			withdrawn = append(withdrawn, names[i])
+		}
+	}
 	value, _ := json.Marshal(first.Name) // a string
-	return r.open(api.StepRequest{Name: name, Value: value, TookSeconds: time.Since(began).Seconds()})
+	return s.open(withdrawn, api.StepRequest{Name: s.name, Value: value, TookSeconds: time.Since(began).Seconds()})
 }

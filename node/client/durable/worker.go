@@ -41,7 +41,7 @@ type RunConfig struct {
 	// Name is the prefix of the generated ID; default the host name.
 	Name string
 	// Drain is how long handlers may continue after a stop; default 5 s, negative for none. Their
-	// tasks are then released without using an attempt.
+	// tasks are then released without using an attempt, as is a task that reaches a new step before that.
 	Drain time.Duration
 	// Version identifies the worker's code, such as a commit. Evidence and certificates apply to one version.
 	Version string
@@ -208,6 +208,8 @@ func (w *worker) poll(stopping, ctx context.Context, perform func(*Attempt) erro
 		}
 		for _, l := range leases.Tasks {
 			a := newAttempt(w.app, w.id, l, w.slotsChanged)
+			a.version = w.cfg.Version
+			a.draining = func() bool { return stopping.Err() != nil }
 			if stopping.Err() != nil {
 				w.start(a, func(a *Attempt) error { return a.settle(ctx, notStarted("the agent was stopped")) })
 			} else {
@@ -237,11 +239,18 @@ func (w *worker) start(a *Attempt, perform func(*Attempt) error) {
 	}()
 }
 
-func (w *worker) performerOf(a *Attempt) performer {
-	for _, name := range []string{a.Capability, a.lease.Action + ":*", "*:" + a.lease.Target, "*:*"} {
-		if p := w.performers[name]; p != nil {
+func findPerformer(performers map[string]performer, action, target string) performer {
+	for _, name := range []string{action + ":" + target, action + ":*", "*:" + target, "*:*"} {
+		if p := performers[name]; p != nil {
 			return p
 		}
+	}
+	return nil
+}
+
+func (w *worker) performerOf(a *Attempt) performer {
+	if p := findPerformer(w.performers, a.lease.Action, a.lease.Target); p != nil {
+		return p
 	}
 	return func(context.Context, *Attempt) (any, error) {
 		return nil, client.Release(client.NotDone(fmt.Errorf("another process with the agent ID %s registered %s", w.id, a.Capability)), time.Second)

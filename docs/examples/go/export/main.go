@@ -27,7 +27,7 @@ type job struct {
 }
 
 func main() {
-	app, err := durable.New(durable.Config{})
+	app, err := durable.New(durable.Config{Strict: true})
 	if err != nil {
 		log.Fatal(err)
 	}

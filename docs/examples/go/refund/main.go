@@ -26,7 +26,7 @@ type order struct {
 }
 
 func main() {
-	app, err := durable.New(durable.Config{})
+	app, err := durable.New(durable.Config{Strict: true})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 func main() {
-	app, err := durable.New(durable.Config{})
+	app, err := durable.New(durable.Config{Strict: true})
 	if err != nil {
 		log.Fatal(err)
 	}

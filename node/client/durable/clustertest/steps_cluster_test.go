@@ -166,7 +166,8 @@ func TestStopSavesFinishedFunctions(t *testing.T) {
 func TestFatalErrorsCannotBeIgnored(t *testing.T) {
 	var calls counter
 	for word, mistake := range map[string]func(context.Context){
-		"step_differs": func(ctx context.Context) {
+		"step_differs": func(ctx context.Context) { _ = durable.Sleep(ctx, "a", 0) },
+		"invalid_value": func(ctx context.Context) {
 			_, _ = durable.Do(ctx, "a", func(context.Context) (string, error) { return "", nil })
 		},
 		"invalid step name": func(ctx context.Context) { _, _ = durable.Step(ctx, "a\n", calls.echo, 0) },

@@ -1,0 +1,54 @@
+package durable
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable/internal/bridge"
+)
+
+type submittable interface {
+	submission(input any, options []Option) (*App, api.TaskSpec, error)
+}
+
+func init() {
+	bridge.Submission = func(declared, input, options any) (any, api.TaskSpec, error) {
+		return declared.(submittable).submission(input, options.([]Option))
+	}
+	bridge.Handler = func(app any, action, target string) bridge.Attempt { return app.(*App).testHandler(action, target) }
+}
+
+func (d *Declared[In, Out]) submission(input any, options []Option) (*App, api.TaskSpec, error) {
+	in, _ := input.(In) // fails only for a nil interface
+	s, err := d.settings(in, forSubmit, options)
+	if err == nil {
+		err = checkPayload("input", in)
+	}
+	return d.app, s.spec, err
+}
+
+func (app *App) testHandler(action, target string) bridge.Attempt {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	p := findPerformer(app.mu.performers, action, target)
+	if p == nil {
+		return nil
+	}
+	return func(ctx context.Context, c *client.Client, l api.Lease, idle func(uint64)) {
+		a := newAttempt(&App{client: c, reporter: app.reporter, strict: true}, "test", l, func() {})
+		a.reportIdle = idle
+		_ = a.perform(ctx, ctx, p) // the runner has seen every rejection
+	}
+}
+
+// inTest reports whether the test runner runs the attempt, which may be nil.
+func (a *Attempt) inTest() bool { return a != nil && a.reportIdle != nil }
+
+// clientFor keeps the requests of a handler under test away from a real cluster.
+func (app *App) clientFor(ctx context.Context) *client.Client {
+	if a := Current(ctx); a.inTest() {
+		return a.app.client
+	}
+	return app.client
+}

@@ -1,0 +1,216 @@
+package durabletest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+const (
+	ready     = "ready"
+	running   = "running"
+	unknown   = "unknown"
+	completed = "completed"
+	failed    = "failed"
+
+	defaultRetries         = 3
+	defaultMaxDelaySeconds = 60
+)
+
+type task struct {
+	api.Task
+	c     *cluster
+	steps map[string]*step
+	seq   uint64
+	files map[string][]byte
+	log   strings.Builder
+
+	parent   *task
+	stepName string // in the parent
+	detached bool
+	waiters  []*task
+	verifies *task
+	noRetry  bool // of the attempt whose outcome is unknown
+
+	readyAt        time.Time
+	suspension     *api.SuspendRequest
+	stop           context.CancelFunc // set while its handler runs
+	leasedAt       uint64             // seq when that began
+	idleAt         uint64             // seq when it last waited with its lease
+	runs, failures int
+}
+
+func (t *task) capability() string { return t.Action + ":" + t.Target }
+func (t *task) key() string        { return cmp.Or(t.IdempotencyKey, t.TaskID) }
+func (t *task) isEffect() bool     { return api.ExactlyOnce(t.Guarantee) }
+func (t *task) finished() bool     { return t.CompletedAt != nil }
+
+func (t *task) isBusy() bool {
+	return t.stop != nil && (t.State != running || t.idleAt == 0 || t.idleAt != t.seq)
+}
+
+func (t *task) isSuspended() bool {
+	if t.suspension == nil {
+		return false
+	}
+	need := t.suspension.Need
+	for _, name := range t.suspension.Names {
+		if t.steps[name].State != api.StepOpen {
+			need--
+		}
+	}
+	return need > 0
+}
+
+func (t *task) settle(s api.Settlement) {
+	t.LastError = s.Error
+	policy := cmp.Or(t.RetryPolicy, &api.RetryPolicy{})
+	switch {
+	case s.Verdict == api.VerdictComplete:
+		t.finish(completed, s.Result, "")
+		return
+	case t.isEffect() && !s.NotDone:
+		t.verify(s)
+		return
+	case s.Verdict == api.VerdictRelease:
+		t.readyAt = t.c.after(math.Round(s.RetryAfterSeconds*100) / 100) // a replay's minimal delay takes no time
+	case s.NoRetry || t.failures >= *cmp.Or(policy.MaxRetries, new(defaultRetries)):
+		t.finish(failed, nil, s.Error)
+		return
+	default:
+		backoff := math.Ldexp(cmp.Or(policy.InitialDelaySeconds, 1), t.failures)
+		t.readyAt = t.c.after(min(backoff, cmp.Or(policy.MaxDelaySeconds, defaultMaxDelaySeconds)))
+		t.failures++
+		t.Attempts++
+	}
+	t.State = ready
+	for name, s := range t.steps {
+		if t.isEffect() && s.State == api.StepFailed {
+			delete(t.steps, name)
+		}
+	}
+}
+
+func (t *task) verify(s api.Settlement) {
+	t.State, t.noRetry = unknown, s.NoRetry
+	var hook api.Hook
+	if json.Unmarshal(t.Verify, &hook) == nil && hook.Action != "" {
+		effect := t.c.encode(map[string]any{"verify": t.TaskID, "idempotency_key": t.key(), "input": t.Input})
+		verifier := t.c.create(api.TaskSpec{Action: hook.Action, Target: t.Target, Context: effect})
+		verifier.verifies, verifier.readyAt = t, t.c.after(s.RetryAfterSeconds)
+	}
+}
+
+func (t *task) finish(state string, result json.RawMessage, reason string) {
+	t.State, t.Result, t.LastError, t.CompletedAt = state, result, reason, new(t.c.now)
+	if t.stop != nil {
+		t.stop()
+	}
+	t.report()
+	t.cancelChildren()
+	var verdict struct {
+		Happened bool
+		Result   json.RawMessage
+	}
+	switch effect := t.verifies; {
+	case effect == nil || effect.State != unknown || json.Unmarshal(result, &verdict) != nil:
+	case verdict.Happened:
+		effect.finish(completed, verdict.Result, "")
+	default:
+		effect.settle(api.Settlement{Verdict: api.VerdictFail, Error: effect.LastError, NoRetry: effect.noRetry, NotDone: true})
+	}
+}
+
+// report gives the outcome of a finished task to the steps that wait for it.
+func (t *task) report() {
+	for _, waiter := range t.waiters {
+		for _, s := range waiter.openSteps() {
+			if s.TaskID == t.TaskID && t.State == completed {
+				waiter.complete(s, t.Result)
+			} else if s.TaskID == t.TaskID {
+				waiter.fail(s, t.State, t.LastError)
+			}
+		}
+	}
+}
+
+func (t *task) children() []*task {
+	return slices.DeleteFunc(slices.Clone(t.c.tasks), func(child *task) bool { return child.parent != t })
+}
+
+func (t *task) cancelChildren() {
+	for _, child := range t.children() {
+		shared := slices.ContainsFunc(child.waiters, func(other *task) bool { return other != t && !other.finished() })
+		if !child.detached && !shared && !child.finished() {
+			child.finish("cancelled", nil, "its parent no longer needs it")
+		}
+	}
+}
+
+func sameRequest(a, b *api.TaskSpec) bool {
+	return a.Action == b.Action && a.Target == b.Target && a.IdempotencyKey == b.IdempotencyKey && string(a.Input) == string(b.Input)
+}
+
+// attach finds, adopts or creates the child of a step.
+func (t *task) attach(s *step, detached bool) {
+	child := t.c.byKey[s.spec.IdempotencyKey]
+	if child != nil && !sameRequest(&child.TaskSpec, s.spec) {
+		t.fail(s, "idempotency_key_reused", "another task has this key")
+		return
+	}
+	if child == nil {
+		if i := slices.IndexFunc(t.c.tasks, func(old *task) bool { return sameRequest(&old.TaskSpec, s.spec) && t.mayAdopt(old) }); i >= 0 {
+			child = t.c.tasks[i]
+		} else {
+			child = t.c.create(*s.spec)
+		}
+		child.parent, child.ParentTaskID, child.stepName, child.detached = t, t.TaskID, s.Name, detached
+	}
+	s.TaskID = child.TaskID
+	child.waiters = append(child.waiters, t)
+	if child.finished() {
+		child.report()
+	}
+}
+
+// mayAdopt reports whether old is an unreached child of t, or an effect at or below an unreached child of t or an ancestor.
+func (t *task) mayAdopt(old *task) bool {
+	if !old.isEffect() {
+		return old.parent == t && old.isUnreached()
+	}
+	for ; old != nil && !t.descendsFrom(old); old = old.parent {
+		if old.isUnreached() && t.descendsFrom(old.parent) {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *task) descendsFrom(ancestor *task) bool {
+	return t != nil && (t == ancestor || t.parent.descendsFrom(ancestor))
+}
+
+func (t *task) isUnreached() bool {
+	return t.parent != nil && t.parent.steps[t.stepName] != nil && t.parent.steps[t.stepName].Unreached
+}
+
+func (t *task) continueWith(in api.ContinueRequest) {
+	t.withdraw(in.Withdrawn)
+	t.cancelChildren()
+	for _, child := range t.children() {
+		child.parent = nil
+	}
+	unread := t.unreadSignals()
+	clear(t.steps)
+	clear(t.files)
+	t.State, t.Input, t.Checkpoint = ready, in.Input, nil
+	for _, s := range unread {
+		t.signal(s.Name, s.Value)
+	}
+}

@@ -1,0 +1,20 @@
+package bridge
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// Attempt runs a handler against the in-memory cluster behind c. While the handler waits without
+// giving up its lease, idle is called repeatedly with the last sequence number that it has read.
+type Attempt func(ctx context.Context, c *client.Client, l api.Lease, idle func(seq uint64))
+
+// Package durable sets these functions when it is initialized.
+var (
+	// Submission takes a *durable.Declared, its input and a []durable.Option. It also returns the *durable.App.
+	Submission func(declared, input, options any) (app any, spec api.TaskSpec, err error)
+	// Handler takes a *durable.App. It returns nil if that has no handler for the capability.
+	Handler func(app any, action, target string) Attempt
+)

@@ -1,0 +1,2 @@
+// Package bridge gives package durabletest access to unexported parts of package durable.
+package bridge
