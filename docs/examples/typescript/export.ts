@@ -2,7 +2,7 @@
 
 import { App, StepError } from "quorate";
 
-const app = new App();
+const app = new App({ strict: true });
 
 interface Job {
   customer: string;

@@ -2,7 +2,7 @@
 
 import { App, type Verdict } from "quorate";
 
-const app = new App();
+const app = new App({ strict: true });
 
 interface Order {
   id: string;

@@ -2,7 +2,7 @@
 
 import { App } from "quorate";
 
-const app = new App();
+const app = new App({ strict: true });
 
 async function prompt(route: string, text: string): Promise<Response> {
   const body = JSON.stringify({ prompt: text });

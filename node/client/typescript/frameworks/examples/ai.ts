@@ -4,7 +4,7 @@ import { App } from "quorate";
 import { durable } from "quorate/ai";
 import { z } from "zod";
 
-const app = new App();
+const app = new App({ strict: true });
 
 app.task("support:ticket", async (t, ticket: string) => {
   const tools = {

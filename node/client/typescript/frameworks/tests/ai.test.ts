@@ -56,6 +56,20 @@ for (const [name, generate] of Object.entries({ generateText, streamText: stream
     expect(JSON.stringify(await handle.steps())).not.toContain("session=secret");
   });
 
+  test("a retry from the model does not repeat a tool's effect", async (c) => {
+    const { model } = await openai(c, [calling("a"), { status: 400 }, calling("b"), { text: "ok" }]);
+    const app = new App({ logger: quiet, strict: true });
+    let payments = 0;
+    const pay = app.effect(`pay:${unique()}`, () => ++payments);
+    const handle = await perform(c, async (t) => {
+      const paying = toolOf(() => t.call("pay", pay));
+      return (await generate({ ...durable(t, { model, tools: { a: paying, b: paying } }), ...loop })).text;
+    }, {}, app);
+    await expect(handle.result()).rejects.toThrow();
+    await handle.retry("model");
+    expect([await handle.result(), payments]).toEqual(["ok", 1]);
+  });
+
   test("retries of the SDK and of the task leave one step for a call", async (c) => {
     const { calls, model } = await openai(c, [calling("a"), { status: 500 }, { status: 429 }, { status: 500 }, { status: 500 }, { text: "ok" }]);
     let runs = 0;

@@ -31,7 +31,7 @@ export function work(test: TestContext, app: App, drain = "5s"): () => Promise<v
 }
 
 /** Runs the handler as a new task. */
-export function perform<Out>(test: TestContext, handler: (t: Context) => Promise<Out>, options: TaskOptions = {}, app = new App({ logger: quiet })): Promise<Handle<Out>> {
+export function perform<Out>(test: TestContext, handler: (t: Context) => Promise<Out>, options: TaskOptions = {}, app = new App({ logger: quiet, strict: true })): Promise<Handle<Out>> {
   const task = app.task(`test:${unique()}`, handler, { retries: 0, retryDelay: 1, ...options });
   work(test, app);
   return task.submit();

@@ -29,16 +29,17 @@ export class App {
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {
-    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger"]);
+    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict"]);
     const patience = options.patience ?? (process.env.QUORATE_PATIENCE || "30s");
     const patienceMs = (patience !== "0" && milliseconds(patience)) || Infinity;
     this.cluster = new Cluster(resolve(options), patienceMs, options.discover ?? true, options.logger ?? console);
+    this.cluster.strict = options.strict ?? process.env.QUORATE_STRICT === "1";
     this.fleet = options.fleet;
   }
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
   task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): Task<In, Out> {
-    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [[capability, taskPerformer(handler)]]);
+    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [[capability, taskPerformer(handler, options.parse)]]);
   }
 
   /** Declares a side effect that is never repeated without evidence that it did not happen.
@@ -55,8 +56,8 @@ export class App {
     const [action, target] = splitCapability(capability);
     const terms = { guarantee: "exactly_once", verify: verify ? { action: `${action}.verify` } : { person: "*" }, approval: approvers && { approvers } };
     const task = new Declaration(this.cluster, this.fleet, capability, defaults, terms);
-    const performers: [string, Performer][] = [[capability, effectPerformer(handler, milliseconds(verifyAfter) / 1000)]];
-    if (verify) performers.push([`${action}.verify:${target}`, verifyPerformer(verify)]);
+    const performers: [string, Performer][] = [[capability, effectPerformer(handler, milliseconds(verifyAfter) / 1000, options.parse)]];
+    if (verify) performers.push([`${action}.verify:${target}`, verifyPerformer(verify, options.parse)]);
     return this.add(task, performers);
   }
 

@@ -41,6 +41,7 @@ export interface Lease {
   checkpoint?: { version: number; state: unknown };
   handoff?: { written_by: string; context?: Record<string, unknown> };
   kept_steps?: StepPage;
+  step_protocol?: number;
 }
 
 export class Attempt {
@@ -60,6 +61,12 @@ export class Attempt {
   signalRead = false;
   /** The handler only waits for steps, and needs no slot. */
   idle = false;
+  /** The worker is stopping, so the handler starts no further step. */
+  draining = false;
+  /** The cluster accepts the fields and routes of step protocol 2. */
+  protocol2: boolean;
+  /** The worker's code version. */
+  version?: string;
   context?: Context;
   journal?: Journal;
   /** For each streamed step, how often it has run. */
@@ -82,6 +89,7 @@ export class Attempt {
     this.claim = { agent_id: agentId, epoch: lease.epoch };
     this.path = `/v1/tasks/${lease.task_id}`;
     this.isEffect = lease.guarantee === "exactly_once" || lease.guarantee === "atp-3";
+    this.protocol2 = (lease.step_protocol ?? 0) >= 2;
     this.ended = new Scope(workerEnded);
     this.held = new Scope(this.ended);
     this.log = new TaskLog(this);

@@ -4,7 +4,9 @@ import http from "node:http";
 import type { Duplex } from "node:stream";
 import { Batcher } from "./batch.js";
 import type { Settings } from "./config.js";
+import { parseJSON } from "./decode.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
+import { current } from "./frame.js";
 import type { StepPage } from "./journal.js";
 import { after, pause, Scope, type Signal } from "./timers.js";
 import { ConnectError, Trust, UntrustedError } from "./tls.js";
@@ -31,6 +33,12 @@ export interface CallOptions {
   signal?: Signal;
   /** Called after each failed attempt that may have taken effect. */
   onDoubt?: () => void;
+  /** Throws a 429 in place of retrying it. */
+  failIfThrottled?: boolean;
+}
+
+export function isThrottled(e: unknown): e is QuorateError {
+  return e instanceof QuorateError && e.status === 429 && e.retry !== "no";
 }
 
 /** One address and its idle connections. */
@@ -73,6 +81,9 @@ export class Node extends http.Agent {
 
 export class Cluster {
   current: Node;
+  strict = false;
+  /** It belongs to the test runner. */
+  readonly inMemory: boolean = false;
   readonly headers: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
   readonly steps = new Batcher<StepPage>(this, { path: "/v1/steps", body: (items) => `{"tasks":[${items}]}`, field: "tasks" });
   readonly submissions = new Batcher<{ task_id: string }>(this, { path: "/v1/tasks", body: (items) => `[${items}]`, field: "tasks" });
@@ -114,6 +125,7 @@ export class Cluster {
 
   /** Opens a response that stays open until the signal aborts, through any outage. */
   open(path: string, signal: Signal): Promise<{ node: Node; response: http.IncomingMessage }> {
+    if (current.getStore()?.attempt.cluster.inMemory) throw new Error("the test runner does not support reading a stream");
     return this.retry({ signal, patienceMs: Infinity }, async (node) => {
       const scope = new Scope(signal);
       const cancel = after(responseMs, () => scope.abort(new Error("timed out")));
@@ -143,7 +155,7 @@ export class Cluster {
       try {
         return await send(node);
       } catch (e) {
-        if (!(e instanceof QuorateError) || e.retry === "no") throw e;
+        if (!(e instanceof QuorateError) || e.retry === "no" || (o.failIfThrottled && isThrottled(e))) throw e;
         if (e.retry === "same_key") o.onDoubt?.();
         this.leave(node);
         giveUp ??= performance.now() + (o.patienceMs ?? this.patienceMs);
@@ -157,6 +169,8 @@ export class Cluster {
 
   /** Sends one request to one node. Every failure is a QuorateError, or the reason of the signal. */
   async send<T>(node: Node, method: string, path: string, o: CallOptions): Promise<T> {
+    const caller = current.getStore()?.attempt.cluster;
+    if (caller?.inMemory) return caller.send(node, method, path, o); // a handler under test must not reach a real cluster
     const body = o.raw ?? (o.body === undefined ? "" : JSON.stringify(o.body));
     const headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
     const scope = new Scope(o.signal);
@@ -175,7 +189,7 @@ export class Cluster {
     }
     this.answered(node, response.headers);
     const status = response.statusCode ?? 0;
-    const value = status >= 300 ? undefined : o.bytes ? bytes : parse(bytes.toString());
+    const value = status >= 300 ? undefined : o.bytes ? bytes : parse(bytes.toString(), (message) => this.warn(`${method} ${path}: ${message}`));
     if (value) return value as T;
     throw this.rejected(node, status, bytes.toString());
   }
@@ -235,9 +249,9 @@ function bodyOf(response: http.IncomingMessage): Promise<Buffer> {
   });
 }
 
-function parse(text: string): object | undefined {
+function parse(text: string, warn?: (message: string) => void): object | undefined {
   try {
-    const value: unknown = JSON.parse(text || "{}");
+    const value = parseJSON(text || "{}", warn);
     return typeof value === "object" && value !== null ? value : undefined;
   } catch { // not from a node
     return undefined;

@@ -4,9 +4,10 @@ import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
-import { ask, call as callTask, first, mapTask, signal as waitForSignal, sleep, start } from "./operations.js";
+import { ask, call as callTask, continueWith, first, mapTask, signal as waitForSignal, sleep, start } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
+import { proxyOf } from "./proxy.js";
 import type { Steps } from "./step-types.js";
 import { file, mapFunction, step, stream } from "./steps.js";
 import { Declaration } from "./task.js";
@@ -67,7 +68,12 @@ export function contextOf(root: Frame): Context {
     get checkpoint() { return checkpoint; },
     get abortSignal() { return signal(); },
     check: () => { if (attempt.reason()) signal().throwIfAborted(); },
-    log: (...values) => attempt.log.write(`${format(...values)}\n`),
+    get stepCount() { return root.stepCount; },
+    continueWith: (input) => continueWith(frameOf(root), input),
+    proxy: (credential) => proxyOf(attempt, credential),
+    log(...values) {
+      if (!attempt.journal || !frameOf(root).names.replaying) attempt.log.write(`${format(...values)}\n`);
+    },
     async save(value) {
       // The version is explicit, so that a delayed duplicate cannot replace a newer checkpoint.
       const body = { ...attempt.claim, state: toJSON(value), version: ++version };

@@ -79,6 +79,11 @@ export class PermanentError extends Error {
 export class StepError extends PermanentError {
   override name = "StepError";
 
+  /** The name of the original error, such as "TypeError". Its causes and stack are in `cause` and `stack`, as text. */
+  get errorName(): string {
+    return /^([A-Z][\w$]*)(?::| \[|$)/.exec(this.error)?.[1] ?? "";
+  }
+
   /** `code` is "timed_out" for a signal or a question, the final state or rejection code for a child, and otherwise empty. */
   constructor(readonly step: string, readonly error: string, readonly code = "", readonly taskId = "") {
     super(`step "${step}" failed${code && ` (${code})`}${error && `: ${error}`}`);

@@ -1,6 +1,7 @@
 // Reads a task's stream of server-sent events, and resumes it at any node.
 
 import type { Cluster } from "./cluster.js";
+import { parseJSON } from "./decode.js";
 import { QuorateError } from "./errors.js";
 import type { StreamEvent } from "./step-types.js";
 import { after, pause, Scope } from "./timers.js";
@@ -61,7 +62,7 @@ export async function* events(cluster: Cluster, path: string, last: string, sign
         for (const { id, type, data } of parser.push(chunk.value as string)) {
           last = id;
           if (!["text", "reset", "step", "question", "end"].includes(type)) continue;
-          yield { ...decode(data), type, id } as StreamEvent;
+          yield { ...decode(cluster, data), type, id } as StreamEvent;
           if (type === "end") return;
         }
       }
@@ -75,9 +76,9 @@ export async function* events(cluster: Cluster, path: string, last: string, sign
   }
 }
 
-function decode(data: string): object {
+function decode(cluster: Cluster, data: string): object {
   try {
-    return JSON.parse(data) as object;
+    return parseJSON(data, (message) => cluster.warn(message)) as object;
   } catch {
     throw new QuorateError({ code: "unexpected_answer", detail: `an event is not JSON: ${data.slice(0, 200)}`, hint: "check any proxy in between" });
   }

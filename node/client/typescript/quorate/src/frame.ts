@@ -2,10 +2,13 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Attempt } from "./attempt.js";
+import { mapIdentity, tag } from "./identity.js";
 import { Journal } from "./journal.js";
+import { type CallKind, Names } from "./names.js";
 import { typeName } from "./options.js";
 
 const maxNameBytes = 256;
+const maxScopeBytes = 256;
 
 export const current = new AsyncLocalStorage<Frame>();
 
@@ -16,10 +19,9 @@ export function frameOf(root: Frame): Frame {
   return frame?.attempt === root.attempt ? frame : root;
 }
 
-interface Names {
-  used: Set<string>;
-  /** The last number that a repeated name got. */
-  repeats: Map<string, number>;
+interface Table {
+  /** Those of the claimed steps that have one. */
+  fingerprints: Map<string, string>;
   /** Names, as the handler gave them, whose operations have not finished. */
   active: Set<string>;
   /** For each signal name, how many numbers were taken, and those that were given back. */
@@ -30,10 +32,13 @@ interface Names {
  * because a replay skips a saved step, which would otherwise change the numbers of repeated names. */
 export class Frame {
   closed = false;
-  private names?: Names;
+  /** The steps that the code has reached, with those inside its finished steps. */
+  stepCount = 0;
+  private tables?: Table;
+  private matcher?: Names;
   private blocked = 0;
 
-  constructor(readonly attempt: Attempt, readonly parent?: Frame, private readonly prefix = "") {}
+  constructor(readonly attempt: Attempt, readonly parent?: Frame, readonly prefix = "") {}
 
   get journal(): Journal {
     return (this.attempt.journal ??= new Journal(this.attempt));
@@ -41,36 +46,47 @@ export class Frame {
 
   /** Whether the code has used a durable operation. */
   get nested(): boolean {
-    return this.names !== undefined;
+    return this.tables !== undefined;
+  }
+
+  get names(): Names {
+    return (this.matcher ??= new Names(this.journal, this.prefix, this.enclosing().length));
   }
 
   /** Returns the step name of a new operation, which must call release when it has finished. */
-  claim(name: string): string {
-    const { used, repeats, active } = this.table(name);
+  claim(name: string, kind: CallKind = "value", identity = ""): string {
+    const { active } = this.table(name);
     if (active.has(name)) {
       throw this.journal.fail(`two concurrent operations are named "${this.prefix}${name}"; give each its own name, or use t.map`);
     }
-    let repeat = repeats.get(name) ?? 1;
-    let unique = name;
-    while (used.has(unique)) unique = `${name}~${++repeat}`;
-    const full = this.reserve(unique);
-    if (repeat > 1) repeats.set(name, repeat);
     active.add(name);
-    return full;
+    return this.reserve(this.names.claim(this.prefix + name, kind, identity), identity);
   }
 
-  /** Returns the step names of a map's items. */
-  claimItems(full: string, count: number): string[] {
-    const name = full.slice(this.prefix.length);
-    return Array.from({ length: count }, (_, i) => {
-      const item = this.claim(`${name}/${i}`);
-      this.release(`${name}/${i}`);
-      return item;
-    });
+  /** Like claim, but returns the step names of a map's items. */
+  claimItems(name: string, kind: CallKind, fingerprints: string[]): string[] {
+    const map = this.claim(name, "map", fingerprints.some(Boolean) ? mapIdentity(fingerprints) : "");
+    this.stepCount--; // the map itself is no step
+    return this.names.claimItems(this.prefix + name, map, kind, fingerprints).map((item, i) => this.reserve(item, fingerprints[i]));
   }
 
   release(name: string): void {
-    this.names?.active.delete(name);
+    this.tables?.active.delete(name);
+  }
+
+  /** Returns the fields that identify a step in its request. */
+  identify(name: string): { name: string; fingerprint?: string; scope?: string } {
+    if (!this.attempt.protocol2) return { name };
+    const enclosing = this.enclosing();
+    while (enclosing.join(" ").length > maxScopeBytes) enclosing.pop();
+    const scope = enclosing.some((entry) => entry !== "-") ? enclosing.join(" ") : undefined;
+    return { name, fingerprint: this.tables?.fingerprints.get(name), scope };
+  }
+
+  /** Returns the fingerprints of the enclosing steps, outermost first. */
+  private enclosing(): string[] {
+    const { parent } = this;
+    return parent ? [...parent.enclosing(), parent.tables?.fingerprints.get(this.prefix.slice(0, -1)) ?? "-"] : [];
   }
 
   /** Returns the step of the next signal with this name, and a function that gives it back unread. */
@@ -82,7 +98,7 @@ export class Frame {
     const numbers = signals.get(name) ?? { taken: 0, free: [] };
     signals.set(name, numbers);
     const n = numbers.free.sort((a, b) => a - b).shift() ?? ++numbers.taken;
-    return [this.reserve(`${name}#${n}`), () => numbers.free.push(n)];
+    return [this.reserve(this.names.take(`${name}#${n}`), ""), () => numbers.free.push(n)];
   }
 
   /** Counts a wait that begins (1) or ends (-1). Returns how many enclosing steps stop or resume running because of it. */
@@ -98,18 +114,18 @@ export class Frame {
     if (this.blocked > 0) this.journal.waits.busy(1);
   }
 
-  private table(name: unknown): Names {
+  private table(name: unknown): Table {
     if (typeof name !== "string" || name === "") {
       throw this.journal.fail(`the first argument of a durable operation is its name, a non-empty string, not ${name === "" ? '""' : `a value of type ${typeName(name)}`}`);
     }
-    return (this.names ??= { used: new Set(), repeats: new Map(), active: new Set(), signals: new Map() });
+    return (this.tables ??= { fingerprints: new Map(), active: new Set(), signals: new Map() });
   }
 
-  private reserve(name: string): string {
-    const full = this.prefix + name;
+  private reserve(full: string, identity: string): string {
     if (Buffer.byteLength(full) > maxNameBytes) throw this.journal.fail(`the step name "${full.slice(0, 60)}…" exceeds ${maxNameBytes} bytes; use a shorter name or a hash`);
     if (/[\p{Cc}\p{Cs}]/u.test(full)) throw this.journal.fail(`the step name ${JSON.stringify(full)} contains a control character or invalid Unicode`);
-    this.names?.used.add(name);
+    if (identity.startsWith(tag) && !identity.includes("\n")) this.tables?.fingerprints.set(full, identity); // not the text of a question
+    this.stepCount++;
     return full;
   }
 }

@@ -2,12 +2,13 @@
 
 import { randomUUID } from "node:crypto";
 import { type Cluster, longPollMs } from "./cluster.js";
+import { decode } from "./decode.js";
 import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { events } from "./events.js";
 import { filePath, transferMs } from "./files.js";
 import { current } from "./frame.js";
 import { readSteps } from "./journal.js";
-import { milliseconds, requireKnown, toJSON } from "./options.js";
+import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import type { Step } from "./step-types.js";
 import { after, Scope } from "./timers.js";
 import type { Duration, Handle, TaskStatus } from "./types.js";
@@ -26,7 +27,7 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
       const task = await wait(cluster, path, options.timeout, options.signal);
       if (task?.state === "completed") {
         if (task.evicted) throw new Error(`task ${id} has completed, but retention has deleted its result`);
-        return (task.result ?? null) as Out;
+        return (decode(task, "result", cluster.strict) ?? null) as Out;
       }
       if (task?.completed_at) throw new TaskFailedError(id, task.state, task.error ?? "");
       if (task?.state === "unknown") throw new OutcomeUnknownError(`the effect of task ${id} may have happened; a verifier or a person must resolve it`);
@@ -53,6 +54,18 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
       const asked = (await allSteps(cluster, path)).some((step) => step.name === name && step.kind === "question");
       if (!asked && !(await status()).completed_at) throw new RangeError(`task ${id} has not asked "${name}"; wait for its question event, or see handle.steps()`);
       await send(cluster, path, name, value, options);
+    },
+    async retry(fromStep) {
+      await cluster.call("POST", `${path}/retry`, { body: { from_step: fromStep } });
+    },
+    async fork(fromStep, options = {}) {
+      requireKnown(options, ["key"]);
+      const body = { from_step: fromStep, key: options.key || `auto-${randomUUID()}` };
+      return handleOf(cluster, (await cluster.call<TaskStatus>("POST", `${path}/fork`, { body })).task_id);
+    },
+    async ticket(options = {}) {
+      requireKnown(options, ["origin", "ttl"]);
+      return cluster.call("POST", `${path}/tickets`, { body: { origin: options.origin, ttl_seconds: seconds(options.ttl) } });
     },
     steps: () => allSteps(cluster, path),
     file: (name) => cluster.call("GET", filePath(path, name), { bytes: true, waitMs: transferMs }),

@@ -2,44 +2,66 @@
 
 import type { Attempt } from "./attempt.js";
 import { contextOf } from "./context.js";
+import { decode } from "./decode.js";
 import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
 import { current, Frame } from "./frame.js";
 import { typeName } from "./options.js";
-import { failure, type Settlement, success } from "./outcome.js";
+import { describe, failure, type Settlement, success } from "./outcome.js";
+import { deferral } from "./proxy.js";
+import type { Validator } from "./step-types.js";
 import type { EffectFunction, Handler } from "./types.js";
 
 /** Performs an attempt. It never throws. */
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
+
+export function performerFor(performers: ReadonlyMap<string, Performer>, { action, target }: { action: string; target: string }): Performer | undefined {
+  return [`${action}:${target}`, `${action}:*`, `*:${target}`, "*:*"].map((name) => performers.get(name)).find(Boolean);
+}
 
 function requireFunction(handler: unknown): void {
   if (typeof handler !== "function") throw new TypeError(`a handler must be a function, not ${typeName(handler)}`);
   if (typeName(handler).endsWith("GeneratorFunction")) throw new TypeError("the handler is a generator, so calling it runs nothing; use return instead of yield");
 }
 
-export function taskPerformer<In>(handler: Handler<In, unknown>): Performer {
+export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validator<unknown>): Performer {
   requireFunction(handler);
-  return (attempt) => new Promise((resolve) => {
-    attempt.suspend = resolve;
-    void runHandler(attempt, handler).then(resolve);
-  });
+  return async (attempt) => {
+    let input: unknown;
+    try {
+      input = await decode(attempt.lease, "input", attempt.cluster.strict, parse);
+    } catch (e) {
+      const settlement = failure(attempt, new NotDoneError(`invalid_value: invalid input: ${describe(e)}`, { retry: false }));
+      return attempt.protocol2 && settlement.verdict === "fail" ? { ...settlement, unreadable: true } : settlement;
+    }
+    const settlement = await new Promise<Settlement>((resolve) => {
+      attempt.suspend = resolve;
+      void runHandler(attempt, handler, input as In).then(resolve);
+    });
+    if (!settlement.unreadable) await attempt.journal?.report(settlement.verdict === "complete");
+    return settlement;
+  };
 }
 
-async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>): Promise<Settlement> {
+async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, input: In): Promise<Settlement> {
+  const root = new Frame(attempt);
   let settle: () => Settlement;
   try {
     const reason = attempt.reason();
     if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
-    const root = new Frame(attempt);
+    if (attempt.lease.kept_steps) await root.journal.load();
     attempt.context = contextOf(root);
-    const result = await current.run(root, handler, attempt.context, attempt.lease.input as In);
+    const result = await current.run(root, handler, attempt.context, input);
     settle = () => success(attempt, result);
   } catch (e) {
+    const deferred = deferral(attempt, e);
+    if (deferred) return root.journal.waits.park(root, deferred);
     settle = () => failure(attempt, e);
   }
   const { journal } = attempt;
   if (!journal) return settle();
   journal.waits.close();
   await journal.settled();
+  if (journal.waits.ending) return journal.waits.park(root, journal.waits.ending);
   return journal.fatal ? failure(attempt, journal.fatal) : settle();
 }
 
@@ -53,8 +75,8 @@ function withContext(handler: EffectFunction<unknown, unknown>): Handler<unknown
   return handler as Handler<unknown, unknown>;
 }
 
-export function effectPerformer(handler: EffectFunction<unknown, unknown>, verifyAfterSeconds: number): Performer {
-  const perform = taskPerformer(withContext(handler));
+export function effectPerformer(handler: EffectFunction<unknown, unknown>, verifyAfterSeconds: number, parse?: Validator<unknown>): Performer {
+  const perform = taskPerformer(withContext(handler), parse);
   return async (attempt) => {
     if (!attempt.isEffect) return failure(attempt, new NotDoneError("this capability is an effect; submit it with the guarantee exactly_once", { retry: false }));
     const s = await perform(attempt);
@@ -64,7 +86,7 @@ export function effectPerformer(handler: EffectFunction<unknown, unknown>, verif
 }
 
 /** The verifier receives the effect's input and key. */
-export function verifyPerformer(verifier: EffectFunction<unknown, unknown>): Performer {
+export function verifyPerformer(verifier: EffectFunction<unknown, unknown>, parse?: Validator<unknown>): Performer {
   const verify = withContext(verifier);
   const perform = taskPerformer(async (t, input) => {
     const found = await verify(t, input);
@@ -79,7 +101,7 @@ export function verifyPerformer(verifier: EffectFunction<unknown, unknown>): Per
       const complete = "input" in effect // the context omits a large input
         ? effect
         : await attempt.cluster.call<{ input?: unknown }>("GET", `/v1/tasks/${effect.verify}`, { signal: attempt.stopping });
-      Object.assign(attempt.lease, { input: complete.input, idempotency_key: effect.idempotency_key });
+      Object.assign(attempt.lease, { input: await decode(complete, "input", attempt.cluster.strict, parse), idempotency_key: effect.idempotency_key });
     } catch (e) {
       return failure(attempt, e);
     }

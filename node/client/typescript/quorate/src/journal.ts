@@ -1,8 +1,9 @@
 // The steps of one attempt's task: those that are kept, and the requests that save or open more.
 
 import type { Attempt } from "./attempt.js";
-import { type Cluster, longPollMs } from "./cluster.js";
+import { type Cluster, isThrottled, longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError } from "./errors.js";
+import { History } from "./history.js";
 import { Order } from "./order.js";
 import type { Step } from "./step-types.js";
 import type { Signal } from "./timers.js";
@@ -17,10 +18,19 @@ export interface StepPage {
   next: number;
   more?: boolean;
   state?: string;
+  step_protocol?: number;
+  version?: string;
+}
+
+interface SaveOptions {
+  /** The requests open children. A 429 is then left to the caller, so that it delays no other save. */
+  children?: boolean;
+  /** The signals and questions that the handler no longer waits for. */
+  withdrawn?: string[];
 }
 
 /** Encoded step requests that take effect together. */
-interface Save {
+interface Save extends SaveOptions {
   requests: string[];
   name: string;
   resolve(steps: Step[]): void;
@@ -32,16 +42,18 @@ export function readSteps(cluster: Cluster, path: string, after: number, o: { wa
   return cluster.call("GET", `${path}/steps${query && "?"}${query}`, o);
 }
 
-/** It exists from a handler's first durable operation, so other tasks pay nothing. */
+/** It exists from a handler's first durable operation or its replay, so other tasks pay nothing. */
 export class Journal {
   readonly waits: Waits;
   /** An error that fails the task even if the handler catches it. */
   fatal?: PermanentError;
-  private readonly steps = new Map<string, Step>();
+  readonly history = new History();
+  private readonly steps = this.history.steps;
+  /** The cluster has yet to record that this worker's version has run the task. */
+  private newVersion: boolean;
   /** Every change up to this sequence number is in `steps`. */
   private cursor = 0;
   private complete = true;
-  private loading?: Promise<void>;
   private queue: Save[] = [];
   private readonly opening = new Set<Promise<unknown>>();
   private saving?: Promise<void>;
@@ -55,12 +67,12 @@ export class Journal {
     const { lease } = attempt;
     if (lease.kept_steps) this.read(lease.kept_steps);
     this.complete = !lease.kept_steps?.more;
+    this.newVersion = Boolean(attempt.version && lease.kept_steps && lease.kept_steps.version !== attempt.version);
     lease.kept_steps = undefined;
   }
 
-  /** Resolves when the kept steps are known and the handler may continue. After a suspension, it stays pending. */
+  /** Resolves when the handler may continue. After a suspension, it stays pending. */
   async ready(): Promise<void> {
-    if (!this.complete) await (this.loading ??= this.load());
     if (this.waits.suspended) return new Promise(() => {});
     this.check();
   }
@@ -74,8 +86,8 @@ export class Journal {
   }
 
   /** Makes the task fail permanently, and returns the error to throw. */
-  fail(message: string): Error {
-    this.fatal ??= new PermanentError(message);
+  fail(message: string, kind = PermanentError): Error {
+    this.fatal ??= new kind(message);
     this.waits.interrupt();
     return this.fatal;
   }
@@ -111,9 +123,9 @@ export class Journal {
 
   /** Returns the authoritative step for each request. Saves that start in one turn of the event loop,
    * or while a request is in flight, share a request. `name` is for errors. */
-  save(name: string, requests: string[]): Promise<Step[]> {
+  save(name: string, requests: string[], options?: SaveOptions): Promise<Step[]> {
     return new Promise((resolve, reject) => {
-      this.queue.push({ name, requests, resolve, reject });
+      this.queue.push({ name, requests, resolve, reject, ...options });
       this.saving ??= this.flush();
     });
   }
@@ -128,6 +140,15 @@ export class Journal {
   /** Resolves when no request is left. */
   async settled(): Promise<void> {
     await Promise.allSettled([...this.opening, this.saving]);
+  }
+
+  /** Sends the findings that no save has carried, before the attempt ends. */
+  async report(completed: boolean): Promise<void> {
+    const { attempt, history } = this;
+    if (!attempt.protocol2 || attempt.reason()) return;
+    const withdrawn = completed ? [...history.unreceived].filter((name) => !history.givenUp.has(name) && !this.get(name)?.unread) : [];
+    if (!this.newVersion && history.mismatched.size === 0 && withdrawn.length === 0) return;
+    await this.save("", [], { withdrawn }).catch(() => {}); // the outcome does not depend on it
   }
 
   /** Keeps a step that another route has stored. */
@@ -154,7 +175,8 @@ export class Journal {
     });
   }
 
-  private async load(): Promise<void> {
+  /** Reads the kept steps that did not fit into the lease. A call can be matched only against all of them. */
+  async load(): Promise<void> {
     while (!this.complete) {
       const page = await this.list(0);
       this.read(page);
@@ -163,6 +185,7 @@ export class Journal {
   }
 
   private read(page: StepPage): void {
+    this.attempt.protocol2 ||= (page.step_protocol ?? 0) >= 2;
     for (const step of page.steps ?? []) this.learn(step);
     this.cursor = Math.max(this.cursor, page.next);
   }
@@ -170,7 +193,7 @@ export class Journal {
   private learn(step: Step): void {
     if (step.seq === this.cursor + 1) this.cursor++; // so that a poll does not download this attempt's own values
     if (step.seq < (this.steps.get(step.name)?.seq ?? 0)) return;
-    this.steps.set(step.name, step);
+    this.history.add(step);
     if (step.state !== "open") this.waits.finished(step.name);
   }
 
@@ -178,6 +201,8 @@ export class Journal {
     this.waits.busy(1);
     await new Promise(setImmediate);
     while (this.queue.length > 0) {
+      // Branches that are still replaying may reach further children.
+      while (this.history.expected.size > 0 && this.order.releasing) await new Promise(setImmediate);
       await this.send((this.sending = this.take()));
       [this.sending, this.overtaken] = [[], false];
       this.order.resume();
@@ -197,25 +222,41 @@ export class Journal {
 
   private async send(saves: Save[]): Promise<void> {
     try {
-      const steps = await this.post(saves.flatMap((save) => save.requests));
+      const steps = await this.post(saves);
       for (const step of steps) this.learn(step);
       for (const save of saves) save.resolve(steps.splice(0, save.requests.length));
     } catch (e) {
       if (saves.length > 1 && e instanceof QuorateError && !leaseErrors.includes(e.code)) {
         for (const save of saves) await this.send([save]); // a request is all or nothing, and the other values must not be lost
       } else {
-        for (const save of saves) save.reject(this.rejection(save.name, e));
+        for (const save of saves) save.reject(isThrottled(e) ? e : this.rejection(save.name, e));
       }
     }
   }
 
-  private async post(requests: string[]): Promise<Step[]> {
-    const { cluster, path, claim, lease, held } = this.attempt;
-    const fields = `"agent_id":${JSON.stringify(claim.agent_id)},"epoch":${claim.epoch},"steps":[${requests.join(",")}]}`;
+  private async post(saves: Save[]): Promise<Step[]> {
+    const { cluster, path, claim, lease, held, protocol2 } = this.attempt;
+    const { history } = this;
+    const requests = saves.flatMap((save) => save.requests);
+    const children = saves.some((save) => save.children);
+    const list = (names: Iterable<string>): string[] | undefined => {
+      const all = [...names];
+      return protocol2 && all.length > 0 ? all : undefined;
+    };
+    const unreached = list(children ? history.expected : []);
+    const mismatched = list(history.mismatched);
+    const withdrawn = list(saves.flatMap((save) => save.withdrawn ?? []));
+    for (const name of unreached ?? []) history.givenUp.add(name);
+    const fields = `${JSON.stringify({ ...claim, unreached, mismatched, withdrawn }).slice(1, -1)},"steps":[${requests.join(",")}]}`;
     const page = await cluster.steps.add({
-      json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length,
-      alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held }),
+      json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length || 1,
+      alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held, failIfThrottled: children }),
     });
+    this.newVersion = false;
+    for (const step of page.steps ?? []) history.givenUp.delete(step.name);
+    for (const name of unreached ?? []) history.expected.delete(name);
+    for (const name of mismatched ?? []) history.mismatched.delete(name);
+    for (const name of withdrawn ?? []) history.givenUp.add(name);
     return page.steps ?? [];
   }
 }

@@ -1,25 +1,51 @@
 // Steps that others finish: children, sleeps, signals and questions, and races between them.
 
 import { createHash } from "node:crypto";
+import { isThrottled } from "./cluster.js";
+import { requireValidator } from "./decode.js";
 import type { Frame } from "./frame.js";
+import { fingerprintOf, questionIdentity, tag } from "./identity.js";
 import { maxBatchChars, maxStepBatch } from "./journal.js";
-import { requireKnown, seconds, submitOptionNames, typeName } from "./options.js";
-import type { AskOptions, CallOptions, MapCallOptions, Step, Wait } from "./step-types.js";
+import { differs } from "./names.js";
+import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "./options.js";
+import { describe, release, stepErrorOf } from "./outcome.js";
+import type { AskOptions, CallOptions, MapCallOptions, Parsed, Step, Validator, Wait } from "./step-types.js";
 import { argument, listOf, named, outcomeOf, saveValue, valueOf } from "./steps.js";
 import { Declaration } from "./task.js";
+import { pause } from "./timers.js";
 import type { Duration, Handle } from "./types.js";
 
-const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached"];
+const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached", "parse"];
+const throttledMs = { pause: 250, hold: 2000, release: 2000 }; // for children that the cluster does not admit yet
+const upgradeMs = 60_000; // between tries to continue on a cluster that cannot do so
 
 /** A promise that waits only once it is awaited, so that the loser of a race does not keep the handler suspended. */
 class OpenWait<T> implements Wait<T> {
   readonly [Symbol.toStringTag] = "Promise";
   private result?: Promise<T>;
-  private replacement?: (() => Wait<T>) | void;
+  private replacement?: (() => OpenWait<T>) | void;
+  private renewed?: OpenWait<T>;
+  /** Resolves to true if a request was sent for a signal. */
+  readonly opened: Promise<unknown>;
+  /** It has lost a saved race. */
+  lost = false;
 
   /** `end` is called when the handler has the outcome, or no longer waits for it. It may return a wait that replaces this one. */
-  constructor(readonly frame: Frame, readonly step: string, readonly opened: Promise<unknown>, private end?: (lost: boolean) => (() => Wait<T>) | void) {
-    frame.journal.track(opened);
+  constructor(
+    readonly frame: Frame, readonly step: string, open: (wait: { lost: boolean }) => Promise<unknown>,
+    private end?: (lost: boolean) => (() => OpenWait<T>) | void, private readonly parse?: Validator<unknown>,
+  ) {
+    this.opened = open(this);
+    frame.journal.track(this.opened);
+  }
+
+  get awaited(): boolean {
+    return this.result !== undefined;
+  }
+
+  /** Returns this wait or, if a race has withdrawn it, the one that replaces it. */
+  latest(): OpenWait<T> {
+    return this.replacement ? (this.renewed ??= this.replacement()).latest() : this;
   }
 
   /** Ends its part in a race. */
@@ -29,7 +55,7 @@ class OpenWait<T> implements Wait<T> {
   }
 
   then<A = T, B = never>(onValue?: ((value: T) => A | PromiseLike<A>) | null, onError?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<A | B> {
-    return (this.result ??= this.replacement ? this.replacement() : this.wait()).then(onValue, onError);
+    return (this.result ??= this.replacement ? this.latest() : this.wait()).then(onValue, onError);
   }
 
   catch<B = never>(onError?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
@@ -45,7 +71,9 @@ class OpenWait<T> implements Wait<T> {
     try {
       await this.opened;
       await journal.waits.until(this.frame, [this.step], "one");
-      return valueOf(await journal.turn(journal.get(this.step) as Step));
+      const step = await journal.turn(journal.get(this.step) as Step);
+      journal.history.unreceived.delete(this.step);
+      return await valueOf(this.frame, step, this.parse);
     } finally {
       this.leave(false);
     }
@@ -53,79 +81,107 @@ class OpenWait<T> implements Wait<T> {
 }
 
 /** Returns a wait that is rejected if it cannot be made, because the other operations do not throw synchronously either. */
-function attempted<T>(frame: Frame, name: string, make: () => Wait<T>): Wait<T> {
+function attempted<T>(frame: Frame, name: string, make: () => OpenWait<T>): OpenWait<T> {
   try {
     return make();
   } catch (e) {
-    return new OpenWait(frame, name, Promise.reject(e));
+    return new OpenWait(frame, name, () => Promise.reject(e));
   }
 }
 
-function waitFor<T>(frame: Frame, name: string, open: (step: string) => Promise<unknown>): Wait<T> {
-  return attempted(frame, name, () => {
-    const step = frame.claim(name);
-    return new OpenWait<T>(frame, step, open(step), () => frame.release(name));
-  });
-}
-
-/** Opens the step, unless it is kept. A signal that nobody has waited for is marked as read. */
-async function open(frame: Frame, name: string, kind: Step["kind"], fields: () => object): Promise<void> {
+/** Opens the step, unless it is kept and `resend` returns false. Returns whether it has sent a request. */
+async function open(frame: Frame, name: string, kind: Step["kind"], fields: () => object, resend?: (kept: Step) => boolean): Promise<boolean> {
   const { journal } = frame;
-  const request = argument(frame, name, () => JSON.stringify({ name, ...fields() }));
-  await journal.ready();
+  const request = argument(frame, name, () => JSON.stringify({ ...frame.identify(name), ...fields() }));
+  await (journal.waits.boundary(frame, false) ?? journal.ready());
   const kept = journal.kept(name, kind);
-  if (!kept || kept.unread) await journal.save(name, [request]);
+  if (kept && !resend?.(kept)) return false;
+  await journal.save(name, [request]);
+  return true;
 }
 
 export function sleep(frame: Frame, name: string, time: Duration | Date): Wait<null> {
-  return waitFor(frame, name, (step) => open(frame, step, "sleep", () => (time instanceof Date ? { due_at: time.toISOString() } : { due_in_seconds: seconds(time ?? NaN) })));
-}
-
-export function ask<T>(frame: Frame, name: string, text: string, o: AskOptions = {}): Wait<T> {
-  return waitFor(frame, name, (step) => open(frame, step, "question", () => {
-    requireKnown(o, ["to", "schema", "timeout"]);
-    return { question: { text, to: o.to, schema: o.schema }, due_in_seconds: seconds(o.timeout) };
-  }));
-}
-
-export function signal<T>(frame: Frame, name: string, o: { timeout?: Duration } = {}): Wait<T> {
   return attempted(frame, name, () => {
-    const [step, giveBack] = frame.claimSignal(name);
-    const opened = open(frame, step, "signal", () => (requireKnown(o, ["timeout"]), { signal: true, due_in_seconds: seconds(o.timeout) }));
-    return new OpenWait<T>(frame, step, opened, (lost) => {
-      if (!lost) return undefined;
-      giveBack();
-      return () => signal(frame, name, o); // awaiting the loser later must not deliver its signal twice
-    });
+    const step = frame.claim(name);
+    const fields = (): object => (time instanceof Date ? { due_at: time.toISOString() } : { due_in_seconds: seconds(time ?? NaN) });
+    return new OpenWait<null>(frame, step, () => open(frame, step, "sleep", fields), () => frame.release(name));
   });
 }
 
-interface Child {
-  name: string;
-  fingerprint: string;
-  request: string;
+export function ask<T>(frame: Frame, name: string, text: string, o: AskOptions & Parsed<T> = {}): OpenWait<T> {
+  return attempted(frame, name, () => {
+    const { journal, attempt } = frame;
+    const question = { text, to: o.to, schema: o.schema };
+    const fingerprint = fingerprintOf(o.identity);
+    const step = frame.claim(name, "question", fingerprint || questionIdentity(question));
+    const fields = (): object => {
+      requireKnown(o, ["to", "schema", "timeout", "identity", "parse"]);
+      requireValidator(o.parse);
+      return { question, due_in_seconds: seconds(o.timeout) };
+    };
+    const resend = (kept: Step): boolean => {
+      const identified = fingerprint && kept.fingerprint?.startsWith(tag);
+      if (identified ? kept.fingerprint === fingerprint : questionIdentity(kept.question ?? question) === questionIdentity(question)) return false;
+      if (!identified && !attempt.cluster.strict && attempt.protocol2) return true; // the cluster tolerates a timestamp
+      throw journal.fail(differs(step, "for another question"));
+    };
+    return new OpenWait<T>(frame, step, () => open(frame, step, "question", fields, resend), (lost) => {
+      frame.release(name);
+      return lost && journal.get(step)?.error_code === "withdrawn" ? () => ask(frame, name, text, o) : undefined;
+    }, o.parse);
+  });
 }
 
-function childOf(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions): Child {
-  return argument(frame, name, () => {
+export function signal<T>(frame: Frame, name: string, o: { timeout?: Duration } & Parsed<T> = {}): OpenWait<T> {
+  return attempted(frame, name, () => {
+    const { history } = frame.journal;
+    const [step, giveBack] = frame.claimSignal(name);
+    history.unreceived.add(step);
+    const fields = (): object => {
+      requireKnown(o, ["timeout", "parse"]);
+      requireValidator(o.parse);
+      return { signal: true, due_in_seconds: seconds(o.timeout) };
+    };
+    const unread = (kept: Step): boolean => kept.unread || history.givenUp.has(step); // a request marks it as read
+    return new OpenWait<T>(frame, step, (wait) => open(frame, step, "signal", fields, (kept) => !wait.lost && unread(kept)), (lost) => {
+      if (!lost) return undefined;
+      giveBack();
+      return () => signal(frame, name, o); // awaiting the loser later must not deliver its signal twice
+    }, o.parse);
+  });
+}
+
+/** The fields of a child's request. */
+interface Child {
+  task: object;
+  detached?: boolean;
+  fingerprint: string;
+}
+
+function childOf(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions & Parsed<unknown>): Child {
+  return argument(frame, frame.prefix + name, () => {
     if (!(task instanceof Declaration)) throw new TypeError(`pass a task from app.task, app.effect or app.remote, not a value of type ${typeName(task)}`);
     requireKnown(options, callOptionNames);
-    const { detached, ...submit } = options;
+    const { detached, parse, ...submit } = options;
+    requireValidator(parse);
     const spec = task.spec(input, submit);
     const fingerprint = createHash("sha256").update(JSON.stringify([task.capability, spec.idempotency_key, spec.input])).digest("hex").slice(0, 32);
-    return { name, fingerprint, request: JSON.stringify({ name, task: spec, detached, fingerprint }) };
+    return { task: spec, detached, fingerprint };
   });
 }
 
 /** Opens the children that are not kept with the same fingerprint. The cluster decides whether another one differs. */
-async function openChildren(frame: Frame, task: Declaration<unknown, unknown>, children: Child[]): Promise<void> {
+async function openChildren(frame: Frame, task: unknown, names: string[], children: Child[]): Promise<void> {
   const { journal, attempt } = frame;
-  await journal.ready();
-  const missing = children.filter((child) => journal.kept(child.name, "child")?.fingerprint !== child.fingerprint);
+  const missing = names.flatMap((name, i) => {
+    if (journal.kept(name, "child") && journal.history.reach(name, children[i].fingerprint)) return [];
+    return { name, request: JSON.stringify({ ...frame.identify(name), ...children[i] }) };
+  });
+  await (journal.waits.boundary(frame, false) ?? journal.ready());
   if (missing.length === 0) return;
   journal.waits.busy(1);
   try {
-    await task.putLimit(attempt.lease.fleet_id, { patienceMs: Infinity, signal: attempt.held })?.catch((e: unknown) => {
+    await (task as Declaration<unknown, unknown>).putLimit(attempt.lease.fleet_id, { patienceMs: Infinity, signal: attempt.held })?.catch((e: unknown) => {
       throw journal.rejection(missing[0].name, e);
     });
     for (let start = 0, end = 0; start < missing.length; start = end) {
@@ -133,65 +189,119 @@ async function openChildren(frame: Frame, task: Declaration<unknown, unknown>, c
         chars += missing[end].request.length;
         if (end > start && chars > maxBatchChars) break;
       }
-      await journal.save(missing[start].name, missing.slice(start, end).map((child) => child.request));
+      await saveChildren(frame, missing[start].name, missing.slice(start, end).map((child) => child.request));
     }
+  } catch (e) {
+    if (!isThrottled(e)) throw e;
+    return journal.waits.park(frame, release(describe(e), Math.max(throttledMs.release, e.problem.retry_after_ms ?? 0)));
   } finally {
     journal.waits.busy(-1);
   }
 }
 
-export function call<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions = {}): Wait<Out> {
-  return waitFor(frame, name, async (step) => openChildren(frame, task as Declaration<unknown, unknown>, [childOf(frame, step, task, input, options)]));
+/** While the request is throttled, the handler frees its slot, because the tasks that fill the quota may need it. */
+async function saveChildren({ journal, attempt }: Frame, name: string, requests: string[]): Promise<unknown> {
+  const giveUp = attempt.isEffect ? Infinity : performance.now() + throttledMs.hold;
+  for (;;) {
+    try {
+      return await journal.save(name, requests, { children: true });
+    } catch (e) {
+      if (!isThrottled(e) || performance.now() >= giveUp) throw e;
+    }
+    attempt.waits++;
+    attempt.slotsChanged();
+    await pause(throttledMs.pause, attempt.stopping);
+    attempt.waits--;
+    journal.check();
+  }
+}
+
+export function call<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions & Parsed<unknown> = {}): Wait<Out> {
+  return attempted(frame, name, () => {
+    const child = childOf(frame, name, task, input, options);
+    const step = frame.claim(name, "child", child.fingerprint);
+    return new OpenWait<Out>(frame, step, () => openChildren(frame, task, [step], [child]), () => frame.release(name), options.parse);
+  });
 }
 
 export function start<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions = {}): Promise<Handle<Out>> {
-  const started = named(frame, name, async (full) => {
-    await openChildren(frame, task as Declaration<unknown, unknown>, [childOf(frame, full, task, input, options)]);
+  const started = named(frame, name, async () => {
+    const child = childOf(frame, name, task, input, options);
+    const full = frame.claim(name, "child", child.fingerprint);
+    await openChildren(frame, task, [full], [child]);
     const step = await frame.journal.turn(frame.journal.get(full) as Step, true);
-    if (!step.task_id) throw outcomeOf(step); // policy has rejected it
+    if (!step.task_id) throw stepErrorOf(step); // policy has rejected it
     return (task as Declaration<unknown, Out>).handle(step.task_id);
   });
   frame.journal.track(started);
   return started;
 }
 
-export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknown, unknown>, items: Iterable<In>, options: MapCallOptions<In> = {}): Promise<unknown[]> {
-  return named(frame, name, async (full) => {
+export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknown, unknown>, items: Iterable<In>, options: MapCallOptions<In> & Parsed<unknown> = {}): Promise<unknown[]> {
+  return named(frame, name, async () => {
+    const full = frame.prefix + name;
     const list = argument(frame, full, () => listOf(items));
     const keys = argument(frame, full, () => {
       if (options.key !== undefined && typeof options.key !== "function") throw new TypeError("the key of a map is a function of the item, because each child needs its own");
       return options.key ? list.map((item, i) => options.key?.(item, i) ?? "") : [];
     });
-    const names = frame.claimItems(full, list.length);
-    await openChildren(frame, task, names.map((step, i) => childOf(frame, step, task, list[i], { ...options, key: keys[i] })));
+    const requests = list.map((item, i) => childOf(frame, `${name}/${i}`, task, item, { ...options, key: keys[i] }));
+    const names = frame.claimItems(name, task.isEffect ? "effect" : "child", requests.map((child) => child.fingerprint));
+    await openChildren(frame, task, names, requests);
     await frame.journal.waits.until(frame, names, "all");
     const children = names.map((step) => frame.journal.get(step) as Step);
     if (children.length > 0) await frame.journal.turn(children.reduce((a, b) => (b.seq > a.seq ? b : a)));
-    return children.map(outcomeOf);
+    return Promise.all(children.map((child) => outcomeOf(frame, child, options.parse)));
   });
 }
 
 /** The race's step holds the winner's step name. */
 export function first(frame: Frame, name: string, waits: Readonly<Record<string, unknown>>): Promise<{ winner: string; value: unknown }> {
-  return named(frame, name, async (full) => {
+  return named(frame, name, async () => {
+    const full = frame.claim(name);
     const { journal } = frame;
     const entries = argument(frame, full, () => {
       const all = Object.entries(waits ?? {});
       if (all.length > 0 && all.every(([, wait]) => wait instanceof OpenWait)) return all as [string, OpenWait<unknown>][];
       throw new TypeError("pass an object whose values come directly from t.call, t.sleep, t.signal or t.ask");
-    });
+    }).map(([key, wait]) => [key, wait.latest()] as const);
     const names = entries.map(([, wait]) => wait.step);
-    await Promise.all(entries.map(([, wait]) => wait.opened));
-    let race = journal.kept(full, "value");
-    if (!race) {
-      await journal.waits.until(frame, names, "one");
-      const finished = names.map((step) => journal.get(step) as Step).filter((step) => step.state !== "open");
-      race = await saveValue(frame, full, finished.reduce((a, b) => (b.seq < a.seq ? b : a)).name, 0);
-    }
-    await journal.turn(race);
+    const race = await journal.turn(await decide(frame, full, entries.map(([, wait]) => wait)));
     const won = entries.find(([, wait]) => wait.step === race.value);
     if (!won) throw journal.fail(`step_differs: the race "${full}" was won by ${JSON.stringify(race.value)}, which is not among ${names.join(", ")}; rename the race`);
     for (const [, wait] of entries) wait.leave(wait !== won[1]);
     return { winner: won[0], value: await won[1] };
   });
+}
+
+/** Returns the race's step. The request that saves it withdraws the losing signals and questions. */
+async function decide(frame: Frame, name: string, waits: OpenWait<unknown>[]): Promise<Step> {
+  const { journal, attempt } = frame;
+  const stepOf = (wait: OpenWait<unknown>): Step => journal.get(wait.step) as Step;
+  const kept = journal.kept(name, "value");
+  for (const wait of waits) wait.lost = kept !== undefined && wait.step !== kept.value && !wait.awaited;
+  const sent = await Promise.all(waits.map((wait) => wait.opened));
+  if (kept) {
+    // A wait that was opened well before the race could not know that it had lost.
+    const withdrawn = waits.filter((wait, i) => wait.lost && sent[i] && stepOf(wait).kind === "signal").map((wait) => wait.step);
+    if (withdrawn.length > 0 && attempt.protocol2) await journal.save(name, [], { withdrawn });
+    return kept;
+  }
+  await journal.waits.until(frame, waits.map((wait) => wait.step), "one");
+  const winner = waits.map(stepOf).filter((step) => step.state !== "open").reduce((a, b) => (b.seq < a.seq ? b : a));
+  const losers = waits.filter((wait) => !wait.awaited).map(stepOf).filter((step) => step !== winner && ["signal", "question"].includes(step.kind));
+  const race = await saveValue(frame, name, winner.name, 0, { withdrawn: losers.map((step) => step.name) });
+  // An answer may have come before the withdrawal, and this run must see the same outcome as its replays.
+  const questions = losers.filter((step) => step.kind === "question").map((step) => step.name);
+  if (questions.length > 0 && attempt.protocol2) await journal.waits.until(frame, questions, "all");
+  return race;
+}
+
+export function continueWith(frame: Frame, input: unknown): Promise<never> {
+  const { journal, attempt } = frame;
+  if (frame.parent || attempt.isEffect) throw journal.fail("t.continueWith cannot be called in a step or an effect; call it in a task's handler");
+  const json = argument(frame, "continueWith", () => toJSON(input));
+  if (attempt.watching) journal.check(); // the handler may have skipped work
+  if (!attempt.protocol2) return journal.waits.park(frame, release("t.continueWith needs step protocol 2; finish upgrading the cluster", upgradeMs));
+  return journal.waits.park(frame, { verdict: "continue", input: json, withdrawn: [...journal.history.unreceived] });
 }

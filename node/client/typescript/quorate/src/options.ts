@@ -21,7 +21,7 @@ function fromNow(duration: Duration | undefined): string | undefined {
   return duration === undefined ? undefined : new Date(Date.now() + milliseconds(duration)).toISOString();
 }
 
-export const taskOptionNames = ["retries", "retryDelay", "lease", "attemptTimeout", "deadline", "priority"];
+export const taskOptionNames = ["retries", "retryDelay", "lease", "attemptTimeout", "deadline", "priority", "dataClass", "compliance"];
 export const submitOptionNames = [...taskOptionNames, "key", "delay", "after", "parent", "session", "affinity", "description", "traceparent"];
 
 /** Rejects a misspelled option, which plain JavaScript would ignore. */
@@ -38,6 +38,7 @@ export function specFields(o: SubmitOptions): Record<string, unknown> {
     retry_policy: retries ? { max_retries: o.retries, initial_delay_seconds: seconds(o.retryDelay) } : undefined,
     lease_seconds: seconds(o.lease), attempt_timeout_seconds: seconds(o.attemptTimeout),
     deadline: fromNow(o.deadline), not_before: fromNow(o.delay), priority: o.priority, after: o.after,
+    compliance: o.dataClass === undefined ? o.compliance : { ...o.compliance, data_classification: o.dataClass },
     parent_task_id: o.parent, session_id: o.session, affinity: o.affinity, description: o.description, traceparent: o.traceparent,
   };
 }
@@ -52,13 +53,22 @@ export function typeName(value: unknown): string {
 }
 
 /** Returns a copy that consists of JSON types only. */
-export function toJSON(value: unknown): unknown {
-  return JSON.parse(encode(value, maxValueBytes));
+export function toJSON(value: unknown, exact = false): unknown {
+  return JSON.parse(encode(value, maxValueBytes, exact));
+}
+
+/** Rejects a value that would come back as another type, such as a Date or an instance of a class. */
+function requirePlain(value: unknown): void {
+  if (Object(value) !== value || Array.isArray(value)) return;
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return;
+  throw new TypeError(`an instance of ${prototype.constructor?.name} does not survive JSON; convert it, or restore it with the parse option`);
 }
 
 /** Returns JSON text. It throws for values that JSON.stringify would silently lose, and a RangeError above the limit. */
-export function encode(value: unknown, maxBytes: number): string {
-  const text = JSON.stringify(value ?? null, (key, v: unknown) => {
+export function encode(value: unknown, maxBytes: number, exact = false): string {
+  const text = JSON.stringify(value ?? null, function (this: Record<string, unknown>, key, v: unknown) {
+    if (exact) requirePlain(this[key]);
     if (typeof v === "string" || typeof v === "boolean" || v === null) return v;
     const type = typeName(v);
     if (/Generator$|^Promise$|^Iterator Helper$/.test(type) || (typeof v === "function" && key === "")) {

@@ -35,6 +35,11 @@ export class Order {
     });
   }
 
+  /** Whether an outcome is about to be released. */
+  get releasing(): boolean {
+    return this.turns.length > this.deferred;
+  }
+
   resume(): void {
     for (; this.deferred > 0; this.deferred--) setImmediate(this.next);
   }

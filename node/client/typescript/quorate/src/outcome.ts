@@ -1,15 +1,19 @@
 // Translates how a handler ended into a settlement. The cluster decides what happens next.
 
 import { type Attempt, reasons } from "./attempt.js";
-import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
+import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { toJSON, typeName, UnfinishedError } from "./options.js";
+import type { Step } from "./step-types.js";
 
 const maxErrorChars = 1000; // fits the 4 KiB that a node keeps
+const maxCauses = 8;
+const causeMark = "\n\nCaused by: ";
+const stackMark = "\n\nThrown:\n";
 export const minDelaySeconds = 0.001; // without a delay, a released best_effort task would fail
 const maxDelaySeconds = 365 * 24 * 3600;
 
 export interface Settlement {
-  verdict: "complete" | "fail" | "unknown" | "release" | "suspend";
+  verdict: "complete" | "fail" | "unknown" | "release" | "suspend" | "continue";
   result?: unknown;
   error?: string;
   not_done?: boolean;
@@ -17,6 +21,16 @@ export interface Settlement {
   retry_after_seconds?: number;
   names?: string[];
   need?: number;
+  unreadable?: boolean;
+  input?: unknown;
+  withdrawn?: string[];
+}
+
+/** This code cannot read a saved value, but another worker's may. */
+export class UnreadableError extends PermanentError {}
+
+export function release(error: string, afterMs: number): Settlement {
+  return { verdict: "release", error, retry_after_seconds: Math.min(Math.max(afterMs / 1000, minDelaySeconds), maxDelaySeconds) };
 }
 
 export function success(attempt: Attempt, result: unknown): Settlement {
@@ -34,17 +48,17 @@ export function success(attempt: Attempt, result: unknown): Settlement {
 export function failure(attempt: Attempt, thrown: unknown): Settlement {
   const reason = attempt.reason();
   const error = reason && (thrown as Error | undefined)?.name === "AbortError" ? reason : describe(thrown);
-  if (thrown instanceof ReleaseError) {
-    const delay = Math.min(Math.max(thrown.afterMs / 1000, minDelaySeconds), maxDelaySeconds);
-    return { verdict: "release", error, not_done: thrown.notDone, retry_after_seconds: delay };
-  }
+  if (thrown instanceof ReleaseError) return { ...release(error, thrown.afterMs), not_done: thrown.notDone };
   const notDone = thrown instanceof NotDoneError;
   if (reason === reasons.stopped) return { verdict: "release", error, not_done: notDone };
   if (!reason) {
     const unexpected = thrown instanceof Error && !notDone && !(thrown instanceof PermanentError);
     attempt.cluster.warn(`task ${attempt.lease.task_id} failed in attempt ${attempt.lease.attempt}: ${(unexpected && thrown.stack) || error}`);
   }
-  const final = thrown instanceof PermanentError || (notDone && !thrown.retry);
+  if (thrown instanceof UnreadableError && attempt.protocol2 && !attempt.isEffect) return { verdict: "fail", error, no_retry: true, unreadable: true };
+  // If an effect did not happen, the cluster deletes its failed steps, so another attempt runs their functions again.
+  const repeatable = attempt.isEffect && attempt.protocol2 && thrown instanceof StepError && !thrown.code && !thrown.error.includes("PermanentError");
+  const final = (thrown instanceof PermanentError && !repeatable) || (notDone && !thrown.retry);
   return { verdict: attempt.isEffect && !notDone ? "unknown" : "fail", error, not_done: notDone, no_retry: final && !reason };
 }
 
@@ -53,6 +67,29 @@ export function withoutResult(attempt: Attempt, flaw: string, detail: string): S
   attempt.cluster.warn(`the result of task ${attempt.lease.task_id} cannot be stored: ${detail}`);
   if (attempt.isEffect) return { verdict: "complete", result: { [flaw]: true } };
   return { verdict: "fail", no_retry: true, error: describe(`the result cannot be stored: ${detail}`) };
+}
+
+/** Returns the error and its causes. The AI SDK's RetryError has its cause in `lastError`. */
+export function causesOf(thrown: unknown): unknown[] {
+  const chain = [];
+  for (let e = thrown; e && chain.length < maxCauses; e = Object(e).cause ?? Object(e).lastError) chain.push(e);
+  return chain;
+}
+
+/** Returns the text that a failed step saves, which stepErrorOf takes apart. */
+export function describeFully(thrown: unknown): string {
+  const causes = describe(causesOf(thrown).slice(1).map(describe).join("\n"));
+  const stack = describe(String(Object(thrown).stack).match(/^ +at .*/gm)?.join("\n") ?? "");
+  return describe(thrown) + (causes && causeMark + causes) + (stack && stackMark + stack);
+}
+
+export function stepErrorOf(step: Step): StepError {
+  const [head, stack] = (step.error ?? "").split(stackMark);
+  const [text, ...causes] = head.split(causeMark);
+  const error = new StepError(step.name, text, step.error_code, step.task_id);
+  if (causes.length > 0) Object.defineProperty(error, "cause", { value: causes.join("\n"), writable: true, configurable: true });
+  if (stack) error.stack = `${error}\n${stack}`;
+  return error;
 }
 
 /** Returns well-formed text of bounded length for anything that was thrown. */

@@ -10,7 +10,27 @@ export interface StepOptions {
   retryDelay?: Duration;
 }
 
-export interface MapOptions extends StepOptions {
+export interface Identified {
+  /** The data that the call depends on. A replay gives it the saved step with the same identity. `null` means none. */
+  identity?: unknown;
+}
+
+type Issue = { readonly message: string; readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined };
+type Validation<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+
+/** A function that returns the value or throws, or a Standard Schema, such as one of Zod or Valibot. */
+export type Validator<T> =
+  | ((value: unknown) => T)
+  | { readonly "~standard": { readonly validate: (value: unknown) => Validation<T> | Promise<Validation<T>> } };
+
+export interface Parsed<T> {
+  /** Checks and converts the JSON value, in the first run and in every replay. It gets an integer that a number would round as a string. */
+  parse?: Validator<T>;
+}
+
+export interface MapOptions<In = unknown> extends StepOptions {
+  /** Returns the part of an item that identifies it in a replay. Default: all of it. With `null`, items match by position. */
+  identity?: ((item: In) => unknown) | null;
   /** How many calls run at once. Default: 8. */
   concurrency?: number;
 }
@@ -20,14 +40,14 @@ export interface CallOptions extends Omit<SubmitOptions, "parent"> {
   detached?: boolean;
 }
 
-export type CallArguments<In> = undefined extends In ? [input?: In, options?: CallOptions] : [input: In, options?: CallOptions];
+export type CallArguments<In, Options = CallOptions> = undefined extends In ? [input?: In, options?: Options] : [input: In, options?: Options];
 
 export interface MapCallOptions<In> extends Omit<CallOptions, "key"> {
   /** Returns the idempotency key of an item's child. */
   key?: (item: In, index: number) => string;
 }
 
-export interface AskOptions {
+export interface AskOptions extends Identified {
   /** The only caller who may answer. Default: any approver or submitter of the fleet. */
   to?: string;
   /** A JSON Schema that the answer must match. */
@@ -76,6 +96,9 @@ export interface Step {
   readonly unread?: boolean;
   readonly streamed?: boolean;
   readonly fingerprint?: string;
+  readonly scope?: string;
+  readonly unreached?: boolean;
+  readonly mismatched?: boolean;
   readonly by?: string;
   readonly opened_at: string;
   readonly at: string;
@@ -93,25 +116,26 @@ export type StreamEvent = { readonly id: string } & (
  * and each operation that had finished returns its saved outcome. A saved failure is thrown as StepError. */
 export interface Steps {
   /** Runs the function, unless the step is saved. The value passes through JSON, also the first time. */
-  step<T>(name: string, run: () => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
+  step<T>(name: string, run: () => T | PromiseLike<T>, options?: StepOptions & Identified & Parsed<T>): Promise<T>;
   /** Runs a child task for each item, as the steps name/0, name/1 and so on. A failure affects only its item. */
-  map<In, Out>(name: string, task: Task<In, Out>, items: Iterable<In>, options?: MapCallOptions<In>): Promise<(Out | StepError)[]>;
+  map<In, Out>(name: string, task: Task<In, Out>, items: Iterable<In>, options?: MapCallOptions<In> & Parsed<Out>): Promise<(Out | StepError)[]>;
   /** Runs the function for each item, as the steps name/0, name/1 and so on. A failure affects only its item. */
-  map<In, Out>(name: string, run: (item: In) => Out | PromiseLike<Out>, items: Iterable<In>, options?: MapOptions): Promise<(Out | StepError)[]>;
+  map<In, Out>(name: string, run: (item: In) => Out | PromiseLike<Out>, items: Iterable<In>, options?: MapOptions<In> & Parsed<Out>): Promise<(Out | StepError)[]>;
   /** Creates a child task, once, and returns its result. */
-  call<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In>): Wait<Out>;
+  call<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In, CallOptions & Parsed<Out>>): Wait<Out>;
   /** Creates a child task, once, and returns its handle without waiting for it. */
   start<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In>): Promise<Handle<Out>>;
   /** Waits for a duration or until a time, by the cluster's clock. */
   sleep(name: string, time: Duration | Date): Wait<null>;
   /** Waits for the next signal with this name. One that was sent earlier is queued. */
-  signal<T = unknown>(name: string, options?: { timeout?: Duration }): Wait<T>;
+  signal<T = unknown>(name: string, options?: { timeout?: Duration } & Parsed<T>): Wait<T>;
   /** Waits for a person's answer. */
-  ask<T = string>(name: string, text: string, options?: AskOptions): Wait<T>;
-  /** Waits for the first of several waits, and saves which one it was. A signal that loses is not consumed. */
+  ask<T = string>(name: string, text: string, options?: AskOptions & Parsed<T>): Wait<T>;
+  /** Waits for the first of several waits, and saves which one it was. A signal that loses is not consumed.
+   * A question that loses is withdrawn, and asked again if the handler waits for it later. */
   first<Waits extends Readonly<Record<string, Wait<unknown>>>>(name: string, waits: Waits): Promise<Winner<Waits>>;
   /** Like step, but sends each piece of text to the task's readers at once. Returns the whole text. */
-  stream(name: string, run: () => Chunks | PromiseLike<Chunks>, options?: StepOptions): Promise<string>;
+  stream(name: string, run: () => Chunks | PromiseLike<Chunks>, options?: StepOptions & Identified): Promise<string>;
   /** Stores a file, unless it is stored. Content from a function is tried again like a step; an error in other content fails the attempt. */
   file(name: string, content: Chunks | PromiseLike<Chunks> | (() => Chunks | PromiseLike<Chunks>), options?: FileOptions): Promise<StoredFile>;
 }

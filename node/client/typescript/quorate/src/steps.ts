@@ -1,11 +1,14 @@
 // Steps whose values the handler computes: step, stream, file, and map over a function.
 
+import { decode, requireValidator, validate } from "./decode.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { contentTypeOf, pieces, readFile, upload } from "./files.js";
 import { current, Frame } from "./frame.js";
+import { fingerprintOf } from "./identity.js";
 import { encode, milliseconds, requireKnown, typeName } from "./options.js";
-import { describe } from "./outcome.js";
-import type { Chunks, FileOptions, MapOptions, Step, StepOptions, StoredFile } from "./step-types.js";
+import { describe, describeFully, type Settlement, stepErrorOf, UnreadableError } from "./outcome.js";
+import { deferral } from "./proxy.js";
+import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
 import { pause } from "./timers.js";
 import { TokenSender } from "./tokens.js";
 
@@ -23,23 +26,30 @@ interface Work<T> {
   store(value: T, tookSeconds: number): Promise<Step>;
 }
 
-/** Returns a finished step's value, or its StepError. */
-export function outcomeOf(step: Step): unknown {
-  return step.state === "failed" ? new StepError(step.name, step.error ?? "", step.error_code, step.task_id) : (step.value ?? null);
+/** Returns a finished step's value, or its StepError. A step that has succeeded never looks like a failed one. */
+export async function outcomeOf(frame: Frame, step: Step, parse?: Validator<unknown>): Promise<unknown> {
+  if (step.state === "failed") return stepErrorOf(step);
+  try {
+    return await decode(step, "value", frame.attempt.cluster.strict, parse) ?? null;
+  } catch (e) {
+    // Any sender could otherwise fail the task.
+    if (step.kind === "signal" || step.kind === "question") return new StepError(step.name, describe(e), "invalid_value");
+    throw frame.journal.fail(`invalid_value: this code cannot read the value of step "${step.name}": ${describe(e)}`, UnreadableError);
+  }
 }
 
-export function valueOf<T>(step: Step): T {
-  if (step.state === "failed") throw outcomeOf(step);
-  return outcomeOf(step) as T;
+export async function valueOf<T>(frame: Frame, step: Step, parse?: Validator<unknown>): Promise<T> {
+  const outcome = await outcomeOf(frame, step, parse);
+  if (outcome instanceof StepError) throw outcome;
+  return outcome as T;
 }
 
-/** Runs an operation under its name. A handler may start several before it awaits them,
+/** Runs an operation, which claims the name. A handler may start several before it awaits them,
  * so a rejection must not count as unhandled, which would end the process. */
-export function named<T>(frame: Frame, name: string, operation: (step: string) => Promise<T>): Promise<T> {
+export function named<T>(frame: Frame, name: string, operation: () => Promise<T>): Promise<T> {
   const result = (async () => {
-    const step = frame.claim(name);
     try {
-      return await operation(step);
+      return await operation();
     } finally {
       frame.release(name);
     }
@@ -78,8 +88,9 @@ interface Tries {
   once?: boolean;
 }
 
-function triesOf(frame: Frame, o: StepOptions, ...more: string[]): Tries {
+function triesOf(frame: Frame, o: StepOptions & Parsed<unknown>, ...more: string[]): Tries {
   requireKnown(o, [...stepOptionNames, ...more]);
+  requireValidator(o.parse);
   const retries = o.retries ?? (frame.attempt.isEffect ? 0 : defaultRetries); // a second try could repeat the effect
   return { retries: requireCount("retries", retries, 0), delayMs: milliseconds(o.retryDelay ?? defaultRetryDelayMs) };
 }
@@ -88,10 +99,15 @@ function triesOf(frame: Frame, o: StepOptions, ...more: string[]): Tries {
 async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
   const { journal } = frame;
   await journal.ready();
-  return journal.turn(journal.kept(name, work.kind) ?? await execute(frame, name, tries, work));
+  const outcome = journal.kept(name, work.kind) ?? await (journal.waits.boundary(frame, true) ?? execute(frame, name, tries, work));
+  if ("verdict" in outcome) return journal.waits.park(frame, outcome);
+  await journal.turn(outcome);
+  frame.stepCount += journal.history.below.get(name)?.length ?? 0;
+  return outcome;
 }
 
-async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
+/** Returns the saved step, or the release of a task that is throttled. */
+async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step | Settlement> {
   const { journal, attempt } = frame;
   const started = performance.now();
   const took = (): number => Math.round(performance.now() - started) / 1000;
@@ -106,9 +122,11 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
+        const deferred = deferral(attempt, e);
+        if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
-        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describe(e), took());
-        await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping);
+        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took());
+        if (!attempt.cluster.inMemory) await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping);
         await journal.ready();
         continue;
       }
@@ -123,46 +141,73 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
 }
 
 async function saveError(frame: Frame, name: string, error: string, took: number): Promise<Step> {
-  return (await frame.journal.save(name, [JSON.stringify({ name, error: error || "an empty value was thrown", took_seconds: took })]))[0];
+  return (await frame.journal.save(name, [JSON.stringify({ ...frame.identify(name), error: error || "an empty value was thrown", took_seconds: took })]))[0];
 }
 
-/** A value that cannot be stored is saved as the step's error, so that the function does not run again. */
-export async function saveValue(frame: Frame, name: string, value: unknown, took: number, streamed = false): Promise<Step> {
+interface ValueOptions extends Parsed<unknown> {
+  streamed?: boolean;
+  withdrawn?: string[];
+}
+
+/** A value that cannot be stored fails the task in strict mode or with a validator. Otherwise it is saved as the step's error. */
+export async function saveValue(frame: Frame, name: string, value: unknown, took: number, { streamed, parse, withdrawn }: ValueOptions = {}): Promise<Step> {
+  const { strict } = frame.attempt.cluster;
   let json: string;
-  if (value instanceof Error) return saveError(frame, name, describe(value), took); // `return` in place of `throw`
+  if (value instanceof Error) return saveError(frame, name, describeFully(value), took); // `return` in place of `throw`
   try {
-    json = encode(value, maxStepValueBytes);
+    json = encode(value, maxStepValueBytes, strict && !parse);
   } catch (e) {
-    const flaw = e instanceof RangeError ? "is too large; store it with t.file" : "is not JSON";
-    return saveError(frame, name, describe(`its value ${flaw}: ${e instanceof Error ? e.message : e}`), took);
+    const flaw = `${e instanceof RangeError ? "is too large; store it with t.file" : "is not JSON"}: ${e instanceof Error ? e.message : e}`;
+    if (strict || parse) throw frame.journal.fail(`invalid_value: the value of step "${name}" ${flaw}`);
+    return saveError(frame, name, describe(`its value ${flaw}`), took);
   }
-  const request = `{"name":${JSON.stringify(name)},"took_seconds":${took},${streamed ? '"streamed":true,' : ""}"value":${json}}`;
-  return (await frame.journal.save(name, [request]))[0];
+  if (parse) {
+    await validate(parse, JSON.parse(json)).catch((e: unknown) => {
+      throw frame.journal.fail(`invalid_value: parse rejects the value of step "${name}": ${describe(e)}`);
+    });
+  }
+  const fields = JSON.stringify({ ...frame.identify(name), took_seconds: took, streamed });
+  return (await frame.journal.save(name, [`${fields.slice(0, -1)},"value":${json}}`], { withdrawn }))[0];
 }
 
-function compute(frame: Frame, name: string, tries: Tries, run: () => unknown): Promise<Step> {
-  return perform(frame, name, tries, { kind: "value", compute: () => run(), store: (value, took) => saveValue(frame, name, value, took) });
+function compute(frame: Frame, name: string, tries: Tries, run: () => unknown, parse?: Validator<unknown>): Promise<Step> {
+  return perform(frame, name, tries, { kind: "value", compute: () => run(), store: (value, took) => saveValue(frame, name, value, took, { parse }) });
 }
 
-export function step<T>(frame: Frame, name: string, run: () => T | PromiseLike<T>, options: StepOptions = {}): Promise<T> {
-  return named(frame, name, async (full) => {
-    const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options)));
-    return valueOf(await compute(frame, full, tries, run));
+/** A closure has no arguments to compare, so only its identity tells the uses of one name apart. */
+function claimValue(frame: Frame, name: string, identity: unknown): string {
+  if (identity === undefined && frame.attempt.cluster.strict && frame.names.isRepeated(frame.prefix + name)) {
+    throw frame.journal.fail(`the step name "${frame.prefix}${name}" is repeated without an identity, so a replay could swap the values; ` +
+      "pass { identity: VALUE } with the data that the function uses, or { identity: null } to match by position");
+  }
+  return frame.claim(name, "value", fingerprintOf(identity));
+}
+
+export function step<T>(frame: Frame, name: string, run: () => T | PromiseLike<T>, options: StepOptions & Identified & Parsed<T> = {}): Promise<T> {
+  return named(frame, name, async () => {
+    const full = claimValue(frame, name, options?.identity);
+    const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options, "identity", "parse")));
+    return valueOf(frame, await compute(frame, full, tries, run, options.parse), options.parse);
   });
 }
 
-export function mapFunction<In>(frame: Frame, name: string, run: (item: In) => unknown, items: Iterable<In>, options: MapOptions = {}): Promise<unknown[]> {
-  return named(frame, name, async (full) => {
-    const { tries, list, concurrency } = argument(frame, full, () => {
+export function mapFunction<In>(frame: Frame, name: string, run: (item: In) => unknown, items: Iterable<In>, options: MapOptions<In> & Parsed<unknown> = {}): Promise<unknown[]> {
+  return named(frame, name, async () => {
+    const { tries, list, concurrency } = argument(frame, frame.prefix + name, () => {
       requireFunction(run);
-      return { tries: triesOf(frame, options, "concurrency"), list: listOf(items), concurrency: requireCount("concurrency", options.concurrency ?? defaultConcurrency, 1) };
+      const concurrency = requireCount("concurrency", options.concurrency ?? defaultConcurrency, 1);
+      return { tries: triesOf(frame, options, "concurrency", "identity", "parse"), list: listOf(items), concurrency };
     });
-    const names = frame.claimItems(full, list.length);
+    const { parse, identity = (item: In) => item } = options;
+    const fingerprints = argument(frame, frame.prefix + name, () => list.map((item) => (identity === null ? "" : fingerprintOf([identity(item)]))));
+    const names = frame.claimItems(name, "value", fingerprints);
     const outcomes = new Array<unknown>(list.length);
     let next = 0;
     const work = async (): Promise<void> => {
       try {
-        for (let i = next++; i < list.length; i = next++) outcomes[i] = outcomeOf(await compute(frame, names[i], tries, () => run(list[i])));
+        for (let i = next++; i < list.length; i = next++) {
+          outcomes[i] = await outcomeOf(frame, await compute(frame, names[i], tries, () => run(list[i]), parse), parse);
+        }
       } catch (e) {
         next = list.length;
         throw e;
@@ -180,13 +225,14 @@ export function listOf<In>(items: Iterable<In>): In[] {
   return [...items];
 }
 
-export function stream(frame: Frame, name: string, run: () => Chunks | PromiseLike<Chunks>, options: StepOptions = {}): Promise<string> {
-  return named(frame, name, async (full) => {
-    const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options)));
-    return valueOf(await perform(frame, full, tries, {
+export function stream(frame: Frame, name: string, run: () => Chunks | PromiseLike<Chunks>, options: StepOptions & Identified = {}): Promise<string> {
+  return named(frame, name, async () => {
+    const full = claimValue(frame, name, options?.identity);
+    const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options, "identity")));
+    return valueOf(frame, await perform(frame, full, tries, {
       kind: "value",
       compute: () => relay(frame, full, run),
-      store: (text, took) => saveValue(frame, full, text, took, true),
+      store: (text, took) => saveValue(frame, full, text, took, { streamed: true }),
     }));
   });
 }
@@ -210,10 +256,11 @@ async function relay(frame: Frame, name: string, run: () => Chunks | PromiseLike
 
 export function file(frame: Frame, name: string, content: unknown, options: FileOptions = {}): Promise<StoredFile> {
   if (content instanceof Promise) content.catch(() => {}); // a replay does not await it
-  return named(frame, name, async (full) => {
+  return named(frame, name, async () => {
+    const full = frame.claim(name);
     const tries = argument(frame, full, () => (requireContentType(options.contentType), triesOf(frame, options, "contentType")));
     const restartable = typeof content === "function"; // an iterator would continue after the part that it has returned
-    return valueOf(await perform(frame, full, restartable ? tries : { ...tries, once: true }, {
+    return valueOf(frame, await perform(frame, full, restartable ? tries : { ...tries, once: true }, {
       kind: "file",
       compute: async () => readFile(await (restartable ? content() : content)),
       store: (bytes) => upload(frame.journal, full, bytes, options.contentType ?? contentTypeOf(name)),

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import type { CallOptions, Cluster } from "./cluster.js";
+import { requireValidator } from "./decode.js";
 import { QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
@@ -24,11 +25,15 @@ export class Declaration<In, Out> {
   private readonly defaults: TaskOptions;
   private readonly limit?: { by: Limit<In>; fields: object; putIn: Set<string | undefined> };
   private readonly schedule?: object;
+  /** A validator restores the input, so it may contain instances of classes. */
+  private readonly parsed: boolean;
 
   constructor(private readonly cluster: Cluster, private readonly fleet: string | undefined, readonly capability: string, options: DeclareOptions<In>, private readonly terms: object) {
     [this.action, this.target] = splitCapability(capability);
-    requireKnown(options, [...taskOptionNames, "limit", ...scheduleOptionNames]);
-    const { limit, cron, zone, overlap, missed, input, ...defaults } = options;
+    requireKnown(options, [...taskOptionNames, "limit", "parse", ...scheduleOptionNames]);
+    const { limit, cron, zone, overlap, missed, input, parse, ...defaults } = options;
+    requireValidator(parse);
+    this.parsed = parse !== undefined;
     this.defaults = defaults;
     specFields(defaults); // rejects a bad duration at the declaration
     if (limit !== undefined) {
@@ -43,12 +48,17 @@ export class Declaration<In, Out> {
     }
   }
 
+  get isEffect(): boolean {
+    return "guarantee" in this.terms;
+  }
+
   /** Returns the API's TaskSpec, without a fleet. */
   spec(input: In, options: SubmitOptions): Record<string, unknown> {
     this.requireConcrete();
+    const { strict } = current.getStore()?.attempt.cluster ?? this.cluster;
     return {
       action: this.action, target: this.target, ...this.terms, ...specFields({ ...this.defaults, ...options }), idempotency_key: options.key,
-      input: input === undefined ? undefined : toJSON(input), limit: this.limit && { name: this.capability, key: limitKey(this.limit.by, input) },
+      input: input === undefined ? undefined : toJSON(input, strict && !this.parsed), limit: this.limit && { name: this.capability, key: limitKey(this.limit.by, input) },
     };
   }
 
@@ -72,7 +82,7 @@ export class Declaration<In, Out> {
   /** Stores the limit, unless this process has done so. */
   putLimit(fleet: string | undefined, o: CallOptions): Promise<unknown> | undefined {
     const { limit } = this;
-    if (!limit || limit.putIn.has(fleet)) return undefined;
+    if (!limit || limit.putIn.has(fleet) || current.getStore()?.attempt.cluster.inMemory) return undefined;
     return this.put("limit", { ...limit.fields, fleet_id: fleet }, o).then(() => limit.putIn.add(fleet));
   }
 

@@ -1,6 +1,6 @@
 // The public types. They refer to no Node.js module, so that a project needs no @types/node.
 
-import type { Step, Steps, StreamEvent } from "./step-types.js";
+import type { Step, Steps, StreamEvent, Validator } from "./step-types.js";
 
 /** Milliseconds, or text such as "500ms", "1h30m" or "7d". */
 export type Duration = number | string;
@@ -27,6 +27,8 @@ export interface AppOptions {
   discover?: boolean;
   /** Default: console. */
   logger?: Logger;
+  /** Fails a task whose replay differs from its saved steps, or whose values JSON would change. Default: whether QUORATE_STRICT is 1. */
+  strict?: boolean;
 }
 
 export interface RunOptions {
@@ -52,6 +54,9 @@ export interface TaskOptions {
   attemptTimeout?: Duration;
   deadline?: Duration;
   priority?: "low" | "normal" | "high" | "critical";
+  /** The classification of the data that the task accesses, for compliance rules. */
+  dataClass?: string;
+  compliance?: { regulation_refs?: readonly string[]; data_classification?: string };
 }
 
 /** Limits how many of a capability's tasks run and start, across all workers. */
@@ -71,6 +76,8 @@ export interface Limit<In = Record<string, unknown>> {
 /** A declaration's defaults, limit and schedule. A worker stores the last two when it starts. */
 export interface DeclareOptions<In> extends TaskOptions {
   limit?: Limit<In>;
+  /** Checks and converts the input. A task that it rejects goes to other capable workers, and then fails. */
+  parse?: Validator<In>;
   /** Submits a task at the times of this cron expression. */
   cron?: string;
   /** An IANA time zone. Default: UTC. */
@@ -170,6 +177,23 @@ export interface Handle<Out> {
   steps(): Promise<Step[]>;
   /** Returns the content of a file that the task has stored. */
   file(name: string): Promise<Uint8Array>;
+  /** Runs the task again from its failure or from the given step, or wakes it if it is suspended. Effects are not repeated. */
+  retry(fromStep?: string): Promise<void>;
+  /** Returns a copy of the task that runs the step and all later ones again. Effects are not repeated. */
+  fork(fromStep?: string, options?: { key?: string }): Promise<Handle<Out>>;
+  /** Creates a URL with which a browser reads the task's stream and files without a token. */
+  ticket(options?: { origin?: string; ttl?: Duration }): Promise<{ url: string; ticket: string; expires_at: string }>;
+}
+
+/** The settings with which a model's client calls through a credential, at the cost of the running task. */
+export interface ProxySettings {
+  /** Stands for the credential's origin. OpenAI's client needs "/v1" after it. */
+  readonly baseURL: string;
+  /** The client's API key. */
+  readonly token: string;
+  readonly headers: Record<string, string>;
+  /** Trusts the cluster's CA, and adds the headers. */
+  readonly fetch: typeof fetch;
 }
 
 /** A named resource, or files of a repository. */
@@ -214,7 +238,12 @@ export interface Context extends Steps {
   readonly abortSignal: AbortSignal;
   /** Throws if the handler must stop. It is accurate even directly after synchronous code; call it before a side effect. */
   check(): void;
-  /** Appends a line to the task's log. It does not wait for the upload. */
+  /** How many steps the handler has reached, which is the same at this point of every replay. A task has at most 10,000. */
+  readonly stepCount: number;
+  /** Starts the task again with this input and no steps. It keeps its ID and unread signals. The promise never settles. */
+  continueWith(input?: unknown): Promise<never>;
+  proxy(credential: string): ProxySettings;
+  /** Appends a line to the task's log, unless a replay has saved steps ahead. It does not wait for the upload. */
   log(...values: unknown[]): void;
   /** Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. */
   save(state: unknown): Promise<void>;

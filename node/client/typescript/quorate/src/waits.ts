@@ -2,6 +2,7 @@
 
 import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
+import { failure, release, type Settlement } from "./outcome.js";
 
 const holdMs = 1000; // a handler that only waits keeps its lease this long
 
@@ -20,6 +21,8 @@ interface Waiter {
 export class Waits {
   /** The handler's promises stay pending, because code that catches errors would continue after a thrown one. */
   suspended = false;
+  /** How the attempt ends once its running steps are saved, whatever the handler does meanwhile. */
+  ending?: Settlement;
   private readonly waiters = new Set<Waiter>();
   private readonly byName = new Map<string, Waiter[]>();
   /** Requests in flight, and steps whose functions run and do not wait themselves. */
@@ -47,6 +50,20 @@ export class Waits {
     await this.journal.ready();
   }
 
+  /** Ends the attempt when nothing runs any more. The calling code never continues, so it cannot catch this. */
+  park(frame: Frame, settlement: Settlement): Promise<never> {
+    this.ending ??= settlement;
+    this.busy(-frame.block(1));
+    return new Promise(() => {});
+  }
+
+  /** Parks a new top-level operation if the attempt is ending, or if it would run a function in a draining worker. */
+  boundary(frame: Frame, computes: boolean): Promise<never> | undefined {
+    const { draining, isEffect } = this.journal.attempt;
+    if (frame.parent || isEffect || !(this.ending || (draining && computes))) return undefined;
+    return this.park(frame, release("the agent is stopping", 0));
+  }
+
   finished(name: string): void {
     for (const waiter of this.byName.get(name) ?? []) {
       waiter.open.delete(name);
@@ -63,12 +80,12 @@ export class Waits {
   /** The handler has ended, so waits that it left behind must not suspend the task. */
   close(): void {
     this.closed = true;
-    clearTimeout(this.timer);
+    if (!this.ending) clearTimeout(this.timer);
   }
 
   busy(change: number): void {
     this.running += change;
-    if (this.waiters.size > 0) this.review();
+    if (this.waiters.size > 0 || this.ending) this.review();
   }
 
   private add(waiter: Waiter): void {
@@ -113,10 +130,21 @@ export class Waits {
       attempt.idle = idle;
       if (idle) attempt.slotsChanged();
     }
+    if (this.ending && this.running === 0) {
+      this.timer = setTimeout(() => this.end(), 0);
+      return;
+    }
     if (this.suspended || this.closed) return;
-    const atOnce = idle && !attempt.isEffect && this.near === 0;
+    const atOnce = idle && !attempt.isEffect && (this.near === 0 || attempt.cluster.inMemory);
     if (idle && !attempt.isEffect) this.timer = setTimeout(() => this.suspend(), atOnce ? 0 : holdMs);
     if (!atOnce) void this.poll(); // ending a poll costs its connection
+  }
+
+  private end(): void {
+    const { attempt, fatal } = this.journal;
+    if (this.suspended) return;
+    this.suspended = true;
+    attempt.suspend(fatal ? failure(attempt, fatal) : this.ending as Settlement);
   }
 
   private isFarSleep(name: string): boolean {

@@ -5,7 +5,7 @@ import { Attempt, type Lease, reasons } from "./attempt.js";
 import { Batcher } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { QuorateError, ReleaseError } from "./errors.js";
-import type { Performer } from "./handlers.js";
+import { type Performer, performerFor } from "./handlers.js";
 import { describe, failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
 import { after, pause, Scope, settles, type Signal } from "./timers.js";
 
@@ -88,6 +88,7 @@ export class Worker {
   }
 
   private async drain(): Promise<void> {
+    for (const attempt of this.held.keys()) attempt.draining = true;
     await settles(Promise.all(this.held.values()), this.o.drainMs, this.hurry);
     for (const attempt of this.held.keys()) attempt.stop(reasons.stopped);
     await settles(Promise.all(this.held.values()), 2 * stopMs);
@@ -117,6 +118,7 @@ export class Worker {
         });
         for (const lease of tasks) {
           const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal);
+          attempt.version = this.o.version;
           this.held.set(attempt, Promise.resolve(attempt).then((a) => this.perform(a)));
         }
       } catch (e) {
@@ -169,7 +171,7 @@ export class Worker {
 
   private async supervise(attempt: Attempt): Promise<Settlement> {
     const { action, target, task_id: id, attempt_timeout_seconds: limit } = attempt.lease;
-    const perform = [`${action}:${target}`, `${action}:*`, `*:${target}`, "*:*"].map((name) => this.performers.get(name)).find(Boolean);
+    const perform = performerFor(this.performers, attempt.lease);
     if (!perform) {
       return failure(attempt, new ReleaseError(`another process with the agent ID ${this.o.agentId} registered ${action}:${target}`, { after: "1s", notDone: true }));
     }
@@ -191,6 +193,9 @@ export class Worker {
     try {
       await this.settle(attempt.lease, settlement);
     } catch (e) {
+      if (settlement.verdict === "continue" && e instanceof QuorateError && e.status < 500 && e.code !== "stale_lease") {
+        return this.settle(attempt.lease, { verdict: "fail", no_retry: true, error: describe(`t.continueWith was rejected: ${e.message}`) });
+      }
       if (!(e instanceof QuorateError) || ![400, 413, 422].includes(e.status) || settlement.verdict !== "complete") throw e;
       await this.settle(attempt.lease, withoutResult(attempt, e.status === 413 ? "result_too_large" : "result_refused", e.message));
     }

@@ -195,6 +195,46 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     });
   }
 
+  test("a replay reports a mismatch and repeats no log line", () => withWorker((app, id) => app.task(`varied:${id}`, async (t) => {
+    t.log("before");
+    const value = await t.step("now", () => t.attempt, { identity: t.attempt });
+    if (t.attempt === 1) throw new Error("replay");
+    t.log("after");
+    return value;
+  }, { retryDelay: 1, dataClass: "internal" }), async (task) => {
+    const handle = await task.submit();
+    assert.equal(await handle.result(), 1);
+    assert.equal((await handle.steps())[0].mismatched, true);
+    assert.equal(await handle.logs(), "before\nafter\n");
+    assert.ok((await handle.ticket({ ttl: "1m" })).url);
+  }));
+
+  test("a renamed child is adopted after a retry, and a fork computes again", () => {
+    let [name, children, values] = ["old", 0, 0];
+    return withWorker((app, id) => {
+      const child = app.task(`child:${id}`, () => ++children);
+      return app.task(`renamed:${id}`, async (t) => {
+        const result = await t.call(name, child);
+        if (name === "old") throw new Error("broken");
+        return [result, await t.step("last", () => ++values)];
+      }, { retries: 0 });
+    }, async (task) => {
+      const handle = await task.submit();
+      await assert.rejects(handle.result(), /broken/);
+      name = "new";
+      await handle.retry();
+      assert.deepEqual(await handle.result(), [1, 1]);
+      assert.deepEqual(await (await handle.fork("last")).result(), [1, 2]);
+    });
+  });
+
+  test("a race withdraws its losers, and a continuation keeps their signals", () => withWorker((app, id) => app.task(`continue:${id}`, async (t, code) => {
+    if (code) return [code, await t.signal("go")];
+    await t.first("race", { go: t.signal("go"), ok: t.ask("ok", "Ship?"), now: t.sleep("now", 0) });
+    await app.handle(t.id).signal("go", "kept", { key: "k" });
+    return t.continueWith((await app.handle(t.id).steps()).find((step) => step.name === "ok").error_code);
+  }), async (task) => assert.deepEqual(await run(task), ["withdrawn", "kept"])));
+
   test("a replay reads every page of kept steps", () => {
     let calls = 0;
     return withWorker((app, id) => app.task(`many:${id}`, async (t) => {

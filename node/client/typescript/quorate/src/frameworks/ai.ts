@@ -21,7 +21,7 @@ export function durable<Settings extends { model: LanguageModel; tools?: ToolSet
   return {
     ...settings,
     model: wrapLanguageModel({ model: resolved, middleware: middleware(root, resolved) }),
-    ...(tools && { tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, durableTool(root, tool)])) }),
+    ...(tools && { tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, durableTool(root, name, tool)])) }),
   };
 }
 
@@ -87,10 +87,10 @@ function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>): R
   });
 }
 
-function durableTool(root: Frame, tool: ToolSet[string]): ToolSet[string] {
+function durableTool(root: Frame, name: string, tool: ToolSet[string]): ToolSet[string] {
   const { execute } = tool;
   if (!execute) return tool;
-  const durableExecute: typeof execute = (input: unknown, options: Parameters<typeof execute>[1]) => callCaughtTool(root, options.toolCallId, async () => {
+  const durableExecute: typeof execute = (input: unknown, options: Parameters<typeof execute>[1]) => callCaughtTool(root, options.toolCallId, [name, input], async () => {
     const abortSignal = AbortSignal.any([root.attempt.held.signal, ...(options.abortSignal ? [options.abortSignal] : [])]);
     const output: unknown = await Reflect.apply(execute, tool, [input, { ...options, abortSignal }]);
     if (!(Symbol.asyncIterator in Object(output))) return output;

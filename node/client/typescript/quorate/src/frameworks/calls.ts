@@ -7,7 +7,9 @@
 import { createHash } from "node:crypto";
 import { ReleaseError } from "../errors.js";
 import { current, Frame, frameOf } from "../frame.js";
+import { fingerprintOf } from "../identity.js";
 import { failure } from "../outcome.js";
+import { deferral } from "../proxy.js";
 import type { Step } from "../step-types.js";
 import { saveValue } from "../steps.js";
 import { TokenSender } from "../tokens.js";
@@ -23,7 +25,8 @@ type Saved = { result: unknown } | { error: unknown } | { parts: string[] };
 /** Identifies a model call, to recognize its retry. */
 export interface ModelRequest {
   model: object;
-  content: unknown;
+  /** The conversation, followed by the other settings. */
+  content: unknown[];
   signal?: AbortSignal;
 }
 
@@ -91,6 +94,7 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
   const { journal, attempt } = frame;
   await journal.ready();
   if (!journal.kept(step, "value")) {
+    await journal.waits.boundary(frame, true);
     const started = performance.now();
     const inner = new Frame(attempt, frame, `${step}/`);
     journal.waits.busy(1);
@@ -99,6 +103,8 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
       inner.close();
       // A stop is not the call's outcome, even if the tool or its framework has caught it and returned a text.
       if (outcome.status === "rejected" || attempt.signalRead || inner.nested) await journal.ready();
+      const deferred = outcome.status === "rejected" && deferral(attempt, outcome.reason);
+      if (deferred) return journal.waits.park(frame, deferred);
       if (outcome.status === "rejected" && (!saveError || outcome.reason instanceof ReleaseError)) throw outcome.reason;
       const took = Math.round(performance.now() - started) / 1000;
       await (outcome.status === "rejected" ? save(frame, step, "error", outcome.reason, took) : save(frame, step, "result", outcome.value, took));
@@ -107,6 +113,7 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
     }
   }
   await journal.turn(journal.get(step) as Step);
+  frame.stepCount += journal.history.inside(step).filter((inner) => inner.name !== `${step}/text`).length; // the text is saved later
   const outcome = kept(frame, step) ?? { result: undefined };
   if ("error" in outcome) throw outcome.error;
   return outcome.result;
@@ -118,12 +125,12 @@ function toolStep(callId: string): string {
 
 /** Runs a tool whose errors the framework hands to the model. An error that is about the task must not reach it,
  * so the attempt then ends and the promise stays pending, as it does in a suspension. */
-export async function callCaughtTool(root: Frame, callId: string, call: () => PromiseLike<unknown>): Promise<unknown> {
+export async function callCaughtTool(root: Frame, callId: string, identity: unknown, call: () => PromiseLike<unknown>): Promise<unknown> {
   const frame = frameOf(root);
   const { journal, attempt } = frame;
   const name = toolStep(callId);
   try {
-    return await perform(frame, frame.claim(name), true, call);
+    return await perform(frame, frame.claim(name, "value", fingerprintOf(identity)), true, call);
   } catch (e) {
     if (!journal.fatal && !attempt.reason() && !(e instanceof ReleaseError)) throw e;
     journal.waits.close();
@@ -136,10 +143,10 @@ export async function callCaughtTool(root: Frame, callId: string, call: () => Pr
 }
 
 /** Runs a tool whose errors end the framework's run. */
-export async function callTool(root: Frame, callId: string, call: () => PromiseLike<unknown>): Promise<unknown> {
+export async function callTool(root: Frame, callId: string, identity: unknown, call: () => PromiseLike<unknown>): Promise<unknown> {
   const frame = frameOf(root);
   const name = toolStep(callId);
-  const step = frame.claim(name);
+  const step = frame.claim(name, "value", fingerprintOf(identity));
   try {
     return await perform(frame, step, false, call);
   } catch (error) {
@@ -150,6 +157,11 @@ export async function callTool(root: Frame, callId: string, call: () => PromiseL
   }
 }
 
+/** Only these identify a model call, so that a deploy may change instructions and tools. */
+function userMessages(conversation: unknown): unknown {
+  return Array.isArray(conversation) ? conversation.filter((message) => message.role === "user").map((message) => message.content) : conversation;
+}
+
 /** Runs a model call. It is aborted when the lease is lost, because nobody could use its response. */
 async function modelStep<T>(frame: Frame, request: ModelRequest, run: (step: string, signal: AbortSignal) => Promise<T>): Promise<T> {
   const identify = (): Failed["request"] => ({ model: request.model, digest: digest(JSON.stringify(pack(request.content))) });
@@ -158,13 +170,13 @@ async function modelStep<T>(frame: Frame, request: ModelRequest, run: (step: str
   const previous = failed.find((f) => f.request);
   const retry = previous?.request?.model === request.model && previous.request.digest === identify()?.digest;
   if (previous && !retry) frame.release(previous.name);
-  const step = retry ? previous.step : frame.claim("model");
+  const step = retry ? previous.step : frame.claim("model", "value", fingerprintOf(userMessages(request.content[0])));
   try {
     await frame.journal.ready();
     for (const f of failed) {
       if (f.step === step || frame.journal.get(f.step)) continue;
       await save(frame, f.step, "error", f.error, 0);
-      if (frame.attempt.streamRuns?.has(`${f.step}/text`)) await saveValue(frame, `${f.step}/text`, "", 0, true); // readers discard the partial text
+      if (frame.attempt.streamRuns?.has(`${f.step}/text`)) await saveValue(frame, `${f.step}/text`, "", 0, { streamed: true }); // readers discard the partial text
     }
     const result = await run(step, AbortSignal.any([frame.attempt.held.signal, ...(request.signal ? [request.signal] : [])]));
     frame.release("model");
@@ -242,7 +254,7 @@ export function streamModel<Head, Part>(
       }));
       const { head, parts } = fieldOf(frame, step, saved, "stream") as { head: Head; parts: Part[] };
       // The text is saved second, so that it always belongs to the saved response.
-      if (!frame.journal.get(`${step}/text`)) await saveValue(frame, `${step}/text`, Buffer.from(parts.map(format.text).join("")).toString(), 0, true);
+      if (!frame.journal.get(`${step}/text`)) await saveValue(frame, `${step}/text`, Buffer.from(parts.map(format.text).join("")).toString(), 0, { streamed: true });
       return { head, rest: withheld ?? parts };
     });
     done.then(({ head }) => start({ head, parts: output.read(done) }), reject);

@@ -78,7 +78,7 @@ function toolOf(root: Frame, tool: Tool): Tool {
     ...tool,
     timeoutMs: undefined, // it is enforced inside the step, so that a replay sees the same timeout
     needsApproval: approvalOf(tool),
-    invoke: (runContext, input, details) => callTool(root, details?.toolCall?.callId ?? tool.name, () => invokeFunctionTool({ tool, runContext, input, details })),
+    invoke: (runContext, input, details) => callTool(root, details?.toolCall?.callId ?? tool.name, [tool.name, input], () => invokeFunctionTool({ tool, runContext, input, details })),
   }));
 }
 
@@ -92,7 +92,7 @@ function approvalOf(tool: Extract<Tool, { type: "function" }>): FunctionTool["ne
 }
 
 function modelOf(root: Frame, model: Model): Model {
-  const identify = (r: ModelRequest) => ({ model, content: [r.systemInstructions, r.input, r.tools, r.outputType], signal: r.signal });
+  const identify = (r: ModelRequest) => ({ model, content: [r.input, r.systemInstructions, r.tools, r.outputType], signal: r.signal });
   return copyOf<Model>(root, model, () => ({
     supportsPromptModelSelection: model.supportsPromptModelSelection,
     getRetryAdvice: model.getRetryAdvice?.bind(model),

@@ -1,0 +1,75 @@
+// The saved steps of a task, indexed for a replay, and which of its children this run has reached.
+
+import type { Step } from "./step-types.js";
+
+/** Yields a/b/c, a/b and a. */
+export function* paths(name: string): Generator<string> {
+  for (let end = name.length; end > 0; end = name.lastIndexOf("/", end - 1)) yield name.slice(0, end);
+}
+
+export function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  const list = lists.get(key);
+  if (list) list.push(item);
+  else lists.set(key, [item]);
+}
+
+export class History {
+  readonly steps = new Map<string, Step>();
+  /** The steps whose names start with the key and a slash. */
+  readonly below = new Map<string, string[]>();
+  /** n for each saved KEY~n. */
+  readonly repeats = new Map<string, number[]>();
+  /** Saved children that this run has not reached, and the cluster does not know that. */
+  readonly expected = new Set<string>();
+  /** Steps that this run has reported as unreached or withdrawn. Their requests must be sent again, whatever a late poll shows. */
+  readonly givenUp = new Set<string>();
+  /** Mismatches that the cluster has yet to acknowledge. */
+  readonly mismatched = new Set<string>();
+  /** Signal steps that this run has opened, but whose outcome it has not received. */
+  readonly unreceived = new Set<string>();
+
+  add(step: Step): void {
+    for (const path of this.steps.has(step.name) ? [] : paths(step.name)) {
+      const repeat = !this.has(path) && /^(.+)~(\d+)$/s.exec(path);
+      if (repeat) append(this.repeats, repeat[1], Number(repeat[2]));
+      if (path !== step.name) append(this.below, path, step.name);
+    }
+    this.steps.set(step.name, step);
+  }
+
+  /** Whether the name belongs to a step, to an unfinished step with inner ones, or to a map. */
+  has(name: string): boolean {
+    return this.steps.has(name) || this.below.has(name);
+  }
+
+  inside(name: string): Step[] {
+    return (this.below.get(name) ?? []).map((inner) => this.steps.get(inner) as Step);
+  }
+
+  /** Returns the step or, if it is unfinished, an inner step whose scope identifies it. */
+  record(name: string): Step | undefined {
+    if (this.steps.has(name)) return this.steps.get(name);
+    const scoped = this.inside(name).filter((step) => step.scope);
+    return scoped.find((step) => !step.unreached) ?? scoped[0];
+  }
+
+  /** `depth` is the number of enclosing steps. */
+  fingerprint(name: string, depth: number): string {
+    const step = this.record(name);
+    return (step?.name === name ? step.fingerprint : step?.scope?.split(" ")[depth]) ?? "";
+  }
+
+  /** Returns the fingerprints of a map's saved items by name, lowest first. */
+  items(map: string, depth: number): Map<string, string> {
+    const parts = new Set(this.below.get(map)?.map((name) => name.slice(map.length + 1).split("/")[0]));
+    const indexes = [...parts].filter((part) => /^\d+$/.test(part)).sort((a, b) => Number(a) - Number(b));
+    return new Map(indexes.map((i) => [`${map}/${i}`, this.fingerprint(`${map}/${i}`, depth)]));
+  }
+
+  /** Returns whether the child is saved with this fingerprint, so that it needs no request. */
+  reach(name: string, fingerprint: string): boolean {
+    if (this.givenUp.has(name) || this.steps.get(name)?.fingerprint !== fingerprint) return false;
+    this.expected.delete(name);
+    return true;
+  }
+}

@@ -1,0 +1,280 @@
+// The test runner's cluster: the routes that a handler uses, in memory and on a virtual clock.
+
+import { createHash } from "node:crypto";
+import { EventEmitter, once } from "node:events";
+import { isDeepStrictEqual } from "node:util";
+import type { Attempt, Lease } from "./attempt.js";
+import { type CallOptions, Cluster, type Node } from "./cluster.js";
+import { QuorateError } from "./errors.js";
+import type { StepPage } from "./journal.js";
+import type { Settlement } from "./outcome.js";
+import type { Step } from "./step-types.js";
+
+const maxSteps = 10_000;
+const defaultRetries = 3;
+const kinds = { value: "value", error: "value", task: "child", question: "question", signal: "signal" } as const;
+
+export interface Spec extends Pick<Lease, "action" | "target" | "input" | "context" | "guarantee" | "idempotency_key"> {
+  verify?: { action?: string };
+  retry_policy?: { max_retries?: number; initial_delay_seconds?: number };
+  not_before?: string;
+  deadline?: string;
+}
+
+type StepRequest = Partial<Step> & { name: string; task?: Spec; detached?: boolean; due_in_seconds?: number };
+
+const rejection = (code: string, detail: string, status = 409): QuorateError => new QuorateError({ code, detail, status });
+const sameRequest = (a: Spec, b: Spec): boolean => (["action", "target", "input", "idempotency_key"] as const).every((key) => isDeepStrictEqual(a[key], b[key]));
+
+export class MemoryTask {
+  state: "ready" | "running" | "suspended" | "unknown" | "completed" | "failed" | "cancelled" | "timed_out" = "ready";
+  /** How its last attempt ended. */
+  outcome: Partial<Settlement> = {};
+  /** In the order of their sequence numbers. */
+  readonly steps = new Map<string, Step>();
+  readonly files = new Map<string, Uint8Array>();
+  owner?: { task: MemoryTask; step: string; detached?: boolean };
+  verifies?: MemoryTask;
+  holder?: Attempt;
+  checkpoint?: Lease["checkpoint"];
+  seq = 0;
+  attempts = 1;
+  failures = 0;
+  readyAt: number;
+  readonly deadline: number;
+
+  constructor(private readonly cluster: MemoryCluster, readonly id: string, readonly spec: Spec) {
+    const virtual = (time: string): number => cluster.now + Date.parse(time) - Date.now(); // the SDK has used the real clock
+    this.readyAt = spec.not_before ? virtual(spec.not_before) : 0;
+    this.deadline = spec.deadline ? virtual(spec.deadline) : Infinity;
+  }
+
+  get capability(): string {
+    return `${this.spec.action}:${this.spec.target}`;
+  }
+
+  get isEffect(): boolean {
+    return this.spec.guarantee === "exactly_once";
+  }
+
+  get finished(): boolean {
+    return ["completed", "failed", "cancelled", "timed_out"].includes(this.state);
+  }
+
+  get open(): Step[] {
+    return [...this.steps.values()].filter((step) => step.state === "open" && !step.unread);
+  }
+
+  get unread(): { name: string; value: unknown }[] {
+    const steps = [...this.steps.values()].filter((step) => step.unread && step.state === "done");
+    return steps.map((step) => ({ name: step.name.replace(/#\d+$/, ""), value: step.value }));
+  }
+
+  page(after: number): StepPage {
+    return { steps: [...this.steps.values()].filter((step) => step.seq > after), next: this.seq };
+  }
+
+  /** Creates or finishes a step. */
+  change(name: string, fields: Partial<Step>): void {
+    const at = new Date(this.cluster.now).toISOString();
+    const step = { name, opened_at: at, ...this.steps.get(name), ...fields, at, seq: ++this.seq } as Step;
+    this.steps.delete(name);
+    this.steps.set(name, step);
+    this.cluster.events.emit("change");
+  }
+
+  mark(name: string, fields: Partial<Step>): void {
+    Object.assign(this.steps.get(name) ?? {}, fields);
+  }
+
+  signal(name: string, value: unknown): void {
+    let n = 1;
+    while ((this.steps.get(`${name}#${n}`)?.state ?? "open") !== "open") n++;
+    this.change(`${name}#${n}`, { kind: "signal", state: "done", value, unread: this.steps.get(`${name}#${n}`)?.unread ?? true });
+  }
+
+  withdraw(names: string[] = []): void {
+    for (const name of names) {
+      const { kind, state } = this.steps.get(name) ?? {};
+      if (kind === "question" && state === "open") this.change(name, { state: "failed", error: "the question was withdrawn", error_code: "withdrawn" });
+      if (kind === "signal" && state !== "failed") this.mark(name, { unread: true, due_at: undefined });
+    }
+  }
+}
+
+export class MemoryCluster extends Cluster {
+  override readonly inMemory = true;
+  override strict = true;
+  readonly tasks: MemoryTask[] = [];
+  readonly events = new EventEmitter().setMaxListeners(0);
+  now = Date.now();
+
+  constructor() {
+    super({ urls: ["http://quorate.invalid"], token: "", ca: "", cert: "", key: "", caFromLogin: false, defaultAddress: false }, 0, false, { warn() {} });
+  }
+
+  create(spec: Spec): MemoryTask {
+    const task = new MemoryTask(this, `task-${this.tasks.length + 1}`, spec);
+    this.tasks.push(task);
+    return task;
+  }
+
+  override async send<T>(_: Node, method: string, path: string, o: CallOptions): Promise<T> {
+    o.signal?.throwIfAborted();
+    return JSON.parse(JSON.stringify(await this.route(method, new URL(path, this.current.url), o) ?? {}));
+  }
+
+  private async route(method: string, url: URL, o: CallOptions): Promise<unknown> {
+    const [, , resource, id, verb = "", file] = url.pathname.split("/");
+    if (resource === "reservations") return { reservation_id: "reservation", state: "held", epoch: 1 };
+    const task = this.tasks.find((each) => each.id === id);
+    const unsupported = (): Error => rejection("not_supported", `the test runner does not support ${method} ${url.pathname}`, 404);
+    if (!task) throw unsupported();
+    const body = typeof o.raw === "string" ? JSON.parse(o.raw) : o.body;
+    const after = Number(url.searchParams.get("after"));
+    switch (`${method} ${verb}`) {
+      case "GET ":
+        while (o.waitMs && !task.finished) await once(this.events, "change");
+        return { ...task.outcome, task_id: id, state: task.state, completed_at: task.finished ? new Date(this.now) : undefined };
+      case "GET steps":
+        while (o.waitMs && task.seq <= after) await once(this.events, "change");
+        return task.page(after);
+      case "POST steps": return this.save(task, body);
+      case "POST signals": return task.signal(body.name, body.value);
+      case "POST logs": return { next: body.offset + Buffer.byteLength(body.text) };
+      case "PUT files": return this.store(task, decodeURIComponent(file), o.raw as Buffer, o.contentType);
+      case "POST checkpoint":
+        task.checkpoint = structuredClone(body);
+        return {};
+      default: throw unsupported();
+    }
+  }
+
+  /** The handler then stops at its next step, as in a draining worker, and is replayed. */
+  private add(task: MemoryTask, name: string, fields: Partial<Step>): void {
+    if (task.steps.size >= maxSteps) throw rejection("too_many_steps", `a task has at most ${maxSteps} steps`);
+    task.change(name, fields);
+    if (!task.holder || task.isEffect) return;
+    task.holder.draining = true;
+    task.failures = 0;
+  }
+
+  private store(task: MemoryTask, name: string, bytes: Buffer, type?: string): object {
+    const value = { task_id: task.id, name, size: bytes.length, sha256: createHash("sha256").update(bytes).digest("hex"), content_type: type };
+    task.files.set(name, bytes);
+    this.add(task, name, { kind: "file", state: "done", value });
+    return value;
+  }
+
+  private save(task: MemoryTask, body: { steps: StepRequest[]; unreached?: string[]; withdrawn?: string[] }): object {
+    for (const name of body.unreached ?? []) task.mark(name, { unreached: true, fingerprint: undefined });
+    for (const request of body.steps) {
+      const { name, due_in_seconds: seconds } = request;
+      const kind = Object.entries(kinds).find(([field]) => field in request)?.[1] ?? "sleep";
+      const due = seconds === undefined ? request.due_at : new Date(this.now + seconds * 1000).toISOString();
+      const state = "value" in request ? "done" : "error" in request ? "failed" : "open";
+      if (!task.steps.has(name)) this.add(task, name, { ...request, kind, state, due_at: due });
+      if (kind === "signal") task.mark(name, { unread: false, due_at: due });
+      if (request.task) this.attach(task, request, request.task);
+    }
+    task.withdraw(body.withdrawn);
+    return { steps: body.steps.map(({ name }) => task.steps.get(name)) };
+  }
+
+  private attach(task: MemoryTask, { name, fingerprint, detached }: StepRequest, spec: Spec): void {
+    const saved = this.tasks.find(({ id }) => id === task.steps.get(name)?.task_id);
+    if (saved && !sameRequest(saved.spec, spec)) throw rejection("step_differs", `step "${name}" was saved with another capability, input or key`);
+    task.mark(name, { unreached: undefined, fingerprint });
+    if (saved?.owner?.task === task && saved.owner.step === name) return;
+    let child = this.tasks.find((each) => spec.idempotency_key && each.spec.idempotency_key === spec.idempotency_key);
+    if (child && !sameRequest(child.spec, spec)) return task.change(name, { state: "failed", error: "another task has this key", error_code: "idempotency_key_reused" });
+    if (!child) {
+      child = this.tasks.find((each) => this.canAdopt(task, each) && sameRequest(each.spec, spec)) ?? this.create(spec);
+      child.owner = { task, step: name, detached };
+    }
+    task.change(name, { state: "open", task_id: child.id });
+    if (child.finished) this.report(child);
+  }
+
+  /** A task adopts its own unreached children, and the effects at or below an unreached child of it or of an ancestor. */
+  private canAdopt(task: MemoryTask, child: MemoryTask): boolean {
+    const up = (from: MemoryTask): MemoryTask[] => [from, ...(child.isEffect && from.owner ? up(from.owner.task) : [])];
+    return up(child).some(({ owner }) => owner?.task.steps.get(owner.step)?.unreached && up(task).includes(owner.task));
+  }
+
+  private report({ id, state, outcome }: MemoryTask): void {
+    const fields: Partial<Step> = state === "completed" ? { state: "done", value: outcome.result } : { state: "failed", error: outcome.error, error_code: state };
+    for (const parent of this.tasks) {
+      for (const step of parent.open) if (step.task_id === id) parent.change(step.name, fields);
+    }
+  }
+
+  finish(task: MemoryTask, state: MemoryTask["state"], outcome: Partial<Settlement>): void {
+    Object.assign(task, { state, outcome });
+    task.holder?.stop(`the task is ${state}`);
+    this.report(task);
+    this.cancelChildren(task);
+    this.events.emit("change");
+    const effect = task.verifies;
+    if (effect?.state !== "unknown") return;
+    const { happened, result } = Object(outcome.result);
+    if (happened === true) this.finish(effect, "completed", { result });
+    if (happened === false) this.settle(effect, { ...effect.outcome, verdict: "fail", not_done: true, retry_after_seconds: 0 });
+  }
+
+  private cancelChildren(task: MemoryTask): void {
+    for (const child of this.tasks) {
+      if (child.owner?.task !== task || child.owner.detached || child.finished) continue;
+      const shared = this.tasks.some((other) => other !== task && !other.finished && other.open.some((step) => step.task_id === child.id));
+      if (!shared) this.finish(child, "cancelled", { error: "its parent no longer needs it" });
+    }
+  }
+
+  settle(task: MemoryTask, s: Settlement): void {
+    const { spec } = task;
+    task.outcome = s;
+    task.state = s.verdict === "suspend" ? "suspended" : "ready";
+    task.readyAt = this.now + Math.floor((s.retry_after_seconds ?? 0) * 100) * 10; // the minimal delay of a release takes no time
+    if (s.verdict === "complete") return this.finish(task, "completed", s);
+    if (s.verdict === "continue") return this.restart(task, s);
+    if (task.isEffect && !s.not_done) {
+      task.state = "unknown";
+      if (!spec.verify?.action) return;
+      const context = { verify: task.id, idempotency_key: spec.idempotency_key ?? task.id, input: spec.input };
+      Object.assign(this.create({ action: spec.verify.action, target: spec.target, context }), { verifies: task, readyAt: task.readyAt });
+    } else if (s.verdict === "fail") {
+      if (s.no_retry || task.failures >= (spec.retry_policy?.max_retries ?? defaultRetries)) return this.finish(task, "failed", s);
+      task.readyAt += 1000 * (spec.retry_policy?.initial_delay_seconds ?? 1) * 2 ** task.failures++;
+      task.attempts++;
+      for (const step of task.steps.values()) if (task.isEffect && step.state === "failed") task.steps.delete(step.name);
+    }
+  }
+
+  private restart(task: MemoryTask, s: Settlement): void {
+    task.withdraw(s.withdrawn);
+    this.cancelChildren(task);
+    for (const child of this.tasks) if (child.owner?.task === task) child.owner = undefined;
+    const { unread } = task;
+    task.steps.clear();
+    task.files.clear();
+    task.checkpoint = undefined;
+    task.spec.input = s.input;
+    for (const { name, value } of unread) task.signal(name, value);
+  }
+
+  /** Moves the clock to the next due time. Returns false if there is none up to the limit. */
+  advance(limit: number): boolean {
+    const live = this.tasks.filter((task) => !task.finished);
+    const due = (step: Step): number => (step.due_at ? Date.parse(step.due_at) : Infinity);
+    const next = Math.min(...live.flatMap((task) => [task.deadline, task.readyAt > this.now ? task.readyAt : Infinity, ...task.open.map(due)]));
+    if (Math.min(next, limit) === Infinity) return false;
+    this.now = Math.max(this.now, Math.min(next, limit));
+    for (const task of live) {
+      for (const step of task.open.filter((each) => due(each) <= this.now)) {
+        task.change(step.name, step.kind === "sleep" ? { state: "done" } : { state: "failed", error: "the wait has timed out", error_code: "timed_out" });
+      }
+      if (task.deadline <= this.now) this.finish(task, "timed_out", { error: "its deadline has passed" });
+    }
+    return next <= limit;
+  }
+}

@@ -1,0 +1,63 @@
+// Model calls through the cluster's credential proxy, and the deferral of a task that is throttled.
+
+import { Readable } from "node:stream";
+import type { Attempt } from "./attempt.js";
+import { causesOf, describe, release, type Settlement } from "./outcome.js";
+import { Scope } from "./timers.js";
+import type { ProxySettings } from "./types.js";
+
+const minDeferralMs = 1000; // a shorter wait is left to ordinary retries
+
+export function proxyOf(attempt: Attempt, credential: string): ProxySettings {
+  const { cluster, lease, claim } = attempt;
+  const path = `/v1/proxy/${encodeURIComponent(credential)}`;
+  const baseURL = cluster.current.url + path;
+  const headers = { "X-Quorate-Task": lease.task_id, "X-Quorate-Agent": claim.agent_id };
+  return {
+    baseURL,
+    headers,
+    token: cluster.headers.Authorization?.slice("Bearer ".length) ?? "no-token", // the clients require a key
+    async fetch(input, init) {
+      const request = new Request(input, init);
+      const rest = request.url.slice(baseURL.length);
+      if (cluster.inMemory) throw new TypeError("the test runner has no proxy; replace the model's client in the test");
+      if (!request.url.startsWith(baseURL) || /^[^/?]/.test(rest)) throw new TypeError(`this fetch only requests URLs below ${baseURL}`);
+      for (const [name, value] of Object.entries(headers)) request.headers.set(name, value);
+      return forward(attempt, path + rest, request, init?.signal ?? request.signal);
+    },
+  };
+}
+
+/** Uses the app's connections, because the global fetch cannot pin a CA. It sends the request once. */
+async function forward(attempt: Attempt, path: string, request: Request, signal: AbortSignal): Promise<Response> {
+  const body = Buffer.from(await request.arrayBuffer());
+  const sent: Record<string, string> = {};
+  request.headers.forEach((value, name) => { sent[name] = value; });
+  sent["accept-encoding"] = "identity";
+  const scope = new Scope(signal, attempt.held);
+  const response = await attempt.cluster.current.request(request.method, path, sent, body, scope);
+  response.once("close", () => setImmediate(() => scope.close()));
+  const headers = new Headers();
+  for (let i = 0; i < response.rawHeaders.length; i += 2) headers.append(response.rawHeaders[i], response.rawHeaders[i + 1]);
+  const status = response.statusCode ?? 0;
+  const empty = [204, 205, 304].includes(status);
+  if (empty) response.resume();
+  return new Response(empty ? null : Readable.toWeb(response) as ReadableStream, { status, headers });
+}
+
+/** Returns the release of the task, if the error or a cause is an HTTP 429 with a reset time. */
+export function deferral(attempt: Attempt, thrown: unknown): Settlement | undefined {
+  if (attempt.isEffect) return undefined;
+  for (const cause of causesOf(thrown)) {
+    const error = Object(cause);
+    if ((error.status ?? error.statusCode ?? error.response?.status) !== 429) continue;
+    const headers = Object(error.headers ?? error.responseHeaders ?? error.response?.headers);
+    const header = (name: string): string => String(typeof headers.get === "function"
+      ? headers.get(name)
+      : Object.entries(headers).find(([key]) => key.toLowerCase() === name)?.[1]);
+    const reset = header("retry-after");
+    const ms = Number(header("retry-after-ms")) || Number(reset) * 1000 || Date.parse(reset) - Date.now();
+    if (ms > minDeferralMs) return release(describe(cause), ms);
+  }
+  return undefined;
+}

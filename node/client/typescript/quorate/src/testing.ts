@@ -1,0 +1,174 @@
+// Runs handlers without a cluster: in strict mode, on a virtual clock, and with a replay after every step.
+//
+//   const run = await runTask(app, refund, order, { answers: { ok: true }, results: { "pay:refund": "receipt" } });
+//   assert.equal(run.result(), "receipt");
+
+import { once } from "node:events";
+import type { App } from "./app.js";
+import { Attempt } from "./attempt.js";
+import { TaskFailedError } from "./errors.js";
+import { type Performer, performerFor } from "./handlers.js";
+import { MemoryCluster, type MemoryTask, type Spec } from "./memory.js";
+import { milliseconds, requireKnown, toJSON } from "./options.js";
+import { describe } from "./outcome.js";
+import type { Step } from "./step-types.js";
+import type { Declaration } from "./task.js";
+import { Scope } from "./timers.js";
+import type { Duration, Task } from "./types.js";
+
+const maxRuns = 1000; // of one task in one call, so that an endless workflow fails its test
+
+export interface TestOptions {
+  /** The values to send to the task, by signal name. */
+  signals?: Readonly<Record<string, readonly unknown[]>>;
+  /** By the full step name of a question of the task or a descendant. */
+  answers?: Readonly<Record<string, unknown>>;
+  /** Replaces children, by step name or capability, with a result, an Error or a function of the input. */
+  results?: Readonly<Record<string, unknown>>;
+  /** How much virtual time may pass. By default every sleep ends and every timeout expires. */
+  within?: Duration;
+}
+
+/** A task that has finished, or that waits for something that the test has not supplied. */
+export interface TestRun<Out> {
+  readonly state: "waiting" | "completed" | "failed" | "cancelled" | "timed_out";
+  readonly error: string;
+  readonly steps: readonly Step[];
+  /** The names of the open steps. */
+  readonly waitingFor: readonly string[];
+  /** Those of the task and its descendants, oldest first. */
+  readonly effects: readonly { capability: string; input: unknown; state: string }[];
+  readonly unreadSignals: readonly { name: string; value: unknown }[];
+  /** Virtual milliseconds. */
+  readonly elapsed: number;
+  /** Throws unless the task has completed. */
+  result(): Out;
+  file(name: string): Uint8Array | undefined;
+  /** Supplies more and continues, with the handlers of `app` if it is given. It updates and returns this run. */
+  resume(options?: TestOptions & { app?: App }): Promise<TestRun<Out>>;
+}
+
+/** Runs the task and its children until nothing more can happen. */
+export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions = {}): Promise<TestRun<Out>> {
+  const spec = toJSON((task as unknown as Declaration<In, Out>).spec(input, {})) as Spec;
+  if (!performerFor(app["performers"], spec)) throw new TypeError(`the app has no handler for ${task.capability}`);
+  return new Runner<Out>(app, spec).resume(options);
+}
+
+class Runner<Out> {
+  private readonly cluster = new MemoryCluster();
+  private readonly began = this.cluster.now;
+  private readonly root: MemoryTask;
+  private readonly answers = new Map<string, unknown>();
+  private readonly results = new Map<string, unknown>();
+  private readonly run = {};
+  private epoch = 0;
+
+  constructor(private app: App, spec: Spec) {
+    this.root = this.cluster.create(spec);
+  }
+
+  async resume(o: TestOptions & { app?: App } = {}): Promise<TestRun<Out>> {
+    requireKnown(o, ["signals", "answers", "results", "within", "app"]);
+    const { cluster, root } = this;
+    if (root.finished) throw new Error(`the task is ${root.state}, so it cannot be resumed; pass within to stop before a timeout`);
+    this.app = o.app ?? this.app;
+    for (const [name, value] of Object.entries(o.answers ?? {})) this.answers.set(name, toJSON(value));
+    for (const [name, value] of Object.entries(o.results ?? {})) this.results.set(name, value);
+    for (const [name, values] of Object.entries(o.signals ?? {})) {
+      if (!Array.isArray(values)) throw new TypeError(`the signals named "${name}" must be an array of values`);
+      for (const value of values) root.signal(name, toJSON(value));
+    }
+    const limit = o.within === undefined ? Infinity : cluster.now + milliseconds(o.within);
+    const runs = new Map<MemoryTask, number>();
+    for (;;) {
+      await this.idle();
+      if (this.answer()) continue;
+      const task = cluster.tasks.find((each) => this.isReady(each) && this.performer(each));
+      if (task) {
+        runs.set(task, (runs.get(task) ?? 0) + 1);
+        if (runs.get(task) === maxRuns) throw new Error(`${task.capability} has run ${maxRuns} times; pass within to limit an endless workflow`);
+        void this.perform(task, this.performer(task) as Performer);
+      } else if (root.finished || !cluster.advance(limit)) {
+        return Object.assign(this.run, this.view());
+      }
+    }
+  }
+
+  /** Resolves when every attempt has ended or only waits, as an effect does in place of a suspension. */
+  private async idle(): Promise<void> {
+    const busy = ({ holder }: MemoryTask): boolean => holder !== undefined && holder.waits === 0 && !(holder.isEffect && holder.idle);
+    for (;;) {
+      await new Promise(setImmediate);
+      if (!this.cluster.tasks.some(busy)) return;
+      await once(this.cluster.events, "attempt");
+    }
+  }
+
+  /** Returns whether it has answered a question. */
+  private answer(): boolean {
+    for (const task of this.cluster.tasks.filter((each) => !each.finished)) {
+      const question = task.open.find((step) => step.kind === "question" && this.answers.has(step.name));
+      if (!question) continue;
+      task.change(question.name, { state: "done", value: this.answers.get(question.name) });
+      return true;
+    }
+    return false;
+  }
+
+  private isReady({ state, readyAt, steps, outcome: { names = [], need = 1 } }: MemoryTask): boolean {
+    if (state === "suspended") return names.filter((name) => steps.get(name)?.state !== "open").length >= need;
+    return state === "ready" && readyAt <= this.cluster.now;
+  }
+
+  private performer(task: MemoryTask): Performer | undefined {
+    const key = task.owner && [task.owner.step, task.capability].find((name) => this.results.has(name));
+    if (!key) return performerFor(this.app["performers"], task.spec);
+    const supplied = this.results.get(key);
+    return async ({ lease }) => {
+      try {
+        const result: unknown = await (typeof supplied === "function" ? supplied(lease.input) : supplied);
+        if (result instanceof Error) throw result;
+        return { verdict: "complete", result: toJSON(result) };
+      } catch (e) {
+        return { verdict: "fail", error: describe(e), no_retry: true, not_done: true };
+      }
+    };
+  }
+
+  private async perform(task: MemoryTask, performer: Performer): Promise<void> {
+    const { cluster } = this;
+    const lease = structuredClone({
+      ...task.spec, task_id: task.id, parent_task_id: task.owner?.task.id, epoch: ++this.epoch, attempt: task.attempts,
+      lease_seconds: Infinity, step_protocol: 2, kept_steps: task.page(0), checkpoint: task.checkpoint,
+    });
+    const attempt = new Attempt(cluster, "test", lease, performance.now(), () => cluster.events.emit("attempt"), new Scope());
+    task.holder = attempt;
+    task.state = "running";
+    const settlement = await performer(attempt);
+    await attempt.log.close();
+    attempt.end();
+    task.holder = undefined;
+    const replay = attempt.draining && ["complete", "continue", "suspend"].includes(settlement.verdict);
+    if (!task.finished) cluster.settle(task, replay ? { verdict: "release" } : settlement);
+    cluster.events.emit("attempt");
+  }
+
+  private view(): TestRun<Out> {
+    const { root, cluster } = this;
+    const state = (root.finished ? root.state : "waiting") as TestRun<Out>["state"];
+    const error = root.outcome.error ?? "";
+    const waitingFor = root.finished ? [] : root.open.map((step) => step.name);
+    return {
+      state, error, waitingFor, steps: [...root.steps.values()], unreadSignals: root.unread, elapsed: cluster.now - this.began,
+      effects: cluster.tasks.filter((task) => task.isEffect).map((task) => ({ capability: task.capability, input: task.spec.input, state: task.state })),
+      file: (name) => root.files.get(name),
+      resume: (options) => this.resume(options),
+      result() {
+        if (state === "waiting") throw new Error(`the task is waiting (${waitingFor.join(", ") || error}); supply signals, answers or results, or allow more time`);
+        if (state !== "completed") throw new TaskFailedError(root.id, state, error);
+        return root.outcome.result as Out;
+      },
+    };
+  }
+}
