@@ -1,11 +1,12 @@
 // Behaviour that only this SDK has, on a development cluster. The conformance suite covers what all SDKs share.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
+import { promisify } from "node:util";
 import { App, currentContext, StepError } from "../dist/index.js";
 
 const binary = process.env.QUORATE_BINARY;
@@ -234,6 +235,31 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     await app.handle(t.id).signal("go", "kept", { key: "k" });
     return t.continueWith((await app.handle(t.id).steps()).find((step) => step.name === "ok").error_code);
   }), async (task) => assert.deepEqual(await run(task), ["withdrawn", "kept"])));
+
+  test("a draining worker saves its step and starts no other", async () => {
+    const app = new App({ api, patience: 0 });
+    const handle = await app.task(`drain:${randomUUID()}`, async (t) => {
+      await t.step("a", () => app.stop());
+      await t.step("b", () => 0);
+    }, { lease: "10m" }).submit();
+    await app.run({ drain: "10m", signal: new AbortController().signal });
+    assert.deepEqual((await handle.steps()).map((step) => step.name), ["a"]);
+  });
+
+  test("a fan-out at its fleet's quota finishes", async () => {
+    await promisify(execFile)(binary, ["fleet", "put", "small", "--max-waiting-tasks", "4", "--api", api], { env: {} });
+    const app = new App({ api, fleet: "small", patience: 0, logger: { warn() {} } });
+    const page = app.task("crawl:page", (_, n) => n);
+    const site = app.task("crawl:site", (t) => t.map("page", page, [1, 2, 3]));
+    const handles = await Promise.all([1, 2, 3, 4].map(() => site.submit()));
+    const running = app.run({ slots: 1, signal: new AbortController().signal });
+    try {
+      for (const handle of handles) assert.deepEqual(await handle.result(), [1, 2, 3]);
+    } finally {
+      app.stop();
+      await running;
+    }
+  });
 
   test("a replay reads every page of kept steps", () => {
     let calls = 0;
