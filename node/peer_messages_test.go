@@ -39,7 +39,7 @@ var methodNames = map[route.Method]string{
 	route.MethodPressure: "pressure", route.MethodSpaceDemands: "space_demands",
 	route.MethodSteps: "steps", route.MethodQuestions: "questions",
 	route.MethodQuota: "quota", route.MethodFleetUsage: "fleet_usage", route.MethodKnownKeys: "known_keys",
-	route.MethodIdleAgents: "idle_agents", route.MethodEvidence: "evidence",
+	route.MethodIdleAgents: "idle_agents", route.MethodEvidence: "evidence", route.MethodUnreadable: "unreadable",
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPendingAttempts: "pending_attempts",
 	route.MethodScheduleCursors: "schedule_cursors",

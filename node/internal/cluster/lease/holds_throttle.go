@@ -12,6 +12,14 @@ type Throttle struct {
 // NeverResets is the UntilMillis of a limit that waiting cannot lift, such as a budget per task.
 const NeverResets = 1 << 62
 
+// ThrottleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.
+const ThrottleSlackMillis = 2000
+
+// Explains reports whether t, which may be nil, is to blame for a failure at the given ledger time.
+func (t *Throttle) Explains(millis int64) bool {
+	return t != nil && millis <= t.UntilMillis+ThrottleSlackMillis
+}
+
 // SetThrottle records that the current attempt at a held task was throttled. If the attempt is throttled more
 // than once, the latest reset time is kept.
 func (h *Holdings) SetThrottle(id ledger.TaskID, t *Throttle) {

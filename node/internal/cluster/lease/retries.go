@@ -26,6 +26,8 @@ const (
 type failedAttempts struct {
 	agents []string
 	until  int64 // when the failed agents may take the task again, in ms; 0 if not set since the last attempt
+
+	unreadable Unreadable
 }
 
 // WithheldRetry is a retry that was withheld from an agent.
@@ -37,13 +39,18 @@ type WithheldRetry struct {
 
 // failedBy records that the agent's attempt at the task in slot s failed. Call with the lock held.
 func (d *Table) failedBy(s *slot, agent string) {
-	list := []string{agent}
+	x := d.attemptsOf(s)
+	list := append(slices.DeleteFunc(slices.Clone(x.agents), func(a string) bool { return a == agent }), agent)
+	x.agents, x.until = list[max(len(list)-maxTried, 0):], 0
+}
+
+// attemptsOf returns a slot's failed attempts, which it creates if necessary. Call with the lock held.
+func (d *Table) attemptsOf(s *slot) *failedAttempts {
 	if s.tried == nil {
 		d.Retried.Add(1)
-	} else {
-		list = append(slices.DeleteFunc(slices.Clone(s.tried.agents), func(a string) bool { return a == agent }), agent)
+		s.tried = new(failedAttempts)
 	}
-	s.tried = &failedAttempts{agents: list[max(len(list)-maxTried, 0):]}
+	return s.tried
 }
 
 // Tried returns the agents that have failed a queued task. The caller must not modify the list.
@@ -51,7 +58,7 @@ func (d *Table) Tried(h sched.Handle) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.slotOf(h); ok && d.mu.slots[i].tried != nil {
-		return d.mu.slots[i].tried.agents
+		return d.mu.slots[i].tried.avoided()
 	}
 	return nil
 }
@@ -74,14 +81,14 @@ func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int
 		}
 		able, until := d.others(s, agent, nowMillis)
 		if able && until <= nowMillis { // prefer another agent only if one is waiting
-			past = append(past, WithheldRetry{Ready: d.ready(i), Without: s.tried.agents})
+			past = append(past, WithheldRetry{Ready: d.ready(i), Without: s.tried.avoided()})
 			continue
 		}
 		if able {
 			s.gen++
 			s.deferred, s.nextTry = true, min(until, nowMillis+retryCheckMillis)
 			d.rearm(i)
-			past = append(past, WithheldRetry{Ready: d.ready(i), Without: s.tried.agents, Later: true})
+			past = append(past, WithheldRetry{Ready: d.ready(i), Without: s.tried.avoided(), Later: true})
 			continue
 		}
 		s.deferred, s.nextTry = false, 0
@@ -94,6 +101,9 @@ func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int
 // which the task should wait for such an agent if all are busy. Call with the lock held.
 func (d *Table) others(s *slot, agent string, nowMillis int64) (able bool, until int64) {
 	x := s.tried
+	if u := &x.unreadable; len(u.Agents) > 0 {
+		return u.withheldFrom(agent, nowMillis), u.UntilMillis
+	}
 	if !slices.Contains(x.agents, agent) {
 		return false, 0
 	}

@@ -105,6 +105,7 @@ const (
 	MethodIdleAgents Method = 34  // which of some agents could start a task now
 	MethodEvidence   Method = 35  // an agent's results by capability and version
 	MethodActivities Method = 175 // agents that are working or backing off on a node
+	MethodUnreadable Method = 176 // whether another agent should try a task that its holder cannot read
 
 	MethodAutonomy  Method = 172 // a fleet's autonomy settings
 	MethodTrustDays Method = 170 // an agent's score by day

@@ -73,6 +73,7 @@ var (
 		MethodIdleAgents:   34,
 		MethodEvidence:     35,
 		MethodActivities:   175,
+		MethodUnreadable:   176,
 
 		MethodAutonomy:  172,
 		MethodTrustDays: 170,

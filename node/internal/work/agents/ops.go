@@ -25,6 +25,7 @@ type settleOne struct {
 	NotDone bool            `json:"not_done,omitempty" doc:"With fail or release: the effect certainly did not happen, so an exactly_once task needs no verification"`
 
 	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"With fail or release: minimum delay before the next attempt; at most one year"`
+	Unreadable        bool    `json:"unreadable,omitempty" doc:"With fail: this worker's code cannot read the task's input or steps. Other capable workers try first, and no attempt is used. Step protocol 2"`
 
 	Next *api.NextRequest `json:"next,omitempty" doc:"Lease the agent's next tasks once this one is settled, as POST /v1/leases does"`
 }
@@ -139,7 +140,7 @@ func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[se
 			as = api.VerdictUnknown
 		}
 		s := api.Settlement{TaskID: in.ID, AgentID: b.AgentID, Epoch: b.Epoch,
-			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds}
+			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds, Unreadable: b.Unreadable}
 		if b.Next == nil {
 			return SettleTask(ctx, t, s)
 		}

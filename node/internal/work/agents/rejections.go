@@ -56,7 +56,7 @@ func (r *rejections) of(agent, task string, now int64) (list []*Rejection) {
 	defer r.mu.Unlock()
 	for _, callers := range []map[string]*Rejection{r.byTask[task], r.byTask[""]} {
 		for caller, x := range callers {
-			if now > min(x.millis+rejectionMillis, x.Throttle.UntilMillis+throttleSlackMillis) {
+			if now > min(x.millis+rejectionMillis, x.Throttle.UntilMillis+lease.ThrottleSlackMillis) {
 				delete(callers, caller)
 			} else if x.Agents(agent) {
 				list = append(list, x)

@@ -158,7 +158,7 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 	if b.Capability == "" || sched.Unguarded(class) != class { // restricted tasks are only pulled by eligible agents
 		return "", 0
 	}
-	without := []string{agent, last}
+	without := append([]string{agent, last}, d.CannotRead(h)...)
 	if b.Logged { // only tasks whose leases are in the log have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}

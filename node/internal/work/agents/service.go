@@ -105,6 +105,7 @@ func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodMove, n.moveHere)
 	route.Handle(n.Router, route.MethodReturnLeases, n.giveBackHere)
 	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
+	route.Handle(n.Router, route.MethodUnreadable, n.unreadableHere)
 	route.Handle(n.Router, route.MethodIdleAgents, n.idleHere)
 	route.Handle(n.Router, route.MethodAgentUsage, n.UsageHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)

@@ -130,10 +130,15 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	if len(list) > MaxSettle {
 		return nil, problem.BatchTooLarge.Errorf("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
+	verdicts := make([]api.SettleVerdict, len(list))
+	for i := range list {
+		if s := &list[i]; s.Unreadable {
+			verdicts[i].Error = problem.FromOrNil(n.releaseUnreadable(ctx, cmp.Or(s.AgentID, agentID), s))
+		}
+	}
 	n.deferThrottled(ctx, agentID, list)
 	n.tracker.RecordSettlements(agentID, list)
 	defer n.noteSettled(n.noteSettling(agentID, len(list)), len(list))
-	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions
 	ids := make([]ledger.TaskID, len(list))
@@ -145,6 +150,9 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			s.AgentID = agentID
 		}
 		verdicts[i].TaskID = s.TaskID
+		if verdicts[i].Error != nil {
+			continue
+		}
 		id, c, err := n.settleCommand(&ends[i], s)
 		if err == nil && approver && s.Verdict == api.VerdictComplete { // it could use another agent's lease
 			err = n.tasks.CheckSeparation(ctx, s.TaskID)
@@ -287,16 +295,13 @@ func beforeFormat3(c *ledger.EndAttempt) ledger.Command {
 	return &ledger.Doubt{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Reason: c.Error, Node: c.Node}
 }
 
-// throttleSlackMillis is how long after a budget or rate limit resets a failure is still blamed on that limit.
-const throttleSlackMillis = 2000
-
 // throttleOf returns the budget or rate limit to blame for a failure of the given attempt, or nil.
 func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
 	t := n.Holds.ThrottleOf(id, epoch)
 	if t == nil {
 		t = n.rejections.blamed(id, epoch)
 	}
-	if t != nil && n.LedgerMillis() <= t.UntilMillis+throttleSlackMillis {
+	if t.Explains(n.LedgerMillis()) {
 		return t
 	}
 	return nil

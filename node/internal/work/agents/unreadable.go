@@ -1,0 +1,108 @@
+package agents
+
+// During a deploy, only some workers can read a task. A failure that is marked unreadable therefore becomes a release
+// while another capable, healthy agent has not tried, and the shard's leader withholds the task from those that have.
+//
+// A registered agent may never ask for work, so the task is withheld only for unreadableMillis at a time. If it then
+// fails again at an agent that has tried, it keeps waiting only for agents that demonstrably work. The reports are in
+// the leader's memory: after a failover or a suspension, each agent may try once more.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/sched"
+)
+
+const unreadableMillis = 30_000
+
+// unreadableReport tells a shard's leader that a holder cannot read its task.
+type unreadableReport struct {
+	ID      ledger.TaskID `json:"id"`
+	Agent   string        `json:"agent"`
+	Epoch   uint64        `json:"epoch"`
+	NotDone bool          `json:"not_done,omitempty"`
+}
+
+// releaseUnreadable turns an unreadable failure into a release if another agent should try.
+func (n *Agents) releaseUnreadable(ctx context.Context, agent string, s *api.Settlement) error {
+	if s.Verdict != api.VerdictFail || n.FormatOf(spec.ControlShard) < ledger.Format4 {
+		return nil
+	}
+	id, err := n.tasks.ValidateClaim(s.TaskID, agent, s.Epoch)
+	if err != nil {
+		return err
+	}
+	release, err := route.OnLeader(ctx, n.Router, id.Shard(), route.MethodUnreadable, unreadableReport{id, agent, s.Epoch, s.NotDone}, n.unreadableHere)
+	if release {
+		s.Verdict, s.NoRetry, s.Result = api.VerdictRelease, false, nil
+	}
+	return err
+}
+
+// unreadableHere runs on the shard's leader. It reports whether the task is to be released.
+func (n *Agents) unreadableHere(ctx context.Context, q unreadableReport) (bool, error) {
+	t, err := n.tasks.TaskHere(ctx, q.ID)
+	if err == nil {
+		err = n.AwaitControl(ctx) // a new worker may just have registered
+	}
+	if err != nil {
+		return false, err
+	}
+	d := n.LeaseTable(q.ID.Shard())
+	if d == nil || d.LeaderTerm() == 0 {
+		return false, problem.ErrNotLeader
+	}
+	old, class, held := d.UnreadableOf(q.ID, q.Agent, q.Epoch)
+	if old.Epoch == q.Epoch || !held { // a repeated report gets the same decision
+		return old.Epoch == q.Epoch, nil
+	}
+	once := t.Guarantee == ledger.BestEffort.String() || api.ExactlyOnce(t.Guarantee) && len(t.Verify) == 0
+	if t.SelfLeased || once && !q.NotDone {
+		return false, nil
+	}
+	next := lease.Unreadable{Epoch: q.Epoch, UntilMillis: n.NowMillis() + unreadableMillis}
+	approvers := n.rules.ApproversOf(q.ID)
+	var untried []string
+	for _, a := range n.eligibility.Serving(t.FleetID) {
+		if i := slices.Index(old.Agents, a.ID); a.ID == q.Agent || i >= 0 && old.Incarnations[i] == a.Incarnation {
+			next.Agents = append(next.Agents, a.ID)
+			next.Incarnations = append(next.Incarnations, a.Incarnation)
+		} else if a.State == ledger.AgentHealthy && !rules.Among(approvers, a.ID) && n.servesClass(ctx, &a, class) {
+			untried = append(untried, a.ID)
+		}
+	}
+	overdue := slices.Contains(old.Agents, q.Agent) && n.NowMillis() >= old.UntilMillis
+	if len(untried) == 0 || overdue && !n.anyWorks(ctx, untried) {
+		return false, nil
+	}
+	d.SetUnreadable(q.ID, next)
+	return true, nil
+}
+
+// servesClass reports whether an agent may lease the tasks of a scheduling class.
+func (n *Agents) servesClass(ctx context.Context, a *ledger.Agent, class string) bool {
+	var caps []string
+	for _, c := range a.Capabilities {
+		caps = append(caps, c.Action+":"+c.Target)
+	}
+	return sched.Matches(n.eligibility.Capabilities(ctx, n.fleets.HomeOf(a).Pool(), a.ID, caps), class)
+}
+
+// anyWorks reports whether one of the agents holds a task, or has recently completed one.
+func (n *Agents) anyWorks(ctx context.Context, agents []string) bool {
+	for _, agent := range agents {
+		if _, completed := n.scores.Progress(agent); completed > n.NowMillis()-unreadableMillis {
+			return true
+		}
+	}
+	return slices.ContainsFunc(n.Activities(ctx, agents), func(a directory.Activity) bool { return a.Working })
+}
