@@ -278,3 +278,19 @@ func (k *Keeper) release(t *Ticket, c *ledger.Call) {
 	}
 	t.holds = nil
 }
+
+// LimitsTasks reports whether any budget has a limit per task.
+func (k *Keeper) LimitsTasks() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.ContainsFunc(k.budgets, func(b *ledger.Budget) bool {
+		return b.Limit(ledger.MeterTaskTokens) > 0 || b.Limit(ledger.MeterTaskNano) > 0
+	})
+}
+
+// TaskAccounts returns the accounts of the limits per task that a call counts against.
+func (k *Keeper) TaskAccounts(c *ledger.Call) []ledger.AccountID {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.DeleteFunc(accountsOf(k.budgets, c), func(id ledger.AccountID) bool { return !id.Meter.PerTask() })
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -32,6 +33,10 @@ type worker struct {
 	Ancestors []ledger.TaskID `json:"ancestors,omitempty"` // from the parent to the root; shared, read-only
 	Trace     string          `json:"trace,omitempty"`     // traceparent of the attempt, if spans are exported
 	State     string          `json:"state,omitempty"`     // its tracestate
+
+	// Set only in the response to a request for all tasks.
+	Started      bool          `json:"started,omitempty"`
+	StartKnownIn time.Duration `json:"start_known_in,omitempty"`
 }
 
 // attribute sets the fields of a call that say whose it is.
@@ -95,7 +100,7 @@ func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task
 		return worker{}, problem.AgentNotYours(c.Name, agent, c.Agents)
 	}
 	q, now := authKey{c.Token, agent, task}, n.NowMillis()
-	held := heldTasksRequest{agent, c.Agents, x.Agents, x.Fleet, task, tenancyOf(&c)}
+	held := heldTasksRequest{Agent: agent, Mine: c.Agents, And: x.Agents, Fleet: x.Fleet, Task: task, Caller: tenancyOf(&c)}
 	if last, ok := n.authorized.find(x, q); ok && now < last.until {
 		same := held
 		same.Agent = last.who.Agent

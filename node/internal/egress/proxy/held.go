@@ -29,12 +29,20 @@ type heldTasksRequest struct {
 	And   []string `json:"and,omitempty"`
 	Fleet string   `json:"fleet,omitempty"`
 	Task  string   `json:"task,omitempty"`
+	All   bool     `json:"all,omitempty"` // also list the less likely tasks
 
 	Caller tenancy `json:"caller,omitzero"`
 }
 
 // heldAt asks one node for the task that a matching agent is working on.
 func (n *Proxy) heldAt(ctx context.Context, node uint64, q heldTasksRequest) (worker, bool) {
+	if list := n.allHeldAt(ctx, node, q); len(list) > 0 {
+		return list[0], true
+	}
+	return worker{}, false
+}
+
+func (n *Proxy) allHeldAt(ctx context.Context, node uint64, q heldTasksRequest) []worker {
 	var list []worker // stays empty if the node does not respond
 	if node == n.ID.RaftID {
 		list, _ = n.workingHere(ctx, q)
@@ -42,9 +50,9 @@ func (n *Proxy) heldAt(ctx context.Context, node uint64, q heldTasksRequest) (wo
 		list, _ = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, node, route.MethodHeldTasks, q)
 	}
 	if len(list) == 0 || node != n.ID.RaftID && !n.mayCharge(q.Caller, list[0].Agent, list[0].Fleet) { // an older node ignores q.Caller
-		return worker{}, false
+		return nil
 	}
-	return list[0], true
+	return list
 }
 
 // findHeldTask finds a task held by a matching agent, checking this node first and then all others. It also returns
@@ -94,12 +102,17 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 	if len(held) > 1 {
 		sortByActivity(held, n.agents.Prefetches(held[0].Agent))
 	}
+	list := []worker{}
 	for _, h := range held[:min(len(held), maxWorking)] {
 		if who, ok := n.confirm(ctx, h); ok && (q.Fleet == "" || who.Fleet == q.Fleet) && n.mayCharge(q.Caller, h.Agent, who.Fleet) {
-			return []worker{who}, nil
+			if !q.All {
+				return []worker{who}, nil
+			}
+			who.Started, who.StartKnownIn = h.Begun, n.startKnownIn(h.Agent, h.Since)
+			list = append(list, who)
 		}
 	}
-	return []worker{}, nil
+	return list, nil
 }
 
 // sortByActivity puts the task first that the agent is most likely working on: the newest one that it has started. If it has

@@ -120,7 +120,10 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 		return nil, err
 	}
 	c.tasks = callerTasks(r, c)
-	if err = n.readQuote(c, r); err != nil {
+	if err = n.readQuote(c, r); err == nil {
+		err = n.disambiguate(r.Context(), c)
+	}
+	if err != nil {
 		c.held.close()
 		return nil, err
 	}

@@ -122,6 +122,10 @@ func (s *Service) Admit(ctx context.Context, fleet string, tasks []Task) *Admiss
 			}
 		}
 	}
+	if parent, ok := ctx.Value(parentKey{}).(*Parent); ok {
+		parent.extend(&q)
+		defer parent.note(&a.response)
+	}
 	r, err := route.QueryLeader(ctx, s.r, spec.ControlShard, route.MethodQuota, q, s.admitHere)
 	a.response, a.Exceeded = r, make([]string, len(tasks))
 	for k, i := range order {

@@ -1,0 +1,69 @@
+package proxy
+
+// A call that names no task is charged to the task that its agent most likely works on. Under a limit per task, a wrong
+// guess would fail another task permanently. Holding several tasks proves nothing, however: a worker may prefetch them,
+// and it reports starts and outcomes with a delay. The call therefore waits for those reports. Its own task cannot end
+// meanwhile, so it is rejected only if several tasks with different accounts are still running afterwards.
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+const (
+	reportDelay       = 2 * time.Second        // within which a worker reports a start or an outcome
+	streamReportDelay = 200 * time.Millisecond // within which a prefetching worker reports a start
+	ambiguityPoll     = 50 * time.Millisecond
+)
+
+// disambiguate corrects the task of a call that names none, or rejects the call.
+func (n *Proxy) disambiguate(ctx context.Context, c *call) error {
+	if c.tasks.Task != "" || c.who.Task == "" || c.quote.Free || !n.budgets.LimitsTasks() {
+		return nil
+	}
+	accounts := func(w worker) []ledger.AccountID {
+		x := ledger.Call{Credential: c.name}
+		w.attribute(&x)
+		return n.budgets.TaskAccounts(&x)
+	}
+	q := c.tasks
+	q.All = true
+	_, node, ok := n.findHeldTask(ctx, c.tasks)
+	for waited := time.Duration(0); ok && ctx.Err() == nil; waited += ambiguityPoll {
+		held := n.allHeldAt(ctx, node, q)
+		if len(held) == 0 {
+			break
+		}
+		c.who = held[0]
+		own := accounts(c.who)
+		i := slices.IndexFunc(held, func(w worker) bool {
+			mayRun := w.Started || w.Agent != c.who.Agent || waited < w.StartKnownIn
+			return mayRun && !slices.Equal(accounts(w), own)
+		})
+		if i < 0 {
+			break
+		}
+		if waited >= reportDelay {
+			return problem.CallNotAllowed.Errorf("a budget has a limit per task, and this call could belong to task %s or %s", c.who.Task, held[i].Task).
+				WithHint("name the task in the %s header, as the proxy settings of the SDKs do, or run one task at a time", taskHeader)
+		}
+		route.Sleep(ctx, ambiguityPoll)
+	}
+	return ctx.Err()
+}
+
+// startKnownIn returns how long a call must wait to learn whether an agent has started a task that it got at the given time.
+func (n *Proxy) startKnownIn(agent string, sinceMillis int64) time.Duration {
+	switch {
+	case n.agents.Prefetches(agent):
+		return streamReportDelay
+	case n.NowMillis()-sinceMillis < reportDelay.Milliseconds():
+		return reportDelay
+	}
+	return 0
+}
