@@ -150,6 +150,9 @@ func (c *taskApproveCmd) Run(ctx context.Context, con console, cl *client.Client
 			return err
 		}
 		c.Digest = t.RequestDigest
+		for _, x := range t.SimilarEffects {
+			say(con.err, "similar earlier effect: %s\n", formatSimilar(x))
+		}
 	}
 	t, err := cl.Approve(ctx, c.ID, api.Judgement{By: c.name(), Reason: c.Reason, Digest: c.Digest})
 	return showTask(con, t, err, c.JSON)

@@ -54,6 +54,7 @@ var examples = map[string][]string{
 		`quorate task cancel "$TASK" --reason 'no longer needed'`,
 		"quorate task cancel --session release-42",
 	},
+	"task fork":      {`quorate task fork "$TASK" --from-step plan`},
 	"task retry":     {`quorate task retry "$TASK"`, `quorate task retry "$TASK" --from-step plan`},
 	"task steps":     {`quorate task steps "$TASK"`},
 	"task signal":    {`quorate task signal "$TASK" paid '{"cents":1200}' --key invoice-17`},

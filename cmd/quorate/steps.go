@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/execagent"
 )
@@ -46,8 +47,19 @@ func (c *taskStepsCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		return asJSON(con, map[string][]api.Step{"steps": append([]api.Step{}, steps...)}, err)
 	}
 	return printList(con.out, "STEP KIND STATE BY AGE CHILD DETAIL", steps, func(s api.Step) []string {
-		return []string{s.Name, s.Kind, s.State, dash(s.By), ago(&s.At), dash(s.TaskID), dash(short(stepDetail(s), 80))}
+		return []string{s.Name, s.Kind, s.State, dash(s.By), ago(&s.At), dash(s.TaskID), dash(short(stepMark(s)+stepDetail(s), 80))}
 	})
+}
+
+// stepMark returns a prefix for a step that needs attention.
+func stepMark(s api.Step) string {
+	switch {
+	case s.Mismatched:
+		return "(mismatched) "
+	case s.Unreached:
+		return "(unreached) "
+	}
+	return ""
 }
 
 // stepDetail returns a step's outcome, or what it waits for.
@@ -57,7 +69,7 @@ func stepDetail(s api.Step) string {
 		return strings.TrimSuffix(s.ErrorCode+": "+s.Error, ": ")
 	case s.State == api.StepFailed:
 		return s.Error
-	case s.Unread:
+	case s.Unread && s.State == api.StepDone:
 		return "unread: " + string(s.Value)
 	case s.State == api.StepDone:
 		return string(s.Value)
@@ -78,6 +90,48 @@ func formatSteps(t *api.Task) string {
 		return fmt.Sprintf("%d, suspended; see `quorate task why %s`", t.StepCount, t.TaskID)
 	}
 	return fmt.Sprintf("%d; see `quorate task steps %s`", t.StepCount, t.TaskID)
+}
+
+// historyRows returns the rows about a task's earlier runs, and about the steps that need attention.
+func historyRows(t *api.Task) (rows [][]string) {
+	add := func(present bool, name, format string, args ...any) {
+		if present {
+			rows = append(rows, []string{name, fmt.Sprintf(format, args...)})
+		}
+	}
+	for _, x := range t.SimilarEffects {
+		rows = append(rows, []string{"similar", formatSimilar(x)})
+	}
+	add(len(t.Versions) > 0, "versions", "%s", text.Shown(strings.Join(t.Versions, ", ")))
+	add(t.ForkedFrom != "", "forked from", "%s", t.ForkedFrom)
+	add(t.Continuations > 0, "continued", "%s", plural(t.Continuations, "time", "times"))
+	add(t.UnreadSignals > 0, "unread", "%s; see `quorate task steps %s`", plural(t.UnreadSignals, "signal", "signals"), t.TaskID)
+	add(t.MismatchedSteps > 0, "mismatched", "%s; see `quorate task why %s`", plural(t.MismatchedSteps, "step", "steps"), t.TaskID)
+	return rows
+}
+
+func formatSimilar(x api.SimilarEffect) string {
+	input := "another input " + short(text.Shown(string(x.Input)), 200)
+	if x.SameInput {
+		input = "the same input"
+	}
+	return fmt.Sprintf("%s (step %q) is %s, with %s", x.TaskID, x.Step, x.State, input)
+}
+
+var errEmptyFromStep = errors.New("--from-step is empty; check for an unset shell variable")
+
+type taskForkCmd struct {
+	oneTask  `embed:""`
+	FromStep *string `env:"-" placeholder:"NAME" help:"Run this step and all later ones again. By default the copy keeps the steps that a retry would keep."`
+	Key      keyFlag `env:"-" placeholder:"KEY" help:"Idempotency key. A repeated command returns the same copy."`
+}
+
+func (c *taskForkCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.FromStep != nil && *c.FromStep == "" {
+		return usageError{errEmptyFromStep}
+	}
+	t, err := cl.Fork(ctx, c.ID, api.ForkRequest{FromStep: *cmp.Or(c.FromStep, new(string)), Key: string(c.Key)})
+	return showTask(con, t, err, c.JSON)
 }
 
 type taskSignalCmd struct {

@@ -130,7 +130,8 @@ type taskCmd struct {
 	Get       taskGetCmd       `cmd:"" help:"Show a task."`
 	List      taskListCmd      `cmd:"" help:"List tasks."`
 	Cancel    cancelCmd        `cmd:"" help:"Cancel a task, a task tree or a session."`
-	Retry     taskRetryCmd     `cmd:"" help:"Requeue a failed, cancelled or timed-out task."`
+	Retry     taskRetryCmd     `cmd:"" help:"Requeue a failed, cancelled or timed-out task, or wake a suspended one."`
+	Fork      taskForkCmd      `cmd:"" help:"Run a copy of a task from a step, without repeating its effects."`
 	Watch     taskWatchCmd     `cmd:"" help:"Follow a task until it finishes."`
 	Why       taskWhyCmd       `cmd:"" help:"Explain a task's state and what it is waiting for."`
 	Logs      taskLogsCmd      `cmd:"" help:"Show the tail of a task's standard error."`
@@ -170,7 +171,13 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 
 type taskRetryCmd struct {
 	oneTask  `embed:""`
-	FromStep *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again, except effects. By default only failed steps run again."`
+	FromStep *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
+}
+
+func (*taskRetryCmd) Help() string {
+	return `The failed steps that ended the task run again, with the steps that were computed from them. A suspended task replays its handler now, for example after a deploy has removed the step that it waits for.
+
+To run a completed task again, use "task fork".`
 }
 
 func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -179,7 +186,7 @@ func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		return showTask(con, t, err, c.JSON)
 	}
 	if *c.FromStep == "" {
-		return usageError{errors.New("--from-step is empty; check for an unset shell variable")}
+		return usageError{errEmptyFromStep}
 	}
 	t, err := cl.RetryFrom(ctx, c.ID, *c.FromStep)
 	return showTask(con, t, err, c.JSON)
@@ -292,6 +299,7 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 		rows = append(rows, []string{"ended", t.CompletedAt.Format(time.RFC3339)})
 	}
 	rows = append(append(rows, verdictRows(t.Verdict)...), requestRows(&t)...)
+	rows = append(rows, historyRows(&t)...)
 	if t.ParentTaskID != "" {
 		rows = append(rows, []string{"parent", t.ParentTaskID})
 	}

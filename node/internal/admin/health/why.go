@@ -36,7 +36,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	case "submitted":
 		if t.Suspended {
 			err = n.whySuspended(ctx, &w, id)
-			return w, err
+			break
 		}
 		if t.WaitsForLimit {
 			w.Summary, w.Details = n.limits.Why(ctx, &t)
@@ -81,6 +81,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
 		n.whyDistrusted(ctx, &w, &t)
 		n.whyInLane(&w, id)
+		n.whyUnreadable(&w, &t, id)
 	case "assigned", "running":
 		n.whyAssigned(&w, &t, id)
 	default:
@@ -89,10 +90,12 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			w.Summary += ": " + t.LastError
 		}
 		if t.State == "failed" && t.StepCount > 0 {
-			w.Details = append(w.Details, "every attempt reuses the saved steps; quorate task retry "+t.TaskID+" --from-step NAME computes them again")
+			w.Details = append(w.Details, "quorate task retry "+t.TaskID+" repeats the steps that ended it, also children that were cancelled with it and effects that never ran",
+				"it reuses the other saved steps; --from-step NAME computes them again")
 		}
 	}
-	return w, nil
+	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
+	return w, err
 }
 
 // whyChecked explains a task whose result awaits a quality check.
@@ -165,6 +168,17 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	}
 	if t.LeaseExpires != nil {
 		w.Details = append(w.Details, fmt.Sprintf("epoch %d, lease until %s", t.Epoch, t.LeaseExpires.Format(time.RFC3339)))
+	}
+}
+
+// whyUnreadable explains a ready task that some agents could not read.
+func (n *Health) whyUnreadable(w *api.Why, t *api.Task, id ledger.TaskID) {
+	d := n.LeaseTable(id.Shard())
+	if d == nil {
+		return
+	}
+	if u, _, _ := d.UnreadableOf(id, "", 0); len(u.Agents) > 0 {
+		w.Summary = fmt.Sprintf("waits for a worker that can read it; %d could not (%s)", len(u.Agents), t.LastError)
 	}
 }
 

@@ -23,15 +23,16 @@ var actions = map[string]action{
 	"approve":  {"approve", []string{"by", "reason", "request_digest"}},
 	"reject":   {"reject", []string{"by", "reason", "request_digest"}},
 	"resolve":  {"resolve", []string{"by", "as", "evidence", "epoch"}},
-	"retry":    {"retry", []string{"by"}},
+	"retry":    {"retry", []string{"by", "from_step"}},
 	"cancel":   {"cancel", []string{"by", "reason"}},
 	"rollback": {"rollback", []string{"by", "reason"}},
 }
 
-// others maps form paths to actions on resources other than tasks.
+// others maps form paths to actions on resources other than tasks, or that create a task.
 var others = map[string]action{
 	"sessions/{id}/rollback":    {"rollback_session", []string{"by", "reason", "fleet_id", "skip_irreversible"}},
 	"reservations/{id}/release": {"release", []string{"reason"}},
+	"tasks/{id}/fork":           {"fork", []string{"by", "from_step"}},
 	"nodes/{id}/drain":          {"drain_node", nil},
 	"schedules/{id}/pause":      {"pause_schedule", []string{"fleet_id"}},
 	"schedules/{id}/resume":     {"resume_schedule", []string{"fleet_id"}},

@@ -83,10 +83,12 @@ type frames struct {
 }
 
 type slot struct {
-	mu      sync.Mutex
-	last    *frame
-	checked time.Time
-	failed  int // number of failed tasks when Needs.Failed was last loaded
+	mu       sync.Mutex
+	last     *frame
+	checked  time.Time
+	searched time.Time // when all similar effects were last loaded
+	listed   time.Time // when Needs.Failed was last loaded
+	failed   int       // number of failed tasks at that time
 }
 
 // forget clears the cache after a change.
@@ -176,18 +178,47 @@ func (s *slot) load(v *visit) *frame {
 		}
 	})
 	all.Wait()
-	if now := f.Cluster.Tasks["failed"]; f.ClusterErr == nil && now > 0 {
-		if old := s.last; old != nil && now == s.failed {
-			n.Failed = old.Needs.Failed
-		} else {
-			var e *api.Error
-			n.Failed, e = failures(v)
-			miss("Failed tasks", e)
-		}
-		s.failed = now
-	}
+	s.loadSimilar(v, n.Approve)
+	miss("Failed tasks", s.loadFailures(v, f))
 	f.sum()
 	return f
+}
+
+// loadFailures sets f.Needs.Failed. The list expires even if no task has failed since, because a parent may have completed.
+func (s *slot) loadFailures(v *visit, f *frame) (e *api.Error) {
+	switch count := f.Cluster.Tasks["failed"]; {
+	case f.ClusterErr != nil || count == 0:
+	case s.last != nil && count == s.failed && time.Since(s.listed) < doctorFor:
+		f.Needs.Failed = s.last.Needs.Failed
+	default:
+		f.Needs.Failed, e = failures(v)
+		s.failed, s.listed = count, time.Now()
+	}
+	return e
+}
+
+// loadSimilar adds the similar effects, which a listing omits, to the tasks that await approval.
+// A search is expensive, so its result lasts as long as the doctor's report.
+func (s *slot) loadSimilar(v *visit, list []api.Task) {
+	var known []api.Task
+	if s.last != nil && time.Since(s.searched) < doctorFor {
+		known = s.last.Needs.Approve
+	} else {
+		s.searched = time.Now()
+	}
+	var all contain.Group
+	for i := range list {
+		t := &list[i]
+		if k := slices.IndexFunc(known, func(x api.Task) bool { return x.TaskID == t.TaskID }); k >= 0 {
+			t.SimilarEffects = known[k].SimilarEffects
+		} else if t.CreatedByStep {
+			all.Go(func() {
+				whole, _ := load(v, tasks.GetOp, ops.Wait{ID: t.TaskID}) // on error, omit them
+				t.SimilarEffects = whole.SimilarEffects
+			})
+		}
+	}
+	all.Wait()
 }
 
 func (n *needs) loadQuestions(v *visit) *api.Error {
@@ -200,9 +231,17 @@ func (n *needs) loadQuestions(v *visit) *api.Error {
 // failures groups the tasks that recently failed permanently.
 func failures(v *visit) (list []failure, e *api.Error) {
 	p, e := load(v, tasks.ListOp, api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
+	parents := map[string]api.Task{}
 	for _, t := range p.Tasks {
 		if t.RollbackFailed || t.Role != "" || v.now.Sub(t.UpdatedAt) > failedFor {
 			continue
+		}
+		if _, known := parents[t.ParentTaskID]; t.CreatedByStep && !known {
+			parent, _ := load(v, tasks.GetOp, ops.Wait{ID: t.ParentTaskID}) // on error, list the child
+			parents[t.ParentTaskID] = parent
+		}
+		if parent := parents[t.ParentTaskID]; t.CreatedByStep && parent.State == "completed" && !parent.UpdatedAt.Before(t.UpdatedAt) {
+			continue // the parent has handled the failure
 		}
 		i := slices.IndexFunc(list, func(f failure) bool { return f.Action == t.Action && f.Target == t.Target && f.Error == t.LastError })
 		if i < 0 {

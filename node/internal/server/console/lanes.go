@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -169,7 +170,7 @@ func (d *drawing) take(r api.Record) {
 		d.held(r.AgentID, r.AssignedAt, &r.StartedAt, r.Time, r.StolenFrom)
 	}
 	if (isStepRecord(r) || r.Verb == "suspend") && r.AgentID != "" && d.lane != d.laneOf(r.AgentID) { // the first trace of a lease
-		d.until(r.Time)
+		d.until(cmp.Or(r.StartedAt, r.Time))
 		d.to(d.laneOf(r.AgentID), "run", "give")
 	}
 	if r.To == "" || r.Verb == "refused" || isStepRecord(r) {

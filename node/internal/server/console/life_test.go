@@ -56,3 +56,14 @@ func TestPace(t *testing.T) {
 		}
 	}
 }
+
+func TestTimelineRunsDuringTheFirstStep(t *testing.T) {
+	created := time.Now()
+	began, saved := created.Add(time.Second), created.Add(6*time.Second)
+	l := stepList{values: []*api.Step{{OpenedAt: began, At: saved}}}
+	records := l.withStarts([]api.Record{{Verb: "step", AgentID: "a", Time: saved}, {Verb: "suspend", AgentID: "a", To: "submitted", Time: saved}})
+	parts := threadOf(&api.Task{State: "submitted", CreatedAt: created}, records, saved, false).Parts
+	if len(parts) != 2 || parts[1].Kind != "run" || !parts[1].from.Equal(began) {
+		t.Errorf("%+v", parts)
+	}
+}

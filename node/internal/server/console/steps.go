@@ -23,6 +23,7 @@ const (
 	seriesFrom    = 9  // numbered steps share one row if there are this many
 	childrenRead  = 16 // unfinished children whose state a page shows
 	filesShown    = 20
+	namesOffered  = 200
 	outputsShown  = 3    // streamed steps whose text a page includes
 	followedSteps = 1000 // a task with more steps is followed only on request, because its stream repeats them all
 )
@@ -43,11 +44,16 @@ type stepList struct {
 	Files     []api.File
 	MoreFiles int
 	Outputs   []output
+	Names     []string // of the first steps, for the forms that start from one
+
+	values []*api.Step // the steps that a worker computed
 }
 
 // stepRow is one step, or a series of numbered steps.
 type stepRow struct {
 	Name, Link   string
+	Tool         string // the name of the tool that the step called
+	Mark         string // mismatched or unreached
 	Word, Stroke string // its state
 	Says         string // its value or error, or what it waits for
 	Awaited      bool
@@ -100,18 +106,25 @@ func (v *visit) stepsOf(t *api.Task) *stepList {
 	if l.To < len(rows) {
 		l.Next = here(l.Show, l.To)
 	}
+	v.nameTools(t.TaskID, l.Rows, all)
 	v.completeSteps(t, l, streamed[max(len(streamed)-outputsShown, 0):])
 	return l
 }
 
-// note adds a step to the lists of questions, signals and files.
+// note adds a step to the lists that it belongs to.
 func (l *stepList) note(v *visit, t *api.Task, s *api.Step) {
+	if len(l.Names) < namesOffered {
+		l.Names = append(l.Names, s.Name)
+	}
+	if s.Kind == api.StepValue {
+		l.values = append(l.values, s)
+	}
 	waits := s.State == api.StepOpen && t.CompletedAt == nil
 	var f api.File
 	switch {
 	case waits && s.Question != nil && len(l.Questions) < needShown:
 		l.Questions = append(l.Questions, v.Question(api.OpenQuestion{TaskID: t.TaskID, Name: s.Name, Question: *s.Question, AskedAt: s.OpenedAt, DueAt: s.DueAt}))
-	case waits && s.Kind == api.StepSignal && len(l.Signals) < needShown:
+	case waits && s.Kind == api.StepSignal && !s.Unread && len(l.Signals) < needShown:
 		l.Signals = append(l.Signals, s.Name[:max(strings.LastIndexByte(s.Name, '#'), 0)])
 	case s.Kind != api.StepFile || json.Unmarshal(s.Value, &f) != nil:
 	case len(l.Files) < filesShown:
@@ -190,6 +203,11 @@ var waits = map[string][2]string{api.StepChild: {"open", "held"}, api.StepSleep:
 func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 	r := stepRow{Name: s.Name, Link: link("tasks/" + t.TaskID + "/steps/" + strconv.FormatUint(s.Seq, 10)), Word: "done", Stroke: "run",
 		Awaited: s.Awaited, from: s.OpenedAt, to: s.At, open: s.State == api.StepOpen, step: s}
+	if s.Mismatched {
+		r.Mark = "mismatched"
+	} else if s.Unreached {
+		r.Mark = "unreached"
+	}
 	if s.TaskID != "" {
 		r.Link = link("tasks/" + s.TaskID)
 	}
@@ -267,6 +285,27 @@ func (l *stepList) times() (list []time.Time) {
 		list = append(list, l.Rows[i].from, l.Rows[i].to)
 	}
 	return list
+}
+
+// withStarts returns a copy of the records in which each computed step has the time at which its work began. Nothing
+// else tells when an attempt began that ended in a suspension.
+func (l *stepList) withStarts(records []api.Record) []api.Record {
+	if l == nil {
+		return records
+	}
+	began := map[int64]time.Time{} // by the time of the save
+	for _, s := range l.values {
+		if at, ok := began[s.At.UnixMilli()]; !ok || s.OpenedAt.Before(at) {
+			began[s.At.UnixMilli()] = s.OpenedAt
+		}
+	}
+	records = slices.Clone(records)
+	for i := range records {
+		if r := &records[i]; isStepRecord(*r) {
+			r.StartedAt = began[r.Time.UnixMilli()]
+		}
+	}
+	return records
 }
 
 // draw places the rows on the task's timeline.

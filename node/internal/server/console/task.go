@@ -29,6 +29,7 @@ type taskPage struct {
 	Steps      *stepList       // nil if the task has none
 	Abridged   bool            // Records omits some
 	Cost       cost
+	Log        []api.AttemptLog
 }
 
 // task shows one task: its status, timeline, audit records and available actions.
@@ -47,10 +48,13 @@ func (v *visit) task() (*page, error) {
 	if t.StepCount > 0 {
 		loading.Go(func() { x.Steps = v.stepsOf(&t) })
 	}
+	if t.Epoch > 0 {
+		loading.Go(func() { x.Log = v.logOf(id) })
+	}
 	records, e := v.recordsOf(&t)
 	loading.Wait()
 	x.RecordsErr = e
-	x.Thread = threadOf(&t, records, v.now, v.r.URL.Query().Get("scale") == "steps", x.Steps.times()...)
+	x.Thread = threadOf(&t, x.Steps.withStarts(records), v.now, v.r.URL.Query().Get("scale") == "steps", x.Steps.times()...)
 	x.Steps.draw(x.Thread.position)
 	if x.Abridged = t.StepCount > stepRecordsUpTo; x.Abridged {
 		records = slices.DeleteFunc(records, isStepRecord)
@@ -69,6 +73,16 @@ func (v *visit) task() (*page, error) {
 		x.Changes = v.changed(&t)
 	}
 	return &page{Name: "task", View: "tasks", Title: stateWord(t.State) + ": " + cut(t.Action+":"+t.Target, 80), Body: x}, nil
+}
+
+// logOf returns the retained log output of a task's attempts, or nil if it cannot be read.
+func (v *visit) logOf(id string) []api.AttemptLog {
+	op := v.table.Named("task_log")
+	out, _ := part(v, op, func(ctx context.Context) (any, error) {
+		return op.Run(ctx, &ops.Request{Path: func(string) string { return id }})
+	})
+	log, _ := out.(api.TaskLog)
+	return slices.DeleteFunc(log.Attempts, func(a api.AttemptLog) bool { return a.Text == "" })
 }
 
 // heading returns the page heading: the pending decision, or the task's status.
@@ -118,7 +132,7 @@ func (x taskPage) Missing() int { return x.ApproversNeeded - len(x.ApprovedBy) }
 
 // Again reports whether the task can be retried.
 func (x taskPage) Again() bool {
-	return slices.Contains([]string{"failed", "timed_out", "cancelled"}, x.State) && x.Role == "" && !x.RollbackFailed
+	return x.Suspended || slices.Contains([]string{"failed", "timed_out", "cancelled"}, x.State) && x.Role == "" && !x.RollbackFailed
 }
 
 // Repeats reports whether a retry could repeat an external effect: the task is exactly_once and was
