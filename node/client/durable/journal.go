@@ -65,7 +65,10 @@ func (r *run) readKept() (err error) {
 	r.replayed = r.mu.next
 	r.mu.newVersion = version != "" && version != page.Version
 	for name, s := range r.mu.steps {
-		r.mu.expect(name)
+		// A handler skips the children before its checkpoint on purpose, so an identical call is a new one.
+		if c := r.Lease.Checkpoint; c == nil || c.SavedAt != nil && s.OpenedAt.After(*c.SavedAt) {
+			r.mu.expect(name)
+		}
 		if !s.Unread && s.OpenedAt.After(r.lastOpened) {
 			r.lastOpened = s.OpenedAt
 		}

@@ -72,6 +72,9 @@ func (c *cluster) encode(value any) json.RawMessage {
 	return encoded
 }
 
+// timestamp includes real time, from which the SDK tells which steps overlapped.
+func (c *cluster) timestamp() time.Time { return c.now.Add(time.Since(c.began)) }
+
 func (c *cluster) after(seconds float64) time.Time {
 	return c.now.Add(time.Duration(seconds * float64(time.Second)))
 }

@@ -104,3 +104,20 @@ func TestRaceKeepsItsOrder(t *testing.T) {
 	})
 	completes(t, run.Answer("book", true), "1 2 3 4")
 }
+
+func TestCheckpointSkipsAPaymentWithoutGivingItAway(t *testing.T) {
+	app := newApp(t)
+	pay := durable.Effect(app, "pay:x", echo[string], nil)
+	run := start(t, app, func(ctx context.Context) (_ any, err error) {
+		a, month := durable.Current(ctx), 0
+		for err = a.Checkpoint(&month); month < 3 && err == nil; month++ {
+			if _, err = durable.Call(ctx, fmt.Sprint("rent", month), pay, "rent"); err == nil {
+				err = a.Save(ctx, month+1)
+			}
+			_ = durable.Sleep(ctx, fmt.Sprint("wait", month), time.Hour)
+		}
+		return month, err
+	})
+	completes(t, run, 3)
+	equal(t, len(run.Effects()), 3)
+}

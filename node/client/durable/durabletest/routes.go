@@ -57,6 +57,7 @@ func (c *cluster) serve() (err error) {
 		return nil
 	})
 	route(c, "POST /v1/tasks/{id}/checkpoint", func(t *task, _ *http.Request, in api.Checkpoint) any {
+		in.SavedAt = new(c.timestamp())
 		t.Checkpoint = &in
 		return nil
 	})

@@ -17,10 +17,10 @@ type step struct {
 	spec *api.TaskSpec // of a child
 }
 
-// change creates or finishes a step. Its time includes real time, from which the SDK tells which steps overlapped.
+// change creates or finishes a step.
 func (t *task) change(s *step, state string) {
 	t.seq++
-	s.Seq, s.State, s.At = t.seq, state, t.c.now.Add(time.Since(t.c.began))
+	s.Seq, s.State, s.At = t.seq, state, t.c.timestamp()
 	s.OpenedAt = cmp.Or(s.OpenedAt, s.At)
 	t.steps[s.Name] = s
 	t.c.notify()
