@@ -107,7 +107,7 @@ func (t *Tasks) applyNotes(i uint32, e *entry, n *StepNotes) {
 	x := e.steps
 	x.noteVersion(n.Version)
 	for _, name := range n.Unreached {
-		if s := t.stepNamed(e, name); s != nil && s.hasChild() && !s.Unreached {
+		if s := t.stepNamed(e, name); s != nil && s.hasChild() && !s.Unreached && !e.checkpointCovers(s) {
 			s.Unreached = true
 			x.historyForUpdate().Rewrites++
 			t.writeStep(i, e, s)
@@ -131,6 +131,12 @@ func (t *Tasks) applyNotes(i uint32, e *entry, n *StepNotes) {
 			t.finishStep(i, e, s, nil)
 		}
 	}
+}
+
+// checkpointCovers reports whether a step precedes the task's checkpoint. A handler that resumes from there skips the
+// step on purpose, so an identical call is a new one.
+func (e *entry) checkpointCovers(s *Step) bool {
+	return e.x != nil && s.OpenMillis <= e.x.Saved.Millis
 }
 
 func (x *stepSet) noteVersion(version string) {

@@ -37,7 +37,7 @@ func startCluster(t *testing.T) (c cluster) {
 		must(t, err)
 		t.Cleanup(func() { *binary = "" })
 	}
-	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: *binary, Secure: true, Shards: 2, Args: []string{"--auto-approve", "pay:*"}})
+	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: *binary, Secure: true, Shards: 4, Args: []string{"--auto-approve", "pay:*"}})
 	must(t, err)
 	t.Cleanup(c.Close)
 	cfg, err := c.Client(t.Context(), "ann", "admin", "approver")
@@ -62,6 +62,7 @@ type fixture struct {
 	client  *call
 
 	programs programs
+	world    *world // if set, it responds to the functions of steps and to children
 }
 
 func newFixture(t *testing.T, c cluster, s sdk) *fixture {

@@ -68,7 +68,7 @@ func (f *fixture) start(role string, calls chan<- *call, env []string) *process 
 			c.values <- body
 		} else if err := json.Unmarshal(body, c); err == nil && c.Kind == "flow" {
 			c.send("run", f.programs.run(c.Item))
-		} else if err == nil {
+		} else if err == nil && !f.world.respond(c) {
 			calls <- c
 		}
 		select {

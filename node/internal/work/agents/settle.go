@@ -270,7 +270,7 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 		return nil, problem.UnknownVerdict.Errorf("unknown verdict %q: use complete, fail, unknown or release", s.Verdict)
 	case s.NotDone && observed == ledger.ObservedUnknown:
 		return nil, problem.ConflictingOutcome("an outcome cannot be both unknown and not_done")
-	case s.NoRetry && (observed == ledger.ObservedRelease || s.RetryAfterSeconds != 0):
+	case s.NoRetry && (observed == ledger.ObservedRelease || s.RetryAfterSeconds != 0 && observed != ledger.ObservedUnknown): // there it delays the verifier
 		return nil, problem.ConflictingOutcome("no_retry cannot be combined with release or retry_after_seconds")
 	case !spec.Between(s.RetryAfterSeconds, 0, spec.MaxDelay):
 		return nil, problem.Invalid(fmt.Sprintf("retry_after_seconds %g is not between 0 and a year", s.RetryAfterSeconds))

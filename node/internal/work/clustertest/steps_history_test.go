@@ -79,8 +79,8 @@ func TestChangedCodeFindsItsEffect(t *testing.T) {
 
 		inner := h.enter("wrapped", "1", "checkout/charge")
 		expect(t, "the effect in a child", inner.call(paying("pay", `{"a":1,"b":2}`)), paid)
-		inner.complete("1")
 		expect(t, "the renamed child", h.call(child("renamed", "1"), "wrapped"), inner.TaskID)
+		inner.complete("1")
 		expect(t, "the effect back in the parent", h.call(paying("last", `{"a":1,"b":2}`), "renamed"), paid)
 		c.ExpectCode("step_differs", nodetest.Err(h.try(child("renamed", "1"))))
 
@@ -358,5 +358,19 @@ func TestContinuedChildKeepsItsEffects(t *testing.T) {
 		h.complete("1")
 		must(h.cl.Erase(t.Context(), h.TaskID, ""))(t)
 		expect(t, "the first month's payment is erased", c.Task(paid[0]).Erased, true)
+	})
+}
+
+func TestSkippingAChildOnPurpose(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		rent := h.pay("january", "1")
+		c.Running()[0].FetchJSON("POST", "/v1/tasks/"+h.TaskID+"/checkpoint", fmt.Sprintf(`{"agent_id":"a","epoch":%d,"state":1}`, h.Epoch), new(any))
+		c.Advance(time.Second)
+		distinct(t, rent, h.call(paying("february", "1"), "january"))
+
+		draft := h.enter("attempt-1", "1")
+		draft.complete("1")
+		distinct(t, draft.TaskID, h.call(child("attempt-2", "1"), "attempt-1"))
 	})
 }

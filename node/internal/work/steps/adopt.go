@@ -18,7 +18,7 @@ import (
 // reaches the earlier call. Invariants, since format 4:
 //
 //   - A new effect adopts an effect with the same request from the pool of its task or of an ancestor; see unreached.go.
-//     A new child adopts an unreached child of its own task, unless a retry has asked for it to run again.
+//     A new child adopts an unreached child of its own task that is still running; see reusable.
 //   - A candidate has at most one live call. The claim on it is a compare-and-swap in the shard of the pool's owner.
 //   - A call that may be an earlier effect with a changed input stops the task.
 //   - An effect's default key is its place in the tree unless a candidate has that key, so a restored task derives
@@ -150,7 +150,7 @@ func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, 
 			if c.generation != a.generation[p] || findPool(a.pools[:k], c.ID) != nil {
 				continue
 			}
-			took, err := a.reusable(ctx, p, c, keyed)
+			took, err := a.reusable(ctx, p, c, n.Name, keyed)
 			if took {
 				took, err = a.take(ctx, p, c, n.Name)
 			}
@@ -167,19 +167,27 @@ func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, 
 }
 
 // reusable reports whether a call with the request of a candidate means that task, and not a new run of it.
-func (a *adoption) reusable(ctx context.Context, p *pool, c *candidate, keyed bool) (bool, error) {
+// A handler repeats a finished child, or a failed effect, by calling it under a new name.
+func (a *adoption) reusable(ctx context.Context, p *pool, c *candidate, name string, keyed bool) (bool, error) {
+	rewound, sameName := p.rewound[c.branch], familyOf(a.by.ID, name) == c.family()
 	switch {
-	case c.Effect || keyed:
+	case keyed, c.Effect && (c.Done || rewound), sameName && !rewound:
 		return true, nil
-	case p.owner != a.by.ID || !p.rewound[c.ID]:
-		return p.owner == a.by.ID, nil
-	}
-	t, err := a.summaryOf(ctx, c.ID)
-	if isGone(err) {
+	case !c.Effect && p.owner != a.by.ID:
 		return false, nil
 	}
-	// A detached child, or one of a fork's original, goes on. A second run beside it would race it to its effects.
-	return err == nil && !t.Finished && (c.Detached || t.Parent != a.by.ID), err
+	t, err := a.summaryOf(ctx, c.ID)
+	switch {
+	case isGone(err):
+		return c.Effect, nil
+	case err != nil:
+		return false, err
+	case c.Effect:
+		return t.State != "failed", nil
+	}
+	// A second run beside a child that goes on would race it to its effects. A rewind cancels only the task's own,
+	// attached children.
+	return !t.Finished && (!rewound || c.Detached || t.Parent != a.by.ID), nil
 }
 
 // findPool returns the first pool that contains a task, or nil.

@@ -23,10 +23,13 @@ func (s *Service) Save(ctx context.Context, id string, r api.StepsRequest) (api.
 }
 
 func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsRequest) (api.StepPage, error) {
+	if s.throttled(c) {
+		return api.StepPage{}, s.deferTask(ctx, c)
+	}
 	var o ledger.Outcome
 	var err error
 	if hasChildren(c) {
-		o, err = s.commitWithChildren(ctx, c, r.Steps)
+		o, err = s.commitOrYield(ctx, c, r.Steps)
 	} else {
 		o, err = s.commit(ctx, c.ID, c)
 	}
@@ -59,7 +62,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 		switch c, err := s.parse(ctx, t.TaskID, &t.StepsRequest); {
 		case err != nil:
 			set(i, api.StepPage{}, err)
-		case hasChildren(c) || s.tasks.Quotas.LimitsSteps():
+		case hasChildren(c) || s.throttled(c) || s.tasks.Quotas.LimitsSteps():
 			slow.Go(func() { p, err := s.save(ctx, c, &t.StepsRequest); set(i, p, err) })
 		default:
 			cmds[i] = c

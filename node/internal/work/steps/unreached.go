@@ -145,8 +145,10 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 var position = regexp.MustCompile(`[/~][0-9]+(/|$)`)
 
 // family identifies the map or loop that a candidate belongs to.
-func (c *candidate) family() string {
-	return c.parent.String() + position.ReplaceAllString(ledger.OriginalName(c.Name), "$1")
+func (c *candidate) family() string { return familyOf(c.parent, ledger.OriginalName(c.Name)) }
+
+func familyOf(task ledger.TaskID, name string) string {
+	return task.String() + position.ReplaceAllString(name, "$1")
 }
 
 // add adds the children of one task, and returns those whose own children are still to be read.

@@ -138,6 +138,8 @@ func request(op, id string, raw json.RawMessage) (value any) {
 		value, err = h.Cancel(ctx, "")
 	case "logs":
 		value, err = h.Logs(ctx)
+	case "test":
+		return inRunner(ctx, raw)
 	default:
 		value, err = stepRequest(ctx, op, id, raw)
 	}
@@ -162,7 +164,8 @@ func main() {
 	if role == "worker" {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 		defer stop()
-		must(0, app.Run(ctx, durable.RunConfig{Slots: must(strconv.Atoi(cmp.Or(os.Getenv("SLOTS"), "2"))), Drain: 50 * time.Millisecond}))
+		must(0, app.Run(ctx, durable.RunConfig{Slots: must(strconv.Atoi(cmp.Or(os.Getenv("SLOTS"), "2"))),
+			Drain: must(time.ParseDuration(cmp.Or(os.Getenv("DRAIN"), "0.05") + "s")), Version: os.Getenv("VERSION")}))
 		return
 	}
 	for value := any(map[string]string{"kind": "client"}); ; {

@@ -13,6 +13,7 @@ import uuid
 from dataclasses import dataclass
 
 import quorate
+from quorate import testing
 
 style, role, control, target = sys.argv[1:]
 ERRORS = {
@@ -144,6 +145,8 @@ def begin(t, o):
         "ask": lambda: t.ask(name, item, **given(o, to="to", schema="schema", timeout="seconds")),
         "first": lambda: t.first(name, **{b["name"]: (lambda b=b: begin(t, b)) if plain else begin(t, b) for b in o["of"]}),
         "all": lambda: on_threads(t, o["of"]) if plain else asyncio.gather(*(evaluate_async(t, b) for b in o["of"])),
+        "race": lambda: race(t, o["of"]),
+        "continue": lambda: t.continue_with(Order(item)),
         "stream": lambda: t.stream(name, generate, t, item),
         "file": lambda: t.file(name, generate(t, item)),
     }[o["do"]]()
@@ -177,6 +180,10 @@ def evaluate_program(t, program):
 
 async def evaluate_program_async(t, program):
     return [await evaluate_async(t, operation) for operation in program]
+
+
+async def race(t, program):
+    return [await outcome for outcome in asyncio.as_completed([asyncio.create_task(evaluate_async(t, o)) for o in program])]
 
 
 def on_threads(t, program):
@@ -233,6 +240,10 @@ def request(op, arg):
         if op == "submit":
             options = {name: arg[name] for name in ("key", "lease", "attempt_timeout") if name in arg}
             return invoke(tasks[arg["kind"]], "submit", Order(arg["item"]), **options).id
+        if op == "test":
+            run = testing.run(app, tasks["flow"], Order(arg["item"]), signals=arg["signals"], answers=arg["answers"])
+            steps = [f"{step.name}:{step.kind}:{step.state}" for step in run.steps]
+            return {"state": run.state, "result": run.result() if run.state == "completed" else None, "steps": steps}
         if op == "peek":
             return invoke(app.handle(arg), "result", timeout=0.2)
         if op in ("signal", "answer"):
@@ -266,7 +277,7 @@ if rate := os.environ.get("LIMIT"):
 if cron := os.environ.get("CRON"):
     app.task(f"tick:{target}", cron=cron, zone=os.environ.get("ZONE") or None)(lambda t: "tick")
 if role == "worker":
-    app.run(slots=int(os.environ.get("SLOTS", 2)), drain=0.05)
+    app.run(slots=int(os.environ.get("SLOTS", 2)), drain=float(os.environ.get("DRAIN", 0.05)), version=os.environ.get("VERSION"))
 else:
     value = {"kind": "client"}
     while True:

@@ -1,6 +1,7 @@
 // The conformance suite's interpreter. Arguments: worker or client, the control URL, the target.
 
 import * as q from "quorate";
+import { runTask } from "quorate/testing";
 
 declare const process: { argv: string[]; env: Record<string, string | undefined> }; // the package's types must not need @types/node
 const [role, control, target] = process.argv.slice(2);
@@ -81,12 +82,18 @@ async function evaluate(t: q.Context, o: Operation): Promise<unknown> {
   const fn = (item: string): unknown => handler("step")(t, { item });
   try {
     switch (o.do) {
-      case "step": return await t.step(o.name, () => fn(o.item), { retries: o.retries });
-      case "nest": return await t.step(o.name, () => inOrder(t, o.of));
+      case "step": return await t.step(o.name, () => fn(o.item), { retries: o.retries, identity: o.item });
+      case "nest": return await t.step(o.name, () => inOrder(t, o.of), { identity: o.of });
       case "body": return await handler("body")(t, { item: o.item });
       case "map": return (await (o.kind ? t.map(o.name, tasks[o.kind], o.items.map((item) => ({ item }))) : t.map(o.name, fn, o.items))).map(outcome);
       case "all": return await Promise.all(o.of.map((each) => evaluate(t, each)));
       case "stream": return await t.stream(o.name, () => chunks(t, o.item));
+      case "continue": return await t.continueWith({ item: o.item });
+      case "race": {
+        const arrivals: unknown[] = [];
+        await Promise.all(o.of.map(async (each) => arrivals.push(await evaluate(t, each))));
+        return arrivals;
+      }
       case "first": {
         const { winner, value } = await t.first(o.name, Object.fromEntries(o.of.map((each) => [each.name, wait(t, each)])));
         return [winner, value];
@@ -121,8 +128,14 @@ async function follow(id: string): Promise<string> {
   return "end";
 }
 
+async function inRunner({ item, ...supplied }: Order): Promise<object> {
+  const run = await runTask(app, tasks.flow, { item }, supplied);
+  return { state: run.state, result: run.state === "completed" ? run.result() : null, steps: run.steps.map((s) => `${s.name}:${s.kind}:${s.state}`) };
+}
+
 async function request(op: string, arg: string): Promise<unknown> {
   try {
+    if (op === "test") return await inRunner(arg as unknown as Order);
     if (op === "peek") return await app.handle(arg).result({ timeout: 200 });
     const { id, name, value, key } = arg as unknown as { id: string; name: string; value: unknown; key?: string };
     if (op === "signal") return await app.handle(id).signal(name, value, { key }).then(() => "sent");
@@ -143,7 +156,7 @@ async function request(op: string, arg: string): Promise<unknown> {
 }
 
 const app = new q.App();
-const { LIMIT, CRON, ZONE, SLOTS = "2" } = process.env;
+const { LIMIT, CRON, ZONE, VERSION, SLOTS = "2", DRAIN = "0.05" } = process.env;
 const tasks: Record<"task" | "effect" | "unverified" | "flow" | "flow_effect" | "limited", q.Task<Order, unknown>> = {
   task: app.task(`job:${target}`, handler<string>("task"), { retryDelay: 10 }),
   effect: app.effect(`pay:${target}`, handler<string>("effect"), { verify: handler<q.Verdict<string>>("verify"), retryDelay: 10 }),
@@ -176,7 +189,7 @@ export async function typeChecks(t: q.Context): Promise<string> {
 }
 
 if (role === "worker") {
-  await app.run({ slots: Number(SLOTS), drain: 50 });
+  await app.run({ slots: Number(SLOTS), drain: Number(DRAIN) * 1000, version: VERSION });
 } else {
   for (let value: unknown = { kind: "client" }; ;) {
     const { op, arg } = await ask("client", value);

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client/durable"
+	"github.com/quorate/quorate/node/client/durable/durabletest"
 )
 
 // An operation is one statement of the program that the test gives to a flow.
@@ -120,6 +121,8 @@ func (o operation) perform(ctx context.Context) (any, error) {
 		return durable.Ask[any](ctx, o.Name, o.Item, o.options()...)
 	case "first":
 		return o.first(ctx)
+	case "continue":
+		return nil, durable.Continue(ctx, order{o.Item})
 	case "all":
 		return o.all(ctx)
 	case "stream":
@@ -224,4 +227,29 @@ func stepRequest(ctx context.Context, op, id string, raw json.RawMessage) (any, 
 		}
 		return "end", nil
 	}
+}
+
+// inRunner runs a flow in the test runner.
+func inRunner(ctx context.Context, raw json.RawMessage) any {
+	var arg struct {
+		Item    string
+		Signals map[string][]any
+		Answers map[string]any
+	}
+	must(0, json.Unmarshal(raw, &arg))
+	run := durabletest.New(ctx, tasks["flow"], order{arg.Item})
+	for name, values := range arg.Signals {
+		for _, value := range values {
+			run.Signal(name, value)
+		}
+	}
+	for name, value := range arg.Answers {
+		run.Answer(name, value)
+	}
+	result, _ := run.Result() // the state shows a failure
+	var steps []string
+	for _, s := range run.Steps() {
+		steps = append(steps, fmt.Sprintf("%s:%s:%s", s.Name, s.Kind, s.State))
+	}
+	return map[string]any{"state": run.State(), "result": result, "steps": steps}
 }
