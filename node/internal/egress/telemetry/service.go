@@ -62,11 +62,16 @@ func (n *Telemetry) Run() {
 	for _, text := range n.cfg.ignored {
 		n.log.Warn(text, "layer", "L2")
 	}
+	subscribed := n.advanced.Next()
 	n.Loop(n.follow)
 	n.Loop(func() {
 		defer n.client.CloseIdleConnections()
 		n.run(n.Ctx)
 	})
+	select { // earlier records get no spans
+	case <-subscribed:
+	case <-n.Ctx.Done():
+	}
 }
 
 // Check reports ignored settings and a collector that does not accept spans.
@@ -138,6 +143,7 @@ func (n *Telemetry) follow() {
 		})
 		if err != nil {
 			n.log.Warn("spans were lost: the exporter fell behind the audit log", "layer", "L2", "error", err)
+			n.advanced.Ring()
 		}
 		route.Sleep(n.Ctx, resubscribeAfter)
 	}
