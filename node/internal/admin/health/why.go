@@ -57,14 +57,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			w.Summary += fmt.Sprintf(" (deferred by %s: %s)", t.AgentID, t.LastError)
 		}
 	case "awaiting_approval":
-		w.Summary = fmt.Sprintf("waits for approval: %d of %d", len(t.ApprovedBy), t.ApproversNeeded)
-		if t.Rule != "" {
-			w.Summary += fmt.Sprintf(", required by rule %s (%s)", t.Rule, t.RulePack)
-		}
-		w.Details = append(w.Details, "quorate task approve "+t.TaskID)
-		for _, a := range t.ApprovedBy {
-			w.Details = append(w.Details, "approved by "+a.By)
-		}
+		whyUnapproved(&w, &t)
 	case "unknown":
 		n.whyUnknown(ctx, &w, &t, id)
 	case "rolling_back":
@@ -442,4 +435,15 @@ func describeAwaited(s *api.Step) string {
 		text += " until " + s.DueAt.Format(time.RFC3339)
 	}
 	return text
+}
+
+func whyUnapproved(w *api.Why, t *api.Task) {
+	w.Summary = fmt.Sprintf("waits for approval: %d of %d", len(t.ApprovedBy), t.ApproversNeeded)
+	if t.Rule != "" {
+		w.Summary += fmt.Sprintf(", required by rule %s (%s)", t.Rule, t.RulePack)
+	}
+	w.Details = append(w.Details, "quorate task approve "+t.TaskID)
+	for _, a := range t.ApprovedBy {
+		w.Details = append(w.Details, "approved by "+a.By)
+	}
 }
