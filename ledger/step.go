@@ -97,13 +97,14 @@ type Step struct {
 	Rewound    bool // it is unreached because of a retry
 	Mismatched bool
 
-	reached uint32        // see order
-	request [32]byte      // identifies the child's request
-	key     string        // a signal's idempotency key
-	upload  uint64        // the upload that the parts belong to
-	stored  stepPayload   // a large value
-	parts   []stepPayload // a file's content
-	source  *stepSource   // set by the read methods if there are payloads
+	reached     uint32 // see order
+	unreachedAt uint32
+	request     [32]byte      // identifies the child's request
+	key         string        // a signal's idempotency key
+	upload      uint64        // the upload that the parts belong to
+	stored      stepPayload   // a large value
+	parts       []stepPayload // a file's content
+	source      *stepSource   // set by the read methods if there are payloads
 }
 
 // stepPayload locates a value or a file part in the payload store.
@@ -157,9 +158,9 @@ func packFlags(on ...bool) (flags uint8) {
 
 // appendRow appends: kind u8, state u8, flags u8, first, name, by, the times opened, changed and due, error,
 // code, value, and the value's payload. A child continues with its ID, request hash and fingerprint, a signal
-// with its key, a question with its content, and a file with its upload and parts. If flagged, the fingerprint, scope and reached follow.
+// with its key, a question with its content, and a file with its upload and parts. If flagged, the fingerprint, scope, reached and unreachedAt follow.
 func (s *Step) appendRow(dst []byte) []byte {
-	identified := s.reached != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
+	identified := s.reached != 0 || s.unreachedAt != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 	dst = append(dst, uint8(s.Kind), uint8(s.State), packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
 	dst = appendString(appendString(appendUint(dst, uint64(s.First)), s.Name), s.By)
 	dst = appendInt(appendInt(appendInt(dst, s.OpenMillis), s.Millis), s.DueMillis)
@@ -179,6 +180,7 @@ func (s *Step) appendRow(dst []byte) []byte {
 	}
 	if identified {
 		dst = appendUint(appendString(appendString(dst, s.Fingerprint), s.Scope), uint64(s.reached))
+		dst = appendUint(dst, uint64(s.unreachedAt))
 	}
 	return dst
 }
@@ -221,7 +223,7 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 		}
 	}
 	if flags&stepIdentified != 0 {
-		s.Fingerprint, s.Scope, s.reached = r.text(), r.text(), r.uint32()
+		s.Fingerprint, s.Scope, s.reached, s.unreachedAt = r.text(), r.text(), r.uint32(), r.uint32()
 	}
 	if err := r.end(); err != nil {
 		return nil, fmt.Errorf("step %d: %w", seq, err)

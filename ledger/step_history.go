@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,7 +109,7 @@ func (t *Tasks) applyNotes(i uint32, e *entry, n *StepNotes) {
 	x.noteVersion(n.Version)
 	for _, name := range n.Unreached {
 		if s := t.stepNamed(e, name); s != nil && s.hasChild() && !s.Unreached && !e.checkpointCovers(s) {
-			s.Unreached = true
+			s.Unreached, s.unreachedAt = true, x.seq
 			x.historyForUpdate().Rewrites++
 			t.writeStep(i, e, s)
 		}
@@ -181,7 +182,7 @@ func (t *Tasks) hasLaterSignal(e *entry, s *Step) bool {
 func (t *Tasks) reach(i uint32, e *entry, s *Step, n *NewStep) {
 	switch {
 	case s.Unreached:
-		s.Unreached, s.Rewound, s.Fingerprint = false, false, n.Fingerprint
+		s.Unreached, s.Rewound, s.Fingerprint = false, false, cmp.Or(n.Fingerprint, s.Fingerprint)
 	case s.Unread && s.State == StepOpen:
 		s.DueMillis = t.dueTime(n)
 		e.steps.setDue(s.Seq, s.DueMillis, dueBasis{n.Relative, n.ClockBehind})
@@ -207,6 +208,9 @@ func (s *Step) hasChild() bool {
 
 // Request returns the [NewStep].Request of a child step.
 func (s *Step) Request() [32]byte { return s.request }
+
+// UnreachedAt returns the task's highest Seq at the time when the holder reported the step as unreached.
+func (s *Step) UnreachedAt() uint32 { return s.unreachedAt }
 
 func (s *Step) hidden() bool { return strings.HasPrefix(s.Name, hiddenPrefix) }
 

@@ -86,6 +86,7 @@ type StepRequest struct {
 	Detached     bool            `json:"detached,omitempty" doc:"With task: the child continues when this task ends"`
 	Fingerprint  string          `json:"fingerprint,omitempty" doc:"Up to 64 bytes that identify the call, so that a replay can recognize it. Before step protocol 2, only with task"`
 	Scope        string          `json:"scope,omitempty" doc:"Up to 256 bytes that identify the calls that enclose this one. Step protocol 2"`
+	Permanent    bool            `json:"permanent,omitempty" doc:"With error: save it even if a budget or rate limit would defer the task. Step protocol 2"`
 }
 
 // StepsRequest saves or opens steps of a held task: all of them or none. A step that exists is returned unchanged.
@@ -95,6 +96,7 @@ type StepsRequest struct {
 	Steps   []StepRequest `json:"steps"`
 
 	Unreached  []string `json:"unreached,omitempty" doc:"The saved children that this run has not reached. A new effect with the capability and input of one of their effects is that effect. Step protocol 2"`
+	Reached    []string `json:"reached,omitempty" doc:"The unreached children that this run has passed without requesting them, as inside a finished step. Step protocol 2"`
 	Mismatched []string `json:"mismatched,omitempty" doc:"The saved steps whose outcome this run gave to a call with other arguments. Step protocol 2"`
 	Withdrawn  []string `json:"withdrawn,omitempty" doc:"The signals and questions that the handler no longer waits for. Step protocol 2"`
 }

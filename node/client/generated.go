@@ -15,12 +15,6 @@ func (c *Client) JudgeTask(ctx context.Context, id string, in api.TaskVerdict) (
 	return out, err
 }
 
-// SaveSteps calls POST /v1/tasks/{id}/steps. Save values of a held task, or open children, sleeps, signals and questions. A step that exists is returned unchanged.
-func (c *Client) SaveSteps(ctx context.Context, id string, in api.StepsRequest) (out api.StepPage, err error) {
-	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/steps", in, &out)
-	return out, err
-}
-
 // Suspend calls POST /v1/tasks/{id}/suspend. End a lease without using an attempt. The task is ready again when enough of the named steps have finished.
 func (c *Client) Suspend(ctx context.Context, id string, in api.SuspendRequest) (out api.SettleVerdict, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/suspend", in, &out)
@@ -36,6 +30,12 @@ func (c *Client) Signal(ctx context.Context, id string, in api.SignalRequest) (o
 // Questions calls GET /v1/questions. List the open questions of unfinished tasks.
 func (c *Client) Questions(ctx context.Context, f api.QuestionFilter) (out api.QuestionPage, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/questions"+"?"+query("fleet_id", f.FleetID, "to", f.To, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor).Encode(), nil, &out)
+	return out, err
+}
+
+// SaveSteps calls POST /v1/tasks/{id}/steps. Save values of a held task, or open children, sleeps, signals and questions. A step that exists is returned unchanged.
+func (c *Client) SaveSteps(ctx context.Context, id string, in api.StepsRequest) (out api.StepPage, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/steps", in, &out)
 	return out, err
 }
 

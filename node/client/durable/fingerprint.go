@@ -21,11 +21,19 @@ const (
 
 // fingerprint returns a digest of the data in v, or "". Saved steps contain it, so it must never change.
 // It ignores the order of map keys and struct fields, and fields that are zero, so a type can gain fields.
-func fingerprint(v any) string {
+func fingerprint(v any) string { return digester{}.of(v) }
+
+// inputFingerprint is like fingerprint, but outside strict mode an input with a map has none. Another goroutine may be
+// writing that map, and reading it would then end the process.
+func inputFingerprint(ctx context.Context, v any) string {
+	r, err := runOf(ctx)
+	return digester{noMaps: err != nil || !r.strict}.of(v)
+}
+
+func (d digester) of(v any) string {
 	if v == nil {
 		return ""
 	}
-	var d digester
 	sum := d.value(reflect.ValueOf(v), 0)
 	if d.values > maxDigestValues {
 		return ""
@@ -53,11 +61,14 @@ func digestText[T string | []byte](text T) uint64 {
 	return sum
 }
 
-type digester struct{ values int }
+type digester struct {
+	values int
+	noMaps bool
+}
 
 // value returns 0 for an empty value, and for one that is not data.
 func (d *digester) value(v reflect.Value, depth int) (sum uint64) {
-	if depth > maxDigestDepth {
+	if depth > maxDigestDepth || d.noMaps && v.Kind() == reflect.Map && !v.IsNil() {
 		d.values = maxDigestValues
 	}
 	if d.values++; d.values > maxDigestValues {

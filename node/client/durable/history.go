@@ -21,6 +21,7 @@ type history struct {
 
 	// The cluster has yet to acknowledge these.
 	unreached  []string
+	reached    []string
 	mismatched []string
 	newVersion bool
 }
@@ -104,9 +105,15 @@ func (h *history) expect(name string) {
 	}
 }
 
+// reach notes children that the run has passed without requesting them.
 func (h *history) reach(names ...string) {
 	for _, name := range names {
 		delete(h.expected, name)
+		if step := h.steps[name]; step.Kind == api.StepChild && (step.Unreached || h.stale[name]) {
+			step.Unreached = false
+			h.steps[name], h.reached = step, append(h.reached, name)
+			delete(h.stale, name)
+		}
 	}
 }
 

@@ -203,7 +203,7 @@ func (r *run) requestFor(batch []*save) api.StepsRequest {
 	if r.protocol2 {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		in.Mismatched = r.mu.mismatched
+		in.Mismatched, in.Reached = r.mu.mismatched, r.mu.reached
 		if slices.ContainsFunc(in.Steps, isChild) {
 			in.Unreached = r.mu.markUnreached()
 		}
@@ -217,6 +217,7 @@ func (r *run) acknowledge(in api.StepsRequest) {
 	defer r.mu.Unlock()
 	r.mu.saved, r.mu.newVersion = true, false
 	r.mu.mismatched = r.mu.mismatched[min(len(in.Mismatched), len(r.mu.mismatched)):]
+	r.mu.reached = r.mu.reached[min(len(in.Reached), len(r.mu.reached)):]
 	r.mu.unreached = r.mu.unreached[len(in.Unreached):]
 	for i := range in.Steps {
 		delete(r.mu.stale, in.Steps[i].Name)
@@ -229,12 +230,14 @@ func (r *run) acknowledge(in api.StepsRequest) {
 // sendFindings reports mismatches and the code version before the lease ends, if no save has done so.
 func (r *run) sendFindings() {
 	r.mu.Lock()
-	due := (r.mu.newVersion || len(r.mu.mismatched) > 0) && r.protocol2
+	due := (r.mu.newVersion || len(r.mu.mismatched)+len(r.mu.reached) > 0) && r.protocol2
 	r.mu.Unlock()
 	if due {
 		in := r.requestFor(nil)
-		if _, err := r.saveSteps(in); err == nil { // the task's outcome does not depend on it
+		if _, err := r.saveSteps(in); err == nil {
 			r.acknowledge(in)
+		} else if e := rejection(err); e != nil && e.Code == "step_differs" { // the outcome depends on no other error
+			_ = r.fail(errors.New(describe(e)))
 		}
 	}
 }
@@ -255,7 +258,7 @@ func (r *run) saveSteps(in api.StepsRequest) (api.StepPage, error) {
 		}
 		throttled = true
 		r.attempt.countWait(1)
-		if !r.isEffect() && slices.ContainsFunc(in.Steps, isChild) {
+		if repeatable(r.Lease.Guarantee) && slices.ContainsFunc(in.Steps, isChild) {
 			wait := quotaWait
 			if r.Context.Err() != nil { // an earlier batch has waited
 				wait = 0

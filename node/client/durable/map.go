@@ -23,7 +23,8 @@ type Result[Out any] struct {
 
 // Work is what [Map] applies to its items: a [*Declared] task, or a [Func].
 type Work[In, Out any] interface {
-	mapItems(ctx context.Context, name string, items []In, options []Option) ([]Result[Out], error)
+	// s has only the name, because a map begins once its items are identified.
+	mapItems(ctx context.Context, s *scope, items []In, options []Option) ([]Result[Out], error)
 }
 
 // Map applies work to each item as the steps name/0, name/1 and so on, and returns the results in the
@@ -31,7 +32,7 @@ type Work[In, Out any] interface {
 //
 // A declared task runs as one child for each item, on any agent. A [Func] runs in this handler.
 func Map[In, Out any](ctx context.Context, name string, work Work[In, Out], items []In, options ...Option) ([]Result[Out], error) {
-	return work.mapItems(ctx, name, items, options)
+	return work.mapItems(ctx, &scope{name: name}, items, options)
 }
 
 // beginMap starts a map. Its steps are those of the items, which have the given kind.
@@ -65,7 +66,8 @@ func resultOf[Out any](value Out, err error) (Result[Out], error) {
 	return Result[Out]{}, err
 }
 
-func (d *Declared[In, Out]) mapItems(ctx context.Context, name string, items []In, options []Option) ([]Result[Out], error) {
+func (d *Declared[In, Out]) mapItems(ctx context.Context, named *scope, items []In, options []Option) ([]Result[Out], error) {
+	name := named.name
 	waits, fingerprints := make([]Wait, len(items)), make([]string, len(items))
 	for i, item := range items {
 		if waits[i] = d.wait(itemName(name, i), item, forChildren, options); waits[i].err != nil {
@@ -86,7 +88,7 @@ func (d *Declared[In, Out]) mapItems(ctx context.Context, name string, items []I
 	}
 	results := make([]Result[Out], len(items))
 	for i := 0; i < len(items) && err == nil; i++ {
-		results[i], err = resultOf(outcome[Out](s.run, names[i], api.StepChild))
+		results[i], err = resultOf(decodeOutcome[Out](s.run, names[i], api.StepChild, !effect && !s.run.strict))
 	}
 	if err != nil {
 		return nil, err
@@ -101,20 +103,23 @@ func Func[In, Out any](fn func(context.Context, In) (Out, error)) Work[In, Out] 
 
 type function[In, Out any] func(context.Context, In) (Out, error)
 
-func (fn function[In, Out]) mapItems(ctx context.Context, name string, items []In, options []Option) ([]Result[Out], error) {
+func (fn function[In, Out]) mapItems(ctx context.Context, named *scope, items []In, options []Option) ([]Result[Out], error) {
+	name := named.name
 	set, err := stepSettings(name, forMap, options)
 	if err != nil {
 		return nil, err
 	}
 	identity, ok := set.identityBy.(func(In) any)
-	if set.identityBy == nil {
-		identity = func(item In) any { return item }
-	} else if !ok {
+	if set.identityBy != nil && !ok {
 		return nil, client.Permanent(fmt.Errorf("durable: step %q: the function of IdentityBy must take an element of %T", name, items))
 	}
 	fingerprints := make([]string, len(items))
 	for i, item := range items {
-		fingerprints[i] = fingerprint(identity(item))
+		if ok {
+			fingerprints[i] = fingerprint(identity(item))
+		} else {
+			fingerprints[i] = inputFingerprint(ctx, item)
+		}
 	}
 	s, err := beginMap(ctx, name, api.StepValue, false, fingerprints)
 	if err != nil {

@@ -27,6 +27,7 @@ type family struct {
 	saved             map[string][]string // names by identity, lowest first
 	givenAway         map[string]string   // steps that went to a call with other arguments, by fingerprint
 	reordered         bool                // a call has matched out of position, so arguments identify the calls
+	varies            bool                // an earlier run has replayed a member for other arguments, so they match by position
 	unclaimed, unused int                 // no lower number is
 }
 
@@ -66,6 +67,7 @@ func (s *scope) familyOf(name string) *family {
 				f.saved[identity] = append(f.saved[identity], member)
 			}
 		}
+		f.varies = f.varies || h.record(member).Mismatched && h.steps[member].Question == nil && !s.run.strict
 		add(h.fingerprintOf(member, len(s.enclosing)))
 		if step, saved := h.steps[member]; step.Question != nil {
 			add(questionIdentity(step.Question))
@@ -84,7 +86,7 @@ func (s *scope) match(op operation) (string, error) {
 		f.unclaimed++
 	}
 	lowest := numbered(f.base, f.unclaimed)
-	if op.identity == "" || s.isAnonymous(lowest, op.kind) {
+	if op.identity == "" || f.varies && op.kind == api.StepValue || s.isAnonymous(lowest, op.kind) {
 		return lowest, nil
 	}
 	if exact := r.firstUnclaimed(f.saved, op.identity); exact != "" {
@@ -156,7 +158,7 @@ func (s *scope) matchItems(f *family, kind string, effect bool, fingerprints []s
 	for i, name := range saved {
 		byFingerprint[savedFingerprints[i]] = append(byFingerprint[savedFingerprints[i]], name)
 	}
-	matched := false
+	matched, moved := false, false
 	for i, fingerprint := range fingerprints {
 		own := s.unclaimedItem(i)
 		exact := fingerprint != "" && fingerprint == r.mu.fingerprintOf(own, len(s.enclosing))
@@ -168,10 +170,11 @@ func (s *scope) matchItems(f *family, kind string, effect bool, fingerprints []s
 	for i, fingerprint := range fingerprints {
 		if exact := r.firstUnclaimed(byFingerprint, fingerprint); names[i] == "" && exact != "" {
 			names[i] = s.take(exact)
-			matched = true
+			matched, moved = true, true
 		}
 	}
-	areNew, next := matched && !effect, 0
+	// A function's item that has changed in place may vary in every run.
+	areNew, next := matched && !effect && (moved || kind == api.StepChild), 0
 	for i, fingerprint := range fingerprints {
 		for ; names[i] == ""; next++ {
 			name := itemName(s.name, next)

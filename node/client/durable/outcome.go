@@ -30,7 +30,7 @@ func (a *Attempt) withoutResult(flaw string, err error) api.Settlement {
 
 // failure translates a handler's error. cause is why its context ended, or nil.
 func (a *Attempt) failure(err, cause error) api.Settlement {
-	if reason := deferral(err); reason != nil && !a.isEffect() {
+	if reason := deferral(err); reason != nil && repeatable(a.lease.Guarantee) {
 		err = reason
 	}
 	s := client.Failure(err, cause)

@@ -23,7 +23,7 @@ func (s *scope) admit() error {
 	r.mu.Lock()
 	releasing := r.mu.release != nil
 	r.mu.Unlock()
-	if len(s.enclosing) == 0 && !r.isEffect() && (releasing || r.Draining != nil && r.Draining()) {
+	if len(s.enclosing) == 0 && repeatable(r.Lease.Guarantee) && (releasing || r.Draining != nil && r.Draining()) {
 		return s.release(errDraining)
 	}
 	r.attempt.endReplay()
@@ -56,6 +56,11 @@ func (r *run) interrupt(reason error) error {
 }
 
 func (r *run) isEffect() bool { return api.ExactlyOnce(r.Lease.Guarantee) }
+
+// repeatable reports whether the SDK may interrupt an attempt and have it run again.
+func repeatable(guarantee string) bool {
+	return !api.ExactlyOnce(guarantee) && guarantee != "best_effort"
+}
 
 // deliver waits for the turn of s, whose steps have finished. In the test runner, it ends a run that has
 // saved a step, unless that would interrupt another one.

@@ -67,7 +67,7 @@ func Step[In, Out any](ctx context.Context, name string, fn func(context.Context
 	if err != nil {
 		return out, err
 	}
-	s, err := beginStep(ctx, name, set.fingerprint(in))
+	s, err := beginStep(ctx, name, set.fingerprint(ctx, in))
 	if err != nil {
 		return out, err
 	}
@@ -181,7 +181,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context)
 		if marks.Verdict == api.VerdictRelease || effect && marks.NotDone { // these are about the task
 			return nil, failure
 		}
-		if reason := deferral(failure); reason != nil && !effect {
+		if reason := deferral(failure); reason != nil && repeatable(r.Lease.Guarantee) {
 			return nil, s.release(reason)
 		}
 		again := tries < retries && !marks.NoRetry && (r.attempt.inTest() && inside.Err() == nil || pause(inside, delay))
@@ -214,6 +214,7 @@ func (s *scope) saveOutcome(q api.StepRequest, failure error) error {
 		}
 		failure = err
 	}
+	q.Permanent = s.run.protocol2 && client.Failure(failure, nil).NoRetry
 	text := cmp.Or(failure.Error(), "the function failed")
 	q.Value, q.Streamed, q.Error = nil, false, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD")
 	return s.open(nil, q)
@@ -238,7 +239,12 @@ func (r *run) checkKind(s api.Step, kind string) error {
 }
 
 // outcome returns the value or the error of a finished step.
-func outcome[Out any](r *run, name, kind string) (out Out, err error) {
+func outcome[Out any](r *run, name, kind string) (Out, error) {
+	return decodeOutcome[Out](r, name, kind, kind == api.StepSignal || kind == api.StepQuestion)
+}
+
+// decodeOutcome is like outcome. A value of the wrong type is a [*StepError] if survivable, and otherwise ends the attempt.
+func decodeOutcome[Out any](r *run, name, kind string, survivable bool) (out Out, err error) {
 	s, _ := r.step(name)
 	if err := r.checkKind(s, kind); err != nil {
 		return out, err
@@ -253,7 +259,7 @@ func outcome[Out any](r *run, name, kind string) (out Out, err error) {
 	switch err := json.Unmarshal(s.Value, &decoded); {
 	case err == nil:
 		return decoded, nil
-	case kind != api.StepSignal && kind != api.StepQuestion:
+	case !survivable:
 		return out, r.cannotRead(name, err)
 	default: // the sender's mistake, which the handler may want to survive
 		return out, &StepError{Name: name, Code: "invalid_value", Message: err.Error(), TaskID: s.TaskID}

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -89,11 +90,11 @@ func IdentityBy[In, ID any](identity func(In) ID) Option {
 	}}
 }
 
-func (s *settings) fingerprint(input any) string {
+func (s *settings) fingerprint(ctx context.Context, input any) string {
 	if s.identity != nil {
-		input = *s.identity
+		return fingerprint(*s.identity)
 	}
-	return fingerprint(input)
+	return inputFingerprint(ctx, input)
 }
 
 // stepSettings applies the options of the step name.

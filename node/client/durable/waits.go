@@ -66,7 +66,7 @@ func Ask[T any](ctx context.Context, name, text string, options ...Option) (T, e
 func OnAnswer(name, text string, options ...Option) Wait {
 	set, err := stepSettings(name, forQuestion, options)
 	set.question.Text = text
-	return Wait{name: name, kind: api.StepQuestion, request: api.StepRequest{Question: &set.question, Fingerprint: set.fingerprint(nil), DueInSeconds: set.timeout}, err: err}
+	return Wait{name: name, kind: api.StepQuestion, request: api.StepRequest{Question: &set.question, Fingerprint: set.fingerprint(context.Background(), nil), DueInSeconds: set.timeout}, err: err}
 }
 
 // Call creates a child task once, and returns its result. If the child does not complete, the error
@@ -188,7 +188,7 @@ func (r *run) isSaved(name string, w *Wait) (bool, error) {
 	case kept.Question == nil:
 		same := !kept.Unread && !kept.Unreached && !r.mu.stale[name] && kept.Fingerprint == q.Fingerprint
 		if same {
-			r.mu.reach(name)
+			delete(r.mu.expected, name)
 		}
 		return same, nil
 	case q.Fingerprint != "" && isOurs(kept.Fingerprint):

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/node/client/durable"
@@ -87,7 +88,9 @@ func TestChangedCode(t *testing.T) {
 }
 
 // Each replay asks the question again, so another order would fail the task.
-func TestRaceKeepsItsOrder(t *testing.T) {
+func TestRaceKeepsItsOrder(t *testing.T) { synctest.Test(t, raceKeepsItsOrder) }
+
+func raceKeepsItsOrder(t *testing.T) {
 	run := start(t, newApp(t), func(ctx context.Context) (any, error) {
 		finished := make(chan int, 4)
 		var racers sync.WaitGroup

@@ -59,6 +59,9 @@ func (t *task) page(after uint64) api.StepPage {
 }
 
 func (t *task) save(in api.StepsRequest) (page api.StepPage, e *api.Error) {
+	for _, name := range in.Reached {
+		t.steps[name].Unreached = false
+	}
 	for _, name := range in.Unreached {
 		t.steps[name].Unreached, t.steps[name].Fingerprint = true, ""
 	}

@@ -50,6 +50,41 @@ func variedArguments(f *fixture) {
 	f.equal("mismatched steps", w.completes(`["y","x","1"]`).MismatchedSteps, 1)
 }
 
+// An argument that changes between runs, such as a date, makes no finished step run again.
+func variedLoop(f *fixture) {
+	send := func(day string) op { return op{Do: "step", Name: "send", Item: day} }
+	read := func(day string) op { return op{Do: "map", Name: "read", Items: []string{"x", day}} }
+	w := f.flow(read("1"), send("1"), body)
+	f.echo("step", 3)
+	c := f.next("body")
+	w.deploy(read("2"), send("2"), send("2"), body)
+	c.send("throw", "release")
+	f.pass("2")
+	f.replay()
+	w.completes(`[["x","1"],"1","2","body"]`)
+}
+
+// A payment inside a finished step stays that step's, also if new code calls a child first.
+func insertedPayment(f *fixture) {
+	checkout := op{Do: "nest", Name: "checkout", Of: []op{child("pay", "effect")}}
+	for _, first := range []op{child("audit", "task"), child("pay", "effect")} {
+		w := f.flow(checkout, body)
+		f.echo("effect", 1)
+		c := f.next("body")
+		if first.Kind == "effect" {
+			w.deploy(first, checkout)
+			c.send("throw", "release")
+			w.fails(1, "step_differs")
+			continue
+		}
+		w.deploy(first, checkout, child("pay", "effect"))
+		c.send("throw", "release")
+		f.echo("task", 1)
+		f.echo("effect", 1)
+		w.completes(`["audit",["pay"],"pay"]`)
+	}
+}
+
 func handledFailure(f *fixture) {
 	w := f.flow(step("optional").caught(), step("letter"), step("archive"))
 	f.at("optional").send("throw", "permanent")

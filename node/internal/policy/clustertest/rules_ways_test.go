@@ -189,6 +189,13 @@ var starts = []start{
 	{name: "suspension", operations: []string{"suspend"}, obtain: polled, create: func(s *scene) bool {
 		return submitted(s) && polled(s) && s.accepted(s.Admin.Suspend(s.t.Context(), s.lease.TaskID, api.SuspendRequest{AgentID: s.worker, Epoch: s.lease.Epoch}))
 	}},
+	{name: "continuation", operations: []string{"continue"}, obtain: polled, create: func(s *scene) bool {
+		return submitted(s) && polled(s) &&
+			s.accepted(s.Admin.Continue(s.t.Context(), s.lease.TaskID, api.ContinueRequest{AgentID: s.worker, Epoch: s.lease.Epoch, Input: s.lease.Input}))
+	}},
+	{name: "fork", operations: []string{"fork"}, create: requeued("fail"), obtain: func(s *scene) bool {
+		return s.accepted(s.Admin.Fork(s.t.Context(), s.origin, api.ForkRequest{})) && polled(s)
+	}},
 	{name: "child", operations: []string{"save_steps", "save_steps_batch"}, obtain: polled, create: func(s *scene) bool {
 		if !s.prepare(func(parent *api.TaskSpec, _ json.RawMessage) { parent.IdempotencyKey = "" }) {
 			return false

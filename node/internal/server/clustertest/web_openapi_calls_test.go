@@ -65,6 +65,8 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "erase", "POST /v1/tasks/{task_id}/erase", `{"reason":"asked"}`)
 	d.call(201, "submit", "POST /v1/tasks", `{"action":"do","target":"it","retry_policy":{"max_retries":0}}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
+	d.call(200, "continue", "POST /v1/tasks/{task_id}/continue", held+`,"input":2}`)
+	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	d.call(200, "release_task", "POST /v1/tasks/{task_id}/release", held+`}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	d.call(200, "fail", "POST /v1/tasks/{task_id}/fail", held+`,"error":"no"}`)
@@ -73,6 +75,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "settle", "POST /v1/leases/settle", `{"agent_id":"a","outcomes":[{"task_id":"{task_id}","epoch":{epoch},"verdict":"complete"},{"task_id":"{task_id}","epoch":1,"verdict":"complete"}]}`)
 	d.call(201, "submit", "POST /v1/tasks", `{"action":"nobody","target":"it"}`)
 	d.call(200, "cancel", "POST /v1/tasks/{task_id}/cancel", "{}")
+	d.call(200, "fork", "POST /v1/tasks/{task_id}/fork", "{}")
 	d.call(200, "cancel_tree", "POST /v1/tasks/{task_id}/cancel_tree", "{}")
 	d.call(200, "cancel_session", "POST /v1/sessions/none/cancel", "{}")
 }

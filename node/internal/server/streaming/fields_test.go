@@ -116,7 +116,7 @@ func TestEveryFieldCrosses(t *testing.T) {
 		p := &lease.Pitfalls[i]
 		*p = api.Pitfall{PitfallID: p.PitfallID, Tool: p.Tool, Error: p.Error, WrittenBy: p.WrittenBy, Fix: p.Fix, FixBy: p.FixBy, Reports: p.Reports}
 	}
-	lease.KeptSteps = nil // a streaming worker lists the steps when its handler first needs one
+	lease.KeptSteps, lease.StepProtocol = nil, 0 // a streaming worker lists the steps when its handler first needs one
 	f.leases <- []api.Lease{lease}
 	got := make(chan api.Lease, 1)
 	work, stop := context.WithCancel(ctx)

@@ -374,3 +374,20 @@ func TestSkippingAChildOnPurpose(t *testing.T) {
 		distinct(t, draft.TaskID, h.call(child("attempt-2", "1"), "attempt-1"))
 	})
 }
+
+func TestFinishedStepTakesItsEffectBack(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		paid := h.pay("checkout/old", "1")
+		h.call(paying("checkout/pay", "1"), "checkout/old")
+		h.save(value("checkout", "1"))
+		replay := api.StepsRequest{Reached: []string{"checkout/old", "checkout/pay"}}
+
+		h.call(child("inserted", "1"), "checkout/pay")
+		must(h.request(replay))(t)
+		distinct(t, paid, h.call(paying("second", "1")))
+
+		expect(t, "an identical call before the step", h.call(paying("third", "1"), "checkout/pay"), paid)
+		c.ExpectCode("step_differs", nodetest.Err(h.request(replay)))
+	})
+}

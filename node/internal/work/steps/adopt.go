@@ -231,6 +231,25 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 	return nil
 }
 
+// takeBack claims an unreached child for its own step. It fails if another call has the child or one of its effects,
+// because the finished step around it cannot call it again.
+func (a *adoption) takeBack(ctx context.Context, row childRow) error {
+	p, c := a.pools[0], &candidate{childRow: row, branch: row.ID}
+	other, _, err := a.claimOn(ctx, p, row.ID)
+	if err != nil {
+		return err
+	}
+	took, err := a.take(ctx, p, c, row.Name)
+	if err != nil {
+		return err
+	}
+	if !took {
+		return problem.StepDiffers.Errorf("step %.80q of task %s has taken over the child of step %.80q, but the handler makes both calls", other.Name, other.Task, row.Name).
+			WithHint("if it must happen twice, give the new call a key and another name")
+	}
+	return a.attach(ctx, p, c, &ledger.NewStep{Name: row.Name}, &row)
+}
+
 // resumable reports whether a retry of its caller also retries a child. One that a person has stopped before it ran
 // runs only after a new approval.
 func resumable(t *api.Task) bool {

@@ -104,6 +104,59 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []
 	return specs, at, nil
 }
 
+// reach takes back the unreached children that a run has passed without requesting them.
+func (s *Service) reach(ctx context.Context, by ledger.Claim, names []string) error {
+	for batch := range slices.Chunk(names, api.MaxStepBatch) {
+		have, err := s.read(ctx, readRequest{ID: by.ID, Names: batch, NoValues: true, Children: true})
+		if err != nil {
+			return err
+		}
+		a, err := s.newAdoption(ctx, by, &have, false)
+		if err != nil {
+			return err
+		}
+		c := &ledger.SaveSteps{Claim: by}
+		for _, row := range have.Children {
+			if !row.Unreached || row.Rewound {
+				continue
+			}
+			if dropped, err := s.droppedByFunction(ctx, by.ID, row); err != nil {
+				return err
+			} else if dropped {
+				continue
+			}
+			if err := a.takeBack(ctx, row); err != nil {
+				return err
+			}
+			c.Steps = append(c.Steps, ledger.NewStep{Name: row.Name, Kind: ledger.StepChild, Child: by.ID, Request: [32]byte(row.Request)})
+		}
+		if len(c.Steps) == 0 {
+			continue
+		}
+		if _, err := s.commit(ctx, by.ID, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// droppedByFunction reports whether the step around an unreached child has finished since, and so without it.
+func (s *Service) droppedByFunction(ctx context.Context, id ledger.TaskID, row childRow) (bool, error) {
+	names := []string{row.Name}
+	for i, c := range row.Name {
+		if c == '/' {
+			names = append(names, row.Name[:i])
+		}
+	}
+	r, err := s.read(ctx, readRequest{ID: id, Names: names, NoValues: true})
+	for _, outer := range slices.Backward(r.Steps) {
+		if outer.Kind == api.StepValue {
+			return outer.Seq > uint64(row.UnreachedAt), err
+		}
+	}
+	return false, err
+}
+
 // retryReleased has the ledger retry the children that were found by their keys, but had been cancelled only because
 // their parents ended.
 func (s *Service) retryReleased(ctx context.Context, c *ledger.SaveSteps, at []int, children []tasks.Child) error {

@@ -20,7 +20,7 @@ func (s *Service) protocol2() bool { return s.FormatOf(spec.ControlShard) >= led
 // parseNotes validates what a request reports besides its steps, and adds the code version of its agent.
 func (s *Service) parseNotes(ctx context.Context, r *api.StepsRequest) (ledger.StepNotes, error) {
 	notes := ledger.StepNotes{Unreached: r.Unreached, Mismatched: r.Mismatched, Withdrawn: r.Withdrawn}
-	for _, names := range [...][]string{r.Unreached, r.Mismatched, r.Withdrawn} {
+	for _, names := range [...][]string{r.Unreached, r.Reached, r.Mismatched, r.Withdrawn} {
 		if err := checkNames(names); err != nil {
 			return notes, err
 		}

@@ -23,7 +23,10 @@ func (s *Service) Save(ctx context.Context, id string, r api.StepsRequest) (api.
 }
 
 func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsRequest) (api.StepPage, error) {
-	if s.throttled(c) {
+	if err := s.reach(ctx, c.Claim, r.Reached); err != nil {
+		return api.StepPage{}, err
+	}
+	if s.throttled(c, r.Steps) {
 		return api.StepPage{}, s.deferTask(ctx, c)
 	}
 	var o ledger.Outcome
@@ -62,7 +65,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 		switch c, err := s.parse(ctx, t.TaskID, &t.StepsRequest); {
 		case err != nil:
 			set(i, api.StepPage{}, err)
-		case hasChildren(c) || s.throttled(c) || s.tasks.Quotas.LimitsSteps():
+		case hasChildren(c) || len(t.Reached) > 0 || s.throttled(c, t.Steps) || s.tasks.Quotas.LimitsSteps():
 			slow.Go(func() { p, err := s.save(ctx, c, &t.StepsRequest); set(i, p, err) })
 		default:
 			cmds[i] = c

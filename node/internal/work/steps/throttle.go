@@ -25,8 +25,8 @@ const (
 )
 
 // throttled reports whether c saves an error that a budget or rate limit has probably caused.
-func (s *Service) throttled(c *ledger.SaveSteps) bool {
-	if !slices.ContainsFunc(c.Steps, func(n ledger.NewStep) bool { return n.Error != "" }) {
+func (s *Service) throttled(c *ledger.SaveSteps, asked []api.StepRequest) bool {
+	if !slices.ContainsFunc(asked, func(r api.StepRequest) bool { return r.Error != "" && !r.Permanent }) {
 		return false
 	}
 	limit := s.holds.ThrottleOf(c.ID, c.Epoch)

@@ -19,19 +19,20 @@ import (
 
 // childRow describes a child step; see [ledger.Step].
 type childRow struct {
-	Name      string        `json:"name"`
-	ID        ledger.TaskID `json:"id"`
-	Request   []byte        `json:"request"`
-	Done      bool          `json:"done,omitempty"`
-	Effect    bool          `json:"effect,omitempty"`
-	Unreached bool          `json:"unreached,omitempty"`
-	Rewound   bool          `json:"rewound,omitempty"`
-	Detached  bool          `json:"detached,omitempty"`
+	Name        string        `json:"name"`
+	ID          ledger.TaskID `json:"id"`
+	Request     []byte        `json:"request"`
+	Done        bool          `json:"done,omitempty"`
+	Effect      bool          `json:"effect,omitempty"`
+	Unreached   bool          `json:"unreached,omitempty"`
+	Rewound     bool          `json:"rewound,omitempty"`
+	Detached    bool          `json:"detached,omitempty"`
+	UnreachedAt uint32        `json:"unreached_at,omitempty"`
 }
 
 func childRowOf(s *ledger.Step) childRow {
 	request := s.Request()
-	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached}
+	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached, s.UnreachedAt()}
 }
 
 // childrenOf returns all child steps of a task, including the retired ones, and its place in its tree.
