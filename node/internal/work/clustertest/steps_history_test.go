@@ -315,7 +315,8 @@ func TestMapOfEffectsWithVaryingInputsStops(t *testing.T) {
 		a, b := h.pay("pay/0", "1"), h.pay("pay/1", "2")
 		h.retry("failed", "list")
 		c.ExpectCode("step_differs", nodetest.Err(h.try(paying("pay/0", "11"), paying("pay/1", "12"))))
-		got := h.save(paying("pay/0", "3"), paying("pay/1", "2"))
+		c.ExpectCode("step_differs", nodetest.Err(h.try(paying("pay/0", "11"), paying("pay/1", "2"))))
+		got := h.save(paying("pay/0", "3"), paying("pay/1", "2"), paying("pay/2", "1"))
 		expect(t, "the known item", got[1].TaskID, b)
 		distinct(t, a, b, got[0].TaskID)
 	})
@@ -389,5 +390,16 @@ func TestFinishedStepTakesItsEffectBack(t *testing.T) {
 
 		expect(t, "an identical call before the step", h.call(paying("third", "1"), "checkout/pay"), paid)
 		c.ExpectCode("step_differs", nodetest.Err(h.request(replay)))
+	})
+}
+
+func TestEffectGainsOrLosesItsKey(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		first := h.call(payment("a", ""))
+		expect(t, "the effect with a key", h.call(payment("a", "k1"), "a"), first)
+		second := h.call(payment("b", "k2"))
+		expect(t, "the effect without its key", h.call(payment("c", ""), "b"), second)
+		distinct(t, first, second, h.call(payment("d", "k3")), h.call(payment("e", "k4"), "d"))
 	})
 }

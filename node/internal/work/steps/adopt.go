@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -29,6 +30,8 @@ import (
 // maxAncestors limits the search for pools, because a chain of detached children has no end.
 const maxAncestors = 32
 
+const twiceHint = "if the effect must happen twice, run both calls again with `quorate task retry ID --from-step NAME`, from the earlier of them"
+
 // adoption matches the children of one request with the candidates.
 type adoption struct {
 	*Service
@@ -38,12 +41,11 @@ type adoption struct {
 	request []byte  // the digest of the call that created the task; read when needed
 
 	generation map[*pool]uint32 // the caller's; see candidate
-	stable     map[string]bool  // families of which an effect was requested again, so that their inputs do not vary
 }
 
 // newAdoption reads the task's own pool and, for effects and keyed children, those of its ancestors.
 func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readResponse, ancestors bool) (*adoption, error) {
-	a := &adoption{Service: s, by: by, self: self, generation: map[*pool]uint32{}, stable: map[string]bool{}}
+	a := &adoption{Service: s, by: by, self: self, generation: map[*pool]uint32{}}
 	var generation uint32
 	id, below, at := by.ID, ledger.TaskID{}, *self
 	for range maxAncestors {
@@ -140,9 +142,10 @@ func (a *adoption) take(ctx context.Context, p *pool, c *candidate, name string)
 }
 
 // adopt gives n an existing child, and reports whether there was one. old is the unreached step of that name, or nil.
-func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, keyed bool) (bool, error) {
+func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, t *api.TaskSpec) (bool, error) {
+	keyed := t.IdempotencyKey != ""
 	for k, p := range a.pools {
-		list := p.byRequest[string(n.Request[:])]
+		list := p.matching(n.Request, t)
 		first := max(0, slices.IndexFunc(list, func(c *candidate) bool { // usually available, which saves reading the others
 			return c.Name == n.Name && bytes.Equal(c.parentPath, a.self.Path)
 		}))
@@ -158,7 +161,6 @@ func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, 
 				return false, err
 			}
 			if took {
-				a.stable[c.family()] = true
 				return true, a.attach(ctx, p, c, n, old)
 			}
 		}
@@ -210,7 +212,7 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 		}
 		if effect.ID != c.ID && stored != nil && p.branchOf[other.Task] != c.ID {
 			return problem.StepDiffers.Errorf("step %.80q of task %s has taken over the effect %s of the child of step %.80q, but the handler makes both calls",
-				other.Name, other.Task, effect.ID, n.Name).WithHint("if the effect must happen twice, give one of the calls a key")
+				other.Name, other.Task, effect.ID, n.Name).WithHint(twiceHint)
 		}
 	}
 	t, err := a.tasks.Task(ctx, c.ID.String(), 0)
@@ -219,7 +221,7 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 		return err
 	case p.rewound[c.branch] && resumable(&t):
 		n.RetryMillis = t.CompletedAt.UnixMilli()
-	case old != nil && old.ID == c.ID:
+	case old != nil && old.ID == c.ID && bytes.Equal(old.Request, n.Request[:]):
 		n.Replaces = false
 	case err != nil && c.Done: // only the earlier step still has the result
 		r, err := a.read(ctx, readRequest{ID: c.parent, Names: []string{c.Name}})
@@ -245,7 +247,7 @@ func (a *adoption) takeBack(ctx context.Context, row childRow) error {
 	}
 	if !took {
 		return problem.StepDiffers.Errorf("step %.80q of task %s has taken over the child of step %.80q, but the handler makes both calls", other.Name, other.Task, row.Name).
-			WithHint("if it must happen twice, give the new call a key and another name")
+			WithHint(twiceHint)
 	}
 	return a.attach(ctx, p, c, &ledger.NewStep{Name: row.Name}, &row)
 }
@@ -280,15 +282,15 @@ func (a *adoption) prepareEffect(ctx context.Context, n *ledger.NewStep, t *api.
 		request := requestDigest(self.Action, self.Target, self.IdempotencyKey, self.Input)
 		a.request = request[:]
 	}
-	if err := a.checkChanged(ctx, n, keyed); err != nil {
+	if err := a.checkChanged(ctx, n, t, keyed); err != nil {
 		return err
 	}
 	return a.freeKey(ctx, t, keyed)
 }
 
 // checkChanged rejects a new effect in the place of an earlier one with another request, unless that one did not happen.
-// In a map or loop, it is another item if both have keys, or if the inputs of that family have proved stable.
-func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, keyed bool) error {
+// In a map or loop, it is another item if both have keys and their inputs differ.
+func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *api.TaskSpec, keyed bool) error {
 	for _, p := range a.pools {
 		for _, c := range p.byName[n.Name] {
 			samePlace := c.parent == a.by.ID || bytes.Equal(c.parentRequest, a.request) || !c.belowPosition && bytes.Equal(c.parentPath, a.self.Path)
@@ -304,23 +306,14 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, keyed bo
 				return err
 			}
 			harmless := stopped(&t) || t.State == "rolled_back" || err != nil && !c.Done
-			if free && !harmless && c.positional {
-				harmless = keyed && !strings.HasPrefix(t.IdempotencyKey, defaultKeyPrefix) || a.isStable(ctx, p, c.family())
-			}
-			if free && !harmless {
-				return problem.StepDiffers.Errorf("step %.80q has another capability, input or key than its earlier effect %s, which has happened or still may", n.Name, c.ID)
+			otherItem := c.positional && keyed && !strings.HasPrefix(t.IdempotencyKey, defaultKeyPrefix) && !text.Same(t.Input, asked.Input)
+			if free && !harmless && !otherItem {
+				return problem.StepDiffers.Errorf("step %.80q has another capability, input or key than its earlier effect %s, which has happened or still may", n.Name, c.ID).
+					WithHint("make the handler repeat that request, which `quorate task get %s` shows; if this is a further effect, give its step another name", c.ID)
 			}
 		}
 	}
 	return nil
-}
-
-func (a *adoption) isStable(ctx context.Context, p *pool, family string) bool {
-	a.stable[family] = a.stable[family] || slices.ContainsFunc(p.byFamily[family], func(c *candidate) bool {
-		_, stored, _ := a.claimOn(ctx, p, c.ID)
-		return stored != nil
-	})
-	return a.stable[family]
 }
 
 // freeKey gives a new effect a key that no candidate has. A given key is taken from a candidate that did not happen.

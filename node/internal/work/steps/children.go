@@ -79,7 +79,7 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []
 		return nil, nil, err
 	}
 	for _, i := range wanted { // all adoptions come first, because they free names
-		adopted, err := a.adopt(ctx, &c.Steps[i], unreached[asked[i].Name], asked[i].Task.IdempotencyKey != "")
+		adopted, err := a.adopt(ctx, &c.Steps[i], unreached[asked[i].Name], asked[i].Task)
 		if err != nil {
 			return nil, nil, err
 		}

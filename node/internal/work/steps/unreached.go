@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -75,7 +76,6 @@ type pool struct {
 	branchOf  map[ledger.TaskID]ledger.TaskID // of every task in the pool
 	rewound   map[ledger.TaskID]bool          // by branch
 	detached  map[ledger.TaskID]bool          // by branch
-	byFamily  map[string][]*candidate         // effects only
 	evicted   ledger.TaskID                   // a task whose effects are no longer known
 }
 
@@ -121,8 +121,7 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 		return p, nil
 	}
 	p := &pool{owner: id, byRequest: map[string][]*candidate{}, byName: map[string][]*candidate{}, below: map[ledger.TaskID][]*candidate{},
-		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}, detached: map[ledger.TaskID]bool{},
-		byFamily: map[string][]*candidate{}}
+		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}, detached: map[ledger.TaskID]bool{}}
 	for queue := []*candidate{{childRow: childRow{ID: id}}}; len(queue) > 0; queue = queue[1:] {
 		rows, at, err := s.childrenOf(ctx, queue[0].ID)
 		if isGone(err) {
@@ -138,8 +137,41 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 		}
 		queue = append(queue, next...)
 	}
+	if err := s.indexWithoutKeys(ctx, p); err != nil {
+		return nil, err
+	}
 	s.pools.put(key, p)
 	return p, nil
+}
+
+// indexWithoutKeys also lists the effects that have keys under their requests without them.
+func (s *Service) indexWithoutKeys(ctx context.Context, p *pool) error {
+	for _, list := range p.below {
+		for _, c := range list {
+			t, err := s.tasks.Task(ctx, c.ID.String(), 0)
+			if err != nil && !isGone(err) {
+				return err
+			}
+			if request := requestDigest(t.Action, t.Target, "", t.Input); err == nil && request != [32]byte(c.Request) {
+				p.byRequest[string(request[:])] = append(p.byRequest[string(request[:])], c)
+			}
+		}
+	}
+	return nil
+}
+
+// matching returns the candidates for a request. An effect also matches if only one of the two calls has a key.
+func (p *pool) matching(request [32]byte, t *api.TaskSpec) []*candidate {
+	list := slices.Clip(p.byRequest[string(request[:])])
+	if t.IdempotencyKey != "" {
+		request = requestDigest(t.Action, t.Target, "", t.Input)
+		for _, c := range p.byRequest[string(request[:])] {
+			if c.Effect && request == [32]byte(c.Request) {
+				list = append(list, c)
+			}
+		}
+	}
+	return list
 }
 
 // position matches the name of a map's item or of a repeated step, and the names of the steps inside them.
@@ -182,7 +214,6 @@ func (p *pool) add(parent *candidate, rows []childRow, at *readResponse) (next [
 		}
 		if c.Effect {
 			p.byName[name], p.below[c.branch] = append(p.byName[name], c), append(p.below[c.branch], c)
-			p.byFamily[c.family()] = append(p.byFamily[c.family()], c)
 		}
 		if _, seen := p.branchOf[c.ID]; !seen {
 			p.branchOf[c.ID] = c.branch
