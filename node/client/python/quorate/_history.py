@@ -91,6 +91,7 @@ class _Family:
         self.saved: dict[Hashable, deque[str]] = defaultdict(deque)  # by identity, lowest first
         self.given_away: dict[str, str] = {}  # steps that went to a call with other arguments, by fingerprint
         self.reordered = False  # a call has matched out of position, so arguments evidently identify the calls
+        self.marked: set[str] = set()  # mismatched in earlier runs, so their arguments vary
         self.unclaimed = self.unused = 1  # no lower number is
 
     def name(self, number: int) -> str:
@@ -145,6 +146,8 @@ class Names:
         # A step of an older or another SDK, or a loser that was never saved, must not yield to a later identical call.
         if not identity or (self._is_anonymous(lowest, kind) if self.history.has(lowest) else in_race):
             return self._take(lowest)
+        if kind == "value" and lowest in family.marked:
+            return self._take(lowest)
         if exact := self._match(family.saved, identity):
             family.reordered |= exact != lowest
             return exact
@@ -153,6 +156,8 @@ class Names:
         if family.reordered and kind in ("value", "question"):
             while (name := family.name(family.unused)) in self._claimed or self.history.has(name):
                 family.unused += 1
+            if self.history.has(lowest):
+                log.warning("step %r runs as a new step, although no call has matched the saved step %r", name, lowest)
             return self._take(name)
         if kind == "value":
             self._give_away(family, lowest)
@@ -173,6 +178,10 @@ class Names:
                 names[i] = self._take(name)
         names = [name or self._match(by_fingerprint, f) for name, f in zip(names, fingerprints, strict=True)]
         matched = any(f and saved.get(name) == f for name, f in zip(names, fingerprints, strict=True))
+        if kind == "value":  # items that keep their positions do not show that the others are new
+            matched = any(name and name != position for name, position in zip(names, own, strict=True))
+            if matched and not all(names) and not self._claimed.issuperset(saved):
+                log.warning("map %r runs new items, although some of its saved items are unmatched", base)
         are_new = self._claimed.issuperset(saved) or (matched and kind != "effect")
         candidates = itertools.chain(own, (f"{base}/{i}" for i in itertools.count(len(own))))
         free = (name for name in candidates if name not in self._claimed and not (are_new and name in saved))
@@ -212,6 +221,8 @@ class Names:
             numbers = sorted({1, *self.history.repeats.get(family.base, ())})
             for name in filter(self.history.has, map(family.name, numbers)):
                 family.saved[self._fingerprint(name)].append(name)
+                if not self.history.strict:
+                    family.marked.update(n for n in (name, *self._items(name)) if self._record(n).get("mismatched"))
                 if name not in self.history.known:  # a map is identified by its items
                     family.saved[frozenset(self._items(name).values())].append(name)
                 elif question := self.history.known[name].get("question"):
@@ -235,7 +246,7 @@ class Names:
         return next(iter(step.get("scope", "").split()[len(self.enclosing) :]), "")
 
     def _check_swap(self, family: _Family, fingerprint: str) -> None:
-        if name := family.given_away.get(fingerprint):
+        if not family.marked and (name := family.given_away.get(fingerprint)):
             raise DiffersError(name, "for this call, but an earlier call with other arguments has received its outcome")
 
     def _give_away(self, family: _Family, name: str) -> None:
