@@ -96,13 +96,13 @@ class Order:
         self._advance(frame.names)
         return None if turn.granted.done() else turn.granted
 
-    def leave(self, frame: Frame) -> None:
+    def leave(self, frame: Frame, handler_loop: asyncio.AbstractEventLoop | None) -> None:
         queue = self._queues.get(frame.names)
         if not queue or not (turn := queue.turns.pop(frame, None)):
             return
         if queue.holder is turn:
             queue.receiver = _caller()
-            if loop := running_loop():
+            if (loop := running_loop()) and loop is handler_loop:  # another loop may close before the count ends
                 loop.call_soon(self._count_down, loop, queue, turn, HEAD_START_ITERATIONS)
             elif turn.seq <= self.replayed:
                 _after(self._head_start, lambda: self._end_head_start(queue, turn))

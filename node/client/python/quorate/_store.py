@@ -99,7 +99,7 @@ class StepStore:
                 if frame.point:
                     frame.point.ended = next(clock)
                 frame.names.active.discard(frame.written)
-                self.order.leave(frame)
+                self.order.leave(frame, self._attempt.handler_loop)
                 self._unwatch(frame)
                 self._busy.discard(frame)
                 self._changed()
@@ -110,7 +110,7 @@ class StepStore:
             self._attempt.ending = self._attempt.ending or release
             self._block(frame, 1)
             while frame:
-                self.order.leave(frame)
+                self.order.leave(frame, self._attempt.handler_loop)
                 frame = frame.parent
             self._changed()
 
