@@ -330,7 +330,7 @@ class StepStore:
                 self._awaited |= dict.fromkeys(wait.open, wait)
                 self._block(frame, 1)
                 if frame.parent and frame.parent.name in self.known:  # a decided `first` must not hold up other outcomes
-                    self.order.leave(frame.parent)
+                    self.order.leave(frame.parent, self._attempt.handler_loop)
                 self._changed()
                 if not self._polling:
                     self._polling = True
