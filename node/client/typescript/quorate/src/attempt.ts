@@ -171,4 +171,9 @@ export class Attempt {
     }
     return node;
   }
+
+  /** Whether the SDK may release the task in order to run its handler again. */
+  get releasable(): boolean {
+    return !this.isEffect && this.lease.guarantee !== "best_effort";
+  }
 }

@@ -3,23 +3,30 @@
 import { createHash } from "node:crypto";
 
 export const tag = "ts:";
+const cycle = new Error("the value contains a cycle");
 
-/** Returns a digest that is the same in every process, or "" for null and undefined. */
+/** Returns a digest that is the same in every process, or "" for null, undefined and a value with a cycle. */
 export function fingerprintOf(identity: unknown): string {
   if (identity === undefined || identity === null) return "";
-  return tag + createHash("sha256").update(canonical(identity, new Set())).digest("hex").slice(0, 16);
+  try {
+    return tag + createHash("sha256").update(canonical(identity, new Set())).digest("hex").slice(0, 16);
+  } catch {
+    return "";
+  }
 }
 
-/** The order of keys and of a set's members does not count. Functions and cycles are constants. */
+/** The order of keys and of a set's members does not count. Functions are constants. */
 function canonical(value: unknown, path: Set<unknown>): string {
   if (typeof value === "string") return JSON.stringify(value);
-  if (typeof value === "function" || path.has(value)) return "?";
+  if (typeof value === "function") return "?";
+  if (path.has(value)) throw cycle; // walking every path of linked objects takes exponential time
   if (typeof value !== "object" || value === null) return String(value);
   path.add(value);
   try {
     return canonicalObject(value, (inner) => canonical(inner, path));
-  } catch { // a getter or toJSON has failed
-    return "?";
+  } catch (e) {
+    if (e === cycle) throw e;
+    return "?"; // a getter or toJSON has failed
   } finally {
     path.delete(value);
   }

@@ -17,6 +17,8 @@ interface Family {
   givenAway: Map<string, string>;
   /** A call has matched out of position, so identities evidently tell the calls apart. */
   reordered: boolean;
+  /** An earlier run has marked a member as mismatched, so an equal identity proves no swap. */
+  varies?: boolean;
   /** No lower number is unclaimed. */
   unclaimed: number;
   /** No lower number is both unclaimed and unsaved. */
@@ -73,6 +75,8 @@ export class Names {
     while (this.claimed.has(member(base, family.unclaimed))) family.unclaimed++;
     const lowest = member(base, family.unclaimed);
     if (!identity || this.isAnonymous(lowest, kind)) return this.take(lowest);
+    const { cluster, lease } = this.journal.attempt;
+    if (kind === "value" && !cluster.strict && this.history.record(lowest)?.mismatched) return this.take(lowest);
     const exact = this.match(family.saved, identity);
     if (exact) {
       family.reordered ||= exact !== lowest;
@@ -81,6 +85,7 @@ export class Names {
     let name = lowest;
     if (family.reordered && (kind === "value" || kind === "question")) {
       while (this.claimed.has(name) || this.history.has(name)) name = member(base, family.unused++);
+      if (name !== lowest) cluster.warn(`task ${lease.task_id} runs "${name}" as a new step, although no call has matched the saved step "${lowest}"`);
     }
     if (kind === "value") this.giveAway(family, name, identity);
     return this.take(name);
@@ -98,10 +103,12 @@ export class Names {
     });
     const names = inPlace.map((name, i) => name || this.match(byFingerprint, fingerprints[i]));
     const matched = names.some((name, i) => fingerprints[i] && saved.get(name) === fingerprints[i]);
-    const areNew = matched && kind !== "effect"; // a changed effect must meet its saved step, so that the cluster can reject it
+    const moved = names.some((name, i) => name && !inPlace[i]);
+    const areNew = (kind === "value" ? moved : matched) && kind !== "effect"; // a changed effect must meet its saved step, so that the cluster can reject it
     let next = 0;
     return names.map((name, i) => {
       if (name) return name;
+      if (kind === "value" && !moved) next = i;
       do {
         name = own[next] ?? `${map}/${next}`;
         next++;
@@ -145,6 +152,7 @@ export class Names {
       if (!history.has(name)) continue;
       const step = history.steps.get(name);
       append(family.saved, history.fingerprint(name, depth), name);
+      family.varies ||= (step ? [step] : history.inside(name)).some((saved) => saved.mismatched);
       if (!step) append(family.saved, mapIdentity(history.items(name, depth).values()), name);
       if (step?.question) append(family.saved, questionIdentity(step.question), name);
     }
@@ -155,7 +163,7 @@ export class Names {
   private giveAway(family: Family, name: string, identity: string): void {
     const { history, journal } = this;
     const swapped = family.givenAway.get(identity);
-    if (swapped) throw journal.fail(differs(swapped, "for this call, but an earlier call with another identity has received its outcome"));
+    if (swapped && !family.varies) throw journal.fail(differs(swapped, "for this call, but an earlier call with another identity has received its outcome"));
     const step = history.record(name);
     if (!step || step.unreached) return; // the cluster checks an unreached child when it is requested again
     const fingerprint = history.fingerprint(name, this.depth);

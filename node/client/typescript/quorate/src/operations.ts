@@ -201,7 +201,7 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
 
 /** While the request is throttled, the handler frees its slot, because the tasks that fill the quota may need it. */
 async function saveChildren({ journal, attempt }: Frame, name: string, requests: string[]): Promise<unknown> {
-  const giveUp = attempt.isEffect ? Infinity : performance.now() + throttledMs.hold;
+  const giveUp = attempt.releasable ? performance.now() + throttledMs.hold : Infinity;
   for (;;) {
     try {
       return await journal.save(name, requests, { children: true });
@@ -251,7 +251,7 @@ export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknow
     await frame.journal.waits.until(frame, names, "all");
     const children = names.map((step) => frame.journal.get(step) as Step);
     if (children.length > 0) await frame.journal.turn(children.reduce((a, b) => (b.seq > a.seq ? b : a)));
-    return Promise.all(children.map((child) => outcomeOf(frame, child, options.parse)));
+    return Promise.all(children.map((child) => outcomeOf(frame, child, options.parse, !task.isEffect && !frame.attempt.cluster.strict)));
   });
 }
 

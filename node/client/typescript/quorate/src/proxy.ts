@@ -2,6 +2,7 @@
 
 import { Readable } from "node:stream";
 import type { Attempt } from "./attempt.js";
+import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
 import { causesOf, describe, release, type Settlement } from "./outcome.js";
 import { Scope } from "./timers.js";
 import type { ProxySettings } from "./types.js";
@@ -47,7 +48,8 @@ async function forward(attempt: Attempt, path: string, request: Request, signal:
 
 /** Returns the release of the task, if the error or a cause is an HTTP 429 with a reset time. */
 export function deferral(attempt: Attempt, thrown: unknown): Settlement | undefined {
-  if (attempt.isEffect) return undefined;
+  if (!attempt.releasable) return undefined;
+  if (thrown instanceof PermanentError || thrown instanceof ReleaseError || thrown instanceof NotDoneError) return undefined;
   for (const cause of causesOf(thrown)) {
     const error = Object(cause);
     if ((error.status ?? error.statusCode ?? error.response?.status) !== 429) continue;

@@ -26,14 +26,14 @@ interface Work<T> {
   store(value: T, tookSeconds: number): Promise<Step>;
 }
 
-/** Returns a finished step's value, or its StepError. A step that has succeeded never looks like a failed one. */
-export async function outcomeOf(frame: Frame, step: Step, parse?: Validator<unknown>): Promise<unknown> {
+/** Returns a finished step's value, or its StepError. With `lenient`, a value that does not fit is a StepError too. */
+export async function outcomeOf(frame: Frame, step: Step, parse?: Validator<unknown>, lenient = false): Promise<unknown> {
   if (step.state === "failed") return stepErrorOf(step);
   try {
     return await decode(step, "value", frame.attempt.cluster.strict, parse) ?? null;
   } catch (e) {
     // Any sender could otherwise fail the task.
-    if (step.kind === "signal" || step.kind === "question") return new StepError(step.name, describe(e), "invalid_value");
+    if (lenient || step.kind === "signal" || step.kind === "question") return new StepError(step.name, describe(e), "invalid_value");
     throw frame.journal.fail(`invalid_value: this code cannot read the value of step "${step.name}": ${describe(e)}`, UnreadableError);
   }
 }
@@ -125,7 +125,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         const deferred = deferral(attempt, e);
         if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
-        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took());
+        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), e instanceof PermanentError);
         if (!attempt.cluster.inMemory) await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping);
         await journal.ready();
         continue;
@@ -140,8 +140,9 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   }
 }
 
-async function saveError(frame: Frame, name: string, error: string, took: number): Promise<Step> {
-  return (await frame.journal.save(name, [JSON.stringify({ ...frame.identify(name), error: error || "an empty value was thrown", took_seconds: took })]))[0];
+async function saveError(frame: Frame, name: string, error: string, took: number, isPermanent = false): Promise<Step> {
+  const permanent = (isPermanent && frame.attempt.protocol2) || undefined;
+  return (await frame.journal.save(name, [JSON.stringify({ ...frame.identify(name), error: error || "an empty value was thrown", permanent, took_seconds: took })]))[0];
 }
 
 interface ValueOptions extends Parsed<unknown> {

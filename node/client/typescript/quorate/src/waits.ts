@@ -59,8 +59,8 @@ export class Waits {
 
   /** Parks a new top-level operation if the attempt is ending, or if it would run a function in a draining worker. */
   boundary(frame: Frame, computes: boolean): Promise<never> | undefined {
-    const { draining, isEffect } = this.journal.attempt;
-    if (frame.parent || isEffect || !(this.ending || (draining && computes))) return undefined;
+    const { draining, isEffect, releasable } = this.journal.attempt;
+    if (frame.parent || isEffect || !(this.ending || (draining && computes && releasable))) return undefined;
     return this.park(frame, release("the agent is stopping", 0));
   }
 
