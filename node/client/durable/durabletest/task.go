@@ -182,7 +182,7 @@ func (t *task) attach(s *step, detached bool) {
 // mayAdopt reports whether old is an unreached child of t, or an effect at or below an unreached child of t or an ancestor.
 func (t *task) mayAdopt(old *task) bool {
 	if !old.isEffect() {
-		return old.parent == t && old.isUnreached()
+		return old.parent == t && old.isUnreached() && !old.finished()
 	}
 	for ; old != nil && !t.descendsFrom(old); old = old.parent {
 		if old.isUnreached() && t.descendsFrom(old.parent) {

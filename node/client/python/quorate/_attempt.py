@@ -42,6 +42,7 @@ class Attempt:
         self.id: str = lease["task_id"]
         self.claim = {"agent_id": agent_id, "epoch": lease["epoch"]}
         self.is_effect = lease.get("guarantee") in ("exactly_once", "atp-3")
+        self.repeatable = not self.is_effect and lease.get("guarantee") != "best_effort"  # the SDK may release it
         self.log = TaskLog(self)
         self.stopped: concurrent.futures.Future[str] = concurrent.futures.Future()  # the result is the reason
         self.stopped.set_running_or_notify_cancel()  # so that no waiter can cancel it

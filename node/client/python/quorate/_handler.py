@@ -163,7 +163,7 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     elif isinstance(attempt.ending, dict):
         return attempt.ending
     elif not attempt.is_effect:
-        attempt.ending = attempt.ending or rate_limit(error)
+        attempt.ending = attempt.ending or (rate_limit(error) if attempt.repeatable else None)
         error = attempt.ending or error
     while isinstance(error, ExceptionGroup) and error.split(PermanentError)[1] is None:  # from a TaskGroup
         error = error.exceptions[0]

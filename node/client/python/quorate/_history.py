@@ -52,6 +52,7 @@ class History:
         self.repeats: dict[str, set[int]] = {}  # n for each saved KEY~n
         self.mismatched: set[str] = set()
         self.unreached: set[str] = set()
+        self.reached: set[str] = set()
         self._expected: set[str] = set()  # children that this run may still reach
 
     def add(self, step: Json) -> None:
@@ -73,6 +74,11 @@ class History:
 
     def reach(self, *names: str) -> None:
         self._expected.difference_update(names)
+
+    def pass_by(self, *names: str) -> None:
+        """Notes steps that the run has passed without requesting them, as inside a finished step."""
+        self.reach(*names)
+        self.reached.update(name for name in names if self.known.get(name, {}).get("unreached"))
 
     def mark_unreached(self) -> list[str]:
         """Returns the children whose effects a new child may take over. A later call of one sends its request again."""

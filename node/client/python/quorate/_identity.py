@@ -18,6 +18,7 @@ TAG = "py:"
 MAX_CAPTURED_ITEMS = 256  # a larger variable is ignored, or `lambda: rows[i]` would hash all rows for each row
 TEXT_PER_ITEM = 256  # characters that count as one item
 _SCALARS = (str, int, float, type(None))
+_MUTABLE = (dict, list, set, deque)
 _MUTATORS = {"add", "append", "clear", "discard", "extend", "insert", "pop", "popleft", "remove", "setdefault", "update"}
 
 
@@ -30,15 +31,27 @@ def of_value(value: object) -> str:
 
 
 def of_call(function: object, args: tuple[Any, ...], options: Mapping[str, Any]) -> str:
-    """A call is identified by the option identity, or by its arguments, or else by the data that its function has captured."""
+    """A call is identified by the option identity, or else by its arguments and the data that its function has captured."""
     if "identity" in options:
         return "" if options["identity"] is None else of_value([options["identity"]])
     while isinstance(function, functools.partial):
         args = (*function.args, *args, *sorted(function.keywords.items()))
         function = function.func
     with suppress(Exception):  # see of_value
-        args = args or tuple(filter(_is_small_data, _captured(function)))
+        args = (*args, *constants(function)) if args else tuple(filter(_is_small_data, _captured(function)))
     return of_value(args) if args else ""
+
+
+def constants(function: object) -> list[Any]:
+    """Returns a function's captured data, without the containers that a loop may be filling with its results."""
+    try:
+        return [value for value in _captured(function) if not isinstance(value, _MUTABLE) and _is_small_data(value)]
+    except Exception:  # see of_value
+        return []
+
+
+def is_data(value: object) -> bool:
+    return isinstance(value, (*_SCALARS, *_MUTABLE, tuple)) or _data(value) is not None
 
 
 def _data(value: Any) -> Any:

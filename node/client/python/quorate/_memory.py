@@ -191,6 +191,8 @@ class MemoryCluster(Cluster):
         return file
 
     def _save(self, task: Record, body: Json) -> Json:
+        for name in body.get("reached", ()):
+            task.steps[name].pop("unreached", None)
         for name in body.get("unreached", ()):
             task.steps[name] |= {"unreached": True, "fingerprint": ""}
         for request in body["steps"]:
@@ -243,7 +245,7 @@ class MemoryCluster(Cluster):
         while ancestor:
             for child in self._children(ancestor):
                 if ancestor.steps[child.step].get("unreached"):
-                    yield from [child] if ancestor is task else []
+                    yield from [child] if ancestor is task and child.state not in ("completed", "failed") else []
                     yield from self._effects(child)
             ancestor = ancestor.parent
 

@@ -115,7 +115,7 @@ class Operations:
         for name, fingerprint in zip(frame.steps, fingerprints, strict=False):
             step = history.known.get(name, {})
             if has_lost or step.get("kind") in ("value", "file"):
-                history.reach(name, *history.below.get(name, ()))
+                history.pass_by(name, *history.below.get(name, ()))
             elif step.get("fingerprint") == fingerprint:
                 history.reach(name)
         if not frame.names.prefix:

@@ -48,6 +48,8 @@ def _compare(hint: Any, old: Any, new: Any, path: str) -> None:
     if fields is not None:
         others = new if isinstance(new, dict) and not hasattr(old, "model_dump") else _codec.fields_of(new) or {}
         for name in filter(others.__contains__, fields):
+            if _is_exempt(old, name, others[name]):
+                continue
             _compare(hint, fields[name], others[name], f"{path}.{name}")
     elif isinstance(old, dict) and isinstance(new, dict) and len(old) == len(new):
         for key, other in zip(old, new, strict=True):
@@ -59,6 +61,18 @@ def _compare(hint: Any, old: Any, new: Any, path: str) -> None:
             _compare(hint, item, new[i], f"{path}[{i}]")
     elif (not converted or new is None or old is None) and _class_of(old).__eq__ is not object.__eq__ and old != new:
         raise ChangedError(f"{path} would be read with another value; check its alias, serializer and validator")
+
+
+def _is_exempt(owner: Any, name: str, new: object) -> bool:
+    """Pydantic writes the content of an untyped field as plain JSON, such as a date as text."""
+    if not hasattr(owner, "model_dump"):
+        return False
+    hint = getattr(type(owner).model_fields.get(name), "annotation", Any)
+    return _is_untyped(hint) and new == owner.model_dump(mode="json", include={name}, by_alias=False).get(name)
+
+
+def _is_untyped(hint: Any) -> bool:
+    return hint in (Any, dict, list) or any(map(_is_untyped, typing.get_args(hint)))
 
 
 def _class_of(value: object) -> Any:

@@ -45,6 +45,7 @@ from ._task import Task
 MAX_STEPS = 10_000
 MAX_CONCURRENCY = 1024
 MAX_RETRY_SECONDS = 30
+INVALID_VALUE = "invalid_value"
 
 
 @dataclass(frozen=True)
@@ -81,7 +82,9 @@ class Steps:
             encoded = _step_value(value)
             try:
                 _round_trip.check(hint, value, encoded, "its value")
-            except Exception as error:  # the function has succeeded, so this must not look like its failure
+            except Exception as error:  # outside strict mode, a handler may catch invalid data, such as a model's output
+                if not (self._attempt.strict or isinstance(error, _round_trip.ChangedError) or frame.has_inner):
+                    return self._store.save([self._request(frame, error=f"{INVALID_VALUE}: {error}", took_seconds=took)])[0]
                 raise self._store.fatal(f"step {frame.name!r} cannot be saved (invalid_value): {error}") from error
             return self._store.save([self._request(frame, value=encoded, took_seconds=took)])[0]
 
@@ -173,7 +176,7 @@ class Steps:
                 break
             except Exception as error:
                 self._check()
-                if not self._attempt.is_effect and (release := rate_limit(error)):
+                if self._attempt.repeatable and (release := rate_limit(error)):
                     await self._defer(release)
                 final = isinstance(error, PermanentError)
                 if isinstance(error, ReleaseError | NotDoneError | RestartError) or not (final or retry.repeatable):
@@ -183,7 +186,8 @@ class Steps:
                 message = "step %r of task %s failed in try %d: %s"
                 log.warning(message, frame.name, self._attempt.id, tries, text, exc_info=None if final else error)
                 if final or tries > retry.retries:
-                    await self._save(self._request(frame, error=describe_in_full(error), took_seconds=time.monotonic() - began))
+                    request = self._request(frame, error=describe_in_full(error), took_seconds=time.monotonic() - began)
+                    await self._save(request | ({"permanent": True} if final and self._attempt.protocol >= 2 else {}))
                     return
             await self._runner.wait(timeout=delay)
             delay = min(2 * delay, max(MAX_RETRY_SECONDS, retry.delay))
@@ -192,7 +196,7 @@ class Steps:
     def _reason_to_yield(self, frame: Frame, tries: int) -> ReleaseError | None:
         """A run ends only between top-level steps, because an enclosing function would have to run again."""
         attempt = self._attempt
-        if tries > 1 or frame.names.prefix or attempt.is_effect:
+        if tries > 1 or frame.names.prefix or not attempt.repeatable:
             return None
         if attempt.draining or attempt.ending or (attempt.replay_due and not self.operations.functions):
             return ReleaseError("the worker has stopped between two steps")
@@ -235,7 +239,8 @@ class Steps:
             await self._open_children(frame, task, children)
             await self._finished(frame, is_map=frame.branch is None)
             hint = task._result_type()
-            return [self._error(step) or self._value(step, hint) for step in frame.steps]
+            lenient = kind == "child" and not self._attempt.strict
+            return [self._error(step) or self._value(step, hint, lenient) for step in frame.steps]
 
     async def _map_steps(self, name: str, function: Callable[..., Any], items: list[Any], options: Any) -> list[Any]:
         concurrency = options.pop("concurrency", 8)
@@ -244,7 +249,10 @@ class Steps:
         identity = options.get("identity", lambda item: item)
         if identity is not None and not callable(identity):
             raise self._store.fatal(f"the identity of map {name!r} is {identity!r}; use a function of the item")
-        fingerprints = [_identity.of_value([identity(item)]) if identity else "" for item in items]
+        if self._attempt.strict and "identity" not in options and len(items) > 1 and not all(map(_identity.is_data, items)):
+            raise self._store.fatal(f"a replay cannot tell the items of map {name!r} apart; use dataclasses, or pass identity=")
+        bound = [] if "identity" in options else _identity.constants(function)
+        fingerprints = [_identity.of_value([identity(item), *bound]) if identity else "" for item in items]
         retry, hint = self._retry(name, options), _codec.returned(function)
         indexes = iter(range(len(items)))
 
@@ -479,12 +487,13 @@ class Steps:
         step = self._store.known[name]
         if step["state"] != "failed":
             return None
-        code = step.get("error_code", "")
+        code = step.get("error_code") or (INVALID_VALUE if step.get("error", "").startswith(f"{INVALID_VALUE}: ") else "")
         return (StepTimeoutError if code == "timed_out" else StepError)(
             name, step.get("error", ""), code, step.get("task_id", "")
         )
 
-    def _value(self, name: str, hint: Any) -> Any:
+    def _value(self, name: str, hint: Any, lenient: bool = False) -> Any:
+        """If lenient, it returns a StepError for a value that does not fit."""
         if error := self._error(name):
             raise error
         value = self._store.known[name].get("value")
@@ -494,8 +503,10 @@ class Steps:
         try:
             return _codec.decode(hint, value, "its value")
         except ValueError as invalid:
+            if lenient:
+                return StepError(name, str(invalid), INVALID_VALUE)
             if self._store.known[name]["kind"] in ("signal", "question"):  # or any sender could fail the task
-                raise StepError(name, str(invalid), "invalid_value") from None
+                raise StepError(name, str(invalid), INVALID_VALUE) from None
             self._attempt.unreadable |= not self._attempt.fatal
             raise self._store.fatal(
                 f"step {name!r} has succeeded, but this code cannot read it (invalid_value): {invalid}"

@@ -151,7 +151,7 @@ class StepStore:
             await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
         if self._attempt.reason() == STOPPED:
             await self._flush(self._threads, keeper, loop.time() + grace)
-        if self._attempt.protocol >= 2 and (self.history.mismatched or self._has_new_version):
+        if self._attempt.protocol >= 2 and (self.history.mismatched or self.history.reached or self._has_new_version):
             self._enqueue([_Group()])
         await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
         self._attempt.stop("the attempt has ended")
@@ -231,6 +231,7 @@ class StepStore:
             self._has_new_version = False
             self.history.mismatched.difference_update(notes.get("mismatched", ()))
             self.history.unreached.difference_update(notes.get("unreached", ()))
+            self.history.reached.difference_update(notes.get("reached", ()))
             self.history.reach(*(request["name"] for request in steps))
             self.learn(page["steps"] or [])
         for group in batch:
@@ -242,6 +243,7 @@ class StepStore:
         with self.lock:
             notes = {
                 "unreached": self.history.mark_unreached() if has_child else [],
+                "reached": sorted(self.history.reached),
                 "mismatched": sorted(self.history.mismatched),
                 "withdrawn": [name for name in withdrawn if name in self.known],
             }
@@ -261,7 +263,7 @@ class StepStore:
                 if not give_up:
                     give_up = time.monotonic() + THROTTLED_SECONDS
                     slot.enter_context(attempt.waiting())
-                if has_child and not attempt.is_effect and (attempt.ending or time.monotonic() + error.retry_after >= give_up):
+                if has_child and attempt.repeatable and (attempt.ending or time.monotonic() + error.retry_after >= give_up):
                     raise ThrottledError(str(error), after=max(error.retry_after, THROTTLED_SECONDS)) from None
                 raise
 

@@ -176,7 +176,10 @@ class Worker:
                 keeper = asyncio.create_task(attempt.keep_lease(started=attempt.is_effect))
                 settlement = await self._supervise(attempt)
                 if attempt.close_steps:
+                    known = attempt.fatal
                     await attempt.close_steps(STOP_SECONDS / 2, keeper)
+                    if attempt.fatal != known and not attempt.is_effect:  # the cluster has rejected the last request
+                        settlement = failure(attempt, Cancelled())
             await attempt.log.close()
             if attempt.reason() != HANDED_OFF:
                 await self._report(attempt, settlement)

@@ -10,6 +10,7 @@ import uuid
 from collections import Counter
 from datetime import timedelta
 from multiprocessing.pool import ThreadPool
+from unittest import mock
 from urllib.error import HTTPError
 
 from test_steps import TIMEOUT
@@ -186,6 +187,16 @@ class Order(Case):
 
         self.assertEqual(self.start(handler).result(), ["B"])
 
+    def test_captured_data_counts_beside_arguments(self):
+        def invoices(names):
+            return lambda t: {who: t.map("bill", lambda month, who=who: who + month, ["1"]) for who in names}
+
+        self.assertEqual(self.deploy(invoices("ab"), invoices("ba")).result(), {"a": ["a1"], "b": ["b1"]})
+
+    def test_items_without_data_are_rejected(self):
+        self.assertIn("identity=", self.start(lambda t: t.map("m", id, [object(), object()])).error)
+
+    @mock.patch.multiple("quorate._order", HEAD_START_SECONDS=2, PATIENCE_SECONDS=10)
     def test_a_thread_race_keeps_its_winner(self):
         def handler(t):
             both, decided = threading.Barrier(2, timeout=TIMEOUT), threading.Event()

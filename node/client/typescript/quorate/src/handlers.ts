@@ -37,8 +37,11 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
       attempt.suspend = resolve;
       void runHandler(attempt, handler, input as In).then(resolve);
     });
-    if (!settlement.unreadable) await attempt.journal?.report(settlement.verdict === "complete");
-    return settlement;
+    const { journal } = attempt;
+    if (!journal || settlement.unreadable) return settlement;
+    const known = journal.fatal;
+    await journal.report(settlement.verdict === "complete");
+    return journal.fatal === known || attempt.isEffect ? settlement : failure(attempt, journal.fatal);
   };
 }
 

@@ -23,6 +23,8 @@ export class History {
   readonly expected = new Set<string>();
   /** Steps that this run has reported as unreached or withdrawn. Their requests must be sent again, whatever a late poll shows. */
   readonly givenUp = new Set<string>();
+  /** Unreached children that this run has since passed, and the cluster does not know that. */
+  readonly reached = new Set<string>();
   /** Mismatches that the cluster has yet to acknowledge. */
   readonly mismatched = new Set<string>();
   /** Signal steps that this run has opened, but whose outcome it has not received. */
@@ -64,6 +66,13 @@ export class History {
     const parts = new Set(this.below.get(map)?.map((name) => name.slice(map.length + 1).split("/")[0]));
     const indexes = [...parts].filter((part) => /^\d+$/.test(part)).sort((a, b) => Number(a) - Number(b));
     return new Map(indexes.map((i) => [`${map}/${i}`, this.fingerprint(`${map}/${i}`, depth)]));
+  }
+
+  /** Notes a step inside a finished one, which the run passes without requesting it. */
+  passBy(name: string): void {
+    const step = this.steps.get(name);
+    this.expected.delete(name);
+    if (step?.kind === "child" && (step.unreached || this.givenUp.has(name))) this.reached.add(name);
   }
 
   /** Returns whether the child is saved with this fingerprint, so that it needs no request. */

@@ -147,8 +147,8 @@ export class Journal {
     const { attempt, history } = this;
     if (!attempt.protocol2 || attempt.reason()) return;
     const withdrawn = completed ? [...history.unreceived].filter((name) => !history.givenUp.has(name) && !this.get(name)?.unread) : [];
-    if (!this.newVersion && history.mismatched.size === 0 && withdrawn.length === 0) return;
-    await this.save("", [], { withdrawn }).catch(() => {}); // the outcome does not depend on it
+    if (!this.newVersion && history.mismatched.size === 0 && history.reached.size === 0 && withdrawn.length === 0) return;
+    await this.save("", [], { withdrawn }).catch(() => {}); // a rejection sets `fatal`
   }
 
   /** Keeps a step that another route has stored. */
@@ -244,10 +244,11 @@ export class Journal {
       return protocol2 && all.length > 0 ? all : undefined;
     };
     const unreached = list(children ? history.expected : []);
+    const reached = list(history.reached);
     const mismatched = list(history.mismatched);
     const withdrawn = list(saves.flatMap((save) => save.withdrawn ?? []));
     for (const name of unreached ?? []) history.givenUp.add(name);
-    const fields = `${JSON.stringify({ ...claim, unreached, mismatched, withdrawn }).slice(1, -1)},"steps":[${requests.join(",")}]}`;
+    const fields = `${JSON.stringify({ ...claim, unreached, reached, mismatched, withdrawn }).slice(1, -1)},"steps":[${requests.join(",")}]}`;
     const page = await cluster.steps.add({
       json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length || 1,
       alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held, failIfThrottled: children }),
@@ -255,6 +256,7 @@ export class Journal {
     this.newVersion = false;
     for (const step of page.steps ?? []) history.givenUp.delete(step.name);
     for (const name of unreached ?? []) history.expected.delete(name);
+    for (const name of reached ?? []) history.reached.delete(name);
     for (const name of mismatched ?? []) history.mismatched.delete(name);
     for (const name of withdrawn ?? []) history.givenUp.add(name);
     return page.steps ?? [];

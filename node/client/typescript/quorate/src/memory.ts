@@ -166,7 +166,8 @@ export class MemoryCluster extends Cluster {
     return value;
   }
 
-  private save(task: MemoryTask, body: { steps: StepRequest[]; unreached?: string[]; withdrawn?: string[] }): object {
+  private save(task: MemoryTask, body: { steps: StepRequest[]; unreached?: string[]; reached?: string[]; withdrawn?: string[] }): object {
+    for (const name of body.reached ?? []) task.mark(name, { unreached: undefined });
     for (const name of body.unreached ?? []) task.mark(name, { unreached: true, fingerprint: undefined });
     for (const request of body.steps) {
       const { name, due_in_seconds: seconds } = request;
@@ -196,8 +197,9 @@ export class MemoryCluster extends Cluster {
     if (child.finished) this.report(child);
   }
 
-  /** A task adopts its own unreached children, and the effects at or below an unreached child of it or of an ancestor. */
+  /** A task adopts its own unreached children that still run, and the effects at or below an unreached child of it or of an ancestor. */
   private canAdopt(task: MemoryTask, child: MemoryTask): boolean {
+    if (child.finished && !child.isEffect) return false;
     const up = (from: MemoryTask): MemoryTask[] => [from, ...(child.isEffect && from.owner ? up(from.owner.task) : [])];
     return up(child).some(({ owner }) => owner?.task.steps.get(owner.step)?.unreached && up(task).includes(owner.task));
   }

@@ -65,7 +65,7 @@ export class Names {
     if (!history.has(name)) this.ahead.length = 0;
     const kind = history.steps.get(name)?.kind;
     if (kind === "value" || kind === "file") {
-      for (const inner of history.below.get(name) ?? []) history.expected.delete(inner);
+      for (const inner of history.below.get(name) ?? []) history.passBy(inner);
     }
     return name;
   }

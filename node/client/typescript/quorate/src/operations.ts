@@ -278,18 +278,20 @@ export function first(frame: Frame, name: string, waits: Readonly<Record<string,
 async function decide(frame: Frame, name: string, waits: OpenWait<unknown>[]): Promise<Step> {
   const { journal, attempt } = frame;
   const stepOf = (wait: OpenWait<unknown>): Step => journal.get(wait.step) as Step;
+  // A reminder loop races the same wait again. Outside strict mode, it keeps its question and its timeout.
+  const withdraws = (step: Step): boolean => (attempt.cluster.strict ? ["signal", "question"].includes(step.kind) : step.kind === "signal" && !step.due_at);
   const kept = journal.kept(name, "value");
   for (const wait of waits) wait.lost = kept !== undefined && wait.step !== kept.value && !wait.awaited;
   const sent = await Promise.all(waits.map((wait) => wait.opened));
   if (kept) {
     // A wait that was opened well before the race could not know that it had lost.
-    const withdrawn = waits.filter((wait, i) => wait.lost && sent[i] && stepOf(wait).kind === "signal").map((wait) => wait.step);
+    const withdrawn = waits.filter((wait, i) => wait.lost && sent[i] && stepOf(wait).kind === "signal" && withdraws(stepOf(wait))).map((wait) => wait.step);
     if (withdrawn.length > 0 && attempt.protocol2) await journal.save(name, [], { withdrawn });
     return kept;
   }
   await journal.waits.until(frame, waits.map((wait) => wait.step), "one");
   const winner = waits.map(stepOf).filter((step) => step.state !== "open").reduce((a, b) => (b.seq < a.seq ? b : a));
-  const losers = waits.filter((wait) => !wait.awaited).map(stepOf).filter((step) => step !== winner && ["signal", "question"].includes(step.kind));
+  const losers = waits.filter((wait) => !wait.awaited).map(stepOf).filter((step) => step !== winner && withdraws(step));
   const race = await saveValue(frame, name, winner.name, 0, { withdrawn: losers.map((step) => step.name) });
   // An answer may have come before the withdrawal, and this run must see the same outcome as its replays.
   const questions = losers.filter((step) => step.kind === "question").map((step) => step.name);

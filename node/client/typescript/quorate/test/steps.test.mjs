@@ -210,7 +210,7 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     assert.ok((await handle.ticket({ ttl: "1m" })).url);
   }));
 
-  test("a renamed child is adopted after a retry, and a fork computes again", () => {
+  test("a renamed child runs again after a retry, and a fork computes again", () => {
     let [name, children, values] = ["old", 0, 0];
     return withWorker((app, id) => {
       const child = app.task(`child:${id}`, () => ++children);
@@ -224,17 +224,17 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
       await assert.rejects(handle.result(), /broken/);
       name = "new";
       await handle.retry();
-      assert.deepEqual(await handle.result(), [1, 1]);
-      assert.deepEqual(await (await handle.fork("last")).result(), [1, 2]);
+      assert.deepEqual(await handle.result(), [2, 1]);
+      assert.deepEqual(await (await handle.fork("last")).result(), [2, 2]);
     });
   });
 
-  test("a race withdraws its losers, and a continuation keeps their signals", () => withWorker((app, id) => app.task(`continue:${id}`, async (t, code) => {
+  test("a losing question stays open outside strict mode, and a continuation keeps a losing signal", () => withWorker((app, id) => app.task(`continue:${id}`, async (t, code) => {
     if (code) return [code, await t.signal("go")];
     await t.first("race", { go: t.signal("go"), ok: t.ask("ok", "Ship?"), now: t.sleep("now", 0) });
     await app.handle(t.id).signal("go", "kept", { key: "k" });
-    return t.continueWith((await app.handle(t.id).steps()).find((step) => step.name === "ok").error_code);
-  }), async (task) => assert.deepEqual(await run(task), ["withdrawn", "kept"])));
+    return t.continueWith((await app.handle(t.id).steps()).find((step) => step.name === "ok").state);
+  }), async (task) => assert.deepEqual(await run(task), ["open", "kept"])));
 
   test("a draining worker saves its step and starts no other", async () => {
     const app = new App({ api, patience: 0 });
