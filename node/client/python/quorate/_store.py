@@ -272,7 +272,7 @@ class StepStore:
 
     def reject(self, future: Future, name: str, error: QuorateError) -> None:
         if _is_invalid(error):
-            future.set_exception(self.fatal(f"step {name!r}: {error}"))
+            future.set_exception(self.fatal(str(error) if error.code == "step_differs" else f"step {name!r}: {error}"))
             return
         self._attempt.stop(f"the lease was lost: {error}" if error.status == 409 else f"cannot save step {name!r}: {error}")
         with self.lock:

@@ -21,7 +21,7 @@ from quorate import testing
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.app, self.calls = quorate.App("http://node.invalid"), Counter()
+        self.app, self.calls = quorate.App("https://node.invalid"), Counter()
         logging.getLogger("quorate").setLevel(logging.ERROR)
 
     def task(self, function, **options):

@@ -30,7 +30,7 @@ import (
 // maxAncestors limits the search for pools, because a chain of detached children has no end.
 const maxAncestors = 32
 
-const twiceHint = "if the effect must happen twice, run both calls again with `quorate task retry ID --from-step NAME`, from the earlier of them"
+const twiceHint = "if the effect must happen twice, run both calls again with `quorate task retry %s --from-step %q`"
 
 // adoption matches the children of one request with the candidates.
 type adoption struct {
@@ -212,7 +212,7 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 		}
 		if effect.ID != c.ID && stored != nil && p.branchOf[other.Task] != c.ID {
 			return problem.StepDiffers.Errorf("step %.80q of task %s has taken over the effect %s of the child of step %.80q, but the handler makes both calls",
-				other.Name, other.Task, effect.ID, n.Name).WithHint(twiceHint)
+				other.Name, other.Task, effect.ID, n.Name).WithHint(twiceHint, a.by.ID, n.Name)
 		}
 	}
 	t, err := a.tasks.Task(ctx, c.ID.String(), 0)
@@ -247,7 +247,7 @@ func (a *adoption) takeBack(ctx context.Context, row childRow) error {
 	}
 	if !took {
 		return problem.StepDiffers.Errorf("step %.80q of task %s has taken over the child of step %.80q, but the handler makes both calls", other.Name, other.Task, row.Name).
-			WithHint(twiceHint)
+			WithHint(twiceHint, a.by.ID, row.Name)
 	}
 	return a.attach(ctx, p, c, &ledger.NewStep{Name: row.Name}, &row)
 }
