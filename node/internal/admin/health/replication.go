@@ -32,6 +32,18 @@ func replicationOf(c *api.Cluster, factor int) *api.ReplicationStatus {
 	return r
 }
 
+// votersDisagree reports whether a voter has yet to apply the shard's latest membership change. Until it has, it counts
+// votes by the former membership, so the shard may survive fewer failures than its size suggests.
+func votersDisagree(s *api.ShardStatus, all map[uint64]stats) bool {
+	var views [][]uint64
+	for _, node := range all {
+		if node.Voters != nil && slices.Contains(s.Voters, node.NodeID) {
+			views = append(views, node.Voters[s.Shard])
+		}
+	}
+	return len(slices.CompactFunc(views, slices.Equal)) > 1
+}
+
 // checkTolerance reports how many nodes may fail at once, and the progress of a change.
 func checkTolerance(c *api.Cluster, add route.AddCheck) {
 	r := c.Replication

@@ -37,6 +37,7 @@ type stats struct {
 	Disk     api.DiskStatus        `json:"disk"`
 	Steals   api.Steals            `json:"steals"`
 	Formats  route.FormatSupport   `json:"formats"`
+	Voters   map[uint32][]uint64   `json:"voters,omitempty"` // by shard, sorted, as this node has applied them; nil from older releases
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
 }
@@ -76,7 +77,9 @@ func (n *Health) nodeStats() stats {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
 	s.CertificateExpiresAt = n.certificate.Expiry()
 	s.Formats = n.FormatSupport()
+	s.Voters = map[uint32][]uint64{}
 	for _, st := range n.Store.Status() {
+		s.Voters[st.Shard] = slices.Sorted(slices.Values(st.Voters))
 		if st.Leader == n.ID.RaftID {
 			s.Led = append(s.Led, n.ShardStatus(st.Shard))
 		}
@@ -233,6 +236,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 		if !ok {
 			s = n.ShardStatus(shard)
 		}
+		s.Moving = s.Moving || votersDisagree(&s, all)
 		c.Shards = append(c.Shards, s)
 	}
 	n.clusterNodes(&c, all)
