@@ -5,6 +5,25 @@ import "errors"
 // MaxForkBytes limits the step values and files that one [Fork] copies.
 const MaxForkBytes = 128 << 20
 
+// MaxForks limits the copies of one task.
+const MaxForks = 256
+
+// Forks returns the copies that were made of the task.
+func (h StepHistory) Forks() (ids []TaskID) {
+	for rest := []byte(h.forks); len(rest) >= len(TaskID{}); rest = rest[len(TaskID{}):] {
+		ids = append(ids, TaskID(rest))
+	}
+	return ids
+}
+
+// Relatives returns the task's copies and its original.
+func (h StepHistory) Relatives() []TaskID {
+	if h.ForkedFrom.IsZero() {
+		return h.Forks()
+	}
+	return append(h.Forks(), h.ForkedFrom)
+}
+
 // Fork creates a task with a copy of another task's steps, and rewinds the copy like a retry. Both tasks derive the
 // same keys for their effects. The outcome is that of Task. Since format 4.
 type Fork struct {
@@ -42,6 +61,8 @@ func (t *Tasks) fork(c *Fork) Outcome {
 		return source.rejectStep(Invalid, "from_step: the task has no step %.80q", c.Step)
 	case source.guarantee == ExactlyOnce || source.ended == endErased || source.trimmed() != nil:
 		return source.rejectStep(Invalid, "the task is an effect, or its payloads were erased or pruned")
+	case len(source.steps.past().Forks()) >= MaxForks:
+		return source.rejectStep(Invalid, "the task has %d forks, which is the limit; fork one of them", MaxForks)
 	case source.steps.past().Continuations != c.Continuations:
 		return source.rejectStep(Invalid, "the task has continued meanwhile; fork it again")
 	}
@@ -73,17 +94,17 @@ func (t *Tasks) fork(c *Fork) Outcome {
 	}
 	t.rec = Record{Verb: VerbStepOpen, Detail: t.recordText("copied from task " + source.id.String())}
 	t.record(e, e.state, e.state)
-	t.countFork(c.Source)
+	t.noteFork(c.Source, o.ID)
 	return o
 }
 
-// countFork marks an original, so that its erasure looks for the copies.
-func (t *Tasks) countFork(source TaskID) {
+// noteFork adds a copy to its original.
+func (t *Tasks) noteFork(source, fork TaskID) {
 	i, e := t.find(source)
 	if i == 0 {
 		i, e = t.keep(e)
 	}
-	e.stepSet().historyForUpdate().Forks++
+	e.stepSet().historyForUpdate().forks += string(fork[:])
 	t.touch(i, e)
 }
 

@@ -37,28 +37,29 @@ type StepHistory struct {
 	Rewrites        uint32 // increases whenever a child becomes unreached; 0: the task has no such child
 	Mismatched      uint32 // number of mismatched steps
 	Continuations   uint32
-	Forks           uint32 // copies that were made of this task
 	ContinuedMillis int64
 	Versions        string // one line each, oldest first
 	ForkedFrom      TaskID
 	KeyPath         [16]byte // if set, it replaces the task's own path in [ChildPath]
 
+	forks         string // the IDs of the copies that were made of this task
 	base          uint32 // no step has this Seq or a lower one
 	signalKeys    uint32 // how many keys rememberSignal has stored
 	reachedMillis int64  // entry.earliest at the latest continuation
 }
 
 func (h *StepHistory) append(dst []byte) []byte {
-	for _, n := range [...]uint32{h.Rewrites, h.Mismatched, h.Continuations, h.Forks, h.base, h.signalKeys} {
+	for _, n := range [...]uint32{h.Rewrites, h.Mismatched, h.Continuations, h.base, h.signalKeys} {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendString(appendInt(appendInt(dst, h.reachedMillis), h.ContinuedMillis), h.Versions)
+	dst = appendString(dst, h.forks)
 	return append(append(dst, h.ForkedFrom[:]...), h.KeyPath[:]...)
 }
 
 func readStepHistory(r *reader) *StepHistory {
-	h := &StepHistory{Rewrites: r.uint32(), Mismatched: r.uint32(), Continuations: r.uint32(), Forks: r.uint32(), base: r.uint32(), signalKeys: r.uint32(),
-		reachedMillis: r.int(), ContinuedMillis: r.int(), Versions: strings.Clone(r.text())}
+	h := &StepHistory{Rewrites: r.uint32(), Mismatched: r.uint32(), Continuations: r.uint32(), base: r.uint32(), signalKeys: r.uint32(),
+		reachedMillis: r.int(), ContinuedMillis: r.int(), Versions: strings.Clone(r.text()), forks: strings.Clone(r.text())}
 	r.fixed(h.ForkedFrom[:])
 	r.fixed(h.KeyPath[:])
 	return h

@@ -116,3 +116,34 @@ func BenchmarkSaveStep(b *testing.B) {
 		apply(saveValue(by, names[i%len(names)], []byte(`{"ok":true}`)))
 	}
 }
+
+func TestForkLimits(t *testing.T) {
+	p, by := newPayloadShard(t, Format4), Claim{ID: NewTaskID(1, 1, 1), Agent: "w", Epoch: 1}
+	p.must(submitOf(by.ID, testSpec()))
+	fork := func(n int) *Fork {
+		return &Fork{Source: by.ID, Task: submitOf(NewTaskID(1, 1, uint64(2+n)), testSpec()).Append(nil)}
+	}
+	for n := range MaxForks {
+		p.must(fork(n))
+	}
+	p.expect(Invalid, fork(MaxForks))
+	large := &Step{Kind: StepValue, State: StepDone}
+	large.stored.ref.size = MaxForkBytes + 1
+	if _, o := p.s.readForCopy(new(entry), []*Step{large}, new(rewind)); o.Code != StepTooLarge {
+		t.Errorf("got %+v", o)
+	}
+}
+
+func TestRememberedSignalsLimit(t *testing.T) {
+	p, by := newPayloadShard(t, Format4), Claim{ID: NewTaskID(1, 1, 1), Agent: "w", Epoch: 1}
+	p.must(submitOf(by.ID, testSpec()))
+	signal := func(n int) *Signal { return &Signal{ID: by.ID, Name: "go", Key: fmt.Sprint(n), Value: []byte(`1`)} }
+	for n := range RememberedSignals + 1 {
+		p.must(&SaveSteps{Claim: by, Steps: []NewStep{{Name: fmt.Sprint("go#", n+1), Kind: StepSignal}}})
+		p.must(signal(n))
+	}
+	p.must(&Continue{Claim: by})
+	if p.apply(signal(0)).Replayed || !p.apply(signal(1)).Replayed {
+		t.Error("exactly the oldest key must be forgotten")
+	}
+}

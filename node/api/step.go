@@ -99,6 +99,7 @@ type StepsRequest struct {
 	Reached    []string `json:"reached,omitempty" doc:"The unreached children that this run has passed without requesting them, as inside a finished step. Step protocol 2"`
 	Mismatched []string `json:"mismatched,omitempty" doc:"The saved steps whose outcome this run gave to a call with other arguments. Step protocol 2"`
 	Withdrawn  []string `json:"withdrawn,omitempty" doc:"The signals and questions that the handler no longer waits for. Step protocol 2"`
+	Replaying  bool     `json:"replaying,omitempty" doc:"This run has not reached the last step of the earlier runs. A new effect without a key is then rejected if a finished step or a child has called an identical one. Step protocol 2"`
 }
 
 // StepsBatch saves steps of several tasks.

@@ -275,6 +275,7 @@ type Settlement struct {
 	NotDone           bool                   `protobuf:"varint,8,opt,name=not_done,json=notDone,proto3" json:"not_done,omitempty"`                                   // the effect certainly did not happen
 	Release           bool                   `protobuf:"varint,9,opt,name=release,proto3" json:"release,omitempty"`                                                  // give the task back without using an attempt; for older nodes also set failed, and in_doubt unless not_done
 	RetryAfterSeconds float64                `protobuf:"fixed64,10,opt,name=retry_after_seconds,json=retryAfterSeconds,proto3" json:"retry_after_seconds,omitempty"` // minimum delay before the next attempt
+	Unreadable        bool                   `protobuf:"varint,11,opt,name=unreadable,proto3" json:"unreadable,omitempty"`                                           // with failed: this worker's code cannot read the task, so other capable workers try first
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -377,6 +378,13 @@ func (x *Settlement) GetRetryAfterSeconds() float64 {
 		return x.RetryAfterSeconds
 	}
 	return 0
+}
+
+func (x *Settlement) GetUnreadable() bool {
+	if x != nil {
+		return x.Unreadable
+	}
+	return false
 }
 
 // SessionResponse may set any combination of fields.
@@ -1913,7 +1921,7 @@ const file_work_proto_rawDesc = "" +
 	"\x05Claim\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bprogress\x18\x03 \x01(\fR\bprogress\"\x9c\x02\n" +
+	"\bprogress\x18\x03 \x01(\fR\bprogress\"\xbc\x02\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1926,7 +1934,10 @@ const file_work_proto_rawDesc = "" +
 	"\bnot_done\x18\b \x01(\bR\anotDone\x12\x18\n" +
 	"\arelease\x18\t \x01(\bR\arelease\x12.\n" +
 	"\x13retry_after_seconds\x18\n" +
-	" \x01(\x01R\x11retryAfterSeconds\"\x87\x02\n" +
+	" \x01(\x01R\x11retryAfterSeconds\x12\x1e\n" +
+	"\n" +
+	"unreadable\x18\v \x01(\bR\n" +
+	"unreadable\"\x87\x02\n" +
 	"\x0fSessionResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.quorate.v1.WelcomeR\awelcome\x12&\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x10.quorate.v1.TaskR\x05tasks\x12-\n" +

@@ -50,6 +50,7 @@ func (m *SessionRequest) append(dst []byte) ([]byte, error) {
 		w.bool(8, s.NotDone)
 		w.bool(9, s.Verdict == api.VerdictRelease)
 		w.double(10, s.RetryAfterSeconds)
+		w.bool(11, s.Unreadable)
 		w.close(at)
 	}
 	return w.b, w.err()
@@ -100,6 +101,8 @@ func readSettlement(s *api.Settlement, b []byte) error {
 			release = f.num != 0
 		case 10<<3 | fixed64:
 			s.RetryAfterSeconds = f.double()
+		case 11<<3 | number:
+			s.Unreadable = f.num != 0
 		}
 	}
 	s.Verdict = verdictOf(failed || s.NotDone, doubt, release)

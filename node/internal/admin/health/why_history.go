@@ -30,8 +30,11 @@ func (n *Health) whyHistory(ctx context.Context, t *api.Task) (details []string)
 		}
 	}
 	if names := stepNames(all, func(s *api.Step) bool { return s.Mismatched }); names != "" {
-		add("a replay gave these steps' outcomes to calls with other arguments: %s", names)
+		add("a replay gave these steps' outcomes to calls with other types or arguments: %s", names)
 		add("use strict mode (QUORATE_STRICT=1) to fail such a replay, or the step option identity if an argument varies harmlessly")
+	}
+	if names := stepNames(all, repeatsIdentity()); names != "" {
+		add("a replay matches these repeated steps by position only: %s; if their order can vary, pass the step option identity", names)
 	}
 	if names := stepNames(all, func(s *api.Step) bool { return s.Unreached }); names != "" {
 		add("children that the handler has not reached since a retry or a change of its code: %s", names)
@@ -46,6 +49,21 @@ func (n *Health) whyHistory(ctx context.Context, t *api.Task) (details []string)
 		add("forked from %s", t.ForkedFrom)
 	}
 	return details
+}
+
+// repeatsIdentity returns a predicate for the functions' steps that have the name and fingerprint of an earlier one.
+func repeatsIdentity() func(*api.Step) bool {
+	seen := map[[2]string]bool{}
+	return func(s *api.Step) bool {
+		name, numbered := strings.CutSuffix(strings.TrimRight(s.Name, "0123456789"), "~")
+		if !numbered {
+			name = s.Name
+		}
+		key := [2]string{name, s.Fingerprint}
+		repeated := seen[key]
+		seen[key] = s.Kind == api.StepValue
+		return repeated
+	}
 }
 
 // stepNames lists the first steps that match.

@@ -403,3 +403,54 @@ func TestEffectGainsOrLosesItsKey(t *testing.T) {
 		distinct(t, first, second, h.call(payment("d", "k3")), h.call(payment("e", "k4"), "d"))
 	})
 }
+
+func TestHiddenEffectStopsAnInsertedCall(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.pay("checkpointed", "1")
+		c.Running()[0].FetchJSON("POST", "/v1/tasks/"+h.TaskID+"/checkpoint", fmt.Sprintf(`{"agent_id":"a","epoch":%d,"state":1}`, h.Epoch), new(any))
+		c.Advance(time.Second)
+		inner := h.enter("part", "1")
+		inner.pay("pay", "2")
+		inner.complete("1")
+		h.pay("direct", "3")
+		insert := func(input string) error {
+			return nodetest.Err(h.request(api.StepsRequest{Steps: []api.StepRequest{paying("new", input)}, Unreached: []string{"checkpointed"}, Replaying: true}))
+		}
+		c.ExpectCode("step_differs", insert("1"))
+		c.ExpectCode("step_differs", insert("2"))
+		expect(t, "a repetition of a call that the run has made", insert("3"), nil)
+	})
+}
+
+func TestWrappedEffectWithRecomputedInputStops(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.pay("pay", "1")
+		c.ExpectCode("step_differs", nodetest.Err(h.enter("part", "1", "pay").try(paying("pay", "2"))))
+		c.ExpectCode("step_differs", nodetest.Err(h.try(paying("checkout/pay", "2"))))
+	})
+}
+
+func TestEffectOfAnotherFork(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(value("plan", "1"))
+		must(h.cl.Fork(t.Context(), h.TaskID, api.ForkRequest{Key: "1"}))(t)
+		paid := take(c, "b", "run:job").pay("pay", "1")
+		must(h.cl.Fork(t.Context(), h.TaskID, api.ForkRequest{Key: "2"}))(t)
+		for _, other := range []holder{h, take(c, "c", "run:job")} {
+			c.ExpectCode("step_differs", nodetest.Err(other.try(paying("charge", "1"))))
+			expect(t, "the effect under its name", other.call(paying("pay", "1")), paid)
+		}
+	})
+}
+
+func TestWhyNamesStepsThatMatchByPosition(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(value("bill", "1"), value("bill~2", "2"), value("bill2", "3"))
+		why := strings.Join(must(h.cl.Why(t.Context(), h.TaskID))(t).Details, "\n")
+		expect(t, why, strings.Contains(why, `by position only: "bill~2";`), true)
+	})
+}

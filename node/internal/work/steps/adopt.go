@@ -292,9 +292,12 @@ func (a *adoption) prepareEffect(ctx context.Context, n *ledger.NewStep, t *api.
 // In a map or loop, it is another item if both have keys and their inputs differ.
 func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *api.TaskSpec, keyed bool) error {
 	for _, p := range a.pools {
-		for _, c := range p.byName[n.Name] {
-			samePlace := c.parent == a.by.ID || bytes.Equal(c.parentRequest, a.request) || !c.belowPosition && bytes.Equal(c.parentPath, a.self.Path)
-			if !samePlace || c.generation != a.generation[p] || bytes.Equal(c.Request, n.Request[:]) {
+		for _, c := range p.byName[innermost(n.Name)] {
+			sameTask := c.parent == a.by.ID || bytes.Equal(c.parentRequest, a.request) || !c.belowPosition && bytes.Equal(c.parentPath, a.self.Path)
+			samePlace := sameTask && ledger.OriginalName(c.Name) == n.Name
+			// A new or renamed wrapper also computes the effect's input again.
+			rewrapped := !keyed && !c.positional && !c.belowPosition && !p.rewound[c.branch]
+			if !samePlace && !rewrapped || c.generation != a.generation[p] || bytes.Equal(c.Request, n.Request[:]) {
 				continue
 			}
 			free, _, err := a.available(ctx, p, c, n.Name)
@@ -307,7 +310,8 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *a
 			}
 			harmless := stopped(&t) || t.State == "rolled_back" || err != nil && !c.Done
 			otherItem := c.positional && keyed && !strings.HasPrefix(t.IdempotencyKey, defaultKeyPrefix) && !text.Same(t.Input, asked.Input)
-			if free && !harmless && !otherItem {
+			otherCall := !samePlace && (t.Action != asked.Action || t.Target != asked.Target)
+			if free && !harmless && !otherItem && !otherCall {
 				return problem.StepDiffers.Errorf("step %.80q has another capability, input or key than its earlier effect %s, which has happened or still may", n.Name, c.ID).
 					WithHint("make the handler repeat that request, which `quorate task get %s` shows; if this is a further effect, give its step another name", c.ID)
 			}

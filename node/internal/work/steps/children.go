@@ -16,7 +16,7 @@ import (
 
 // commitWithChildren applies the cluster's policy to the new children of c, and commits it. If a child must wait, as for
 // a quota, the other steps are saved and the result is that child's error, so that a repeated request makes progress.
-func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) (o ledger.Outcome, err error) {
+func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, asked *api.StepsRequest) (o ledger.Outcome, err error) {
 	if len(c.Notes.Unreached) > 0 { // the new children may adopt them
 		if o, err = s.commit(ctx, c.ID, &ledger.SaveSteps{Claim: c.Claim, Notes: ledger.StepNotes{Unreached: c.Notes.Unreached}}); err != nil {
 			return o, err
@@ -55,7 +55,8 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 }
 
 // newChildren completes the steps of c whose children exist. It returns the specs of the others, and their indexes.
-func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest, have *readResponse) (specs []api.TaskSpec, at []int, err error) {
+func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.StepsRequest, have *readResponse) (specs []api.TaskSpec, at []int, err error) {
+	asked := r.Steps
 	unreached, shared := map[string]*childRow{}, false
 	for i := range have.Children {
 		if row := &have.Children[i]; row.Unreached {
@@ -93,6 +94,9 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, asked []
 			return nil, nil, e
 		}
 		err := a.checkReplacement(ctx, unreached[asked[i].Name])
+		if err == nil && api.ExactlyOnce(t.Guarantee) && asked[i].Task.IdempotencyKey == "" {
+			err = a.checkAmbiguous(ctx, &c.Steps[i], r)
+		}
 		if err == nil && api.ExactlyOnce(t.Guarantee) {
 			err = a.prepareEffect(ctx, &c.Steps[i], &t, asked[i].Task.IdempotencyKey != "")
 		}

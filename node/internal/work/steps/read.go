@@ -47,11 +47,12 @@ type readResponse struct {
 	Tracestate  string   `json:"tracestate,omitempty"`
 
 	// For a request with Children, since format 4; see ledger.StepHistory.
-	Children      []childRow    `json:"children,omitempty"`
-	Parent        ledger.TaskID `json:"parent,omitzero"` // if a step of it created the task
-	KeyPath       []byte        `json:"key_path,omitempty"`
-	Rewrites      uint32        `json:"rewrites,omitempty"`
-	Continuations uint32        `json:"continuations,omitempty"`
+	Children      []childRow      `json:"children,omitempty"`
+	Parent        ledger.TaskID   `json:"parent,omitzero"` // if a step of it created the task
+	KeyPath       []byte          `json:"key_path,omitempty"`
+	Rewrites      uint32          `json:"rewrites,omitempty"`
+	Continuations uint32          `json:"continuations,omitempty"`
+	Relatives     []ledger.TaskID `json:"relatives,omitempty"`
 }
 
 // Render converts a step to its API form.
@@ -127,6 +128,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 // addTree adds a task's parent and children.
 func (r *readResponse) addTree(m *route.TaskMachine, id ledger.TaskID, p *ledger.StepPage) error {
 	r.Path, r.KeyPath, r.Rewrites, r.Continuations = p.Path[:], p.KeyPath[:], p.Rewrites, p.Continuations
+	r.Relatives = p.Relatives()
 	for i := range p.Steps {
 		if p.Steps[i].Kind == ledger.StepChild {
 			r.Children = append(r.Children, childRowOf(&p.Steps[i]))

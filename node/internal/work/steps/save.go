@@ -32,7 +32,7 @@ func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsReq
 	var o ledger.Outcome
 	var err error
 	if hasChildren(c) {
-		o, err = s.commitOrYield(ctx, c, r.Steps)
+		o, err = s.commitOrYield(ctx, c, r)
 	} else {
 		o, err = s.commit(ctx, c.ID, c)
 	}

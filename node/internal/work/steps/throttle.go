@@ -60,7 +60,7 @@ func (s *Service) deferTask(ctx context.Context, c *ledger.SaveSteps) error {
 
 // commitOrYield is commitWithChildren with the quota's reserve for children; see [quota.Parent]. If that is full too, it
 // releases the task.
-func (s *Service) commitOrYield(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) (ledger.Outcome, error) {
+func (s *Service) commitOrYield(ctx context.Context, c *ledger.SaveSteps, asked *api.StepsRequest) (ledger.Outcome, error) {
 	if !s.tasks.Quotas.InUse() {
 		return s.commitWithChildren(ctx, c, asked)
 	}

@@ -71,7 +71,7 @@ type candidate struct {
 type pool struct {
 	owner     ledger.TaskID
 	byRequest map[string][]*candidate
-	byName    map[string][]*candidate         // effects only
+	byName    map[string][]*candidate         // effects only, by innermost
 	below     map[ledger.TaskID][]*candidate  // effects by branch
 	branchOf  map[ledger.TaskID]ledger.TaskID // of every task in the pool
 	rewound   map[ledger.TaskID]bool          // by branch
@@ -89,6 +89,8 @@ const (
 type poolKey struct {
 	owner                   ledger.TaskID
 	continuations, rewrites uint32
+	epoch                   uint64 // with own: only for hiddenEffects
+	own                     bool
 }
 
 type poolCache struct {
@@ -116,7 +118,7 @@ func (c *poolCache) put(key poolKey, p *pool) {
 }
 
 func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readResponse) (*pool, error) {
-	key := poolKey{id, summary.Continuations, summary.Rewrites}
+	key := poolKey{owner: id, continuations: summary.Continuations, rewrites: summary.Rewrites}
 	if p := s.pools.get(key); p != nil {
 		return p, nil
 	}
@@ -177,6 +179,14 @@ func (p *pool) matching(request [32]byte, t *api.TaskSpec) []*candidate {
 // position matches the name of a map's item or of a repeated step, and the names of the steps inside them.
 var position = regexp.MustCompile(`[/~][0-9]+(/|$)`)
 
+// innermost returns a step's name without the steps around it, unless it is a position.
+func innermost(name string) string {
+	if position.MatchString(name) {
+		return name
+	}
+	return name[strings.LastIndexByte(name, '/')+1:]
+}
+
 // family identifies the map or loop that a candidate belongs to.
 func (c *candidate) family() string { return familyOf(c.parent, ledger.OriginalName(c.Name)) }
 
@@ -213,7 +223,8 @@ func (p *pool) add(parent *candidate, rows []childRow, at *readResponse) (next [
 			p.byRequest[string(c.Request)] = append(p.byRequest[string(c.Request)], c)
 		}
 		if c.Effect {
-			p.byName[name], p.below[c.branch] = append(p.byName[name], c), append(p.below[c.branch], c)
+			p.byName[innermost(name)] = append(p.byName[innermost(name)], c)
+			p.below[c.branch] = append(p.below[c.branch], c)
 		}
 		if _, seen := p.branchOf[c.ID]; !seen {
 			p.branchOf[c.ID] = c.branch

@@ -162,7 +162,7 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		if t.Steps.Rewinds > 0 {
 			a.Searches = append(a.Searches, api.TaskFilter{ParentTaskID: q.ID.String(), Limit: api.MaxPage})
 		}
-		if t.Steps.Forks > 0 {
+		if len(t.Steps.Forks()) > 0 {
 			a.Searches = append(a.Searches, api.TaskFilter{FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target, Limit: api.MaxPage})
 		}
 	})
