@@ -9,7 +9,7 @@ var frameworkPython = flag.String("python", "", "path of a Python that has the p
 
 func TestPythonSteps(t *testing.T) {
 	t.Parallel()
-	runPythonTests(t, findPython(t), "test_steps", "test_replay", "test_runner", "test_values", "test_history", "test_order")
+	runPythonTests(t, findPython(t), "test_steps", "test_replay", "test_runner", "test_values", "test_history", "test_order", "test_strict")
 }
 
 func TestPythonFrameworks(t *testing.T) {

@@ -25,7 +25,7 @@ func File[In any](ctx context.Context, name string, write func(context.Context, 
 	if err != nil {
 		return api.File{}, err
 	}
-	s, err := beginStep(ctx, name, "")
+	s, err := beginStep(ctx, name, "", true)
 	if err != nil {
 		return api.File{}, err
 	}

@@ -66,8 +66,11 @@ func (r *run) readKept() (err error) {
 	r.mu.newVersion = version != "" && version != page.Version
 	for name, s := range r.mu.steps {
 		// A handler skips the children before its checkpoint on purpose, so an identical call is a new one.
-		if c := r.Lease.Checkpoint; c == nil || c.SavedAt != nil && s.OpenedAt.After(*c.SavedAt) {
+		if c := r.Lease.Checkpoint; c == nil || r.strict || c.SavedAt != nil && s.OpenedAt.After(*c.SavedAt) {
 			r.mu.expect(name)
+		}
+		if !s.Unread && !s.Unreached && s.Seq > r.mu.steps[r.lastStep].Seq {
+			r.lastStep = name
 		}
 		if !s.Unread && s.OpenedAt.After(r.lastOpened) {
 			r.lastOpened = s.OpenedAt
@@ -206,6 +209,7 @@ func (r *run) requestFor(batch []*save) api.StepsRequest {
 		in.Mismatched, in.Reached = r.mu.mismatched, r.mu.reached
 		if slices.ContainsFunc(in.Steps, isChild) {
 			in.Unreached = r.mu.markUnreached()
+			in.Replaying = r.replaying() && (r.strict || r.Lease.Checkpoint == nil) // after a checkpoint, a handler skips steps
 		}
 	}
 	return in

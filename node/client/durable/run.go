@@ -39,6 +39,7 @@ type run struct {
 	// These are set when the kept steps have been read.
 	protocol2  bool
 	replayed   uint64    // the last sequence number of earlier runs
+	lastStep   string    // the last one that they reached
 	lastOpened time.Time // when they opened their last step
 
 	// requests outlasts the handler's context, so that a finished step is saved during a stop.
@@ -180,6 +181,31 @@ const mismatchHint = "compute varying values in a step, sort the keys of a map o
 // mismatch fails a task in which a call would get the outcome of another. Call with the lock held.
 func (r *run) mismatch(name, how string) error {
 	return r.failLocked(fmt.Errorf("step_differs: step %q was saved %s; %s", name, how, mismatchHint))
+}
+
+// replaying reports whether the run has yet to reach the last step of the earlier runs. Call with the lock held.
+func (r *run) replaying() bool {
+	for path := range paths(r.lastStep) {
+		if r.mu.used[path] {
+			return false
+		}
+	}
+	return r.lastStep != ""
+}
+
+// mayReject reports whether the handler may get a [*StepError] for a value that does not fit, and notes that it did.
+// In strict mode it may not if an earlier run has accepted the value, because it would take another branch.
+func (r *run) mayReject(s api.Step) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s.Mismatched || !r.protocol2 {
+		return true
+	}
+	if r.strict && r.replaying() {
+		return false
+	}
+	r.mu.mismatched = append(r.mu.mismatched, s.Name)
+	return true
 }
 
 // cannotRead ends the attempt, so that a worker with other code can try.

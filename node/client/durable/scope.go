@@ -76,9 +76,14 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	return s, nil
 }
 
-// beginStep starts an operation that saves the outcome of a function.
-func beginStep(ctx context.Context, name, fingerprint string) (*scope, error) {
+// beginStep starts an operation that saves the outcome of a function. If explicit is set, the caller accepts that a
+// call without a fingerprint matches by position.
+func beginStep(ctx context.Context, name, fingerprint string, explicit bool) (*scope, error) {
 	return begin(ctx, func(s *scope) (err error) {
+		if s.run.strict && fingerprint == "" && !explicit && s.parent.families[name] != nil && !s.parent.active[name] {
+			return s.run.failLocked(fmt.Errorf("the step name %q is repeated without an input, so a replay could swap the values; "+
+				"pass Identity with the data that the function uses, or Identity(nil) to match by position", name))
+		}
 		s.fingerprint = fingerprint
 		if s.name, err = s.claim(operation{name, api.StepValue, fingerprint}); err == nil {
 			s.enter(s.name)

@@ -67,7 +67,7 @@ func Step[In, Out any](ctx context.Context, name string, fn func(context.Context
 	if err != nil {
 		return out, err
 	}
-	s, err := beginStep(ctx, name, set.fingerprint(ctx, in))
+	s, err := beginStep(ctx, name, set.fingerprint(ctx, in), set.identity != nil)
 	if err != nil {
 		return out, err
 	}
@@ -77,7 +77,7 @@ func Step[In, Out any](ctx context.Context, name string, fn func(context.Context
 }
 
 // Do is like [Step], for a function without an input. Its calls match by position, so pass [Identity] if fn
-// captures a variable whose order can vary, such as the key of a map.
+// captures a variable whose order can vary, such as the key of a map. Strict mode requires it for a repeated name.
 func Do[Out any](ctx context.Context, name string, fn func(context.Context) (Out, error), options ...Option) (out Out, err error) {
 	return Step(ctx, name, func(ctx context.Context, _ any) (Out, error) { return fn(ctx) }, nil, options...)
 }
@@ -259,7 +259,7 @@ func decodeOutcome[Out any](r *run, name, kind string, survivable bool) (out Out
 	switch err := json.Unmarshal(s.Value, &decoded); {
 	case err == nil:
 		return decoded, nil
-	case !survivable:
+	case !survivable || !r.mayReject(s):
 		return out, r.cannotRead(name, err)
 	default: // the sender's mistake, which the handler may want to survive
 		return out, &StepError{Name: name, Code: "invalid_value", Message: err.Error(), TaskID: s.TaskID}

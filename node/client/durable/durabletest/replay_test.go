@@ -22,6 +22,8 @@ func evaluate(ctx context.Context, pay *durable.Declared[string, string], statem
 		return durable.Step(ctx, name, echo, arg, durable.Identity(nil))
 	case "ask":
 		return durable.Ask[string](ctx, name, arg)
+	case "number":
+		return durable.Ask[int](ctx, name, arg)
 	case "reworded":
 		return durable.Ask[string](ctx, name, arg, durable.Identity(1))
 	case "pay":
@@ -48,6 +50,9 @@ func TestChangedCode(t *testing.T) {
 		payments            int
 	}{
 		{"step:s:a step:s:b step:s:c", "step:s:c step:s:new step:s:a step:s:b", "[c new a b]", 0},
+		{"step:s:a", "wrap:w:step:s:a wrap:w:step:s:b", "repeated without an input", 0},
+		{"ask:ok:Send?", "number:ok:Send?", "cannot read its value", 0},
+		{"number:ok:Send?", "number:ok:Send?", "[0]", 0},
 		{"step:s:a", "step:s:b", differs, 0},
 		{"anonymous:s:a step:s:b", "step:s:b step:s:b", "[a b]", 0},
 		{"map:m:abca", "map:m:ncaab", "[ncaab]", 0},
@@ -77,8 +82,8 @@ func TestChangedCode(t *testing.T) {
 				return values, nil
 			})
 			stops(t, run.Answer("ok", "yes").Answer("ok~2", "no"), "waiting", "question")
-			if code = c.after; c.want == differs {
-				stops(t, run.Deploy(app), "failed", differs)
+			if code = c.after; !strings.HasPrefix(c.want, "[") {
+				stops(t, run.Deploy(app), "failed", c.want)
 			} else {
 				completes(t, run.Deploy(app), c.want)
 			}

@@ -59,11 +59,16 @@ func (t *task) page(after uint64) api.StepPage {
 }
 
 func (t *task) save(in api.StepsRequest) (page api.StepPage, e *api.Error) {
+	for _, name := range in.Mismatched {
+		t.steps[name].Mismatched = true
+	}
 	for _, name := range in.Reached {
 		t.steps[name].Unreached = false
 	}
 	for _, name := range in.Unreached {
-		t.steps[name].Unreached, t.steps[name].Fingerprint = true, ""
+		if s := t.steps[name]; t.Checkpoint == nil || s.OpenedAt.After(*t.Checkpoint.SavedAt) { // otherwise it was skipped on purpose
+			s.Unreached, s.Fingerprint = true, ""
+		}
 	}
 	for _, q := range in.Steps {
 		if e := t.saveStep(q); e != nil {

@@ -85,6 +85,17 @@ func insertedPayment(f *fixture) {
 	}
 }
 
+// A payment that was moved out of a finished step stops the task.
+func unwrappedPayment(f *fixture) {
+	w := f.flow(op{Do: "nest", Name: "checkout", Of: []op{child("pay", "effect")}}, step("mail"), body)
+	f.echo("effect", 1)
+	f.pass("mail")
+	c := f.next("body")
+	w.deploy(op{Do: "nest", Name: "checkout", Of: []op{step("reserve")}}, child("pay", "effect"), step("mail"))
+	c.send("throw", "release")
+	w.fails(1, "may repeat the identical effect")
+}
+
 func handledFailure(f *fixture) {
 	w := f.flow(step("optional").caught(), step("letter"), step("archive"))
 	f.at("optional").send("throw", "permanent")

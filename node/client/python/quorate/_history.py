@@ -123,6 +123,12 @@ class Names:
         history.expect(saved)
         steps = [history.known[name] for name in saved if not history.known[name].get("unread")]
         self._ahead = deque(sorted(steps, key=lambda step: (step["state"] == "open", step["seq"])))
+        self._last = list(_paths(next((step["name"] for step in reversed(self._ahead) if not step.get("unreached")), "")))
+        self.opaque: dict[tuple[str, str], list[Any]] = {}  # see _identity.opaque_parts; by name and fingerprint
+
+    def is_behind(self) -> bool:
+        """Returns whether the run has yet to reach the last step of the earlier runs."""
+        return bool(self._last) and self._claimed.isdisjoint(self._last)
 
     def scope(self) -> str:
         if not any(self.enclosing):

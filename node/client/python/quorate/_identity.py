@@ -37,8 +37,9 @@ def of_call(function: object, args: tuple[Any, ...], options: Mapping[str, Any])
     while isinstance(function, functools.partial):
         args = (*function.args, *args, *sorted(function.keywords.items()))
         function = function.func
-    with suppress(Exception):  # see of_value
-        args = (*args, *constants(function)) if args else tuple(filter(_is_small_data, _captured(function)))
+    if type(function) is not types.FunctionType or function.__closure__ or "<locals>" in function.__qualname__:
+        with suppress(Exception):  # see of_value
+            args = (*args, *constants(function)) if args else tuple(filter(_is_small_data, _captured(function)))
     return of_value(args) if args else ""
 
 
@@ -48,6 +49,28 @@ def constants(function: object) -> list[Any]:
         return [value for value in _captured(function) if not isinstance(value, _MUTABLE) and _is_small_data(value)]
     except Exception:  # see of_value
         return []
+
+
+def opaque_parts(function: Any, args: tuple[Any, ...]) -> list[Any]:
+    """Returns the parts of a call that its fingerprint ignores."""
+    while isinstance(function, functools.partial):
+        args = (*function.args, *args, *function.keywords.values())
+        function = function.func
+    parts = [function, *(value for value in args if not is_data(value))]
+    with suppress(Exception):  # see of_value
+        parts += [value for value in _captured(function) if not _is_small_data(value) or (args and isinstance(value, _MUTABLE))]
+    return [_instructions(part.__code__) if isinstance(part, types.FunctionType | types.MethodType) else part for part in parts]
+
+
+def _instructions(code: types.CodeType) -> object:
+    return code.co_code, code.co_consts, code.co_names
+
+
+def are_same(parts: list[Any], others: list[Any]) -> bool:
+    try:
+        return parts == others
+    except Exception:  # as for two NumPy arrays
+        return False
 
 
 def is_data(value: object) -> bool:
@@ -66,9 +89,21 @@ def _data(value: Any) -> Any:
         return str(value)
     if isinstance(value, types.MappingProxyType):
         return dict(value)
-    fields = vars(value) if isinstance(value, types.SimpleNamespace) else fields_of(value)
+    fields = fields_of(value)
+    if fields is None and _is_record(value):
+        fields = vars(value)
     # New code may add an optional field.
     return fields and {name: field for name, field in fields.items() if field is not None}
+
+
+def _is_record(value: object) -> bool:
+    """An object with only public attributes and no methods is data. Any other may be a client, whose state varies."""
+    if isinstance(value, types.SimpleNamespace):
+        return True
+    names = getattr(value, "__dict__", None)
+    if not names or callable(value) or any(name.startswith("_") for name in names):
+        return False
+    return all(name.startswith("__") for name in dir(type(value))) and all(isinstance(x, _SCALARS) for x in names.values())
 
 
 _encoder = json.JSONEncoder(default=_data, sort_keys=True, separators=(",", ":"))
@@ -109,7 +144,7 @@ def _captured(function: Any) -> list[Any]:
                 values.append(cell.cell_contents)
     if "<locals>" in function.__qualname__:  # as in `lambda who=who:`
         values += [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
-    return [value for value in values if not mutates or type(value).__hash__ is not None]
+    return [value for value in values if not mutates or (type(value).__hash__ is not None and not _is_record(value))]
 
 
 @functools.lru_cache(maxsize=1024)

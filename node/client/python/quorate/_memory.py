@@ -56,6 +56,7 @@ class Record:
     files: dict[str, bytes] = field(default_factory=dict)
     logs: dict[int, str] = field(default_factory=dict)  # by epoch
     checkpoint: Json = field(default_factory=dict)
+    checkpoint_seq: int = 0  # a handler skips the steps up to here on purpose
     suspension: Json = field(default_factory=dict)  # the request that left it suspended or unknown
     seq: int = 0
     attempts: int = 1
@@ -169,7 +170,7 @@ class MemoryCluster(Cluster):
                 task.failures = 0
             return response
         if route == "checkpoint":
-            task.checkpoint = _codec.encode(body)
+            task.checkpoint, task.checkpoint_seq = _codec.encode(body), task.seq
         elif route in ("complete", "continue") and task.holder.replay_due:
             task.state = "ready"
         elif route == "complete":
@@ -191,10 +192,13 @@ class MemoryCluster(Cluster):
         return file
 
     def _save(self, task: Record, body: Json) -> Json:
+        for name in body.get("mismatched", ()):
+            task.steps[name]["mismatched"] = True
         for name in body.get("reached", ()):
             task.steps[name].pop("unreached", None)
         for name in body.get("unreached", ()):
-            task.steps[name] |= {"unreached": True, "fingerprint": ""}
+            if task.steps[name]["seq"] > task.checkpoint_seq:
+                task.steps[name] |= {"unreached": True, "fingerprint": ""}
         for request in body["steps"]:
             self._save_step(task, request)
         task.withdraw(body.get("withdrawn", []))

@@ -162,7 +162,7 @@ class Operations:
     def valid(self, name: str) -> str:
         if not isinstance(name, str) or not name or len(name.encode(errors="replace")) > MAX_NAME_BYTES:
             raise self._store.fatal(f"the step name {name!r:.300} is invalid; use 1 to {MAX_NAME_BYTES} bytes of text")
-        if any("\ud800" <= character <= "\udfff" for character in name):
+        if not name.isascii() and any("\ud800" <= character <= "\udfff" for character in name):
             raise self._store.fatal(f"the step name {name!r} is not valid Unicode")
         return name
 

@@ -17,10 +17,13 @@ class ChangedError(TypeError, ValueError):
     """A value would not survive its round trip through JSON."""
 
 
-def check(hint: Any, value: object, encoded: Any, path: str) -> None:
-    """Raises ChangedError, or ValueError if the value does not fit the type at all."""
+def check(hint: Any, value: object, encoded: Any, path: str, strict: bool = False) -> None:
+    """Raises ChangedError, or ValueError if the value does not fit the type at all.
+
+    If strict, a key that becomes text and an excluded Pydantic field count as changes too.
+    """
     if hint is not Any or value != encoded:
-        _compare(hint, value, _codec.decode(hint, encoded, path), path)
+        _compare(hint, value, _codec.decode(hint, encoded, path), path, strict)
 
 
 def encode(hint: Any, value: object, path: str) -> Any:
@@ -35,7 +38,7 @@ def encode(hint: Any, value: object, path: str) -> Any:
     return encoded
 
 
-def _compare(hint: Any, old: Any, new: Any, path: str) -> None:
+def _compare(hint: Any, old: Any, new: Any, path: str, strict: bool) -> None:
     if type(new) in _JSON_SCALARS and isinstance(old, _JSON_SCALARS) and old == new:
         return
     fields = _codec.fields_of(old)
@@ -47,18 +50,22 @@ def _compare(hint: Any, old: Any, new: Any, path: str) -> None:
         )
     if fields is not None:
         others = new if isinstance(new, dict) and not hasattr(old, "model_dump") else _codec.fields_of(new) or {}
+        if strict and not converted and hasattr(old, "model_dump"):
+            fields, others = dict(old), dict(new)
         for name in filter(others.__contains__, fields):
             if _is_exempt(old, name, others[name]):
                 continue
-            _compare(hint, fields[name], others[name], f"{path}.{name}")
+            _compare(hint, fields[name], others[name], f"{path}.{name}", strict)
     elif isinstance(old, dict) and isinstance(new, dict) and len(old) == len(new):
         for key, other in zip(old, new, strict=True):
+            if strict and key not in new and isinstance(key, _JSON_SCALARS) and isinstance(other, str):
+                raise ChangedError(f"the key {key!r} of {path} would be read as text; annotate its type, as in dict[int, str]")
             if key not in new and not isinstance(key, _JSON_SCALARS):
-                _compare(hint, key, other, f"a key of {path}")
-            _compare(hint, old[key], new[key if key in new else other], f"{path}.{key}")
+                _compare(hint, key, other, f"a key of {path}", strict)
+            _compare(hint, old[key], new[key if key in new else other], f"{path}.{key}", strict)
     elif isinstance(old, list | tuple) and isinstance(new, list | tuple) and len(old) == len(new):
         for i, item in enumerate(old):
-            _compare(hint, item, new[i], f"{path}[{i}]")
+            _compare(hint, item, new[i], f"{path}[{i}]", strict)
     elif (not converted or new is None or old is None) and _class_of(old).__eq__ is not object.__eq__ and old != new:
         raise ChangedError(f"{path} would be read with another value; check its alias, serializer and validator")
 

@@ -73,15 +73,26 @@ class Steps:
             raise self._store.fatal(f"step {name!r} needs a function, as in t.step(name, function, argument), not its result")
         hint = hint or _codec.returned(function)
         with self.operations.open(name, "value", _identity.of_call(function, args, options)) as frame:
+            self._require_distinct(frame, function, args, options)
             await self._step(frame, function, args, hint, retry)
             await self._turn(frame)
             return self._value(frame.name, hint)
+
+    def _require_distinct(self, frame: Frame, function: object, args: tuple[Any, ...], options: StepOptions) -> None:
+        if not self._attempt.strict or "identity" in options:
+            return
+        parts = _identity.opaque_parts(function, args)
+        if not _identity.are_same(frame.names.opaque.setdefault((frame.written, frame.fingerprint), parts), parts):
+            raise self._store.fatal(
+                f"two calls of step {frame.written!r} differ only in a function or an object that a replay cannot compare, "
+                "so it could swap their values; pass identity=VALUE, or identity=None to match by position"
+            )
 
     async def _step(self, frame: Frame, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, retry: _Retry) -> None:
         def save(value: object, took: float) -> Future:
             encoded = _step_value(value)
             try:
-                _round_trip.check(hint, value, encoded, "its value")
+                _round_trip.check(hint, value, encoded, "its value", self._attempt.strict)
             except Exception as error:  # outside strict mode, a handler may catch invalid data, such as a model's output
                 if not (self._attempt.strict or isinstance(error, _round_trip.ChangedError) or frame.has_inner):
                     return self._store.save([self._request(frame, error=f"{INVALID_VALUE}: {error}", took_seconds=took)])[0]
@@ -105,6 +116,8 @@ class Steps:
             return runs[0].finish(self._request(frame, value=_step_value(runs[0].text()), took_seconds=took, streamed=True))
 
         with self.operations.open(name, "value", _identity.of_call(source, args, options)) as frame:
+            if callable(source):
+                self._require_distinct(frame, source, args, options)
             if await self._kept(frame.name, "value"):
                 _discard(source)
             else:
@@ -492,6 +505,20 @@ class Steps:
             name, step.get("error", ""), code, step.get("task_id", "")
         )
 
+    def _may_reject(self, step: Json) -> bool:
+        """A signal or answer that does not fit is a StepError, or any sender could fail the task.
+
+        In strict mode it is not if an earlier run has accepted it, because this run would take another branch.
+        """
+        if step["kind"] not in ("signal", "question"):
+            return False
+        with self._store.lock:
+            if not step.get("mismatched") and self._attempt.protocol >= 2:
+                if self._attempt.strict and self._store.names.is_behind():
+                    return False
+                self._store.history.mismatched.add(step["name"])
+        return True
+
     def _value(self, name: str, hint: Any, lenient: bool = False) -> Any:
         """If lenient, it returns a StepError for a value that does not fit."""
         if error := self._error(name):
@@ -505,7 +532,7 @@ class Steps:
         except ValueError as invalid:
             if lenient:
                 return StepError(name, str(invalid), INVALID_VALUE)
-            if self._store.known[name]["kind"] in ("signal", "question"):  # or any sender could fail the task
+            if self._may_reject(self._store.known[name]):
                 raise StepError(name, str(invalid), INVALID_VALUE) from None
             self._attempt.unreadable |= not self._attempt.fatal
             raise self._store.fatal(

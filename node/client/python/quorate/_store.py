@@ -237,11 +237,13 @@ class StepStore:
         for group in batch:
             group.saved.set_result(None)
 
-    def _notes(self, withdrawn: Sequence[str], has_child: bool) -> dict[str, list[str]]:
+    def _notes(self, withdrawn: Sequence[str], has_child: bool) -> Json:
         if self._attempt.protocol < 2:
             return {}
+        skips_steps = not self._attempt.strict and self._attempt.lease.get("checkpoint") is not None
         with self.lock:
             notes = {
+                "replaying": has_child and self.names.is_behind() and not skips_steps,
                 "unreached": self.history.mark_unreached() if has_child else [],
                 "reached": sorted(self.history.reached),
                 "mismatched": sorted(self.history.mismatched),

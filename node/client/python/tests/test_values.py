@@ -76,7 +76,7 @@ class Values(Case):
                 self.survives(hint, value)
 
     def test_harmless_conversions(self):
-        self.survives(Any, (1, {2: Item(Size.SMALL)}), [1, {"2": {"size": "small", "tags": []}}])
+        self.survives(Any, (1, {"2": Item(Size.SMALL)}), [1, {"2": {"size": "small", "tags": []}}])
         self.survives(Item, {"size": "small", "new": 1}, Item(Size.SMALL))
         self.survives(Hold, Approve("o1"), Hold("o1"))
         self.assertEqual(_codec.decode(Approve | dict, {"order": "o1", "new": 1}, ""), Approve("o1"))

@@ -29,6 +29,8 @@ export class History {
   readonly mismatched = new Set<string>();
   /** Signal steps that this run has opened, but whose outcome it has not received. */
   readonly unreceived = new Set<string>();
+  /** The last step of the earlier runs and the steps around it, until this run reaches one of them. */
+  last: string[] = [];
 
   add(step: Step): void {
     for (const path of this.steps.has(step.name) ? [] : paths(step.name)) {

@@ -247,8 +247,10 @@ export class Journal {
     const reached = list(history.reached);
     const mismatched = list(history.mismatched);
     const withdrawn = list(saves.flatMap((save) => save.withdrawn ?? []));
+    const skipsSteps = !cluster.strict && lease.checkpoint !== undefined;
+    const replaying = (protocol2 && children && history.last.length > 0 && !skipsSteps) || undefined;
     for (const name of unreached ?? []) history.givenUp.add(name);
-    const fields = `${JSON.stringify({ ...claim, unreached, reached, mismatched, withdrawn }).slice(1, -1)},"steps":[${requests.join(",")}]}`;
+    const fields = `${JSON.stringify({ ...claim, unreached, reached, mismatched, withdrawn, replaying }).slice(1, -1)},"steps":[${requests.join(",")}]}`;
     const page = await cluster.steps.add({
       json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length || 1,
       alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held, failIfThrottled: children }),

@@ -37,6 +37,8 @@ export class MemoryTask {
   verifies?: MemoryTask;
   holder?: Attempt;
   checkpoint?: Lease["checkpoint"];
+  /** A handler skips the steps up to here on purpose. */
+  checkpointSeq = 0;
   seq = 0;
   attempts = 1;
   failures = 0;
@@ -145,6 +147,7 @@ export class MemoryCluster extends Cluster {
       case "PUT files": return this.store(task, decodeURIComponent(file), o.raw as Buffer, o.contentType);
       case "POST checkpoint":
         task.checkpoint = structuredClone(body);
+        task.checkpointSeq = task.seq;
         return {};
       default: throw unsupported();
     }
@@ -166,9 +169,13 @@ export class MemoryCluster extends Cluster {
     return value;
   }
 
-  private save(task: MemoryTask, body: { steps: StepRequest[]; unreached?: string[]; reached?: string[]; withdrawn?: string[] }): object {
+  private save(task: MemoryTask, body: { steps: StepRequest[]; unreached?: string[]; reached?: string[];
+  mismatched?: string[]; withdrawn?: string[] }): object {
+    for (const name of body.mismatched ?? []) task.mark(name, { mismatched: true });
     for (const name of body.reached ?? []) task.mark(name, { unreached: undefined });
-    for (const name of body.unreached ?? []) task.mark(name, { unreached: true, fingerprint: undefined });
+    for (const name of body.unreached ?? []) {
+      if ((task.steps.get(name)?.seq ?? 0) > task.checkpointSeq) task.mark(name, { unreached: true, fingerprint: undefined });
+    }
     for (const request of body.steps) {
       const { name, due_in_seconds: seconds } = request;
       const kind = Object.entries(kinds).find(([field]) => field in request)?.[1] ?? "sleep";

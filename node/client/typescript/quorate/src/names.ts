@@ -46,6 +46,7 @@ export class Names {
       if (step.kind === "child") this.history.expected.add(step.name);
       if (!/^part\/\w{32}$/.test(step.name)) this.ahead.push(step.name); // no call claims the parts of an adapter's large value
     }
+    if (!prefix) this.history.last = [...paths(this.ahead.at(-1) ?? "")];
   }
 
   /** Whether an earlier run has passed this point. */
@@ -62,6 +63,7 @@ export class Names {
   take(name: string): string {
     const { history } = this;
     this.claimed.add(name);
+    if (history.last.includes(name)) history.last = [];
     if (!history.has(name)) this.ahead.length = 0;
     const kind = history.steps.get(name)?.kind;
     if (kind === "value" || kind === "file") {

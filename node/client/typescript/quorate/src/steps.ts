@@ -32,8 +32,14 @@ export async function outcomeOf(frame: Frame, step: Step, parse?: Validator<unkn
   try {
     return await decode(step, "value", frame.attempt.cluster.strict, parse) ?? null;
   } catch (e) {
-    // Any sender could otherwise fail the task.
-    if (lenient || step.kind === "signal" || step.kind === "question") return new StepError(step.name, describe(e), "invalid_value");
+    if (lenient) return new StepError(step.name, describe(e), "invalid_value");
+    // Any sender could otherwise fail the task. But if an earlier run has accepted the value, this one would take another branch.
+    const { history, attempt } = frame.journal;
+    const wasAccepted = attempt.cluster.strict && attempt.protocol2 && !step.mismatched && history.last.length > 0;
+    if ((step.kind === "signal" || step.kind === "question") && !wasAccepted) {
+      if (!step.mismatched) history.mismatched.add(step.name);
+      return new StepError(step.name, describe(e), "invalid_value");
+    }
     throw frame.journal.fail(`invalid_value: this code cannot read the value of step "${step.name}": ${describe(e)}`, UnreadableError);
   }
 }

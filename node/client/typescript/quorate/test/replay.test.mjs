@@ -113,3 +113,10 @@ test("the runner supplies results, and supports streams and files", async () => 
   }, { results: { "pay:order": (n) => n * 10, "pay/1": new Error("declined") } });
   assert.deepEqual([done.result(), String(done.file("f"))], [[10, "failed"], "ab"]);
 });
+
+test("a replay does not reject a signal that an earlier run has accepted", async () => {
+  const picky = (t) => t.signal("go", { parse: () => assert.fail("unknown colour") }).catch(() => "rejected");
+  const signals = { go: ["green"] };
+  assert.match((await deploy(async (t) => await t.signal("go"), picky, { signals })).error, /cannot read/);
+  assert.equal((await deploy(picky, picky, { signals })).result(), "rejected");
+});
