@@ -134,6 +134,15 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 	if slices.ContainsFunc(list, func(s *Step) bool { return s.State == StepDone || s.hasChild() }) {
 		e.steps.rewinds++
 	}
+	if strings.Contains(w.cause, "step_differs") { // a mark would tell the next run that a proven swap is harmless
+		for _, s := range w.steps {
+			if s.Mismatched && s.Kind != StepSignal {
+				s.Mismatched = false
+				e.steps.historyForUpdate().Mismatched--
+				t.writeStep(i, e, s)
+			}
+		}
+	}
 	for _, s := range list {
 		if e.x != nil && s.State != StepOpen && !s.Unread && len(e.x.Saved.State) > 0 && e.x.Saved.Millis > s.Millis {
 			e.x.Saved = Saved{}

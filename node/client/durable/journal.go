@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,8 +70,8 @@ func (r *run) readKept() (err error) {
 		if c := r.Lease.Checkpoint; c == nil || r.strict || c.SavedAt != nil && s.OpenedAt.After(*c.SavedAt) {
 			r.mu.expect(name)
 		}
-		if !s.Unread && !s.Unreached && s.Seq > r.mu.steps[r.lastStep].Seq {
-			r.lastStep = name
+		if !s.Unread && !s.Unreached && cmp.Or(s.OpenedAt.Compare(r.last.OpenedAt), cmp.Compare(s.Seq, r.last.Seq)) > 0 {
+			r.last = s
 		}
 		if !s.Unread && s.OpenedAt.After(r.lastOpened) {
 			r.lastOpened = s.OpenedAt

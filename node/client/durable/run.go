@@ -39,7 +39,7 @@ type run struct {
 	// These are set when the kept steps have been read.
 	protocol2  bool
 	replayed   uint64    // the last sequence number of earlier runs
-	lastStep   string    // the last one that they reached
+	last       api.Step  // the last one that they opened and reached
 	lastOpened time.Time // when they opened their last step
 
 	// requests outlasts the handler's context, so that a finished step is saved during a stop.
@@ -185,12 +185,12 @@ func (r *run) mismatch(name, how string) error {
 
 // replaying reports whether the run has yet to reach the last step of the earlier runs. Call with the lock held.
 func (r *run) replaying() bool {
-	for path := range paths(r.lastStep) {
-		if r.mu.used[path] {
+	for path := range paths(r.last.Name) {
+		if _, saved := r.mu.steps[path]; saved && r.mu.used[path] { // the run must still enter an unfinished step
 			return false
 		}
 	}
-	return r.lastStep != ""
+	return r.last.Name != ""
 }
 
 // mayReject reports whether the handler may get a [*StepError] for a value that does not fit, and notes that it did.
@@ -201,7 +201,7 @@ func (r *run) mayReject(s api.Step) bool {
 	if s.Mismatched || !r.protocol2 {
 		return true
 	}
-	if r.strict && r.replaying() {
+	if r.strict && r.replaying() && s.Seq < r.last.Seq {
 		return false
 	}
 	r.mu.mismatched = append(r.mu.mismatched, s.Name)

@@ -50,6 +50,20 @@ func variedArguments(f *fixture) {
 	f.equal("mismatched steps", w.completes(`["y","x","1"]`).MismatchedSteps, 1)
 }
 
+// A retry does not turn a proven swap into a silent one.
+func provenSwap(f *fixture) {
+	bill := func(item string) op { return op{Do: "step", Name: "bill", Item: item} }
+	w := f.flow(bill("a"), bill("b"), body)
+	f.pass("a", "b")
+	c := f.next("body")
+	w.deploy(bill("x"), bill("a"))
+	c.send("throw", "release")
+	w.fails(1, "step_differs")
+	_, err := f.cluster.admin.Retry(f.Context(), w.id)
+	must(f.T, err)
+	f.await(w.id, "failed")
+}
+
 // An argument that changes between runs, such as a date, makes no finished step run again.
 func variedLoop(f *fixture) {
 	send := func(day string) op { return op{Do: "step", Name: "send", Item: day} }

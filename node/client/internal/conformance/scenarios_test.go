@@ -33,7 +33,7 @@ var scenarios = map[string]func(*fixture){
 	"waits":               inTurn([]string{"SLOTS=1"}, sleeps, signals, questions, races),
 	"streams and files":   inTurn(nil, streams, files),
 	"limits":              inTurn([]string{"LIMIT=1000/m"}, limits),
-	"replays":             inTurn(nil, savedOrder, changedQuestion, variedArguments, variedLoop, insertedPayment, unwrappedPayment, handledFailure, failedStepOfEffect, continuation),
+	"replays":             inTurn(nil, savedOrder, changedQuestion, variedArguments, provenSwap, variedLoop, insertedPayment, unwrappedPayment, handledFailure, failedStepOfEffect, continuation),
 	"deploys":             deploys,
 	"edited workflows":    editedWorkflows,
 	"test runner":         testRunner,

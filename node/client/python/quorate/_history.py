@@ -54,6 +54,12 @@ class History:
         self.unreached: set[str] = set()
         self.reached: set[str] = set()
         self._expected: set[str] = set()  # children that this run may still reach
+        self.last: list[str] = []  # the last step of the earlier runs and the finished ones around it, until the run reaches one
+
+    def find_last(self, steps: list[Json]) -> None:
+        if reached := [step for step in steps if not step.get("unreached")]:
+            last = max(reached, key=lambda step: (step.get("opened_at", "").rstrip("Z"), step["seq"]))
+            self.last = [path for path in _paths(last["name"]) if path in self.known]
 
     def add(self, step: Json) -> None:
         name = step["name"]
@@ -123,12 +129,9 @@ class Names:
         history.expect(saved)
         steps = [history.known[name] for name in saved if not history.known[name].get("unread")]
         self._ahead = deque(sorted(steps, key=lambda step: (step["state"] == "open", step["seq"])))
-        self._last = list(_paths(next((step["name"] for step in reversed(self._ahead) if not step.get("unreached")), "")))
+        if not prefix:
+            history.find_last(steps)
         self.opaque: dict[tuple[str, str], list[Any]] = {}  # see _identity.opaque_parts; by name and fingerprint
-
-    def is_behind(self) -> bool:
-        """Returns whether the run has yet to reach the last step of the earlier runs."""
-        return bool(self._last) and self._claimed.isdisjoint(self._last)
 
     def scope(self) -> str:
         if not any(self.enclosing):
@@ -212,6 +215,8 @@ class Names:
 
     def _take(self, name: str) -> str:
         self._claimed.add(name)
+        if name in self.history.last:
+            self.history.last = []
         return name
 
     def _unclaimed(self, base: str) -> str:

@@ -59,11 +59,12 @@ def opaque_parts(function: Any, args: tuple[Any, ...]) -> list[Any]:
     parts = [function, *(value for value in args if not is_data(value))]
     with suppress(Exception):  # see of_value
         parts += [value for value in _captured(function) if not _is_small_data(value) or (args and isinstance(value, _MUTABLE))]
-    return [_instructions(part.__code__) if isinstance(part, types.FunctionType | types.MethodType) else part for part in parts]
+    return [_instructions(part) if isinstance(part, types.FunctionType | types.MethodType) else part for part in parts]
 
 
-def _instructions(code: types.CodeType) -> object:
-    return code.co_code, code.co_consts, code.co_names
+def _instructions(function: object) -> object:
+    code = getattr(function, "__code__", None)  # a cached method has none
+    return (code.co_code, code.co_consts, code.co_names) if code else function
 
 
 def are_same(parts: list[Any], others: list[Any]) -> bool:

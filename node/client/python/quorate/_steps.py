@@ -514,7 +514,7 @@ class Steps:
             return False
         with self._store.lock:
             if not step.get("mismatched") and self._attempt.protocol >= 2:
-                if self._attempt.strict and self._store.names.is_behind():
+                if self._attempt.strict and any(step["seq"] < self._store.known[n]["seq"] for n in self._store.history.last):
                     return False
                 self._store.history.mismatched.add(step["name"])
         return True

@@ -243,7 +243,7 @@ class StepStore:
         skips_steps = not self._attempt.strict and self._attempt.lease.get("checkpoint") is not None
         with self.lock:
             notes = {
-                "replaying": has_child and self.names.is_behind() and not skips_steps,
+                "replaying": has_child and self.history.last and not skips_steps,
                 "unreached": self.history.mark_unreached() if has_child else [],
                 "reached": sorted(self.history.reached),
                 "mismatched": sorted(self.history.mismatched),

@@ -415,7 +415,7 @@ func TestHiddenEffectStopsAnInsertedCall(t *testing.T) {
 		inner.complete("1")
 		h.pay("direct", "3")
 		insert := func(input string) error {
-			return nodetest.Err(h.request(api.StepsRequest{Steps: []api.StepRequest{paying("new", input)}, Unreached: []string{"checkpointed"}, Replaying: true}))
+			return nodetest.Err(h.request(api.StepsRequest{Steps: []api.StepRequest{paying("new", input)}, Replaying: true}))
 		}
 		c.ExpectCode("step_differs", insert("1"))
 		c.ExpectCode("step_differs", insert("2"))
@@ -429,6 +429,7 @@ func TestWrappedEffectWithRecomputedInputStops(t *testing.T) {
 		h.pay("pay", "1")
 		c.ExpectCode("step_differs", nodetest.Err(h.enter("part", "1", "pay").try(paying("pay", "2"))))
 		c.ExpectCode("step_differs", nodetest.Err(h.try(paying("checkout/pay", "2"))))
+		distinct(t, h.pay("customer/send", "3"), h.call(paying("warehouse/send", "4"), "customer/send"))
 	})
 }
 
@@ -437,10 +438,13 @@ func TestEffectOfAnotherFork(t *testing.T) {
 		h := start(c)
 		h.save(value("plan", "1"))
 		must(h.cl.Fork(t.Context(), h.TaskID, api.ForkRequest{Key: "1"}))(t)
-		paid := take(c, "b", "run:job").pay("pay", "1")
+		first := take(c, "b", "run:job")
+		paid := first.pay("pay", "1")
+		first.enter("part", "1").pay("fee", "2")
 		must(h.cl.Fork(t.Context(), h.TaskID, api.ForkRequest{Key: "2"}))(t)
 		for _, other := range []holder{h, take(c, "c", "run:job")} {
-			c.ExpectCode("step_differs", nodetest.Err(other.try(paying("charge", "1"))))
+			c.ExpectCode("step_differs", nodetest.Err(other.try(paying("pay2", "1"))))
+			c.ExpectCode("step_differs", nodetest.Err(other.enter("part", "1").try(paying("charge", "2"))))
 			expect(t, "the effect under its name", other.call(paying("pay", "1")), paid)
 		}
 	})

@@ -37,8 +37,9 @@ type adoption struct {
 	*Service
 	by      ledger.Claim
 	self    *readResponse
-	pools   []*pool // nearest first
-	request []byte  // the digest of the call that created the task; read when needed
+	pools   []*pool       // nearest first
+	forked  ledger.TaskID // the task or ancestor that is a fork or has one
+	request []byte        // the digest of the call that created the task; read when needed
 
 	generation map[*pool]uint32 // the caller's; see candidate
 }
@@ -49,6 +50,9 @@ func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readRe
 	var generation uint32
 	id, below, at := by.ID, ledger.TaskID{}, *self
 	for range maxAncestors {
+		if len(at.Relatives) > 0 {
+			a.forked = id
+		}
 		if at.Rewrites > 0 {
 			if err := a.addPool(ctx, id, &at, below, generation); err != nil {
 				return nil, err
@@ -295,8 +299,9 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *a
 		for _, c := range p.byName[innermost(n.Name)] {
 			sameTask := c.parent == a.by.ID || bytes.Equal(c.parentRequest, a.request) || !c.belowPosition && bytes.Equal(c.parentPath, a.self.Path)
 			samePlace := sameTask && ledger.OriginalName(c.Name) == n.Name
-			// A new or renamed wrapper also computes the effect's input again.
-			rewrapped := !keyed && !c.positional && !c.belowPosition && !p.rewound[c.branch]
+			// Adding or removing a wrapper also computes the effect's input again.
+			nested := strings.HasSuffix("/"+n.Name, "/"+c.Name) || strings.HasSuffix(c.Name, "/"+n.Name)
+			rewrapped := nested && !keyed && !c.positional && c.parent == p.owner && !p.rewound[c.branch]
 			if !samePlace && !rewrapped || c.generation != a.generation[p] || bytes.Equal(c.Request, n.Request[:]) {
 				continue
 			}

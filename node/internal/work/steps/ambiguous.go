@@ -6,70 +6,103 @@ package steps
 // tell. The evidence is a new call at a point that an earlier run has passed, or another name than in a fork.
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // checkAmbiguous rejects a new effect without a key if it may be a hidden one.
-func (a *adoption) checkAmbiguous(ctx context.Context, n *ledger.NewStep, r *api.StepsRequest) error {
-	if !r.Replaying && len(a.self.Relatives) == 0 {
+func (a *adoption) checkAmbiguous(ctx context.Context, n *ledger.NewStep, replaying bool) error {
+	if replaying {
+		if err := a.checkSkipped(ctx, n); err != nil {
+			return err
+		}
+	}
+	if a.forked.IsZero() {
 		return nil
 	}
-	p, err := a.hiddenEffects(ctx, r.Replaying)
+	return a.checkForks(ctx, n)
+}
+
+// checkSkipped compares a call that new code has inserted with the effects that a replay skips.
+func (a *adoption) checkSkipped(ctx context.Context, n *ledger.NewStep) error {
+	twins, err := a.hiddenEffects(ctx, a.by.ID, true, n)
+	inLoop := func(c *candidate) bool { return withoutNumbers(c.Name) == withoutNumbers(n.Name) }
+	if len(twins) == 0 || slices.ContainsFunc(twins, inLoop) {
+		return err
+	}
+	self, err := a.tasks.Task(ctx, a.by.ID.String(), 0)
 	if err != nil {
 		return err
 	}
-	twins := p.byRequest[string(n.Request[:])]
-	if slices.ContainsFunc(twins, func(c *candidate) bool { return withoutNumbers(c.Name) == withoutNumbers(n.Name) }) {
-		return nil // a loop, or the same call in a fork
-	}
 	for _, c := range twins {
-		if c.parent == a.by.ID && !strings.Contains(c.Name, "/") && !slices.Contains(r.Unreached, c.Name) {
-			continue // this run has made that call too
-		}
-		if !r.Replaying && findPool(a.pools, c.ID) != nil {
-			continue // another call has adopted it
-		}
-		if c.branch != a.by.ID { // the run may have joined a fork's effect since the list was cached
-			own, err := a.read(ctx, readRequest{ID: a.by.ID, Names: []string{c.Name}, NoValues: true})
-			if err != nil {
+		enclosed := strings.Contains(withoutPositions(c.Name), "/")
+		checkpointed := self.Checkpoint != nil && c.ID.Millis() <= self.Checkpoint.SavedAt.UnixMilli()
+		if enclosed || checkpointed {
+			if err := a.rejectIfLive(ctx, n, c); err != nil {
 				return err
 			}
-			if len(own.Steps) == 1 && own.Steps[0].TaskID == c.ID.String() {
-				continue
-			}
-		}
-		t, err := a.tasks.Task(ctx, c.ID.String(), 0)
-		if err != nil && !isGone(err) {
-			return err
-		}
-		if !stopped(&t) && t.State != "rolled_back" {
-			return problem.StepDiffers.Errorf("the new step %.80q may repeat the identical effect %s of step %.80q, which a finished step, a child or a fork has called", n.Name, c.ID, c.Name).
-				WithHint("if it is a further effect, give it a key; if you have moved the call, rename the step or child that contained it; in a fork, keep its name")
 		}
 	}
 	return nil
 }
 
+// checkForks compares a call with the effects of the task's counterparts in the other forks.
+func (a *adoption) checkForks(ctx context.Context, n *ledger.NewStep) error {
+	twins, err := a.hiddenEffects(ctx, a.forked, false, n)
+	sameCall := func(c *candidate) bool {
+		return strings.HasSuffix("/"+withoutPositions(c.Name), "/"+withoutPositions(n.Name))
+	}
+	if len(twins) == 0 || slices.ContainsFunc(twins, sameCall) {
+		return err
+	}
+	own, _, err := a.childrenOf(ctx, a.by.ID) // it may have joined some since the list was cached
+	if err != nil {
+		return err
+	}
+	for _, c := range twins {
+		counterpart := c.parent == c.branch
+		if a.forked != a.by.ID {
+			counterpart = bytes.Equal(c.parentPath, a.self.Path)
+		}
+		if counterpart && findPool(a.pools, c.ID) == nil && !slices.ContainsFunc(own, func(r childRow) bool { return r.ID == c.ID }) {
+			if err := a.rejectIfLive(ctx, n, c); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (a *adoption) rejectIfLive(ctx context.Context, n *ledger.NewStep, c *candidate) error {
+	t, err := a.tasks.Task(ctx, c.ID.String(), 0)
+	if err != nil && !isGone(err) || stopped(&t) || t.State == "rolled_back" {
+		return err
+	}
+	return problem.StepDiffers.Errorf("the new step %.80q may repeat the identical effect %s of step %.80q, which a finished step, a child or a fork has called", n.Name, c.ID, c.Name).
+		WithHint("if it is a further effect, give it a key; if you have moved the call, rename the step or child that contained it; in a fork, keep its name")
+}
+
+func withoutPositions(name string) string { return position.ReplaceAllString(name, "$1") }
+
 func withoutNumbers(name string) string {
 	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return unicode.IsDigit(r) || r == '~' }), "")
 }
 
-// hiddenEffects lists the effects that only the task's original and forks have and, if own is set, the task's own.
-// Their names include those of the children above them.
-func (a *adoption) hiddenEffects(ctx context.Context, own bool) (*pool, error) {
-	key := poolKey{owner: a.by.ID, rewrites: a.self.Rewrites, epoch: a.by.Epoch, own: own}
+// hiddenEffects returns the effects with the request of n: those below a task if own is set, and otherwise those that only
+// its original and forks have. Their names include those of the children above them.
+func (a *adoption) hiddenEffects(ctx context.Context, id ledger.TaskID, own bool, n *ledger.NewStep) ([]*candidate, error) {
+	key := poolKey{owner: id, rewrites: a.self.Rewrites, epoch: a.by.Epoch, own: own}
 	if p := a.Service.pools.get(key); p != nil {
-		return p, nil
+		return p.byRequest[string(n.Request[:])], nil
 	}
 	p, seen := &pool{byRequest: map[string][]*candidate{}}, map[ledger.TaskID]bool{}
-	for roots := []ledger.TaskID{a.by.ID}; len(roots) > 0; roots = roots[1:] {
+	for roots := []ledger.TaskID{id}; len(roots) > 0; roots = roots[1:] {
 		if seen[roots[0]] {
 			continue
 		}
@@ -79,14 +112,16 @@ func (a *adoption) hiddenEffects(ctx context.Context, own bool) (*pool, error) {
 			return nil, err
 		}
 		for _, c := range effects {
-			if own || roots[0] != a.by.ID {
+			if own || roots[0] != id {
 				p.byRequest[string(c.Request)] = append(p.byRequest[string(c.Request)], c)
 			}
 		}
-		roots = append(roots, relatives...)
+		if !own {
+			roots = append(roots, relatives...)
+		}
 	}
 	a.Service.pools.put(key, p)
-	return p, nil
+	return p.byRequest[string(n.Request[:])], nil
 }
 
 // effectsBelow returns the reached effects of a task and its nearest descendants, and the task's original and forks.
@@ -107,7 +142,7 @@ func (a *adoption) effectsBelow(ctx context.Context, root ledger.TaskID, seen ma
 			}
 			seen[row.ID], row.Name = true, queue[i].Name+row.Name
 			if row.Effect {
-				effects = append(effects, &candidate{childRow: row, parent: queue[i].ID, branch: root})
+				effects = append(effects, &candidate{childRow: row, parent: queue[i].ID, parentPath: at.Path, branch: root})
 			} else {
 				queue = append(queue, childRow{ID: row.ID, Name: row.Name + "/"})
 			}

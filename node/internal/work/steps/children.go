@@ -95,7 +95,7 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.S
 		}
 		err := a.checkReplacement(ctx, unreached[asked[i].Name])
 		if err == nil && api.ExactlyOnce(t.Guarantee) && asked[i].Task.IdempotencyKey == "" {
-			err = a.checkAmbiguous(ctx, &c.Steps[i], r)
+			err = a.checkAmbiguous(ctx, &c.Steps[i], r.Replaying)
 		}
 		if err == nil && api.ExactlyOnce(t.Guarantee) {
 			err = a.prepareEffect(ctx, &c.Steps[i], &t, asked[i].Task.IdempotencyKey != "")

@@ -191,7 +191,7 @@ func innermost(name string) string {
 func (c *candidate) family() string { return familyOf(c.parent, ledger.OriginalName(c.Name)) }
 
 func familyOf(task ledger.TaskID, name string) string {
-	return task.String() + position.ReplaceAllString(name, "$1")
+	return task.String() + withoutPositions(name)
 }
 
 // add adds the children of one task, and returns those whose own children are still to be read.

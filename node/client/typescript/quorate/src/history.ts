@@ -29,8 +29,14 @@ export class History {
   readonly mismatched = new Set<string>();
   /** Signal steps that this run has opened, but whose outcome it has not received. */
   readonly unreceived = new Set<string>();
-  /** The last step of the earlier runs and the steps around it, until this run reaches one of them. */
+  /** The last step of the earlier runs and the finished steps around it, until this run reaches one of them. */
   last: string[] = [];
+
+  findLast(names: string[]): void {
+    const opened = (name: string): number => Date.parse(this.steps.get(name)?.opened_at ?? "") || 0;
+    const last = names.reduce((a, b) => (opened(a) > opened(b) ? a : b), "");
+    this.last = [...paths(last)].filter((path) => this.steps.has(path));
+  }
 
   add(step: Step): void {
     for (const path of this.steps.has(step.name) ? [] : paths(step.name)) {

@@ -46,7 +46,7 @@ export class Names {
       if (step.kind === "child") this.history.expected.add(step.name);
       if (!/^part\/\w{32}$/.test(step.name)) this.ahead.push(step.name); // no call claims the parts of an adapter's large value
     }
-    if (!prefix) this.history.last = [...paths(this.ahead.at(-1) ?? "")];
+    if (!prefix) this.history.findLast(this.ahead);
   }
 
   /** Whether an earlier run has passed this point. */

@@ -35,7 +35,7 @@ export async function outcomeOf(frame: Frame, step: Step, parse?: Validator<unkn
     if (lenient) return new StepError(step.name, describe(e), "invalid_value");
     // Any sender could otherwise fail the task. But if an earlier run has accepted the value, this one would take another branch.
     const { history, attempt } = frame.journal;
-    const wasAccepted = attempt.cluster.strict && attempt.protocol2 && !step.mismatched && history.last.length > 0;
+    const wasAccepted = attempt.cluster.strict && attempt.protocol2 && !step.mismatched && step.seq < (history.steps.get(history.last[0])?.seq ?? 0);
     if ((step.kind === "signal" || step.kind === "question") && !wasAccepted) {
       if (!step.mismatched) history.mismatched.add(step.name);
       return new StepError(step.name, describe(e), "invalid_value");
