@@ -137,7 +137,18 @@ func (c *Control) raiseFormat(x *Format) Outcome {
 		c.revisions[TableFormat]++
 		c.replan() // the control shard may get more voters
 	}
+	if !o.Replayed && x.Version >= Format4 && c.Format4Millis() == 0 {
+		c.documents.put(&Document{Name: format4Document, Text: []byte("{}"), Millis: c.now})
+	}
 	return o
+}
+
+const format4Document = "format/4"
+
+// Format4Millis returns the time at which the shard adopted format 4, or 0.
+func (c *Control) Format4Millis() int64 {
+	d, _ := c.documents.value(format4Document)
+	return d.Millis
 }
 
 // invalid rejects a command that no state could accept. A rejection's detail goes only to the

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -57,12 +58,13 @@ type NewStep struct {
 
 	// Since format 4. A child may also have a Value, the result of an effect that was evicted.
 	Scope       string
-	Replaces    bool  // the child retires an unreached step of its name
-	RetryMillis int64 // see Spawn
+	Replaces    bool   // the child retires an unreached step of its name
+	RetryMillis int64  // see Spawn
+	Place       string // if set, it replaces the name in [ChildPath]
 }
 
 func (s *NewStep) needsFormat4() bool {
-	return s.Replaces || s.RetryMillis != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
+	return s.Replaces || s.Place != "" || s.RetryMillis != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 }
 
 func (s *NewStep) append(dst []byte) []byte {
@@ -126,6 +128,7 @@ func (c *SaveSteps) Append(dst []byte) []byte {
 			dst = appendString(dst, s.Fingerprint)
 		}
 		dst = appendInt(appendBool(appendString(dst, s.Scope), s.Replaces), s.RetryMillis)
+		dst = appendString(dst, s.Place)
 	}
 	return c.Notes.append(dst)
 }
@@ -146,7 +149,7 @@ func (c *SaveSteps) read(r *reader) {
 		if s.Kind != StepChild {
 			s.Fingerprint = r.text()
 		}
-		s.Scope, s.Replaces, s.RetryMillis = r.text(), r.bool(), r.int()
+		s.Scope, s.Replaces, s.RetryMillis, s.Place = r.text(), r.bool(), r.int(), r.text()
 	}
 	c.Notes.read(r)
 	if c.kind() == kindSaveSteps {
@@ -465,7 +468,7 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep, place string) 
 	t.recordStep(e, VerbStepOpen, s, s.Question)
 	if n.Kind == StepChild {
 		e.steps.lost = slices.DeleteFunc(e.steps.lost, func(name string) bool { return name == s.Name })
-		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child, RetryMillis: n.RetryMillis}, place, n.Detached)
+		t.requestChild(e, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Task: n.Task, Child: n.Child, RetryMillis: n.RetryMillis}, cmp.Or(n.Place, place), n.Detached)
 	}
 }
 

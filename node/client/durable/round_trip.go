@@ -1,11 +1,16 @@
 package durable
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 	"sync"
+
+	"github.com/quorate/quorate/node/api"
 )
 
 // comparedTypes has the types of which a value was compared outside strict mode, where one warning is enough.
@@ -110,4 +115,48 @@ func elementDifference(a, b reflect.Value) (path string, lost bool) {
 		}
 	}
 	return "", false
+}
+
+// checkFields detects a struct field that was renamed since a step was saved, and which JSON has therefore left zero.
+func (r *run) checkFields(s api.Step, decoded any) error {
+	text, err := json.Marshal(decoded)
+	var saved, read any
+	if err != nil || bytes.Equal(text, s.Value) || json.Unmarshal(s.Value, &saved) != nil || json.Unmarshal(text, &read) != nil {
+		return nil
+	}
+	lost, added := missingField(saved, read), missingField(read, saved)
+	if lost == "" || added == "" {
+		return nil
+	}
+	err = fmt.Errorf("it has the field %q, but not %q", lost, added)
+	if r.strict {
+		return r.cannotRead(s.Name, err)
+	}
+	r.log.Warn("a saved value has other fields than its type", "layer", "L1", "task", r.Lease.TaskID, "step", s.Name, "error", err)
+	return nil
+}
+
+// missingField returns a member of the JSON value a, at any depth, that b lacks.
+func missingField(a, b any) (name string) {
+	switch a := a.(type) {
+	case []any:
+		items, _ := b.([]any)
+		for i := 0; i < min(len(a), len(items)) && name == ""; i++ {
+			name = missingField(a[i], items[i])
+		}
+	case map[string]any:
+		given, _ := b.(map[string]any)
+		members := map[string]any{}
+		for key, value := range given {
+			members[strings.ToLower(key)] = value
+		}
+		for key, value := range a {
+			other, ok := members[strings.ToLower(key)]
+			if !ok {
+				return key
+			}
+			name = cmp.Or(name, missingField(value, other))
+		}
+	}
+	return name
 }

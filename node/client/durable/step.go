@@ -257,6 +257,8 @@ func decodeOutcome[Out any](r *run, name, kind string, survivable bool) (out Out
 	}
 	var decoded Out
 	switch err := json.Unmarshal(s.Value, &decoded); {
+	case err == nil && kind == api.StepValue:
+		return decoded, r.checkFields(s, decoded)
 	case err == nil:
 		return decoded, nil
 	case !survivable || !r.mayReject(s):

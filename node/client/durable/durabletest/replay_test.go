@@ -22,6 +22,10 @@ func evaluate(ctx context.Context, pay *durable.Declared[string, string], statem
 		return durable.Step(ctx, name, echo, arg, durable.Identity(nil))
 	case "ask":
 		return durable.Ask[string](ctx, name, arg)
+	case "cents":
+		return durable.Step(ctx, name, echo, struct{ Cents int }{1}, durable.Identity(nil))
+	case "total":
+		return durable.Step(ctx, name, echo, struct{ Total int }{1}, durable.Identity(nil))
 	case "number":
 		return durable.Ask[int](ctx, name, arg)
 	case "reworded":
@@ -53,6 +57,7 @@ func TestChangedCode(t *testing.T) {
 		{"step:s:a", "wrap:w:step:s:a wrap:w:step:s:b", "repeated without an input", 0},
 		{"ask:ok:Send?", "number:ok:Send?", "cannot read its value", 0},
 		{"number:ok:Send?", "number:ok:Send?", "[0]", 0},
+		{"cents:s:", "total:s:", `"Cents", but not "Total"`, 0},
 		{"step:s:a", "step:s:b", differs, 0},
 		{"anonymous:s:a step:s:b", "step:s:b step:s:b", "[a b]", 0},
 		{"map:m:abca", "map:m:ncaab", "[ncaab]", 0},

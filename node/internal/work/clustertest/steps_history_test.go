@@ -458,3 +458,25 @@ func TestWhyNamesStepsThatMatchByPosition(t *testing.T) {
 		expect(t, why, strings.Contains(why, `by position only: "bill~2";`), true)
 	})
 }
+
+func TestRestoredMapDerivesItsKeysFromItsItems(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		backup := c.Backup()
+		keysOf := func(invoices ...string) (keys []string) {
+			for i, invoice := range invoices {
+				direct, part := paying(fmt.Sprint("pay/", i), invoice), child(fmt.Sprint("part/", i), invoice)
+				direct.Fingerprint, part.Fingerprint = invoice, invoice
+				nested := take(c, "w"+h.call(part), "run:part").call(paying("fee", "0"))
+				keys = append(keys, c.Task(h.call(direct)).IdempotencyKey, c.Task(nested).IdempotencyKey)
+			}
+			return keys
+		}
+		lost := keysOf("1", "2")
+		c.Restore(node.RestoreConfig{Backup: backup})
+		h = take(c, "a", "run:job")
+		again := keysOf("3", "1", "2", "2")
+		expect(t, "the keys of the lost payments", fmt.Sprint(again[2:6]), fmt.Sprint(lost))
+		distinct(t, again...)
+	})
+}

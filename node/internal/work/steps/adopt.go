@@ -41,6 +41,7 @@ type adoption struct {
 	forked  ledger.TaskID // the task or ancestor that is a fork or has one
 	request []byte        // the digest of the call that created the task; read when needed
 
+	rootMillis int64            // when the topmost known ancestor, or its original, was created
 	generation map[*pool]uint32 // the caller's; see candidate
 }
 
@@ -50,8 +51,9 @@ func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readRe
 	var generation uint32
 	id, below, at := by.ID, ledger.TaskID{}, *self
 	for range maxAncestors {
-		if len(at.Relatives) > 0 {
-			a.forked = id
+		a.rootMillis = id.Millis()
+		for _, relative := range at.Relatives {
+			a.forked, a.rootMillis = id, min(a.rootMillis, relative.Millis())
 		}
 		if at.Rewrites > 0 {
 			if err := a.addPool(ctx, id, &at, below, generation); err != nil {

@@ -72,7 +72,7 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.S
 		default:
 			n.Replaces = unreached[n.Name] != nil
 			wanted = append(wanted, i)
-			shared = shared || asked[i].Task.IdempotencyKey != "" || api.ExactlyOnce(asked[i].Task.Guarantee)
+			shared = shared || isItem(n) || asked[i].Task.IdempotencyKey != "" || api.ExactlyOnce(asked[i].Task.Guarantee)
 		}
 	}
 	a, err := s.newAdoption(ctx, c.Claim, have, shared)
@@ -88,8 +88,11 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.S
 			at = append(at, i)
 		}
 	}
+	if err := a.placeItems(ctx, c.Steps, at); err != nil {
+		return nil, nil, err
+	}
 	for _, i := range at {
-		t, e := childSpec(c.ID, &asked[i], have)
+		t, e := childSpec(c.ID, &asked[i], c.Steps[i].Place, have)
 		if e != nil {
 			return nil, nil, e
 		}
@@ -200,7 +203,7 @@ func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferre
 const defaultKeyPrefix = "step-"
 
 // childSpec returns a child's spec with the fields that it inherits.
-func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (api.TaskSpec, *api.Error) {
+func childSpec(parent ledger.TaskID, r *api.StepRequest, place string, from *readResponse) (api.TaskSpec, *api.Error) {
 	t := *r.Task
 	switch {
 	case t.FleetID != "" && t.FleetID != from.Fleet:
@@ -218,7 +221,7 @@ func childSpec(parent ledger.TaskID, r *api.StepRequest, from *readResponse) (ap
 		of := ledger.StepSummary{Owned: from.Owned}
 		copy(of.Path[:], from.Path)
 		copy(of.KeyPath[:], from.KeyPath)
-		t.IdempotencyKey = fmt.Sprintf("%s%x", defaultKeyPrefix, ledger.ChildPath(parent, of, r.Name)) // a retry of any ancestor finds the same effect
+		t.IdempotencyKey = fmt.Sprintf("%s%x", defaultKeyPrefix, ledger.ChildPath(parent, of, cmp.Or(place, r.Name))) // a retry of any ancestor finds the same effect
 	}
 	return t, nil
 }
