@@ -98,6 +98,7 @@ func runningSum(prev *[hashSize]byte, body []byte) (sum [hashSize]byte) {
 // journal appends records to a shard's audit log. In version 1, buf always starts with the previous
 // record's hash, so a record can be hashed and written without a copy.
 type journal struct {
+	caller Principal // of the current Attributed command
 	shard  uint32
 	format uint8 // record version to write
 	rules  uint8 // the shard's ledger format; see Format
@@ -122,6 +123,9 @@ func (j *journal) write(r *Record) {
 	j.head.Seq++
 	r.Shard, r.Seq = j.shard, j.head.Seq
 	if j.format != recordVersion1 {
+		if r.Token == "" && r.Actor == j.caller.Name {
+			r.Token = j.caller.Token
+		}
 		r.bound()
 		j.chain(r.Append(j.buf[:0]))
 		return

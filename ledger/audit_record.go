@@ -72,6 +72,12 @@ type Record struct {
 	Regulations    []string
 	Pack           string // the deciding rule pack, as id@version
 	Evidence       string // justification given by a person
+
+	// Since ledger format 4.
+	Token      string // the ID of Actor's token
+	Object     string // the changed control, as KIND/NAME
+	Old, New   string // its values, as JSON that may be truncated; empty: it does not exist
+	Provenance string // encoded, in the record that creates a task; see [DecodeProvenance]; empty if it has only Token
 }
 
 // The audit record verbs.

@@ -80,6 +80,9 @@ func TestRecordBounds(t *testing.T) {
 	for i := range r.Regulations {
 		r.Regulations[i] = long
 	}
+	r.Token, r.Object = long, long
+	r.Old = strings.Repeat("x ", maxValueBytes)
+	r.New, r.Provenance = r.Old, r.Old
 	regulations := r.Regulations
 	r.bound()
 	if regulations[0] != long {

@@ -18,6 +18,7 @@ import (
 //	 8 approver, 9 session     text             20 pack, 21 evidence, 22 detail           text
 //	10 stolen from             text
 //	11 loads                   two numbers: FromLoad and ToLoad, in thousandths
+//	23 token, 24 object, 25 old, 26 new   text  27 provenance   byte string; all since ledger format 4
 //
 // Zero and empty fields are omitted, so each record has exactly one encoding. The journal
 // stores no chain hash for these records; the shard's Merkle tree authenticates them.
@@ -45,6 +46,11 @@ const (
 	maskPack
 	maskEvidence
 	maskDetail
+	maskToken
+	maskObject
+	maskOld
+	maskNew
+	maskProvenance
 	maskEnd
 )
 
@@ -55,12 +61,13 @@ const (
 	maxRegulations         = 16
 	maxRegulationBytes     = 128
 	maxPackBytes           = 256
+	maxValueBytes          = 16 << 10 // of each of Old, New and Provenance
 	// MaxRecordBytes is the maximum size of a version 2 record. It sums the 49-byte header, the
 	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 3 task IDs, the
-	// classification, 16 regulations, the pack, evidence and detail. Each text adds a length prefix
+	// classification, 16 regulations, the pack, evidence, detail and the five texts of format 4. Each text adds a length prefix
 	// of up to 3 bytes.
 	MaxRecordBytes = 49 + 7*maxNameBytes + maxCapabilityBytes + 7*10 + 3*32 + 3*16 + maxClassificationBytes +
-		maxRegulations*(maxRegulationBytes+3) + maxPackBytes + maxEvidenceBytes + 2*maxDetailBytes + 13*3 + 1
+		maxRegulations*(maxRegulationBytes+3) + maxPackBytes + maxEvidenceBytes + 2*maxDetailBytes + 13*3 + 1 + 2*maxNameBytes + 3*maxValueBytes + 5*3
 )
 
 func (r *Record) mask() (m uint64) {
@@ -92,6 +99,11 @@ func (r *Record) mask() (m uint64) {
 	set(maskPack, r.Pack != "")
 	set(maskEvidence, r.Evidence != "")
 	set(maskDetail, r.Detail != "")
+	set(maskToken, r.Token != "")
+	set(maskObject, r.Object != "")
+	set(maskOld, r.Old != "")
+	set(maskNew, r.New != "")
+	set(maskProvenance, r.Provenance != "")
 	return m
 }
 
@@ -134,7 +146,7 @@ func (r *Record) Append(dst []byte) []byte {
 			dst = appendString(dst, s)
 		}
 	}
-	for i, s := range [...]string{r.Pack, r.Evidence, r.Detail} {
+	for i, s := range [...]string{r.Pack, r.Evidence, r.Detail, r.Token, r.Object, r.Old, r.New, r.Provenance} {
 		if m&(maskPack<<i) != 0 {
 			dst = appendString(dst, s)
 		}
@@ -191,9 +203,9 @@ func (r *Record) readV2(in *reader) {
 	if m&maskRegulations != 0 {
 		r.Regulations = in.regulations()
 	}
-	for i, s := range [...]*string{&r.Pack, &r.Evidence, &r.Detail} {
+	for i, s := range [...]*string{&r.Pack, &r.Evidence, &r.Detail, &r.Token, &r.Object, &r.Old, &r.New, &r.Provenance} {
 		if m&(maskPack<<i) != 0 {
-			*s = in.bounded([...]int{maxPackBytes, maxEvidenceBytes, 2 * maxDetailBytes}[i])
+			*s = in.bounded([...]int{maxPackBytes, maxEvidenceBytes, 2 * maxDetailBytes, maxNameBytes, maxNameBytes, maxValueBytes, maxValueBytes, maxValueBytes}[i])
 		}
 	}
 	if in.err == nil && r.mask() != m {
@@ -229,7 +241,7 @@ func (r *reader) regulations() []string {
 
 // bound truncates the record's fields to their limits and redacts secrets in its free text.
 func (r *Record) bound() {
-	for _, s := range [...]*string{&r.Verb, &r.Fleet, &r.Agent, &r.Actor, &r.Approver, &r.Session, &r.StolenFrom} {
+	for _, s := range [...]*string{&r.Verb, &r.Token, &r.Object, &r.Fleet, &r.Agent, &r.Actor, &r.Approver, &r.Session, &r.StolenFrom} {
 		if len(*s) > maxNameBytes {
 			*s = cut(*s, maxNameBytes)
 		}
@@ -237,6 +249,10 @@ func (r *Record) bound() {
 	r.Capability = cut(r.Capability, maxCapabilityBytes)
 	r.Classification = cut(r.Classification, maxClassificationBytes)
 	r.Pack = cut(r.Pack, maxPackBytes)
+	r.Provenance = r.Provenance[:min(len(r.Provenance), maxValueBytes)]
+	if r.Object != "" {
+		r.Old, r.New = cut(Redact(r.Old), maxValueBytes), cut(Redact(r.New), maxValueBytes)
+	}
 	if r.Evidence != "" {
 		r.Evidence = cut(Redact(r.Evidence), maxEvidenceBytes)
 	}
@@ -261,18 +277,26 @@ func (t *Tasks) relate(e *entry, r *Record) {
 		r.VerifyTask, r.RollbackTask = x.Verify, x.Rollback
 		r.Classification, r.Regulations, r.Pack = x.Terms.Classification, x.Terms.Regulations, x.Terms.Pack
 	}
-	if e.flags&flagRelated == 0 {
+	creates := r.From == 0 && (r.Verb == VerbSubmit || r.Verb == VerbDeclare)
+	if e.flags&flagRelated == 0 && !creates {
 		return
 	}
 	var v specView
 	in := newReader(e.spec)
 	v.read(&in)
 	r.Session, r.Parent = t.names.intern(v.session), v.parent
+	if token, _ := splitProvenance(v.provenance); creates {
+		r.Token = t.names.intern(token)
+		if v.inherits() {
+			r.Provenance = string(v.provenance)
+		}
+	}
 }
 
 // related returns flagRelated if the spec has a session or a parent.
 func (v *specView) related() entryFlags {
-	if len(v.session) > 0 || !v.parent.IsZero() {
+	_, ancestors := splitProvenance(v.provenance)
+	if len(v.session) > 0 || !v.parent.IsZero() || len(ancestors) > 0 {
 		return flagRelated
 	}
 	return 0
@@ -303,8 +327,15 @@ func (t *Tasks) plain(e *entry) bool {
 }
 
 // recordSubmit records the submission of a plain task.
-func (t *Tasks) recordSubmit(e *entry, by []byte) {
-	mask := uint64(maskFleet | maskCapability)
+func (t *Tasks) recordSubmit(e *entry, v *specView) {
+	by, mask := v.by, uint64(maskFleet|maskCapability)
+	token, _ := splitProvenance(v.provenance)
+	if len(token) > 0 {
+		mask |= maskToken
+	}
+	if v.inherits() {
+		mask |= maskProvenance
+	}
 	if len(by) > 0 {
 		mask |= maskActor
 	}
@@ -318,6 +349,12 @@ func (t *Tasks) recordSubmit(e *entry, by []byte) {
 	}
 	if e.request != [32]byte{} {
 		b = append(b, e.request[:]...)
+	}
+	if len(token) > 0 {
+		b = appendBytes(b, token)
+	}
+	if v.inherits() {
+		b = appendBytes(b, v.provenance)
 	}
 	t.journal.chain(b)
 }

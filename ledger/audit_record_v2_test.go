@@ -28,7 +28,7 @@ func TestPlainRecords(t *testing.T) {
 			Fleet: e.class.fleet, Capability: e.class.capability}
 		submit, complete := want, want
 		submit.Verb, submit.Actor, submit.RequestDigest = VerbSubmit, by, e.request
-		s.recordSubmit(e, []byte(by))
+		s.recordSubmit(e, &specView{by: []byte(by)})
 		if submit.Seq = s.journal.head.Seq; !bytes.Equal(got, submit.Append(nil)) {
 			t.Fatalf("%x\nwant %x", got, submit.Append(nil))
 		}

@@ -309,7 +309,7 @@ func TestRequestHash(t *testing.T) {
 	v := reflect.ValueOf(&base).Elem()
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
-		if name == "Key" || name == "SubmittedBy" {
+		if name == "Key" || name == "SubmittedBy" || name == "Provenance" {
 			continue
 		}
 		other := base

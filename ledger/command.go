@@ -226,6 +226,8 @@ var commands = [256]commandInfo{
 	kindFork:             onTxn[Fork](Format4),
 	kindClaimChild:       onTxn[ClaimChild](Format4),
 	kindDiscardEffect:    onTxn[DiscardEffect](Format4),
+	kindReaddress:        onTxn[Readdress](Format4),
+	kindAttributed:       onTxn[Attributed](Format4), // also of the control shard
 
 	// Lost history
 	kindReconcile: onTxn[Reconcile](Format4),

@@ -62,6 +62,7 @@ import (
 //	                    [capability, version, good, bad, first at, faded at, [ms after the previous, bad]], left at, owner
 //	'U'                 tally log: since, [log index], imported at
 //	'O' table u8, name  fleet-managed credential or budget: key, fleet
+//	'P' table u8, key    ownership: key, writer (name, token, fleet, level u8, [creator]), level u8
 //
 // Since format 3, rows 'g' and 'a' may end with revisions (see journal.revision), and the rows '$' and '#'
 // (see control_costs.go) take over from 'S'.
@@ -157,6 +158,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.accounts, c, rowAccount, unlimited),
 		initTable(&c.undelivered, c, rowUndelivered, unlimited),
 		initTable(&c.costIndex, c, rowCostIndex, unlimited),
+		initTable(&c.ownerships, c, rowOwnership, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

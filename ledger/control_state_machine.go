@@ -49,6 +49,7 @@ type Control struct {
 	outlets     controlTable[Outlet, *Outlet]
 	undelivered controlTable[Undelivered, *Undelivered]
 	managers    controlTable[manager, *manager]
+	ownerships  controlTable[ownershipRow, *ownershipRow]
 	documents   controlTable[Document, *Document]
 	resources   controlTable[Resource, *Resource]
 	tallies     controlTable[Tally, *Tally]
@@ -68,6 +69,7 @@ type Control struct {
 	changed []rowName // rows changed by the current command
 	changes uint64    // see Changed
 	events  []AgentEvent
+	change  objectChange
 }
 
 // ControlShard is the number of the control shard.
@@ -123,6 +125,12 @@ func (c *Control) decide(b []byte) Outcome {
 	if o, early := c.journal.rejectNewerFormat(x.kind()); early {
 		return o
 	}
+	if a, ok := x.(*Attributed); ok && a.Command != nil {
+		return c.applyOwned(a)
+	}
+	if c.journal.rules >= Format4 {
+		return c.applyOwned(&Attributed{Command: x})
+	}
 	if apply := commands[x.kind()].control; apply != nil {
 		return apply(c, x)
 	}
@@ -162,6 +170,7 @@ func (c *Control) record(r Record) {
 	if r.Fleet == "" && r.Agent != "" {
 		r.Fleet = c.Owner(r.Agent)
 	}
+	c.addChange(&r)
 	c.journal.write(&r)
 }
 

@@ -53,8 +53,19 @@ type tableCodec struct {
 	table copier
 }
 
-// copier is a table that can copy the rows of another table of its own type.
-type copier interface{ copyFrom(other copier) }
+// copier is a table that can copy the rows of another table of its own type, and list its keys.
+type copier interface {
+	copyFrom(other copier)
+	keys() []string
+}
+
+func (t tableMethods[T, P]) keys() []string {
+	list := make([]string, len(t.rows))
+	for i, x := range t.rows {
+		list[i] = P(x).key()
+	}
+	return list
+}
 
 func (t tableMethods[T, P]) copyFrom(other copier) {
 	t.rows = slices.Clone(other.(tableMethods[T, P]).rows)

@@ -269,6 +269,10 @@ func (t *Tasks) decideSteps(c Command) (o Outcome, ok bool) {
 		return t.continueTask(c), true
 	case *Fork:
 		return t.fork(c), true
+	case *Readdress:
+		return t.readdress(c), true
+	case *Attributed:
+		return t.attributed(c), true
 	case *ClaimChild:
 		return t.claimChild(c), true
 	case *DiscardEffect:
@@ -484,6 +488,9 @@ func (t *Tasks) openStep(i uint32, e *entry, s *Step, basis dueBasis) {
 // t.rec, and calls resume afterwards.
 func (t *Tasks) finishStep(i uint32, e *entry, s *Step, value []byte) {
 	x := e.stepSet()
+	if s.hasAuthor() {
+		t.noteAuthor(e, s.By)
+	}
 	if o := x.removeOpen(s.Seq); o.awaited && x.need > 0 {
 		x.need--
 	}

@@ -149,7 +149,7 @@ func (t *Tasks) rejectChild(c *Spawn, code Code, detail string) {
 
 // reportOf returns the report of a finished task.
 func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
-	r := &ChildReport{StepRef: to, Child: e.id, State: StepDone, Agent: e.agent}
+	r := &ChildReport{StepRef: to, Child: e.id, State: StepDone, Agent: e.agent, coauthors: t.coauthors(e)}
 	if e.state != StateCompleted {
 		r.State, r.Code, r.Error = StepFailed, e.state.String(), cut(e.err, maxErrorBytes)
 		if r.Error == "" {
@@ -238,6 +238,7 @@ func (t *Tasks) childFinished(i uint32, e *entry, s *Step, c *ChildReport) {
 		s.Code = StepTooLarge.String()
 		s.Error, value = fmt.Sprintf("task %s completed, but its result of %d bytes exceeds the size limits of steps", c.Child, len(value)), nil
 	}
+	t.noteAuthor(e, c.coauthors...)
 	was := e.suspended()
 	t.rec = Record{}
 	t.finishStep(i, e, s, value)
@@ -379,6 +380,8 @@ type ChildReport struct {
 	Value       []byte
 	Error, Code string
 	Agent       string
+
+	coauthors []string // since format 4
 }
 
 func (*ChildReport) kind() kind { return kindChildReport }
@@ -386,7 +389,11 @@ func (*ChildReport) kind() kind { return kindChildReport }
 // Append implements Command.
 func (c *ChildReport) Append(dst []byte) []byte {
 	dst = append(append(c.appendFields(appendHead(dst, kindChildReport)), c.Child[:]...), uint8(c.State))
-	return appendString(appendString(appendString(appendBytes(dst, c.Value), c.Error), c.Code), c.Agent)
+	dst = appendString(appendString(appendString(appendBytes(dst, c.Value), c.Error), c.Code), c.Agent)
+	if len(c.coauthors) > 0 {
+		dst = appendStrings(dst, c.coauthors)
+	}
+	return dst
 }
 
 func (c *ChildReport) read(r *reader) {
@@ -394,6 +401,11 @@ func (c *ChildReport) read(r *reader) {
 	r.fixed(c.Child[:])
 	c.State = StepState(r.u8())
 	c.Value, c.Error, c.Code, c.Agent = r.bytes(), r.text(), r.text(), r.string()
+	if r.err == nil && len(r.rest()) > 0 {
+		if c.coauthors = readStrings(r); len(c.coauthors) == 0 {
+			r.fail("no coauthors")
+		}
+	}
 }
 
 // ChildRelease is the cross-shard message that a parent no longer needs its child. A child that a step created is

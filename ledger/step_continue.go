@@ -40,6 +40,7 @@ func (t *Tasks) continueTask(c *Continue) Outcome {
 	}
 	x := e.stepSet()
 	t.applyNotes(i, e, &c.Notes)
+	t.noteAuthor(e, c.Agent)
 	h := x.historyForUpdate()
 	h.KeyPath = ChildPath(e.id, x.summary(), "") // no step has this name, so every effect gets a new key
 	t.restartSteps(i, e)

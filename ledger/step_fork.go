@@ -152,7 +152,7 @@ func (t *Tasks) inheritSteps(e, source *entry) {
 	x, from := e.stepSet(), source.steps.summary()
 	x.seq, x.count, x.unread = from.Seq, from.Count, from.Unread
 	x.history = &StepHistory{Rewrites: from.Rewrites, Mismatched: from.Mismatched, Versions: from.Versions,
-		ForkedFrom: source.id, KeyPath: keyPath(source.id, from), base: from.base}
+		ForkedFrom: source.id, KeyPath: keyPath(source.id, from), base: from.base, authors: from.authors}
 	if x.restored = t.inLostHistory(source); x.restored {
 		x.earliest = source.created
 	}

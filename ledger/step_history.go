@@ -42,6 +42,7 @@ type StepHistory struct {
 	ForkedFrom      TaskID
 	KeyPath         [16]byte // if set, it replaces the task's own path in [ChildPath]
 
+	authors       string // see Authors
 	forks         string // the IDs of the copies that were made of this task
 	base          uint32 // no step has this Seq or a lower one
 	signalKeys    uint32 // how many keys rememberSignal has stored
@@ -53,13 +54,14 @@ func (h *StepHistory) append(dst []byte) []byte {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendString(appendInt(appendInt(dst, h.reachedMillis), h.ContinuedMillis), h.Versions)
-	dst = appendString(dst, h.forks)
+	dst = appendString(appendString(dst, h.forks), h.authors)
 	return append(append(dst, h.ForkedFrom[:]...), h.KeyPath[:]...)
 }
 
 func readStepHistory(r *reader) *StepHistory {
 	h := &StepHistory{Rewrites: r.uint32(), Mismatched: r.uint32(), Continuations: r.uint32(), base: r.uint32(), signalKeys: r.uint32(),
-		reachedMillis: r.int(), ContinuedMillis: r.int(), Versions: strings.Clone(r.text()), forks: strings.Clone(r.text())}
+		reachedMillis: r.int(), ContinuedMillis: r.int(), Versions: strings.Clone(r.text()), forks: strings.Clone(r.text()),
+		authors: strings.Clone(r.text())}
 	r.fixed(h.ForkedFrom[:])
 	r.fixed(h.KeyPath[:])
 	return h

@@ -18,7 +18,7 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&FilePart{by, "all.csv", 1 << 40, 300, []byte("a,b"), []byte(`{}`)},
 		&RetryFrom{Retry{id, "bob"}, "plan"},
 		&Spawn{ref, task, id, parent, true, 0, 0},
-		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1"},
+		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1", nil},
 		&ChildRelease{ref, id},
 		&Reconcile{Shard: 2, FromMillis: 1000, ToMillis: 2000},
 		&SaveSteps{by, []NewStep{{Name: "a/b", Kind: StepValue, Value: []byte(`1`), Fingerprint: "f", Scope: "s", Replaces: true, RetryMillis: 7}},
@@ -27,6 +27,8 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&Fork{parent, 1, "plan", task},
 		&ClaimChild{parent, id, []byte(`1`), []byte(`2`)},
 		&DiscardEffect{id},
+		&Readdress{id, "ok", "bob", "ann"},
+		&Attributed{Principal{"ann", "t", "web", LevelFleet, []string{"root"}}, true, &Retry{id, "ann"}},
 	}
 }
 

@@ -74,6 +74,9 @@ func Unwrap(c Command) Command {
 	if x, ok := c.(*Compressed); ok {
 		return x.Command
 	}
+	if x, ok := c.(*Attributed); ok {
+		return x.Command
+	}
 	return c
 }
 

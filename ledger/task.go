@@ -30,6 +30,7 @@ type Spec struct {
 	SubmittedBy           string
 	Affinity              string // prefer the agent that last served this key in the fleet; requires Format3
 	AffinityWaitMillis    int64  // how long to wait for the preferred agent; requires Format3
+	Provenance            []byte // see [Provenance.Encode]; requires Format4
 }
 
 // Task is a snapshot of a task's ledger state.
@@ -86,6 +87,7 @@ type Brief struct {
 	Affinity           string // affinity key within Fleet; empty: none
 	AffinityWaitMillis int64  // how long to wait for the preferred agent
 	Parent             TaskID // zero: none, or the ledger created the task
+	ancestors          string // see Lineage
 }
 
 // Event reports that a task was created or changed. Brief is the task's new state.

@@ -256,7 +256,7 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 // StripPayloads clears the parts of a request that a [Tombstone] does not keep.
 func StripPayloads(s *Spec, m *Terms) {
 	s.Input, s.Context, s.Rollback, s.Verify, s.Approval, s.Compliance = nil, nil, nil, nil, nil, nil
-	s.Key, s.Description, s.SubmittedBy = "", "", ""
+	s.Key, s.Description, s.SubmittedBy, s.Provenance = "", "", "", nil
 	m.Verify, m.Rollback, m.Snapshot, m.Gate, m.Allowed, m.Verifier = Hook{}, Hook{}, nil, nil, nil, ""
 	m.Limit, m.Salt = m.Limit.withoutKey(), [16]byte{}
 }

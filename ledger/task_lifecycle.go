@@ -269,7 +269,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 		return e.outcome(OK, false)
 	}
 	t.setState(i, e, to)
-	t.recordSubmit(e, v.by)
+	t.recordSubmit(e, &v)
 	t.emitEvent(e, 0, "", false)
 	return e.outcome(OK, false)
 }
@@ -292,6 +292,8 @@ func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
 		bad = "fleet, action or target is missing"
 	case max(len(v.fleet), len(v.action), len(v.target), len(v.session), len(v.by)) > maxNameBytes:
 		bad = "a name is too long"
+	case len(v.provenance) > maxValueBytes, len(v.provenance) > 0 && (t.journal.rules < Format4 || v.provenance[0] >= 0x80):
+		bad = "the provenance is too large, or needs ledger format 4"
 	case len(v.key) > maxKeyBytes:
 		bad = "the idempotency key is too long"
 	case len(v.description) > maxDescriptionBytes:

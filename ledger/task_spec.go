@@ -8,16 +8,17 @@ import (
 
 // Encoding of a Spec in commands and rows:
 //
-//	priority u8, guarantee u8, backoff u8, flags u8 (1 reversible, 2 has a parent, 4 has affinity)
+//	priority u8, guarantee u8, backoff u8, flags u8 (1 reversible, 2 has a parent, 4 has affinity, 8 has a provenance)
 //	max_retries, initial_delay_ms, max_delay_ms, deadline_ms, not_before_ms, lease_ms  (numbers; all but the first signed)
-//	parent 16 bytes, if flagged; affinity (text) and affinity_wait_ms (signed), if flagged
+//	parent 16 bytes, if flagged; affinity (text) and affinity_wait_ms (signed), if flagged; provenance (byte string), if flagged
 //	count of after, and 16 bytes each
 //	fleet, action, target, key, submitted_by, session, description  (text)
 //	input, context, rollback, verify, approval, compliance  (byte strings)
 const (
 	specReversible = 1 << iota
 	specHasParent
-	specHasAffinity // since format 3
+	specHasAffinity   // since format 3
+	specHasProvenance // since format 4
 	specFlagsEnd
 )
 
@@ -25,16 +26,19 @@ const (
 const specFlagsOffset = 3
 
 // Append writes the canonical encoding of the spec.
-func (s *Spec) Append(dst []byte) []byte { return s.append(dst, s.Key, s.SubmittedBy) }
+func (s *Spec) Append(dst []byte) []byte { return s.append(dst, s.Key, s.SubmittedBy, s.Provenance) }
 
-func (s *Spec) append(dst []byte, key, by string) []byte {
-	dst = appendString(appendString(s.appendFront(dst), key), by)
+func (s *Spec) append(dst []byte, key, by string, provenance []byte) []byte {
+	dst = appendString(appendString(s.appendFront(dst, provenance), key), by)
 	return s.appendBack(appendBytes(s.appendMiddle(dst), s.Input))
 }
 
 // appendFront appends the fields before the key.
-func (s *Spec) appendFront(dst []byte) []byte {
+func (s *Spec) appendFront(dst, provenance []byte) []byte {
 	var flags uint8
+	if len(provenance) > 0 {
+		flags |= specHasProvenance
+	}
 	if s.Reversible {
 		flags |= specReversible
 	}
@@ -56,6 +60,9 @@ func (s *Spec) appendFront(dst []byte) []byte {
 	}
 	if s.hasAffinity() {
 		dst = appendInt(appendString(dst, s.Affinity), s.AffinityWaitMillis)
+	}
+	if len(provenance) > 0 {
+		dst = appendBytes(dst, provenance)
 	}
 	dst = appendUint(dst, uint64(len(s.After)))
 	for i := range s.After {
@@ -85,17 +92,17 @@ func (s *Spec) appendControls(dst []byte) []byte {
 }
 
 // RequestHash returns a hash that identifies equivalent submissions. It is the SHA-256 of the
-// spec's canonical encoding without the key and the submitter.
+// spec's canonical encoding without the key, the submitter and the provenance.
 func RequestHash(s *Spec) [32]byte { return s.hash(nil) }
 
 // hash is like RequestHash, with suffix appended to the encoding. It does not copy a large input or context.
 func (s *Spec) hash(suffix []byte) (sum [32]byte) {
 	var buf [512]byte
 	if len(s.Input)+len(s.Context) < len(buf)/2 {
-		return sha256.Sum256(append(s.append(buf[:0], "", ""), suffix...))
+		return sha256.Sum256(append(s.append(buf[:0], "", "", nil), suffix...))
 	}
 	h := sha256.New()
-	h.Write(appendUint(s.appendMiddle(append(s.appendFront(buf[:0]), 0, 0)), uint64(len(s.Input))))
+	h.Write(appendUint(s.appendMiddle(append(s.appendFront(buf[:0], nil), 0, 0)), uint64(len(s.Input))))
 	h.Write(s.Input)
 	h.Write(appendUint(buf[:0], uint64(len(s.Context))))
 	h.Write(s.Context)
@@ -106,6 +113,7 @@ func (s *Spec) hash(suffix []byte) (sum [32]byte) {
 
 // specView is a decoded spec whose fields alias the encoding.
 type specView struct {
+	provenance                       []byte
 	priority                         Priority
 	guarantee                        Guarantee
 	flags                            uint8
@@ -140,6 +148,12 @@ func (v *specView) readScheduling(r *reader) {
 			r.fail("empty affinity")
 		}
 	}
+	v.provenance = nil
+	if v.flags&specHasProvenance != 0 {
+		if v.provenance = r.view(); len(v.provenance) == 0 {
+			r.fail("empty provenance")
+		}
+	}
 }
 
 func (v *specView) read(r *reader) {
@@ -169,7 +183,7 @@ func (v *specView) spec(alias bool) Spec {
 		DeadlineMillis: v.deadline, NotBeforeMillis: v.notBefore, LeaseMillis: v.lease, Retry: v.retry,
 		Reversible: v.flags&specReversible != 0, Rollback: raw(v.rollback), Verify: raw(v.verify), Approval: raw(v.approval),
 		Compliance: raw(v.compliance), Session: string(v.session), Parent: v.parent, SubmittedBy: string(v.by),
-		Affinity: string(v.affinity), AffinityWaitMillis: v.affinityWait}
+		Affinity: string(v.affinity), AffinityWaitMillis: v.affinityWait, Provenance: raw(v.provenance)}
 	if len(v.after) > 0 {
 		s.After = make([]TaskID, len(v.after)/len(TaskID{}))
 		for i := range s.After {
@@ -201,6 +215,9 @@ func (s *Spec) hasAffinity() bool { return s.Affinity != "" || s.AffinityWaitMil
 // Format returns the oldest ledger format that accepts the spec. Builds that predate that format
 // cannot decode the spec, so it must not be proposed until the cluster has adopted the format.
 func (s *Spec) Format() uint8 {
+	if len(s.Provenance) > 0 {
+		return Format4
+	}
 	if s.hasAffinity() {
 		return Format3
 	}
@@ -226,17 +243,19 @@ func (t *Tasks) validateAffinity(id TaskID, v *specView) Outcome {
 	return Outcome{Code: Invalid, ID: id, Detail: bad}
 }
 
-// describeAffinity sets the affinity fields and the parent of b. It decodes the spec only if the
+// describeAffinity sets the affinity fields and the ancestors of b. It decodes the spec only if the
 // spec has any of them, so other tasks need no extra memory or time.
 func (e *entry) describeAffinity(b *Brief) {
-	b.Affinity, b.AffinityWaitMillis, b.Parent = "", 0, TaskID{}
-	if len(e.spec) <= specFlagsOffset || e.spec[specFlagsOffset]&(specHasParent|specHasAffinity) == 0 {
+	b.Affinity, b.AffinityWaitMillis, b.Parent, b.ancestors = "", 0, TaskID{}, ""
+	if len(e.spec) <= specFlagsOffset || e.spec[specFlagsOffset]&(specHasParent|specHasAffinity) == 0 && e.flags&flagRelated == 0 {
 		return
 	}
 	var v specView
 	r := newReader(e.spec)
 	v.readScheduling(&r)
 	b.Affinity, b.AffinityWaitMillis, b.Parent = string(v.affinity), v.affinityWait, v.parent
+	_, ancestors := splitProvenance(v.provenance)
+	b.ancestors = string(ancestors)
 }
 
 // An action may name a blueprint as a qualifier: deploy@small is the action deploy, limited to

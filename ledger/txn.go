@@ -170,30 +170,31 @@ type Saved struct {
 // Txn is a task's transactional state: terms, approvals, dependencies, hooks and handoffs. Plain
 // tasks have none.
 type Txn struct {
-	Terms     Terms
-	Approvals []Approval // a check task first lists the authors of the result, which may not run it
-	Waits     []TaskID   // dependencies not yet known to have finished
-	Watchers  []TaskID   // tasks that depend on this one
-	Node      string     // node that the holder of the replicated lease is connected to
-	Instance  string     // the holder's process
-	Leased    int64      // grant time of the lease
-	Role      Role
-	Of        TaskID // for a hook task: the original task
-	Verify    TaskID // latest verify task
-	Rollback  TaskID // latest rollback task
-	Check     TaskID // latest check task
-	Checks    []Hook // checks still to run after Check
-	Saga      TaskID // the saga that is rolling this task back
-	Steps     []TaskID
-	Next      uint32 // for a saga: index of the current step; for a check task: number of authors minus one
-	Rounds    uint32 // number of hook tasks created
-	Asked     bool   // verification of the current unknown outcome has started
-	Cancel    bool   // cancelled while running; do not retry if the effect did not happen
-	Undo      bool   // roll back on completion
-	Stuck     bool   // the rollback failed and awaits manual resolution
-	Slot      Slot   // zero unless Terms.Limit is set
-	Saved     Saved
-	Snapshot  []byte // attached by the holder; overrides Terms.Snapshot
+	Terms            Terms
+	Approvals        []Approval // a check task first lists the authors of the result, which may not run it
+	ApproverCreators []string   // see Principal.Creators; since format 4
+	Waits            []TaskID   // dependencies not yet known to have finished
+	Watchers         []TaskID   // tasks that depend on this one
+	Node             string     // node that the holder of the replicated lease is connected to
+	Instance         string     // the holder's process
+	Leased           int64      // grant time of the lease
+	Role             Role
+	Of               TaskID // for a hook task: the original task
+	Verify           TaskID // latest verify task
+	Rollback         TaskID // latest rollback task
+	Check            TaskID // latest check task
+	Checks           []Hook // checks still to run after Check
+	Saga             TaskID // the saga that is rolling this task back
+	Steps            []TaskID
+	Next             uint32 // for a saga: index of the current step; for a check task: number of authors minus one
+	Rounds           uint32 // number of hook tasks created
+	Asked            bool   // verification of the current unknown outcome has started
+	Cancel           bool   // cancelled while running; do not retry if the effect did not happen
+	Undo             bool   // roll back on completion
+	Stuck            bool   // the rollback failed and awaits manual resolution
+	Slot             Slot   // zero unless Terms.Limit is set
+	Saved            Saved
+	Snapshot         []byte // attached by the holder; overrides Terms.Snapshot
 
 	Handoffs   []Handoff // oldest first
 	HeldMillis int64     // lease duration for a person; 0: the task's own
@@ -207,7 +208,8 @@ const (
 	txnCancel
 	txnUndo
 	txnStuck
-	txnInquiry // an Inquiry follows the snapshot
+	txnInquiry  // an Inquiry follows the snapshot
+	txnCreators // the ApproverCreators follow that
 	txnFlagsEnd
 )
 
@@ -218,7 +220,7 @@ const (
 // the check (16 bytes), the remaining checks and any handoffs.
 func (x *Txn) append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}} {
+	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}, len(x.ApproverCreators) > 0} {
 		if on {
 			flags |= 1 << i
 		}
@@ -249,6 +251,9 @@ func (x *Txn) append(dst []byte) []byte {
 	dst = appendBytes(appendBytes(dst, x.Saved.State), x.Snapshot)
 	if flags&txnInquiry != 0 {
 		dst = x.Inquiry.append(dst)
+	}
+	if flags&txnCreators != 0 {
+		dst = appendStrings(dst, x.ApproverCreators)
 	}
 	if version == txnVersionCheck {
 		dst = appendBool(appendHooks(append(dst, x.Check[:]...), x.Checks), len(x.Handoffs) > 0)
@@ -292,6 +297,11 @@ func decodeTxn(b []byte) (*Txn, error) {
 	x.Saved.State, x.Snapshot = clone(r.view()), clone(r.view())
 	if flags&txnInquiry != 0 {
 		x.Inquiry.read(&r)
+	}
+	if flags&txnCreators != 0 {
+		if x.ApproverCreators = readStrings(&r); len(x.ApproverCreators) == 0 {
+			r.fail("no creators")
+		}
 	}
 	handed := version == txnVersionHandoffs
 	if version == txnVersionCheck {

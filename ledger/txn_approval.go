@@ -74,7 +74,7 @@ func (t *Tasks) applyDecision(c *Decide) Outcome {
 		return t.recordRejection(e, NotApprover)
 	case !c.Reject && (t.same(c.By, e.submitter()) || e.x.Terms.Self && t.same(c.By, e.agent)):
 		return t.recordRejection(e, SelfApproval)
-	case !c.Reject && t.approvedBy(e, c.By):
+	case !c.Reject && (t.approvedBy(e, c.By) || t.approvedByCreator(e)):
 		return t.recordRejection(e, AlreadyApproved)
 	}
 	t.rec = Record{Verb: verb, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.reason(e, c.Reason)}
@@ -86,9 +86,17 @@ func (t *Tasks) applyDecision(c *Decide) Outcome {
 		t.move(i, e, StateCancelled, false)
 		return e.outcome(OK, false)
 	}
-	e.x.Approvals = append(e.x.Approvals, Approval{By: c.By, Millis: t.now})
+	t.addApproval(e.x, c.By)
 	t.move(i, e, t.waitingState(e), false)
 	return e.outcome(OK, false)
+}
+
+func (t *Tasks) addApproval(x *Txn, by string) {
+	if len(x.Consents()) == 0 {
+		x.ApproverCreators = nil
+	}
+	x.Approvals = append(x.Approvals, Approval{By: by, Millis: t.now})
+	x.ApproverCreators = union(x.ApproverCreators, t.journal.caller.Creators...)
 }
 
 func (t *Tasks) hold(c *Hold) Outcome {
@@ -167,7 +175,7 @@ func (t *Tasks) consent(c *Consent) Outcome {
 	if e.x == nil {
 		e.x = new(Txn)
 	}
-	e.x.Approvals = append(e.x.Approvals, Approval{By: c.By, Millis: t.now})
+	t.addApproval(e.x, c.By)
 	e.updated = t.now
 	t.touch(i, e)
 	t.rec = Record{Verb: VerbApprove, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.reason(e, c.Reason)}

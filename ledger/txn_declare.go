@@ -438,6 +438,9 @@ func (t *Tasks) attach(c *Attach) Outcome {
 		t.rec.Detail = verb
 		return t.recordRejection(e, CheckpointStale)
 	default:
+		if x.Saved.Agent != "" && x.Saved.Agent != c.Agent {
+			t.noteAuthor(e, x.Saved.Agent)
+		}
 		x.Saved = Saved{Version: max(c.Version, x.Saved.Version+1), Epoch: c.Epoch, Agent: c.Agent, Millis: t.now, State: clone(c.State)}
 		t.rec.Detail = fmt.Sprintf("version %d", x.Saved.Version)
 	}

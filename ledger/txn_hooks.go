@@ -178,7 +178,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	id := t.hookID(e.id, x.Rounds)
 	s := Spec{Fleet: v.Fleet, Action: h.Action, Target: h.Target, Description: role.String() + " of " + e.id.String(), Input: h.Input,
 		Context: t.hookContext(e, role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
-		Key: fmt.Sprintf("%s-%s-%d", role, e.id, e.epoch), Parent: e.id, SubmittedBy: "ledger",
+		Key: fmt.Sprintf("%s-%s-%d", role, e.id, e.epoch), Parent: e.id, SubmittedBy: "ledger", Provenance: t.hookProvenance(e, &v),
 		Retry: RetryPolicy{MaxRetries: h.MaxRetries, InitialDelayMillis: 1000, MaxDelayMillis: 60_000}}
 	if s.LeaseMillis == 0 {
 		s.LeaseMillis = e.leaseMs
@@ -189,6 +189,9 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	fresh := entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
 		request: RequestHash(&s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
 		x: &Txn{Role: role, Of: e.id, Terms: Terms{Salt: x.Terms.Salt}}, flags: flagRelated}
+	if t.journal.rules >= Format4 {
+		fresh.x.Terms.Classification = x.Terms.Classification
+	}
 	switch role { // link to the previous hook task of this role
 	case RoleVerify:
 		fresh.x.Verify = x.Verify

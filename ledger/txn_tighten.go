@@ -1,6 +1,9 @@
 package ledger
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Since format 3.
 const (
@@ -85,7 +88,7 @@ func (t *Tasks) approvals(x *Txn) int {
 }
 
 // authors returns the agents that may not check e's result: its last holder and, since format 3,
-// the agents that handed it over and the verifier that reported the result.
+// the agents that handed it over and the verifier that reported the result. Format 4 adds its other authors.
 func (t *Tasks) authors(e *entry) []Approval {
 	list := []Approval{{By: e.agent, Millis: t.now}}
 	if t.journal.rules < Format3 {
@@ -94,6 +97,19 @@ func (t *Tasks) authors(e *entry) []Approval {
 	for i := range e.x.Handoffs {
 		if h := &e.x.Handoffs[i]; h.State == HandoffAccepted {
 			list = append(list, Approval{By: h.From, Millis: t.now})
+		}
+	}
+	others := t.coauthors(e)
+	if t.journal.rules >= Format4 && e.hasSteps() {
+		t.eachStep(e, func(s *Step) { // also those that were saved in format 3
+			if s.hasAuthor() {
+				others = union(others, s.By)
+			}
+		})
+	}
+	for _, agent := range others {
+		if a := (Approval{By: agent, Millis: t.now}); !slices.Contains(list, a) {
+			list = append(list, a)
 		}
 	}
 	if !e.x.Verify.IsZero() {

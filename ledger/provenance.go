@@ -1,0 +1,199 @@
+package ledger
+
+import (
+	"slices"
+	"strings"
+)
+
+// A control that reads only a task's own request can be bypassed by having another task make the request. Since format 4,
+// each task therefore stores its provenance. Invariants:
+//
+//   - It is complete when the task is created, so it needs no ancestor, which retention may have deleted.
+//   - People and data classes pass down a tree and are never dropped. The authors of results pass up; see noteAuthor.
+//   - It is not part of the request's hash.
+
+// Limits of a provenance.
+const (
+	MaxLineage    = 32  // beyond this, the most distant ones but the root are dropped
+	MaxRequesters = 64  // of each other list; a task beyond it is rejected
+	MaxAuthors    = 256 // agents of deleted steps and of grandchildren; further ones are dropped
+)
+
+// Provenance describes where a task comes from. Its fleet and its own submitter are in its [Spec].
+type Provenance struct {
+	Token      string   // the ID of the submitter's token
+	Ancestors  []TaskID // parents, and the originals of forks; the root is first
+	Requesters []string // the other people behind it: the submitters of its ancestors, and the authors of their schedule
+	Tokens     []string // the IDs of their tokens
+	Creators   []string // the [Principal].Creators of the submitter and the requesters
+	Sponsors   []string // the same for agents' tokens
+	Classes    []string // the data classes of its ancestors, nearest last
+}
+
+// Encode returns the value of [Spec].Provenance, which is nil for the zero Provenance.
+func (p *Provenance) Encode() []byte {
+	b := appendString(nil, p.Token)
+	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes) == 0 {
+		if p.Token == "" {
+			return nil
+		}
+		return b
+	}
+	b = appendIDs(b, p.Ancestors)
+	for _, list := range p.lists() {
+		b = appendStrings(b, *list)
+	}
+	return b
+}
+
+func (p *Provenance) lists() [5]*[]string {
+	return [...]*[]string{&p.Requesters, &p.Tokens, &p.Creators, &p.Sponsors, &p.Classes}
+}
+
+// DecodeProvenance decodes [Spec].Provenance.
+func DecodeProvenance(b []byte) (p Provenance) {
+	if len(b) == 0 {
+		return p
+	}
+	r := newReader(b)
+	if p.Token = r.string(); len(r.rest()) > 0 {
+		p.Ancestors = readIDs(&r)
+		for _, list := range p.lists() {
+			*list = readStrings(&r)
+		}
+	}
+	return p
+}
+
+// Merge adds the people, tokens and classes of another provenance, whose submitter is by.
+func (p *Provenance) Merge(from *Provenance, by string) {
+	for i, list := range p.lists() {
+		*list = union(*list, *from.lists()[i]...)
+	}
+	p.Requesters, p.Tokens = union(p.Requesters, by), union(p.Tokens, from.Token)
+	p.Tokens = p.Tokens[max(len(p.Tokens)-MaxRequesters, 0):] // tokens are rotated, and no control reads them
+}
+
+// Inherit makes p the provenance of a task that the task id has created.
+func (p *Provenance) Inherit(id TaskID, from *Provenance, by, class string) {
+	p.Merge(from, by)
+	p.Classes = union(p.Classes, class)
+	if p.Ancestors = append(slices.Clone(from.Ancestors), id); len(p.Ancestors) > MaxLineage {
+		p.Ancestors = slices.Delete(p.Ancestors, 1, 2)
+	}
+}
+
+// TooLarge reports whether a list exceeds [MaxRequesters].
+func (p *Provenance) TooLarge() bool {
+	return max(len(p.Requesters), len(p.Creators), len(p.Sponsors), len(p.Classes)) > MaxRequesters
+}
+
+// Includes reports whether an approver is behind a task that by has submitted. A token counts as its creators. Only if
+// strict is set does that extend to an agent's token, and to two tokens of one creator.
+func (p *Provenance) Includes(by string, approver *Principal, strict bool) bool {
+	people, own := append([]string{by}, p.Requesters...), append([]string{approver.Name}, approver.Creators...)
+	if strict {
+		people = slices.Concat(people, p.Creators, p.Sponsors)
+	}
+	return anySameActor(people, own...) || anySameActor(p.Creators, approver.Name)
+}
+
+// StrictSeparation reports whether a task's approvers must be independent in the strict sense of [Provenance.Includes].
+// That is so if a rule pack requires the approval. pack is [Terms].Pack.
+func StrictSeparation(pack string) bool { return strings.Contains(pack, "@") }
+
+// approvedByCreator reports whether the caller counts as an earlier approver of a task.
+func (t *Tasks) approvedByCreator(e *entry) bool {
+	return t.journal.caller.Name != "" && slices.ContainsFunc(e.x.Consents(), func(a Approval) bool {
+		earlier := Provenance{Creators: e.x.ApproverCreators}
+		return earlier.Includes(a.By, &t.journal.caller, StrictSeparation(e.x.Terms.Pack))
+	})
+}
+
+// union returns list with the names that it lacks. It does not modify list.
+func union(list []string, names ...string) []string {
+	for _, name := range names {
+		if name != "" && !slices.Contains(list, name) {
+			list = append(slices.Clip(list), name)
+		}
+	}
+	return list
+}
+
+// splitProvenance returns the token and the ancestors of an encoded provenance, without allocating.
+func splitProvenance(b []byte) (token, ancestors []byte) {
+	if len(b) == 0 {
+		return nil, nil
+	}
+	r := newReader(b)
+	if token = r.view(); len(r.rest()) > 0 {
+		size := r.count(len(TaskID{})) * len(TaskID{})
+		ancestors = r.rest()[:size]
+	}
+	return token, ancestors
+}
+
+// inherits reports whether the spec's provenance has more than a token.
+func (v *specView) inherits() bool {
+	return len(v.provenance) > 0 && len(v.provenance) > 1+int(v.provenance[0])
+}
+
+// Lineage yields the task and its known ancestors.
+func (b *Brief) Lineage(yield func(TaskID) bool) {
+	more := yield(b.ID) && (b.Parent.IsZero() || yield(b.Parent))
+	for rest := b.ancestors; more && rest != ""; rest = rest[len(TaskID{}):] {
+		var id TaskID
+		copy(id[:], rest)
+		more = yield(id)
+	}
+}
+
+// hookProvenance returns the provenance of a hook of e, whose spec is s.
+func (t *Tasks) hookProvenance(e *entry, s *Spec) []byte {
+	if t.journal.rules < Format4 || len(s.Provenance) == 0 && !s.Parent.IsZero() { // its ancestors are not recorded
+		return nil
+	}
+	var p Provenance
+	p.Inherit(e.id, new(DecodeProvenance(s.Provenance)), s.SubmittedBy, e.x.Terms.Classification)
+	return p.Encode()
+}
+
+// Authors returns the agents that wrote a step or checkpoint of the task, or the result of one of its descendants.
+func (h StepHistory) Authors() []string {
+	return strings.FieldsFunc(h.authors, func(r rune) bool { return r == 0 })
+}
+
+// hasAuthor reports whether By is an agent that wrote the step's value.
+func (s *Step) hasAuthor() bool {
+	return s.Error == "" && s.Kind != StepSignal && s.Kind != StepQuestion
+}
+
+// noteAuthor records agents that may have written a part of a task's result.
+func (t *Tasks) noteAuthor(e *entry, agents ...string) {
+	if t.journal.rules < Format4 {
+		return
+	}
+	h := e.stepSet().historyForUpdate()
+	for _, agent := range agents {
+		if entry := "\x00" + agent + "\x00"; agent != "" && !strings.Contains(h.authors, entry) && strings.Count(h.authors, "\x00") < 2*MaxAuthors {
+			h.authors += entry
+		}
+	}
+}
+
+// coauthors returns the agents besides its last holder that may have written a part of a task's result.
+func (t *Tasks) coauthors(e *entry) []string {
+	if t.journal.rules < Format4 {
+		return nil
+	}
+	list := e.steps.past().Authors()
+	if e.x != nil {
+		list = union(list, e.x.Saved.Agent)
+		for _, h := range e.x.Handoffs {
+			if h.State == HandoffAccepted {
+				list = union(list, h.From)
+			}
+		}
+	}
+	return slices.DeleteFunc(list, func(agent string) bool { return agent == e.agent })
+}
