@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/node/internal/policy/expr"
@@ -71,9 +72,18 @@ func (v *Validation) prepare() error {
 	case len(v.In) > MaxValues || len(v.NotIn) > MaxValues:
 		return fmt.Errorf("field %q lists more than %d values", v.Field, MaxValues)
 	}
-	for _, x := range v.operands() {
+	for _, bound := range []*any{&v.GreaterThan, &v.LessThan} {
+		if _, ok := number(*bound); !ok && *bound != nil {
+			f, err := strconv.ParseFloat(fmt.Sprint(*bound), 64) // YAML reads 1e6 as a string
+			if err != nil {
+				return fmt.Errorf("field %q has the bound %v: want a number", v.Field, *bound)
+			}
+			*bound = f
+		}
+	}
+	for _, x := range v.operandsFor(v.Type) {
 		switch x.(type) {
-		case nil, string, bool, int, int64, uint64, float64:
+		case nil, string, bool, int, int64, uint64, float64, json.Number:
 		default:
 			return fmt.Errorf("field %q is compared with %T: want a string, number or boolean", v.Field, x)
 		}
@@ -92,11 +102,31 @@ func (v *Validation) operands() []any {
 	case v.In != nil:
 		return v.In
 	case v.GreaterThan != nil:
-		return []any{*v.GreaterThan}
+		return []any{v.GreaterThan}
 	case v.LessThan != nil:
-		return []any{*v.LessThan}
+		return []any{v.LessThan}
 	}
 	return v.NotIn
+}
+
+// operandsFor returns the operands for a value of the given type. An integer beyond 64 bits also equals its digits
+// as a string, which stored packs rely on.
+func (v *Validation) operandsFor(kind string) []any {
+	list := v.operands()
+	if kind != "string" || v.GreaterThan != nil || v.LessThan != nil {
+		return list
+	}
+	var texts []any
+	for i, x := range list {
+		if n, ok := x.(json.Number); ok && !strings.Contains(string(n), ".") {
+			if texts == nil {
+				texts = slices.Clone(list)
+			}
+			texts[i] = string(n)
+			list = texts
+		}
+	}
+	return list
 }
 
 // allowsAbsence reports whether a task without the field passes.
@@ -148,7 +178,7 @@ func (v *Validation) checkAbsence(f field, path []string) finding {
 			if _, isText := value.(string); !isText || v.known[key] || isEmpty(value) {
 				continue
 			}
-			if _, forbidden := respell(v.NotIn, value, normalize); forbidden {
+			if _, forbidden := respell(v.operandsFor("string"), value, normalize); forbidden {
 				return malformed("%s is missing, but another field of %s has a value that it must not have; set %[1]s, or correct its name in the rule", v.Field, at)
 			}
 		}
@@ -158,7 +188,7 @@ func (v *Validation) checkAbsence(f field, path []string) finding {
 
 // compare applies the operator to a value that is present.
 func (v *Validation) compare(value any, path []string) finding {
-	operands := v.operands()
+	operands := v.operandsFor(typeOf(value))
 	if v.Type != "" && typeOf(value) != v.Type {
 		return malformed("%s is %s; want %s", v.Field, withArticle(typeOf(value)), withArticle(v.Type))
 	}
@@ -170,13 +200,13 @@ func (v *Validation) compare(value any, path []string) finding {
 	}
 	var ok bool
 	canonical := comparisonOf(path[len(path)-1])
-	switch n, _ := number(value); {
+	switch {
 	case v.Exists != nil:
 		ok = *v.Exists
 	case v.GreaterThan != nil:
-		ok = n > *v.GreaterThan
+		ok = less(v.GreaterThan, value)
 	case v.LessThan != nil:
-		ok = n < *v.LessThan
+		ok = less(value, v.LessThan)
 	case v.NotIn != nil:
 		if canonical == nil { // a forbidden value is forbidden in every spelling
 			canonical = normalize
@@ -218,13 +248,24 @@ func equal(a, b any) bool {
 	y, yok := number(b)
 	if xok || yok {
 		const exact = 1 << 53 // above it, different integers share a float64
-		return xok && yok && x == y && (math.Abs(x) < exact || math.IsInf(x, 0) || expr.Rat(a).Cmp(expr.Rat(b)) == 0)
+		return xok && yok && x == y && (math.Abs(x) < exact || !less(a, b) && !less(b, a))
 	}
 	switch a.(type) {
 	case string, bool:
 		return a == b
 	}
 	return false
+}
+
+// less compares two numbers without rounding.
+func less(a, b any) bool {
+	x, _ := number(a)
+	y, _ := number(b)
+	if x != y {
+		return x < y
+	}
+	p, q := expr.Rat(a), expr.Rat(b)
+	return p != nil && q != nil && p.Cmp(q) < 0
 }
 
 func number(v any) (float64, bool) {

@@ -328,3 +328,37 @@ func TestExamples(t *testing.T) {
 		}
 	}
 }
+
+func TestOperandsKeepTheirDigits(t *testing.T) {
+	const long, next = "123456789012345678901", "123456789012345678902"
+	native := func(s string) string { return fmt.Sprintf(oneRule, "{field: input.a, "+s+"}") }
+	for _, c := range []struct{ pack, passes, fails string }{
+		{native("less_than: 9007199254740993"), "9007199254740992", "9007199254740993"},
+		{native("greater_than: " + long), next, long},
+		{native("less_than: " + long), "1", `"1"`},
+		{native("less_than: 0.10000000000000000001"), "0.1", "0.10000000000000000001"},
+		{native("less_than: 1e6"), "999999", "1000000"},
+		{native("less_than: .inf"), long, "true"},
+		{native("in: [" + long + "]"), long, next},
+		{native("equals: &n " + long), long, next},
+		{native("not_in: [" + long + "]"), next, long},
+		{native("type: string, not_in: [" + long + "]"), `"1"`, `"` + long + `"`},
+		{native(`equals: "` + long + `"`), `"` + long + `"`, long},
+		{"regulation: p\nversion: 1\nrules:\n- id: r\n  validation:\n  - field: input.a\n    operator: in\n    value:\n    - " + long, long, next},
+	} {
+		p, err := Parse([]byte(c.pack))
+		if err != nil {
+			t.Errorf("%s: %v", c.pack, err)
+			continue
+		}
+		for value, want := range map[string]int{c.passes: 0, c.fails: 1} {
+			d, err := Evaluate([]*Pack{p}, &Intent{Action: "do", Target: "it", Input: json.RawMessage(`{"a":` + value + "}")})
+			if err != nil || len(d.Violations) != want {
+				t.Errorf("%s\nwith %s: %+v, %v", c.pack, value, d.Violations, err)
+			}
+		}
+	}
+	if _, err := Parse([]byte(native("less_than: many"))); err == nil {
+		t.Error("a word is accepted as a bound")
+	}
+}

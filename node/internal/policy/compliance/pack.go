@@ -102,16 +102,16 @@ type Trigger struct {
 
 // Validation is one condition: a field with one operator, a type or both, or an expression.
 type Validation struct {
-	Field       string   `yaml:"field" json:"field,omitempty"` // path, dot-separated: input.legal_basis
-	Type        string   `yaml:"type" json:"type,omitempty"`   // the field must be present, not empty, and of this type
-	Equals      any      `yaml:"equals" json:"equals,omitempty"`
-	Exists      *bool    `yaml:"exists" json:"exists,omitempty"`
-	In          []any    `yaml:"in" json:"in,omitempty"`
-	NotIn       []any    `yaml:"not_in" json:"not_in,omitempty"`
-	GreaterThan *float64 `yaml:"greater_than" json:"greater_than,omitempty"`
-	LessThan    *float64 `yaml:"less_than" json:"less_than,omitempty"`
-	Expression  string   `yaml:"cel" json:"cel,omitempty"`
-	Message     string   `yaml:"message" json:"message,omitempty"` // overrides the rule's message
+	Field       string `yaml:"field" json:"field,omitempty"` // path, dot-separated: input.legal_basis
+	Type        string `yaml:"type" json:"type,omitempty"`   // the field must be present, not empty, and of this type
+	Equals      any    `yaml:"equals" json:"equals,omitempty"`
+	Exists      *bool  `yaml:"exists" json:"exists,omitempty"`
+	In          []any  `yaml:"in" json:"in,omitempty"`
+	NotIn       []any  `yaml:"not_in" json:"not_in,omitempty"`
+	GreaterThan any    `yaml:"greater_than" json:"greater_than,omitempty"`
+	LessThan    any    `yaml:"less_than" json:"less_than,omitempty"`
+	Expression  string `yaml:"cel" json:"cel,omitempty"`
+	Message     string `yaml:"message" json:"message,omitempty"` // overrides the rule's message
 
 	program   *expr.Program
 	omitted   error      // set instead of program in a slim build
@@ -184,6 +184,9 @@ func decode(text []byte) (*Pack, error) {
 	if err := yamlfile.DecodeAccepted(text, into, true); errors.Is(err, io.EOF) {
 		return nil, errors.New("the pack is empty")
 	} else if err != nil {
+		return nil, fmt.Errorf("cannot parse the pack: %w", err)
+	}
+	if err := restoreDigits(text, into); err != nil {
 		return nil, fmt.Errorf("cannot parse the pack: %w", err)
 	}
 	return p, made()

@@ -146,8 +146,7 @@ func (c *PublishedCheck) toNative() (Validation, error) {
 		}
 	case "compliance.sign_off_required":
 		if v.Equals == true {
-			one := 0.0
-			v.Field, v.paths, v.Equals, v.GreaterThan = "approvers", []string{"approvers"}, nil, &one
+			v.Field, v.paths, v.Equals, v.GreaterThan = "approvers", []string{"approvers"}, nil, 0.0
 			v.effect, v.approvers = RequireApproval, 1
 		}
 	default:
@@ -177,7 +176,7 @@ func (c *PublishedCheck) flaw(v *Validation) error {
 // compare sets v's operator and operand.
 func (c *PublishedCheck) compare(v *Validation) error {
 	list, isList := c.Value.([]any)
-	n, isNumber := number(c.Value)
+	_, isNumber := number(c.Value)
 	switch c.Operator {
 	case "exists":
 		yes := c.Value != false
@@ -203,9 +202,9 @@ func (c *PublishedCheck) compare(v *Validation) error {
 			return fmt.Errorf("%s needs a number", c.Operator)
 		}
 		if c.Operator == "less_than" {
-			v.LessThan = &n
+			v.LessThan = c.Value
 		} else {
-			v.GreaterThan = &n
+			v.GreaterThan = c.Value
 		}
 		return nil
 	}
@@ -259,9 +258,9 @@ func (v *Validation) published() PublishedCheck {
 	case v.NotIn != nil:
 		c.Operator, c.Value = "not_in", v.NotIn
 	case v.GreaterThan != nil:
-		c.Operator, c.Value = "greater_than", *v.GreaterThan
+		c.Operator, c.Value = "greater_than", v.GreaterThan
 	case v.LessThan != nil:
-		c.Operator, c.Value = "less_than", *v.LessThan
+		c.Operator, c.Value = "less_than", v.LessThan
 	case v.Equals != nil:
 		c.Operator, c.Value = "equals", v.Equals
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
 // compared lists the fields whose values may be numbers or booleans. All other fields are strings.
@@ -68,4 +70,15 @@ func (w *scalarVisitor) scalar(t *token.Token, value any) {
 	case read != t.Value:
 		bad(`%s is parsed as %s: write "%s"`, t.Value, read, t.Value)
 	}
+}
+
+var operandPath = regexp.MustCompile(`\.(equals|in|not_in|greater_than|less_than|value)(\[[0-9]+\])?$`)
+
+// restoreDigits decodes a pack again if YAML rounded an operand, or read it as a string because of its length.
+func restoreDigits(text []byte, into any) error {
+	doc, err := yamlfile.Parse(text)
+	if err != nil || !doc.KeepDigits(operandPath) {
+		return nil //nolint:nilerr // a stored pack may exceed the limits of Parse
+	}
+	return doc.Decode(into)
 }
