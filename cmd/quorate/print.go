@@ -20,14 +20,36 @@ import (
 // Short names for the functions that nearly every command uses.
 var say, short = display.Say, display.Short
 
-// printJSON prints v as indented JSON. It also escapes non-ASCII control characters, which
+// printJSON prints v as JSON, indented unless it is too deep. It also escapes non-ASCII control characters, which
 // encoding/json leaves as is.
 func printJSON(w io.Writer, v any) error {
-	b, err := json.MarshalIndent(v, "", "  ")
+	b, err := json.Marshal(v)
+	if err == nil && !tooDeep(b) {
+		b, err = json.MarshalIndent(json.RawMessage(b), "", "  ")
+	}
 	if err != nil {
 		return err
 	}
 	return say(w, "%s\n", display.JSON(b))
+}
+
+// tooDeep reports whether JSON is nested too deeply to indent: the output grows with the square of the depth.
+func tooDeep(b []byte) bool {
+	const maxDepth = 128
+	depth, quoted := 0, false
+	for i := 0; i < len(b) && depth <= maxDepth; i++ {
+		switch c := b[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case !quoted && (c == '[' || c == '{'):
+			depth++
+		case !quoted && (c == ']' || c == '}'):
+			depth--
+		}
+	}
+	return depth > maxDepth
 }
 
 // printJSONLine is like printJSON, but prints one line.

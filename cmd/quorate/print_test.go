@@ -93,3 +93,13 @@ func TestTable(t *testing.T) {
 		t.Errorf("got\n%q, want\n%q", out.String(), want)
 	}
 }
+
+func TestDeepJSONIsNotIndented(t *testing.T) {
+	for depth, lines := range map[int]int{128: 257, 129: 1, 9000: 1} {
+		var out strings.Builder
+		err := printJSON(&out, json.RawMessage(strings.Repeat("[", depth)+`"\"[{"`+strings.Repeat("]", depth)))
+		if got := strings.Count(out.String(), "\n"); err != nil || got != lines {
+			t.Errorf("depth %d: %d lines, want %d: %v", depth, got, lines, err)
+		}
+	}
+}
