@@ -3,9 +3,12 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"strings"
 
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/server/a2a"
 	"github.com/quorate/quorate/node/internal/server/console"
@@ -29,14 +32,32 @@ func (n *Node) publicHandler(table *ops.Table, wc web.Config) http.Handler {
 }
 
 // buildChecks returns the doctor checks that are specific to this build.
-func buildChecks(*core) []any { return nil }
+func buildChecks(n *core, cfg *Config) []any {
+	if x := cfg.oidcConfig(); x != nil && x.Check() == nil {
+		return []any{oidcCheck{n, x}}
+	}
+	return nil
+}
+
+type oidcCheck struct {
+	n    *core
+	oidc *console.OIDC
+}
+
+// Check warns about this node's group mappings that expose a closed fleet.
+func (c oidcCheck) Check(_ context.Context, add route.AddCheck) {
+	if list := c.oidc.Exposing(c.n.fleets.Closed()); len(list) > 0 {
+		add(7, "single sign-on", "warn", "name a group and a fleet in each --oidc-group mapping: GROUP=ROLE@FLEET",
+			"these mappings let people outside a closed fleet read it: %.400s", strings.Join(list, ", "))
+	}
+}
 
 // checkOIDC validates the single sign-on settings.
 func (c *Config) checkOIDC() error {
 	if x := c.oidcConfig(); x != nil {
 		return x.Check()
 	}
-	if c.OIDCClient != "" || c.OIDCSecretFile != "" || len(c.OIDCGroups) > 0 {
+	if c.OIDCClient != "" || c.OIDCSecretFile != "" || len(c.OIDCGroups) > 0 || c.OIDCGroupsClaim != "" || c.OIDCNameClaim != "" {
 		return errors.New("the issuer is missing")
 	}
 	return nil
@@ -47,7 +68,8 @@ func (c *Config) oidcConfig() *console.OIDC {
 	if c.OIDCIssuer == "" {
 		return nil
 	}
-	return &console.OIDC{Issuer: c.OIDCIssuer, Client: c.OIDCClient, Secret: c.OIDCSecretFile, Groups: c.OIDCGroups}
+	return &console.OIDC{Issuer: c.OIDCIssuer, Client: c.OIDCClient, Secret: c.OIDCSecretFile, Groups: c.OIDCGroups,
+		GroupsClaim: c.OIDCGroupsClaim, NameClaim: c.OIDCNameClaim}
 }
 
 // clusterID returns the cluster's ID, or zero until the node is a member.

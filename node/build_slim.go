@@ -32,14 +32,14 @@ func (n *Node) publicHandler(table *ops.Table, wc web.Config) http.Handler {
 
 // checkOIDC rejects every single sign-on setting, because only the console uses them.
 func (c *Config) checkOIDC() error {
-	if c.OIDCIssuer != "" || c.OIDCClient != "" || c.OIDCSecretFile != "" || len(c.OIDCGroups) > 0 {
+	if c.OIDCIssuer != "" || c.OIDCClient != "" || c.OIDCSecretFile != "" || len(c.OIDCGroups) > 0 || c.OIDCGroupsClaim != "" || c.OIDCNameClaim != "" {
 		return fmt.Errorf("%w, which omits the console; remove the OIDC settings or build without the tag", slim.ErrOmitted)
 	}
 	return nil
 }
 
 // buildChecks returns the doctor checks that are specific to this build.
-func buildChecks(n *core) []any { return []any{slimCheck{n}} }
+func buildChecks(n *core, _ *Config) []any { return []any{slimCheck{n}} }
 
 type slimCheck struct{ n *core }
 

@@ -83,6 +83,9 @@ type Config struct {
 	// roles to one fleet. The group "*" matches every user.
 	OIDCIssuer, OIDCClient, OIDCSecretFile string
 	OIDCGroups                             []string
+	// OIDCGroupsClaim and OIDCNameClaim are the names or dotted paths of the claims with a user's
+	// groups and name; default "groups", and the verified email or else the subject.
+	OIDCGroupsClaim, OIDCNameClaim string
 	// OTLPEndpoint is the URL of an OpenTelemetry collector (OTLP over HTTP) for task spans;
 	// default none. OTLPHeaders are request headers as NAME=VALUE, with percent-encoded values.
 	OTLPEndpoint string

@@ -242,7 +242,7 @@ func listServices(n *core, cfg Config) {
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, repair.New(n.Router, cfg.repair, n.audit, n.members, cfg.keyVersion))
-	n.services = append(n.services, buildChecks(n)...)
+	n.services = append(n.services, buildChecks(n, &cfg)...)
 	if n.spans != nil {
 		n.services = append(n.services, n.spans)
 	}

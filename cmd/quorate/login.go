@@ -25,6 +25,7 @@ type loginCmd struct {
 	Name      string   `help:"Name for the saved login. Default: the cluster's name."`
 	Authority string   `placeholder:"sha256:…" help:"The cluster's CA fingerprint, as printed by quorate token create or quorate status --json."`
 	TLSCA     string   `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to trust instead of a fingerprint."`
+	SSO       bool     `name:"sso" help:"Get a token by single sign-on (OIDC) in a browser, and paste it at the prompt."`
 	Forget    string   `placeholder:"NAME" help:"Delete this saved login."`
 }
 
@@ -41,6 +42,9 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 		}
 		delete(all.Clusters, c.Forget)
 		return all.Save()
+	}
+	if len(c.URL) == 0 && c.SSO {
+		return usageError{errors.New("--sso needs a node's address: quorate login https://HOST:PORT --sso")}
 	}
 	if len(c.URL) == 0 {
 		return c.list(con, all)
@@ -59,7 +63,10 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 	if err := c.resolveCA(ctx, con, x); err != nil {
 		return err
 	}
-	if x.Token = os.Getenv("QUORATE_TOKEN"); x.Token == "" {
+	if c.SSO {
+		say(con.err, "sign in with a browser, then paste the token that it shows:\n  %s%ssignin/company?cli\n", strings.TrimSuffix(x.API[0], "/"), consolePath)
+	}
+	if x.Token = os.Getenv("QUORATE_TOKEN"); x.Token == "" || c.SSO {
 		b, err := readHidden(con, "Token")
 		if err != nil {
 			return err

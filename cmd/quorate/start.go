@@ -91,7 +91,9 @@ type startCmd struct {
 	OIDCIssuer         string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
 	OIDCClient         string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"OIDC client ID."`
 	OIDCSecret         string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the OIDC client secret. Read at each sign-in."`
-	OIDCGroup          []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. A user's first matching entry determines the fleet."`
+	OIDCGroup          []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. An entry without a fleet also covers closed fleets."`
+	OIDCGroupsClaim    string         `name:"oidc-groups-claim" placeholder:"CLAIM" env:"QUORATE_OIDC_GROUPS_CLAIM" help:"Claim with the user's groups: a name, or a path such as realm_access.roles. Default: groups."`
+	OIDCNameClaim      string         `name:"oidc-name-claim" placeholder:"CLAIM" env:"QUORATE_OIDC_NAME_CLAIM" help:"Claim to trust as the user's name. Default: email if it is verified, otherwise sub."`
 	OTLPEndpoint       string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
 	OTLPHeader         []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
 	CallDrain          time.Duration  `default:"1m" help:"How long proxied calls in progress may run after SIGTERM. Give the service manager 15 seconds more."`
@@ -143,7 +145,8 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
 		BackupDir: c.BackupDir, BackupInterval: nonZero(c.BackupInterval), BackupKeep: nonZero(c.BackupKeep), HoldFormat: c.HoldFormat,
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
-		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, OTLPEnv: os.Getenv, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
+		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OIDCGroupsClaim: c.OIDCGroupsClaim, OIDCNameClaim: c.OIDCNameClaim,
+		OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, OTLPEnv: os.Getenv, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
 }
 
 // nonZero returns 0, the default in a node.Config, if option is nil. An explicit 0 becomes the invalid -1.

@@ -9,11 +9,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +28,7 @@ type issuer struct {
 	*httptest.Server
 	key    ed25519.PrivateKey
 	claims map[string]any
+	info   map[string]any        // overrides in userinfo
 	codes  map[string]url.Values // authorization requests by code
 }
 
@@ -45,8 +48,13 @@ func newIssuer(t *testing.T) *issuer {
 	s.Server = httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	mux.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, map[string]any{"issuer": s.URL, "authorization_endpoint": s.URL + "/authorize", "token_endpoint": s.URL + "/token", "jwks_uri": s.URL + "/keys",
+		answer(w, map[string]any{"issuer": s.URL, "authorization_endpoint": s.URL + "/authorize", "token_endpoint": s.URL + "/token", "jwks_uri": s.URL + "/keys", "userinfo_endpoint": s.URL + "/me",
 			"id_token_signing_alg_values_supported": []string{"EdDSA"}, "scopes_supported": []string{"openid", "groups"}})
+	})
+	mux.HandleFunc("GET /me", func(w http.ResponseWriter, r *http.Request) {
+		info := map[string]any{"sub": "u1"}
+		maps.Copy(info, s.info)
+		answer(w, info)
 	})
 	mux.HandleFunc("GET /keys", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, map[string]any{"keys": []any{map[string]string{"kty": "OKP", "crv": "Ed25519", "use": "sig", "kid": "1", "x": b64(key.Public().(ed25519.PublicKey))}}})
@@ -76,7 +84,10 @@ func newIssuer(t *testing.T) *issuer {
 	return s
 }
 
-func (f *fake) CreateToken(_ context.Context, in api.NewToken) (api.Token, error) {
+func (f *fake) CreateToken(ctx context.Context, in api.NewToken) (api.Token, error) {
+	if who := api.CallerOf(ctx); who.Proven() {
+		in.Name += " created by " + who.Name
+	}
 	f.did = append(f.did, fmt.Sprintf("%s %v %q %d", in.Name, in.Roles, in.FleetID, in.TTLSeconds))
 	return api.Token{Token: "right"}, nil
 }
@@ -91,6 +102,27 @@ func company(t *testing.T, f *fake, at string) http.Handler {
 		Company: &OIDC{Issuer: at, Client: "console", Secret: secret, Groups: []string{"pay=approver@payments", "ops=admin", "*=viewer"}}})
 }
 
+// beginSignIn returns the callback URL and its cookie.
+func beginSignIn(t *testing.T, h http.Handler, link string) (back, mine string) {
+	t.Helper()
+	w := ask(h, "GET", link, nil, "X-Forwarded-Proto", "https")
+	c := w.Result().Cookies()
+	if w.Code != 303 || len(c) != 1 || !c[0].HttpOnly || !c[0].Secure || c[0].SameSite != http.SameSiteLaxMode || c[0].Path != "/ui/signin/" {
+		t.Fatalf("%d %+v", w.Code, w.Header())
+	}
+	at := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	answer, err := at.Get(w.Header().Get("Location"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer.Body.Close()
+	back, ok := strings.CutPrefix(answer.Header.Get("Location"), "https://example.com/ui/signin/back?")
+	if !ok {
+		t.Fatalf("it leads to %q", answer.Header.Get("Location"))
+	}
+	return "/ui/signin/back?" + back, c[0].Name + "=" + c[0].Value
+}
+
 // After single sign-on, the user returns to the original page. Unsolicited callbacks and callbacks
 // from another browser are rejected.
 func TestOIDCLogin(t *testing.T) {
@@ -101,38 +133,27 @@ func TestOIDCLogin(t *testing.T) {
 	if w.Code != 401 || !strings.Contains(w.Body.String(), `href="`+link+`"`) {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
-	// begin returns the callback URL and its cookie.
-	begin := func() (back, mine string) {
-		t.Helper()
-		w := ask(h, "GET", link, nil, "X-Forwarded-Proto", "https")
-		c := w.Result().Cookies()
-		if w.Code != 303 || len(c) != 1 || !c[0].HttpOnly || !c[0].Secure || c[0].SameSite != http.SameSiteLaxMode || c[0].Path != "/ui/signin/" {
-			t.Fatalf("%d %+v", w.Code, w.Header())
-		}
-		at := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-		answer, err := at.Get(w.Header().Get("Location"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		answer.Body.Close()
-		back, ok := strings.CutPrefix(answer.Header.Get("Location"), "https://example.com/ui/signin/back?")
-		if !ok {
-			t.Fatalf("it leads to %q", answer.Header.Get("Location"))
-		}
-		return "/ui/signin/back?" + back, c[0].Name + "=" + c[0].Value
-	}
 	for want, claims := range map[string]map[string]any{
-		`ann@example.com [admin viewer] "" 43200`:                   {"email": "ann@example.com", "email_verified": true, "groups": []string{"x", "ops"}},
-		`bob@example.com [approver viewer] "payments" 43200`:        {"email": "bob@example.com", "groups": []string{"ops2", "pay"}},
-		`u1 [viewer] "" 43200`:                                      {"email": "ann@example.com", "email_verified": false},
-		`both@example.com [admin approver viewer] "payments" 43200`: {"email": "both@example.com", "groups": []string{"ops", "pay"}},
+		`ann@example.com [admin viewer] "" 43200`:            {"email": "ann@example.com", "email_verified": true, "groups": []string{"x", "ops"}},
+		`bob@example.com [approver viewer] "payments" 43200`: {"email": "bob@example.com", "email_verified": "true", "groups": []string{"ops2", "pay"}},
+		`u1 [viewer] "" 43200`:                               {"email": "ann@example.com", "email_verified": false},
+		`u1 [admin approver viewer] "payments" 43200`:        {"email": "both@example.com", "groups": []string{"ops", "pay"}},
 	} {
 		s.claims, f.did = claims, nil
-		back, mine := begin()
+		back, mine := beginSignIn(t, h, link)
 		w := ask(h, "GET", back, nil, "Cookie", mine)
 		if w.Code != 303 || w.Header().Get("Location") != "/ui/tasks?state=all&can=a:b" || len(f.did) != 1 || f.did[0] != want || !strings.Contains(fmt.Sprint(w.Header()["Set-Cookie"]), cookie+"=right; Path=/ui/; Max-Age=43200; HttpOnly") {
 			t.Errorf("%d, did %q, want %q: %v", w.Code, f.did, want, w.Header())
 		}
+	}
+	// Userinfo cannot verify the ID token's address, and a proxy's certificate is not the token's creator.
+	f.did, s.claims, s.info = nil, map[string]any{"email": "ann@example.com"}, map[string]any{"email_verified": true, "groups": "ops"}
+	callback, pending := beginSignIn(t, h, link)
+	ask(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), api.Caller{Name: "proxy", Known: api.KnownCertificate})))
+	}), "GET", callback, nil, "Cookie", pending)
+	if len(f.did) != 1 || f.did[0] != `u1 [admin viewer] "" 43200` {
+		t.Errorf("created %q", f.did)
 	}
 	f.did, s.claims = nil, nil
 	refused := func(what, code string, w *httptest.ResponseRecorder) {
@@ -141,8 +162,8 @@ func TestOIDCLogin(t *testing.T) {
 			t.Errorf("%s: %d, did %q, %v: %s", what, w.Code, f.did, w.Header(), w.Body)
 		}
 	}
-	back, _ := begin()
-	other, mine := begin()
+	back, _ := beginSignIn(t, h, link)
+	other, mine := beginSignIn(t, h, link)
 	refused("no cookie", "sign_in_not_asked", ask(h, "GET", back, nil))
 	refused("another's cookie", "sign_in_not_asked", ask(h, "GET", back, nil, "Cookie", mine))
 	name, _, _ := strings.Cut(mine, "=")
@@ -150,14 +171,19 @@ func TestOIDCLogin(t *testing.T) {
 	forged, _ := json.Marshal(loginState{State: q.Get("state"), Nonce: "n", Verifier: "v"})
 	refused("another verifier", "issuer_refused", ask(h, "GET", other, nil, "Cookie", name+"="+b64(forged)))
 	refused("a used code", "issuer_refused", ask(h, "GET", other, nil, "Cookie", mine))
-	back, mine = begin()
+	back, mine = beginSignIn(t, h, link)
 	s.claims = map[string]any{"nonce": "another"}
 	refused("another nonce", "issuer_refused", ask(h, "GET", back, nil, "Cookie", mine))
-	back, mine = begin()
+	back, mine = beginSignIn(t, h, link)
 	s.claims = map[string]any{"aud": "another"}
 	refused("for another client", "issuer_refused", ask(h, "GET", back, nil, "Cookie", mine))
-	back, mine = begin()
+	back, mine = beginSignIn(t, h, link)
 	refused("denied", "access_denied", ask(h, "GET", strings.Replace(back, "code=", "error=access_denied&x=", 1), nil, "Cookie", mine))
+	for want, sub := range map[string]any{"different subjects": "u2", "userinfo request failed": []int{}} {
+		s.claims, s.info = nil, map[string]any{"sub": sub}
+		back, mine = beginSignIn(t, h, link)
+		refused("bad userinfo", want, ask(h, "GET", back, nil, "Cookie", mine))
+	}
 	s.Close()
 	refused("no issuer", "issuer_silent", ask(company(t, f, s.URL), "GET", "/ui/signin/company", nil))
 }
@@ -168,7 +194,7 @@ func TestOIDCConfigValidation(t *testing.T) {
 	if err := good.Check(); err != nil || good.grants[0].group != "CN=a" || good.grants[1].fleet != "prod" || good.Host() != "login.example.com" {
 		t.Errorf("%v: %+v", err, good.grants)
 	}
-	if roles, _ := good.may([]string{"c"}); roles != nil {
+	if fleets, roles := good.access([]string{"c"}); fleets != nil {
 		t.Errorf("somebody may %v", roles)
 	}
 	for want, c := range map[string]*OIDC{
@@ -177,6 +203,29 @@ func TestOIDCConfigValidation(t *testing.T) {
 	} {
 		if err := c.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+func TestOIDCClaimShapes(t *testing.T) {
+	var claims map[string]any
+	if err := json.Unmarshal([]byte(`{"upn":"ann","one":"a, b","none":[],"odd":[1],"https://x.example/g":["u"],"apps":{"q.example":{"roles":["r"]}}}`), &claims); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string][]string{"one": {"a, b"}, "none": {}, "odd": nil, "one.x": nil, "https://x.example/g": {"u"}, "apps.q.example.roles": {"r"}} {
+		var who user
+		c := OIDC{GroupsClaim: path, NameClaim: "upn", grants: []grant{{group: "g"}}}
+		if missing := c.fill(&who, claims); who.name != "ann" || !slices.Equal(who.groups, want) || (missing != nil) != (want == nil) {
+			t.Errorf("%s: %+v, missing %q", path, who, missing)
+		}
+	}
+}
+
+func TestOIDCExposingMappings(t *testing.T) {
+	for mapping, want := range map[string]int{"*=viewer": 1, "*=admin": 1, "*=viewer@pay": 1, "staff=viewer": 1, "*=viewer@open": 0, "pay=viewer@pay": 0, "ops=admin": 0} {
+		c := OIDC{Issuer: "https://login.example.com", Client: "c", Groups: []string{mapping}}
+		if err := c.Check(); err != nil || len(c.Exposing([]string{"pay"})) != want || c.Exposing(nil) != nil {
+			t.Errorf("%s: %v, want %d warnings", mapping, err, want)
 		}
 	}
 }

@@ -34,7 +34,9 @@ type OIDC struct {
 	Secret string // file with the client secret, read at each sign-in; empty for a public client
 	// Groups maps groups to roles as GROUP=ROLE[+ROLE...][@FLEET], where @FLEET limits the roles to
 	// one fleet. The group "*" matches every user.
-	Groups []string
+	Groups      []string
+	GroupsClaim string // name or dotted path; default "groups"
+	NameClaim   string // name or dotted path; default: the verified email, or else the subject
 
 	grants     []grant
 	mu         sync.Mutex
@@ -88,22 +90,38 @@ func loopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// may returns the roles and fleet for a user in the given groups. The first matching grant
-// determines the fleet. Later grants add roles only if they apply to that fleet or to all fleets.
-func (c *OIDC) may(groups []string) (roles []string, fleet string) {
+// access returns the fleets that a user in the given groups can sign in to, and the roles in each. The fleet ""
+// stands for all fleets. Only the first matching grant can offer it, so an earlier grant confines its group.
+func (c *OIDC) access(groups []string) (fleets []string, roles map[string][]string) {
+	roles = map[string][]string{}
 	for _, g := range c.grants {
 		if g.group != "*" && !slices.Contains(groups, g.group) {
 			continue
 		}
-		if roles == nil {
-			fleet = g.fleet
+		if fleets == nil || g.fleet != "" && roles[g.fleet] == nil {
+			fleets = append(fleets, g.fleet)
 		}
-		if g.fleet == "" || g.fleet == fleet {
-			roles = append(roles, g.roles...)
+		roles[g.fleet] = append(roles[g.fleet], g.roles...)
+	}
+	for _, fleet := range fleets {
+		all := slices.Concat(roles[fleet], roles[""])
+		slices.Sort(all)
+		roles[fleet] = slices.Compact(all)
+	}
+	return fleets, roles
+}
+
+// Exposing returns the mappings that let outsiders read one of the closed fleets. A named group of admins or
+// auditors is meant to. [OIDC.Check] must have succeeded.
+func (c *OIDC) Exposing(closed []string) (mappings []string) {
+	for i, g := range c.grants {
+		reads := g.fleet == "" && len(closed) > 0 || slices.Contains(closed, g.fleet)
+		entitled := g.fleet != "" || slices.Contains(g.roles, api.RoleAdmin) || slices.Contains(g.roles, api.RoleAuditor)
+		if reads && (g.group == "*" || !entitled) {
+			mappings = append(mappings, c.Groups[i])
 		}
 	}
-	slices.Sort(roles)
-	return slices.Compact(roles), fleet
+	return mappings
 }
 
 // Host returns the provider's host name.
@@ -153,7 +171,11 @@ func (c *OIDC) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, error)
 }
 
 // loginState is stored in a cookie while the user is at the provider. A callback without it is rejected.
-type loginState struct{ State, Nonce, Verifier, Back string }
+type loginState struct {
+	State, Nonce, Verifier, Back string
+	Fleet                        *string // nil until the user chooses
+	CLI                          bool    // show the token for quorate login instead of setting the cookie
+}
 
 // oidcLogin redirects the browser to the provider.
 func (s *server) oidcLogin(w http.ResponseWriter, r *http.Request) {
@@ -174,6 +196,10 @@ func (s *server) oidcLogin(w http.ResponseWriter, r *http.Request) {
 		back = Prefix
 	}
 	a := loginState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: back}
+	a.CLI = r.URL.Query().Has("cli")
+	if q := r.URL.Query(); q.Has("fleet") {
+		a.Fleet = new(q.Get("fleet"))
+	}
 	b, _ := json.Marshal(a) // strings always marshal
 	setLoginCookie(w, r, a.State, base64.RawURLEncoding.EncodeToString(b), int(oidcLoginTimeout/time.Second))
 	http.Redirect(w, r, conf.AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)), http.StatusSeeOther)
@@ -205,57 +231,79 @@ func (s *server) oidcCallback(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), oidcRequestTimeout)
 	defer cancel()
-	token, err := s.oidcToken(ctx, r, &a, q.Get("code"))
+	who, err := s.oidcUser(ctx, r, &a, q.Get("code"))
+	if err == nil {
+		err = s.startSession(w, r.WithContext(ctx), &a, who)
+	}
 	if err != nil {
 		s.notSignedIn(w, back, err)
-		return
 	}
-	setTokenCookie(w, r, token, oidcSessionTTL)
-	http.Redirect(w, r, back, http.StatusSeeOther)
 }
 
-// oidcToken exchanges an authorization code, verifies the ID token, and creates an API token for
-// the user.
-func (s *server) oidcToken(ctx context.Context, r *http.Request, a *loginState, code string) (string, error) {
+// startSession creates an API token for the user. A user with several fleets first gets links that repeat the sign-in
+// for one of them, so the node keeps no state in between.
+func (s *server) startSession(w http.ResponseWriter, r *http.Request, a *loginState, who user) error {
+	fleets, roles := s.cfg.Company.access(who.groups)
+	body := signIn{Back: safe(a.Back), CLI: a.CLI}
+	switch {
+	case len(fleets) == 0 && who.groups == nil:
+		return problem.NoGroup.Errorf("the provider sent no groups for %s; check its settings and --oidc-groups-claim", who.name)
+	case len(fleets) == 0:
+		return problem.NoGroup.Errorf("%s is not in any group that has access to this cluster", who.name)
+	case a.Fleet == nil && len(fleets) > 1:
+		body.Fleets = fleets
+		s.write(w, &page{Name: "signin", Title: "Choose a fleet", Body: body})
+		return nil
+	case a.Fleet == nil:
+		a.Fleet = &fleets[0]
+	case !slices.Contains(fleets, *a.Fleet):
+		return problem.NoGroup.Errorf("%s is not in any group that has access to fleet %.80q", who.name, *a.Fleet)
+	}
+	// A token counts as its creator, so a client certificate on this request must not become one.
+	ctx := api.WithCaller(r.Context(), api.Caller{})
+	made, err := authn.CreateOp.Unchecked(ctx, s.table, api.NewToken{Name: who.name, Roles: roles[*a.Fleet], FleetID: *a.Fleet,
+		TTLSeconds: int64(oidcSessionTTL / time.Second), By: s.cfg.Company.Host()})
+	if err != nil {
+		return err
+	}
+	if a.CLI {
+		body.Token = made.Token
+		s.write(w, &page{Name: "signin", Title: "Your token", Body: body})
+		return nil
+	}
+	setTokenCookie(w, r, made.Token, oidcSessionTTL)
+	http.Redirect(w, r, body.Back, http.StatusSeeOther)
+	return nil
+}
+
+// oidcUser exchanges an authorization code, verifies the ID token, and returns the user.
+func (s *server) oidcUser(ctx context.Context, r *http.Request, a *loginState, code string) (user, error) {
 	c := s.cfg.Company
 	p, err := c.provider(ctx)
 	if err != nil {
-		return "", err
+		return user{}, err
 	}
 	conf, err := c.client(p, r)
 	if err != nil {
-		return "", err
+		return user{}, err
 	}
 	t, err := conf.Exchange(ctx, code, oauth2.VerifierOption(a.Verifier))
 	if err != nil {
-		return "", problem.IssuerRefused(c.Host(), cut(err.Error(), 300))
+		return user{}, problem.IssuerRefused(c.Host(), cut(err.Error(), 300))
 	}
 	text, _ := t.Extra("id_token").(string)
 	id, err := p.Verifier(&oidc.Config{ClientID: c.Client}).Verify(ctx, text)
 	if err == nil && subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(a.Nonce)) != 1 {
 		err = fmt.Errorf("the ID token's nonce belongs to another sign-in")
 	}
-	var who struct {
-		Email    string
-		Verified *bool `json:"email_verified"`
-		Groups   []string
-	}
+	var who user
 	if err == nil {
-		err = id.Claims(&who)
+		who, err = s.readClaims(ctx, p, id, t)
 	}
 	if err != nil {
-		return "", problem.IssuerRefused(c.Host(), cut(err.Error(), 300))
+		return user{}, problem.IssuerRefused(c.Host(), cut(err.Error(), 300))
 	}
-	name := who.Email
-	if name == "" || who.Verified != nil && !*who.Verified { // an unverified email could be anyone's
-		name = id.Subject
-	}
-	roles, fleet := c.may(who.Groups)
-	if len(roles) == 0 {
-		return "", problem.NoGroup.Errorf("%s is not in any group that has access to this cluster", name)
-	}
-	made, err := authn.CreateOp.Unchecked(ctx, s.table, api.NewToken{Name: name, Roles: roles, FleetID: fleet, TTLSeconds: int64(oidcSessionTTL / time.Second), By: c.Host()})
-	return made.Token, err
+	return who, nil
 }
 
 // notSignedIn shows the sign-in page with an error.

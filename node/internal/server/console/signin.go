@@ -62,7 +62,10 @@ func (s *server) deny(w http.ResponseWriter, r *http.Request, err error) {
 type signIn struct {
 	Back    string
 	Problem *api.Error
-	Company *OIDC // nil without single sign-on
+	Company *OIDC    // nil without single sign-on
+	Fleets  []string // to choose from; "" stands for all
+	CLI     bool     // the sign-in is for quorate login
+	Token   string   // to paste into quorate login
 }
 
 // safe returns path if it is a valid redirect target within the console, and the home page
