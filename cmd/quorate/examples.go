@@ -152,7 +152,7 @@ var examples = map[string][]string{
 	"compliance report": {"quorate compliance report --regulation gdpr --period 2026-11 > report.html"},
 	"ledger log": {
 		`quorate ledger log --task "$TASK"`,
-		"quorate ledger log --verb approve --from 2026-11-01T00:00:00Z",
+		"quorate ledger log --verb approve --person ann --from 2026-11-01",
 	},
 	"ledger verify":     {"quorate ledger verify --all", "quorate ledger verify audit.jsonl --keys trusted.keys"},
 	"ledger export":     {"quorate ledger export --out audit.jsonl", "quorate ledger export --fleet prod > prod.jsonl"},

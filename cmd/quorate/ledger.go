@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -32,11 +33,12 @@ type ledgerCmd struct {
 type recordFilter struct {
 	apiFlags   `embed:""`
 	Agent      string `help:"Filter by agent."`
+	Person     string `help:"Filter by person: the actor, the approver, or someone behind a new task."`
 	Task       string `help:"Filter by task."`
 	Verb       string `help:"Filter by audit verb, such as submit or approve."`
 	Fleet      string `help:"Filter by fleet."`
-	From       string `help:"Start time (RFC 3339)."`
-	To         string `help:"End time (RFC 3339, exclusive)."`
+	From       string `help:"Start date (UTC) or time (RFC 3339)."`
+	To         string `help:"End date (UTC) or time (RFC 3339), exclusive."`
 	Guarantee  string `help:"Filter by guarantee level."`
 	Regulation string `help:"Filter by regulation reference."`
 	Session    string `help:"Filter by session."`
@@ -46,7 +48,7 @@ type recordFilter struct {
 
 func (c *recordFilter) filter() (api.AuditFilter, error) {
 	f := api.AuditFilter{AgentID: c.Agent, TaskID: c.Task, Verb: c.Verb, FleetID: c.Fleet, GuaranteeLevel: c.Guarantee, Shard: c.Shard,
-		RegulationRef: c.Regulation, SessionID: c.Session}
+		RegulationRef: c.Regulation, SessionID: c.Session, Person: c.Person}
 	var err error
 	if f.Action, f.Target, err = capability(c.Can); err != nil {
 		return f, err
@@ -55,9 +57,9 @@ func (c *recordFilter) filter() (api.AuditFilter, error) {
 		in  string
 		out *time.Time
 	}{{c.From, &f.From}, {c.To, &f.To}} {
-		if t.in != "" {
+		if *t.out, err = time.Parse(time.DateOnly, t.in); err != nil && t.in != "" {
 			if *t.out, err = time.Parse(time.RFC3339, t.in); err != nil {
-				return f, usageError{err}
+				return f, usageError{fmt.Errorf("invalid time %q; use a date such as 2026-12-27, or a time such as 2026-12-27T09:30:00Z", t.in)}
 			}
 		}
 	}
@@ -80,6 +82,12 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		ctx = api.WithStale(ctx)
 	}
 	p, err := cl.Audit(ctx, f)
+	for err == nil && f.Person != "" && p.NextCursor != "" && len(p.Records) < c.Limit { // a node returns a short page when its search time is up
+		found := p.Records
+		f.Limit, f.Cursor = c.Limit-len(found), p.NextCursor
+		p, err = cl.Audit(ctx, f)
+		p.Records = append(found, p.Records...)
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -89,15 +97,40 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) 
 			change = r.From + "→" + r.To
 		}
 		who := cmp.Or(r.AgentID, r.Actor)
-		if r.Verb == "cancel" && r.AgentID != "" && r.Actor != "" { // show both the canceller and the agent that lost the task
+		if (r.Verb == "cancel" || r.Approver != "" || r.Object != "") && r.AgentID != "" && r.Actor != "" { // show both the person and the affected agent
 			who = r.Actor + ", " + r.AgentID
 		}
 		return []string{fmt.Sprintf("%d/%d", r.Shard, r.Seq), r.Time.Format("2006-01-02T15:04:05.000Z"), r.Verb, dash(r.TaskID), dash(change),
-			dash(who), strconv.FormatUint(r.Epoch, 10), dash(r.Code), short(r.Detail, 50)}
+			dash(who), strconv.FormatUint(r.Epoch, 10), dash(r.Code), recordDetail(&r)}
 	})
+	if len(p.Records) == 0 && c.Agent != "" {
+		say(con.err, "--agent matches only agents; for a person, use --person\n")
+	}
 	printArchived(con, p.Archived)
 	printNextCursor(con, p.NextCursor)
 	return nil
+}
+
+// recordDetail returns the last column of the log.
+func recordDetail(r *api.Record) string {
+	var parts []string
+	add := func(label, value string) {
+		if value != "" {
+			parts = append(parts, label+value)
+		}
+	}
+	if r.Approver != "" {
+		add(r.Action+":", r.Target)
+		add("", short(r.Evidence, 50))
+	}
+	add("", cmp.Or(r.Object, short(r.Detail, 50)))
+	add("", short(strings.Join(r.Changes(), ", "), 200))
+	if r.From == "" {
+		add("child of ", r.ParentTaskID)
+	}
+	add("for ", strings.Join(r.Requesters, ", "))
+	add("token ", r.TokenID)
+	return strings.Join(parts, "; ")
 }
 
 type ledgerExportCmd struct {
@@ -137,7 +170,7 @@ func (c *ledgerExportCmd) Run(ctx context.Context, con console, cl *client.Clien
 type ledgerVerifyCmd struct {
 	apiFlags   `embed:""`
 	File       string `arg:"" optional:"" help:"Export, archive, proof or report to verify offline. Without it, the nodes recompute their Merkle trees and the results are compared."`
-	Checkpoint string `placeholder:"FILE" help:"Signed checkpoint. Default: FILE.checkpoint, or the one embedded in the proof."`
+	Checkpoint string `placeholder:"FILE" help:"Signed checkpoint that the log must match or extend. Default: FILE.checkpoint, or the one embedded in the proof."`
 	Keys       string `placeholder:"FILE" help:"Trusted public keys, one per line. Default: FILE.keys."`
 	Signatures int    `help:"Number of signatures required. Default: a majority of the keys."`
 	Fleet      string `help:"Accept an export made with a token of this fleet, which withholds all other records."`
@@ -147,6 +180,7 @@ type ledgerVerifyCmd struct {
 	JSON       bool   `name:"json" help:"Print JSON."`
 
 	targets []verifyTarget
+	older   *proof.Checkpoint // --checkpoint, if the log is checked to extend it
 }
 
 // Run verifies a file offline, or asks each node to verify its audit log and prints the first bad
@@ -170,11 +204,14 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 		}
 	}
 	all, unreachable, err := c.verifyNodes(ctx)
+	if err == nil && c.Checkpoint != "" {
+		c.older, err = onNodes(c.apiFlags, c.API, func(cl *client.Client) (*proof.Checkpoint, error) { return c.compareCheckpoint(ctx, cl) })
+	}
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		if err := printJSON(con.out, map[string]any{"nodes": all}); err != nil {
+		if err := printJSON(con.out, map[string]any{"nodes": all, "extends_checkpoint": c.older != nil}); err != nil {
 			return err
 		}
 	} else {
@@ -195,6 +232,9 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	err = compareLedgers(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
 		return c.targets[node].headAt(ctx, c.apiFlags, shard, size)
 	})
+	if err == nil && !c.JSON {
+		c.printExtension(con)
+	}
 	if err == nil && len(unreachable) > 0 {
 		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(unreachable, ", ")).
 			WithHint("retry when those nodes are up")

@@ -104,6 +104,10 @@ const maxKeysBytes = 1 << 20 // 4096 keys of 256 bytes
 
 // offline verifies a file without contacting the cluster.
 func (c *ledgerVerifyCmd) offline(con console) error {
+	if start, _ := readPrefix(c.File, int64(len(filteredStart))); string(start) == filteredStart {
+		return api.Errorf(422, 7, "not_verified", api.RetryNo, "%s was exported with a filter, so it lacks the hashes that verification needs", c.File).
+			WithHint("export the whole log with `quorate ledger export --out FILE`, or prove one record with `quorate ledger prove`")
+	}
 	path := cmp.Or(c.Keys, c.File+".keys")
 	text, err := readLimited(path, maxKeysBytes)
 	if err != nil && c.Keys == "" { // without trusted keys, a checkpoint's signatures prove nothing
@@ -128,23 +132,9 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	if bytes.HasPrefix(start, []byte(proofStart)) {
 		return c.offlineProof(con, in, keys)
 	}
-	signed, err := readLimited(cmp.Or(c.Checkpoint, c.File+".checkpoint"), proof.MaxCheckpointBytes)
+	rep, cp, err := c.verifyRecords(in, keys, archive)
 	if err != nil {
 		return err
-	}
-	cp, err := proof.Open(signed, keys, c.Signatures)
-	if err != nil {
-		return verificationError(err)
-	}
-	verify := func(r io.Reader, signed *proof.Checkpoint) (proof.Report, error) {
-		return proof.VerifyFleet(r, signed, c.Fleet)
-	}
-	if archive {
-		verify = proof.VerifyArchive
-	}
-	rep, err := verify(in, &cp.Checkpoint)
-	if err != nil {
-		return verificationError(err)
 	}
 	if rep.CRLF {
 		say(con.err, "the file's line endings were converted to CR LF; it is otherwise unchanged\n")
@@ -153,12 +143,13 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 		say(con.err, "%d records outside fleet %s are withheld; only their hashes were verified\n", rep.Withheld, c.Fleet)
 	}
 	if c.JSON {
-		return printJSON(con.out, map[string]any{"ok": true, "cluster_id": rep.Cluster, "records": rep.Records, "withheld": rep.Withheld, "shards": rep.Shards, "signed_by": cp.By})
+		return printJSON(con.out, map[string]any{"ok": true, "cluster_id": rep.Cluster, "records": rep.Records, "withheld": rep.Withheld, "shards": rep.Shards, "signed_by": cp.By, "extends_checkpoint": c.older != nil})
 	}
 	if archive {
 		return say(con.out, "records %d to %d of shard %d of cluster %s verify, byte for byte; checkpoint signed by %s\n",
 			rep.Shards[0].First, rep.Shards[0].Size, rep.Shards[0].Shard, rep.Cluster, strings.Join(cp.By, ", "))
 	}
+	c.printExtension(con)
 	return say(con.out, "%d records in %d shards of cluster %s verify, byte for byte; checkpoint signed by %s\n", rep.Records, len(rep.Shards), rep.Cluster, strings.Join(cp.By, ", "))
 }
 
@@ -183,6 +174,7 @@ func openExport(path string) (r io.Reader, done func(), err error) {
 }
 
 const archiveStart = `{"format":"` + proof.ArchiveFormat + `"`
+const filteredStart = `{"shard":`
 const proofStart = `{"format":"` + proof.RecordFormat + `"`
 
 func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string) error {

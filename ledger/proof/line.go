@@ -54,20 +54,18 @@ func AppendLine(dst, body []byte, r *ledger.Record) []byte {
 	l.task("verify_task_id", r.VerifyTask)
 	l.task("rollback_task_id", r.RollbackTask)
 	l.text("data_classification", r.Classification, false)
-	if len(r.Regulations) > 0 {
-		l.b = append(l.b, `,"regulation_refs":[`...)
-		for i, s := range r.Regulations {
-			if i > 0 {
-				l.b = append(l.b, ',')
-			}
-			l.b = appendQuoted(l.b, s)
-		}
-		l.b = append(l.b, ']')
-	}
+	l.list("regulation_refs", r.Regulations)
 	l.text("rule_pack", r.Pack, false)
 	l.text("evidence", r.Evidence, false)
 	l.uint("stolen_from_load_thousandths", uint64(r.FromLoad), false)
 	l.uint("stolen_to_load_thousandths", uint64(r.ToLoad), false)
+	l.text("token_id", r.Token, false)
+	l.text("object", r.Object, false)
+	l.text("old", r.Old, false)
+	l.text("new", r.New, false)
+	if r.Provenance != "" {
+		l.provenance(ledger.DecodeProvenance([]byte(r.Provenance)))
+	}
 	return append(l.b, '}', '\n')
 }
 
@@ -90,6 +88,31 @@ func (l *line) text(name, v string, always bool) {
 		l.name(name)
 		l.b = appendQuoted(l.b, v)
 	}
+}
+
+func (l *line) list(name string, items []string) {
+	if len(items) == 0 {
+		return
+	}
+	l.name(name)
+	l.b = append(l.b, '[')
+	for _, s := range items {
+		l.b = append(appendQuoted(l.b, s), ',')
+	}
+	l.b[len(l.b)-1] = ']'
+}
+
+func (l *line) provenance(p ledger.Provenance) {
+	var ancestors []string
+	for _, id := range p.Ancestors {
+		ancestors = append(ancestors, id.String())
+	}
+	l.list("ancestor_task_ids", ancestors)
+	l.list("requesters", p.Requesters)
+	l.list("requester_token_ids", p.Tokens)
+	l.list("creators", p.Creators)
+	l.list("sponsors", p.Sponsors)
+	l.list("inherited_data_classes", p.Classes)
 }
 
 func (l *line) digest(name string, h *[32]byte) {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -83,6 +84,10 @@ type verifier struct {
 	last   uint64
 	buf    []byte
 	body   []byte
+
+	// visit, if set, is called at the start of each section and after each record.
+	visit func(*Section) error
+	leaf  tlog.Hash // of the last record
 }
 
 func (v *verifier) fault(kind Kind, seq uint64, format string, args ...any) error {
@@ -116,20 +121,26 @@ func (v *verifier) section(s *Section) error {
 	v.lines.Shard = s.Shard
 	v.lines.Tree, _ = s.tree()
 	v.last, v.due = s.First-1, false
-	for v.lines.Tree.Size < s.Size || v.due {
+	for {
+		if v.visit != nil && !v.due {
+			if err := v.visit(s); err != nil {
+				return err
+			}
+		}
+		if v.lines.Tree.Size == s.Size && !v.due {
+			return nil
+		}
 		if err := v.step(s); err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 // end rejects any data after the last section.
 func (v *verifier) end() error {
 	b, err := v.next()
 	if err == nil {
-		if body, rec := v.decode(b); rec != nil {
-			_ = body
+		if _, rec := v.decode(b); rec != nil {
 			return v.fault(Altered, 0, "record %d of shard %d is beyond the end that the checkpoint signs", rec.Seq, rec.Shard)
 		}
 		return v.fault(Altered, 0, "unexpected data after the last record")
@@ -260,6 +271,7 @@ func (v *verifier) step(s *Section) error {
 }
 
 func (v *verifier) appendLeaf(leaf tlog.Hash) {
+	v.leaf = leaf
 	v.lines.Tree.Append(leaf)
 	v.due = v.lines.Tree.Size%MilestoneEvery == 0
 }
@@ -321,6 +333,9 @@ func (v *verifier) misplaced(s *Section, rec *ledger.Record) error {
 	}
 }
 
+// unescapeHTML reverts the escapes that encoding/json adds to the line in a proof.
+var unescapeHTML = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&", `\u2028`, "\u2028", `\u2029`, "\u2029")
+
 // VerifyRecord verifies a record proof with the given keys; see [Open] for keys and need. If signed
 // is not nil, it replaces the checkpoint embedded in the proof.
 func VerifyRecord(b, signed []byte, keys []string, need int) (*ledger.Record, Signed, error) {
@@ -341,7 +356,7 @@ func VerifyRecord(b, signed []byte, keys []string, need int) (*ledger.Record, Si
 		return nil, c, err
 	}
 	var v verifier
-	body, rec := v.decode(append(bytes.Clone(p.Record), '\n'))
+	body, rec := v.decode([]byte(unescapeHTML.Replace(string(p.Record)) + "\n"))
 	if rec == nil {
 		return nil, c, &Fault{Kind: Altered, Reason: "the record's fields do not match its canonical bytes"}
 	}

@@ -1,7 +1,10 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -165,6 +168,8 @@ type AuditFilter struct {
 	Shard          int       `query:"shard"` // -1 = all
 	Limit          int       `query:"limit"`
 	Cursor         string    `query:"cursor"`
+	// Person matches the actor, the approver, the requesters, and the creators of their tokens.
+	Person string `query:"person"`
 }
 
 // Record is one audit entry.
@@ -207,8 +212,39 @@ type Record struct {
 	StolenFromLoad uint32   `json:"stolen_from_load_thousandths,omitempty"`
 	StolenToLoad   uint32   `json:"stolen_to_load_thousandths,omitempty"`
 
+	TokenID string `json:"token_id,omitempty" doc:"ID of the actor's token"`
+	Object  string `json:"object,omitempty" doc:"The changed control, as KIND/NAME"`
+	Old     string `json:"old,omitempty" doc:"The control's previous value as JSON text, truncated to 16 KiB. Only for callers that may read the audit log"`
+	New     string `json:"new,omitempty" doc:"The control's new value, in the form of old; absent after a deletion"`
+
+	// The provenance of a task, in the record that creates it.
+	AncestorTaskIDs   []string `json:"ancestor_task_ids,omitempty" doc:"The root is first"`
+	Requesters        []string `json:"requesters,omitempty" doc:"Submitters of the task's ancestors, and authors of their schedule"`
+	RequesterTokenIDs []string `json:"requester_token_ids,omitempty"`
+	Creators          []string `json:"creators,omitempty" doc:"Fleet admins who created the tokens of the actor and the requesters"`
+	Sponsors          []string `json:"sponsors,omitempty" doc:"Like creators, for agents' tokens"`
+	InheritedClasses  []string `json:"inherited_data_classes,omitempty"`
+
 	Hash  string `json:"hash" doc:"Hex Merkle leaf hash of the record: SHA-256 of a zero byte followed by its canonical bytes (RFC 6962)"`
 	Bytes []byte `json:"bytes,omitempty" doc:"In exports, the canonical bytes in base64"`
+}
+
+// Changes describes each field that differs between Old and New, as "NAME: OLD → NEW". If a value is truncated, it
+// returns both values in one entry.
+func (r *Record) Changes() (list []string) {
+	const unset = "(unset)"
+	var old, next map[string]json.RawMessage
+	if json.Unmarshal([]byte(cmp.Or(r.Old, "{}")), &old) != nil || json.Unmarshal([]byte(cmp.Or(r.New, "{}")), &next) != nil {
+		return []string{cmp.Or(r.Old, unset) + " → " + cmp.Or(r.New, unset)}
+	}
+	names := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(next))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if a, b := string(old[name]), string(next[name]); a != b {
+			list = append(list, name+": "+cmp.Or(a, unset)+" → "+cmp.Or(b, unset))
+		}
+	}
+	return list
 }
 
 // RecordPage is one page of records, sorted by shard and sequence number.

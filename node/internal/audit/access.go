@@ -20,11 +20,14 @@ var activityVerbs = []string{
 	ledger.VerbNodeUp, ledger.VerbNodeJoin, ledger.VerbNodeState, ledger.VerbNodeRemove, ledger.VerbNodeRetire, ledger.VerbClusterRestored,
 }
 
+// mayAudit reports whether a caller may read administrative records, and the values of controls.
+func mayAudit(c *api.Caller) bool { return c.Known != api.KnownToken || ops.HasScope(c, ops.Audit) }
+
 // mayRead reports whether a caller may read a record. Every route that returns records applies it.
 func mayRead(c *api.Caller, shard uint32, verb, fleet string) bool {
 	administrative := shard == spec.ControlShard && !slices.Contains(activityVerbs, verb)
 	switch {
-	case administrative && c.Known == api.KnownToken && !ops.HasScope(c, ops.Audit):
+	case administrative && !mayAudit(c):
 		return false
 	case fleet != "":
 		return c.Sees(fleet)

@@ -189,7 +189,13 @@ func selects(f *api.AuditFilter, r *api.Record) bool {
 	return is(f.AgentID, r.AgentID) && is(f.Verb, r.Verb) && is(f.TaskID, r.TaskID) && is(f.FleetID, r.FleetID) &&
 		is(f.SessionID, r.SessionID) && (f.Action == "" || ledger.ActionCovers(f.Action, r.Action)) && is(f.Target, r.Target) &&
 		is(f.GuaranteeLevel, r.Guarantee) && (f.RegulationRef == "" || slices.Contains(r.RegulationRefs, f.RegulationRef)) &&
-		(f.From.IsZero() || !r.Time.Before(f.From)) && (f.To.IsZero() || r.Time.Before(f.To))
+		(f.From.IsZero() || !r.Time.Before(f.From)) && (f.To.IsZero() || r.Time.Before(f.To)) && (f.Person == "" || involves(r, f.Person))
+}
+
+// involves reports whether a person acted in a record, or is behind the task that it creates.
+func involves(r *api.Record, person string) bool {
+	people := slices.Concat([]string{r.Actor, r.Approver}, r.Requesters, r.Creators, r.Sponsors)
+	return slices.ContainsFunc(people, func(name string) bool { return ledger.SameActor(name, person) })
 }
 
 func renderRecord(r *ledger.Record, body []byte) api.Record {
@@ -216,6 +222,14 @@ func renderRecord(r *ledger.Record, body []byte) api.Record {
 	x.Approver, x.SessionID, x.Classification, x.RegulationRefs = r.Approver, r.Session, r.Classification, r.Regulations
 	x.RulePack, x.Evidence = r.Pack, r.Evidence
 	x.StolenFromLoad, x.StolenToLoad = r.FromLoad, r.ToLoad
+	x.TokenID, x.Object, x.Old, x.New = r.Token, r.Object, r.Old, r.New
+	if r.Provenance != "" {
+		p := ledger.DecodeProvenance([]byte(r.Provenance))
+		x.Requesters, x.RequesterTokenIDs, x.Creators, x.Sponsors, x.InheritedClasses = p.Requesters, p.Tokens, p.Creators, p.Sponsors, p.Classes
+		for _, id := range p.Ancestors {
+			x.AncestorTaskIDs = append(x.AncestorTaskIDs, id.String())
+		}
+	}
 	for _, id := range []struct {
 		to *string
 		id ledger.TaskID

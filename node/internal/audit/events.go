@@ -94,6 +94,9 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]positi
 		some = true
 		if x := renderRecord(r, body); selects(f, &x) && mayRead(&caller, shard, r.Verb, r.Fleet) {
 			x.Bytes = nil
+			if !mayAudit(&caller) {
+				x.Old, x.New = "", ""
+			}
 			if fnErr = n.fillNote(ctx, &x); fnErr == nil {
 				fnErr = fn(api.Event{ID: n.eventID(at), Record: x})
 			}

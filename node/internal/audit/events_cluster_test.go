@@ -2,9 +2,11 @@ package audit_test
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -151,6 +153,44 @@ func TestEventsSendStartPosition(t *testing.T) {
 		})
 		if id == "" || !errors.Is(err, enough) {
 			t.Errorf("from %q: %v", id, err)
+		}
+	})
+}
+
+func TestOnlyAuditorsGetValues(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		delivered := make(chan []byte, 1)
+		url, _ := c.Mock(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			delivered <- body
+		}))
+		c.Register("w1", "vet:go")
+		_, err1 := c.Admin.PutWebhook(t.Context(), api.NewWebhook{Name: "mock", URL: url, Events: []string{"agent_permit"}})
+		_, err2 := c.Admin.PermitCapabilities(t.Context(), "w1", api.CapabilityChange{Capabilities: []string{"vet:go"}})
+		if err := errors.Join(err1, err2); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		select {
+		case body := <-delivered:
+			if !bytes.Contains(body, []byte("permit/w1")) || bytes.Contains(body, []byte(`"new"`)) {
+				t.Errorf("the webhook got %s", body)
+			}
+		case <-ctx.Done():
+			t.Fatal("the webhook was not called")
+		}
+		for _, role := range []string{api.RoleViewer, api.RoleAuditor} {
+			var last api.Record
+			err := c.ClientIn("", role, role).Events(ctx, "start", func(ev api.Event) error {
+				if last = ev.Record; last.Verb == "agent_permit" {
+					return errors.New("enough")
+				}
+				return nil
+			})
+			if last.Object != "permit/w1" || (last.New != "") != (role == api.RoleAuditor) {
+				t.Errorf("the %s got %+v: %v", role, last, err)
+			}
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -20,7 +21,8 @@ import (
 // million records, most pages take 5 ms.
 const findBudget = 30 * time.Millisecond
 
-// terms returns the index terms for a filter, and reports whether the index can narrow the search.
+// terms returns the index terms for a filter, and reports whether it needs a search. People are not indexed,
+// but their search needs the time budget.
 func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
 	var list []merkle.Term
 	add := func(field ledger.Field, v string) {
@@ -54,7 +56,7 @@ func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
 			f.Shard = int(id.Shard()) // all of a task's records are in its shard, except credential use
 		}
 	}
-	return list, len(list) > 0 || !f.From.IsZero() || !f.To.IsZero(), nil
+	return list, len(list) > 0 || f.Person != "" || !f.From.IsZero() || !f.To.IsZero(), nil
 }
 
 // finder builds a page of search results using the index.
@@ -129,6 +131,7 @@ func (s *finder) search(shard uint32, from uint64) error {
 	if err != nil {
 		return err
 	}
+	a.Records = slices.DeleteFunc(a.Records, func(r api.Record) bool { return !selects(s.f, &r) }) // an older peer ignores newer filters
 	s.page.Records = append(s.page.Records, a.Records...)
 	s.last.Seq, s.full = max(a.Last, from-1), a.Full
 	return nil

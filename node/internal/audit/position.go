@@ -48,6 +48,7 @@ func (n *Audit) After(ctx context.Context, shard uint32, from Position, fn func(
 	var noteErr error
 	bad, err := n.walkShard(ctx, shard, at, func(r *ledger.Record, body []byte, next position) bool {
 		x := renderRecord(r, body)
+		x.Old, x.New = "", "" // a webhook's receiver is not an auditor
 		x.Bytes, noteErr = nil, n.fillNote(ctx, &x)
 		return noteErr == nil && fn(&x, exportPosition(next))
 	})

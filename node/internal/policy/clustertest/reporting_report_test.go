@@ -128,12 +128,12 @@ func TestReportIsComplete(t *testing.T) {
 		for _, g := range c.Gaps {
 			ran[g.Fleet] += g.Actions
 		}
-		if len(c.Unchecked) != 1 || c.Unchecked[0].ID != s.unchecked || len(c.Gaps) != 3 || ran["prod"] != 1 || ran["payroll"] != 1 || len(c.Changes) != 6 {
+		if len(c.Unchecked) != 1 || c.Unchecked[0].ID != s.unchecked || len(c.Gaps) != 3 || ran["prod"] != 1 || ran["payroll"] != 1 || len(c.Changes) != 9 {
 			t.Error(text)
 		}
 
 		own, text := s.content(s.ClientIn("prod", "carl", api.RoleAuditor), api.ReportRequest{})
-		if len(own.Actions) != 2 || len(own.Unchecked) != 1 || len(own.Changes) != 5 || strings.Contains(text, "payroll") || s.verify(text) != nil {
+		if len(own.Actions) != 2 || len(own.Unchecked) != 1 || len(own.Changes) != 9 || strings.Contains(text, "payroll") || s.verify(text) != nil {
 			t.Errorf("of one fleet: %v: %s", s.verify(text), text)
 		}
 		if c, text := s.content(s.Admin, api.ReportRequest{Regulation: "CC6.3"}); len(c.Actions) != 0 {
@@ -181,7 +181,7 @@ func TestAnyEditFailsVerification(t *testing.T) {
 		seal := func(report string) string { return report[strings.LastIndex(report, "<!--"):] }
 		edits := map[string]string{
 			"deleted row": without(`<tr .*>refused<.*\n`, page), "appended text": page + "<p>All is well", "added style": strings.Replace(page, "<style>", "<style>tr{display:none}", 1),
-			"no seal": without(`<!--.*\n`, page), "as version 1": strings.Replace(without(`<!--.*\n|<meta name="quorate-report.*\n`, page), "report 2", "report 1", 1),
+			"no seal": without(`<!--.*\n`, page), "as version 1": strings.Replace(without(`<!--.*\n|<meta name="quorate-report.*\n`, page), "report 3", "report 1", 1),
 			"another cluster's report": foreign, "another cluster's seal": strings.Replace(page, seal(page), seal(foreign), 1),
 			"second seal": page + seal(page), "text in the seal": strings.TrimSuffix(page, " -->\n") + " -->well<!-- -->\n",
 			"repeated member": strings.Replace(data, `"title"`, `"title":"x","title"`, 1), "no JSON seal": without(`,\n"seal":".*"`, data), "second value": data + "{}",

@@ -121,12 +121,18 @@ func isCode(words []string) bool {
 	return len(words) > 1 && len(words[0]) <= 2 && !isNumeral(words[0]) && words[0] != versionWord && isNumeral(words[1])
 }
 
+// IsBareArticle reports whether a reference names an article without its regulation.
+func IsBareArticle(reference string) bool {
+	w := parseCitation(reference).words
+	return len(w) > 0 && (isNumeral(w[0]) || isCode(w))
+}
+
 // citationOf returns the article that a rule implements, with its regulation, or else the pack's regulation.
 func (p *Pack) citationOf(r *Rule) string {
 	if p.Regulation == "" || r.Reference == "" {
 		return r.Reference + p.Regulation
 	}
-	if w := parseCitation(r.Reference).words; len(w) > 0 && (isNumeral(w[0]) || isCode(w)) {
+	if IsBareArticle(r.Reference) {
 		return p.Regulation + " " + r.Reference
 	}
 	return r.Reference

@@ -4,6 +4,7 @@
 // [Write] reads an audit log export once, in bounded memory:
 //   - scan.go hashes every record and compares the trees with the signed checkpoint.
 //   - history.go follows the changes of rules, and finds the periods without a pack.
+//   - controls.go adds the changes of all other controls, and their values.
 //   - scope.go decides which packs and records belong to the regulation.
 //   - sorter.go sorts the records of the actions in scope on disk, by action time.
 //   - row.go builds one row per action from its records, and proof.go embeds their Merkle paths.

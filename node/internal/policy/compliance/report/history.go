@@ -21,11 +21,12 @@ type history struct {
 	// incomplete is true if records of bindings may be missing, because they are archived or withheld.
 	incomplete bool
 
-	bindings []binding         // oldest first
-	current  map[source]string // the packs of the latest binding
-	gates    map[string]string // the fleet pattern of each gate
-	changes  []change
-	fleets   map[string]*fleetHistory
+	bindings   []binding         // oldest first
+	current    map[source]string // the packs of the latest binding
+	gates      map[string]string // the fleet pattern of each gate
+	changes    []change
+	valueBytes int // of the changes
+	fleets     map[string]*fleetHistory
 }
 
 // source is a place that gives packs to a fleet, or to all fleets.
@@ -48,6 +49,12 @@ type change struct {
 	Fleet  string    `json:"fleet_id,omitempty"`
 	By     string    `json:"by"`
 	Record string    `json:"record"`
+
+	Token   string `json:"token_id,omitempty"`
+	Object  string `json:"object,omitempty"`
+	Old     string `json:"old,omitempty"`
+	New     string `json:"new,omitempty"`
+	Omitted string `json:"values_omitted,omitempty"` // the reason
 
 	pack string // for an upload or a deletion
 }
@@ -97,7 +104,7 @@ func (h *history) add(r *ledger.Record) {
 		x.Text = h.bind(source{fleet: r.Fleet}, r.TimeMillis, r.Detail)
 	case ledger.VerbResourcePut, ledger.VerbResourceDelete:
 		if !strings.HasPrefix(r.Detail, ledger.FleetResource+"/") {
-			return
+			break
 		}
 		if r.Verb == ledger.VerbResourceDelete {
 			r.Pack = ""
@@ -106,7 +113,15 @@ func (h *history) add(r *ledger.Record) {
 	case ledger.VerbGatePut, ledger.VerbGateRemove:
 		x.Text, shown = h.gate(r)
 	}
-	if x.Text != "" && shown && r.TimeMillis >= h.c.From.UnixMilli() && r.TimeMillis < h.c.To.UnixMilli() {
+	if r.TimeMillis < h.c.From.UnixMilli() || r.TimeMillis >= h.c.To.UnixMilli() {
+		return
+	}
+	if h.c.version >= 3 && changesControl(r) {
+		shown = shown || h.movedAway(r)
+		h.describe(&x, r)
+	}
+	if x.Text != "" && shown {
+		h.valueBytes += len(x.Old) + len(x.New)
 		h.changes = append(h.changes, x)
 	}
 }
@@ -165,7 +180,7 @@ func (h *history) finish() {
 	h.changes = slices.DeleteFunc(h.changes, func(x change) bool { return hidden(x.pack) })
 	for i := range h.changes {
 		if x := &h.changes[i]; !h.affects(x.Fleet) {
-			x.Fleet = "" // a gate's new fleet
+			x.Fleet = "" // a moved control's new fleet
 		}
 	}
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(used)), slices.Collect(maps.Keys(h.scope.packs))) {

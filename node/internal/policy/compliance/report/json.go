@@ -59,7 +59,7 @@ func (d *document) writeJSON(out io.Writer) error {
 		e.printf(",\n%q:%s", name, b)
 	}
 	s, actions := &d.sum, "actions"
-	e.printf(`{"generator":%q`, generator)
+	e.printf(`{"generator":%q`, d.generator())
 	if d.c.Format == Evidence {
 		actions = "evidence"
 		says := fmt.Sprintf("%d actions in %s were checked against %s; %d were rejected. %s ran in %s without a pack.", s.Actions, d.c.From.UTC().Format("2006-01"), d.title, s.Refused,

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 )
 
 // A row is one line: rowStart, the proofs, rowMiddle, then the cells.
@@ -31,9 +32,11 @@ const (
 
 // generatorName and a version number identify a report's format.
 const (
-	generatorName = "quorate compliance report "
-	generator     = generatorName + "2"
+	generatorName  = "quorate compliance report "
+	currentVersion = 3 // adds all controls with their values, the provenance of actions, and losses of history
 )
+
+func (d *document) generator() string { return fmt.Sprint(generatorName, d.c.version) }
 
 // headerStart starts the line of a page that has its header, in base64.
 const headerStart = `<meta name="quorate-report" content="`
@@ -48,12 +51,24 @@ type Header struct {
 	From       time.Time `json:"from"`
 	To         time.Time `json:"to"`
 	Proofs     int       `json:"proofs"`
+	Version    int       `json:"version,omitempty"` // since version 3
+}
+
+// version returns the version of a report's format. Version 1 has no header.
+func (h *Header) version() int {
+	if h == nil {
+		return 1
+	}
+	return max(h.Version, 2)
 }
 
 func (d *document) header() Header {
 	h := Header{Sealed: d.sealed, Export: d.c.Export, Fleet: d.c.Fleet, From: d.c.From.UTC(), To: d.c.To.UTC(), Proofs: d.c.Proofs}
 	if !d.sealed {
 		h.Regulation = d.c.Regulation
+	}
+	if d.c.version >= 3 {
+		h.Version = d.c.version
 	}
 	return h
 }
@@ -84,7 +99,11 @@ func (d *document) caveats() []string {
 		list = append(list, "The export has only this fleet's records, and the hashes of all others. It cannot show rules that apply to all fleets, or that no action is missing.")
 	}
 	if d.archivedUntil >= d.c.From.UnixMilli() {
-		list = append(list, "Some records up to "+stamp(time.UnixMilli(d.archivedUntil))+" UTC are archived or deleted. Their actions and rule changes are not in this report.")
+		gone := "archived"
+		if d.c.version >= 3 {
+			gone += " or deleted"
+		}
+		list = append(list, "Some records up to "+stamp(time.UnixMilli(d.archivedUntil))+" UTC are "+gone+". Their actions and rule changes are not in this report.")
 	}
 	for _, p := range d.lost {
 		list = append(list, p.caveat())
@@ -104,7 +123,7 @@ func (d *document) writePage(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	e.printf("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"generator\" content=\"%s\">\n%s%s\">\n", generator, headerStart, base64.StdEncoding.EncodeToString(header))
+	e.printf("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"generator\" content=\"%s\">\n%s%s\">\n", d.generator(), headerStart, base64.StdEncoding.EncodeToString(header))
 	e.printf("%s%s\">\n", summaryStart, html.EscapeString(strings.Join(d.totals(), ", ")))
 	e.printf("<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>\n<style>\n%s</style></head><body>\n", text(d.title), d.period(), strings.ReplaceAll(style, "\r", ""))
 	fleet := "all fleets"
@@ -179,13 +198,19 @@ func (d *document) changeSection(e *errWriter) {
 		e.printf("<p>None.</p>\n")
 		return
 	}
-	e.table("", "Time", "Fleet", "Change", "By", "Record")
+	columns := []string{"Time", "Fleet", "Change", "By", "Record"}
+	if d.c.version >= 3 {
+		columns = append(columns, "Token", "Values")
+	}
+	e.table("", columns...)
 	for _, x := range d.history.changes {
 		fleet := x.Fleet
 		if fleet == ledger.EveryFleet {
 			fleet = fleetName(fleet)
 		}
-		e.row(stamp(x.At), fleet, x.Text, x.By, x.Record)
+		values := api.Record{Old: x.Old, New: x.New}
+		cells := []string{stamp(x.At), fleet, x.Text, x.By, x.Record, x.Token, cmp.Or(x.Omitted, strings.Join(values.Changes(), "; "))}
+		e.row(cells[:len(columns)]...)
 	}
 	e.printf("</tbody></table>\n")
 }

@@ -2,10 +2,12 @@ package report
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,13 +41,15 @@ type Config struct {
 	// Export is the name of the export's file. The report records it, so that verification can find the export.
 	// Packs then count only if the log has the digest of their text.
 	Export string
+
+	version int // of the format; only verification builds an older one
 }
 
 // Summary holds the totals of a report.
 type Summary struct {
 	Records                           uint64 // audit records read and hashed
 	Actions, Refused, Approved, Lacks int
-	Changes                           int  // changes of packs, bindings and gates
+	Changes                           int  // changes of controls
 	Gaps                              int  // periods in which a fleet had no pack
 	Unchecked                         int  // actions in those periods
 	Partial                           bool // the export withholds the records of other fleets
@@ -70,6 +74,7 @@ func Write(out io.Writer, export io.Reader, c Config) (Summary, error) {
 
 // Issue is like Write, for a node that reads its own log. It writes nothing until the report is complete.
 func Issue(out io.Writer, export io.Reader, c Config, by Issuer) (sum Summary, err error) {
+	c.version = cmp.Or(c.version, currentVersion)
 	text, _, _ := strings.Cut(string(c.Checkpoint), "\n\n")
 	cp, err := proof.ParseCheckpoint(text + "\n")
 	if err != nil {
@@ -172,8 +177,13 @@ func (d *document) add(a *action) (err error) {
 		inScope = true
 		d.weakened++
 	}
-	r, into := a.row(), d.unchecked
+	r, into := a.row(d.c.version), d.unchecked
 	r.Derived, r.RemovedPack = d.scope.derived(a, r.Articles), removed
+	if d.c.version >= 3 {
+		r.Derived = slices.DeleteFunc(r.Derived, func(full string) bool {
+			return slices.ContainsFunc(r.Articles, func(bare string) bool { return abbreviates(bare, full) })
+		})
+	}
 	if g != nil {
 		g.Actions, r.Unchecked = g.Actions+1, true
 	}

@@ -41,6 +41,9 @@ type row struct {
 	Fleet     string    `json:"fleet_id"`
 	Class     string    `json:"data_classification,omitempty"`
 	Requester string    `json:"requester,omitempty"`
+	Parent    string    `json:"parent_task_id,omitempty"`
+	People    []string  `json:"requesters,omitempty"` // behind the requester
+	Creators  []string  `json:"creators,omitempty"`   // of their tokens
 	Agents    []string  `json:"agents,omitempty"`
 	Approvers []string  `json:"approvers,omitempty"`
 	Ticket    string    `json:"ticket,omitempty"`
@@ -59,7 +62,7 @@ type row struct {
 	Proofs      string   `json:"proofs,omitempty"`
 }
 
-func (a *action) row() row {
+func (a *action) row(version int) row {
 	x := row{Task: a.id.String(), At: time.UnixMilli(a.id.Millis()).UTC()}
 	var state ledger.State
 	for _, r := range a.records {
@@ -82,8 +85,30 @@ func (a *action) row() row {
 			}
 		}
 	}
+	if version >= 3 {
+		x.addProvenance(a.records)
+		x.Articles = slices.DeleteFunc(slices.Clone(x.Articles), func(bare string) bool {
+			return slices.ContainsFunc(x.Articles, func(full string) bool { return abbreviates(bare, full) })
+		})
+	}
 	x.conclude(state)
 	return x
+}
+
+// addProvenance reads only the action's own records, because those of its ancestors may be outside the report.
+func (x *row) addProvenance(records []*ledger.Record) {
+	for _, r := range records {
+		p := ledger.DecodeProvenance([]byte(r.Provenance))
+		x.People, x.Creators = appendNew(x.People, p.Requesters...), appendNew(x.Creators, p.Creators...)
+		if !r.Parent.IsZero() {
+			x.Parent = r.Parent.String()
+		}
+	}
+}
+
+// abbreviates reports whether bare is the article full without its regulation. A violation records both forms.
+func abbreviates(bare, full string) bool {
+	return strings.HasSuffix(full, " "+bare) && compliance.IsBareArticle(bare)
 }
 
 // violation matches the start of one violation in a decision's record.
@@ -144,7 +169,15 @@ func (x *row) html() string {
 	cell("<td>", x.Action)
 	cell("<small>", strings.TrimSuffix("fleet "+x.Fleet+", "+x.Class, ", "))
 	fmt.Fprintf(&b, `</small><code title="records %s">%s</code>`, strings.Join(x.Records, " "), x.Task)
+	note := func(label string, names ...string) {
+		if list := strings.Join(names, ", "); list != "" {
+			b.WriteString("<small>" + words(label+list) + "</small>")
+		}
+	}
+	note("child of ", x.Parent)
 	cell("<td>", x.Requester)
+	note("for ", x.People...)
+	note("token created by ", x.Creators...)
 	cell("<td>", x.Agents...)
 	cell("<td>", x.Approvers...)
 	cell("<td>", x.Ticket)

@@ -238,7 +238,7 @@ func (s *scan) take(shard uint32) error {
 		return nil
 	}
 	id, at := ledger.TaskID(b[atTask:atTask+16]), int64(binary.BigEndian.Uint64(b[atTime:]))
-	if id.IsZero() {
+	if id.IsZero() && s.c.version >= 3 {
 		s.noteLoss(b)
 	}
 	s.previous.shard, s.previous.millis = shard, at

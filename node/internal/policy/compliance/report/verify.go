@@ -87,7 +87,7 @@ func Verify(report io.Reader, o Options) (v Verified, err error) {
 	if _, err := page.Seek(0, io.SeekStart); err != nil {
 		return v, err
 	}
-	err = v.rows(page, &signed, c.header == nil, &o)
+	err = v.rows(page, &signed, c.header.version(), &o)
 	return v, err
 }
 
@@ -111,7 +111,7 @@ func (v *Verified) rebuilt(c *content, o *Options) error {
 	if err != nil {
 		return err
 	}
-	config := Config{Regulation: h.Regulation, Fleet: h.Fleet, From: h.From, To: h.To, Proofs: h.Proofs, Checkpoint: export.Checkpoint, Packs: export.Packs, Export: h.Export}
+	config := Config{Regulation: h.Regulation, Fleet: h.Fleet, From: h.From, To: h.To, Proofs: h.Proofs, Checkpoint: export.Checkpoint, Packs: export.Packs, Export: h.Export, version: h.version()}
 	if c.isJSON {
 		config.Format = JSON
 	}
@@ -137,7 +137,7 @@ func (v *Verified) rebuilt(c *content, o *Options) error {
 }
 
 // rows checks every row that has proofs: its records must be in the signed log, and its text must match them.
-func (v *Verified) rows(page io.Reader, signed *checkpointReader, version1 bool, o *Options) error {
+func (v *Verified) rows(page io.Reader, signed *checkpointReader, version int, o *Options) error {
 	if !signed.ended {
 		return errors.New("the report has no checkpoint")
 	}
@@ -164,7 +164,7 @@ func (v *Verified) rows(page io.Reader, signed *checkpointReader, version1 bool,
 		if err != nil {
 			return fmt.Errorf("row %d: %w", n, err)
 		}
-		if now, old := a.row(), a.rowV1(); version1 && old.html() != says || !version1 && now.html() != underived.ReplaceAllString(says, "") {
+		if now, old := a.row(version), a.rowV1(); version == 1 && old.html() != says || version != 1 && now.html() != underived.ReplaceAllString(says, "") {
 			return fmt.Errorf("row %d does not match its records", n)
 		}
 		v.Actions, v.Records = v.Actions+1, v.Records+len(a.records)
