@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -191,6 +192,27 @@ func (t *Tasks) eraseCopies(c *EraseCopies) Outcome {
 		t.payloads.notePurged(prefixRange(prefix))
 	}
 	return Outcome{}
+}
+
+// copyKeyPrefix starts the idempotency key of a task that holds a copy of its parent's data, and is erased with it.
+const copyKeyPrefix = "copy-of-parent:"
+
+// createFrom applies the Submit or Declare of a child or fork of origin.
+func (t *Tasks) createFrom(origin TaskID, task []byte) Outcome {
+	t.origin = origin
+	defer func() { t.origin = TaskID{} }()
+	return t.decide(&reader{b: task, alias: true, names: t.names})
+}
+
+// originOf returns the [Record].Origin of a task that is being created.
+func (t *Tasks) originOf(e *entry, v *specView) TaskID {
+	switch {
+	case t.journal.rules < Format4:
+		return TaskID{}
+	case e.x != nil && e.x.Role != RoleNone, bytes.HasPrefix(v.key, []byte(copyKeyPrefix)):
+		return v.parent
+	}
+	return t.origin
 }
 
 // Derived returns the tasks that were created from a task's data: its verify, rollback and check tasks, which

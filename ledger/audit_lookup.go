@@ -22,12 +22,14 @@ const (
 	FieldGuarantee // the value is the Guarantee, 1 byte
 	FieldTask      // the value is the TaskID, 16 bytes
 	FieldAction    // the action part of the capability
+	FieldOrigin    // the value is the TaskID, 16 bytes
 )
 
 // Lookup is the part of a record that an index needs.
 type Lookup struct {
 	Millis int64  // record time
 	Task   TaskID // zero: no task
+	Origin TaskID // see [Record]; also in Names
 	Names  []byte // the other fields, encoded for [EachName]
 	Same   bool   // Names is unchanged from the previous record
 
@@ -44,7 +46,7 @@ func (t *Lookup) Read(body []byte) error {
 		return fmt.Errorf("ledger: record of %d bytes: %w", len(body), ErrMalformed)
 	}
 	t.Millis = int64(binary.BigEndian.Uint64(body[21:]))
-	t.Task = TaskID(body[29:45])
+	t.Task, t.Origin = TaskID(body[29:45]), TaskID{}
 	level := -1
 	if t.Task != (TaskID{}) {
 		level = int(body[45])
@@ -103,12 +105,16 @@ func (t *Lookup) readV2(names []byte, r *reader) []byte {
 			names = appendName(names, FieldSession, v)
 		}
 	}
+	if m&maskOrigin != 0 {
+		t.Origin = TaskID(r.b[len(r.b)-len(t.Origin):])
+		names = appendBytes(append(names, byte(FieldOrigin)), t.Origin[:])
+	}
 	if m&maskRegulations != 0 {
 		skipToRegulations(r, m)
 		for range r.count(1) {
 			names = appendName(names, FieldRegulation, r.raw())
 		}
-	} else if r.err == nil {
+	} else if r.err == nil && m&maskOrigin == 0 {
 		t.verb, t.texts = append(t.verb, verb...), append(t.texts[:0], r.b[start:r.at]...)
 	}
 	return names

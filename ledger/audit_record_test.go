@@ -80,7 +80,7 @@ func TestRecordBounds(t *testing.T) {
 	for i := range r.Regulations {
 		r.Regulations[i] = long
 	}
-	r.Token, r.Object = long, long
+	r.Token, r.Object, r.Origin = long, long, r.Parent
 	r.Old = strings.Repeat("x ", maxValueBytes)
 	r.New, r.Provenance = r.Old, r.Old
 	regulations := r.Regulations

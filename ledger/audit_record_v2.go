@@ -19,6 +19,7 @@ import (
 //	10 stolen from             text
 //	11 loads                   two numbers: FromLoad and ToLoad, in thousandths
 //	23 token, 24 object, 25 old, 26 new   text  27 provenance   byte string; all since ledger format 4
+//	28 origin   16 bytes; since ledger format 4; [Lookup] needs it to be the last field
 //
 // Zero and empty fields are omitted, so each record has exactly one encoding. The journal
 // stores no chain hash for these records; the shard's Merkle tree authenticates them.
@@ -51,6 +52,7 @@ const (
 	maskOld
 	maskNew
 	maskProvenance
+	maskOrigin
 	maskEnd
 )
 
@@ -63,10 +65,10 @@ const (
 	maxPackBytes           = 256
 	maxValueBytes          = 16 << 10 // of each of Old, New and Provenance
 	// MaxRecordBytes is the maximum size of a version 2 record. It sums the 49-byte header, the
-	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 3 task IDs, the
+	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 4 task IDs, the
 	// classification, 16 regulations, the pack, evidence, detail and the five texts of format 4. Each text adds a length prefix
 	// of up to 3 bytes.
-	MaxRecordBytes = 49 + 7*maxNameBytes + maxCapabilityBytes + 7*10 + 3*32 + 3*16 + maxClassificationBytes +
+	MaxRecordBytes = 49 + 7*maxNameBytes + maxCapabilityBytes + 7*10 + 3*32 + 4*16 + maxClassificationBytes +
 		maxRegulations*(maxRegulationBytes+3) + maxPackBytes + maxEvidenceBytes + 2*maxDetailBytes + 13*3 + 1 + 2*maxNameBytes + 3*maxValueBytes + 5*3
 )
 
@@ -104,6 +106,7 @@ func (r *Record) mask() (m uint64) {
 	set(maskOld, r.Old != "")
 	set(maskNew, r.New != "")
 	set(maskProvenance, r.Provenance != "")
+	set(maskOrigin, !r.Origin.IsZero())
 	return m
 }
 
@@ -150,6 +153,9 @@ func (r *Record) Append(dst []byte) []byte {
 		if m&(maskPack<<i) != 0 {
 			dst = appendString(dst, s)
 		}
+	}
+	if m&maskOrigin != 0 {
+		dst = append(dst, r.Origin[:]...)
 	}
 	return dst
 }
@@ -207,6 +213,9 @@ func (r *Record) readV2(in *reader) {
 		if m&(maskPack<<i) != 0 {
 			*s = in.bounded([...]int{maxPackBytes, maxEvidenceBytes, 2 * maxDetailBytes, maxNameBytes, maxNameBytes, maxValueBytes, maxValueBytes, maxValueBytes}[i])
 		}
+	}
+	if m&maskOrigin != 0 {
+		in.fixed(r.Origin[:])
 	}
 	if in.err == nil && r.mask() != m {
 		in.fail("a field is marked present but is empty")
@@ -286,7 +295,7 @@ func (t *Tasks) relate(e *entry, r *Record) {
 	v.read(&in)
 	r.Session, r.Parent = t.names.intern(v.session), v.parent
 	if token, _ := splitProvenance(v.provenance); creates {
-		r.Token = t.names.intern(token)
+		r.Token, r.Origin = t.names.intern(token), t.originOf(e, &v)
 		if v.inherits() {
 			r.Provenance = string(v.provenance)
 		}
@@ -323,7 +332,7 @@ func (t *Tasks) errorDetail(text string) string {
 // plain reports whether a task's records can use the fast path, which needs only the entry and the
 // command.
 func (t *Tasks) plain(e *entry) bool {
-	return e.x == nil && e.flags&flagRelated == 0 && t.journal.format == recordVersion2
+	return e.x == nil && e.flags&flagRelated == 0 && t.journal.format == recordVersion2 && t.origin.IsZero()
 }
 
 // recordSubmit records the submission of a plain task.

@@ -202,7 +202,7 @@ func (c *Control) Freeze() (puts []KV, deletes [][]byte, meta []byte) {
 			deletes = append(deletes, key)
 		}
 	}
-	c.dirty = c.dirty[:0]
+	c.dirty, c.purged = c.dirty[:0], nil
 	puts, deletes = c.freezeCosts(puts, deletes)
 	return puts, deletes, c.appendMeta(nil)
 }

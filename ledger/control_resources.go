@@ -187,6 +187,7 @@ func (c *Control) storeResource(x *ResourcePut, record func(*Resource)) Outcome 
 		return Outcome{Code: MailboxFull, Detail: detail}
 	}
 	c.resources.put(next)
+	c.purgeSchedule(&old, next.JSON)
 	record(next)
 	return Outcome{Epoch: next.Revision}
 }
@@ -202,6 +203,7 @@ func (c *Control) resourceDelete(x *ResourceDelete) Outcome {
 		return revisionConflict(old.Revision)
 	}
 	c.resources.remove(x.key())
+	c.purgeSchedule(old, nil)
 	c.recordResource(VerbResourceDelete, old, x.By, "")
 	return Outcome{}
 }
@@ -214,6 +216,17 @@ func (c *Control) recordResource(verb string, x *Resource, by, note string) {
 // ScheduleResource is the kind of the resources that define cron schedules. Submitters write them, so they have
 // limits of their own and cannot use up the space of the administrators' configuration.
 const ScheduleResource = "schedule"
+
+// purgeSchedule asks for a schedule's former task to be removed from the disk, unless the next definition keeps it.
+func (c *Control) purgeSchedule(old *Resource, next []byte) {
+	if old.Kind == ScheduleResource && !bytes.Equal(memberOf(old.JSON, `"task"`), memberOf(next, `"task"`)) {
+		key := append([]byte{rowResource}, old.key()...)
+		c.purged = append(c.purged, KeyRange{key, key})
+	}
+}
+
+// Purgeable returns the rows whose older versions must leave the disk after the next Freeze. It is a local hint.
+func (c *Control) Purgeable() []KeyRange { return c.purged }
 
 // Limits of the resources of kind [ScheduleResource].
 const (

@@ -65,9 +65,10 @@ type Control struct {
 	revisions    [256]uint64  // by Table; not stored
 	pitfallBytes int          // approximate size of pitfalls
 
-	dirty   []rowName // rows changed since the last Freeze
-	changed []rowName // rows changed by the current command
-	changes uint64    // see Changed
+	dirty   []rowName  // rows changed since the last Freeze
+	purged  []KeyRange // see Purgeable
+	changed []rowName  // rows changed by the current command
+	changes uint64     // see Changed
 	events  []AgentEvent
 	change  objectChange
 }

@@ -76,3 +76,6 @@ func ParseState(name string) (State, error) {
 	}
 	return 0, fmt.Errorf("ledger: unknown state %q", name)
 }
+
+// KeyRange is the checkpoint keys from First through Last. It is a type alias, like [KV].
+type KeyRange = struct{ First, Last []byte }

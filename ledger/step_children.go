@@ -84,8 +84,7 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 	c.Restored = c.Restored || t.predatesLoss(c.Parent)
 	created := false
 	if len(c.Task) > 0 {
-		r := reader{b: c.Task, alias: true, names: t.names}
-		o := t.decide(&r)
+		o := t.createFrom(c.Parent, c.Task)
 		if o.Code != OK {
 			t.rejectChild(c, o.Code, o.Detail)
 			return o

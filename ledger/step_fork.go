@@ -77,7 +77,7 @@ func (t *Tasks) fork(c *Fork) Outcome {
 	if o.Code != OK {
 		return o
 	}
-	o = t.decide(&reader{b: c.Task, alias: true, names: t.names})
+	o = t.createFrom(c.Source, c.Task)
 	if o.Code != OK || o.Replayed || o.State.Terminal() {
 		return o
 	}

@@ -3,6 +3,7 @@ package ledger
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"testing"
 )
@@ -292,6 +293,7 @@ func (w *stepWorld) checkFleetBytes() {
 		want[id.Shard()] += sum.Bytes + sum.FileBytes
 	}
 	for shard := 1; shard <= 2; shard++ {
+		checkStoredBytes(w.t, w.shards[shard])
 		if got := must(w.shards[shard].StepBytes(testSpec().Fleet)); got != want[shard] || got == 0 {
 			w.t.Fatalf("shard %d counts %d bytes, want %d", shard, got, want[shard])
 		}
@@ -309,7 +311,7 @@ func (w *stepWorld) replay() {
 			break
 		}
 	}
-	if p.s.Digest() != w.shards[1].Digest() {
+	if p.s.Digest() != w.shards[1].Digest() || !maps.Equal(p.s.StoredBytes(), w.shards[1].StoredBytes()) {
 		w.t.Fatal("the replicas differ")
 	}
 }
@@ -336,6 +338,7 @@ func TestStepsUnderRandomCommands(t *testing.T) {
 			w.apply(id.Shard(), &EvictSettled{BeforeMillis: 1 << 60, IDs: []TaskID{id}})
 		}
 		for shard := uint32(1); shard <= 2; shard++ {
+			checkStoredBytes(t, w.shards[shard])
 			w.checkpoint(shard)
 			for key := range w.colds[shard].rows {
 				if bytes.IndexByte([]byte{prefixStep, prefixStepIndex, prefixStepBytes, prefixPayload}, key[0]) >= 0 {

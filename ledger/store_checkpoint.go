@@ -223,6 +223,9 @@ func (t *Tasks) restore(meta []byte) error {
 	if err := cmp.Or(t.restoreKeys(), t.loadLosses(), t.loadLostKeys(), t.loadNoteCount()); err != nil {
 		return err
 	}
+	if !t.stored.known {
+		t.countStored()
+	}
 	return t.restoreExtras()
 }
 
@@ -431,6 +434,7 @@ func (w *row) entry(n *names) entry {
 	e.agent, e.err = n.intern(w.agent), string(w.err)
 	e.result, e.spec = clone(e.result), clone(e.spec)
 	e.flags = flagKeyRow | w.v.related()
+	e.counted = e.storedBytes()
 	if e.state.Terminal() {
 		e.flags |= flagEndedRow
 	} else {
@@ -456,7 +460,7 @@ func (e *entry) task(s Spec) Task {
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see format.go), shard, ledger
 // time, record count, chain hash (32 bytes), number of states, task count per state, endedSum (8
-// bytes) and coldMillis.
+// bytes), coldMillis and the totals of storedIndex.
 func (t *Tasks) appendMeta(dst []byte) []byte {
 	dst = appendUint(t.journal.appendMetaVersion(dst), uint64(t.shard))
 	dst = appendInt(dst, t.now)
@@ -467,7 +471,7 @@ func (t *Tasks) appendMeta(dst []byte) []byte {
 		dst = appendUint(dst, c)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, t.endedSum)
-	return appendInt(dst, t.coldMillis)
+	return t.appendStored(appendInt(dst, t.coldMillis))
 }
 
 func (t *Tasks) readMeta(meta []byte) error {
@@ -490,6 +494,7 @@ func (t *Tasks) readMeta(meta []byte) error {
 	r.fixed(sum[:])
 	t.endedSum, t.coldMillis = binary.BigEndian.Uint64(sum[:]), r.int()
 	t.journal.restore(formats, h)
+	t.readStored(&r)
 	return r.end()
 }
 

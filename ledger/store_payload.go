@@ -117,9 +117,6 @@ type payloadStore struct {
 	freedBytes   int64 // see Unsaved
 }
 
-// KeyRange is the checkpoint keys from First through Last. It is a type alias, like [KV].
-type KeyRange = struct{ First, Last []byte }
-
 // reclaimBytes is the size of evicted payloads that justifies a compaction.
 const reclaimBytes = 16 << 20
 

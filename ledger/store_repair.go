@@ -49,6 +49,7 @@ func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(
 		p.out.LostCount += n
 	}
 	p.t.counts, p.t.endedSum = [NumStates]uint64{}, 0
+	p.t.stored.reset()
 	for _, pass := range []func(key, value []byte) error{p.index, p.checkTask, p.checkReferences} {
 		if err := scan(pass); err != nil {
 			return p.out, err
@@ -158,6 +159,7 @@ func (p *repair) checkTask(key, value []byte) error {
 		return nil
 	}
 	p.t.counts[e.state]++
+	p.t.stored.add(e.class.fleet, e.counted)
 	p.out.LostCount--
 	if e.state.Terminal() {
 		p.t.endedSum += e.sum()

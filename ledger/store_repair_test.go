@@ -82,6 +82,7 @@ func loadRepaired(t *testing.T, s *Tasks, cold *memCold, meta []byte) Checkpoint
 			cold.write([]KV{row}, nil)
 		}
 	}
+	defer checkStoredBytes(t, s)
 	if err := s.Restore(fix.Meta); err != nil {
 		t.Fatal(err)
 	}

@@ -28,6 +28,7 @@ type entry struct {
 	flags     entryFlags
 	listed    uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean
 	waiting   uint32 // bytes counted in Tasks.waiting; 0: not counted
+	counted   int64  // bytes counted in Tasks.stored
 }
 
 // ending records how the last attempt ended, to distinguish a duplicate request from a stale one.

@@ -133,6 +133,7 @@ func submitOf(id TaskID, s Spec) *Submit {
 func checkInvariants(t testing.TB, s *Tasks) {
 	t.Helper()
 	checkReservations(t, &s.booked, s.now)
+	checkStoredBytes(t, s)
 	var last TaskID
 	var open [NumStates]uint64
 	n, keys, specs := 0, 0, 0
@@ -159,6 +160,9 @@ func checkInvariants(t testing.TB, s *Tasks) {
 		}
 		last = it.id
 		specs += len(e.spec)
+		if e.counted != e.storedBytes() {
+			t.Fatalf("task %s holds %d bytes, counted %d", e.id, e.storedBytes(), e.counted)
+		}
 		if !e.evicted() {
 			open[e.state]++
 		}

@@ -318,6 +318,7 @@ func (t *Tasks) Changed() uint64 {
 // noteChanged adds the current command's changes to the Changed digest.
 func (t *Tasks) noteChanged() {
 	for _, i := range t.changed {
+		t.stored.update(t.slab.at(i))
 		h := t.slab.at(i).hash(t.changes)
 		if x := t.slab.at(i).x; x != nil {
 			t.row = x.append(t.row[:0])

@@ -24,6 +24,7 @@ type Tasks struct {
 	lostKeys map[[16]byte]bool // see prefixLostKey
 	journal  journal
 	waiting  waitingIndex
+	stored   storedIndex
 
 	slab  slab
 	pack  byteArena
@@ -86,6 +87,7 @@ type Tasks struct {
 
 	index   uint64 // index of the log entry being applied
 	term    uint64 // raft term of that entry
+	origin  TaskID // see createFrom
 	events  []Event
 	scratch entry // a finished task read from the checkpoint
 	rec     Record
@@ -118,6 +120,7 @@ func (t *Tasks) reset() {
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys = nil
+	t.stored.reset()
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the

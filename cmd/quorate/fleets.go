@@ -37,6 +37,7 @@ type fleetPutCmd struct {
 	MaxWaitingBytes  int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the size of waiting tasks, such as 64MiB; 0 is no limit."`
 	SubmitsPerSecond float64  `env:"-" help:"Quota on the submit rate; 0 is no limit."`
 	MaxStepBytes     int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the step values and files of all stored tasks, such as 10GiB; 0 is no limit."`
+	MaxStoredBytes   int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the inputs, results, steps, files and checkpoints of all stored tasks; 0 is no limit."`
 	JSON             bool     `name:"json" help:"Print JSON."`
 }
 
@@ -61,6 +62,7 @@ func (c *fleetPutCmd) Run(ctx context.Context, con console, cl *client.Client, k
 		"max-waiting-tasks":  func() { f.Quota.MaxWaitingTasks = c.MaxWaitingTasks },
 		"max-waiting-bytes":  func() { f.Quota.MaxWaitingBytes = c.MaxWaitingBytes },
 		"max-step-bytes":     func() { f.Quota.MaxStepBytes = c.MaxStepBytes },
+		"max-stored-bytes":   func() { f.Quota.MaxStoredBytes = c.MaxStoredBytes },
 		"submits-per-second": func() { f.Quota.SubmitsPerSecond = c.SubmitsPerSecond },
 	}
 	for _, p := range k.Path {
@@ -109,6 +111,9 @@ func quotaOf(q *api.FleetQuota) string {
 	if q.MaxStepBytes > 0 {
 		limits = append(limits, fmt.Sprintf("%d step bytes", q.MaxStepBytes))
 	}
+	if q.MaxStoredBytes > 0 {
+		limits = append(limits, fmt.Sprintf("%d stored bytes", q.MaxStoredBytes))
+	}
 	return strings.Join(limits, ", ")
 }
 
@@ -132,6 +137,9 @@ func printFleet(con console, f *api.Fleet) error {
 		usage = fmt.Sprintf("%d waiting tasks, %d waiting bytes", u.WaitingTasks, u.WaitingBytes)
 		if u.StepBytes > 0 {
 			usage += fmt.Sprintf(", %d step bytes", u.StepBytes)
+		}
+		if u.StoredBytes > 0 {
+			usage += fmt.Sprintf(", %d stored bytes", u.StoredBytes)
 		}
 	}
 	err := say(con.out, "fleet %s is %s, with weight %d\n", f.FleetID, accessOf(f), cmp.Or(f.Weight, 1))

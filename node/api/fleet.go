@@ -29,6 +29,7 @@ type FleetQuota struct {
 	MaxWaitingBytes  int64   `json:"max_waiting_bytes,omitempty"`
 	SubmitsPerSecond float64 `json:"submits_per_second,omitempty"`
 	MaxStepBytes     int64   `json:"max_step_bytes,omitempty" doc:"Step values and files of all stored tasks, finished or not"`
+	MaxStoredBytes   int64   `json:"max_stored_bytes,omitempty" doc:"All data of all stored tasks, finished or not"`
 }
 
 // FleetUsage is the part of its quota that a fleet uses.
@@ -36,6 +37,7 @@ type FleetUsage struct {
 	WaitingTasks int64 `json:"waiting_tasks"`
 	WaitingBytes int64 `json:"waiting_bytes"`
 	StepBytes    int64 `json:"step_bytes,omitempty"`
+	StoredBytes  int64 `json:"stored_bytes,omitempty"`
 }
 
 // FleetList is the response to GET /v1/fleets.

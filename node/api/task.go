@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// CopyKeyPrefix starts the idempotency key of a task that holds a copy of its parent's data, and is erased with it.
+const CopyKeyPrefix = "copy-of-parent:"
+
 // TaskSpec is a task as submitted. Action and Target are required. The other fields document their
 // defaults.
 type TaskSpec struct {

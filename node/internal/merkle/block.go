@@ -171,7 +171,7 @@ func (u *blockBuilder) addKind(names []byte) {
 	add := func(f ledger.Field, v []byte) {
 		t := TermOf(f, v)
 		u.block.add(t)
-		u.names[at]++ // fits in a byte: at most 11 terms plus 16 regulations
+		u.names[at]++ // fits in a byte: at most 12 terms plus 16 regulations
 		u.names = binary.LittleEndian.AppendUint64(u.names, uint64(t))
 	}
 	ledger.EachName(names, func(f ledger.Field, v []byte) {

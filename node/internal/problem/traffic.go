@@ -15,7 +15,7 @@ var (
 	})
 	QuotaExceeded = declare(entry{
 		code: "quota_exceeded", status: 429, layer: 7, retry: api.RetryLater,
-		meaning: "The fleet has reached its quota of waiting tasks, waiting bytes or submissions per second.",
+		meaning: "The fleet has reached its quota of waiting tasks, waiting bytes, stored bytes or submissions per second.",
 		hint:    "retry later, or ask a platform admin to raise the quota; `quorate fleet get` shows the quota and its usage",
 	})
 	TooManyBytes = declare(entry{

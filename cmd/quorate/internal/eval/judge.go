@@ -49,6 +49,9 @@ func (e *evaluation) judge(ctx context.Context, of *api.Task, k *check, a *answe
 		return false, "", err
 	}
 	for range judgeTries {
+		if spec.FleetID == of.FleetID { // a closed fleet rejects links to other fleets
+			spec.ParentTaskID, spec.IdempotencyKey = of.TaskID, fmt.Sprintf("%s%s:%x", api.CopyKeyPrefix, of.TaskID, rand.Uint64())
+		}
 		var t api.Task
 		if t, err = e.perform(ctx, spec); err != nil {
 			return false, "", err

@@ -290,6 +290,20 @@ func TestJudgeAndReportGetCharactersNotEscapes(t *testing.T) {
 	}
 }
 
+func TestJudgeTaskIsACopyOfTheCase(t *testing.T) {
+	s := &scenario{cases: 1, options: Options{Judge: "judge:it"}}
+	keys := map[string]bool{}
+	s.perform = func(_ int, t *api.Task) {
+		answers(t, "a", true)
+		if t.ParentTaskID == "t0" && strings.HasPrefix(t.IdempotencyKey, "copy-of-parent:") {
+			keys[t.IdempotencyKey] = true
+		}
+	}
+	if _, err := s.run(t); err != nil || len(keys) != judgeTries {
+		t.Errorf("keys %v: %v", keys, err)
+	}
+}
+
 func TestOlderClusterGetsOneWarning(t *testing.T) {
 	s := &scenario{cases: 9, Config: Config{Parallel: 1}}
 	s.perform, s.verdictErr = func(_ int, t *api.Task) { answers(t, "a", true) }, &api.Error{Status: 404, Code: "no_such_resource"}

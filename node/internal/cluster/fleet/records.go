@@ -55,7 +55,7 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 	switch {
 	case f.Weight < 0 || f.Weight > sched.MaxFleetWeight:
 		return problem.InvalidFleet.Errorf("weight %d must be between 1 and %d", f.Weight, sched.MaxFleetWeight)
-	case q.MaxWaitingTasks < 0 || q.MaxWaitingBytes < 0 || q.MaxStepBytes < 0 || !(q.SubmitsPerSecond >= 0):
+	case q.MaxWaitingTasks < 0 || q.MaxWaitingBytes < 0 || q.MaxStepBytes < 0 || q.MaxStoredBytes < 0 || !(q.SubmitsPerSecond >= 0):
 		return problem.InvalidFleet.Errorf("a quota is negative; use 0 for no limit")
 	case max(len(f.Pools), len(f.AutoApprove), len(f.PinnedPacks)) > MaxListEntries:
 		return problem.InvalidFleet.Errorf("pools, auto_approve and pinned_packs may each have at most %d entries", MaxListEntries)
@@ -66,6 +66,11 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 	}
 	if e := cmp.Or(spec.CheckNames("default_data_class", f.DefaultDataClass), spec.CheckText("default_data_class", f.DefaultDataClass)); e != nil {
 		return e
+	}
+	if q.MaxStoredBytes > 0 {
+		if err := s.r.RequireFormat(ctx, ledger.Format4, "max_stored_bytes"); err != nil {
+			return err
+		}
 	}
 	if e := checkDefaultSkill(f.DefaultSkill); e != nil {
 		return e

@@ -17,6 +17,7 @@ const (
 	WaitingTasks = "waiting_tasks"
 	WaitingBytes = "waiting_bytes"
 	StepBytes    = "step_bytes"
+	StoredBytes  = "stored_bytes"
 	SubmitRate   = "submit_rate"
 )
 

@@ -92,13 +92,14 @@ var (
 	descFinished  = prometheus.NewDesc("quorate_l5_fleet_tasks_finished_total", "Tasks that reached a final state in the shards that this node leads.", []string{"fleet", "state"}, nil)
 	descTasks     = prometheus.NewDesc("quorate_l5_fleet_waiting_tasks", "Waiting tasks in the shards that this node leads.", []string{"fleet"}, nil)
 	descBytes     = prometheus.NewDesc("quorate_l5_fleet_waiting_bytes", "Size of the waiting tasks in the shards that this node leads.", []string{"fleet"}, nil)
+	descStored    = prometheus.NewDesc("quorate_l5_fleet_stored_bytes", "Size of all stored tasks in the shards that this node leads.", []string{"fleet"}, nil)
 	descRefused   = prometheus.NewDesc("quorate_l7_fleet_quota_refusals_total", "Tasks that this node rejected because of a quota.", []string{"fleet", "quota"}, nil)
 	descDenied    = prometheus.NewDesc("quorate_l7_requests_denied_total", "Requests and tasks that this node rejected with status 401 or 403, or because of a quota.", []string{"fleet", "code"}, nil)
 )
 
 // Describe implements prometheus.Collector.
 func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descSubmitted, descFinished, descTasks, descBytes, descRefused, descDenied} {
+	for _, d := range []*prometheus.Desc{descSubmitted, descFinished, descTasks, descBytes, descStored, descRefused, descDenied} {
 		ch <- d
 	}
 }
@@ -107,7 +108,15 @@ func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
 func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 	all := *m.byFleet.Load()
 	waiting := map[string]ledger.Waiting{}
+	stored := map[*series]int64{}
 	for shard := range m.r.LedHere() {
+		if machine := m.r.TaskShard(shard); machine != nil {
+			machine.View(func(t *ledger.Tasks) {
+				for name, bytes := range t.StoredBytes() {
+					stored[m.of(name)] += bytes
+				}
+			})
+		}
 		for name, w := range Waiting(m.r, shard, "") {
 			if all[name] == nil {
 				name = Other
@@ -127,11 +136,12 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 		}
 		ch <- prometheus.MustNewConstMetric(descTasks, prometheus.GaugeValue, float64(waiting[name].Tasks), name)
 		ch <- prometheus.MustNewConstMetric(descBytes, prometheus.GaugeValue, float64(waiting[name].Bytes), name)
+		ch <- prometheus.MustNewConstMetric(descStored, prometheus.GaugeValue, float64(stored[s]), name)
 		byCode, byQuota := s.denials.counts()
 		for code, n := range byCode {
 			counter(descDenied, n, code)
 		}
-		for _, quota := range []string{WaitingTasks, WaitingBytes, SubmitRate, StepBytes} {
+		for _, quota := range []string{WaitingTasks, WaitingBytes, SubmitRate, StepBytes, StoredBytes} {
 			counter(descRefused, byQuota[quota], quota)
 		}
 	}

@@ -36,7 +36,7 @@ var _ raftstore.Advisor = (*ControlMachine)(nil)
 
 // CheckpointNeed implements raftstore.Advisor. It needs no lock, because only the shard's goroutine changes the state.
 func (m *ControlMachine) CheckpointNeed() raftstore.Need {
-	if m.Mu.Control.UnwrittenCostRows() >= unsavedCostRows {
+	if m.Mu.Control.UnwrittenCostRows() >= unsavedCostRows || len(m.Mu.Control.Purgeable()) > 0 {
 		return raftstore.NeedSoon
 	}
 	return raftstore.NeedNone

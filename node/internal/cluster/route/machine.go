@@ -396,8 +396,9 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 func (m *ControlMachine) Freeze() raftstore.Changes {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+	purge := m.Mu.Control.Purgeable()
 	puts, deletes, meta := m.Mu.Control.Freeze()
-	return raftstore.Changes{Puts: puts, Deletes: deletes, Meta: meta}
+	return raftstore.Changes{Puts: puts, Deletes: deletes, Meta: meta, Purge: purge}
 }
 
 func (m *ControlMachine) Thaw() {

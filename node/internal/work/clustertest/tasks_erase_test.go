@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -199,6 +201,78 @@ func TestReasonsOutliveRetentionUntilErased(t *testing.T) {
 		if files := markedFiles(c.Nodes[0].FS, nodetest.DataDir); before != marker("refusal") || reason() != ledger.NoteErased || len(files) > 0 {
 			t.Errorf("the reason was %q and is %q; files: %v", before, reason(), files)
 		}
+	})
+}
+
+func TestEraseFindsTheTreeAfterRetention(t *testing.T) {
+	for name, laterTasks := range map[string]int{"in the journal's tail": 0, "in the index": 6 * merkle.BlockRecords} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 4, Secure: true}, func(t *testing.T, c *nodetest.Cluster) { eraseDeletedTree(t, c, laterTasks) })
+		})
+	}
+}
+
+func eraseDeletedTree(t *testing.T, c *nodetest.Cluster, laterTasks int) {
+	ctx := t.Context()
+	check(c.Admin.SetRetention(ctx, api.Retention{FleetID: "default", TasksMillis: 60_000, KeysMillis: 60_000}))(t)
+	c.Register("writer", "write:letter")
+	letter := func(key, parent string) api.TaskSpec {
+		return api.TaskSpec{Action: "write", Target: "letter", IdempotencyKey: key, ParentTaskID: parent}
+	}
+	cancel := func(id string) string { return check(c.Admin.Cancel(ctx, id, marker("refusal")))(t).TaskID }
+	root := c.Submit(letter("root", ""))
+	tree, last := []string{cancel(check(c.Admin.Fork(ctx, root, api.ForkRequest{}))(t).TaskID)}, root
+	for i := range 3 {
+		l := c.Lease("writer")
+		last = check(c.Admin.SaveSteps(ctx, last, api.StepsRequest{AgentID: "writer", Epoch: l.Epoch,
+			Steps: []api.StepRequest{{Name: "next", Detached: true, Task: new(letter(fmt.Sprint("child", i), ""))}}}))(t).Steps[0].TaskID
+		tree = append(tree, cancel(l.TaskID))
+	}
+	tree = append(tree, cancel(c.Submit(letter(api.CopyKeyPrefix+"1", root))))
+	named := cancel(c.Submit(letter("named", root)))
+	for batch := range slices.Chunk(keyed("other", laterTasks), 500) {
+		check(c.Nodes[0].Submit(ctx, batch, "alice"))(t)
+	}
+	c.Advance(10 * time.Minute)
+	admin := c.ClientIn("default", "ann", "admin")
+	c.ExpectCode("task_not_found", nodetest.Err(c.ClientIn("other", "bob", "admin").Erase(ctx, root, "request 7")))
+	c.ExpectCode("bad_state", nodetest.Err(admin.Erase(ctx, root, "request 7")))
+	cancel(last)
+	check(admin.Erase(ctx, root, "request 7"))(t)
+	for _, id := range append(tree, named) {
+		c.ExpectCode("task_not_found", nodetest.Err(c.Admin.Task(ctx, id, 0)))
+		reason := check(c.Admin.Audit(ctx, api.AuditFilter{TaskID: id, Verb: ledger.VerbCancel, Shard: -1}))(t).Records[0].Detail
+		if (reason == ledger.NoteErased) == (id == named) {
+			t.Errorf("task %s of tree %v has the reason %q", id, tree, reason)
+		}
+	}
+	if !c.Task(last).Erased {
+		t.Error("the stored descendant was not erased")
+	}
+	c.VerifyLedgers()
+}
+
+func TestFormerScheduleInputLeavesEveryFile(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		put := func(place string) {
+			check(c.Admin.PutSchedule(t.Context(), api.Schedule{Name: "letter", Cron: "@every 24h", Task: api.TaskSpec{Action: "write", Target: "letter", Input: markedJSON(place)}}))(t)
+		}
+		expect := func(want string) {
+			t.Helper()
+			c.Advance(2 * time.Minute)
+			for _, n := range c.Nodes {
+				files := fmt.Sprint(markedFiles(n.FS, nodetest.DataDir))
+				if strings.Contains(files, "input") != (want == "input") || strings.Contains(files, "large") != (want == "large") {
+					t.Errorf("%s has %s, want %q", n.ID, files, want)
+				}
+			}
+		}
+		put("input")
+		expect("input")
+		put("large")
+		expect("large")
+		c.ExpectCode("", c.Admin.RemoveSchedule(t.Context(), "default", "letter"))
+		expect("")
 	})
 }
 

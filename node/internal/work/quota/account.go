@@ -52,11 +52,23 @@ func add(u *api.FleetUsage, x api.FleetUsage, sign int64) {
 	u.WaitingTasks += sign * x.WaitingTasks
 	u.WaitingBytes += sign * x.WaitingBytes
 	u.StepBytes += sign * x.StepBytes
+	u.StoredBytes += sign * x.StoredBytes
 }
 
-// exceeded returns the waiting quota that has no room for a task, or "".
+// limitsUsage reports whether admission under q depends on the fleet's usage.
+func limitsUsage(q api.FleetQuota) bool {
+	return q.MaxWaitingTasks > 0 || q.MaxWaitingBytes > 0 || q.MaxStoredBytes > 0
+}
+
+// exceeded returns the quota that has no room for a task, or "".
 func exceeded(q api.FleetQuota, u api.FleetUsage, t Task) string {
+	stored := u.StoredBytes + t.Bytes
+	if t.Child || t.Immediate { // running work may need it, so it may use twice the quota
+		stored /= 2
+	}
 	switch {
+	case q.MaxStoredBytes > 0 && stored > q.MaxStoredBytes:
+		return meter.StoredBytes
 	case t.Immediate:
 	case q.MaxWaitingTasks > 0 && u.WaitingTasks >= q.MaxWaitingTasks:
 		return meter.WaitingTasks
@@ -70,7 +82,7 @@ func exceeded(q api.FleetQuota, u api.FleetUsage, t Task) string {
 func (a *account) needsMeasurement(q *request, now time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if q.Quota.MaxWaitingTasks == 0 && q.Quota.MaxWaitingBytes == 0 {
+	if !limitsUsage(q.Quota) {
 		return false
 	}
 	if now.Sub(a.measuredAt) >= maxAge {
@@ -136,7 +148,7 @@ func (a *account) decide(q *request, id uint64, measured bool, now time.Time, li
 		a.measures.available(measurementsPerSecond, now)
 		a.measures.used++
 	}
-	if g.usage.WaitingTasks > 0 && (q.Quota.MaxWaitingTasks > 0 || q.Quota.MaxWaitingBytes > 0) {
+	if g.usage != (api.FleetUsage{}) && limitsUsage(q.Quota) {
 		a.grants[id] = g
 		add(&a.granted, g.usage, 1)
 	}

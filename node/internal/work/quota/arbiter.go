@@ -138,9 +138,23 @@ type shardRequest struct {
 	Keys  []string `json:"keys,omitempty"`
 }
 
+// shardUsage is a fleet's usage in one shard. If the request names no fleet, ByFleet has every fleet's stored bytes.
+type shardUsage struct {
+	api.FleetUsage
+	ByFleet map[string]int64 `json:"by_fleet,omitempty"`
+}
+
 // Usage returns a fleet's usage in the whole cluster.
 func (s *Service) Usage(ctx context.Context, fleet string) (sum api.FleetUsage, _ error) {
-	parts, errs := make([]api.FleetUsage, s.r.Shards), make([]error, s.r.Shards)
+	parts, err := s.usageByShard(ctx, fleet)
+	for _, u := range parts {
+		add(&sum, u.FleetUsage, 1)
+	}
+	return sum, err
+}
+
+func (s *Service) usageByShard(ctx context.Context, fleet string) ([]shardUsage, error) {
+	parts, errs := make([]shardUsage, s.r.Shards), make([]error, s.r.Shards)
 	var wait contain.Group
 	for shard := uint32(1); shard < s.r.Shards; shard++ {
 		wait.Go(func() {
@@ -148,23 +162,28 @@ func (s *Service) Usage(ctx context.Context, fleet string) (sum api.FleetUsage, 
 		})
 	}
 	wait.Wait()
-	for _, u := range parts {
-		add(&sum, u, 1)
-	}
-	return sum, cmp.Or(errs...)
+	return parts, cmp.Or(errs...)
 }
 
-func (s *Service) usageHere(ctx context.Context, q shardRequest) (api.FleetUsage, error) {
+func (s *Service) usageHere(ctx context.Context, q shardRequest) (u shardUsage, _ error) {
 	m, err := s.r.CurrentShard(ctx, q.Shard)
 	if err != nil {
-		return api.FleetUsage{}, err
+		return u, err
 	}
-	var stored int64
-	if m.View(func(t *ledger.Tasks) { stored, err = t.StepBytes(q.Fleet) }); err != nil {
-		return api.FleetUsage{}, problem.Internal(err)
+	if q.Fleet == "" {
+		m.View(func(t *ledger.Tasks) { u.ByFleet = t.StoredBytes() })
+		return u, nil
+	}
+	m.View(func(t *ledger.Tasks) {
+		u.StoredBytes = t.StoredBytes()[q.Fleet]
+		u.StepBytes, err = t.StepBytes(q.Fleet)
+	})
+	if err != nil {
+		return u, problem.Internal(err)
 	}
 	w := meter.Waiting(s.r, q.Shard, q.Fleet)[q.Fleet]
-	return api.FleetUsage{WaitingTasks: w.Tasks, WaitingBytes: w.Bytes, StepBytes: stored}, nil
+	u.WaitingTasks, u.WaitingBytes = w.Tasks, w.Bytes
+	return u, nil
 }
 
 // keysHere reports for each idempotency key whether a task may have it.

@@ -4,6 +4,7 @@ package quota
 // may therefore use twice the limits on waiting tasks and bytes. Nested parents can fill that reserve too, so a parent
 // without an unfinished child gets one regardless. Every tree then makes progress, and exceeds the reserve by at most
 // one child for each of its parents.
+// Children may also use twice the limit on stored bytes, but never more, because finishing them frees nothing.
 
 import (
 	"context"
@@ -30,6 +31,7 @@ func (p *Parent) extend(q *request) {
 	q.Quota.MaxWaitingTasks = max(most.MaxWaitingTasks, 2*most.MaxWaitingTasks) // the product may overflow
 	q.Quota.MaxWaitingBytes = max(most.MaxWaitingBytes, 2*most.MaxWaitingBytes)
 	for i := range q.Tasks {
+		q.Tasks[i].Child = true
 		if t := &q.Tasks[i]; most.MaxWaitingBytes > 0 && t.Bytes > most.MaxWaitingBytes {
 			t.Bytes *= 2 // it stays too large
 		} else if i == 0 && p.Childless {

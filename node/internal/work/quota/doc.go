@@ -1,4 +1,4 @@
-// Package quota enforces each fleet's limits on waiting tasks, waiting bytes, submit rate, and stored step values and files.
+// Package quota enforces each fleet's limits on waiting tasks, waiting bytes, submit rate, step bytes and stored bytes.
 //
 // The control shard's leader is the arbiter for the whole cluster. A node asks it before it proposes the tasks of
 // a fleet that has a quota, and reports back afterwards. The arbiter measures a fleet's usage at the task shards'

@@ -81,16 +81,17 @@ func (s *Service) of(name string) api.FleetQuota {
 // Task is a task that a caller wants to create or requeue.
 type Task struct {
 	Bytes     int64  `json:"bytes,omitempty"`
-	Immediate bool   `json:"immediate,omitempty"` // it starts at once, so only the rate limits it
+	Immediate bool   `json:"immediate,omitempty"` // it starts at once, so it never counts as waiting
+	Child     bool   `json:"child,omitempty"`     // a step creates it
 	Key       string `json:"-"`                   // idempotency key, if any
 	Async     bool   `json:"-"`                   // it is acknowledged before it is committed
 }
 
 func (t Task) usage() api.FleetUsage {
 	if t.Immediate {
-		return api.FleetUsage{}
+		return api.FleetUsage{StoredBytes: t.Bytes}
 	}
-	return api.FleetUsage{WaitingTasks: 1, WaitingBytes: t.Bytes}
+	return api.FleetUsage{WaitingTasks: 1, WaitingBytes: t.Bytes, StoredBytes: t.Bytes}
 }
 
 // Admission is the decision about some tasks of one fleet. The caller must call Finish.
@@ -168,7 +169,11 @@ func (a *Admission) findRepeats(ctx context.Context) {
 
 func (a *Admission) rejection(i int) *api.Error {
 	limit, after := "", int(retryAfter.Milliseconds())
-	switch size, most := a.Tasks[i].Bytes, a.Quota.MaxWaitingBytes; {
+	size, most := a.Tasks[i].Bytes, a.Quota.MaxWaitingBytes
+	if a.Exceeded[i] == meter.StoredBytes {
+		most = a.Quota.MaxStoredBytes
+	}
+	switch {
 	case a.Exceeded[i] == meter.SubmitRate:
 		limit, after = fmt.Sprintf("%g submissions per second", a.Quota.SubmitsPerSecond), a.RefillMillis
 	case a.Exceeded[i] == meter.WaitingTasks:
@@ -176,6 +181,10 @@ func (a *Admission) rejection(i int) *api.Error {
 	case size > most:
 		return problem.PayloadTooLarge("the task", int(size), int(most)). // waiting would not help
 											WithHint("send a smaller task, or ask a cluster administrator to raise the byte quota of fleet %s with `quorate fleet put`", a.Fleet)
+	case a.Exceeded[i] == meter.StoredBytes:
+		e := problem.QuotaExceeded.Errorf("fleet %s has reached its quota of %d stored bytes", a.Fleet, most)
+		e.After = after
+		return e.WithHint(storedHint, a.Fleet)
 	default:
 		limit = fmt.Sprintf("%d waiting bytes", most)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -21,9 +22,9 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 		return api.Task{}, err
 	}
 	whole := n.FormatOf(spec.ControlShard) >= ledger.Format3 // older releases lack the RPC and the command
-	family, hooks := []ledger.TaskID{tid}, []ledger.TaskID(nil)
+	family := []ledger.TaskID{tid}
 	if whole {
-		if family, hooks, err = n.family(ctx, tid); err != nil {
+		if family, err = n.family(ctx, tid); err != nil {
 			return api.Task{}, err
 		}
 	}
@@ -36,10 +37,9 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	if missing != nil && !isNotFound(missing) { // retention may have deleted the task, but not its copies
 		return api.Task{}, missing
 	}
-	all := slices.Concat(family, hooks)
-	n.forgetOutput(all)
+	n.forgetOutput(family)
 	for shard := uint32(1); whole && shard < n.Shards; shard++ {
-		for ids := range slices.Chunk(all, ledger.MaxErased) {
+		for ids := range slices.Chunk(family, ledger.MaxErased) {
 			byShard[shard] = append(byShard[shard], &ledger.EraseCopies{Tasks: ids})
 		}
 		if err := n.commitErasures(ctx, shard, byShard[shard]); err != nil {
@@ -47,11 +47,26 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 		}
 	}
 	t, err := n.readTask(ctx, tid)
-	if missing == nil && isNotFound(err) { // retention had left only its notes
+	if (missing == nil || len(family) > 1) && isNotFound(err) { // retention had left only its notes or descendants
 		t, err = api.Task{TaskID: id}, nil
 		t.Erased = true
 	}
 	return t, err
+}
+
+// erasable is like [ops.TaskVisible], but finds the fleet of a deleted task in the audit log.
+func erasable(ctx context.Context, t *ops.Table, id string) error {
+	return ops.Visible(ctx, t, id, problem.NoTask, func(n *Tasks) (string, error) {
+		fleet, missing := n.FleetOf(ctx, id)
+		if !isNotFound(missing) {
+			return fleet, missing
+		}
+		r, err := n.audit.Submission(ctx, id)
+		if r == nil {
+			return "", cmp.Or(err, missing)
+		}
+		return r.FleetID, nil
+	})
 }
 
 func isNotFound(err error) bool {
@@ -73,80 +88,98 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 	return nil
 }
 
-// family returns a task followed by the descendants that its steps created, and the hook tasks of all of them.
-// It fails if a descendant has not finished.
-func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family, hooks []ledger.TaskID, err error) {
-	seen := map[derivedRequest]bool{}
-	for queue := []derivedRequest{{ID: root}}; len(queue) > 0; queue = queue[1:] {
-		q := queue[0]
-		if seen[q] {
-			continue
-		}
-		seen[q] = true
-		a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
-		switch {
-		case err != nil:
-			return nil, nil, err
-		case a.Foreign:
-			continue
-		case a.Unfinished && q.ID == root: // the ledger explains the rejection
-			return []ledger.TaskID{root}, nil, nil
-		case a.Unfinished:
-			return nil, nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State, Detail: "it is a child or fork of task " + cmp.Or(q.Parent, root).String() + " and has not finished"}, q.ID)
-		}
-		family, hooks = append(family, q.ID), append(hooks, a.Hooks...)
-		for _, id := range a.Children {
-			queue = append(queue, derivedRequest{ID: id, Parent: q.ID})
-		}
-		for _, f := range a.Searches {
-			found, err := n.searchDerived(ctx, q.ID, f)
-			if err != nil {
-				return nil, nil, err
+// family returns a task followed by all tasks that were created from it. It fails if one of those has not finished.
+// The audit log links tasks that retention has deleted. The stored tasks link those whose records were archived or
+// predate format 4.
+func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, _ error) {
+	seen := map[ledger.TaskID]bool{}
+	for level := []derivedRequest{{ID: root}}; len(level) > 0; {
+		var origins []ledger.TaskID
+		var linked []derivedRequest
+		for _, q := range level {
+			if seen[q.ID] {
+				continue
 			}
-			queue = append(queue, found...)
+			a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
+			switch {
+			case err != nil:
+				return nil, err
+			case a.Foreign:
+				continue
+			case a.Unfinished && q.ID == root: // the ledger explains the rejection
+				return []ledger.TaskID{root}, nil
+			case a.Unfinished:
+				return nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State, Detail: "it was created from task " + root.String() + " and has not finished"}, q.ID)
+			}
+			family = append(family, q.ID)
+			if a.State == 0 && !q.Parent.IsZero() { // it was deleted and may be foreign, so spare its descendants
+				continue
+			}
+			seen[q.ID], origins = true, append(origins, q.ID)
+			for _, id := range slices.Concat(a.Hooks, a.Created) {
+				linked = append(linked, derivedRequest{ID: id})
+			}
+			for _, id := range a.Children {
+				linked = append(linked, derivedRequest{ID: id, Parent: q.ID})
+			}
 		}
+		recorded, err := n.createdFrom(ctx, origins)
+		if err != nil {
+			return nil, err
+		}
+		level = append(recorded, linked...)
 	}
-	return family, hooks, nil
+	return family, nil
 }
 
-// searchDerived lists the children and forks of a task among the tasks that match f.
-func (n *Tasks) searchDerived(ctx context.Context, of ledger.TaskID, f api.TaskFilter) (found []derivedRequest, err error) {
-	for {
-		page, err := n.Tasks(ctx, f)
-		for i := range page.Tasks {
-			id, _ := ledger.ParseTaskID(page.Tasks[i].TaskID)
-			switch of.String() {
-			case page.Tasks[i].ForkedFrom:
+// maxOrigins limits the tasks that one request looks up in the audit log.
+const maxOrigins = 256
+
+// createdFrom searches the audit log of every task shard for the tasks that were created from origins.
+func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found []derivedRequest, _ error) {
+	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
+		return nil, nil
+	}
+	for shard := uint32(1); shard < n.Shards; shard++ {
+		for ids := range slices.Chunk(origins, maxOrigins) {
+			a, err := route.OnLeader(ctx, n.Router, shard, route.MethodDerived, derivedRequest{Shard: shard, Origins: ids}, n.derivedHere)
+			if err != nil {
+				return nil, err
+			}
+			for _, id := range a.Created {
 				found = append(found, derivedRequest{ID: id})
-			case page.Tasks[i].ParentTaskID:
-				found = append(found, derivedRequest{ID: id, Parent: of})
 			}
 		}
-		if err != nil || page.NextCursor == "" {
-			return found, err
-		}
-		f.Cursor = page.NextCursor
 	}
+	return found, nil
 }
 
 // derivedRequest asks a shard's leader for the tasks that were created from a task.
 type derivedRequest struct {
-	ID     ledger.TaskID `json:"id"`
+	ID     ledger.TaskID `json:"id,omitzero"`
 	Parent ledger.TaskID `json:"parent,omitzero"` // the task whose step refers to it
+
+	// Since format 4, these fields can replace ID, to search a shard's audit log.
+	Shard   uint32          `json:"shard,omitempty"`
+	Origins []ledger.TaskID `json:"origins,omitempty"`
 }
 
 type derivedResponse struct {
-	Foreign    bool             `json:"foreign,omitempty"` // Parent did not create the task, but found it by its idempotency key
-	Unfinished bool             `json:"unfinished,omitempty"`
-	State      ledger.State     `json:"state,omitempty"`
-	Hooks      []ledger.TaskID  `json:"hooks,omitempty"`
-	Children   []ledger.TaskID  `json:"children,omitempty"`
-	Searches   []api.TaskFilter `json:"searches,omitempty"` // for the forks, and the children whose steps were deleted
+	Foreign    bool            `json:"foreign,omitempty"` // Parent did not create the task, but found it by its idempotency key
+	Unfinished bool            `json:"unfinished,omitempty"`
+	State      ledger.State    `json:"state,omitempty"`
+	Hooks      []ledger.TaskID `json:"hooks,omitempty"`
+	Children   []ledger.TaskID `json:"children,omitempty"`
+	Created    []ledger.TaskID `json:"created,omitempty"` // the forks of ID, or the tasks created from Origins
 }
 
 func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedResponse, err error) {
-	m, err := n.CurrentShard(ctx, q.ID.Shard())
+	m, err := n.CurrentShard(ctx, cmp.Or(q.Shard, q.ID.Shard()))
 	if err != nil {
+		return a, err
+	}
+	if len(q.Origins) > 0 {
+		a.Created, err = n.audit.CreatedFrom(ctx, q.Shard, q.Origins)
 		return a, err
 	}
 	m.View(func(l *ledger.Tasks) {
@@ -159,12 +192,7 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		if a.Foreign = !q.Parent.IsZero() && (t.Spec.Parent != q.Parent || !t.Steps.Owned); !a.Foreign && !a.Unfinished {
 			a.Hooks, a.Children, err = l.Derived(q.ID)
 		}
-		if t.Steps.Rewinds > 0 {
-			a.Searches = append(a.Searches, api.TaskFilter{ParentTaskID: q.ID.String(), Limit: api.MaxPage})
-		}
-		if len(t.Steps.Forks()) > 0 {
-			a.Searches = append(a.Searches, api.TaskFilter{FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target, Limit: api.MaxPage})
-		}
+		a.Created = t.Steps.Forks()
 	})
 	return a, err
 }

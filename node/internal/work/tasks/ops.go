@@ -84,7 +84,7 @@ var (
 	_ = ops.Declare(Ops, "cancel_session", "POST /v1/sessions/{id}/cancel", "Cancel a session's unfinished tasks without undoing completed ones. Repeat the request while the response has more set.",
 		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.CancelSession))
 	EraseOp = ops.Declare(Ops, "erase", "POST /v1/tasks/{id}/erase", "Permanently erase the text of a finished task and its children, with their logs, messages and reasons. Nodes remove it from their files within ten minutes.",
-		ops.Operate, ops.OfTask("ID"), withReason((*Tasks).Erase))
+		ops.Operate, ops.Of("ID", erasable), withReason((*Tasks).Erase))
 	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task, or wake a suspended one. The failed steps that ended it run again, with the steps computed from them.",
 		ops.Submit, ops.OfTask("ID"), ops.WithID(func(n *Tasks, ctx context.Context, id string, b RetryBody) (api.Task, error) {
 			return n.RetryFrom(ops.As(ctx, b.By), id, b.FromStep)

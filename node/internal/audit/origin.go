@@ -1,0 +1,57 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/merkle"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// CreatedFrom returns the tasks whose [ledger.Record].Origin is one of origins, according to this node's journal of a
+// shard. The result may list a task twice.
+func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.TaskID) (found []ledger.TaskID, _ error) {
+	journal := n.Store.Journal(shard)
+	if journal == nil {
+		return nil, problem.ErrNotLeader
+	}
+	index, err := n.MerkleLogs.index(shard, n.journal(shard))
+	if err != nil {
+		return nil, problem.Internal(err)
+	}
+	start, err := n.FloorHere(shard)
+	if err != nil {
+		return nil, err
+	}
+	var record ledger.Lookup
+	var bad error
+	read := func(offset int64, toEnd bool) bool {
+		err := journal.Read(offset, func(_, _ int64, b []byte) bool {
+			bad = cmp.Or(record.Read(b), ctx.Err())
+			if !record.Origin.IsZero() && slices.Contains(origins, record.Origin) {
+				found = append(found, record.Task)
+			}
+			return toEnd && bad == nil
+		})
+		bad = cmp.Or(bad, err)
+		return bad == nil
+	}
+	unindexed := journal.Size()
+	for _, id := range origins {
+		_, end, err := index.Find(start.Records+1, []merkle.Term{merkle.TermOf(ledger.FieldOrigin, id[:])}, math.MinInt64, math.MaxInt64,
+			func() bool { return true }, func(_ uint64, offset int64) bool { return read(offset, false) })
+		if errors.Is(err, merkle.ErrIndex) {
+			end, err = 0, index.Renew()
+		}
+		if err = cmp.Or(err, bad); err != nil {
+			return nil, err
+		}
+		unindexed = min(unindexed, end)
+	}
+	read(max(unindexed, start.offset), true)
+	return found, bad
+}
