@@ -16,6 +16,7 @@ type Ruled struct {
 	Regulations    []string
 	Classification string
 	RequestHash    [32]byte
+	Provenance     []byte // of a refused intent; since format 4
 }
 
 func (*Ruled) kind() kind { return kindRuled }
@@ -28,7 +29,11 @@ func (c *Ruled) Append(dst []byte) []byte {
 	dst = appendString(append(dst, uint8(c.Code)), c.Packs)
 	dst = appendString(appendString(dst, c.Detail), c.Evidence)
 	dst = appendString(appendStrings(dst, c.Regulations), c.Classification)
-	return append(dst, c.RequestHash[:]...)
+	dst = append(dst, c.RequestHash[:]...)
+	if len(c.Provenance) > 0 {
+		dst = appendBytes(dst, c.Provenance)
+	}
+	return dst
 }
 
 func (c *Ruled) read(r *reader) {
@@ -39,6 +44,11 @@ func (c *Ruled) read(r *reader) {
 	c.Detail, c.Evidence = r.string(), r.string()
 	c.Regulations, c.Classification = readStrings(r), r.string()
 	r.fixed(c.RequestHash[:])
+	if r.err == nil && len(r.rest()) > 0 {
+		if c.Provenance = r.bytes(); len(c.Provenance) == 0 {
+			r.fail("empty provenance")
+		}
+	}
 }
 
 func (t *Tasks) ruled(c *Ruled) Outcome {
@@ -48,8 +58,14 @@ func (t *Tasks) ruled(c *Ruled) Outcome {
 	case c.Packs == "" || max(len(c.Fleet), len(c.By)) > maxNameBytes || len(c.Capability) > maxCapabilityBytes:
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the rule pack is missing, or a name is too long"}
 	}
-	t.journal.write(&Record{Index: t.index, TimeMillis: t.now, Task: c.ID, Guarantee: c.Guarantee, Code: c.Code, Verb: VerbCompliance,
+	r := &Record{Index: t.index, TimeMillis: t.now, Task: c.ID, Guarantee: c.Guarantee, Code: c.Code, Verb: VerbCompliance,
 		Fleet: c.Fleet, Capability: c.Capability, Actor: c.By, RequestDigest: c.RequestHash, Detail: c.Detail,
-		Classification: c.Classification, Regulations: c.Regulations, Pack: c.Packs, Evidence: c.Evidence})
+		Classification: c.Classification, Regulations: c.Regulations, Pack: c.Packs, Evidence: c.Evidence}
+	p := DecodeProvenance(c.Provenance)
+	r.Token, r.Provenance = p.Token, string(c.Provenance)
+	if n := len(p.Ancestors); n > 0 {
+		r.Parent = p.Ancestors[n-1]
+	}
+	t.journal.write(r)
 	return Outcome{ID: c.ID}
 }

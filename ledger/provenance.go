@@ -138,6 +138,20 @@ func (v *specView) inherits() bool {
 	return len(v.provenance) > 0 && len(v.provenance) > 1+int(v.provenance[0])
 }
 
+// InheritedClasses returns the Classes of the spec's provenance.
+func (s *Spec) InheritedClasses() []string {
+	if _, ancestors := splitProvenance(s.Provenance); len(ancestors) == 0 {
+		return nil
+	}
+	return DecodeProvenance(s.Provenance).Classes
+}
+
+// Brief returns the fleet, capability and lineage of the task id with this spec.
+func (s *Spec) Brief(id TaskID) *Brief {
+	_, ancestors := splitProvenance(s.Provenance)
+	return &Brief{ID: id, Fleet: s.Fleet, Capability: s.Action + ":" + s.Target, Parent: s.Parent, ancestors: string(ancestors)}
+}
+
 // Lineage yields the task and its known ancestors.
 func (b *Brief) Lineage(yield func(TaskID) bool) {
 	more := yield(b.ID) && (b.Parent.IsZero() || yield(b.Parent))
@@ -196,4 +210,11 @@ func (t *Tasks) coauthors(e *entry) []string {
 		}
 	}
 	return slices.DeleteFunc(list, func(agent string) bool { return agent == e.agent })
+}
+
+// anySameActor reports whether two lists have a person in common.
+func anySameActor(a []string, b ...string) bool {
+	return slices.ContainsFunc(a, func(x string) bool {
+		return slices.ContainsFunc(b, func(y string) bool { return SameActor(x, y) })
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/backups"
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/admin/offboard"
 	"github.com/quorate/quorate/node/internal/admin/prune"
 	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/audit"
@@ -208,6 +209,7 @@ func closeCycles(n *core, rank sched.Config) {
 
 	// Changing or reading a fleet's record involves services that read such records.
 	n.fleets.CheckRules, n.fleets.UsageOf = n.rules.CheckFleet, n.tasks.Quotas.UsageOf
+	n.fleets.FleetOfTask = n.tasks.FleetOf
 	n.fleets.HasTasks, n.fleets.SharedTokens = n.tasks.HasTasks, n.tokenService.SharedTokens
 
 	// Explanations include gates, and operations on tasks reach their leases and streams.
@@ -239,7 +241,7 @@ func listServices(n *core, cfg Config) {
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, n.streams, n.files, n.tasks.Quotas, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
-	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)})
+	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.fleets, n.tasks, n.steps))
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, repair.New(n.Router, cfg.repair, n.audit, n.members, cfg.keyVersion))
 	n.services = append(n.services, buildChecks(n, &cfg)...)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/connect"
@@ -18,7 +19,8 @@ type applyCmd struct {
 	callerFlags `embed:""`
 	File        []string `short:"f" required:"" sep:"none" env:"-" placeholder:"FILE|DIR|-" help:"YAML or JSON file, directory, or - for standard input. May be repeated."`
 	DryRun      bool     `help:"Validate the files and print the differences without changing anything."`
-	Prune       bool     `env:"-" help:"Also delete the stored objects of every kind that the files omit and that you may manage. Try it with --dry-run first."`
+	ExitCode    bool     `env:"-" help:"Exit with 1 if anything differs. With --dry-run, this detects drift."`
+	Prune       bool     `env:"-" help:"Also delete the stored objects of every kind that the files omit and that admins of your level wrote. Try it with --dry-run first."`
 	Fleet       string   `env:"-" help:"Change and prune only this fleet's objects, and use it as the default fleet_id."`
 	JSON        bool     `name:"json" help:"Print JSON."`
 }
@@ -34,6 +36,9 @@ func (c *applyCmd) Run(ctx context.Context, con console, cl *client.Client) erro
 			say(con.err, "some changes may have been applied; --dry-run lists the remaining ones, and applying again makes them\n")
 		}
 		return err
+	}
+	if err == nil && c.ExitCode && slices.ContainsFunc(result.Changes, func(x api.ConfigChange) bool { return x.Status != "" }) {
+		err = errors.New("the cluster's configuration differs from the files")
 	}
 	if !c.DryRun {
 		connect.RefreshRules(ctx)

@@ -56,6 +56,8 @@ type cli struct {
 	Start   startCmd   `cmd:"" help:"Run a node."`
 	Status  statusCmd  `cmd:"" help:"Show cluster status."`
 	Doctor  doctorCmd  `cmd:"" help:"Diagnose problems."`
+	Pause   pauseCmd   `cmd:"" help:"Pause a fleet, a capability or a task tree until resume."`
+	Resume  resumeCmd  `cmd:"" help:"End a pause."`
 	Apply   applyCmd   `cmd:"" help:"Apply configuration files, such as those from export."`
 	Export  exportCmd  `cmd:"" help:"Print the configuration for apply."`
 	Node    nodeCmd    `cmd:"" help:"Add, drain and remove nodes."`

@@ -104,6 +104,7 @@ func printStatus(con console, v *api.Cluster) {
 	if v.Replication != nil {
 		say(w, "%s\n", v.Replication.Describe(len(v.Shards)))
 	}
+	printPauses(w, v.Pauses...)
 	if v.Format != nil {
 		say(w, "%s\n", v.Format.Describe())
 	}

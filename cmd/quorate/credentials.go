@@ -97,7 +97,7 @@ func (c *credentialPutCmd) complete(ctx context.Context, cl *client.Client, in *
 			return err
 		}
 	}
-	if c.preset(in); incomplete() {
+	if in.ApplyPreset(); incomplete() {
 		return usageError{errors.New("a credential needs --origin, --header and --allow")}
 	}
 	return nil
@@ -165,33 +165,12 @@ func (c *credentialRemoveCmd) Run(ctx context.Context, con console, cl *client.C
 	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveCredential)
 }
 
-// presets are credential templates for model providers. An agent may use these credentials as long as it is
-// registered, even without a task, because it has to call its model before it can take a task.
-var presets = map[string]api.NewCredential{
-	"anthropic": {Origin: "https://api.anthropic.com", Header: "x-api-key: @-", Allow: []string{"POST /v1/messages/**", "GET /v1/messages/batches/**", "GET /v1/models/**"}, While: api.WhileRegistered},
-	"openai": {Origin: "https://api.openai.com", Header: "Authorization: Bearer @-", While: api.WhileRegistered,
-		Allow: []string{"POST /v1/responses/**", "GET /v1/responses/**", "POST /v1/chat/completions", "POST /v1/embeddings", "GET /v1/models/**"}},
-	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", While: api.WhileRegistered,
-		Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**", "POST /v1/models/**", "GET /v1/models/**", // the SDKs differ in their default version
-			"POST /v1*/interactions", "POST /v1*/interactions/*/cancel", "GET /v1*/interactions/*", "GET /v1*/batches/**", "POST /v1*/batches/*:cancel"}},
-}
-
-// preset fills unset fields of in from the selected preset.
-func (c *credentialPutCmd) preset(in *api.NewCredential) {
-	p := presets[c.Preset]
-	in.Origin = cmp.Or(in.Origin, p.Origin)
-	in.Header = cmp.Or(in.Header, p.Header)
-	in.While = cmp.Or(in.While, p.While)
-	if len(in.Allow) == 0 {
-		in.Allow = p.Allow
-	}
-}
-
 // checkPreset rejects an update if the preset's origin or header differs from the stored credential's.
 // Picking either of the two values could send the secret to the wrong service.
 func (c *credentialPutCmd) checkPreset(old api.Credential) error {
-	p, ok := presets[c.Preset]
-	if ok && (c.Origin == "" && p.Origin != old.Origin || c.Header == "" && !strings.EqualFold(p.Header, old.Header)) {
+	p := api.NewCredential{Preset: c.Preset}
+	p.ApplyPreset()
+	if p.Origin != "" && (c.Origin == "" && p.Origin != old.Origin || c.Header == "" && !strings.EqualFold(p.Header, old.Header)) {
 		return usageError{fmt.Errorf("credential %s uses %s with the header %q, unlike the preset %s; omit --preset to keep them, or add --replace to reset all settings", old.Name, old.Origin, old.Header, c.Preset)}
 	}
 	return nil

@@ -18,8 +18,11 @@ type fleetCmd struct {
 	List     fleetListCmd     `cmd:"" help:"List the declared fleets."`
 	Get      fleetGetCmd      `cmd:"" help:"Show a fleet's settings and its use of its quota."`
 	Close    fleetCloseCmd    `cmd:"" help:"Close a fleet to shared agents and to agent tokens without a fleet."`
-	Remove   fleetRemoveCmd   `cmd:"" help:"Delete the records of fleets. Their tasks, tokens and agents are kept."`
-	Settings fleetSettingsCmd `cmd:"" help:"Show or set whether the cluster rejects undeclared fleets."`
+	Remove   fleetRemoveCmd   `cmd:"" help:"Delete the records of fleets. A closed fleet must be empty, or be purged."`
+	Disable  fleetDisableCmd  `cmd:"" help:"Stop a fleet: reject its tokens and new work, and start none of its tasks."`
+	Enable   fleetEnableCmd   `cmd:"" help:"Enable a disabled fleet."`
+	Objects  fleetObjectsCmd  `cmd:"" help:"List stored settings and tokens with their owners."`
+	Settings fleetSettingsCmd `cmd:"" help:"Show or change the settings for all fleets."`
 }
 
 type fleetPutCmd struct {
@@ -29,6 +32,7 @@ type fleetPutCmd struct {
 	Closed           bool     `env:"-" help:"Close the fleet to shared agents and to agent tokens without a fleet. Use --closed=false to open it."`
 	Weight           int      `env:"-" help:"Relative share of the agents that serve several fleets, from 1 to 1000."`
 	Pool             []string `env:"-" placeholder:"FLEET" help:"Other fleets whose agents also receive this fleet's tasks. An empty value clears the list."`
+	PoolGrant        []string `env:"-" placeholder:"ACTION:TARGET" help:"Children and hooks that the agents of those pools may create; either part may contain *."`
 	AutoApprove      []string `env:"-" placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; either part may be *."`
 	DefaultDataClass string   `env:"-" placeholder:"CLASS" help:"Data classification of the tasks that name none."`
 	DefaultSkill     string   `env:"-" placeholder:"ACTION:TARGET" help:"Capability for A2A messages that name no skill."`
@@ -55,6 +59,7 @@ func (c *fleetPutCmd) Run(ctx context.Context, con console, cl *client.Client, k
 		"closed":             func() { f.Closed = c.Closed },
 		"weight":             func() { f.Weight = c.Weight },
 		"pool":               func() { f.Pools = withoutEmpty(c.Pool) },
+		"pool-grant":         func() { f.PoolGrants = withoutEmpty(c.PoolGrant) },
 		"auto-approve":       func() { f.AutoApprove = withoutEmpty(c.AutoApprove) },
 		"default-data-class": func() { f.DefaultDataClass = c.DefaultDataClass },
 		"default-skill":      func() { f.DefaultSkill = c.DefaultSkill },
@@ -91,6 +96,9 @@ func (c *fleetListCmd) Run(ctx context.Context, con console, cl *client.Client) 
 }
 
 func accessOf(f *api.Fleet) string {
+	if f.Disabled {
+		return "disabled"
+	}
 	if f.Closed {
 		return "closed"
 	}
@@ -143,7 +151,8 @@ func printFleet(con console, f *api.Fleet) error {
 		}
 	}
 	err := say(con.out, "fleet %s is %s, with weight %d\n", f.FleetID, accessOf(f), cmp.Or(f.Weight, 1))
-	for _, row := range [][2]string{{"description", f.Description}, {"pools", strings.Join(f.Pools, ", ")}, {"auto-approve", strings.Join(f.AutoApprove, ", ")},
+	for _, row := range [][2]string{{"description", f.Description}, {"pools", strings.Join(f.Pools, ", ")}, {"pool grants", strings.Join(f.PoolGrants, ", ")},
+		{"disabled by", f.DisabledBy}, {"auto-approve", strings.Join(f.AutoApprove, ", ")},
 		{"data class", f.DefaultDataClass}, {"default skill", f.DefaultSkill}, {"pinned packs", strings.Join(f.PinnedPacks, ", ")}, {"quota", quotaOf(&f.Quota)}, {"usage", usage}} {
 		if row[1] != "" {
 			err = cmp.Or(err, say(con.out, "  %-13s %s\n", row[0], row[1]))
@@ -187,26 +196,20 @@ func (c *fleetCloseCmd) Run(ctx context.Context, con console, cl *client.Client)
 	return table(con.out, "KIND NAME ID LAST-USED", rows)
 }
 
-type fleetRemoveCmd struct {
-	apiFlags `embed:""`
-	Name     []string `arg:"" help:"Fleet names."`
-}
-
-func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveFleet)
-}
-
 type fleetSettingsCmd struct {
 	clusterView     `embed:""`
 	RequireDeclared *bool `env:"-" negatable:"" help:"Reject tasks, agents and tokens of fleets that are not declared, including the fleet named default."`
+	SeparateAdmins  *bool `env:"-" negatable:"" help:"For separation of duties, count a token as the cluster administrator who created it."`
 }
 
-func (c *fleetSettingsCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
-	var v api.FleetSettings
-	if c.RequireDeclared != nil {
-		v, err = cl.PutFleetSettings(ctx, api.FleetSettings{RequireDeclared: *c.RequireDeclared})
-	} else {
-		v, err = cl.FleetSettings(ctx)
+func (c *fleetSettingsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.FleetSettings(ctx)
+	if err == nil && (c.RequireDeclared != nil || c.SeparateAdmins != nil) {
+		v, err = cl.PutFleetSettings(ctx, api.FleetSettings{RequireDeclared: *cmp.Or(c.RequireDeclared, &v.RequireDeclared),
+			SeparateAdmins: *cmp.Or(c.SeparateAdmins, &v.SeparateAdmins)})
+	}
+	if v.SeparateAdmins && !c.JSON {
+		say(con.out, "a token counts as the cluster administrator who created it\n")
 	}
 	switch {
 	case err != nil || c.JSON:

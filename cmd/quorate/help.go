@@ -29,7 +29,7 @@ var commandGroups = []struct {
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "blueprint", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},
-	{"Operations", []string{"start", "status", "doctor", "apply", "node", "keygen", "cluster", "backup", "restore"}},
+	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "keygen", "cluster", "backup", "restore"}},
 }
 
 // printHelp implements kong.HelpPrinter. It prints the overview or a command's help, followed by

@@ -15,6 +15,7 @@ import (
 	eastasian "golang.org/x/text/width"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/node/api/text"
 )
 
 // Short names for the functions that nearly every command uses.
@@ -24,32 +25,13 @@ var say, short = display.Say, display.Short
 // encoding/json leaves as is.
 func printJSON(w io.Writer, v any) error {
 	b, err := json.Marshal(v)
-	if err == nil && !tooDeep(b) {
+	if err == nil && !text.TooDeepToIndent(b) {
 		b, err = json.MarshalIndent(json.RawMessage(b), "", "  ")
 	}
 	if err != nil {
 		return err
 	}
 	return say(w, "%s\n", display.JSON(b))
-}
-
-// tooDeep reports whether JSON is nested too deeply to indent: the output grows with the square of the depth.
-func tooDeep(b []byte) bool {
-	const maxDepth = 128
-	depth, quoted := 0, false
-	for i := 0; i < len(b) && depth <= maxDepth; i++ {
-		switch c := b[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case !quoted && (c == '[' || c == '{'):
-			depth++
-		case !quoted && (c == ']' || c == '}'):
-			depth--
-		}
-	}
-	return depth > maxDepth
 }
 
 // printJSONLine is like printJSON, but prints one line.

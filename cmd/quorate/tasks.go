@@ -139,6 +139,7 @@ type taskCmd struct {
 	Signal    taskSignalCmd    `cmd:"" help:"Send a signal to a task."`
 	Questions taskQuestionsCmd `cmd:"" help:"List the questions that await an answer."`
 	Answer    taskAnswerCmd    `cmd:"" help:"Answer a task's question."`
+	Readdress taskReaddressCmd `cmd:"" help:"Let another person answer a task's question."`
 	Stream    taskStreamCmd    `cmd:"" help:"Print the text that a task's steps stream, until the task finishes."`
 	File      taskFileCmd      `cmd:"" help:"Download a file that a task has stored."`
 	Ticket    taskTicketCmd    `cmd:"" help:"Create an expiring URL for a task's stream and files."`
@@ -465,7 +466,10 @@ func requestRows(t *api.Task) (rows [][]string) {
 	if ok && p.StdinDigest != "" {
 		command += "  (reads sha256:" + p.StdinDigest + ")"
 	}
-	for _, f := range [][]string{{"requester", text.Shown(t.SubmittedBy)}, {"key", text.Shown(t.IdempotencyKey)}, {"command", command}, {"description", text.Shown(t.Description)}} {
+	from := cmp.Or(t.Provenance, new(api.Provenance))
+	people := slices.Compact(slices.Sorted(slices.Values(slices.Concat(from.Requesters, from.Creators, from.Sponsors))))
+	for _, f := range [][]string{{"requester", text.Shown(t.SubmittedBy)}, {"behind it", text.Shown(strings.Join(people, ", "))}, {"data class", text.Shown(from.DataClass)},
+		{"key", text.Shown(t.IdempotencyKey)}, {"command", command}, {"description", text.Shown(t.Description)}} {
 		if f[1] != "" {
 			rows = append(rows, f)
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -92,33 +91,6 @@ func tokenExpiry(t *api.Token) string {
 		return "never"
 	}
 	return t.ExpiresAt.Format(time.RFC3339)
-}
-
-type tokenRevokeCmd struct {
-	apiFlags `embed:""`
-	Token    []string `arg:"" help:"Token IDs or names. A name revokes all tokens with that name."`
-}
-
-func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	list, err := cl.Tokens(ctx)
-	if err != nil {
-		return err
-	}
-	for _, who := range c.Token {
-		if !slices.ContainsFunc(list.Tokens, func(t api.Token) bool { return t.ID == who || t.Name == who }) {
-			return usageError{fmt.Errorf("no token has the ID or name %q", who)}
-		}
-	}
-	for _, t := range list.Tokens {
-		if !slices.Contains(c.Token, t.ID) && !slices.Contains(c.Token, t.Name) {
-			continue
-		}
-		if err := cl.RevokeToken(ctx, t.ID); err != nil {
-			return err
-		}
-		say(con.out, "revoked %s of %s\n", t.ID, t.Name)
-	}
-	return nil
 }
 
 // restrictToOwner sets out to mode 0600 if it is a regular file. Shell redirection usually creates

@@ -56,6 +56,7 @@ type Consent struct {
 // TaskTxn holds a task's approval, verification, rollback, checkpoint and handoff state.
 type TaskTxn struct {
 	SubmittedBy     string      `json:"submitted_by,omitempty" doc:"The submitter, who cannot approve the task"`
+	Provenance      *Provenance `json:"provenance,omitempty"`
 	RequestDigest   string      `json:"request_digest,omitempty" doc:"SHA-256 of the whole request; approvals are bound to this digest"`
 	DigestSalt      string      `json:"digest_salt,omitempty" doc:"Set if the task has a sensitive data class. Its audit records then hold the SHA-256 of these bytes followed by each digest. Hexadecimal; deleted by erasure"`
 	Erased          bool        `json:"erased,omitempty" doc:"True if the task's payloads were erased"`

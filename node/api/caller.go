@@ -17,6 +17,8 @@ type Caller struct {
 	// empty list allows any agent.
 	Agents []string
 	Token  string // ID of the token that authenticated the caller, if any
+	// Creators has the admins that the token counts as for separation of duties.
+	Creators []string
 
 	hidden func() []string
 }

@@ -28,6 +28,7 @@ type Cluster struct {
 
 	Replication *ReplicationStatus `json:"replication,omitempty"`
 	Format      *FormatStatus      `json:"format,omitempty"`
+	Pauses      []Pause            `json:"pauses,omitempty"`
 }
 
 // Steals counts tasks that agents stole.

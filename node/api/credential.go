@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // SecretMark is the placeholder for the secret in a credential's header.
 const SecretMark = "@-"
@@ -76,4 +79,26 @@ type CredentialHold struct {
 // CredentialList is the response to GET /v1/credentials.
 type CredentialList struct {
 	Credentials []Credential `json:"credentials"`
+}
+
+// presets are credential templates for model providers. An agent may use these credentials as long as it is
+// registered, even without a task, because it has to call its model before it can take a task.
+var presets = map[string]NewCredential{
+	"anthropic": {Origin: "https://api.anthropic.com", Header: "x-api-key: @-", Allow: []string{"POST /v1/messages/**", "GET /v1/messages/batches/**", "GET /v1/models/**"}, While: WhileRegistered},
+	"openai": {Origin: "https://api.openai.com", Header: "Authorization: Bearer @-", While: WhileRegistered,
+		Allow: []string{"POST /v1/responses/**", "GET /v1/responses/**", "POST /v1/chat/completions", "POST /v1/embeddings", "GET /v1/models/**"}},
+	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", While: WhileRegistered,
+		Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**", "POST /v1/models/**", "GET /v1/models/**", // the SDKs differ in their default version
+			"POST /v1*/interactions", "POST /v1*/interactions/*/cancel", "GET /v1*/interactions/*", "GET /v1*/batches/**", "POST /v1*/batches/*:cancel"}},
+}
+
+// ApplyPreset fills the unset fields from the preset that the credential names.
+func (in *NewCredential) ApplyPreset() {
+	p := presets[in.Preset]
+	in.Origin = cmp.Or(in.Origin, p.Origin)
+	in.Header = cmp.Or(in.Header, p.Header)
+	in.While = cmp.Or(in.While, p.While)
+	if len(in.Allow) == 0 {
+		in.Allow = p.Allow
+	}
 }

@@ -12,12 +12,15 @@ type Fleet struct {
 	Closed           bool        `json:"closed,omitempty" doc:"Agent tokens without a fleet cannot see the fleet, and shared agents do not receive its tasks"`
 	Weight           int         `json:"weight,omitempty" doc:"Relative share of the agents that serve several fleets, from 1 to 1000; default 1"`
 	Pools            []string    `json:"pools,omitempty" doc:"Other fleets whose agents also receive this fleet's tasks"`
+	PoolGrants       []string    `json:"pool_grants,omitempty" doc:"The children and hooks that those agents may create in this fleet, as ACTION:TARGET with * wildcards"`
 	AutoApprove      []string    `json:"auto_approve,omitempty" doc:"exactly_once actions that need no human approval, as ACTION:TARGET, where either part may be *"`
 	DefaultDataClass string      `json:"default_data_class,omitempty" doc:"Data classification of the tasks that name none"`
 	DefaultSkill     string      `json:"default_skill,omitempty" doc:"Capability, as ACTION:TARGET, for A2A messages that name no skill"`
 	PinnedPacks      []string    `json:"pinned_packs,omitempty" doc:"Rule packs, as ID@version, that always apply and that the fleet's admins cannot unbind"`
 	Quota            FleetQuota  `json:"quota,omitzero"`
 	Revision         uint64      `json:"revision,omitempty" doc:"Revision of the record. If a write names one, it fails unless that is still the stored revision"`
+	Disabled         bool        `json:"disabled,omitempty" doc:"Read-only; its tokens are rejected, it accepts nothing new, and its tasks do not start"`
+	DisabledBy       string      `json:"disabled_by,omitempty" doc:"Read-only"`
 	UpdatedBy        string      `json:"updated_by,omitempty" doc:"Read-only"`
 	UpdatedAt        *time.Time  `json:"updated_at,omitempty" doc:"Read-only"`
 	Usage            *FleetUsage `json:"usage,omitempty" doc:"Read-only"`
@@ -48,6 +51,7 @@ type FleetList struct {
 // FleetSettings are the cluster-wide settings for fleets.
 type FleetSettings struct {
 	RequireDeclared bool `json:"require_declared,omitempty" doc:"Reject tasks, agents and tokens of fleets that have no record, including the fleet named default"`
+	SeparateAdmins  bool `json:"separate_admins,omitempty" doc:"For separation of duties, a token also counts as the cluster administrator who created it"`
 }
 
 // CloseFleet is a request to close a fleet.

@@ -58,9 +58,10 @@ type Step struct {
 	OpenedAt    time.Time       `json:"opened_at" doc:"When the step was created; for a value, when its work began"`
 	At          time.Time       `json:"at" doc:"Time of the last change"`
 
-	Scope      string `json:"scope,omitempty" doc:"As given when the step was created"`
-	Unreached  bool   `json:"unreached,omitempty" doc:"A child that the handler has not reached since a retry or a change of its code. Request it again before using its outcome"`
-	Mismatched bool   `json:"mismatched,omitempty" doc:"A replay gave this step's outcome to a call with other arguments"`
+	Scope         string `json:"scope,omitempty" doc:"As given when the step was created"`
+	Unreached     bool   `json:"unreached,omitempty" doc:"A child that the handler has not reached since a retry or a change of its code. Request it again before using its outcome"`
+	Mismatched    bool   `json:"mismatched,omitempty" doc:"A replay gave this step's outcome to a call with other arguments"`
+	ReaddressedTo string `json:"readdressed_to,omitempty" doc:"For an open question: the person who answers it in place of its addressee"`
 }
 
 // Question is a request for a person's answer.

@@ -27,6 +27,12 @@ func (c *Client) Signal(ctx context.Context, id string, in api.SignalRequest) (o
 	return out, err
 }
 
+// Readdress calls POST /v1/tasks/{id}/readdress. Let another person answer an open question, in place of its addressee.
+func (c *Client) Readdress(ctx context.Context, id string, in api.ReaddressRequest) (out api.Step, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/readdress", in, &out)
+	return out, err
+}
+
 // Questions calls GET /v1/questions. List the open questions of unfinished tasks.
 func (c *Client) Questions(ctx context.Context, f api.QuestionFilter) (out api.QuestionPage, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/questions"+"?"+query("fleet_id", f.FleetID, "to", f.To, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor).Encode(), nil, &out)
@@ -63,15 +69,15 @@ func (c *Client) ResumeSchedule(ctx context.Context, in api.ScheduleRef) (out ap
 	return out, err
 }
 
-// PutLimit calls PUT /v1/limits/{name}. Create or replace a concurrency and rate limit. It also applies to the tasks that already wait. Only an admin may change a limit that an admin wrote.
-func (c *Client) PutLimit(ctx context.Context, in api.Limit) (out api.Limit, err error) {
-	err = c.call(ctx, requestTimeout, "PUT", "/v1/limits/"+segment(in.Name), in, &out)
-	return out, err
-}
-
 // Limits calls GET /v1/limits. List limits with their usage, and the missing limits that tasks wait for.
 func (c *Client) Limits(ctx context.Context, f api.LimitFilter) (out api.LimitList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/limits"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
+	return out, err
+}
+
+// PutLimit calls PUT /v1/limits/{name}. Create or replace a concurrency and rate limit. It also applies to the tasks that already wait. Only an admin may change a limit that an admin wrote.
+func (c *Client) PutLimit(ctx context.Context, in api.Limit) (out api.Limit, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/limits/"+segment(in.Name), in, &out)
 	return out, err
 }
 
@@ -111,9 +117,39 @@ func (c *Client) CloseFleet(ctx context.Context, in api.CloseFleet) (out api.Fle
 	return out, err
 }
 
-// RemoveFleet calls DELETE /v1/fleets/{fleet}. Delete a fleet's record. Its tasks, tokens and agents are kept.
+// RemoveFleet calls DELETE /v1/fleets/{fleet}. Delete a fleet's record. An open fleet keeps its tasks, tokens and agents. A closed one must be empty, and stays closed.
 func (c *Client) RemoveFleet(ctx context.Context, fleet string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/fleets/"+segment(fleet), nil, nil)
+}
+
+// DisableFleet calls POST /v1/fleets/{fleet}/disable. Stop a fleet: reject its tokens and new work, and start none of its tasks. Nothing is deleted.
+func (c *Client) DisableFleet(ctx context.Context, fleet string) (out api.Fleet, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/fleets/"+segment(fleet)+"/disable", nil, &out)
+	return out, err
+}
+
+// EnableFleet calls POST /v1/fleets/{fleet}/enable. Enable a disabled fleet.
+func (c *Client) EnableFleet(ctx context.Context, fleet string) (out api.Fleet, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/fleets/"+segment(fleet)+"/enable", nil, &out)
+	return out, err
+}
+
+// PauseTasks calls POST /v1/pause. Pause a fleet, a capability or a task tree. Running attempts finish, nothing new starts, and submissions still queue.
+func (c *Client) PauseTasks(ctx context.Context, in api.Pause) (out api.Pause, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/pause", in, &out)
+	return out, err
+}
+
+// ResumeTasks calls POST /v1/resume. End the pause with exactly this fleet, capability or task, and list the others.
+func (c *Client) ResumeTasks(ctx context.Context, in api.Pause) (out api.PauseList, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/resume", in, &out)
+	return out, err
+}
+
+// Pauses calls GET /v1/pauses. List the pauses and the disabled fleets.
+func (c *Client) Pauses(ctx context.Context) (out api.PauseList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/pauses", nil, &out)
+	return out, err
 }
 
 // FleetSettings calls GET /v1/fleet-settings. Get the cluster-wide settings for fleets.
@@ -189,6 +225,24 @@ func (c *Client) DiscardEvents(ctx context.Context, in api.EventSelection) (out 
 // ExportConfig calls GET /v1/export. List the configuration that the caller may manage, in the form that apply accepts and without secrets.
 func (c *Client) ExportConfig(ctx context.Context, f api.ExportFilter) (out api.ConfigExport, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/export"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
+	return out, err
+}
+
+// Objects calls GET /v1/objects. List the stored settings and tokens with their owners.
+func (c *Client) Objects(ctx context.Context, f api.ObjectFilter) (out api.ObjectList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/objects"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)
+	return out, err
+}
+
+// PurgeFleet calls POST /v1/fleets/{fleet}/purge. Disable a fleet, delete its tasks, tokens, agents and settings, and remove it. Its audit records stay.
+func (c *Client) PurgeFleet(ctx context.Context, fleet string) (out api.ObjectList, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/fleets/"+segment(fleet)+"/purge", nil, &out)
+	return out, err
+}
+
+// Offboard calls POST /v1/offboard. List or end the tokens, schedules, webhooks and open questions that a person leaves behind.
+func (c *Client) Offboard(ctx context.Context, in api.OffboardRequest) (out api.Leftovers, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/offboard", in, &out)
 	return out, err
 }
 

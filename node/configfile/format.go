@@ -26,7 +26,9 @@ func Format(objects []json.RawMessage) []byte {
 		// JSON is also YAML, and has neither YAML's size limit nor its rounding of long numbers.
 		if back, err := Parse("", doc); err != nil || len(back) != 1 || !text.Same(back[0].Object, object) {
 			var b bytes.Buffer
-			_ = json.Indent(&b, object, "", "  ") // the object is valid JSON
+			if text.TooDeepToIndent(object) || json.Indent(&b, object, "", "  ") != nil {
+				b.Write(object)
+			}
 			doc = []byte(escapeHidden(strings.TrimSpace(b.String())) + "\n")
 		}
 		out = append(out, doc...)

@@ -14,6 +14,7 @@ type Intent struct {
 	By, Session           string
 	Guarantee             ledger.Guarantee
 	Classification        string
+	InheritedClasses      []string // those of its ancestors; the policy is also called with each sensitive one
 	Regulations           []string
 	Description           string
 	Reversible            bool

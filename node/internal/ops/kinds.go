@@ -47,6 +47,10 @@ type Kind[T any] struct {
 
 	// Prepare, if set, completes an object from a file. It must derive the key if files may omit it.
 	Prepare func(*T) error
+	// Defaults has the fields whose zero value is unsafe, each with the field whose value it takes. Without one, it is required.
+	Defaults [][2]string
+	// Explicit lists the fields that a file must state while the stored object has them, because their absence widens access.
+	Explicit []string
 	// Keep, if set, returns the reason why an object must not be pruned, or "" if it may be.
 	Keep func(T) string
 }
@@ -60,7 +64,7 @@ type Managed struct {
 // Manage adds a kind to g. It panics if the declaration does not fit T.
 func Manage[T any](g *Group, k Kind[T]) *Managed {
 	m := &Managed{Type: reflect.TypeFor[T](), Kind: Kind[any]{Name: k.Name, Order: k.Order, Key: k.Key, Put: k.Put, Fixed: k.Fixed, Remove: k.Remove,
-		ReadOnly: append(slices.Clone(k.ReadOnly), "by", "warning"), Secret: k.Secret}}
+		ReadOnly: append(slices.Clone(k.ReadOnly), "by", "warning"), Secret: k.Secret, Defaults: k.Defaults, Explicit: k.Explicit}}
 	if k.Name == "" || k.List == nil || k.Put == "" || (k.Secret == "") != (k.StoredSecret == nil) {
 		panic("ops: kind " + k.Name + " needs Name, List and Put, and both or neither of Secret and StoredSecret")
 	}

@@ -143,7 +143,7 @@ var (
 	})
 	nameTaken = declare(entry{
 		code: "name_taken", status: 409, layer: 2, retry: api.RetryNo,
-		meaning: "A credential or budget outside the token's fleet has this name. Names are unique in the cluster.",
+		meaning: "A credential, budget or token outside the token's fleet has this name. Names are unique in the cluster.",
 		hint:    "choose another name, for example one that starts with the fleet's name",
 	})
 	managedByCluster = declare(entry{

@@ -1,6 +1,11 @@
 package problem
 
-import "github.com/quorate/quorate/node/api"
+import (
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+)
 
 var (
 	InvalidFleet = declare(entry{
@@ -20,8 +25,28 @@ var (
 	})
 	fleetInUse = declare(entry{
 		code: "fleet_in_use", status: 409, layer: 7, retry: api.RetryNo,
-		meaning: "The fleet is closed and has tasks, which deleting its record would open to shared agents.",
-		hint:    "wait until its tasks have expired, or open it first with quorate fleet put FLEET --closed=false",
+		meaning: "The fleet is closed or disabled, and has tasks, tokens or settings that its record protects or restricts.",
+		hint:    "list them with quorate fleet objects FLEET, and delete them with quorate fleet remove FLEET --purge",
+	})
+	FleetDisabled = declare(entry{
+		code: "fleet_disabled", status: 403, layer: 7, retry: api.RetryNo,
+		meaning: "A cluster administrator has disabled the fleet, so its tokens and new work are rejected.",
+		hint:    "ask a cluster administrator to run quorate fleet enable FLEET",
+	})
+	Paused = declare(entry{
+		code: "paused", status: 409, layer: 7, retry: api.RetryNo,
+		meaning: "An action or a handoff would start at once, but its fleet, capability or task tree is paused.",
+		hint:    "repeat the request after quorate resume",
+	})
+	PoolNotGranted = declare(entry{
+		code: "pool_not_granted", status: 403, layer: 7, retry: api.RetryNo,
+		meaning: "A pool's agent has asked for a child or hook that the fleet does not grant, or for a task outside its tree.",
+		hint:    "ask a cluster administrator to run quorate fleet put FLEET --pool-grant ACTION:TARGET",
+	})
+	notOwner = declare(entry{
+		code: "not_owner", status: 403, layer: 7, retry: api.RetryNo,
+		meaning: "An admin wrote the object, so a token without the admin role cannot change or delete it.",
+		hint:    "ask an admin to change it",
 	})
 	agentOfOtherFleet = declare(entry{
 		code: "agent_of_other_fleet", status: 403, layer: 2, retry: api.RetryNo,
@@ -50,9 +75,25 @@ func CoversClosedFleets(what string) *api.Error {
 	return fleetClosed.Errorf("%s would include a fleet that is closed to agent tokens without a fleet", what).WithHint("use a token that does not have the role agent")
 }
 
-// FleetInUse rejects the deletion of a closed fleet's record.
-func FleetInUse(fleet string) *api.Error {
-	return fleetInUse.Errorf("fleet %s is closed and still has tasks; deleting its record would open them to shared agents", fleet)
+// FleetInUse rejects the removal of a fleet that has objects of the given kinds.
+func FleetInUse(fleet string, kinds []string) *api.Error {
+	return fleetInUse.Errorf("fleet %s is closed or disabled, and still has objects of these kinds: %s", fleet, strings.Join(kinds, ", "))
+}
+
+// NotOwner rejects a change of an object by a caller of a lower level. Some kinds have released codes of their own.
+func NotOwner(x ledger.OwnedObject, caller ledger.Level) *api.Error {
+	noun := strings.ReplaceAll(x.Kind(), "_", " ")
+	switch {
+	case caller == ledger.LevelApplication && x.Kind() == "limit":
+		return LimitSetByAdmin(x.Name, x.Writer.Name)
+	case caller == ledger.LevelApplication && x.Kind() == ledger.ScheduleResource:
+		return ScheduleProtected.Errorf("schedule %q was last written by the admin %s", x.Name, x.Writer.Name)
+	case x.Level < ledger.LevelPlatform:
+		return notOwner.Errorf("%s %.80q was last written by the admin %s", noun, x.Name, x.Writer.Name)
+	case x.Name == "" || x.Kind() == "pause":
+		return ManagedByCluster("the "+noun+" of fleet", x.Fleet).WithHint("ask a cluster administrator to change it")
+	}
+	return ManagedByCluster(noun, x.Name)
 }
 
 // AgentOfOtherFleet rejects a request to act as an agent of another fleet, which it does not name.

@@ -27,6 +27,7 @@ type object struct {
 	settings fields // without the secret, read-only fields and empty values
 	secret   string
 	source   string // of a declared object
+	stated   fields // likewise
 	warning  string // from its Put
 }
 
@@ -122,6 +123,13 @@ func decode(kind *ops.Managed, all fields, values map[string]string, fleet strin
 	if fleet != "" && kind.Has(fleetField) && all.get(fleetField) == nil {
 		all = append(all, field{fleetField, quote(fleet)})
 	}
+	for _, d := range kind.Defaults {
+		if all.get(d[0]) == nil && d[1] == "" {
+			return nil, problem.InvalidObject.Errorf("%s is missing", d[0]).WithHint("add it; 0 keeps the data forever")
+		} else if all.get(d[0]) == nil {
+			all = append(all, field{d[0], all.get(d[1])})
+		}
+	}
 	value := reflect.New(kind.Type).Interface()
 	if e := text.Decode(all.json(), value); e != nil {
 		if strings.HasSuffix(e.Detail, "want a string") {
@@ -133,7 +141,11 @@ func decode(kind *ops.Managed, all fields, values map[string]string, fleet strin
 		return nil, err
 	}
 	x, err := newObject(kind, value)
-	if n := len(kind.Key); err == nil && n > 0 && x.settings.text(kind.Key[n-1]) == "" {
+	if err != nil {
+		return nil, err
+	}
+	x.stated = all
+	if n := len(kind.Key); n > 0 && x.settings.text(kind.Key[n-1]) == "" {
 		return nil, problem.InvalidObject.Errorf("%s is missing", kind.Key[n-1]).WithHint("add the field %s, which identifies the %s", kind.Key[n-1], kind.Name)
 	}
 	return x, err

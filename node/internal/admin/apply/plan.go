@@ -10,8 +10,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -231,6 +234,12 @@ func (p *planner) put(ctx context.Context, x *object, stored map[string]*object)
 	if err := ctx.Err(); err != nil {
 		return key, err
 	}
+	for _, name := range x.kind.Explicit {
+		if old != nil && old.settings.get(name) != nil && x.stated.get(name) == nil {
+			return key, problem.InvalidObject.Errorf("the stored object has %s: %s, and omitting that would widen access", name, old.settings.get(name)).
+				WithHint(`add that field; to remove the restriction, set it to false or ""`)
+		}
+	}
 	const remedy = "add %s_env: VARIABLE or %[1]s_file: PATH"
 	if secret != "" && x.secret == "" && old == nil {
 		return key, problem.InvalidObject.Errorf("a new %s needs a %s", x.kind.Name, secret).WithHint(remedy, secret)
@@ -279,6 +288,10 @@ func (p *planner) add(x, old, next *object) {
 
 // prune plans the deletion of the stored objects that the request omits, starting with those that refer to others.
 func (p *planner) prune(ctx context.Context) error {
+	foreign, err := p.foreignObjects(ctx)
+	if err != nil {
+		return err
+	}
 	deleted := false
 	for _, kind := range slices.Backward(p.kinds) {
 		if kind.Remove == "" || p.sandbox.Permit(ctx, kind.Remove) != nil {
@@ -289,6 +302,7 @@ func (p *planner) prune(ctx context.Context) error {
 				continue
 			}
 			s := step{api.ConfigChange{Kind: kind.Name, Name: x.name(), FleetID: x.fleet(), Action: api.ChangeKeep, Reason: kind.Keep(x.value)}, x.remove()}
+			s.Reason = cmp.Or(s.Reason, foreign[[3]string{kind.Name, x.fleet(), x.settings.text("name")}])
 			if s.Reason == "" {
 				switch _, err := s.write.run(ctx, p.sandbox); {
 				case failed(err):
@@ -315,4 +329,21 @@ func (p *planner) prune(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// foreignObjects returns, by kind, fleet and name, why a prune keeps the objects that a lower level has written.
+func (p *planner) foreignObjects(ctx context.Context) (map[[3]string]string, error) {
+	fleets, err := ops.Service[*fleet.Service](p.sandbox)
+	if err != nil {
+		return nil, err
+	}
+	all, err := fleets.Objects(ctx)
+	by, reasons := route.PrincipalOf(ctx), map[[3]string]string{}
+	writers := map[ledger.Level]string{ledger.LevelApplication: "an application", ledger.LevelFleet: "an admin of its fleet"}
+	for _, x := range all {
+		if x.Permits(&by) && !x.Prunes(&by) {
+			reasons[[3]string{x.Kind(), x.Fleet, x.Name}] = writers[x.Writer.Level] + " created it; delete it with its own command"
+		}
+	}
+	return reasons, err
 }

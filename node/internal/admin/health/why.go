@@ -87,8 +87,25 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 				"it reuses the other saved steps; --from-step NAME computes them again")
 		}
 	}
+	n.whyPaused(&w, id)
 	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
 	return w, err
+}
+
+// whyPaused names the pause that covers an unfinished task.
+func (n *Health) whyPaused(w *api.Why, id ledger.TaskID) {
+	m := n.TaskShard(id.Shard())
+	if m == nil || !n.fleets.HasPauses() {
+		return
+	}
+	t, _, _ := m.Peek(id)
+	switch p := n.fleets.PauseOf(t.Spec.Brief(id)); {
+	case p == nil || t.State.Terminal():
+	case w.State == "ready":
+		w.Summary, w.Details = p.Describe(), []string{"it starts when the pause ends; see quorate resume --help"}
+	default:
+		w.Details = append(w.Details, p.Describe())
+	}
 }
 
 // whyChecked explains a task whose result awaits a quality check.

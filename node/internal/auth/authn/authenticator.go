@@ -51,6 +51,10 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 		return nil, nil, err
 	}
 	who = t.caller
+	who.Creators = n.creatorsOf(t)
+	if n.fleets.HasPauses() && n.fleets.IsDisabled(who.Fleet) {
+		return nil, nil, problem.FleetDisabled.Errorf("fleet %s is disabled", who.Fleet)
+	}
 	if err := ops.Authorize(&who, o); err != nil {
 		return nil, nil, err
 	}

@@ -32,11 +32,12 @@ type Service struct {
 // token is a cached token. Its context is canceled when the token expires or is revoked.
 type token struct {
 	ledger.Token
-	caller api.Caller
-	issuer issuer
-	ctx    context.Context
-	end    context.CancelCauseFunc
-	used   atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
+	caller  api.Caller
+	creator ledger.Principal
+	issuer  issuer
+	ctx     context.Context
+	end     context.CancelCauseFunc
+	used    atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
 }
 
 // expiryInterval is the interval between scans for expired tokens.
@@ -48,6 +49,7 @@ func New(r *route.Router, fleets *fleet.Service, denials ops.DenialRecorder, fir
 	n.tokens.Store(&map[hash]*token{})
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableTokens, n.Changed)
+	fleets.WatchPauses(n.Changed)
 	return n
 }
 
@@ -70,9 +72,16 @@ func (n *Service) Changed() {
 	next := make(map[hash]*token, len(list))
 	for _, x := range list {
 		t := old[x.Hash]
-		if t == nil {
+		disabled := n.fleets.IsDisabled(x.Fleet)
+		if t == nil || t.ctx.Err() != nil && !disabled && !t.expired(n.LedgerMillis()) {
 			t = &token{Token: x, caller: n.callerOf(&x), issuer: issuerOf(x.Hash)}
 			t.ctx, t.end = context.WithCancelCause(n.Ctx)
+			n.Control.View(func(c *ledger.Control) {
+				t.creator = c.OwnershipOf(ledger.ObjectIn(ledger.TableTokens, string(x.Hash[:]))).Writer
+			})
+		}
+		if disabled {
+			t.end(problem.FleetDisabled.Errorf("fleet %s is disabled", x.Fleet))
 		}
 		next[x.Hash] = t
 	}
@@ -108,4 +117,17 @@ func (n *Service) callerOf(t *ledger.Token) api.Caller {
 // isShared reports whether a token is an agent token without a fleet, which has no access to closed fleets.
 func isShared(roles []string, fleet string) bool {
 	return fleet == "" && slices.Contains(roles, api.RoleAgent) && !slices.Contains(roles, api.RoleAdmin)
+}
+
+// creatorsOf returns the admins that a token counts as for separation of duties. Cluster administrators vouch for people, so
+// by default their tokens count as nobody else. Whoever has the admin socket always does.
+func (n *Service) creatorsOf(t *token) []string {
+	c := &t.creator
+	switch {
+	case c.Token == "" || c.Level == ledger.LevelPlatform && !n.fleets.SeparatesAdmins():
+		return nil
+	case slices.Contains(c.Creators, c.Name):
+		return c.Creators
+	}
+	return append([]string{c.Name}, c.Creators...)
 }

@@ -20,8 +20,9 @@ import (
 
 // Token limits.
 const (
-	maxTTL    = 100 * 365 * 24 * time.Hour
-	maxAgents = 64 // agent ID patterns
+	maxTTL      = 100 * 365 * 24 * time.Hour
+	maxAgents   = 64 // agent ID patterns
+	maxCreators = 16 // see api.Caller
 	// MaxFleetTokens limits the tokens of a fleet whose own admin creates them, so that one fleet cannot
 	// use up the cluster's limit.
 	MaxFleetTokens = 1024
@@ -72,6 +73,12 @@ func (n *Service) checkFleet(ctx context.Context, in *api.NewToken) error {
 	caller := api.CallerOf(ctx)
 	if caller.Fleet != "" && n.countOf(caller.Fleet) >= MaxFleetTokens {
 		return problem.InvalidToken.Errorf("fleet %s has reached its limit of %d tokens; revoke unused ones", caller.Fleet, MaxFleetTokens)
+	}
+	if caller.Fleet != "" && !ledger.SameActor(caller.Name, in.Name) && n.tokenWhere(func(t *token) bool { return t.Fleet == "" && ledger.SameActor(t.Name, in.Name) }) != nil {
+		return problem.NameTaken("token", in.Name)
+	}
+	if len(caller.Creators) >= maxCreators {
+		return problem.InvalidToken.Errorf("your token descends from %d other admins, which is the limit; use one from a cluster administrator", maxCreators)
 	}
 	if caller.Fleet != "" && len(caller.Agents) > 0 {
 		if len(in.Agents) == 0 {

@@ -1,4 +1,4 @@
-// Package fleet stores the records of fleets, which are the cluster's tenants, and determines which
+// Package fleet stores the records of fleets, which are the cluster's tenants, and the pauses. It determines which
 // fleet an agent belongs to.
 //
 // A record holds only what the platform's admins decide. Other packages enforce it: ops and authn

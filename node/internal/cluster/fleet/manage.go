@@ -9,9 +9,9 @@ import (
 
 var (
 	_ = ops.Manage(Ops, ops.Kind[api.Fleet]{
-		Name: "fleet", Order: ops.OrderFleet, Key: []string{"fleet_id"}, ReadOnly: []string{"revision", "updated_by", "updated_at", "usage"},
+		Name: "fleet", Order: ops.OrderFleet, Key: []string{"fleet_id"}, ReadOnly: []string{"revision", "updated_by", "updated_at", "usage", "disabled", "disabled_by"},
 		List: ops.Listed("list_fleets", func(l api.FleetList) []api.Fleet { return l.Fleets }),
-		Put:  "put_fleet", Remove: "remove_fleet", Keep: keepClosed,
+		Put:  "put_fleet", Remove: "remove_fleet", Keep: keepClosed, Explicit: []string{"closed"},
 	})
 	_ = ops.Manage(Ops, ops.Kind[api.FleetSettings]{
 		Name: "fleet_settings", Order: ops.OrderFleet, // sorts after fleet, so that the fleets are declared before that is required
@@ -24,7 +24,7 @@ var (
 )
 
 func keepClosed(f api.Fleet) string {
-	if !f.Closed {
+	if !f.Closed && !f.Disabled {
 		return ""
 	}
 	return "deleting the record would open the fleet to shared agents; use quorate fleet remove"

@@ -45,7 +45,7 @@ func checkDefaultSkill(skill string) *api.Error {
 
 func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 	if f.FleetID == ledger.EveryFleet {
-		if f.Closed || f.Weight != 0 || len(f.Pools)+len(f.PinnedPacks) > 0 || f.DefaultDataClass+f.DefaultSkill != "" {
+		if f.Closed || f.Weight != 0 || len(f.Pools)+len(f.PoolGrants)+len(f.PinnedPacks) > 0 || f.DefaultDataClass+f.DefaultSkill != "" {
 			return problem.InvalidFleet.Errorf("the record named * can hold only auto_approve and quota; set everything else on each fleet")
 		}
 	} else if e := CheckName("fleet_id", f.FleetID); e != nil {
@@ -57,8 +57,8 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 		return problem.InvalidFleet.Errorf("weight %d must be between 1 and %d", f.Weight, sched.MaxFleetWeight)
 	case q.MaxWaitingTasks < 0 || q.MaxWaitingBytes < 0 || q.MaxStepBytes < 0 || q.MaxStoredBytes < 0 || !(q.SubmitsPerSecond >= 0):
 		return problem.InvalidFleet.Errorf("a quota is negative; use 0 for no limit")
-	case max(len(f.Pools), len(f.AutoApprove), len(f.PinnedPacks)) > MaxListEntries:
-		return problem.InvalidFleet.Errorf("pools, auto_approve and pinned_packs may each have at most %d entries", MaxListEntries)
+	case max(len(f.Pools), len(f.PoolGrants), len(f.AutoApprove), len(f.PinnedPacks)) > MaxListEntries:
+		return problem.InvalidFleet.Errorf("pools, pool_grants, auto_approve and pinned_packs may each have at most %d entries", MaxListEntries)
 	case len(f.Description) > MaxDescriptionBytes:
 		return problem.InvalidFleet.Errorf("description has %d bytes; the limit is %d", len(f.Description), MaxDescriptionBytes)
 	case len(f.DefaultDataClass) > spec.MaxNameBytes:
@@ -83,6 +83,11 @@ func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
 			return problem.InvalidFleet.Errorf("pool %q is listed twice or is the fleet itself", pool)
 		}
 	}
+	for _, grant := range f.PoolGrants {
+		if _, _, err := api.SplitCapability(grant); err != nil || len(grant) > spec.MaxNameBytes {
+			return problem.InvalidFleet.Errorf("pool grant %.80q must be ACTION:TARGET, where either part may contain *", grant)
+		}
+	}
 	return s.CheckRules(ctx, f)
 }
 
@@ -91,10 +96,19 @@ func (s *Service) Put(ctx context.Context, f api.Fleet) (api.Fleet, error) {
 	if err := s.validate(ctx, &f); err != nil {
 		return api.Fleet{}, err
 	}
-	if err := s.store(ctx, f, cmp.Or(f.Revision, resource.Any)); err != nil {
-		return api.Fleet{}, err
+	for {
+		old, err := s.stored(ctx, f.FleetID)
+		if err != nil {
+			return api.Fleet{}, err
+		}
+		f.Disabled, f.DisabledBy = old.Disabled, old.DisabledBy
+		switch err := s.store(ctx, f, cmp.Or(f.Revision, old.Revision)); {
+		case err == nil:
+			return s.Get(ctx, f.FleetID)
+		case f.Revision != 0 || problem.From(err).Code != "revision_conflict":
+			return api.Fleet{}, err
+		}
 	}
-	return s.Get(ctx, f.FleetID)
 }
 
 func (s *Service) store(ctx context.Context, f api.Fleet, expect uint64) error {
@@ -131,40 +145,15 @@ func (s *Service) List(ctx context.Context) (api.FleetList, error) {
 	return list, err
 }
 
-// Remove deletes a fleet's record. It refuses a closed fleet that has tasks, because deleting the
-// record would open them to shared agents.
-func (s *Service) Remove(ctx context.Context, name string) error {
-	item, err := s.records.Get(ctx, name, name)
-	if err != nil {
-		return err
-	}
-	if item.Value.Closed {
-		if has, err := s.HasTasks(ctx, name); err != nil {
-			return err
-		} else if has {
-			return problem.FleetInUse(name)
-		}
-	}
-	if err := s.records.Delete(ctx, name, name, item.Revision); err != nil {
-		return err
-	}
-	s.r.Propagate(ctx)
-	return nil
-}
-
 // Close closes a fleet, creating its record if necessary, and lists the tokens and agents that lose access.
 func (s *Service) Close(ctx context.Context, in api.CloseFleet) (api.FleetClosure, error) {
 	out := api.FleetClosure{FleetID: in.FleetID, Agents: []string{}}
 	if e := CheckName("fleet_id", in.FleetID); e != nil {
 		return out, e
 	}
-	items, err := s.records.List(ctx, in.FleetID)
+	f, err := s.stored(ctx, in.FleetID)
 	if err != nil {
 		return out, err
-	}
-	f, expect := api.Fleet{FleetID: in.FleetID}, uint64(resource.Create)
-	if len(items) > 0 {
-		f, expect = fleetOf(items[0]), items[0].Revision
 	}
 	if out.Tokens, err = s.SharedTokens(ctx); err != nil {
 		return out, err
@@ -183,7 +172,7 @@ func (s *Service) Close(ctx context.Context, in api.CloseFleet) (api.FleetClosur
 	})
 	if !f.Closed && !in.DryRun {
 		f.Closed = true
-		if err := s.store(ctx, f, expect); err != nil {
+		if err := s.store(ctx, f, f.Revision); err != nil {
 			return out, err
 		}
 	}

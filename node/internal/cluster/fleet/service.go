@@ -18,7 +18,19 @@ type Service struct {
 	r        *route.Router
 	records  resource.Kind[api.Fleet]
 	settings resource.Kind[api.FleetSettings]
-	imposed  resource.Kind[struct{}] // marks the settings that cluster administrators wrote
+	imposed  resource.Kind[struct{}] // see ledger.ImposedResource
+	removed  resource.Kind[struct{}]
+	pauses   resource.Kind[api.Pause]
+
+	loaded struct { // only the watchers of the control replica use it
+		records []resource.Item[api.Fleet]
+		err     error
+		removed []resource.Item[struct{}]
+		pauses  []resource.Item[api.Pause]
+	}
+	paused         atomic.Pointer[pauses] // nil if there is none
+	pauseWatchers  []func()
+	separateAdmins atomic.Bool
 
 	current      atomic.Pointer[snapshot]
 	declaredOnly atomic.Bool
@@ -33,6 +45,8 @@ type Service struct {
 	UsageOf func(ctx context.Context, fleet string) *api.FleetUsage
 	// HasTasks reports whether the cluster stores a task of a fleet.
 	HasTasks func(ctx context.Context, fleet string) (bool, error)
+	// FleetOfTask returns a task's fleet.
+	FleetOfTask func(ctx context.Context, id string) (string, error)
 	// SharedTokens returns the agent tokens that have no fleet.
 	SharedTokens func(context.Context) ([]api.Token, error)
 }
@@ -48,23 +62,42 @@ type snapshot struct {
 // New returns the fleet service of r's node.
 func New(r *route.Router, store *resource.Store) *Service {
 	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, ledger.FleetResource), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
-		imposed: resource.NewKind[struct{}](store, "imposed_setting")}
+		imposed: resource.NewKind[struct{}](store, ledger.ImposedResource), removed: resource.NewKind[struct{}](store, removedKind),
+		pauses: resource.NewKind[api.Pause](store, PauseKind)}
 	s.current.Store(&snapshot{})
-	s.records.Watch(s.reload)
+	s.records.Watch(func(all []resource.Item[api.Fleet], err error) {
+		s.loaded.records, s.loaded.err = all, err
+		s.reload()
+	})
+	s.removed.Watch(func(all []resource.Item[struct{}], _ error) {
+		s.loaded.removed = all
+		s.reload()
+	})
+	s.pauses.Watch(func(all []resource.Item[api.Pause], _ error) {
+		s.loaded.pauses = all
+		s.reloadPauses()
+	})
 	s.settings.Watch(func(all []resource.Item[api.FleetSettings], err error) {
 		s.declaredOnly.Store(err != nil || len(all) > 0 && all[0].Value.RequireDeclared)
+		s.separateAdmins.Store(len(all) > 0 && all[0].Value.SeparateAdmins)
 	})
 	return s
 }
 
-// reload replaces the snapshot. A fleet whose record cannot be decoded counts as closed.
-func (s *Service) reload(items []resource.Item[api.Fleet], err error) {
+// reload replaces the snapshot. A fleet counts as closed if it is disabled or removed, or its record cannot be decoded.
+func (s *Service) reload() {
 	next := &snapshot{byName: map[string]*api.Fleet{}, served: map[string][]string{}}
-	for _, item := range items {
+	for _, item := range s.loaded.removed {
+		next.byName[item.Fleet] = &api.Fleet{FleetID: item.Fleet, Closed: true}
+	}
+	for _, item := range s.loaded.records {
 		f := fleetOf(item)
+		if f.Disabled {
+			f.Closed, f.Pools = true, nil
+		}
 		next.all, next.byName[f.FleetID] = append(next.all, &f), &f
 	}
-	if err != nil {
+	if err := s.loaded.err; err != nil {
 		s.r.Cfg.Logger.Error("cannot read a fleet record; treating the fleet as closed", "layer", "L7", "error", err)
 		s.r.Control.View(func(c *ledger.Control) {
 			for _, x := range c.Resources("fleet") {
@@ -84,6 +117,7 @@ func (s *Service) reload(items []resource.Item[api.Fleet], err error) {
 	}
 	slices.Sort(next.closed)
 	s.current.Store(next)
+	s.reloadPauses()
 	for _, fn := range s.watchers {
 		fn()
 	}
@@ -127,13 +161,16 @@ func (s *Service) Serves(pool, fleet string) bool {
 	return pool == fleet || f != nil && slices.Contains(f.Pools, pool)
 }
 
-// Admit returns an error if the cluster requires fleets to be declared and this one is not.
+// Admit returns an error if a fleet is disabled, or if the cluster requires fleets to be declared and this one is not.
 func (s *Service) Admit(ctx context.Context, name string) *api.Error {
+	if s.HasPauses() && s.IsDisabled(name) {
+		return problem.FleetDisabled.Errorf("fleet %s is disabled", name)
+	}
 	if !s.declaredOnly.Load() {
 		return nil
 	}
 	err := s.r.CheckControl(ctx, func() error {
-		if s.declaredOnly.Load() && (name == ledger.EveryFleet || s.Of(name) == nil) {
+		if f := s.Of(name); s.declaredOnly.Load() && (name == ledger.EveryFleet || f == nil || f.Revision == 0) {
 			return problem.FleetUndeclared(name)
 		}
 		return nil
@@ -143,3 +180,6 @@ func (s *Service) Admit(ctx context.Context, name string) *api.Error {
 	}
 	return nil
 }
+
+// SeparatesAdmins returns [api.FleetSettings].SeparateAdmins.
+func (s *Service) SeparatesAdmins() bool { return s.separateAdmins.Load() }

@@ -51,6 +51,13 @@ func (n *Router) CommitControl(ctx context.Context, c ledger.Command, refused fu
 // failures until ctx is done. A command that is still unresolved then gets an unknown-outcome error
 // if it may have been proposed, and a no-leader error otherwise.
 func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	if slices.ContainsFunc(cmds, ledger.Attributable) {
+		return n.doAttributed(ctx, shard, cmds)
+	}
+	return n.do(ctx, shard, cmds)
+}
+
+func (n *Router) do(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
 	if n.sandbox != nil {
 		return n.applyInSandbox(shard, cmds)
 	}
@@ -260,7 +267,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 		if err == nil {
 			err = n.admit(shard, ledger.Unwrap(c), now)
 		}
-		if _, ok := c.(*ledger.Cancel); ok {
+		if _, ok := ledger.Unwrap(c).(*ledger.Cancel); ok {
 			c = n.Interrupting(shard, c)
 		}
 		if claim, ok := err.(laterClaim); ok {

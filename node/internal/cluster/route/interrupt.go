@@ -10,6 +10,8 @@ import "github.com/quorate/quorate/ledger"
 func (n *Router) Interrupting(shard uint32, c ledger.Command) ledger.Command {
 	var x *ledger.Interrupt
 	switch c := c.(type) {
+	case *ledger.Attributed:
+		return &ledger.Attributed{By: c.By, Command: n.Interrupting(shard, c.Command)}
 	case *ledger.Cancel:
 		x = &ledger.Interrupt{ID: c.ID, By: c.By, Reason: c.Reason}
 	case *ledger.Timeout:

@@ -4,7 +4,7 @@ import "github.com/quorate/quorate/ledger"
 
 // removes reports whether c is a delete command.
 func removes(c ledger.Command) bool {
-	switch c := c.(type) {
+	switch c := ledger.Unwrap(c).(type) {
 	case *ledger.FleetManaged:
 		return removes(c.Unwrap())
 	case *ledger.AgentDeregister, *ledger.BudgetRemove, *ledger.CertificateEnd, *ledger.CredentialRemove, *ledger.DocumentRemove, *ledger.OutletRemove,

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -213,5 +215,12 @@ func (n *Reserve) SetRule(ctx context.Context, r api.ReservationRule, remove boo
 		return r, err
 	}
 	c := &ledger.FleetReservations{Fleet: r.FleetID, Strict: r.Strict, Across: r.Across, Remove: remove, By: r.By}
-	return r, n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.InvalidReservation.Errorf("%s", o.Detail) })
+	var all []ledger.Strictness
+	n.Control.View(func(x *ledger.Control) { all = x.Strictnesses() })
+	weaker := slices.ContainsFunc(all, func(x ledger.Strictness) bool {
+		return x.Fleet == ledger.EveryFleet && (x.Strict && !r.Strict || x.Across && !r.Across)
+	})
+	return r, n.fleets.Change(ctx, fleet.Change{Setting: c, Remove: remove, MeetsDefault: !weaker}, func() error {
+		return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.InvalidReservation.Errorf("%s", o.Detail) })
+	})
 }

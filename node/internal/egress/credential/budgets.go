@@ -87,8 +87,8 @@ func (n *Credentials) changeBudget(ctx context.Context, name, manager string, c 
 		err := n.CheckControl(ctx, func() (err error) {
 			n.Control.View(func(c *ledger.Control) {
 				for _, b := range c.Budgets() {
-					if b.Name == name {
-						err = stored{"budget", name, b.Fleet, c.ManagedBy(ledger.TableBudgets, name) != ""}.checkChange(ctx, hidden)
+					if b.Name == name && !visible(new(api.CallerOf(ctx)), b.Fleet) {
+						err = hidden
 					}
 				}
 			})

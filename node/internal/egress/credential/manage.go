@@ -24,7 +24,7 @@ var (
 			return all
 		}),
 		Put: "put_credential", Fixed: map[string]any{"replace": true}, Remove: "remove_credential",
-		Secret: "secret", StoredSecret: storedSecret,
+		Secret: "secret", StoredSecret: storedSecret, Prepare: applyPreset, Explicit: []string{"fleet_id"},
 	})
 	_ = ops.Manage(Ops, ops.Kind[api.Budget]{
 		Name: "budget", Order: ops.OrderLast, Key: []string{"name"}, ReadOnly: []string{"put_at", "use", "warning"},
@@ -46,4 +46,14 @@ func storedSecret(ctx context.Context, t *ops.Table, c credentialObject) (string
 		return "", problem.ManagedByCluster("credential", c.Name)
 	}
 	return n.secret(x)
+}
+
+// applyPreset completes a credential that lacks a required field from its preset.
+func applyPreset(c *credentialObject) error {
+	if c.Origin == "" || c.Header == "" || len(c.Allow) == 0 {
+		in := api.NewCredential{Preset: c.Preset, Origin: c.Origin, Header: c.Header, Allow: c.Allow, While: c.While}
+		in.ApplyPreset()
+		c.Origin, c.Header, c.Allow, c.While = in.Origin, in.Header, in.Allow, in.While
+	}
+	return nil
 }

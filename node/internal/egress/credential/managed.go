@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // visible reports whether a caller may see a credential or budget of the given fleet. One without a
@@ -19,24 +18,6 @@ func visible(c *api.Caller, fleet string) bool {
 		return c.Fleet == ""
 	}
 	return c.Sees(fleet)
-}
-
-// stored describes an existing credential or budget.
-type stored struct {
-	noun, name, fleet string
-	fleetManaged      bool
-}
-
-// checkChange returns an error unless the caller may change the object. The error is hidden if the
-// caller may not even see it.
-func (s stored) checkChange(ctx context.Context, hidden *api.Error) error {
-	switch c := api.CallerOf(ctx); {
-	case !visible(&c, s.fleet):
-		return hidden
-	case c.Fleet != "" && !s.fleetManaged:
-		return problem.ManagedByCluster(s.noun, s.name)
-	}
-	return nil
 }
 
 // managed wraps the command that changes a fleet-managed object.

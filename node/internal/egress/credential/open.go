@@ -38,8 +38,6 @@ func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
 	return o
 }
 
-func (o *Parsed) stored() stored { return stored{"credential", o.Name, o.Fleet, o.FleetManaged} }
-
 // Known looks up a credential in the local replica without waiting for it to catch up.
 func (n *Credentials) Known(name string) (x *Parsed, ok bool) {
 	x, ok = (*n.all.Load())[name]

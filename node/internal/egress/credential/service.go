@@ -106,8 +106,8 @@ func (n *Credentials) Remove(ctx context.Context, name string) error {
 	var c ledger.Command = &ledger.CredentialRemove{Name: name, By: by}
 	if fleet := api.CallerOf(ctx).Fleet; fleet != "" {
 		err := n.CheckControl(ctx, func() error {
-			if x, ok := n.Known(name); ok {
-				return x.stored().checkChange(ctx, problem.NoCredential(name))
+			if x, ok := n.Known(name); ok && x.Fleet == fleet {
+				return nil
 			}
 			return problem.NoCredential(name)
 		})

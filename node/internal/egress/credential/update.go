@@ -40,7 +40,10 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	}
 	old := (*n.all.Load())[in.Name]
 	if old != nil {
-		if err := old.stored().checkChange(ctx, problem.NameTaken("credential", in.Name)); err != nil {
+		if !visible(new(api.CallerOf(ctx)), old.Fleet) {
+			return api.Credential{}, problem.NameTaken("credential", in.Name)
+		}
+		if err := n.MayChange(ctx, ledger.ObjectIn(ledger.TableCredentials, in.Name)); err != nil {
 			return api.Credential{}, err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -25,10 +26,8 @@ func (s *Service) checkReplace(ctx context.Context, id string) error {
 		return nil
 	case json.Unmarshal(d.About, &x) != nil || x.Fleet != mine:
 		return problem.AgentOfOtherFleet(id)
-	case !x.FleetManaged:
-		return problem.ManagedByCluster("remote agent", id)
 	}
-	return nil
+	return s.router.MayChange(ctx, ledger.ObjectIn(ledger.TableOutlets, Class+id))
 }
 
 // confined is the cluster as seen by the worker of a fleet-managed agent. If the agent's ID is

@@ -19,7 +19,7 @@ var (
 			"retrying_events", "dead_events", "disabled", "old_secret_until", "warning"},
 		List: ops.Listed("list_webhooks", func(l api.WebhookList) []api.Webhook { return l.Webhooks }),
 		Put:  "put_webhook", Fixed: map[string]any{"replace": true}, Remove: "remove_webhook",
-		Secret: "secret", StoredSecret: storedSecret,
+		Secret: "secret", StoredSecret: storedSecret, Explicit: []string{"fleet_id"},
 	})
 )
 

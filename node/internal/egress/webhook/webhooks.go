@@ -90,8 +90,8 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if old != nil && fleet != "" && old.Fleet != fleet {
 		return none, problem.InvalidWebhook.Errorf("the webhook name %s is in use by another fleet", in.Name)
 	}
-	if old != nil && fleet != "" && !fleetManaged(old) {
-		return none, problem.ManagedByCluster("webhook", in.Name)
+	if err := n.MayChange(ctx, ledger.ObjectIn(ledger.TableOutlets, classWebhook+in.Name)); err != nil {
+		return none, err
 	}
 	listed := fleet == "" && !in.FleetManaged
 	if old != nil && !in.Replace {
@@ -208,10 +208,10 @@ func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outl
 // managedWebhook returns the named webhook if the caller may change it.
 func (n *Service) managedWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
 	x, err := n.visibleWebhook(ctx, name)
-	if err == nil && api.CallerOf(ctx).Fleet != "" && !fleetManaged(x) {
-		return nil, problem.ManagedByCluster("webhook", name)
+	if err != nil {
+		return nil, err
 	}
-	return x, err
+	return x, n.MayChange(ctx, ledger.ObjectIn(ledger.TableOutlets, x.Name))
 }
 
 // RemoveWebhook deletes a webhook and discards its undelivered events.

@@ -92,7 +92,7 @@ func (s *scene) must(_ any, err error) {
 func (s *scene) accepted(_ any, err error) bool {
 	s.t.Helper()
 	if err != nil && !slices.Contains([]string{"rule_violated", "not_certified", "fleet_undeclared", "receiver_unable", "idempotency_key_missing",
-		"verify_or_rollback_missing", "action_ended", "result_rejected"}, nodetest.Code(err)) {
+		"verify_or_rollback_missing", "action_ended", "result_rejected", "paused"}, nodetest.Code(err)) {
 		s.t.Fatalf("%s: %v", nodetest.Code(err), err)
 	}
 	return err == nil
@@ -154,6 +154,11 @@ var leaseControls = []control{
 	{name: "a default data class", impose: record(api.Fleet{PinnedPacks: []string{"personal@1"}, DefaultDataClass: "personal"})},
 	{name: "a required approval", impose: bind("default", "approve@1")},
 	{name: "a required guarantee", impose: bind("default", "raise@1")},
+	{name: "a pause", impose: func(s *scene) func() {
+		p := api.Pause{Capability: action + ":*"}
+		s.must(s.Admin.PauseTasks(s.t.Context(), p))
+		return func() { s.must(s.Admin.ResumeTasks(s.t.Context(), p)) }
+	}},
 	{name: "a certificate", impose: func(s *scene) func() {
 		s.must(s.Admin.SetFleetCertification(s.t.Context(), api.FleetCertification{FleetID: "default", Demands: []api.TierDemand{{Capability: "deploy:*", Tier: "certified"}}}))
 		return func() { s.must(nil, s.Admin.RemoveFleetCertification(s.t.Context(), "default")) }

@@ -80,6 +80,9 @@ func (n *Service) ExpireRequirements() {
 
 // ClassFor returns a task's scheduling class.
 func (n *Service) ClassFor(b *ledger.Brief) string {
+	if n.fleets.PauseOf(b) != nil {
+		return pausedClass
+	}
 	of := n.autonomy.of.Load()
 	if of == nil {
 		return n.ScopedCapability(b)
@@ -210,7 +213,7 @@ func (n *Service) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auto
 func (n *Service) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
 	of := n.autonomy.of.Load()
 	least := of.trustOf(ledger.EveryFleet)
-	c := fleet.Change{Fleet: a.FleetID, Setting: "autonomy", Remove: remove, MeetsDefault: true}
+	c := fleet.Change{Setting: &ledger.FleetAutonomy{Fleet: a.FleetID}, Remove: remove, MeetsDefault: true}
 	for i, g := range guards {
 		if g.level == a.Tier {
 			c.MeetsDefault = i+1 >= int(least) && a.MinEvidence >= of.resultsOf(ledger.EveryFleet)
@@ -258,3 +261,6 @@ func (n *Service) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) 
 	}
 	return a, err
 }
+
+// pausedClass is the class of paused tasks. No agent has an empty ID.
+var pausedClass = onlyClass("")

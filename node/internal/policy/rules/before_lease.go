@@ -74,7 +74,10 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 		return nil, false, nil
 	}
 	self := t.Txn != nil && t.Txn.Terms.Self
-	if self { // the scheduler checks the certificates for all other tasks
+	if self { // the scheduler checks the pauses and certificates for all other tasks
+		if e := n.Fleets.CheckPaused(id, &t.Spec); e != nil {
+			return nil, true, e
+		}
 		if e := n.eligibility.CheckCertificate(t.Spec.Fleet, t.Spec.Action+":"+t.Spec.Target, agent); e != nil {
 			return nil, true, e
 		}
@@ -147,10 +150,13 @@ func (n *Rules) hold(t *ledger.Task, approvers int, r policy.Ruling) (ledger.Com
 // BeforeTransfer returns an error if the current rules do not let another agent or person take over a leased
 // task. The holder keeps its lease, because it may already have had an effect.
 func (n *Rules) BeforeTransfer(id ledger.TaskID) *api.Error {
-	if !n.Active() {
+	if !n.Active() && !n.Fleets.HasPauses() {
 		return nil
 	}
 	t, ok, e := n.localTask(id, intentPayloads)
+	if paused := n.Fleets.CheckPaused(id, &t.Spec); ok && paused != nil {
+		return paused
+	}
 	if !ok || t.State.Terminal() || !n.Governs(t.Spec.Fleet) {
 		return e
 	}

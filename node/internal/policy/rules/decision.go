@@ -23,7 +23,23 @@ type decision struct {
 
 // decide evaluates the embedding program's policy, auto-approval and the packs; the strictest ruling
 // wins. Submission, leasing, handoffs and explanations all decide through this function.
-func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (d decision, e *api.Error) {
+func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (decision, *api.Error) {
+	d, e := n.decideForClass(in, packs)
+	own := in.Classification
+	for _, in.Classification = range in.InheritedClasses {
+		if e != nil || d.Refuse || in.Classification == own || !ledger.Sensitive(in.Classification) {
+			continue
+		}
+		var other decision
+		if other, e = n.decideForClass(in, packs); other.Refuse || other.Approvers > d.Approvers || d.packs.Triggered == 0 && other.Approvers == d.Approvers {
+			d, other = other, d
+		}
+		d.Guarantee, d.Approve = max(d.Guarantee, other.Guarantee), d.Approve && other.Approve
+	}
+	return d, e
+}
+
+func (n *Rules) decideForClass(in policy.Intent, packs []*compliance.Pack) (d decision, e *api.Error) {
 	if n.policy != nil {
 		d.own = strictestRuling(n.policy, in)
 	}
@@ -98,17 +114,41 @@ func namesClass(s *ledger.Spec) bool {
 	return len(s.Compliance) > 0 && json.Unmarshal(s.Compliance, &c) == nil && strings.TrimSpace(c.Classification) != ""
 }
 
-// classify gives a task that names no data class the current default of its fleet.
+// classify sets a task's data class: the most sensitive among its own and those of its ancestors, or else the current default
+// of its fleet. Of equally sensitive ones, the nearest counts.
 func (n *Rules) classify(s *ledger.Spec, m *ledger.Terms) {
-	if class := n.defaultClass(s.Fleet); class != "" && !namesClass(s) {
-		m.Classification = class
+	classes := s.InheritedClasses()
+	if len(classes) == 0 {
+		if class := n.defaultClass(s.Fleet); class != "" && !namesClass(s) {
+			m.Classification = class
+		}
+		return
 	}
+	for _, class := range slices.Backward(classes) {
+		if sensitivity(class) > sensitivity(m.Classification) {
+			m.Classification = class
+		}
+	}
+}
+
+func sensitivity(class string) int {
+	lowest := []string{"", "public", "internal"}
+	if i := slices.Index(lowest, strings.ToLower(strings.TrimSpace(class))); i >= 0 {
+		return i
+	}
+	return len(lowest)
+}
+
+// Imposes reports whether a rule pack applies to a fleet whose admins cannot unbind it.
+func (n *Rules) Imposes(fleet string) bool {
+	b := n.bindings.Load()
+	return b != nil && len(n.applying(fleet)) > len(b.own[fleet])
 }
 
 func intentOf(s *ledger.Spec, m *ledger.Terms, agent string) policy.Intent {
 	return policy.Intent{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Agent: agent, By: s.SubmittedBy, Session: s.Session, Guarantee: s.Guarantee,
 		Classification: m.Classification, Regulations: m.Regulations, Description: s.Description, Reversible: s.Reversible,
-		Approvers: int(m.Approvers), Input: s.Input, Context: s.Context}
+		Approvers: int(m.Approvers), Input: s.Input, Context: s.Context, InheritedClasses: s.InheritedClasses()}
 }
 
 // hookIntent returns the intent of a verify, rollback or check task. A hook acts for its original

@@ -40,6 +40,9 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 	}
 	r, record, err := n.ruleNew(id, hash, intentOf(s, m, agent), m)
 	if err != nil {
+		if record != nil { // no other record will have it
+			record.Provenance = s.Provenance
+		}
 		return record, err
 	}
 	if m.Self {

@@ -267,7 +267,7 @@ func (n *Certificates) changeDemands(ctx context.Context, in api.FleetCertificat
 			return x.Capability == d.Capability && x.Tier == d.Tier && (d.EvalSet == "" || x.EvalSet == d.EvalSet && cmp.Or(x.MinScore, api.DefaultMinScore) >= d.MinScore)
 		})
 	}
-	c := fleet.Change{Fleet: in.FleetID, Setting: "certification", Remove: remove,
+	c := fleet.Change{Setting: &ledger.FleetDemands{Fleet: in.FleetID}, Remove: remove,
 		MeetsDefault: !slices.ContainsFunc(every.Demands, func(d api.TierDemand) bool { return !meets(d) })}
 	err = n.fleets.Change(ctx, c, func() (err error) {
 		in, err = n.SetDemands(ctx, in, remove)

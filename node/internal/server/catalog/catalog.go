@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/backups"
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/admin/offboard"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -44,5 +45,5 @@ func New(find func(reflect.Type) (any, error)) *ops.Table {
 	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, directory.Ops, eligibility.Ops, remote.Ops, handoff.Ops,
 		schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, reporting.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
-		apply.Ops, backups.Ops)
+		apply.Ops, offboard.Ops, backups.Ops)
 }

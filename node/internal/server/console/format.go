@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 )
 
 // templates parses the templates on first use. Each page combines the frame with its own template.
@@ -197,7 +198,7 @@ func size(n int64) string {
 // pretty indents a JSON payload. A large or invalid payload is truncated instead.
 func pretty(b json.RawMessage) string {
 	var out bytes.Buffer
-	if len(b) > maxShown || json.Indent(&out, b, "", "  ") != nil {
+	if len(b) > maxShown || text.TooDeepToIndent(b) || json.Indent(&out, b, "", "  ") != nil {
 		return cut(string(b), maxShown)
 	}
 	return plain(out.String())

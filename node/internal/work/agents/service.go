@@ -80,6 +80,7 @@ func New(r *route.Router, d *directory.Directory, e *eligibility.Service, decide
 	d.Watch(n.removeSlot) // the next lease sees the new capabilities
 	e.Watch(n.eligibilityChanged)
 	n.fleets.Watch(n.updateWeights)
+	n.fleets.WatchPauses(n.reclassify)
 	return n
 }
 

@@ -16,10 +16,4 @@ var _ = ops.Manage(Ops, ops.Kind[api.Limit]{
 		l.FleetID = cmp.Or(l.FleetID, api.DefaultFleet)
 		return nil
 	},
-	Keep: func(l api.Limit) string {
-		if l.WrittenAs != api.RoleSubmitter {
-			return ""
-		}
-		return "an application created it; use quorate limit remove"
-	},
 })

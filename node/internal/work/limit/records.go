@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
-	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -83,24 +83,8 @@ func nameOf(fleet, name string) (ledger.LimitName, error) {
 	return n, nil
 }
 
-// roleOf returns the role in which the caller writes a limit: admin, submitter, or "" without authentication.
-func roleOf(ctx context.Context) string {
-	switch c := api.CallerOf(ctx); {
-	case c.Known == api.KnownSocket || c.Proven() && ops.HasScope(&c, ops.Operate):
-		return api.RoleAdmin
-	case c.Known == api.KnownToken || c.Fleet != "":
-		return api.RoleSubmitter
-	}
-	return ""
-}
-
-// checkWriter returns an error if a caller in the role may not change or delete the stored limit.
-func checkWriter(role string, old resource.Item[record]) error {
-	if role == api.RoleSubmitter && old.Value.WrittenAs == api.RoleAdmin {
-		return problem.LimitSetByAdmin(old.Name, old.By)
-	}
-	return nil
-}
+// writtenAs has the values of [api.Limit].WrittenAs.
+var writtenAs = map[ledger.Level]string{ledger.LevelApplication: api.RoleSubmitter, ledger.LevelFleet: api.RoleAdmin, ledger.LevelPlatform: api.RoleAdmin}
 
 func hasCode(err error, code string) bool { return err != nil && problem.From(err).Code == code }
 
@@ -117,13 +101,10 @@ func (s *Service) Put(ctx context.Context, in api.Limit) (api.Limit, error) {
 	if e := s.fleets.Admit(ctx, name.Fleet); e != nil {
 		return api.Limit{}, e
 	}
-	role := roleOf(ctx)
+	role := writtenAs[route.PrincipalOf(ctx).Level]
 	err = s.change(ctx, name, func(old resource.Item[record]) error {
 		if old.Value.figures == want && role != api.RoleAdmin { // an admin's write also protects the limit
 			return nil
-		}
-		if err := checkWriter(role, old); err != nil {
-			return err
 		}
 		_, err := s.stored.Put(ctx, resource.Write[record]{Fleet: name.Fleet, Name: name.Name, Expect: old.Revision, Value: record{want, role}})
 		return err
@@ -142,9 +123,6 @@ func (s *Service) Remove(ctx context.Context, in Named) error {
 		return err
 	}
 	return s.change(ctx, name, func(old resource.Item[record]) error {
-		if err := checkWriter(roleOf(ctx), old); err != nil {
-			return err
-		}
 		return s.stored.Delete(ctx, name.Fleet, name.Name, old.Revision)
 	})
 }

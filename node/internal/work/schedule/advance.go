@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/schedule/cron"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // capacityPause is the wait, in seconds, before a task that a quota or a full node rejected is submitted again.
@@ -33,7 +34,7 @@ func (r *runner) advance(m *route.TaskMachine, jobs []*job, nowMillis int64) {
 		}}
 	m.View(func(t *ledger.Tasks) { at.lostUntil = t.LostUntilMillis() / 1000 })
 	var steps []*step
-	byAuthor := map[author][]*step{}
+	byAuthor := map[submitter][]*step{}
 	for _, j := range jobs {
 		j.wake = nowMillis + retryPause.Milliseconds() // unless the step succeeds
 		var c ledger.ScheduleCursor
@@ -46,7 +47,7 @@ func (r *runner) advance(m *route.TaskMachine, jobs []*job, nowMillis int64) {
 		}
 		s := &step{j, c.Version, j.plan(old, at)}
 		if steps = append(steps, s); s.plan.fire != 0 {
-			byAuthor[j.Author] = append(byAuthor[j.Author], s)
+			byAuthor[j.submitter()] = append(byAuthor[j.submitter()], s)
 		}
 	}
 	var group contain.Group
@@ -59,7 +60,7 @@ func (r *runner) advance(m *route.TaskMachine, jobs []*job, nowMillis int64) {
 
 // submit creates the tasks of one author's steps, each together with its progress. A step whose task was not
 // created keeps a plan if there is an outcome to write.
-func (r *runner) submit(by author, steps []*step) {
+func (r *runner) submit(by submitter, steps []*step) {
 	var specs []api.TaskSpec
 	var sent []*step
 	for _, s := range steps {
@@ -70,6 +71,7 @@ func (r *runner) submit(by author, steps []*step) {
 		specs, sent = append(specs, s.taskAt(s.id, s.local(s.plan.fire), &r.Limits)), append(sent, s)
 	}
 	ctx := api.WithCaller(r.Ctx, api.Caller{Name: by.Name, Known: by.Known, Fleet: by.Fleet})
+	ctx = tasks.WithProvenance(ctx, new(ledger.DecodeProvenance([]byte(by.provenance))))
 	verdicts, err := r.tasks.SubmitWithin(ctx, specs, func(i int, task ledger.Command) ledger.Command {
 		c := r.command(sent[i], sent[i].plan.fired(spec.DeclaredID(task)))
 		c.Task = task.Append(nil)

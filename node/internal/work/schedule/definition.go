@@ -20,14 +20,17 @@ import (
 // definition is a stored schedule. It may only gain fields. Its times are Unix seconds.
 type definition struct {
 	timing
-	Task    api.TaskSpec `json:"task"` // without the fleet
-	Overlap string       `json:"overlap"`
-	Missed  string       `json:"missed"`
-	Author  author       `json:"author"`
+	Task       api.TaskSpec `json:"task"` // without the fleet
+	Overlap    string       `json:"overlap"`
+	Missed     string       `json:"missed"`
+	Author     author       `json:"author"`
+	Submitter  string       `json:"submitter,omitempty"`  // the last author who changed Task
+	Provenance []byte       `json:"provenance,omitempty"` // of its tasks
 
-	Paused        bool  `json:"paused,omitempty"`
-	PausedByAdmin bool  `json:"paused_by_admin,omitempty"`
-	Resumed       int64 `json:"resumed,omitempty"`
+	Paused        bool         `json:"paused,omitempty"`
+	PausedByAdmin bool         `json:"paused_by_admin,omitempty"`
+	PausedLevel   ledger.Level `json:"paused_level,omitempty"`
+	Resumed       int64        `json:"resumed,omitempty"`
 
 	Generation uint64  `json:"generation"` // random; distinguishes it from deleted schedules of the same name
 	Cluster    string  `json:"cluster"`    // ID of the cluster in which it was created
@@ -42,13 +45,27 @@ type timing struct {
 	Since int64  `json:"since"` // when the expression and zone were set
 }
 
-// author is the caller on whose behalf a schedule submits its tasks.
+// author is the caller that last changed a schedule's settings.
 type author struct {
 	Name   string `json:"name,omitempty"`
 	Known  string `json:"known,omitempty"`
 	Fleet  string `json:"fleet,omitempty"`
 	Admin  bool   `json:"admin,omitempty"`
 	Shared bool   `json:"shared,omitempty"` // an agent token without a fleet, which loses access when the fleet is closed
+
+	level ledger.Level // of a request's caller; not stored
+}
+
+// submitter is the identity with which a schedule submits its tasks.
+type submitter struct {
+	author
+	provenance string
+}
+
+func (d *definition) submitter() submitter {
+	by := submitter{d.Author, string(d.Provenance)}
+	by.Name = cmp.Or(d.Submitter, by.Name)
+	return by
 }
 
 func (t *timing) parse() (*cron.Times, *time.Location, *api.Error) {
@@ -122,10 +139,13 @@ func checkRepeatable(t *api.TaskSpec) *api.Error {
 
 // sameSettings reports whether two definitions are equal in all that a request states, apart from paused.
 func (d *definition) sameSettings(other *definition) bool {
+	return d.Cron == other.Cron && d.Zone == other.Zone && d.Overlap == other.Overlap && d.Missed == other.Missed && d.sameTask(other)
+}
+
+func (d *definition) sameTask(other *definition) bool {
 	a, errA := json.Marshal(d.Task)
 	b, errB := json.Marshal(other.Task)
-	return d.Cron == other.Cron && d.Zone == other.Zone && d.Overlap == other.Overlap && d.Missed == other.Missed &&
-		errA == nil && errB == nil && text.Same(a, b)
+	return errA == nil && errB == nil && text.Same(a, b)
 }
 
 // id identifies a schedule.

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // maxConflicts limits how often a write starts again because another one came first.
@@ -18,7 +21,8 @@ const maxConflicts = 16
 func authorOf(ctx context.Context) author {
 	c := api.CallerOf(ctx)
 	admin := ops.HasScope(&c, ops.Operate) || ops.Unrestricted(&c)
-	return author{Name: c.Name, Known: c.Known, Fleet: c.Fleet, Admin: admin, Shared: !admin && c.Fleet == "" && slices.Contains(c.Roles, api.RoleAgent)}
+	return author{Name: c.Name, Known: c.Known, Fleet: c.Fleet, level: cmp.Or(route.PrincipalOf(ctx).Level, ledger.LevelPlatform), Admin: admin,
+		Shared: !admin && c.Fleet == "" && slices.Contains(c.Roles, api.RoleAgent)}
 }
 
 func idOf(fleet, name string) id { return id{cmp.Or(fleet, api.DefaultFleet), name} }
@@ -39,8 +43,8 @@ func (s *Service) Put(ctx context.Context, in api.Schedule) (api.Schedule, error
 		return api.Schedule{}, e
 	}
 	return s.update(ctx, x, true, func(d *definition) (changed bool, err error) {
-		if changed = !d.sameSettings(&want); changed {
-			if err := d.checkChange(x, by); err != nil {
+		if changed = !d.sameSettings(&want) || s.takesOver(ctx, x); changed {
+			if err := d.addAuthor(ctx, &want); err != nil {
 				return false, err
 			}
 			s.replace(d, &want, by)
@@ -51,6 +55,30 @@ func (s *Service) Put(ctx context.Context, in api.Schedule) (api.Schedule, error
 		toggled, err := d.setPaused(x, by, *in.Paused, s.now())
 		return changed || toggled, err
 	})
+}
+
+// takesOver reports whether the schedule's owner has left, and the caller may take its place.
+func (s *Service) takesOver(ctx context.Context, x id) (ok bool) {
+	o := ledger.ResourceID{Kind: ledger.ScheduleResource, Fleet: x.Fleet, Name: x.Name}.Object()
+	s.Control.View(func(c *ledger.Control) { ok = c.WriterLeft(o) && c.MayChange(o, new(route.PrincipalOf(ctx))) })
+	return ok
+}
+
+// addAuthor adds the caller to the people behind the schedule's tasks. Whoever wrote the task stays its submitter.
+func (d *definition) addAuthor(ctx context.Context, want *definition) error {
+	p, other := ledger.DecodeProvenance(d.Provenance), tasks.CallerProvenance(ctx)
+	submitter, name := d.submitter().Name, api.CallerOf(ctx).Name
+	if d.Generation == 0 || !d.sameTask(want) {
+		p, other, submitter, name = other, p, name, submitter
+	}
+	if name != submitter && api.CallerOf(ctx).Known != api.KnownAddress || len(other.Requesters)+len(other.Creators) > 0 {
+		p.Merge(&other, name)
+	}
+	if p.TooLarge() {
+		return problem.InvalidSchedule.Errorf("the schedule has %d authors, which is the limit", ledger.MaxRequesters).WithHint("delete it and create it again")
+	}
+	d.Submitter, d.Provenance = submitter, p.Encode()
+	return nil
 }
 
 // replace gives d, which is zero for a new schedule, the settings of want.
@@ -67,19 +95,12 @@ func (s *Service) replace(d, want *definition, by author) {
 	d.Task, d.Overlap, d.Missed, d.Author = want.Task, want.Overlap, want.Missed, by
 }
 
-func (d *definition) checkChange(x id, by author) error {
-	if d.Author.Admin && !by.Admin {
-		return problem.ScheduleProtected.Errorf("schedule %q was last written by the admin %s", x.Name, d.Author.Name)
-	}
-	return nil
-}
-
-// checkRelease returns an error unless the caller may resume or delete the schedule.
+// checkRelease returns an error if the caller may not end the pause of the schedule, which has an owner of its own.
 func (d *definition) checkRelease(x id, by author) error {
-	if d.PausedByAdmin && !by.Admin {
+	if d.PausedByAdmin && by.level < max(d.PausedLevel, ledger.LevelFleet) {
 		return problem.ScheduleProtected.Errorf("schedule %q was paused by an admin", x.Name).WithHint("ask an admin to run quorate schedule resume")
 	}
-	return d.checkChange(x, by)
+	return nil
 }
 
 // setPaused does not change the author, so a worker can still update a schedule that an admin has paused.
@@ -90,7 +111,8 @@ func (d *definition) setPaused(x id, by author, paused bool, now int64) (changed
 	if err := d.checkRelease(x, by); err != nil {
 		return false, err
 	}
-	if d.Paused, d.PausedByAdmin = paused, paused && by.Admin; !paused {
+	d.Paused, d.PausedByAdmin, d.PausedLevel = paused, paused && by.Admin, by.level
+	if !paused {
 		d.Resumed = now
 	}
 	return true, nil
@@ -109,8 +131,8 @@ func (s *Service) Resume(ctx context.Context, in api.ScheduleRef) (api.Schedule,
 func (s *Service) toggle(ctx context.Context, in api.ScheduleRef, paused bool) (api.Schedule, error) {
 	x, by := idOf(in.FleetID, in.Name), authorOf(ctx)
 	return s.update(ctx, x, false, func(d *definition) (bool, error) {
-		if paused && d.Paused && by.Admin && !d.PausedByAdmin { // the author must not be able to undo it
-			d.PausedByAdmin = true
+		if paused && d.Paused && by.Admin && by.level > d.PausedLevel { // the author must not be able to undo it
+			d.PausedByAdmin, d.PausedLevel = true, by.level
 			return true, nil
 		}
 		return d.setPaused(x, by, paused, s.now())
@@ -128,7 +150,11 @@ func (s *Service) update(ctx context.Context, x id, create bool, change func(*de
 			return err
 		}
 		item.UpdatedAt = s.Cfg.Clock.Now().UTC().Truncate(time.Millisecond)
-		_, err = s.definitions.Put(ctx, resource.Write[definition]{Fleet: x.Fleet, Name: x.Name, Expect: item.Revision, Value: item.Value})
+		writer := ctx
+		if item.Value.Author.level == ledger.LevelUnknown { // replace has not run
+			writer = route.KeepingOwner(ctx)
+		}
+		_, err = s.definitions.Put(writer, resource.Write[definition]{Fleet: x.Fleet, Name: x.Name, Expect: item.Revision, Value: item.Value})
 		return err
 	})
 	if err != nil {

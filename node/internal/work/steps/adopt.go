@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // New code or a retry can ask for an effect that its task tree has already performed, under another name or from
@@ -316,7 +317,7 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *a
 				return err
 			}
 			harmless := stopped(&t) || t.State == "rolled_back" || err != nil && !c.Done
-			otherItem := c.positional && keyed && !strings.HasPrefix(t.IdempotencyKey, defaultKeyPrefix) && !text.Same(t.Input, asked.Input)
+			otherItem := c.positional && keyed && !strings.HasPrefix(t.IdempotencyKey, tasks.DefaultKeyPrefix) && !text.Same(t.Input, asked.Input)
 			otherCall := !samePlace && (t.Action != asked.Action || t.Target != asked.Target)
 			if free && !harmless && !otherItem && !otherCall {
 				return problem.StepDiffers.Errorf("step %.80q has another capability, input or key than its earlier effect %s, which has happened or still may", n.Name, c.ID).

@@ -199,9 +199,6 @@ func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferre
 	return deferred
 }
 
-// defaultKeyPrefix starts the key of an effect that was called without one.
-const defaultKeyPrefix = "step-"
-
 // childSpec returns a child's spec with the fields that it inherits.
 func childSpec(parent ledger.TaskID, r *api.StepRequest, place string, from *readResponse) (api.TaskSpec, *api.Error) {
 	t := *r.Task
@@ -221,7 +218,7 @@ func childSpec(parent ledger.TaskID, r *api.StepRequest, place string, from *rea
 		of := ledger.StepSummary{Owned: from.Owned}
 		copy(of.Path[:], from.Path)
 		copy(of.KeyPath[:], from.KeyPath)
-		t.IdempotencyKey = fmt.Sprintf("%s%x", defaultKeyPrefix, ledger.ChildPath(parent, of, cmp.Or(place, r.Name))) // a retry of any ancestor finds the same effect
+		t.IdempotencyKey = fmt.Sprintf("%s%x", tasks.DefaultKeyPrefix, ledger.ChildPath(parent, of, cmp.Or(place, r.Name))) // a retry of any ancestor finds the same effect
 	}
 	return t, nil
 }

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -181,6 +182,9 @@ func (s *Service) questionsHere(ctx context.Context, q questionsRequest) (out qu
 		}
 		for _, x := range list {
 			asked := decodeQuestion(x.Question)
+			if asked != nil {
+				asked.To = cmp.Or(x.By, asked.To) // see ledger.Readdress
+			}
 			if asked == nil || x.DueMillis != 0 && x.DueMillis <= now || slices.Contains(q.Hidden, x.Fleet) || q.To != "" && asked.To != "" && !ledger.SameActor(q.To, asked.To) {
 				continue
 			}

@@ -61,6 +61,9 @@ func Render(s *ledger.Step) api.Step {
 		ErrorCode: s.Code, DueAt: spec.TimePtr(s.DueMillis), Unread: s.Unread, Streamed: s.Streamed, Awaited: s.Awaited, Fingerprint: s.Fingerprint,
 		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
 	out.Scope, out.Unreached, out.Mismatched = s.Scope, s.Unreached, s.Mismatched
+	if s.Kind == ledger.StepQuestion && s.State != ledger.StepDone {
+		out.ReaddressedTo, out.By = s.By, ""
+	}
 	if s.Unreached { // so that every SDK, also an older one, requests the child again
 		out.Fingerprint = ""
 	}

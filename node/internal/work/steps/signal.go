@@ -95,7 +95,7 @@ func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 			WithHint("list the open questions with `quorate task questions`; a signal needs the role submitter, agent or admin")
 	}
 	q := cmp.Or(found.Steps[0].Question, &api.Question{To: r.By}) // nil if erased, and the ledger then rejects the answer
-	if e := MayAnswer(ctx, r.Name, q.To, r.By); e != nil {
+	if e := MayAnswer(ctx, r.Name, cmp.Or(found.Steps[0].ReaddressedTo, q.To), r.By); e != nil && found.Steps[0].By != r.By {
 		return api.Step{}, e
 	}
 	if len(q.Schema) > 0 && found.Steps[0].State == api.StepOpen && !found.Finished {
@@ -111,4 +111,26 @@ func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 		return api.Step{}, err
 	}
 	return s.delivered(ctx, id, r.Name, r), nil
+}
+
+// Readdress gives an open question another addressee.
+func (s *Service) Readdress(ctx context.Context, id string, r api.ReaddressRequest) (api.Step, error) {
+	tid, err := s.TaskID(id)
+	if err != nil {
+		return api.Step{}, err
+	}
+	if e := cmp.Or(CheckName(r.Name), spec.CheckBy(r.To)); e != nil {
+		return api.Step{}, e
+	}
+	if err := s.RequireFormat(ctx, ledger.Format4, "readdressing a question"); err != nil {
+		return api.Step{}, err
+	}
+	if _, err := s.commit(ctx, tid, &ledger.Readdress{ID: tid, Name: r.Name, To: r.To, By: ops.Actor(ctx, "")}); err != nil {
+		return api.Step{}, err
+	}
+	found, err := s.read(ctx, readRequest{ID: tid, Names: []string{r.Name}})
+	if len(found.Steps) == 0 {
+		return api.Step{}, err
+	}
+	return found.Steps[0], nil
 }

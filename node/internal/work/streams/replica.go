@@ -108,6 +108,9 @@ func (s *Service) view(id ledger.TaskID, page *ledger.StepPage, current bool) (v
 	}
 	t, found, err := m.Task(id)
 	if found && t.State.Terminal() && t.Steps.Seq == page.Seq { // otherwise the change wakes the reader
+		if t.State != ledger.StateCompleted { // a gate may have refused it
+			t.Result = nil
+		}
 		v.end, v.endedAt = &api.StreamEnd{State: t.State.String(), Result: payload.Within(t.Result), Error: t.Error}, uint64(max(t.CompletedMillis, 1))
 	}
 	return v, err

@@ -90,6 +90,11 @@ func (n *Tasks) mayRepeat(ctx context.Context, c ledger.Command, e *api.Error) (
 // without their parents and sessions.
 func (n *Tasks) existingChild(ctx context.Context, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 	v := submitVerdict(c, a)
+	if a.Err == nil {
+		if err := n.checkAttachment(ctx, spec.DeclaredSpec(c), a.Outcome.ID); err != nil {
+			return api.SubmitVerdict{Error: problem.From(err)}
+		}
+	}
 	if a.Err != nil || a.Outcome.Code != ledger.KeyReused {
 		return v
 	}
@@ -103,41 +108,4 @@ func (n *Tasks) existingChild(ctx context.Context, c ledger.Command, a route.Com
 		v.Error.Detail += ": " + r.Differs + " differs"
 	}
 	return v
-}
-
-// mayApproveChild returns an error if the approver submitted a task whose steps led to t. Otherwise a submitter could
-// approve their own request by having a handler make it.
-func (n *Tasks) mayApproveChild(ctx context.Context, id ledger.TaskID, t api.Task, by string) (err error) {
-	for t.CreatedByStep {
-		if t, err = n.parentOf(ctx, id, t); err != nil {
-			return err
-		}
-		if ledger.SameActor(t.SubmittedBy, by) {
-			e := problem.Refused(ledger.Outcome{Code: ledger.SelfApproval}, id)
-			e.Detail = "task " + id.String() + " cannot be approved by the submitter of its parent " + t.TaskID
-			return e
-		}
-	}
-	return nil
-}
-
-// parentOf returns the parent of t, an ancestor of task id. If retention has deleted the parent, the result has only
-// the fields that its audit record shows.
-func (n *Tasks) parentOf(ctx context.Context, id ledger.TaskID, t api.Task) (api.Task, error) {
-	parent, err := n.Task(ctx, t.ParentTaskID, 0)
-	if !isNotFound(err) {
-		return parent, err
-	}
-	r, err := n.audit.Submission(ctx, t.ParentTaskID)
-	if err != nil {
-		return parent, err
-	}
-	if r == nil {
-		e := problem.Refused(ledger.Outcome{Code: ledger.SelfApproval}, id)
-		e.Detail = "task " + id.String() + " cannot be approved, because the submitter of its parent " + t.ParentTaskID + " is no longer known"
-		return parent, e.WithHint("reject the task and submit it again")
-	}
-	parent = api.Task{TaskID: r.TaskID}
-	parent.SubmittedBy, parent.ParentTaskID, parent.CreatedByStep = r.Actor, r.ParentTaskID, r.ParentTaskID != ""
-	return parent, nil
 }

@@ -21,6 +21,9 @@ type builder struct {
 	child                   bool   // digests omit the parent and session, so that several parents can find a task by its key
 	salted                  bool   // digests are salted whatever the rules say
 	format                  affinityFormat
+
+	provenance []byte // of the tasks with the following parent
+	parent     *string
 }
 
 // newBuilder validates the size and the caller of a request. items names its tasks in the error.
@@ -48,7 +51,20 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Su
 	if err := n.requireAffinityFormat(ctx, &b.format, s); err != nil {
 		return nil, nil, err
 	}
+	if b.parent == nil || *b.parent != s.ParentTaskID {
+		provenance, err := n.provenanceFor(ctx, b, s.ParentTaskID)
+		if err != nil {
+			return nil, nil, err
+		}
+		b.provenance, b.parent = provenance, &s.ParentTaskID
+	}
 	c, ruled, err := n.taskCommand(b, plain, s, i, action)
+	if err == nil && (b.child || action != nil) {
+		err = n.checkGrant(ctx, c, s)
+	}
+	if err == nil && action != nil {
+		err = n.rules.Fleets.CheckPaused(spec.DeclaredID(c), spec.DeclaredSpec(c))
+	}
 	if err == nil {
 		err = n.admissible(ctx, c)
 	}
@@ -81,7 +97,7 @@ func (n *Tasks) taskCommand(b *builder, plain *ledger.Submit, s *api.TaskSpec, i
 	if err != nil {
 		return nil, nil, err
 	}
-	terms.Self = action != nil
+	terms.Self, task.Provenance = action != nil, b.provenance
 	hashed := task
 	if b.child && task.Key != "" {
 		hashed = new(*task)

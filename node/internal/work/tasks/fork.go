@@ -38,7 +38,11 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	for i := 0; i == 0 || n.KeyShard(s.FleetID, s.IdempotencyKey) != source.Shard(); i++ { // the ledger copies within one shard
 		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)
 	}
-	verdicts, err := n.SubmitWithin(ctx, []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
+	p := CallerProvenance(ctx)
+	if err := n.inherit(ctx, &p, source, true); err != nil {
+		return api.Task{}, err
+	}
+	verdicts, err := n.SubmitWithin(WithProvenance(ctx, &p), []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
 		return &ledger.Fork{Source: source, Continuations: uint32(t.Continuations), Step: r.FromStep, Task: task.Append(nil)}
 	})
 	if err != nil {
@@ -73,7 +77,14 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 	s := requestOf(&t)
 	s.Input, s.Gate = input, nil
 	b.by, b.keyless = t.SubmittedBy, id.Shard()
-	c, _, e := n.taskCommand(&b, new(ledger.Submit), &s, 0, nil)
+	b.provenance = new(originOfTask(&t)).Encode()
+	c, ruled, e := n.taskCommand(&b, new(ledger.Submit), &s, 0, nil)
+	if ruled != nil {
+		ruled.ID = id
+		if a := n.Do(ctx, id.Shard(), []ledger.Command{ruled})[0]; a.Err != nil {
+			return a.Err
+		}
+	}
 	if e != nil {
 		return e
 	}

@@ -2,7 +2,9 @@ package tasks
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -140,7 +142,8 @@ func (n *Tasks) mayAccept(ctx context.Context, id ledger.TaskID, t *api.Task, r 
 	if err != nil || len(s.Gate) == 0 {
 		return err
 	}
-	if ledger.SameActor(r.By, t.AgentID) || actsAs(ctx, t.AgentID) {
+	authors := append([]string{t.AgentID}, cmp.Or(t.Provenance, new(api.Provenance)).Authors...)
+	if slices.ContainsFunc(authors, func(agent string) bool { return ledger.SameActor(r.By, agent) || actsAs(ctx, agent) }) {
 		return problem.OwnResult(t.TaskID, r.By)
 	}
 	if len(r.Result) == 0 {

@@ -14,7 +14,7 @@ var (
 			page, err := n.retentionsHere(ctx, struct{}{})
 			return page.Retentions, err
 		}),
-		Put: "set_retention", Remove: "remove_retention",
+		Put: "set_retention", Remove: "remove_retention", Defaults: [][2]string{{"tasks_ms"}, {"keys_ms", "tasks_ms"}},
 	})
 	_ = ops.Manage(Ops, ops.Kind[api.RecordRetention]{
 		Name: "record_retention", Order: ops.OrderMiddle, Key: []string{"fleet_id"}, ReadOnly: []string{"set_at"},
@@ -22,6 +22,6 @@ var (
 			page, err := n.retentionsHere(ctx, struct{}{})
 			return page.Records, err
 		}),
-		Put: "set_record_retention", Remove: "remove_record_retention",
+		Put: "set_record_retention", Remove: "remove_record_retention", Defaults: [][2]string{{"records_ms"}},
 	})
 )

@@ -70,20 +70,6 @@ func (n *Tasks) CheckSeparation(ctx context.Context, id string) error {
 	return err
 }
 
-// mayApproveHook returns an error if the approver submitted the task that declares the hook t. The ledger cannot
-// tell, because it is the hook's submitter itself.
-func (n *Tasks) mayApproveHook(ctx context.Context, id ledger.TaskID, t api.Task, by string) (err error) {
-	for t.AboutTaskID != "" {
-		if t, err = n.Task(ctx, t.AboutTaskID, 0); err != nil {
-			return err
-		}
-		if t.Role == "" && ledger.SameActor(t.SubmittedBy, by) {
-			return problem.Refused(ledger.Outcome{Code: ledger.SelfApproval}, id)
-		}
-	}
-	return nil
-}
-
 // resumed checks the agent that has just leased an existing action by declaring it again. That agent may
 // differ from the first, and the shard's leader knows neither its token nor its trust score. If it may not
 // proceed, resumed returns the lease, and the result is the action's new outcome or an error.

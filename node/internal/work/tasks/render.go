@@ -27,7 +27,7 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 		out.NotBefore = spec.TimePtr(t.NotBeforeMillis)
 	}
 	state := t.State
-	out.SubmittedBy = t.Spec.SubmittedBy
+	out.SubmittedBy, out.Provenance = t.Spec.SubmittedBy, renderProvenance(t)
 	out.Verdict = renderVerdict(t.Verdict)
 	renderTxn(&out, t)
 	if d := n.LeaseTable(t.ID.Shard()); d != nil && state == ledger.StateRunning {

@@ -3,6 +3,7 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -290,8 +291,10 @@ func (n *Tasks) retentionsHere(ctx context.Context, _ struct{}) (api.RetentionPa
 // SetRetention sets a fleet's task retention.
 func (n *Tasks) SetRetention(ctx context.Context, in api.Retention) (api.Retention, error) {
 	in.SetAt = nil
-	err := n.changeRetention(ctx, in.FleetID, in.By, "tasks_ms and keys_ms are milliseconds after a task finishes: use 0 (forever) or a value from one minute to 100 years",
-		&ledger.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By})
+	c := &ledger.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By}
+	err := n.rules.Fleets.Change(ctx, fleet.Change{Setting: c, MeetsDefault: n.deletesAsSoon(&in)}, func() error {
+		return n.changeRetention(ctx, in.FleetID, in.By, "tasks_ms and keys_ms are milliseconds after a task finishes: use 0 (forever) or a value from one minute to 100 years", c)
+	})
 	return in, err
 }
 
@@ -304,7 +307,7 @@ func (n *Tasks) RemoveRetention(ctx context.Context, fleet string) error {
 // SetRecordRetention sets a fleet's audit record retention.
 func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
 	in.SetAt = nil
-	err := n.rules.Fleets.Change(ctx, fleet.Change{Fleet: in.FleetID, Setting: recordRetention, MeetsDefault: n.keepsAsLong(&in)}, func() error {
+	err := n.rules.Fleets.Change(ctx, fleet.Change{Setting: &ledger.FleetRecords{Fleet: in.FleetID}, MeetsDefault: n.keepsAsLong(&in)}, func() error {
 		return n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
 			&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
 	})
@@ -314,7 +317,7 @@ func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) 
 // RemoveRecordRetention resets a fleet's audit record retention to the setting for "*".
 func (n *Tasks) RemoveRecordRetention(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
-	return n.rules.Fleets.Change(ctx, fleet.Change{Fleet: name, Setting: recordRetention, Remove: true}, func() error {
+	return n.rules.Fleets.Change(ctx, fleet.Change{Setting: &ledger.FleetRecords{Fleet: name}, Remove: true}, func() error {
 		return n.changeRetention(ctx, name, by, "", &ledger.FleetRecords{Fleet: name, Remove: true, By: by})
 	})
 }
@@ -329,8 +332,15 @@ func (n *Tasks) keepsAsLong(in *api.RecordRetention) (ok bool) {
 	return ok || in.RecordsMillis == 0
 }
 
-// recordRetention names the setting in a [fleet.Change].
-const recordRetention = "record retention"
+// deletesAsSoon reports whether a setting deletes tasks no later than the default for all fleets.
+func (n *Tasks) deletesAsSoon(in *api.Retention) bool {
+	var all []ledger.Retention
+	n.Control.View(func(c *ledger.Control) { all = c.Retentions() })
+	longer := func(a, b int64) bool { return b != 0 && (a == 0 || a > b) }
+	return !slices.ContainsFunc(all, func(x ledger.Retention) bool {
+		return x.Fleet == ledger.EveryFleet && (longer(in.TasksMillis, x.TaskMillis) || longer(in.KeysMillis, x.KeyMillis))
+	})
+}
 
 func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c ledger.Command) error {
 	if fleet == "" || len(fleet) > spec.MaxNameBytes || len(by) > spec.MaxNameBytes {

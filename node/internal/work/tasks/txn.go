@@ -58,7 +58,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 	if !reject {
 		t, err := n.Task(ctx, id, 0)
 		if err == nil {
-			err = cmp.Or(n.mayApproveHook(ctx, tid, t, j.By), n.mayApproveChild(ctx, tid, t, j.By))
+			err = n.mayApprove(ctx, tid, &t, j.By)
 		}
 		if err != nil {
 			return api.Task{}, err

@@ -1,0 +1,191 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/client"
+)
+
+type tokenRevokeCmd struct {
+	apiFlags `embed:""`
+	Token    []string `arg:"" help:"Token IDs or names. A name revokes all tokens with that name."`
+	Fleet    string   `env:"-" help:"Only the tokens of this fleet."`
+	End      bool     `env:"-" help:"Also delete the tokens, schedules, webhooks and remote agents that the person leaves behind, and readdress open questions. Works after the revocation too."`
+	To       string   `env:"-" placeholder:"NAME" help:"With --end: the new addressee of the questions. Default: you."`
+	DryRun   bool     `env:"-" help:"List what the person would leave behind, and change nothing."`
+}
+
+func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	list, err := cl.Tokens(ctx)
+	if err != nil {
+		return err
+	}
+	tokens := slices.DeleteFunc(list.Tokens, func(t api.Token) bool {
+		return c.Fleet != "" && t.FleetID != c.Fleet || !slices.Contains(c.Token, t.ID) && !slices.Contains(c.Token, t.Name)
+	})
+	people, err := c.people(ctx, cl, tokens)
+	if err != nil {
+		return err
+	}
+	for _, t := range tokens {
+		verb := "would revoke"
+		if !c.DryRun {
+			if err := cl.RevokeToken(ctx, t.ID); err != nil {
+				return err
+			}
+			verb = "revoked"
+		}
+		say(con.out, "%s %s of %s\n", verb, t.ID, nameInFleet(t.Name, t.FleetID))
+	}
+	for _, who := range people {
+		who.End, who.To = c.End && !c.DryRun, c.To
+		switch left, err := cl.Offboard(ctx, who); {
+		case err == nil:
+			printLeftovers(con, &who, &left)
+		case c.End || c.DryRun:
+			return err
+		default: // the node is older, or the caller has revoked its own token
+			say(con.err, "cannot list what %s leaves behind: %s\n", who.Name, problem(err).Detail)
+		}
+	}
+	return nil
+}
+
+// people returns the bearers of the tokens, and the named people who have no token but have left something behind.
+func (c *tokenRevokeCmd) people(ctx context.Context, cl *client.Client, tokens []api.Token) (people []api.OffboardRequest, _ error) {
+	add := func(name, fleet string) {
+		if who := (api.OffboardRequest{Name: name, FleetID: fleet}); !slices.Contains(people, who) {
+			people = append(people, who)
+		}
+	}
+	for _, t := range tokens {
+		add(t.Name, t.FleetID)
+	}
+	for _, name := range c.Token {
+		if slices.ContainsFunc(tokens, func(t api.Token) bool { return t.ID == name || t.Name == name }) {
+			continue
+		}
+		before := len(people)
+		all, _ := cl.Objects(ctx, api.ObjectFilter{FleetID: c.Fleet}) // an older node has none
+		for _, x := range all.Objects {
+			if x.Owner.Name == name {
+				add(name, cmp.Or(c.Fleet, x.Owner.FleetID))
+			}
+		}
+		if len(people) > before {
+			continue
+		}
+		if left, _ := cl.Offboard(ctx, api.OffboardRequest{Name: name, FleetID: c.Fleet}); len(left.Questions)+len(left.Objects) == 0 {
+			return nil, usageError{fmt.Errorf("no token has the ID or name %q", name)}
+		}
+		add(name, c.Fleet)
+	}
+	return people, nil
+}
+
+func nameInFleet(name, fleet string) string {
+	if fleet == "" {
+		return name
+	}
+	return strings.TrimSpace(name + " in fleet " + fleet)
+}
+
+func printLeftovers(con console, who *api.OffboardRequest, left *api.Leftovers) {
+	if len(left.Objects)+len(left.Questions) == 0 {
+		return
+	}
+	say(con.out, "%s leaves behind:\n", nameInFleet(who.Name, who.FleetID))
+	printObjects(con, left.Objects)
+	for _, q := range left.Questions {
+		say(con.out, "  question %s of task %s, now addressed to %s\n", text.Shown(q.Name), q.TaskID, text.Shown(q.To))
+	}
+	if !who.End {
+		say(con.err, "to delete the tokens, schedules and webhooks and take over the questions, run: quorate token revoke %s --end\n",
+			strings.TrimSuffix(who.Name+" --fleet "+who.FleetID, " --fleet "))
+	}
+}
+
+func printObjects(con console, objects []api.StoredObject) {
+	for _, x := range objects {
+		line := x.Kind + " " + nameInFleet(strings.TrimSpace(x.Name+" "+x.ID), x.FleetID)
+		if x.Deleted {
+			line += ": deleted"
+		}
+		say(con.out, "  %s\n", text.Shown(line))
+	}
+}
+
+type taskReaddressCmd struct {
+	callerFlags `embed:""`
+	ID          string `arg:"" help:"Task ID."`
+	Name        string `arg:"" help:"The question's step."`
+	To          string `required:"" env:"-" placeholder:"NAME" help:"The new addressee."`
+}
+
+func (c *taskReaddressCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if _, err := cl.Readdress(ctx, c.ID, api.ReaddressRequest{Name: c.Name, To: c.To}); err != nil {
+		return err
+	}
+	return say(con.out, "question %s is now addressed to %s\n", c.Name, c.To)
+}
+
+type fleetObjectsCmd struct {
+	clusterView `embed:""`
+	Name        string `arg:"" optional:"" help:"Fleet name. Default: all that you manage."`
+}
+
+func (c *fleetObjectsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Objects(ctx, api.ObjectFilter{FleetID: c.Name})
+	if err != nil || c.JSON {
+		return asJSON(con, v, err)
+	}
+	return printList(con.out, "KIND FLEET NAME OWNER TOKEN LEVEL", v.Objects, func(x api.StoredObject) []string {
+		return []string{x.Kind, dash(x.FleetID), dash(x.Name), dash(x.Owner.Name), dash(x.Owner.TokenID), x.Owner.Level}
+	})
+}
+
+type fleetDisableCmd struct {
+	callerFlags `embed:""`
+	Name        string `arg:"" help:"Fleet name."`
+}
+
+func (c *fleetDisableCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	f, err := cl.DisableFleet(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	return printFleet(con, &f)
+}
+
+type fleetEnableCmd fleetDisableCmd
+
+func (c *fleetEnableCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	f, err := cl.EnableFleet(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	return printFleet(con, &f)
+}
+
+type fleetRemoveCmd struct {
+	apiFlags `embed:""`
+	Name     []string `arg:"" help:"Fleet names."`
+	Purge    bool     `env:"-" help:"Also delete their tasks, tokens, agents, credentials and other settings. This cannot be undone."`
+}
+
+func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.Name, "removed %s\n", func(ctx context.Context, name string) error {
+		if !c.Purge {
+			return cl.RemoveFleet(ctx, name)
+		}
+		deleted, err := cl.PurgeFleet(ctx, name)
+		printObjects(con, deleted.Objects)
+		return err
+	})
+}

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/client"
+)
+
+type pauseSubject struct {
+	callerFlags `embed:""`
+	Fleet       string `env:"-" help:"Fleet name."`
+	Capability  string `env:"-" placeholder:"ACTION:TARGET" help:"Capability, in that fleet or in all; either part may contain *."`
+	Task        string `env:"-" placeholder:"ID" help:"A task and all that descend from it."`
+	JSON        bool   `name:"json" help:"Print JSON."`
+}
+
+func (c *pauseSubject) pause() api.Pause {
+	return api.Pause{FleetID: c.Fleet, Capability: c.Capability, TaskID: c.Task}
+}
+
+type pauseCmd struct {
+	pauseSubject `embed:""`
+	Reason       string `env:"-" help:"Reason, which status, task why and the audit log show."`
+	List         bool   `env:"-" help:"List the pauses, and change nothing."`
+}
+
+func (c *pauseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.List {
+		list, err := cl.Pauses(ctx)
+		if err != nil || c.JSON {
+			return asJSON(con, list, err)
+		}
+		return printPauses(con.out, list.Pauses...)
+	}
+	p := c.pause()
+	if p == (api.Pause{}) {
+		return usageError{errors.New("give --fleet, --capability, --task or --list")}
+	}
+	p.Reason = c.Reason
+	p, err := cl.PauseTasks(ctx, p)
+	if err != nil || c.JSON {
+		return asJSON(con, p, err)
+	}
+	return printPauses(con.out, p)
+}
+
+type resumeCmd struct {
+	pauseSubject `embed:""`
+}
+
+func (c *resumeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.pause() == (api.Pause{}) {
+		return usageError{errors.New("give --fleet, --capability or --task")}
+	}
+	others, err := cl.ResumeTasks(ctx, c.pause())
+	if err != nil || c.JSON {
+		return asJSON(con, others, err)
+	}
+	return cmp.Or(say(con.out, "resumed %s\n", c.pause().Subject()), printPauses(con.out, others.Pauses...))
+}
+
+func printPauses(w io.Writer, pauses ...api.Pause) (err error) {
+	for _, p := range pauses {
+		err = cmp.Or(err, say(w, "%s\n", text.Shown(p.Describe())))
+	}
+	return err
+}

@@ -1,0 +1,171 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// This file computes the [ledger.Provenance] of new tasks, and reads that of stored ones.
+
+// CallerProvenance returns the provenance of a task that the caller submits directly.
+func CallerProvenance(ctx context.Context) ledger.Provenance {
+	c := api.CallerOf(ctx)
+	if slices.Contains(c.Roles, api.RoleAgent) && !slices.Contains(c.Roles, api.RoleAdmin) {
+		return ledger.Provenance{Token: c.Token, Sponsors: c.Creators}
+	}
+	return ledger.Provenance{Token: c.Token, Creators: c.Creators}
+}
+
+type provenanceKey struct{}
+
+// WithProvenance returns a context whose tasks get p in place of [CallerProvenance].
+func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
+	return context.WithValue(ctx, provenanceKey{}, p)
+}
+
+// provenanceFor returns the encoded provenance of a new task with the given parent, which may be empty.
+func (n *Tasks) provenanceFor(ctx context.Context, b *builder, parent string) ([]byte, *api.Error) {
+	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
+		return nil, nil
+	}
+	p := CallerProvenance(ctx)
+	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
+		p = *given
+	}
+	if parent != "" {
+		if id, err := ledger.ParseTaskID(parent); err == nil { // otherwise the task is rejected later
+			if err := n.inherit(ctx, &p, id, b.child); err != nil {
+				return nil, problem.From(err)
+			}
+		}
+	}
+	if p.TooLarge() {
+		return nil, problem.Invalid(fmt.Sprintf("more than %d people or data classes are behind the task", ledger.MaxRequesters)).WithHint("submit it without a parent")
+	}
+	return p.Encode(), nil
+}
+
+// inherit adds to p what a task passes on. Without authentication, names count only along steps: one user has all roles.
+func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.TaskID, byStep bool) error {
+	o, err := n.originOf(ctx, from)
+	caller := api.CallerOf(ctx)
+	if !caller.Sees(o.fleet) && !n.rules.Fleets.Serves(caller.Fleet, o.fleet) {
+		o = origin{}
+	}
+	if !byStep && !caller.Proven() {
+		o.by, o.Requesters = "", nil
+	}
+	p.Inherit(from, &o.Provenance, o.by, o.class)
+	return err
+}
+
+// origin is the provenance of a stored or deleted task. It is zero if the cluster knows nothing of the task.
+type origin struct {
+	ledger.Provenance
+	fleet, by, class string
+	creator          string // the task whose step or hook it is
+	unknown          string // an ancestor of which nothing is known
+}
+
+// originOf returns a task's origin. For a task from before format 4, it reads the ancestors.
+func (n *Tasks) originOf(ctx context.Context, id ledger.TaskID) (origin, error) {
+	o, err := n.recordedOrigin(ctx, id)
+	creator, invalid := ledger.ParseTaskID(o.creator)
+	if err != nil || invalid != nil || len(o.Ancestors) > 0 {
+		return o, err
+	}
+	above, err := n.originOf(ctx, creator)
+	o.Inherit(creator, &above.Provenance, above.by, above.class)
+	if o.unknown = above.unknown; above.fleet == "" {
+		o.unknown = o.creator
+	}
+	return o, err
+}
+
+// recordedOrigin reads a task or, after retention, the audit record of its creation.
+func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, error) {
+	if id.Shard() == spec.ControlShard || id.Shard() >= n.Shards { // a task of another cluster
+		return origin{}, nil
+	}
+	if m := n.TaskShard(id.Shard()); m != nil {
+		if t, ok, err := m.Peek(id); ok && err == nil {
+			return originOfTask(new(n.renderTask(&t))), nil
+		}
+	}
+	t, err := n.readTask(ctx, id)
+	if !isNotFound(err) {
+		return originOfTask(&t), err
+	}
+	r, err := n.audit.Submission(api.WithCaller(ctx, api.Caller{}), id.String())
+	if r == nil {
+		return origin{}, err
+	}
+	p := ledger.Provenance{Token: r.TokenID, Ancestors: parseIDs(r.AncestorTaskIDs), Requesters: r.Requesters, Tokens: r.RequesterTokenIDs,
+		Creators: r.Creators, Sponsors: r.Sponsors, Classes: r.InheritedClasses}
+	return origin{Provenance: p, fleet: r.FleetID, by: r.Actor, class: r.Classification, creator: r.ParentTaskID}, nil
+}
+
+func originOfTask(t *api.Task) origin {
+	o := origin{fleet: t.FleetID, by: t.SubmittedBy, creator: t.AboutTaskID}
+	if t.CreatedByStep {
+		o.creator = t.ParentTaskID
+	}
+	if p := t.Provenance; p != nil {
+		o.class = p.DataClass
+		o.Provenance = ledger.Provenance{Token: p.TokenID, Ancestors: parseIDs(p.Ancestors), Requesters: p.Requesters, Tokens: p.TokenIDs,
+			Creators: p.Creators, Sponsors: p.Sponsors, Classes: p.Classes}
+	}
+	return o
+}
+
+func parseIDs(list []string) (ids []ledger.TaskID) {
+	for _, text := range list {
+		id, _ := ledger.ParseTaskID(text) // a node has rendered it
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+func renderProvenance(t *ledger.Task) *api.Provenance {
+	class, authors := termsOf(t).Classification, t.Steps.Authors()
+	if len(t.Spec.Provenance)+len(class)+len(authors) == 0 {
+		return nil
+	}
+	p := ledger.DecodeProvenance(t.Spec.Provenance)
+	out := &api.Provenance{DataClass: class, Classes: p.Classes, TokenID: p.Token, Requesters: p.Requesters, TokenIDs: p.Tokens,
+		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors}
+	for _, id := range p.Ancestors {
+		out.Ancestors = append(out.Ancestors, id.String())
+	}
+	return out
+}
+
+// mayApprove returns an error if the caller, who signs as by, is one of the people behind a task.
+func (n *Tasks) mayApprove(ctx context.Context, id ledger.TaskID, t *api.Task, by string) error {
+	if ledger.SameActor(t.SubmittedBy, by) { // the ledger rejects that, and records it
+		return nil
+	}
+	o, err := n.originOf(ctx, id)
+	if err != nil {
+		return err
+	}
+	approver := route.PrincipalOf(ctx)
+	approver.Name = by
+	e := problem.Refused(ledger.Outcome{Code: ledger.SelfApproval}, id)
+	switch {
+	case o.Includes(o.by, &approver, ledger.StrictSeparation(t.RulePack) || n.rules.Imposes(t.FleetID)):
+		e.Detail = by + " cannot approve task " + t.TaskID + ", because " + by + " or the creator of that token is behind it"
+		return e.WithHint("quorate task get lists those people; ask another approver, with a token from a cluster administrator or single sign-on")
+	case o.unknown != "":
+		e.Detail = "task " + t.TaskID + " cannot be approved, because the submitter of its parent " + o.unknown + " is no longer known"
+		return e.WithHint("reject the task and submit it again")
+	}
+	return nil
+}
