@@ -11,6 +11,7 @@ const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** Like JSON.parse, but it reports the rounding of integers, and keeps their digits for `decode`. */
 export function parseJSON(text: string, warn?: (message: string) => void): unknown {
   const value: unknown = JSON.parse(text);
+  if (!/\d\d\d\d\d\d\d\d\d{8}/.test(text)) return value; // unrolled, so that the search can skip ahead
   if (!/[:,[]\s*-?\d{16}/.test(text)) return value;
   const quoted = text.replace(stringOrNumber, (token) => (/^-?\d{16,}$/.test(token) && String(Number(token)) !== token ? `"${token}"` : token));
   if (quoted === text) return value;

@@ -77,6 +77,7 @@ export class Frame {
   /** Returns the fields that identify a step in its request. */
   identify(name: string): { name: string; fingerprint?: string; scope?: string } {
     if (!this.attempt.protocol2) return { name };
+    if (!this.parent) return { name, fingerprint: this.tables?.fingerprints.get(name) };
     const enclosing = this.enclosing();
     while (enclosing.join(" ").length > maxScopeBytes) enclosing.pop();
     const scope = enclosing.some((entry) => entry !== "-") ? enclosing.join(" ") : undefined;

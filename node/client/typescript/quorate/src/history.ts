@@ -39,7 +39,7 @@ export class History {
   }
 
   add(step: Step): void {
-    for (const path of this.steps.has(step.name) ? [] : paths(step.name)) {
+    for (const path of this.steps.has(step.name) || !/[/~]/.test(step.name) ? [] : paths(step.name)) {
       const repeat = !this.has(path) && /^(.+)~(\d+)$/s.exec(path);
       if (repeat) append(this.repeats, repeat[1], Number(repeat[2]));
       if (path !== step.name) append(this.below, path, step.name);

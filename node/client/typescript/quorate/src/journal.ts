@@ -246,11 +246,12 @@ export class Journal {
     const unreached = list(children ? history.expected : []);
     const reached = list(history.reached);
     const mismatched = list(history.mismatched);
-    const withdrawn = list(saves.flatMap((save) => save.withdrawn ?? []));
+    const withdrawn = saves.some((save) => save.withdrawn) ? list(saves.flatMap((save) => save.withdrawn ?? [])) : undefined;
     const skipsSteps = !cluster.strict && lease.checkpoint !== undefined;
     const replaying = (protocol2 && children && history.last.length > 0 && !skipsSteps) || undefined;
     for (const name of unreached ?? []) history.givenUp.add(name);
-    const fields = `${JSON.stringify({ ...claim, unreached, reached, mismatched, withdrawn, replaying }).slice(1, -1)},"steps":[${requests.join(",")}]}`;
+    const head = { agent_id: claim.agent_id, epoch: claim.epoch, unreached, reached, mismatched, withdrawn, replaying }; // a spread is slow
+    const fields = `${JSON.stringify(head).slice(1, -1)},"steps":[${requests.join(",")}]}`;
     const page = await cluster.steps.add({
       json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length || 1,
       alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held, failIfThrottled: children }),

@@ -57,7 +57,7 @@ export class Names {
   }
 
   isRepeated(base: string): boolean {
-    return this.families.has(base);
+    return this.claimed.has(base) || this.families.has(base);
   }
 
   take(name: string): string {
@@ -73,6 +73,8 @@ export class Names {
   }
 
   claim(base: string, kind: CallKind, identity: string): string {
+    const { history } = this;
+    if (!this.claimed.has(base) && !history.has(base) && !history.repeats.has(base)) return this.take(base); // the common case
     const family = this.family(base);
     while (this.claimed.has(member(base, family.unclaimed))) family.unclaimed++;
     const lowest = member(base, family.unclaimed);

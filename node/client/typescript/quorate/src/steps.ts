@@ -173,7 +173,8 @@ export async function saveValue(frame: Frame, name: string, value: unknown, took
       throw frame.journal.fail(`invalid_value: parse rejects the value of step "${name}": ${describe(e)}`);
     });
   }
-  const fields = JSON.stringify({ ...frame.identify(name), took_seconds: took, streamed });
+  const { fingerprint, scope } = frame.identify(name);
+  const fields = JSON.stringify({ name, fingerprint, scope, took_seconds: took, streamed });
   return (await frame.journal.save(name, [`${fields.slice(0, -1)},"value":${json}}`], { withdrawn }))[0];
 }
 
