@@ -30,6 +30,10 @@ func TestEffectWithALostInputEndsAndIsEvicted(t *testing.T) {
 		n.Restart()
 		c.AwaitReady()
 		c.Register("worker", "pay:bank")
+		// Only an attempt to lease the effect finds the damage, and a newer task could overtake it while the shard recovers.
+		if got, err := c.Admin.Lease(t.Context(), api.LeaseRequest{AgentID: "worker", Max: 1, WaitSeconds: 10}); err != nil || len(got.Tasks) > 0 {
+			t.Fatalf("got %+v, %v", got, err)
+		}
 		c.Submit(api.TaskSpec{Action: "pay", Target: "bank"})
 		n.MustComplete("worker", c.Lease("worker"), "1")
 		c.AwaitState(id, "cancelled")

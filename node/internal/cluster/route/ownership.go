@@ -20,7 +20,7 @@ func PrincipalOf(ctx context.Context) ledger.Principal {
 	switch {
 	case c.Fleet == "" && !c.Proven() && c.Known != api.KnownSocket:
 		return ledger.Principal{}
-	case (c.Known == api.KnownToken || c.Fleet != "") && !slices.Contains(c.Roles, api.RoleAdmin):
+	case len(c.Roles) > 0 && !slices.Contains(c.Roles, api.RoleAdmin): // only an embedding program names a caller without roles
 		p.Level = ledger.LevelApplication
 	case c.Fleet != "":
 		p.Level = ledger.LevelFleet

@@ -154,11 +154,6 @@ var leaseControls = []control{
 	{name: "a default data class", impose: record(api.Fleet{PinnedPacks: []string{"personal@1"}, DefaultDataClass: "personal"})},
 	{name: "a required approval", impose: bind("default", "approve@1")},
 	{name: "a required guarantee", impose: bind("default", "raise@1")},
-	{name: "a pause", impose: func(s *scene) func() {
-		p := api.Pause{Capability: action + ":*"}
-		s.must(s.Admin.PauseTasks(s.t.Context(), p))
-		return func() { s.must(s.Admin.ResumeTasks(s.t.Context(), p)) }
-	}},
 	{name: "a certificate", impose: func(s *scene) func() {
 		s.must(s.Admin.SetFleetCertification(s.t.Context(), api.FleetCertification{FleetID: "default", Demands: []api.TierDemand{{Capability: "deploy:*", Tier: "certified"}}}))
 		return func() { s.must(nil, s.Admin.RemoveFleetCertification(s.t.Context(), "default")) }
@@ -170,6 +165,11 @@ var leaseControls = []control{
 	{name: "an undeclared fleet", submitOnly: true, impose: func(s *scene) func() {
 		s.must(s.Admin.PutFleetSettings(s.t.Context(), api.FleetSettings{RequireDeclared: true}))
 		return func() { s.must(s.Admin.PutFleetSettings(s.t.Context(), api.FleetSettings{})) }
+	}},
+	{name: "a pause", impose: func(s *scene) func() {
+		p := api.Pause{Capability: action + ":*"}
+		s.must(s.Admin.PauseTasks(s.t.Context(), p))
+		return func() { s.must(s.Admin.ResumeTasks(s.t.Context(), p)) }
 	}},
 }
 

@@ -100,6 +100,9 @@ func (f *fixture) bodies(o *ops.Operation, agent string) (all []string) {
 				}
 			}
 		}
+		if o.Name == "readdress_question" {
+			body["name"] = "ask"
+		}
 		if o.Name == "save_steps_batch" {
 			body["tasks"] = []any{map[string]any{"task_id": f.values["task_id"], "agent_id": values["agent_id"], "epoch": values["epoch"],
 				"steps": []any{map[string]any{"name": "plan", "value": 1}}}}

@@ -113,7 +113,7 @@ func (n *Tasks) storeLog(ctx context.Context, id string, p api.LogPiece, atEnd b
 		if err != nil {
 			return api.LogKept{}, err
 		}
-		if t.AgentID != p.AgentID || t.Epoch != p.Epoch || t.Erased {
+		if t.AgentID != p.AgentID || t.Epoch != p.Epoch || p.Epoch == 0 || t.Erased {
 			return api.LogKept{}, problem.Stale(tid, t.Epoch)
 		}
 	}
