@@ -8,13 +8,12 @@ import (
 
 // Flags override a preset.
 func TestPresets(t *testing.T) {
-	c := credentialPutCmd{Preset: "openai"}
-	in := api.NewCredential{Origin: "http://127.0.0.1:8000"}
-	if c.preset(&in); in.Origin != "http://127.0.0.1:8000" || in.Header != presets["openai"].Header || in.While != api.WhileRegistered || len(in.Allow) == 0 {
+	in := api.NewCredential{Preset: "openai", Origin: "http://127.0.0.1:8000"}
+	if in.ApplyPreset(); in.Origin != "http://127.0.0.1:8000" || in.Header != "Authorization: Bearer @-" || in.While != api.WhileRegistered || len(in.Allow) == 0 {
 		t.Errorf("%+v", in)
 	}
-	c.Preset, in = "", api.NewCredential{}
-	if c.preset(&in); in.Origin != "" || in.While != "" {
+	in = api.NewCredential{}
+	if in.ApplyPreset(); in.Origin != "" || in.While != "" {
 		t.Errorf("without a preset: %+v", in)
 	}
 }
