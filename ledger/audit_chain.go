@@ -125,6 +125,9 @@ func (j *journal) write(r *Record) {
 	if j.format != recordVersion1 {
 		if r.Token == "" && r.Actor == j.caller.Name {
 			r.Token = j.caller.Token
+			if creators := j.caller.Creators; len(creators) > 0 {
+				r.Provenance = string((&Provenance{Creators: creators}).Encode())
+			}
 		}
 		r.bound()
 		j.chain(r.Append(j.buf[:0]))

@@ -77,7 +77,7 @@ type Record struct {
 	Token      string // the ID of Actor's token
 	Object     string // the changed control, as KIND/NAME
 	Old, New   string // its values, as JSON that may be truncated; empty: it does not exist
-	Provenance string // encoded, in the record that creates a task; see [DecodeProvenance]; empty if it has only Token
+	Provenance string // encoded, in the record that creates a task or names a token's creators; see [DecodeProvenance]; empty if it has only Token
 	Origin     TaskID // in the record that creates a task: the task whose erasure includes it
 }
 

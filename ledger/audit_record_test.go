@@ -92,8 +92,8 @@ func TestRecordBounds(t *testing.T) {
 	if got, err := DecodeRecord(b); err != nil || !reflect.DeepEqual(got, r) {
 		t.Fatalf("bounded: %v", err)
 	}
-	if len(b) > MaxRecordBytes || len(b) < MaxRecordBytes-64 {
-		t.Errorf("the largest record has %d bytes, but MaxRecordBytes is %d", len(b), MaxRecordBytes)
+	if len(b) > MaxFormat4RecordBytes || len(b) < MaxFormat4RecordBytes-64 {
+		t.Errorf("the largest record has %d bytes, but MaxFormat4RecordBytes is %d", len(b), MaxFormat4RecordBytes)
 	}
 	refused := func(what string, fits bool) {
 		t.Helper()

@@ -64,12 +64,14 @@ const (
 	maxRegulationBytes     = 128
 	maxPackBytes           = 256
 	maxValueBytes          = 16 << 10 // of each of Old, New and Provenance
-	// MaxRecordBytes is the maximum size of a version 2 record. It sums the 49-byte header, the
-	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 4 task IDs, the
-	// classification, 16 regulations, the pack, evidence, detail and the five texts of format 4. Each text adds a length prefix
+	// MaxRecordBytes is the maximum size of a record before ledger format 4. It sums the 49-byte header, the
+	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 3 task IDs, the
+	// classification, 16 regulations, the pack, evidence and detail. Each text adds a length prefix
 	// of up to 3 bytes.
-	MaxRecordBytes = 49 + 7*maxNameBytes + maxCapabilityBytes + 7*10 + 3*32 + 4*16 + maxClassificationBytes +
-		maxRegulations*(maxRegulationBytes+3) + maxPackBytes + maxEvidenceBytes + 2*maxDetailBytes + 13*3 + 1 + 2*maxNameBytes + 3*maxValueBytes + 5*3
+	MaxRecordBytes = 49 + 7*maxNameBytes + maxCapabilityBytes + 7*10 + 3*32 + 3*16 + maxClassificationBytes +
+		maxRegulations*(maxRegulationBytes+3) + maxPackBytes + maxEvidenceBytes + 2*maxDetailBytes + 13*3 + 1
+	// MaxFormat4RecordBytes adds the five texts and the task ID of ledger format 4.
+	MaxFormat4RecordBytes = MaxRecordBytes + 16 + 2*maxNameBytes + 3*maxValueBytes + 5*3
 )
 
 func (r *Record) mask() (m uint64) {

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -169,6 +170,8 @@ func (c *Control) impliedOwnership(o Object) Ownership {
 		x.Level = LevelPlatform
 	case o.table == rowBinding:
 		x.Writer.Level = LevelFleet
+	case o.table == rowToken:
+		x.Writer = c.impliedCreator(c.tokens.get(o.key))
 	case o.Kind() == "limit":
 		switch string(memberOf(c.resources.get(o.key).JSON, `"written_as"`)) {
 		case `"admin"`:
@@ -191,6 +194,16 @@ func (c *Control) impliedOwnership(o Object) Ownership {
 		x.Writer.Level = x.Level
 	}
 	return x
+}
+
+// impliedCreator returns the creator of a token, who was its fleet's admin if an older admin token of the fleet has that name.
+func (c *Control) impliedCreator(t *Token) Principal {
+	for _, by := range c.tokens.rows {
+		if t.Fleet != "" && by.Name == t.By && by.Fleet == t.Fleet && by.Millis < t.Millis && slices.Contains(by.Roles, "admin") {
+			return Principal{Name: by.Name, Token: fmt.Sprintf("%x", by.Hash[:8]), Fleet: by.Fleet, Level: LevelFleet}
+		}
+	}
+	return Principal{Name: t.By}
 }
 
 // leftToFleet returns an existing object's option fleet_managed, and whether its kind has that option.

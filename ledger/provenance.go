@@ -218,3 +218,20 @@ func anySameActor(a []string, b ...string) bool {
 		return slices.ContainsFunc(b, func(y string) bool { return SameActor(x, y) })
 	})
 }
+
+// mergeCheck is the action with which a crew's merge queue confirms its own merges. Released runners have no other checker.
+const mergeCheck = "crew-check"
+
+// barredAuthors returns the coauthors of a task that may not perform a check of it.
+func (t *Tasks) barredAuthors(e *entry, check *Hook) []string {
+	if t.journal.rules < Format4 || check.Action == mergeCheck {
+		return nil
+	}
+	list := t.coauthors(e)
+	t.eachStep(e, func(s *Step) { // also those that were saved in format 3
+		if s.hasAuthor() {
+			list = union(list, s.By)
+		}
+	})
+	return list
+}

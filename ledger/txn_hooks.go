@@ -196,7 +196,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	case RoleVerify:
 		fresh.x.Verify = x.Verify
 	case RoleCheck:
-		fresh.x.Check, fresh.x.Approvals = x.Check, t.authors(e)
+		fresh.x.Check, fresh.x.Approvals = x.Check, t.authors(e, h)
 		fresh.x.Next = uint32(len(fresh.x.Approvals) - 1)
 	default:
 		fresh.x.Rollback = x.Rollback

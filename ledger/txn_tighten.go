@@ -89,7 +89,7 @@ func (t *Tasks) approvals(x *Txn) int {
 
 // authors returns the agents that may not check e's result: its last holder and, since format 3,
 // the agents that handed it over and the verifier that reported the result. Format 4 adds its other authors.
-func (t *Tasks) authors(e *entry) []Approval {
+func (t *Tasks) authors(e *entry, check *Hook) []Approval {
 	list := []Approval{{By: e.agent, Millis: t.now}}
 	if t.journal.rules < Format3 {
 		return list
@@ -99,15 +99,7 @@ func (t *Tasks) authors(e *entry) []Approval {
 			list = append(list, Approval{By: h.From, Millis: t.now})
 		}
 	}
-	others := t.coauthors(e)
-	if t.journal.rules >= Format4 && e.hasSteps() {
-		t.eachStep(e, func(s *Step) { // also those that were saved in format 3
-			if s.hasAuthor() {
-				others = union(others, s.By)
-			}
-		})
-	}
-	for _, agent := range others {
+	for _, agent := range t.barredAuthors(e, check) {
 		if a := (Approval{By: agent, Millis: t.now}); !slices.Contains(list, a) {
 			list = append(list, a)
 		}

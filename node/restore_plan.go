@@ -33,7 +33,7 @@ func (r *restore) plan(ctx context.Context) error {
 	}
 	r.warn("open exactly_once tasks that could have run since the " + r.sourceTime() + " become unknown and are verified before they run again")
 	r.warn("effects submitted after the " + r.sourceTime() + " are not known to this cluster, nor are their idempotency keys: check the target systems before submitting them again")
-	r.warn("signals, answers, schedule pauses and budget spending after the " + r.sourceTime() + " are lost: repeat them, and lower each budget by what the provider has billed since")
+	r.warn("signals, answers, pauses, disabled fleets, schedule pauses and budget spending after the " + r.sourceTime() + " are lost: repeat them, and lower each budget by what the provider has billed since")
 	return r.planHistory(c)
 }
 

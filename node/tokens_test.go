@@ -115,8 +115,8 @@ func TestEveryOperationChecksItsToken(t *testing.T) {
 		}
 		tokens[role] = x.Token
 	}
-	table := catalog.New(nil).All
-	table = append(table, ops.Operation{Name: "read_metrics", Method: "GET", Path: "/metrics", Scope: ops.View})
+	// The metrics come first, because a later operation closes a fleet.
+	table := append([]ops.Operation{{Name: "read_metrics", Method: "GET", Path: "/metrics", Scope: ops.View}}, catalog.New(nil).All...)
 	for i := range table {
 		o := &table[i]
 		if o.Name == "events" {

@@ -46,6 +46,9 @@ func (c *pauseCmd) Run(ctx context.Context, con console, cl *client.Client) erro
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
+	if page, err := cl.Tasks(ctx, api.TaskFilter{FleetID: p.FleetID, Limit: 1}); c.Fleet != "" && err == nil && len(page.Tasks) == 0 && page.NextCursor == "" {
+		say(con.err, "warning: fleet %s has no tasks; check its name. A pause does not stop a pool's work for other fleets\n", p.FleetID)
+	}
 	return printPauses(con.out, p)
 }
 

@@ -178,7 +178,7 @@ const filteredStart = `{"shard":`
 const proofStart = `{"format":"` + proof.RecordFormat + `"`
 
 func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string) error {
-	b, err := io.ReadAll(io.LimitReader(in, proof.MaxCheckpointBytes+proof.MaxLineBytes))
+	b, err := io.ReadAll(io.LimitReader(in, proof.MaxCheckpointBytes+proof.MaxFormat4LineBytes))
 	if err != nil {
 		return fileError(err)
 	}

@@ -20,6 +20,8 @@ const (
 	// MaxLineBytes limits a line of an export. A line holds the canonical bytes in base64 and the
 	// decoded fields, where JSON escaping can expand a byte to six.
 	MaxLineBytes = 8 * (ledger.MaxRecordBytes + 4<<10)
+	// MaxFormat4LineBytes replaces MaxLineBytes since ledger format 4.
+	MaxFormat4LineBytes = 8 * (ledger.MaxFormat4RecordBytes + 4<<10)
 )
 
 // Section describes one shard in an export, which holds its records First to Size. Earlier records

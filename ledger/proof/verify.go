@@ -158,8 +158,8 @@ func (v *verifier) next() ([]byte, error) {
 	if errors.Is(err, bufio.ErrBufferFull) {
 		v.long = append(v.long[:0], b...)
 		for errors.Is(err, bufio.ErrBufferFull) {
-			if len(v.long) > MaxLineBytes {
-				return nil, v.fault(Altered, v.expected(), "the line exceeds %d bytes", MaxLineBytes)
+			if len(v.long) > MaxFormat4LineBytes {
+				return nil, v.fault(Altered, v.expected(), "the line exceeds %d bytes", MaxFormat4LineBytes)
 			}
 			b, err = v.in.ReadSlice('\n')
 			v.long = append(v.long, b...)

@@ -35,6 +35,7 @@ type TaskSpec struct {
 	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task; defaults to the request's traceparent header"`
 	Tracestate     string          `json:"tracestate,omitempty" doc:"Vendor data that accompanies traceparent; invalid entries are dropped"`
 	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The parent task. Unless a step created this task, finishing or cancelling the parent does not affect it; use cancel_tree to cancel a task with its descendants"`
+	CreatorTaskID  string          `json:"creator_task_id,omitempty" doc:"Write-only: the task whose handler submits this one. It passes on its provenance like a parent, but is not part of the request"`
 	Snapshot       json.RawMessage `json:"snapshot,omitempty" doc:"The target's state before the effect, up to 64 KiB; passed to the rollback"`
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, regardless of lease renewals; default none"`

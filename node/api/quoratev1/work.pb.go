@@ -11,12 +11,13 @@
 package quoratev1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -1301,6 +1302,7 @@ type TaskSpec struct {
 	AffinityWaitSeconds   float64                `protobuf:"fixed64,28,opt,name=affinity_wait_seconds,json=affinityWaitSeconds,proto3" json:"affinity_wait_seconds,omitempty"`       // how long to wait for the preferred agent
 	Limit                 *TaskLimit             `protobuf:"bytes,29,opt,name=limit,proto3" json:"limit,omitempty"`                                                                  // the concurrency or rate limit that the task counts against
 	Tracestate            string                 `protobuf:"bytes,30,opt,name=tracestate,proto3" json:"tracestate,omitempty"`                                                        // W3C Trace Context
+	CreatorTaskId         string                 `protobuf:"bytes,31,opt,name=creator_task_id,json=creatorTaskId,proto3" json:"creator_task_id,omitempty"`                           // the task whose handler submits this one
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1541,6 +1543,13 @@ func (x *TaskSpec) GetLimit() *TaskLimit {
 func (x *TaskSpec) GetTracestate() string {
 	if x != nil {
 		return x.Tracestate
+	}
+	return ""
+}
+
+func (x *TaskSpec) GetCreatorTaskId() string {
+	if x != nil {
+		return x.CreatorTaskId
 	}
 	return ""
 }
@@ -2025,7 +2034,7 @@ const file_work_proto_rawDesc = "" +
 	"\rSubmitRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x14.quorate.v1.TaskSpecR\x05tasks\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\xa4\b\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xcc\b\n" +
 	"\bTaskSpec\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
@@ -2065,7 +2074,8 @@ const file_work_proto_rawDesc = "" +
 	"\x05limit\x18\x1d \x01(\v2\x15.quorate.v1.TaskLimitR\x05limit\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x1e \x01(\tR\n" +
-	"tracestate\"1\n" +
+	"tracestate\x12&\n" +
+	"\x0fcreator_task_id\x18\x1f \x01(\tR\rcreatorTaskId\"1\n" +
 	"\tTaskLimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\"\xbd\x01\n" +

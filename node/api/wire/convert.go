@@ -49,7 +49,8 @@ func specOf(t *pb.TaskSpec) api.TaskSpec {
 	s := api.TaskSpec{Action: t.Action, Target: t.Target, Input: t.Input, IdempotencyKey: t.IdempotencyKey, Priority: t.Priority,
 		Guarantee: t.Guarantee, LeaseSeconds: t.LeaseSeconds, FleetID: t.FleetId, Description: t.Description, Context: t.Context,
 		Deadline: timeOf(t.Deadline), NotBefore: timeOf(t.NotBefore), After: t.After, Reversible: t.Reversible, Rollback: t.Rollback,
-		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
+		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, CreatorTaskID: t.CreatorTaskId,
+		SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
 		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Tracestate: t.Tracestate, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
 		Affinity: t.Affinity, AffinityWaitSeconds: t.AffinityWaitSeconds}
 	if l := t.Limit; l != nil {
@@ -69,7 +70,8 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 	t := &pb.TaskSpec{Action: s.Action, Target: s.Target, Input: s.Input, IdempotencyKey: s.IdempotencyKey, Priority: s.Priority,
 		Guarantee: s.Guarantee, LeaseSeconds: s.LeaseSeconds, FleetId: s.FleetID, Description: s.Description, Context: s.Context,
 		Deadline: stamp(s.Deadline), NotBefore: stamp(s.NotBefore), After: s.After, Reversible: s.Reversible, Rollback: s.Rollback,
-		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
+		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, CreatorTaskId: s.CreatorTaskID,
+		SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
 		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Tracestate: validUTF8(s.Tracestate), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds,
 		Affinity: s.Affinity, AffinityWaitSeconds: s.AffinityWaitSeconds}
 	if l := s.Limit; l != nil {

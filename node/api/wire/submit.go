@@ -86,6 +86,7 @@ func (w *writer) spec(s *api.TaskSpec) {
 	w.text(27, s.Affinity)
 	w.double(28, s.AffinityWaitSeconds)
 	w.text(30, s.Tracestate)
+	w.text(31, s.CreatorTaskID)
 }
 
 func (m *SubmitRequest) read(b []byte) error {
@@ -183,6 +184,8 @@ func readRest(s *api.TaskSpec, f *fields) {
 		s.AffinityWaitSeconds = f.double()
 	case 30<<3 | lengthDelimited:
 		s.Tracestate = f.text()
+	case 31<<3 | lengthDelimited:
+		s.CreatorTaskID = f.text()
 	}
 }
 

@@ -146,6 +146,9 @@ func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option
 		return nil, err
 	}
 	s.spec.FleetID = cmp.Or(s.spec.FleetID, d.fleet(ctx))
+	if a := Current(ctx); a != nil && a.lease.StepProtocol >= 2 {
+		s.spec.CreatorTaskID = a.ID
+	}
 	if err := d.putLimit(d.app.traced(ctx), s.spec.FleetID); err != nil {
 		return nil, err
 	}

@@ -90,7 +90,11 @@ func NotOwner(x ledger.OwnedObject, caller ledger.Level) *api.Error {
 		return ScheduleProtected.Errorf("schedule %q was last written by the admin %s", x.Name, x.Writer.Name)
 	case x.Level < ledger.LevelPlatform:
 		return notOwner.Errorf("%s %.80q was last written by the admin %s", noun, x.Name, x.Writer.Name)
-	case x.Name == "" || x.Kind() == "pause":
+	case x.Fleet == ledger.EveryFleet:
+		return ManagedByCluster("the default "+noun+" of fleet", x.Fleet).WithHint("use a setting that is at least as strict as that default, or ask a cluster administrator")
+	case x.Kind() == "pause":
+		return ManagedByCluster("the pause by", x.Writer.Name).WithHint("ask a cluster administrator to end it")
+	case x.Name == "":
 		return ManagedByCluster("the "+noun+" of fleet", x.Fleet).WithHint("ask a cluster administrator to change it")
 	}
 	return ManagedByCluster(noun, x.Name)

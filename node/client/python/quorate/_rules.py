@@ -75,5 +75,5 @@ async def put_rule(cluster: Cluster, kind: str, name: str, fleet: str | None, fi
     except QuorateError as error:
         if error.status != 403:
             raise
-        remedy = f"use a token with the role submitter, or have an admin run `quorate {kind} put`"
+        remedy = f"use a token with the role submitter, or have an admin store it with `quorate {kind}`"
         log.warning("the declared %s %s was not stored: %s; %s", kind, name, error, remedy)

@@ -289,6 +289,7 @@ class Task(Generic[In, Out]):
         return {
             "idempotency_key": f"auto-{uuid.uuid4().hex}",
             **({"fleet_id": fleet} if fleet else {}),
+            **({"creator_task_id": attempt.id} if attempt and attempt.protocol >= 2 else {}),
             **self._spec(input, options),
         }
 

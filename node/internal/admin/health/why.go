@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/sched"
@@ -212,11 +213,12 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	approved := func(a *ledger.Agent) bool {
 		return slices.ContainsFunc(approvers, func(c api.Consent) bool { return ledger.SameActor(c.By, a.ID) })
 	}
+	excluded := n.tasks.ExcludedFrom(id)
 	var could []ledger.Agent
 	well := 0
 	for _, a := range n.eligibility.Serving(fleet) {
 		if able(a.Capabilities, capability) {
-			if could = append(could, a); a.State == ledger.AgentHealthy && !approved(&a) {
+			if could = append(could, a); a.State == ledger.AgentHealthy && !rules.Among(excluded, a.ID) {
 				well++
 			}
 		}
@@ -228,6 +230,8 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 		case len(details) == maxWhyDetails:
 		case approved(a):
 			details = append(details, fmt.Sprintf("%s could, but approved it: an approver cannot perform the task", a.ID))
+		case rules.Among(excluded, a.ID):
+			details = append(details, fmt.Sprintf("%s could, but wrote a part of the result, or its token approved the task; start another agent", a.ID))
 		case a.State != ledger.AgentHealthy:
 			details = append(details, fmt.Sprintf("%s could, but is %s: %s", a.ID, a.State, a.Reason))
 		default:

@@ -39,6 +39,9 @@ func (n *Health) whyHistory(ctx context.Context, t *api.Task) (details []string)
 	if names := stepNames(all, func(s *api.Step) bool { return s.Unreached }); names != "" {
 		add("children that the handler has not reached since a retry or a change of its code: %s", names)
 	}
+	if names := stepNames(all, func(s *api.Step) bool { return s.Kind == api.StepChild && s.State == api.StepFailed && s.TaskID == "" }); names != "" {
+		add("children that were rejected: %s; quorate task steps %s shows why", names, t.TaskID)
+	}
 	if len(t.Versions) > 0 {
 		add("code versions: %s", strings.Join(t.Versions, ", "))
 	}

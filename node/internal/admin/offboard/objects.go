@@ -52,6 +52,9 @@ func (s *Service) render(x *ledger.OwnedObject) api.StoredObject {
 			t, _ := c.TokenWithPrefix(prefix)
 			out.ID, out.Name = x.Name, t.Name
 		})
+		if out.Owner.Level = ledger.LevelFleet.String(); x.Fleet == "" {
+			out.Owner.Level = ledger.LevelPlatform.String()
+		}
 	}
 	return out
 }

@@ -30,7 +30,7 @@ func offboard(t *ops.Table, ctx context.Context, in api.OffboardRequest) (out ap
 	if out.Objects, err = s.leftBy(ctx, &in); err != nil {
 		return out, err
 	}
-	if out.Questions, err = s.questionsTo(ctx, &in); err != nil || !in.End {
+	if out.Questions, err = s.questionsTo(ctx, &in, out.Objects); err != nil || !in.End {
 		return out, err
 	}
 	caller := api.CallerOf(ctx)
@@ -77,11 +77,17 @@ func (s *Service) leftBy(ctx context.Context, who *api.OffboardRequest) ([]api.S
 	return list, err
 }
 
-func (s *Service) questionsTo(ctx context.Context, who *api.OffboardRequest) ([]api.OpenQuestion, error) {
+// questionsTo returns the open questions to a person, and to the tokens among the given objects.
+func (s *Service) questionsTo(ctx context.Context, who *api.OffboardRequest, left []api.StoredObject) ([]api.OpenQuestion, error) {
 	list := []api.OpenQuestion{}
-	for f := (api.QuestionFilter{FleetID: who.FleetID, To: who.Name, Limit: api.MaxPage}); ; {
+	unrelated := func(q api.OpenQuestion) bool {
+		return !ledger.SameActor(q.To, who.Name) && !slices.ContainsFunc(left, func(x api.StoredObject) bool {
+			return x.Kind == "token" && ledger.SameActor(q.To, x.Name) && cmp.Or(x.FleetID, q.FleetID) == q.FleetID
+		})
+	}
+	for f := (api.QuestionFilter{FleetID: who.FleetID, Limit: api.MaxPage}); ; {
 		page, err := s.steps.Questions(ctx, f)
-		list = append(list, slices.DeleteFunc(page.Questions, func(q api.OpenQuestion) bool { return q.To == "" })...)
+		list = append(list, slices.DeleteFunc(page.Questions, unrelated)...)
 		if f.Cursor = page.NextCursor; err != nil || f.Cursor == "" {
 			return list, err
 		}

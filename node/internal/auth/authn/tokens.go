@@ -74,8 +74,10 @@ func (n *Service) checkFleet(ctx context.Context, in *api.NewToken) error {
 	if caller.Fleet != "" && n.countOf(caller.Fleet) >= MaxFleetTokens {
 		return problem.InvalidToken.Errorf("fleet %s has reached its limit of %d tokens; revoke unused ones", caller.Fleet, MaxFleetTokens)
 	}
-	if caller.Fleet != "" && !ledger.SameActor(caller.Name, in.Name) && n.tokenWhere(func(t *token) bool { return t.Fleet == "" && ledger.SameActor(t.Name, in.Name) }) != nil {
-		return problem.NameTaken("token", in.Name)
+	if caller.Fleet != "" && !ledger.SameActor(caller.Name, in.Name) && n.tokenWhere(func(t *token) bool { return t.reserves(in) }) != nil {
+		e := problem.NameTaken("token", in.Name)
+		e.Detail = "the name " + in.Name + " belongs to a token from a cluster administrator or single sign-on"
+		return e
 	}
 	if len(caller.Creators) >= maxCreators {
 		return problem.InvalidToken.Errorf("your token descends from %d other admins, which is the limit; use one from a cluster administrator", maxCreators)
@@ -102,6 +104,15 @@ func (n *Service) checkFleet(ctx context.Context, in *api.NewToken) error {
 		return e
 	}
 	return nil
+}
+
+// reserves reports whether a fleet's admin would pose as the bearer of t with a new token.
+func (t *token) reserves(in *api.NewToken) bool {
+	if !ledger.SameActor(t.Name, in.Name) {
+		return false
+	}
+	approves := ops.HasScope(&api.Caller{Roles: slices.Concat(t.Roles, in.Roles)}, ops.Approve)
+	return t.Fleet == "" || t.Fleet == in.FleetID && approves && t.creator.Level != ledger.LevelFleet
 }
 
 // countOf returns the number of a fleet's tokens in the local replica.

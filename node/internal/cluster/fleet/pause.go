@@ -89,8 +89,9 @@ func (s *Service) PauseOf(b *ledger.Brief) *api.Pause {
 	return nil
 }
 
-// covers reports whether a pattern matches a capability, with or without the qualifiers of its action.
+// covers reports whether a pattern matches a capability in any case, with or without the qualifiers of its action.
 func covers(p, capability string) bool {
+	p, capability = strings.ToLower(p), strings.ToLower(capability)
 	action, target, _ := strings.Cut(capability, ":")
 	return pattern.Match(p, capability) || slices.ContainsFunc(ledger.CoveringActions(action), func(plain string) bool { return pattern.Match(p, plain+":"+target) })
 }
@@ -123,7 +124,7 @@ func (s *Service) Pauses(ctx context.Context) (api.PauseList, error) {
 	return api.PauseList{Pauses: s.LocalPauses(ctx)}, err
 }
 
-func pauseName(p *api.Pause) string { return cmp.Or(p.TaskID, p.Capability, "all") }
+func pauseName(p *api.Pause) string { return cmp.Or(p.TaskID, p.Capability, "fleet") }
 
 func checkPause(p *api.Pause) *api.Error {
 	_, _, malformed := api.SplitCapability(p.Capability)

@@ -166,13 +166,18 @@ func TestEveryDescendantMeetsEveryControl(t *testing.T) {
 					v, err := w.agent.Submit(w.t.Context(), s)
 					return cmp.Or(v.TaskID, nodetest.Code(err))
 				}
+				submitted := func(s api.TaskSpec) string {
+					s.CreatorTaskID = middle.TaskID
+					v, err := w.agent.Submit(w.t.Context(), s)
+					return cmp.Or(v.TaskID, nodetest.Code(err))
+				}
 				tree := api.Pause{TaskID: w.Task(middle.TaskID).Provenance.Ancestors[0]}
 				w.ok(w.Admin.PauseTasks(w.t.Context(), tree))
 				waiting := []api.TaskSpec{w.meetsControls(top.call), w.meetsControls(middle.call), w.meetsControls(linked)}
 				top.settle("complete")
 				w.Advance(2 * time.Minute)
 				w.ExpectCode("task_not_found", nodetest.Err(w.Admin.Task(w.t.Context(), top.TaskID, 0)))
-				waiting = append(waiting, w.meetsControls(middle.call), w.meetsControls(linked))
+				waiting = append(waiting, w.meetsControls(middle.call), w.meetsControls(linked), w.meetsControls(submitted))
 				w.hiddenFromOutsiders(middle.call(w.spec("part")))
 				w.ExpectCode("managed_by_cluster", nodetest.Err(w.ann.ResumeTasks(w.t.Context(), tree)))
 				w.ok(w.Admin.ResumeTasks(w.t.Context(), tree))
@@ -248,7 +253,9 @@ func TestTokenCountsAsItsCreator(t *testing.T) {
 	inTeam(t, func(w *team) {
 		ctx, s := w.t.Context(), w.spec("part")
 		root := w.ClientIn("", "root", api.RoleAdmin)
-		w.ExpectCode("name_taken", nodetest.Err(w.ann.CreateToken(ctx, api.NewToken{Name: "Root", Roles: []string{api.RoleApprover}})))
+		for _, name := range []string{"Root", "sam"} {
+			w.ExpectCode("name_taken", nodetest.Err(w.ann.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleApprover}})))
+		}
 		s.FleetID, s.Approval = "pay", json.RawMessage(`{"approvers":2}`)
 		id, deputy := w.submit(root, s), w.mint(root, "deputy", api.RoleApprover)
 		w.ok(w.mint(w.ann, "bob", api.RoleApprover).Approve(ctx, id, api.Judgement{}))

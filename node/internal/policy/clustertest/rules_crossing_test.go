@@ -167,7 +167,7 @@ var leaseControls = []control{
 		return func() { s.must(s.Admin.PutFleetSettings(s.t.Context(), api.FleetSettings{})) }
 	}},
 	{name: "a pause", impose: func(s *scene) func() {
-		p := api.Pause{Capability: action + ":*"}
+		p := api.Pause{Capability: "deploy:*"}
 		s.must(s.Admin.PauseTasks(s.t.Context(), p))
 		return func() { s.must(s.Admin.ResumeTasks(s.t.Context(), p)) }
 	}},

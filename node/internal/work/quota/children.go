@@ -15,7 +15,7 @@ import (
 // Parent describes the task for which one request creates children.
 type Parent struct {
 	Childless bool // it has no unfinished child
-	Blocked   bool // set by [Service.Admit]: a child must wait until other tasks have left the queue
+	Blocked   bool // set by [Service.Admit]: a child must wait until other tasks have left the queue or the disk
 }
 
 type parentKey struct{}
@@ -43,6 +43,6 @@ func (p *Parent) extend(q *request) {
 // note records the arbiter's decision.
 func (p *Parent) note(r *response) {
 	for _, limit := range r.Exceeded {
-		p.Blocked = p.Blocked || limit == meter.WaitingTasks || limit == meter.WaitingBytes
+		p.Blocked = p.Blocked || limit == meter.WaitingTasks || limit == meter.WaitingBytes || limit == meter.StoredBytes
 	}
 }

@@ -122,6 +122,7 @@ func checkRepeatable(t *api.TaskSpec) *api.Error {
 		{"not_before", "omit it; the cron expression sets the time", t.NotBefore != nil},
 		{"after", "omit it", len(t.After) > 0},
 		{"parent_task_id", "omit it", t.ParentTaskID != ""},
+		{"creator_task_id", "omit it", t.CreatorTaskID != ""},
 		{"traceparent", "omit it", t.Traceparent != ""},
 		{"tracestate", "omit it", t.Tracestate != ""},
 	} {

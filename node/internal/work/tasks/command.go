@@ -22,8 +22,8 @@ type builder struct {
 	salted                  bool   // digests are salted whatever the rules say
 	format                  affinityFormat
 
-	provenance []byte // of the tasks with the following parent
-	parent     *string
+	provenance []byte // of the tasks with the creator and parent of the following task
+	like       *api.TaskSpec
 }
 
 // newBuilder validates the size and the caller of a request. items names its tasks in the error.
@@ -51,12 +51,12 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Su
 	if err := n.requireAffinityFormat(ctx, &b.format, s); err != nil {
 		return nil, nil, err
 	}
-	if b.parent == nil || *b.parent != s.ParentTaskID {
-		provenance, err := n.provenanceFor(ctx, b, s.ParentTaskID)
+	if b.like == nil || b.like.ParentTaskID != s.ParentTaskID || b.like.CreatorTaskID != s.CreatorTaskID {
+		provenance, err := n.provenanceFor(ctx, b, s)
 		if err != nil {
 			return nil, nil, err
 		}
-		b.provenance, b.parent = provenance, &s.ParentTaskID
+		b.provenance, b.like = provenance, s
 	}
 	c, ruled, err := n.taskCommand(b, plain, s, i, action)
 	if err == nil && (b.child || action != nil) {

@@ -29,6 +29,9 @@ func (n *Tasks) Controls(ctx context.Context, id ledger.TaskID) []api.Control {
 	return n.rules.Explain(ctx, id)
 }
 
+// ExcludedFrom returns the agents that may not perform a task of a local replica.
+func (n *Tasks) ExcludedFrom(id ledger.TaskID) []string { return n.rules.ApproversOf(id) }
+
 // admissible runs the checks that need cluster state. It rejects undeclared fleets, task options that some node
 // does not support yet, and gates and dependencies that do not exist.
 func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {

@@ -30,8 +30,8 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 	return context.WithValue(ctx, provenanceKey{}, p)
 }
 
-// provenanceFor returns the encoded provenance of a new task with the given parent, which may be empty.
-func (n *Tasks) provenanceFor(ctx context.Context, b *builder, parent string) ([]byte, *api.Error) {
+// provenanceFor returns the encoded provenance of a new task.
+func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec) ([]byte, *api.Error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		return nil, nil
 	}
@@ -39,11 +39,20 @@ func (n *Tasks) provenanceFor(ctx context.Context, b *builder, parent string) ([
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
 	}
-	if parent != "" {
-		if id, err := ledger.ParseTaskID(parent); err == nil { // otherwise the task is rejected later
-			if err := n.inherit(ctx, &p, id, b.child); err != nil {
-				return nil, problem.From(err)
-			}
+	for i, from := range [...]string{s.CreatorTaskID, s.ParentTaskID} {
+		if from == "" {
+			continue
+		}
+		id, err := ledger.ParseTaskID(from)
+		if err == nil {
+			err = n.inherit(ctx, &p, id, b.child)
+		} else if i == 0 {
+			err = problem.Invalid("creator_task_id is not a task ID")
+		} else {
+			continue // parseTask reports it
+		}
+		if err != nil {
+			return nil, problem.From(err)
 		}
 	}
 	if p.TooLarge() {

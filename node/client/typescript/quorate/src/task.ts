@@ -65,8 +65,10 @@ export class Declaration<In, Out> {
   readonly submit = async (input?: In, options: SubmitOptions = {}): Promise<Handle<Out>> => {
     requireKnown(options, submitOptionNames);
     const key = options.key ?? `auto-${randomUUID()}`;
-    const fleet = this.fleet ?? current.getStore()?.attempt.lease.fleet_id;
-    const raw = JSON.stringify({ ...this.spec(input as In, options), idempotency_key: key, fleet_id: fleet });
+    const attempt = current.getStore()?.attempt;
+    const fleet = this.fleet ?? attempt?.lease.fleet_id;
+    const creator = attempt?.protocol2 ? attempt.lease.task_id : undefined;
+    const raw = JSON.stringify({ ...this.spec(input as In, options), idempotency_key: key, fleet_id: fleet, creator_task_id: creator });
     const { cluster } = this;
     try {
       await this.putLimit(fleet, {});
@@ -97,7 +99,7 @@ export class Declaration<In, Out> {
       await this.cluster.call("PUT", `/v1/${noun}s/${encodeURIComponent(this.capability)}`, { ...o, body });
     } catch (e) {
       if (!(e instanceof QuorateError) || e.status !== 403) throw e;
-      this.cluster.warn(`the ${noun} of ${this.capability} was not stored; use a token with the submitter role, or have an admin run \`quorate ${noun} put\`: ${e.message}`);
+      this.cluster.warn(`the ${noun} of ${this.capability} was not stored; use a token with the submitter role, or have an admin store it with \`quorate ${noun}\`: ${e.message}`);
     }
   }
 

@@ -130,7 +130,7 @@ func (s *scan) line() ([]byte, error) {
 	b, err := s.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		s.long = s.long[:0]
-		for errors.Is(err, bufio.ErrBufferFull) && len(s.long) <= proof.MaxLineBytes {
+		for errors.Is(err, bufio.ErrBufferFull) && len(s.long) <= proof.MaxFormat4LineBytes {
 			s.long = append(s.long, b...)
 			b, err = s.in.ReadSlice('\n')
 		}
