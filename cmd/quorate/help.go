@@ -27,9 +27,9 @@ var commandGroups = []struct {
 	{"Get started", []string{"dev", "connect", "disconnect", "login", "console"}},
 	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
-	{"Quality and audit", []string{"gate", "eval", "blueprint", "compliance", "ledger"}},
+	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},
-	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "keygen", "cluster", "backup", "restore"}},
+	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "cluster", "backup", "restore"}},
 }
 
 // printHelp implements kong.HelpPrinter. It prints the overview or a command's help, followed by
@@ -66,7 +66,9 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 	for _, c := range others {
 		names = append(names, c.Name)
 	}
-	say(b, "Other: %s\n", strings.Join(names, ", "))
+	for line := range slices.Chunk(names, 7) {
+		say(b, "Other: %s\n", strings.Join(line, ", "))
+	}
 	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")
 }
 
