@@ -203,6 +203,7 @@ const (
 	VerbBackup            = "backup"        // Detail is the file and its size
 	VerbBackupFailed      = "backup_failed" // Detail is the error
 	VerbNote              = "note"          // Evidence is the text of an old note; see audit_notes.go
+	VerbOwnerChange       = "owner_change"  // an unchanged object has a new owner; since format 4
 	VerbScheduleSkip      = "schedule_skip" // Detail names the schedule, the times that created no task, and the reason
 )
 
@@ -310,7 +311,7 @@ var verbs = []string{
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
-	VerbStep, VerbStepOpen, VerbSuspend, VerbResume,
+	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

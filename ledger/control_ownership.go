@@ -273,6 +273,11 @@ func (c *Control) applyOwned(x *Attributed) Outcome {
 	if !out.Replayed || next.Level > old.Level || x.By.Level > old.Writer.Level || x.By.Level != LevelUnknown && c.WriterLeft(o) {
 		next.Writer.Name = cmp.Or(next.Writer.Name, c.describe(o).by)
 		c.ownerships.put(&ownershipRow{o.rowKey(), next})
+		if out.Replayed { // the command itself has written no record
+			d := c.describe(o)
+			c.record(Record{Verb: VerbOwnerChange, Actor: next.Writer.Name, Fleet: d.fleet,
+				Detail: fmt.Sprintf("from %s (%s) to %s (%s)", cmp.Or(old.Writer.Name, "nobody"), old.Level, next.Writer.Name, next.Level)})
+		}
 	}
 	return out
 }

@@ -9,13 +9,13 @@ import (
 // each task therefore stores its provenance. Invariants:
 //
 //   - It is complete when the task is created, so it needs no ancestor, which retention may have deleted.
-//   - People and data classes pass down a tree and are never dropped. The authors of results pass up; see noteAuthor.
+//   - People and data classes pass down a tree. The authors of results pass up; see noteAuthor.
 //   - It is not part of the request's hash.
 
 // Limits of a provenance.
 const (
 	MaxLineage    = 32  // beyond this, the most distant ones but the root are dropped
-	MaxRequesters = 64  // of each other list; a task beyond it is rejected
+	MaxRequesters = 64  // of each other list; a task keeps its first and last requesters, and is otherwise rejected
 	MaxAuthors    = 256 // agents of deleted steps and of grandchildren; further ones are dropped
 )
 
@@ -26,7 +26,7 @@ type Provenance struct {
 	Requesters []string // the other people behind it: the submitters of its ancestors, and the authors of their schedule
 	Tokens     []string // the IDs of their tokens
 	Creators   []string // the [Principal].Creators of the submitter and the requesters
-	Sponsors   []string // the same for agents' tokens
+	Sponsors   []string // the same for the tokens of agents that created a child or declared an action
 	Classes    []string // the data classes of its ancestors, nearest last
 }
 
@@ -78,6 +78,9 @@ func (p *Provenance) Merge(from *Provenance, by string) {
 func (p *Provenance) Inherit(id TaskID, from *Provenance, by, class string) {
 	p.Merge(from, by)
 	p.Classes = union(p.Classes, class)
+	if extra := len(p.Requesters) - MaxRequesters; extra > 0 { // the workers of an endless chain
+		p.Requesters = slices.Concat(p.Requesters[:MaxRequesters/2], p.Requesters[MaxRequesters/2+extra:])
+	}
 	if p.Ancestors = append(slices.Clone(from.Ancestors), id); len(p.Ancestors) > MaxLineage {
 		p.Ancestors = slices.Delete(p.Ancestors, 1, 2)
 	}
@@ -88,25 +91,21 @@ func (p *Provenance) TooLarge() bool {
 	return max(len(p.Requesters), len(p.Creators), len(p.Sponsors), len(p.Classes)) > MaxRequesters
 }
 
-// Includes reports whether an approver is behind a task that by has submitted. A token counts as its creators. Only if
-// strict is set does that extend to an agent's token, and to two tokens of one creator.
+// Includes reports whether an approver is behind a task that by has submitted. A token counts as its creators. That
+// extends to the tokens of working agents only if strict is set.
 func (p *Provenance) Includes(by string, approver *Principal, strict bool) bool {
-	people, own := append([]string{by}, p.Requesters...), append([]string{approver.Name}, approver.Creators...)
+	people := slices.Concat([]string{by}, p.Requesters, p.Creators)
 	if strict {
-		people = slices.Concat(people, p.Creators, p.Sponsors)
+		people = append(people, p.Sponsors...)
 	}
-	return anySameActor(people, own...) || anySameActor(p.Creators, approver.Name)
+	return anySameActor(people, approver.Name) || anySameActor(people, approver.Creators...)
 }
-
-// StrictSeparation reports whether a task's approvers must be independent in the strict sense of [Provenance.Includes].
-// That is so if a rule pack requires the approval. pack is [Terms].Pack.
-func StrictSeparation(pack string) bool { return strings.Contains(pack, "@") }
 
 // approvedByCreator reports whether the caller counts as an earlier approver of a task.
 func (t *Tasks) approvedByCreator(e *entry) bool {
 	return t.journal.caller.Name != "" && slices.ContainsFunc(e.x.Consents(), func(a Approval) bool {
 		earlier := Provenance{Creators: e.x.ApproverCreators}
-		return earlier.Includes(a.By, &t.journal.caller, StrictSeparation(e.x.Terms.Pack))
+		return earlier.Includes(a.By, &t.journal.caller, false)
 	})
 }
 

@@ -169,7 +169,7 @@ func (t *Tasks) consent(c *Consent) Outcome {
 		return t.recordRejection(e, DigestMismatch)
 	case t.same(c.By, e.submitter()):
 		return t.recordRejection(e, SelfApproval)
-	case e.x != nil && t.approvedBy(e, c.By):
+	case e.x != nil && (t.approvedBy(e, c.By) || t.approvedByCreator(e)):
 		return t.recordRejection(e, AlreadyApproved)
 	}
 	if e.x == nil {

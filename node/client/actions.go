@@ -14,7 +14,12 @@ func (c *Client) Declare(ctx context.Context, a api.ActionRequest) (api.ActionVe
 	if err := validateUTF8(a.TaskSpec); err != nil {
 		return api.ActionVerdict{}, err
 	}
-	return post[api.ActionVerdict](ctx, c, requestTimeout+seconds(a.WaitSeconds), "/v1/actions", a)
+	v, err := post[api.ActionVerdict](ctx, c, requestTimeout+seconds(a.WaitSeconds), "/v1/actions", a)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" && a.CreatorTaskID != "" { // an older node
+		a.CreatorTaskID = ""
+		return c.Declare(ctx, a)
+	}
+	return v, err
 }
 
 // DeclareBatch declares up to api.MaxBatch intents and returns one verdict per intent, in order.

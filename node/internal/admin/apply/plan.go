@@ -47,6 +47,7 @@ type planner struct {
 	accepted []*object                  // declared objects whose Put succeeded
 	steps    []step
 	problems []*api.Error
+	foreign  map[[3]string]string
 }
 
 // makePlan validates a request and returns its changes, in the order in which to write them.
@@ -63,6 +64,9 @@ func makePlan(ctx context.Context, t *ops.Table, in api.ApplyRequest) ([]step, e
 	}
 	defer stop()
 	p := &planner{sandbox: sandbox, request: in, kinds: t.Kinds(), declared: map[*ops.Managed][]*object{}, omitted: map[*ops.Managed][]*object{}}
+	if p.foreign, err = p.foreignObjects(ctx); err != nil {
+		return nil, err
+	}
 	for i, o := range in.Objects {
 		p.read(o, cmp.Or(o.Source, fmt.Sprintf("object %d", i+1)))
 	}
@@ -278,6 +282,9 @@ func (p *planner) add(x, old, next *object) {
 		s.Action = api.ChangeUpdate
 	default:
 		s.Action, s.Status = api.ChangeUnchanged, ""
+		if named.settings.get("fleet_managed") == nil {
+			s.Warning = cmp.Or(s.Warning, p.foreignWriter(named, "it becomes yours only when you change it"))
+		}
 	}
 	outside := func(o *object) bool { return o != nil && p.request.FleetID != "" && o.fleet() != p.request.FleetID }
 	if s.Status != "" && (outside(old) || outside(next)) {
@@ -288,10 +295,6 @@ func (p *planner) add(x, old, next *object) {
 
 // prune plans the deletion of the stored objects that the request omits, starting with those that refer to others.
 func (p *planner) prune(ctx context.Context) error {
-	foreign, err := p.foreignObjects(ctx)
-	if err != nil {
-		return err
-	}
 	deleted := false
 	for _, kind := range slices.Backward(p.kinds) {
 		if kind.Remove == "" || p.sandbox.Permit(ctx, kind.Remove) != nil {
@@ -302,7 +305,7 @@ func (p *planner) prune(ctx context.Context) error {
 				continue
 			}
 			s := step{api.ConfigChange{Kind: kind.Name, Name: x.name(), FleetID: x.fleet(), Action: api.ChangeKeep, Reason: kind.Keep(x.value)}, x.remove()}
-			s.Reason = cmp.Or(s.Reason, foreign[[3]string{kind.Name, x.fleet(), x.settings.text("name")}])
+			s.Reason = cmp.Or(s.Reason, p.foreignWriter(x, "delete it with its own command"))
 			if s.Reason == "" {
 				switch _, err := s.write.run(ctx, p.sandbox); {
 				case failed(err):
@@ -331,7 +334,7 @@ func (p *planner) prune(ctx context.Context) error {
 	return nil
 }
 
-// foreignObjects returns, by kind, fleet and name, why a prune keeps the objects that a lower level has written.
+// foreignObjects returns, by kind, fleet and name, the writers of the objects that a lower level owns.
 func (p *planner) foreignObjects(ctx context.Context) (map[[3]string]string, error) {
 	fleets, err := ops.Service[*fleet.Service](p.sandbox)
 	if err != nil {
@@ -342,8 +345,16 @@ func (p *planner) foreignObjects(ctx context.Context) (map[[3]string]string, err
 	writers := map[ledger.Level]string{ledger.LevelApplication: "an application", ledger.LevelFleet: "an admin of its fleet"}
 	for _, x := range all {
 		if x.Permits(&by) && !x.Prunes(&by) {
-			reasons[[3]string{x.Kind(), x.Fleet, x.Name}] = writers[x.Writer.Level] + " created it; delete it with its own command"
+			reasons[[3]string{x.Kind(), x.Fleet, x.Name}] = writers[x.Writer.Level]
 		}
 	}
 	return reasons, err
+}
+
+// foreignWriter returns a note with the given advice if a lower level owns an object, and otherwise "".
+func (p *planner) foreignWriter(x *object, advice string) string {
+	if writer := p.foreign[[3]string{x.kind.Name, x.fleet(), x.settings.text("name")}]; writer != "" {
+		return writer + " created it; " + advice
+	}
+	return ""
 }

@@ -46,7 +46,7 @@ func New(r *route.Router, fleets *fleet.Service, t *tasks.Tasks, s *steps.Servic
 
 func (s *Service) render(x *ledger.OwnedObject) api.StoredObject {
 	out := api.StoredObject{Kind: x.Kind(), FleetID: x.Fleet, Name: x.Name,
-		Owner: api.Owner{Name: x.Writer.Name, TokenID: x.Writer.Token, FleetID: x.Writer.Fleet, Level: x.Level.String()}}
+		Owner: api.Owner{Name: x.Writer.Name, TokenID: x.Writer.Token, FleetID: writersFleet(x), Level: x.Level.String()}}
 	if prefix, _ := hex.DecodeString(x.Name); out.Kind == "token" {
 		s.r.Control.View(func(c *ledger.Control) {
 			t, _ := c.TokenWithPrefix(prefix)

@@ -60,7 +60,7 @@ func (s *Service) leftBy(ctx context.Context, who *api.OffboardRequest) ([]api.S
 		switch x, w := &all[i], &all[i].Writer; {
 		case who.FleetID != "" && x.Fleet != who.FleetID:
 		case x.Kind() == "token" && x.Name == api.CallerOf(ctx).Token:
-		case (w.Name == who.Name || slices.Contains(w.Creators, who.Name)) && (w.Fleet == who.FleetID || w.Token == "" && w.Level != ledger.LevelPlatform):
+		case (w.Name == who.Name || slices.Contains(w.Creators, who.Name)) && writersFleet(x) == who.FleetID:
 			found = append(found, x)
 		default:
 			byToken[w.Token] = append(byToken[w.Token], x)
@@ -75,6 +75,14 @@ func (s *Service) leftBy(ctx context.Context, who *api.OffboardRequest) ([]api.S
 	}
 	slices.Reverse(list) // a token is deleted after its objects, so that a repeated request still finds them
 	return list, err
+}
+
+// writersFleet returns the fleet of an object's writer. Where that was not recorded, it assumes the object's.
+func writersFleet(x *ledger.OwnedObject) string {
+	if x.Writer.Token == "" && x.Level != ledger.LevelPlatform && x.Writer.Level != ledger.LevelPlatform {
+		return x.Fleet
+	}
+	return x.Writer.Fleet
 }
 
 // questionsTo returns the open questions to a person, and to the tokens among the given objects.

@@ -259,7 +259,7 @@ func TestTokenCountsAsItsCreator(t *testing.T) {
 		s.FleetID, s.Approval = "pay", json.RawMessage(`{"approvers":2}`)
 		id, deputy := w.submit(root, s), w.mint(root, "deputy", api.RoleApprover)
 		w.ok(w.mint(w.ann, "bob", api.RoleApprover).Approve(ctx, id, api.Judgement{}))
-		w.ExpectCode("already_approved", nodetest.Err(w.ann.Approve(ctx, id, api.Judgement{})))
+		w.ExpectCode("already_approved", nodetest.Err(w.mint(w.ann, "cy", api.RoleApprover).Approve(ctx, id, api.Judgement{})))
 		w.ok(root.PutFleetSettings(ctx, api.FleetSettings{SeparateAdmins: true}))
 		w.ExpectCode("self_approval", nodetest.Err(deputy.Approve(ctx, id, api.Judgement{})))
 		w.ok(root.PutFleetSettings(ctx, api.FleetSettings{}))

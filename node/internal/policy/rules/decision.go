@@ -114,17 +114,13 @@ func namesClass(s *ledger.Spec) bool {
 	return len(s.Compliance) > 0 && json.Unmarshal(s.Compliance, &c) == nil && strings.TrimSpace(c.Classification) != ""
 }
 
-// classify sets a task's data class: the most sensitive among its own and those of its ancestors, or else the current default
-// of its fleet. Of equally sensitive ones, the nearest counts.
+// classify sets a task's data class: the most sensitive among its own, which defaults to the current one of its fleet, and those
+// of its ancestors. Of equally sensitive ones, the nearest counts.
 func (n *Rules) classify(s *ledger.Spec, m *ledger.Terms) {
-	classes := s.InheritedClasses()
-	if len(classes) == 0 {
-		if class := n.defaultClass(s.Fleet); class != "" && !namesClass(s) {
-			m.Classification = class
-		}
-		return
+	if class := n.defaultClass(s.Fleet); class != "" && !namesClass(s) {
+		m.Classification = class
 	}
-	for _, class := range slices.Backward(classes) {
+	for _, class := range slices.Backward(s.InheritedClasses()) {
 		if sensitivity(class) > sensitivity(m.Classification) {
 			m.Classification = class
 		}

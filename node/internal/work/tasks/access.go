@@ -81,12 +81,11 @@ func (n *Tasks) checkLinks(ctx context.Context, s *ledger.Spec) *api.Error {
 	if shard := s.Parent.Shard(); shard == spec.ControlShard || shard >= n.Shards || !caller.Confined() && len(n.rules.Fleets.Closed()) == 0 {
 		return nil
 	}
-	fleet, err := n.FleetOf(ctx, s.Parent.String())
-	switch e := problem.FromOrNil(err); {
-	case e != nil && e.Code == "task_not_found":
-		return nil
-	case e != nil:
-		return e
+	parent, err := n.recordedOrigin(ctx, s.Parent)
+	fleet := parent.fleet
+	switch {
+	case err != nil || fleet == "":
+		return problem.FromOrNil(err)
 	case !caller.Sees(fleet) && fleet != s.Fleet: // a pool's agent acts in the fleet that it serves
 		return problem.DependencyMissing.Errorf("parent_task_id: fleet %s has no task %s", s.Fleet, s.Parent).WithHint("name a task of the same fleet, or omit parent_task_id")
 	}

@@ -51,8 +51,8 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Su
 	if err := n.requireAffinityFormat(ctx, &b.format, s); err != nil {
 		return nil, nil, err
 	}
-	if b.like == nil || b.like.ParentTaskID != s.ParentTaskID || b.like.CreatorTaskID != s.CreatorTaskID {
-		provenance, err := n.provenanceFor(ctx, b, s)
+	if b.like == nil || b.like.FleetID != s.FleetID || b.like.ParentTaskID != s.ParentTaskID || b.like.CreatorTaskID != s.CreatorTaskID {
+		provenance, err := n.provenanceFor(ctx, b, s, action != nil)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -39,7 +39,7 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)
 	}
 	p := CallerProvenance(ctx)
-	if err := n.inherit(ctx, &p, source, true); err != nil {
+	if err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
 		return api.Task{}, err
 	}
 	verdicts, err := n.SubmitWithin(WithProvenance(ctx, &p), []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
@@ -84,6 +84,9 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 		if a := n.Do(ctx, id.Shard(), []ledger.Command{ruled})[0]; a.Err != nil {
 			return a.Err
 		}
+	}
+	if e == nil {
+		e = n.checkGrant(ctx, c, &s)
 	}
 	if e != nil {
 		return e

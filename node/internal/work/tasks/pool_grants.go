@@ -24,7 +24,7 @@ const DefaultKeyPrefix = "step-"
 func (n *Tasks) checkGrant(ctx context.Context, c ledger.Command, asked *api.TaskSpec) *api.Error {
 	s := spec.DeclaredSpec(c)
 	f := n.rules.Fleets.Of(s.Fleet)
-	if f == nil || api.CallerOf(ctx).Sees(s.Fleet) {
+	if f == nil || api.CallerOf(ctx).Sees(s.Fleet) || n.FormatOf(spec.ControlShard) < ledger.Format4 { // older nodes drop grants
 		return nil
 	}
 	var terms ledger.Terms

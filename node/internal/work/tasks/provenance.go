@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,9 +18,6 @@ import (
 // CallerProvenance returns the provenance of a task that the caller submits directly.
 func CallerProvenance(ctx context.Context) ledger.Provenance {
 	c := api.CallerOf(ctx)
-	if slices.Contains(c.Roles, api.RoleAgent) && !slices.Contains(c.Roles, api.RoleAdmin) {
-		return ledger.Provenance{Token: c.Token, Sponsors: c.Creators}
-	}
 	return ledger.Provenance{Token: c.Token, Creators: c.Creators}
 }
 
@@ -31,11 +29,14 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 }
 
 // provenanceFor returns the encoded provenance of a new task.
-func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec) ([]byte, *api.Error) {
+func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec, action bool) ([]byte, *api.Error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		return nil, nil
 	}
 	p := CallerProvenance(ctx)
+	if roles := api.CallerOf(ctx).Roles; (b.child || action || s.CreatorTaskID != "") && slices.Equal(roles, []string{api.RoleAgent}) {
+		p.Creators, p.Sponsors = nil, p.Creators
+	}
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
 	}
@@ -45,7 +46,7 @@ func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec) 
 		}
 		id, err := ledger.ParseTaskID(from)
 		if err == nil {
-			err = n.inherit(ctx, &p, id, b.child)
+			err = n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), b.child)
 		} else if i == 0 {
 			err = problem.Invalid("creator_task_id is not a task ID")
 		} else {
@@ -62,11 +63,11 @@ func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec) 
 }
 
 // inherit adds to p what a task passes on. Without authentication, names count only along steps: one user has all roles.
-func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.TaskID, byStep bool) error {
+func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.TaskID, fleet string, byStep bool) error {
 	o, err := n.originOf(ctx, from)
 	caller := api.CallerOf(ctx)
-	if !caller.Sees(o.fleet) && !n.rules.Fleets.Serves(caller.Fleet, o.fleet) {
-		o = origin{}
+	if o.fleet != "" && o.fleet != fleet && !caller.Sees(o.fleet) { // it must not reveal that fleet's people
+		return err
 	}
 	if !byStep && !caller.Proven() {
 		o.by, o.Requesters = "", nil
@@ -169,7 +170,7 @@ func (n *Tasks) mayApprove(ctx context.Context, id ledger.TaskID, t *api.Task, b
 	approver.Name = by
 	e := problem.Refused(ledger.Outcome{Code: ledger.SelfApproval}, id)
 	switch {
-	case o.Includes(o.by, &approver, ledger.StrictSeparation(t.RulePack) || n.rules.Imposes(t.FleetID)):
+	case o.Includes(o.by, &approver, n.rules.Imposes(t.FleetID)):
 		e.Detail = by + " cannot approve task " + t.TaskID + ", because " + by + " or the creator of that token is behind it"
 		return e.WithHint("quorate task get lists those people; ask another approver, with a token from a cluster administrator or single sign-on")
 	case o.unknown != "":
