@@ -15,7 +15,6 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
@@ -281,9 +280,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 	}
 	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+logins.Hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
 		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
-	if id, err := ledger.ParseTaskID(os.Getenv("QUORATE_TASK_ID")); err == nil {
-		a.CreatorTaskID = id.String()
-	}
+	a.CreatorTaskID = os.Getenv("QUORATE_TASK_ID")
 	if a.Input, err = readInput("--input", c.Input, con.in); err != nil {
 		return a, nil, err
 	}
