@@ -31,8 +31,8 @@ func TestStoredBytesQuota(t *testing.T) {
 		c.ExpectCode("", save(api.StepRequest{Name: "within the reserve", Task: child}))
 		expectQuota(t, c.Nodes[1], "qn", task("web", ""), task("pay", ""))
 		c.ExpectCode("", save(api.StepRequest{Name: "a", Value: value}, api.StepRequest{Name: "b", Value: value}))
-		c.ExpectCode(exceeded, save(api.StepRequest{Name: "c", Value: value}, api.StepRequest{Name: "beyond it", Task: child}))
-		c.Settle("builder", l, api.Settlement{Verdict: "complete", Result: value})
+		c.ExpectCode("stale_lease", save(api.StepRequest{Name: "c", Value: value}, api.StepRequest{Name: "beyond it", Task: child})) // the parent is deferred
+		c.Settle("builder", c.Lease("builder"), api.Settlement{Verdict: "complete", Result: value})
 		c.AwaitState(id, "completed")
 		c.Advance(checkpointed)
 
