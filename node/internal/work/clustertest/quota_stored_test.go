@@ -29,7 +29,7 @@ func TestStoredBytesQuota(t *testing.T) {
 		child := &api.TaskSpec{Action: "link", Target: "go"}
 		check(c.Admin.SaveCheckpoint(ctx, id, api.SaveRequest{AgentID: "builder", Epoch: l.Epoch, Version: 1, State: value}))(t)
 		c.ExpectCode("", save(api.StepRequest{Name: "within the reserve", Task: child}))
-		expectQuota(t, c.Nodes[1], "qn", task("web", ""), task("pay", ""))
+		expectQuota(t, c.Nodes[1], "qn", task("web", ""), api.TaskSpec{FleetID: "pay", Action: "charge", Target: "card"})
 		c.ExpectCode("", save(api.StepRequest{Name: "a", Value: value}, api.StepRequest{Name: "b", Value: value}))
 		c.ExpectCode("stale_lease", save(api.StepRequest{Name: "c", Value: value}, api.StepRequest{Name: "beyond it", Task: child})) // the parent is deferred
 		c.Settle("builder", c.Lease("builder"), api.Settlement{Verdict: "complete", Result: value})
