@@ -169,7 +169,8 @@ func split(parts []*submission, specs []api.TaskSpec, once bool) []*submission {
 func sizeOf(t *api.TaskSpec) int {
 	n := specBytes + len(t.Action) + len(t.Target) + len(t.IdempotencyKey) + len(t.FleetID) + len(t.SessionID) + len(t.ParentTaskID) + len(t.Description) +
 		len(t.Input) + len(t.Context) + len(t.Rollback) + len(t.Verify) + len(t.Approval) + len(t.Compliance) + len(t.Snapshot) + len(t.Gate) +
-		len(t.Priority) + len(t.Guarantee) + len(t.OnDependencyFailure) + len(t.Traceparent) + len(t.Tracestate) + len(t.Affinity)
+		len(t.Priority) + len(t.Guarantee) + len(t.OnDependencyFailure) + len(t.Traceparent) + len(t.Tracestate) + len(t.Affinity) +
+		len(t.CreatorTaskID)
 	for _, id := range t.After {
 		n += len(id) + 6
 	}

@@ -124,7 +124,7 @@ func (s *Service) Pauses(ctx context.Context) (api.PauseList, error) {
 	return api.PauseList{Pauses: s.LocalPauses(ctx)}, err
 }
 
-func pauseName(p *api.Pause) string { return cmp.Or(p.TaskID, p.Capability, "fleet") }
+func pauseName(p *api.Pause) string { return cmp.Or(p.TaskID, strings.ToLower(p.Capability), "fleet") }
 
 func checkPause(p *api.Pause) *api.Error {
 	_, _, malformed := api.SplitCapability(p.Capability)

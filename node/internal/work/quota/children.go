@@ -16,6 +16,7 @@ import (
 type Parent struct {
 	Childless bool // it has no unfinished child
 	Blocked   bool // set by [Service.Admit]: a child must wait until other tasks have left the queue or the disk
+	StoreFull bool // likewise: it waits for the disk, which may take until a retention ends
 }
 
 type parentKey struct{}
@@ -44,5 +45,6 @@ func (p *Parent) extend(q *request) {
 func (p *Parent) note(r *response) {
 	for _, limit := range r.Exceeded {
 		p.Blocked = p.Blocked || limit == meter.WaitingTasks || limit == meter.WaitingBytes || limit == meter.StoredBytes
+		p.StoreFull = p.StoreFull || limit == meter.StoredBytes
 	}
 }

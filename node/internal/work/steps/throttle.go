@@ -86,9 +86,12 @@ func (s *Service) commitOrYield(ctx context.Context, c *ledger.SaveSteps, asked 
 		}
 	}
 	if parent.Childless {
-		c.Steps, delay = requested, 0
+		c.Steps = requested
 		if o, rejection = s.commitWithChildren(quota.WithParent(ctx, &parent), c, asked); !blocked(rejection) {
 			return o, rejection
+		}
+		if !parent.StoreFull {
+			delay = 0
 		}
 	}
 	if t, err := s.tasks.Task(ctx, c.ID.String(), 0); err != nil || !repeatable(&t) {
