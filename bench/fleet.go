@@ -117,8 +117,9 @@ type FleetReport struct {
 	GeneratorCoreMicros float64   `json:"generator_core_us_per_lifecycle"`
 	PeakMiB             float64   `json:"node_peak_rss_mib"`         // of the node with the highest peak
 	DiskPerInputByte    float64   `json:"disk_bytes_per_input_byte"` // written by one node, on average
-	Retried             int64     `json:"retried_submissions"`
-	Lost                int       `json:"lost"` // acknowledged tasks that were never completed
+	FleetCounts
+	Retried int64 `json:"retried_submissions"`
+	Lost    int   `json:"lost"` // acknowledged tasks that were never completed
 }
 
 // Fleet measures task lifecycles on three node processes with many agents that each run one task at a time.
@@ -141,9 +142,14 @@ func measureFleet(ctx context.Context, cfg FleetConfig, nodes []*proc.Node, q Fl
 	l := newFleetLoad(cfg)
 	var got period
 	var before, after nodeUsage
+	var counts FleetCounts
 	err := l.run(ctx, q, func(ctx context.Context) (err error) {
 		harness.Sleep(ctx, cfg.WarmUp)
 		if before, err = usageOf(nodes); err != nil {
+			return err
+		}
+		first, err := countNodes(ctx, nodes)
+		if err != nil {
 			return err
 		}
 		if got, err = l.measure(ctx, nodes, 0, cfg.Duration, l.endLag.hasSamples); err != nil {
@@ -152,6 +158,11 @@ func measureFleet(ctx context.Context, cfg FleetConfig, nodes []*proc.Node, q Fl
 		if got.completed == 0 {
 			return errors.New("bench: nothing was completed")
 		}
+		last, err := countNodes(ctx, nodes)
+		if err != nil {
+			return err
+		}
+		counts = last.perLifecycle(first)
 		after, err = usageOf(nodes)
 		return err
 	})
@@ -164,7 +175,7 @@ func measureFleet(ctx context.Context, cfg FleetConfig, nodes []*proc.Node, q Fl
 		SubmitAcked: l.submitLag.quantiles(), Latency: l.endLag.quantiles(), Gap: l.gaps.quantiles(),
 		NodesCoreMicros: got.nodesMicros, GeneratorCoreMicros: got.generatorMicros, PeakMiB: after.peakMiB,
 		DiskPerInputByte: float64(after.written-before.written) / float64(len(nodes)) / float64(got.completed*int64(cfg.PayloadBytes)),
-		Retried:          l.retried.Load(), Lost: l.lost()}, nil
+		Retried:          l.retried.Load(), Lost: l.lost(), FleetCounts: counts}, nil
 }
 
 // nodeUsage is the resource use of the running nodes since they started.
@@ -204,6 +215,7 @@ func (r FleetReport) print(out io.Writer) {
 	r.Latency.printSinceDue(out, "completed")
 	fmt.Fprintf(out, "  gap between tasks     p50 %.1f  p99 %.1f ms\n", r.Gap.P50Millis, r.Gap.P99Millis)
 	printCost(out, "lifecycle", r.NodesCoreMicros, r.GeneratorCoreMicros, 0)
+	fmt.Fprintf(out, "  nodes per lifecycle   %.1f allocations, %.1f KiB allocated, %.2f write calls\n", r.Allocations, r.AllocatedKiB, r.WriteCalls)
 	fmt.Fprintf(out, "  per node              peak memory %.0f MiB, %.2f bytes written to disk per input byte\n", r.PeakMiB, r.DiskPerInputByte)
 	fmt.Fprintf(out, "  lost                  %d acknowledged tasks; %d submissions were retried\n", r.Lost, r.Retried)
 }

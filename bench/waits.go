@@ -36,7 +36,7 @@ func scrape(ctx context.Context, n *proc.Node, name string) (m *dto.Metric, err 
 	return m, err
 }
 
-func scrapeOnce(ctx context.Context, n *proc.Node, name string) (*dto.Metric, error) {
+func scrapeAll(ctx context.Context, n *proc.Node) (map[string]*dto.MetricFamily, error) {
 	client, base := n.Prober() // has a timeout
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/metrics", nil)
 	if err != nil {
@@ -52,9 +52,17 @@ func scrapeOnce(ctx context.Context, n *proc.Node, name string) (*dto.Metric, er
 	if err != nil {
 		return nil, fmt.Errorf("bench: metrics of %s: %w", base, err)
 	}
+	return all, nil
+}
+
+func scrapeOnce(ctx context.Context, n *proc.Node, name string) (*dto.Metric, error) {
+	all, err := scrapeAll(ctx, n)
+	if err != nil {
+		return nil, err
+	}
 	family := all[name]
 	if family == nil || len(family.Metric) != 1 {
-		return nil, fmt.Errorf("bench: metrics of %s have no %s", base, name)
+		return nil, fmt.Errorf("bench: metrics of %s have no %s", n.ID, name)
 	}
 	return family.Metric[0], nil
 }

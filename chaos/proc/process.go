@@ -157,6 +157,9 @@ func (p *Process) PeakRSS() (int64, error) {
 // DiskWrites returns the number of bytes that the running process has caused to be written to storage.
 func (p *Process) DiskWrites() (int64, error) { return counterOf(p.PID(), "io", "write_bytes") }
 
+// WriteCalls returns the number of the process's system calls that wrote to files or sockets.
+func (p *Process) WriteCalls() (int64, error) { return counterOf(p.PID(), "io", "syscw") }
+
 // exited returns the error for an unexpected exit.
 func (p *Process) exited() error {
 	return fmt.Errorf("proc: %s (%v): %w%s", p.Name, p.cmd.ProcessState, ErrExited, p.tail())
