@@ -423,8 +423,7 @@ func (n *Node) PeerUp(id uint64) {
 func (n *Node) PeerDown(id uint64) {
 	if c := n.core.Load(); c != nil {
 		n.cfg.Logger.Warn("peer lost", "layer", "L2", "peer", c.NodeName(id))
-		c.agents.Depths.Set(id, nil)
-		c.agents.RemoteIdle.Set(id, nil)
+		c.agents.PeerDown(id)
 		c.Store.PeerDown(id)
 	}
 }

@@ -29,7 +29,7 @@ func (s *Scheduler) ticketClass(c *class) *class {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.tickets.Load() == nil {
-		c.tickets.Store(s.addClass(c.name, c.front.fleet, c.front.stride.Load(), true))
+		c.tickets.Store(s.addClass(className{c.fleet, c.name}, true))
 	}
 	return c.tickets.Load()
 }

@@ -11,7 +11,7 @@
 // for a class and band. PushLater publishes in groups of 32; call Flush before long work.
 //
 // Take checks the worker's lanes and injectors, then steals half of another lane, then parks.
-// TakeFor takes handles for a remote worker. Each pushed handle is returned exactly once. Lanes
+// Watch and TakeFor serve remote workers. Each pushed handle is returned exactly once. Lanes
 // are per class, so a thief steals only work it can run. Close moves lanes to the injectors.
 //
 // # Affinity lanes
@@ -27,7 +27,7 @@
 // Among that fleet's queues, the lowest ready time minus Band·AgingMillis wins. Each queue is
 // FIFO. A flood of critical tasks thus cannot exceed its fleet's share, and low bands never starve.
 //
-// Ranking considers only local workers, with one score each. A node ranks by capability and
+// Ranking considers only waiting workers, with one score each. A node ranks by capability and
 // across nodes afterwards, and may pass the handle to another worker with Offer.
 //
 // # Progress guarantees

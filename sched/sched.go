@@ -129,6 +129,7 @@ type Scheduler struct {
 type class struct {
 	id    Class
 	name  string // the capability
+	fleet string
 	front *front
 	first uint32        // index of the capability, in order of first use
 	able  bitmap        // indexes of the workers that can run the class; modified under Scheduler.mu
@@ -221,7 +222,7 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 			return 0, fmt.Errorf("%w: the limit is %d; fleet %q requested %q", ErrTooManyClasses, MaxClasses, n.fleet, n.capability)
 		}
 		n = className{strings.Clone(n.fleet), strings.Clone(n.capability)}
-		c = s.addClass(n.capability, s.fleetIndex(n.fleet), s.strideOf(n.fleet), false).id
+		c = s.addClass(n, false).id
 		s.mu.names[n] = c
 	}
 	// Republish the map only after enough misses to pay for the copy. Interning n names stays O(n),
@@ -236,12 +237,12 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 
 // addClass creates a class. It updates the workers' masks before publishing the class, so that no
 // push can precede them. Call with the lock held.
-func (s *Scheduler) addClass(capability string, fleet uint32, stride uint64, tickets bool) *class {
+func (s *Scheduler) addClass(n className, tickets bool) *class {
 	old := *s.classes.Load()
 	id := Class(len(old))
-	c := &class{id: id, name: capability, front: s.fronts.add(id)}
-	c.front.fleet, c.front.tickets = fleet, tickets
-	c.front.stride.Store(stride)
+	c := &class{id: id, name: n.capability, fleet: n.fleet, front: s.fronts.add(id)}
+	c.front.fleet, c.front.tickets = s.fleetIndex(n.fleet), tickets
+	c.front.stride.Store(s.strideOf(n.fleet))
 	if kin := s.mu.kin[c.name]; kin != nil {
 		c.name, c.first = kin.name, kin.first // share the string
 	} else {

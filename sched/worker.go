@@ -58,6 +58,7 @@ type Worker struct {
 	given    int    // handles put in buf
 	wokenFor *class // class for which the worker was woken
 	token    chan struct{}
+	ready    func() // replaces the token during a Watch
 
 	woken   atomic.Bool // set by Wake; pairs with the check in park
 	busy    atomic.Bool // wait is running and will retire the worker if it is closed
@@ -232,10 +233,7 @@ func (w *Worker) spin(buf []Handle) int {
 // check for waiters. At least one of them therefore sees the other.
 func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	s := w.s
-	w.buf, w.given, w.wokenFor = buf, 0, nil
-	w.since.Store(max(s.cfg.NowMillis(), 1))
-	s.waiting.set(w.index)
-	if w.closed.Load() || w.woken.Load() || s.hasWork(&w.mask) {
+	if !w.register(buf) {
 		if !s.waiting.clear(w.index) {
 			<-w.token
 		}
@@ -251,18 +249,35 @@ func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	}
 	w.since.Store(0)
 	w.buf = nil
-	n, duty := w.given, w.wokenFor
+	n = w.given
 	n += s.collect(w, w.sets, &w.mask, buf[n:], &w.shares)
-	if duty != nil && (duty.queued() || duty.stealable()) {
-		s.wakeWorkers(duty, 1) // reports a backlog if no other worker is waiting
-	}
+	w.passDuty()
 	return n, err
+}
+
+// register marks the worker as waiting, and then reports whether it has to wait.
+func (w *Worker) register(buf []Handle) bool {
+	w.buf, w.given, w.wokenFor = buf, 0, nil
+	w.since.Store(max(w.s.cfg.NowMillis(), 1))
+	w.s.waiting.set(w.index)
+	return !w.closed.Load() && !w.woken.Load() && !w.s.hasWork(&w.mask)
+}
+
+// passDuty wakes the next waiter if the class for which the worker was woken still has work.
+func (w *Worker) passDuty() {
+	if duty := w.wokenFor; duty != nil && (duty.queued() || duty.stealable()) {
+		w.s.wakeWorkers(duty, 1) // reports a backlog if no other worker is waiting
+	}
 }
 
 // send wakes the worker. Only the goroutine that claimed the worker may call it. It never blocks,
 // because each claim sends one token and the worker consumes it before waiting again.
 func (w *Worker) send(given int, duty *class) {
 	w.given, w.wokenFor = given, duty
+	if w.ready != nil {
+		w.ready()
+		return
+	}
 	w.token <- struct{}{}
 }
 

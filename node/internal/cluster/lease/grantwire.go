@@ -43,11 +43,14 @@ func AppendGrants(dst []byte, list []WireGrant) []byte {
 
 // ReadGrants decodes the output of [AppendGrants]. It rejects malformed input and lists longer than
 // MaxLeases.
-func ReadGrants(b []byte) ([]WireGrant, error) {
+func ReadGrants(b []byte) ([]WireGrant, error) { return ReadGrantsInto([]WireGrant{}, b) }
+
+// ReadGrantsInto is like [ReadGrants], but uses the capacity of an empty list.
+func ReadGrantsInto(list []WireGrant, b []byte) ([]WireGrant, error) {
 	if len(b) > maxGrantBytes {
 		return nil, problem.ErrShort
 	}
-	list := make([]WireGrant, 0, min(len(b)/(len(ledger.TaskID{})+3), MaxLeases))
+	list = slices.Grow(list, min(len(b)/(len(ledger.TaskID{})+3), MaxLeases))
 	for len(b) > 0 {
 		var g WireGrant
 		if len(list) == MaxLeases || len(b) < len(g.ID) {

@@ -35,11 +35,12 @@ type Holdings struct {
 
 // holder is an agent that holds tasks.
 type holder struct {
-	agent string
-	first *hold // list of its leases
-	held  int
-	begun int   // number of tasks that the agent reported as started
-	until int64 // latest known lease expiry, in ms
+	agent    string
+	first    *hold // list of its leases
+	held     int
+	begun    int   // number of tasks that the agent reported as started
+	settling int   // number of tasks whose outcomes are being committed
+	until    int64 // latest known lease expiry, in ms
 }
 
 type hold struct {
@@ -58,6 +59,8 @@ type hold struct {
 	asked          int64      // time of the last recall, in ms; 0: never
 	stealInfo      *StealInfo // nil: not stolen
 	begun          bool       // the agent reported a start
+	startOpen      bool       // no response has confirmed that the leader knows of the start
+	settling       bool       // its outcome is being committed, so it counts against no limit
 	abandoned      bool       // see [Holdings.StopRenewing]
 
 	throttle *Throttle // nil: no proxied call was refused
@@ -113,8 +116,10 @@ func (h *Holdings) addLocked(id ledger.TaskID, agent, capability string, epoch u
 	x.by.first = x
 	x.by.held++
 	x.by.until = max(x.by.until, nowMillis+x.leaseMillis)
-	if of := h.mu.byCap[agent]; of != nil {
-		of[x.capability]++
+	if x.settling {
+		x.by.settling++
+	} else {
+		h.countCapability(x, 1)
 	}
 	if x.begun {
 		x.by.begun++
@@ -211,7 +216,7 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 			if due == nil {
 				due = map[uint32][]RenewRequest{}
 			}
-			due[id.Shard()] = append(due[id.Shard()], RenewRequest{ID: id, Agent: x.agent, Epoch: x.epoch, Verb: "renew"})
+			due[id.Shard()] = append(due[id.Shard()], RenewRequest{ID: id, Agent: x.agent, Epoch: x.epoch, Start: x.startOpen, Verb: "renew"})
 			x.renewAt = nowMillis + max(x.leaseMillis/renewParts, MinRenewMillis)
 		}
 		if next == 0 || x.renewAt < next {
@@ -227,7 +232,7 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 func (h *Holdings) SetAside(agent string, want, limit int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	room := max(0, min(want, limit-h.held(agent)-h.mu.aside[agent]))
+	room := max(0, min(want, limit-h.occupied(agent)-h.mu.aside[agent]))
 	if room > 0 {
 		h.mu.aside[agent] += room
 	}
@@ -274,11 +279,10 @@ func (h *Holdings) freedLocked(agent string) <-chan struct{} {
 // uncount removes the lease x from its agent's list and counts. Call with the lock held.
 func (h *Holdings) uncount(x *hold) {
 	h.signal(x.agent)
-	if of := h.mu.byCap[x.agent]; of != nil {
-		if of[x.capability]--; of[x.capability] <= 0 {
-			delete(of, x.capability)
-		}
-		h.mu.uses[x.agent].wake()
+	if x.settling {
+		x.by.settling--
+	} else {
+		h.countCapability(x, -1)
 	}
 	by := x.by
 	if x.prev != nil {

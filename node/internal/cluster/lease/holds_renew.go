@@ -19,7 +19,24 @@ func (h *Holdings) Renewed(id ledger.TaskID, agent string, epoch uint64, leaseMi
 	if x := h.of(id); x != nil && x.epoch == epoch && x.agent == agent {
 		x.leaseMillis, x.renewAt = leaseMillis, nowMillis+max(leaseMillis/renewParts, MinRenewMillis)
 		x.checkAt = nowMillis + leaseMillis + OverdueMillis
+		x.startOpen = false
 	}
+}
+
+// Start is like [Holdings.Begin] for a start that the leader does not confirm. The next renewal repeats it. Start
+// returns false if the agent does not hold the lease through this node.
+func (h *Holdings) Start(id ledger.TaskID, agent string, epoch uint64) bool {
+	h.mu.Lock()
+	x := h.of(id)
+	held := x != nil && x.epoch == epoch && x.agent == agent
+	if held {
+		x.startOpen = true
+	}
+	h.mu.Unlock()
+	if held {
+		h.Begin(id, epoch)
+	}
+	return held
 }
 
 // Overdue returns the leases that are due for a check with their leader, including all in shards that are not

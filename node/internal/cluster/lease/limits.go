@@ -21,7 +21,7 @@ import (
 //
 // Only the lease tables know the leases granted through a node that has crashed or restarted, so
 // every response includes their entries. If a shard's table does not respond, as during a failover,
-// the agent has no capacity. A lease counts until it is finished, returned, moved or expired. A
+// the agent has no capacity. A lease counts until it is reported, returned, moved or expired. A
 // dead node therefore blocks its agents only while they may still hold leases.
 //
 // An unreachable node is queried through the other nodes. If they cannot reach it either, it may
@@ -87,7 +87,9 @@ func (h *Holdings) Limit(agent string, a Limits, wake func()) {
 	}
 	of := map[string]int{}
 	for _, x := range h.leasesOf(agent) {
-		of[x.capability]++
+		if !x.settling {
+			of[x.capability]++
+		}
 	}
 	h.mu.byCap[agent] = of
 }
@@ -311,7 +313,7 @@ func (h *Holdings) Within(agent string, room, limit int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if u := h.mu.uses[agent]; u != nil {
-		room = max(0, min(room, limit-h.held(agent)-h.mu.aside[agent]+room-u.Others))
+		room = max(0, min(room, limit-h.occupied(agent)-h.mu.aside[agent]+room-u.Others))
 	}
 	return room
 }

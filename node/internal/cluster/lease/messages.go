@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/sched"
 )
 
 // MaxAgents is the maximum number of agents that one node serves.
@@ -58,10 +59,13 @@ type WireGrant struct {
 	Theft       *StealInfo    `json:"theft,omitempty"`
 }
 
-// Depth is a node's queue depth for one capability.
+// Depth describes one of a node's queues. Older releases send one for each capability, without fleet or band.
 type Depth struct {
-	Capability string `json:"c"`
-	Queued     int    `json:"n"`
-	Oldest     int64  `json:"t"`
-	Unclaimed  bool   `json:"u,omitempty"` // no idle agent has taken the oldest task, so busy agents may prefetch
+	Fleet      string     `json:"f,omitempty"`
+	Band       sched.Band `json:"b,omitempty"`
+	Weight     int        `json:"w,omitempty"` // of the fleet
+	Capability string     `json:"c"`
+	Queued     int        `json:"n"`
+	Oldest     int64      `json:"t"`
+	Unclaimed  bool       `json:"u,omitempty"` // no idle agent has taken the oldest task, so busy agents may prefetch
 }

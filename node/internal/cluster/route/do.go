@@ -117,17 +117,8 @@ func (n *Router) doWithRetries(ctx context.Context, shard uint32, cmds []ledger.
 }
 
 // Decide groups commands by shard and runs the groups concurrently. It passes every result to the callback
-// each. It skips nil commands.
+// each, on the caller's goroutine. It skips nil commands.
 func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i int) uint32, each func(i int, a CommandResult)) {
-	of := func(idx []int) {
-		batch := make([]ledger.Command, len(idx))
-		for k, i := range idx {
-			batch[k] = cmds[i]
-		}
-		for k, a := range n.Do(ctx, shard(idx[0]), batch) {
-			each(idx[k], a)
-		}
-	}
 	if len(cmds) > 0 && cmds[0] != nil && !slices.Contains(cmds, nil) {
 		only, same := shard(0), true
 		for i := 1; i < len(cmds) && same; i++ {
@@ -146,15 +137,25 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 			byShard[shard(i)] = append(byShard[shard(i)], i)
 		}
 	}
+	results := make([]CommandResult, len(cmds))
 	var wait contain.Group
-	for _, idx := range byShard {
-		if len(byShard) == 1 {
-			of(idx)
-		} else {
-			wait.Go(func() { of(idx) })
+	for shard, indexes := range byShard {
+		batch := make([]ledger.Command, len(indexes))
+		for k, i := range indexes {
+			batch[k] = cmds[i]
 		}
+		wait.Go(func() {
+			for k, a := range n.Do(ctx, shard, batch) {
+				results[indexes[k]] = a
+			}
+		})
 	}
 	wait.Wait()
+	for i, c := range cmds {
+		if c != nil {
+			each(i, results[i])
+		}
+	}
 }
 
 // attempt sends commands to the shard's leader once, and waits at most CallTimeout for a local leader and

@@ -150,9 +150,9 @@ const (
 var decoders = sync.Pool{New: func() any { return new(ledger.Decoder) }}
 
 func decodeDo(b []byte) (shard uint32, cmds []ledger.Command, err error) {
-	r := frame{b: b}
-	shard = uint32(r.uvarint())
-	count := r.uvarint()
+	r := NewReader(b)
+	shard = uint32(r.Uvarint())
+	count := r.Uvarint()
 	if r.bad || count > MaxForwarded {
 		return 0, nil, problem.ErrShort
 	}
@@ -160,7 +160,7 @@ func decodeDo(b []byte) (shard uint32, cmds []ledger.Command, err error) {
 	d := decoders.Get().(*ledger.Decoder)
 	defer decoders.Put(d)
 	for range count {
-		c, err := d.Command(r.bytes())
+		c, err := d.Command(r.Bytes())
 		if err != nil {
 			return 0, nil, err
 		}
@@ -228,10 +228,10 @@ func appendAnswer(b []byte, a *CommandResult) []byte {
 }
 
 func decodeAnswers(b []byte, count int) ([]CommandResult, error) {
-	r := frame{b: b}
+	r := NewReader(b)
 	answers := make([]CommandResult, count)
 	for i := range answers {
-		kind, body := r.byte(), r.bytes()
+		kind, body := r.byte(), r.Bytes()
 		if r.bad {
 			return nil, problem.ErrShort
 		}
@@ -257,42 +257,4 @@ func decodeAnswers(b []byte, count int) ([]CommandResult, error) {
 		}
 	}
 	return answers, nil
-}
-
-// frame reads length-prefixed fields. After a decoding error, bad is set and all reads return zero
-// values.
-type frame struct {
-	b   []byte
-	bad bool
-}
-
-func (f *frame) uvarint() uint64 {
-	v, n := binary.Uvarint(f.b)
-	if n <= 0 {
-		f.bad, f.b = true, nil
-		return 0
-	}
-	f.b = f.b[n:]
-	return v
-}
-
-func (f *frame) byte() byte {
-	if len(f.b) == 0 {
-		f.bad = true
-		return 0
-	}
-	c := f.b[0]
-	f.b = f.b[1:]
-	return c
-}
-
-func (f *frame) bytes() []byte {
-	n := f.uvarint()
-	if n > uint64(len(f.b)) {
-		f.bad, f.b = true, nil
-		return nil
-	}
-	b := f.b[:n:n]
-	f.b = f.b[n:]
-	return b
 }

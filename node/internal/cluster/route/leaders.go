@@ -81,6 +81,19 @@ func (l *leaders) Of(shard uint32) (uint64, <-chan struct{}) {
 	return l.known(shard), l.mu.changed
 }
 
+// Sole returns the node that leads all task shards below the given number, or 0.
+func (l *leaders) Sole(shards uint32) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	id := l.known(1)
+	for shard := uint32(2); shard < shards; shard++ {
+		if l.known(shard) != id {
+			return 0
+		}
+	}
+	return id
+}
+
 // markLogged records id as the shard's last logged leader and reports whether that is a change.
 func (l *leaders) markLogged(shard uint32, id uint64) bool {
 	l.mu.Lock()

@@ -161,5 +161,9 @@ const (
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
 	NotifyHold      uint8 = 30  // calls for one model of a credential are held back, or no longer; replaces NotifyBusy
 
+	NotifyCredit        uint8 = 10 // an agent's free slots; this and the next three need ledger format 4
+	NotifyGrants        uint8 = 11 // the responses to credits
+	NotifyStart         uint8 = 12 // an agent has started a task
+	NotifyStartRejected uint8 = 13 // returns a NotifyStart for a lease that the leader does not know
 	// 255 is reserved by package peer.
 )

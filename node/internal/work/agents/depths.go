@@ -1,7 +1,7 @@
 package agents
 
 import (
-	"math/rand/v2"
+	"slices"
 	"sync"
 
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -30,66 +30,40 @@ func (d *depths) Set(id uint64, list []lease.Depth) {
 		delete(d.mu.of, id)
 		return
 	}
-	d.mu.of[id] = list
+	d.mu.of[id] = slices.Clone(list)
 }
 
-// best returns the peer to request work from, or 0 if none has tasks matching caps. It samples two peers and
-// picks the longer queue, which spreads requests. To prevent starvation, the older queue wins regardless of
-// length if it is older by more than the time in which a waiting task gains one priority band.
-func (d *depths) best(caps []string) uint64 {
-	type candidate struct {
-		id     uint64
-		queued int
-		oldest int64
-	}
+// sources appends to list the queues that match caps, of all peers but except.
+func (d *depths) sources(list []source, caps []string, except uint64) []source {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var a, b candidate // the two randomly sampled peers
-	seen := 0
-	for id, list := range d.mu.of {
-		c := candidate{id: id}
-		for _, x := range list {
-			if sched.Matches(caps, x.Capability) {
-				if c.queued == 0 || x.Oldest < c.oldest {
-					c.oldest = x.Oldest
-				}
-				c.queued += x.Queued
-			}
-		}
-		if c.queued == 0 {
-			continue
-		}
-		switch seen++; {
-		case seen == 1:
-			a = c
-		case seen == 2:
-			b = c
-		default:
-			if i := rand.N(seen); i == 0 {
-				a = c
-			} else if i == 1 {
-				b = c
+	for id, queues := range d.mu.of {
+		for i := 0; i < len(queues) && id != except; i++ {
+			if x := &queues[i]; x.Queued > 0 && sched.Matches(caps, x.Capability) {
+				list = append(list, source{Depth: *x, node: id})
 			}
 		}
 	}
-	if seen < 2 {
-		return a.id
-	}
-	switch age := b.oldest - a.oldest; {
-	case age > sched.DefaultAgingMillis:
-		return a.id
-	case age < -sched.DefaultAgingMillis:
-		return b.id
-	case a.queued != b.queued:
-		if a.queued > b.queued {
-			return a.id
+	return list
+}
+
+// update changes what is known of one of a peer's queues.
+func (d *depths) update(id uint64, queue *lease.Depth, change func(*lease.Depth)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	queues := d.mu.of[id]
+	for i := range queues {
+		if x := &queues[i]; x.Band == queue.Band && x.Capability == queue.Capability && x.Fleet == queue.Fleet {
+			change(x)
 		}
-		return b.id
 	}
-	if rand.N(2) == 0 {
-		return a.id
-	}
-	return b.id
+}
+
+// empty reports whether no peer has announced tasks.
+func (d *depths) empty() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.mu.of) == 0
 }
 
 // spent forgets a peer's queue depths for caps. It is called when a request to the peer yields no tasks.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,15 +12,12 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
-
-// remoteEvery makes one lease call in this many try the peers before the local queue. This keeps a busy local
-// queue from starving the shards led by other nodes.
-const remoteEvery = 8
 
 // agentSlot is this node's dispatch state for one agent. It holds one scheduler worker for each of the
 // agent's concurrent lease calls.
@@ -43,9 +41,9 @@ type agentSlot struct {
 		idle    []*sched.Worker
 		waiting map[*sched.Worker]parkedCall
 		parcels []delivery
-		lanes   []uint64 // nodes that announced tasks in the agent's lanes
+		lanes   []source // the best of the agent's lanes on each node that announced some
 		closed  bool
-		turn    int
+		shares  fleetShares
 	}
 }
 
@@ -53,14 +51,24 @@ type agentSlot struct {
 type parkedCall struct {
 	maxTasks int
 	caps     []string
-	since    int64 // ms
+	since    int64         // ms
+	lentTo   uint64        // the leader at which its credit stands, or 0
+	wake     chan struct{} // that credit's; nil if the call waits in the local scheduler
+}
+
+// interrupt ends the wait of the call that uses w.
+func (p parkedCall) interrupt(w *sched.Worker) {
+	if p.wake != nil {
+		route.Wake(p.wake)
+	} else {
+		w.Wake()
+	}
 }
 
 // worker acquires a scheduler worker for one lease call.
 func (s *agentSlot) worker(sc *sched.Scheduler, at lease.RankInputs) *sched.Worker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.turn++
 	if n := len(s.mu.idle); n > 0 {
 		w := s.mu.idle[n-1]
 		s.mu.idle = s.mu.idle[:n-1]
@@ -88,8 +96,8 @@ func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.waiting[w] = p
-	if len(s.mu.parcels) > 0 || len(s.mu.lanes) > 0 { // deliver or markLanes may have run before this call was registered
-		w.Wake()
+	if len(s.mu.parcels) > 0 || len(s.mu.lanes) > 0 || s.mu.closed { // deliver, markLanes or close may have run before this call was registered
+		p.interrupt(w)
 	}
 }
 
@@ -105,15 +113,21 @@ func (s *agentSlot) unlist(w *sched.Worker) {
 }
 
 // wake wakes up to n parked workers and returns the number woken.
-func (s *agentSlot) wake(n int) int {
+func (s *agentSlot) wake(n int) int { return s.wakeIf(n, func(parkedCall) bool { return true }) }
+
+// wakeIf is like wake for the calls that match.
+func (s *agentSlot) wakeIf(n int, match func(parkedCall) bool) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	woken := 0
-	for w := range s.mu.waiting {
+	for w, call := range s.mu.waiting {
 		if woken == n {
 			break
 		}
-		w.Wake()
+		if !match(call) {
+			continue
+		}
+		call.interrupt(w)
 		delete(s.mu.waiting, w)
 		woken++
 	}
@@ -131,8 +145,8 @@ func (s *agentSlot) close() {
 	s.mu.Lock()
 	idle := s.mu.idle
 	s.mu.idle, s.mu.closed = nil, true
-	for w := range s.mu.waiting {
-		w.Wake()
+	for w, call := range s.mu.waiting {
+		call.interrupt(w)
 	}
 	s.mu.Unlock()
 	for _, w := range idle {
@@ -153,8 +167,7 @@ func checkLeaseRequest(req *api.LeaseRequest) error {
 	return nil
 }
 
-// Lease leases up to Max matching tasks to an agent, waiting up to WaitSeconds for the first. It
-// prefers the shards led by this node, and otherwise requests tasks from a peer with a backlog.
+// Lease leases up to Max matching tasks to an agent, waiting up to WaitSeconds for the first.
 func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	none := api.Leases{Tasks: []api.Lease{}}
 	if err := checkLeaseRequest(&req); err != nil {
@@ -239,9 +252,13 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 		w.UpdateCapabilities(caps)
 	}
 	s.seeking.Add(1)
-	got := n.take(ctx, s, w, caps, queueLimit(ctx, room))
+	var leader uint64
+	if deadline, ok := ctx.Deadline(); wait && (!ok || time.Until(deadline) > minStandingWait) {
+		leader = n.standingLeader()
+	}
+	got := n.take(ctx, s, w, caps, queueLimit(ctx, room), leader)
 	if len(got) == 0 && wait && ctx.Err() == nil && !n.Closing() && !s.gone() {
-		got = n.park(ctx, s, w, caps, room)
+		got = n.park(ctx, s, w, parkedCall{maxTasks: room, since: n.NowMillis(), caps: caps, lentTo: leader})
 	}
 	s.seeking.Add(-1)
 	if got = only.keep(got); len(got) == 0 {
@@ -255,67 +272,59 @@ var handleLists = sync.Pool{New: func() any { return new([lease.MaxLeases]sched.
 
 const fewHandles = 128 // waiting calls up to this size do not use a pooled buffer
 
-// take leases tasks from the local queue or a peer, without waiting for new ones.
-func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
-	s.mu.Lock()
-	remoteFirst, marked := s.mu.turn%remoteEvery == 0, len(s.mu.lanes) > 0
-	localFirst := s.mu.turn%remoteEvery == remoteEvery/2 // lanes on a peer must not starve the local queue either
-	s.mu.Unlock()
-	if marked && localFirst {
-		if got := n.takeHere(s, w, room); len(got) > 0 {
-			return got
-		}
-	}
-	if marked {
-		if got := n.takeFromPeerLanes(ctx, s, caps, room); len(got) > 0 {
-			return got
-		}
-	}
-	if remoteFirst {
-		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
-			return got
-		}
-	}
-	if n.RemoteIdle.retries.Some.Load() {
-		if got := n.leaseHandles(n.RemoteIdle.retries.Take(s.agent, caps, room), s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
-			return got
-		}
-	}
-	if got := n.takeHere(s, w, room); len(got) > 0 || remoteFirst {
-		return got
-	}
-	return n.steal(ctx, s, caps, room)
-}
-
-// takeHere leases tasks from the local queue and the agent's local lanes.
-func (n *Agents) takeHere(s *agentSlot, w *sched.Worker, room int) []lease.Grant {
+// takeHere leases tasks from one local queue or, if from is nil, from all of them and the agent's local lanes.
+func (n *Agents) takeHere(s *agentSlot, w *sched.Worker, from *lease.Depth, room int) []lease.Grant {
 	list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
 	defer handleLists.Put(list)
 	for {
-		k := n.takeLocal(w, s.agent, list[:room])
+		var k int
+		if from != nil {
+			k = n.takeFront(from, list[:room])
+		} else {
+			k = n.takeLocal(w, s.agent, list[:room])
+		}
 		if k == 0 {
 			return nil
 		}
-		if n.reroute(n.planSearch(list[:k], s.agent)) {
+		if n.passToBetter(list[:k], s.agent) {
 			continue
 		}
-		if got := n.leaseHandles(list[:k], s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
+		if got := n.leaseHandles(nil, list[:k], s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
 	}
 }
 
-// park waits until the scheduler has work for w, a peer announces work, or ctx ends.
-func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
-	s.wait(w, parkedCall{maxTasks: room, since: n.NowMillis(), caps: caps})
+// park waits until a leader grants tasks, a peer announces some, or ctx ends.
+func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, call parkedCall) []lease.Grant {
+	room := queueLimit(ctx, call.maxTasks)
+	var c *credit
+	if call.lentTo != 0 {
+		c = n.newCredit(call.lentTo, creditStanding, room)
+		call.wake = c.wake
+	}
+	s.wait(w, call)
 	defer s.unwait(w)
 	n.Stealer.parked()
-	room = queueLimit(ctx, room)
-	if n.Depths.best(caps) != 0 { // a peer announced work before this call was registered
-		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
-			return got
-		}
+	var few [1]source
+	if len(n.Depths.sources(few[:0], call.caps, call.lentTo)) > 0 || call.lentTo != 0 && call.lentTo != n.standingLeader() {
+		return nil // that happened before this call was registered
 	}
+	if c == nil {
+		return n.awaitLocal(ctx, s, w, room)
+	}
+	c.rank = n.standing(s)
+	n.lend(c, s.agent, call.caps)
+	select {
+	case <-call.wake:
+	case <-ctx.Done():
+	}
+	s.unlist(w)
+	return n.recallCredit(c)
+}
+
+// awaitLocal waits until the local scheduler has work for w, or w is woken.
+func (n *Agents) awaitLocal(ctx context.Context, s *agentSlot, w *sched.Worker, room int) []lease.Grant {
 	var buf []sched.Handle
 	if room > fewHandles {
 		list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
@@ -324,14 +333,14 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 	} else { // thousands of calls may be waiting
 		buf = make([]sched.Handle, room)
 	}
-	k, err := w.Take(ctx, buf)
-	if err != nil || k == 0 {
+	k, _ := w.Take(ctx, buf) // handles that arrive as ctx ends are still leased, or they would be lost
+	if k == 0 {
 		return nil
 	}
 	if k == 1 { // there is no backlog, so another agent may be the better choice
 		s.unlist(w) // it must not count as idle during the search
 		first := buf[0]
-		if n.reroute(n.planSearch(buf[:1], s.agent)) {
+		if n.passToBetter(buf[:1], s.agent) {
 			return nil
 		}
 		if better, node := n.betterRemote(first, s.agent); node != 0 {
@@ -339,14 +348,13 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 			return nil
 		}
 	}
-	return n.leaseHandles(buf[:k], s.agent, n.ID.RaftID, candidateScope{here: true, away: k == 1})
+	return n.leaseHandles(nil, buf[:k], s.agent, n.ID.RaftID, candidateScope{here: true, away: k == 1})
 }
 
-// leaseHandles converts scheduler handles into leases.
-func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of candidateScope) []lease.Grant {
+// leaseHandles converts scheduler handles into leases. It may use the capacity of the empty list out.
+func (n *Agents) leaseHandles(out []lease.Grant, hs []sched.Handle, agent string, node uint64, of candidateScope) []lease.Grant {
 	n.Ranker.Refresh()
 	now := n.NowMillis()
-	var out []lease.Grant
 	for len(hs) > 0 {
 		shard, k := lease.HandleShard(hs[0]), 1
 		for k < len(hs) && lease.HandleShard(hs[k]) == shard {
@@ -358,7 +366,10 @@ func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of c
 		hs = hs[k:]
 	}
 	record := n.sample(out, agent, node, of) // sample first, because the commit may be slow
-	if out = n.commitLeases(out, agent, node); record != nil && len(out) > 0 && out[0].ID == record.ID {
+	if slices.ContainsFunc(out, func(g lease.Grant) bool { return g.Logged }) {
+		out = n.commitLeases(slices.Clone(out), agent, node)
+	}
+	if record != nil && len(out) > 0 && out[0].ID == record.ID {
 		n.Propose(record.ID.Shard(), []ledger.Command{record})
 	}
 	return out

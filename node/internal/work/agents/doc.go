@@ -1,6 +1,7 @@
 // Package agents dispatches tasks to the agents on this node.
 //
-// [Agents] serves lease calls and sessions, ranks agents, renews and settles leases, keeps affinity lanes
+// [Agents] serves lease calls and sessions, dispatches by credit (credits.go, grants.go, fronts.go),
+// ranks agents, renews and settles leases, keeps affinity lanes
 // (affinity.go, lanes.go), moves tasks to idle agents (steal.go), and recovers leases after a failover
 // (reports.go). These share the agents' slots and connections, and are therefore one service.
 //

@@ -40,9 +40,10 @@ type lanes struct {
 
 // laneNotice tells a node that an agent has tasks in its lanes on the sender.
 type laneNotice struct {
-	Agent   string   `json:"agent"`
-	Classes []string `json:"classes"`
-	Named   bool     `json:"named,omitempty"` // a task names the agent in its affinity key
+	Agent   string      `json:"agent"`
+	Classes []string    `json:"classes"`
+	Named   bool        `json:"named,omitempty"` // a task names the agent in its affinity key
+	Front   lease.Depth `json:"front"`           // of the lane with the highest priority
 }
 
 type laneRequest struct {
@@ -181,7 +182,12 @@ func (n *Agents) tellOwners(due map[string]*sched.Lanes) {
 	for _, agent := range slices.Sorted(maps.Keys(due)) {
 		places := due[agent].Reserved(lease.NoWait) // read first, so that Classes covers them
 		_, named := n.lanes.named.Load(agent)
-		q := ownerQuery{laneNotice: laneNotice{agent, due[agent].Capabilities(), named}, places: places}
+		q := ownerQuery{laneNotice: laneNotice{Agent: agent, Classes: due[agent].Capabilities(), Named: named}, places: places}
+		due[agent].EachFront(func(f sched.Front) {
+			if f.Band >= q.Front.Band {
+				q.Front = depthOf(f)
+			}
+		})
 		if len(q.Classes) == 0 {
 			continue
 		}
@@ -282,7 +288,8 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 	case s == nil:
 		return ownerAbsent
 	}
-	if s.markLanes(node); notice.Named {
+	s.markLanes(node, notice.Front)
+	if notice.Named {
 		n.tracker.GrantTrial(notice.Agent)
 	}
 	if s.incoming.Load() > 0 {
@@ -301,38 +308,33 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 }
 
 // markLanes records that the agent has lanes on a node. A lease call does not start to wait while there is a mark.
-func (s *agentSlot) markLanes(node uint64) {
+func (s *agentSlot) markLanes(node uint64, front lease.Depth) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(s.mu.lanes, node) {
-		s.mu.lanes = append(s.mu.lanes, node)
-	}
+	s.mu.lanes = append(slices.DeleteFunc(s.mu.lanes, func(x source) bool { return x.node == node }), laneSource(node, front))
 }
 
-// nextLanes removes a mark and returns its node, or 0.
-func (s *agentSlot) nextLanes() (node uint64) {
+func (s *agentSlot) unmarkLanes(node uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.mu.lanes) > 0 {
-		node, s.mu.lanes = s.mu.lanes[0], s.mu.lanes[1:]
-	}
-	return node
+	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x source) bool { return x.node == node })
 }
 
-// takeFromPeerLanes requests leases from the peers that announced lanes for an agent.
-func (n *Agents) takeFromPeerLanes(ctx context.Context, s *agentSlot, caps []string, room int) []lease.Grant {
-	for node := s.nextLanes(); node != 0; node = s.nextLanes() {
-		if node == n.ID.RaftID {
-			continue // the caller looks at the local lanes next
-		}
-		if got, err := n.requestLeases(ctx, node, stealRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: caps, Max: room}); err == nil && len(got) > 0 {
-			return grantsOf(got)
-		}
-	}
-	return nil
+func laneSource(node uint64, front lease.Depth) source {
+	front.Queued = max(front.Queued, 1) // older releases announce no front
+	return source{Depth: front, node: node, lane: true, lead: sched.DefaultAgingMillis}
 }
 
-// takeLocal dequeues handles for a local agent, including those in its lanes.
+// remoteLanes appends the marked lanes to list. It removes the marks of this node and of the leader at which the
+// caller's credit will stand, because those look at the agent's lanes anyway.
+func (s *agentSlot) remoteLanes(list []source, self, leader uint64) []source {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x source) bool { return x.node == self || x.node == leader })
+	return append(list, s.mu.lanes...)
+}
+
+// takeLocal dequeues handles for an agent's worker, including those in its lanes.
 func (n *Agents) takeLocal(w *sched.Worker, agent string, buf []sched.Handle) int {
 	ls := n.lanesOf(agent)
 	if ls == nil {
@@ -341,7 +343,7 @@ func (n *Agents) takeLocal(w *sched.Worker, agent string, buf []sched.Handle) in
 	return n.tookFrom(ls, agent, w.TryTakeOwn(ls, buf))
 }
 
-// takeRemote dequeues handles for a peer's agent, including those in its lanes.
+// takeRemote dequeues handles for an agent without a worker, including those in its lanes.
 func (n *Agents) takeRemote(agent string, caps []string, buf []sched.Handle) int {
 	ls := n.lanesOf(agent)
 	if ls == nil {

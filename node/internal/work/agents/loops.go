@@ -59,7 +59,7 @@ func (n *Agents) agentLoop() {
 }
 
 // depthLoop announces the local queue depths to the peers. A new backlog is announced after backlogGrace if
-// local agents can serve it, and immediately otherwise. The announcement is repeated when its tasks become
+// local agents can serve it and no peer has one, and immediately otherwise. The announcement is repeated when its tasks become
 // unclaimed (prefetch.go), and then every depthInterval until the backlog is gone.
 func (n *Agents) depthLoop() {
 	var told []lease.Depth
@@ -74,7 +74,7 @@ func (n *Agents) depthLoop() {
 			if grace != nil {
 				continue
 			}
-			if list = n.queued(); len(told) == 0 && n.servedHere(list) { // local agents may be between tasks
+			if list = n.queued(); len(told) == 0 && n.Depths.empty() && n.servedHere(list) { // local agents may be between tasks
 				grace = time.After(backlogGrace)
 				continue
 			}
@@ -99,13 +99,9 @@ func (n *Agents) depthLoop() {
 	}
 }
 
-// queued returns the local queue depths by capability.
+// queued returns the non-empty local queues.
 func (n *Agents) queued() (list []lease.Depth) {
-	for _, d := range n.Sched.Depths() {
-		if d.Queued > 0 {
-			list = append(list, lease.Depth{Capability: d.Capability, Queued: d.Queued, Oldest: d.OldestMillis})
-		}
-	}
+	n.Sched.EachFront(func(f sched.Front) { list = append(list, depthOf(f)) })
 	if n.RemoteIdle.retries.Some.Load() {
 		list = append(list, n.RemoteIdle.retries.Depths()...)
 	}
@@ -134,18 +130,15 @@ func (n *Agents) servedHere(list []lease.Depth) bool {
 // heard stores a peer's queue depths and wakes the local agents that match them.
 func (n *Agents) heard(from uint64, list []lease.Depth) {
 	n.setDepths(from, list)
+	lostBefore := n.NowMillis() - lostCreditMillis
 	for _, d := range list {
-		_, scope, _ := sched.CutScope(d.Capability)
-		restricted := scope != "" || sched.Unguarded(d.Capability) != d.Capability
 		n.parked.wake(d.Queued, func(s *agentSlot, want int) int {
-			switch {
-			case s.incoming.Load() > 0:
-			case restricted || s.home.Dedicated: // only agents that meet the fleet's requirements may take these
-				return s.wakeAble(d.Capability, want)
-			case sched.Matches(s.caps, d.Capability):
-				return s.wake(want)
+			if s.incoming.Load() > 0 {
+				return 0
 			}
-			return 0
+			return s.wakeIf(want, func(call parkedCall) bool {
+				return (call.lentTo != from || call.since < lostBefore) && sched.Matches(call.caps, d.Capability)
+			})
 		})
 	}
 }

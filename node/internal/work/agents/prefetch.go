@@ -248,7 +248,7 @@ func (p *prefetchers) release(queues []lease.Depth) {
 
 // mayPrefetch reports whether a queue has unclaimed tasks for caps. The lease call checks the task's fleet.
 func mayPrefetch(caps []string, d lease.Depth) bool {
-	return d.Unclaimed && sched.Matches(caps, eligibility.CapabilityOf(d.Capability))
+	return d.Unclaimed && d.Queued > 0 && sched.Matches(caps, eligibility.CapabilityOf(d.Capability))
 }
 
 // hasUnclaimed reports whether any node has announced unclaimed tasks for caps.

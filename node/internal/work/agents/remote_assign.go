@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A ready task normally goes to the best agent waiting on its shard leader, but a remote agent may
+// While no node leads all task shards, credits do not stand at a leader (credits.go).
+// A ready task then normally goes to the best agent waiting on its shard leader, but a remote agent may
 // rank much higher. Each node therefore announces its agents that have been idle for idleMillis
 // (NotifyWaits). It lists the best two per capability, because an agent cannot run a task that it
 // approved.
@@ -97,7 +98,7 @@ func (x *remoteIdle) List() []string {
 
 // announceIdle announces the idle local agents to the peers if the list has changed.
 func (n *Agents) announceIdle(idle []idleAgent) {
-	if n.Draining.Load() {
+	if n.Draining.Load() || n.soleLeader() != 0 {
 		return
 	}
 	x := n.RemoteIdle
@@ -187,7 +188,9 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 				break
 			}
 			some = true
-			if search := n.planSearch(h[:], agent); search != nil || n.needsCommit(h[0]) {
+			if search, passed := n.planSearch(h[:], agent); passed {
+				n.RemoteIdle.put(agent, node)
+			} else if search != nil || n.leaseMayBlock(h[0]) {
 				n.Background(func() {
 					if n.reroute(search) {
 						n.RemoteIdle.put(agent, node)
@@ -209,7 +212,7 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 func (n *Agents) takeBestRemote(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
 	n.Ranker.Refresh()
 	c := n.Ranker.Current.Load()
-	if c == nil || sched.Unguarded(capability) != capability {
+	if c == nil || n.soleLeader() != 0 || sched.Unguarded(capability) != capability {
 		return "", 0
 	}
 	w := n.Ranker.weights
@@ -259,7 +262,7 @@ func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past st
 		b, _ := d.QueuedTask(h)
 		capability = n.eligibility.ClassFor(&b)
 	}
-	got := n.leaseRemote([]sched.Handle{h}, agent, node, candidateScope{here: true, away: true, past: past})
+	got := n.leaseRemote(nil, []sched.Handle{h}, agent, node, candidateScope{here: true, away: true, past: past})
 	if len(got) == 0 {
 		return
 	}
@@ -285,7 +288,7 @@ func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
 	n.AgentSlots.Unlock()
 	got := grantsOf(g.Tasks)
 	if s != nil {
-		if call, ok := s.Parked(); ok && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) && !n.outdated(&g, &call) {
+		if call, ok := s.Parked(); ok && call.lentTo == 0 && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) && !n.outdated(&g, &call) {
 			s.incoming.Add(1)
 			n.Background(func() {
 				defer s.incoming.Add(-1)
@@ -297,9 +300,10 @@ func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
 	n.Background(func() { n.returnGrants(got) })
 }
 
-// leaseRemote leases the tasks of hs to a remote agent.
-func (n *Agents) leaseRemote(hs []sched.Handle, agent string, node uint64, of candidateScope) (out []lease.WireGrant) {
-	for _, g := range n.leaseHandles(hs, agent, node, of) {
+// leaseRemote leases the tasks of hs to a remote agent, and appends the leases to out.
+func (n *Agents) leaseRemote(out []lease.WireGrant, hs []sched.Handle, agent string, node uint64, of candidateScope) []lease.WireGrant {
+	var few [1]lease.Grant
+	for _, g := range n.leaseHandles(few[:0], hs, agent, node, of) {
 		if d := n.LeaseTable(g.ID.Shard()); d != nil && g.Logged {
 			d.Unconfirm(g.ID, g.Epoch, node, n.NowMillis())
 		}

@@ -218,13 +218,7 @@ func (n *Agents) claimMany(ctx context.Context, agent string, list []api.HeldCla
 // claimInShard sends one agent's claims to a shard's leader, and returns revocations for the leases that have ended.
 func (n *Agents) claimInShard(ctx context.Context, shard uint32, all []lease.RenewRequest) (lost []api.SessionEvent) {
 	for part := range slices.Chunk(all, lease.MaxRenewals) {
-		var answers []claimResult
-		if n.leads(shard) || slices.ContainsFunc(part, func(q lease.RenewRequest) bool { return q.Progress != nil }) {
-			answers = n.claims(ctx, shard, part) // progress reports are too large to delay other agents' claims
-		} else {
-			answers = n.claimBatches.Do(ctx, shard, part)
-		}
-		for i, a := range answers {
+		for i, a := range n.claims(ctx, shard, part) {
 			q := &part[i]
 			if a.Code != "" {
 				lost = append(lost, api.SessionEvent{Type: "revoked", TaskID: q.ID.String(), Epoch: q.Epoch, Reason: a.Code})

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/cluster/lease"
-	"github.com/quorate/quorate/sched"
 )
 
 // A new leader waits a bounded time for a connected node's report, retrying after errors. It does
@@ -68,45 +66,5 @@ func TestAwaitReport(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// An idle node steals from the longer of two queues, unless the other's tasks are older by the
-// aging bound. It never picks a node without matching tasks.
-func TestLongerOfTwo(t *testing.T) {
-	const now = 1_000_000
-	draw := func(of map[uint64][]lease.Depth) map[uint64]int {
-		d := newDepths()
-		for id, list := range of {
-			d.Set(id, list)
-		}
-		got := map[uint64]int{}
-		for range 3000 {
-			got[d.best([]string{"vet:go"})]++
-		}
-		return got
-	}
-	one := func(capability string, n int, oldest int64) []lease.Depth {
-		return []lease.Depth{{Capability: capability, Queued: n, Oldest: oldest}}
-	}
-	if got := draw(map[uint64][]lease.Depth{2: one("vet:go", 3, now), 3: one("vet:go", 4, now), 4: one("fly:kite", 900, 0)}); got[3] != 3000 {
-		t.Errorf("not the longer: %v", got)
-	}
-	if got := draw(map[uint64][]lease.Depth{2: {{Capability: "vet:go", Queued: 3, Oldest: now}, {Capability: "fly:kite", Queued: 900, Oldest: 0}}, 3: one("vet:go", 4, now)}); got[3] != 3000 {
-		t.Errorf("work it can't do was counted: %v", got)
-	}
-	for past, want := range map[int64]uint64{0: 3, 1: 2} {
-		old := int64(now - sched.DefaultAgingMillis - past)
-		if got := draw(map[uint64][]lease.Depth{2: one("vet:go", 1, old), 3: one("vet:go", 4000, now)}); got[want] != 3000 {
-			t.Errorf("%d ms past the aging bound: %v, want %d", past, got, want)
-		}
-	}
-	// Of three queues, the shortest is never picked and the longest two times in three.
-	got := draw(map[uint64][]lease.Depth{2: one("vet:go", 1, now), 3: one("vet:go", 2, now), 4: one("vet:go", 3, now)})
-	if got[2] != 0 || got[3] < 800 || got[3] > 1200 || got[3]+got[4] != 3000 {
-		t.Errorf("of three: %v, want about 1000 and 2000", got)
-	}
-	if got := draw(map[uint64][]lease.Depth{2: one("fly:kite", 1, now)}); got[0] != 3000 {
-		t.Errorf("nobody has work: %v", got)
 	}
 }

@@ -55,20 +55,8 @@ func (n *Agents) EvidenceChanged(agent string, worse bool) {
 }
 
 // wakeAble wakes up to n waiting lease calls that match a guarded or scoped capability, and returns the number woken.
-func (s *agentSlot) wakeAble(capability string, n int) (woken int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for w, p := range s.mu.waiting {
-		if woken == n {
-			break
-		}
-		if sched.Matches(p.caps, capability) {
-			w.Wake()
-			delete(s.mu.waiting, w)
-			woken++
-		}
-	}
-	return woken
+func (s *agentSlot) wakeAble(capability string, n int) int {
+	return s.wakeIf(n, func(call parkedCall) bool { return sched.Matches(call.caps, capability) })
 }
 
 // updateWeights passes the weights in the fleet records to the scheduler.

@@ -23,11 +23,14 @@ import (
 //
 // Nothing is asked if the agents are about equally good, if a lease call takes several tasks, or if the queue has a
 // task for every better agent. Searches that find nobody are rate limited, which bounds their cost on a busy cluster.
+// So are all searches in a large fleet. Beyond that limit, the task goes to the best of a sample of the agents that wait
+// on this node or whose credits stand here.
 const (
 	routeMargin       = 0.01 // the lead that a better agent needs, as a fraction of the sum of the weights
 	maxSearches       = 32   // concurrent searches per node
 	missesPerSecond   = 100  // searches per node that may find no idle agent
 	missBurst         = 200
+	largeSearchMillis = 50  // mean interval between searches among lease.RankKept or more agents
 	absentMillis      = 250 // how long an agent that takes no work is left out of searches
 	maxRoutings       = 2   // per attempt, so that a task that is always handed back does not circulate
 	maxRoutingEntries = 4096
@@ -42,6 +45,7 @@ type router struct {
 		searches int
 		debt     float64 // recent misses
 		debtAt   int64
+		largeAt  int64             // the time up to which large searches have used their allowance
 		turn     uint64            // number of tasks passed on
 		chosen   map[string]uint64 // the turn at which each agent last got one
 		absent   map[string]int64  // when each agent was found to take no work
@@ -77,37 +81,41 @@ func outranks(w *lease.RankWeights, a, b lease.RankInputs) bool {
 	return w.Merit(a) > w.Merit(b)+routeMargin*(w.Success+w.Load+w.Trust) && w.Score(a) > w.Score(b)
 }
 
-// planSearch returns the search to run before the handles are leased to agent, or nil. It does not block.
-func (n *Agents) planSearch(hs []sched.Handle, agent string) *search {
+// planSearch returns the search to run before the handles are leased to agent, or nil. passed is true if another agent
+// already has the task. It does not block.
+func (n *Agents) planSearch(hs []sched.Handle, agent string) (_ *search, passed bool) {
 	if len(hs) != 1 {
-		return nil
+		return nil, false
 	}
 	n.Ranker.Refresh()
 	c, d, w := n.Ranker.Current.Load(), n.LeaseTable(lease.HandleShard(hs[0])), &n.Ranker.weights
 	if c == nil || d == nil || len(c.cards) < 2 {
-		return nil
+		return nil, false
 	}
 	b, _ := d.QueuedTask(hs[0])
 	card := c.Card(agent)
 	if b.Capability == "" || card == nil {
-		return nil
+		return nil, false
 	}
 	of := c.ranking(n.eligibility.ScopedCapability(&b), *w)
 	mine, _ := c.standing(card, of)
 	if of.TopMerit <= w.Merit(mine)+routeMargin*(w.Success+w.Load+w.Trust) {
-		return nil
+		return nil, false
 	}
 	if _, p, ok := d.PreferenceOf(hs[0]); ok && (p.Key != "" || p.Owner != "") { // affinity decides
-		return nil
+		return nil, false
 	}
 	name := n.eligibility.ClassFor(&b)
 	class, err := n.classOf(&lease.Ready{Fleet: b.Fleet, Capability: name})
 	if err != nil || eligibility.ForOneAgent(name) {
-		return nil
+		return nil, false
 	}
 	queued := n.Sched.Queued(class)
 	if queued >= len(of.Best) {
-		return nil
+		return nil, false
+	}
+	if len(of.Best) == lease.RankKept && !b.Logged && !n.router.allowLarge(n.NowMillis()) {
+		return nil, n.passToSample(&search{handle: hs[0], task: b, agent: agent, class: class, without: d.Tried(hs[0]), ratings: c, ranking: of, floor: mine})
 	}
 	s := &search{handle: hs[0], task: b, agent: agent, class: class, queued: queued, without: d.Tried(hs[0]), ratings: c, ranking: of, floor: mine}
 	for i := range of.Best {
@@ -117,9 +125,47 @@ func (n *Agents) planSearch(hs []sched.Handle, agent string) *search {
 	}
 	s.request.Class, s.request.Wait, s.request.Others = name, queued == 0, len(s.request.Agents) == lease.RankKept
 	if !n.router.begin(s, n.NowMillis()) {
-		return nil
+		return nil, false
 	}
-	return s
+	return s, false
+}
+
+// passToBetter reports whether it gave the task of hs to a better agent.
+func (n *Agents) passToBetter(hs []sched.Handle, agent string) bool {
+	s, passed := n.planSearch(hs, agent)
+	return passed || n.reroute(s)
+}
+
+// passToSample reports whether it gave a task to a better agent that waits in the local scheduler. It does so once per
+// attempt.
+func (n *Agents) passToSample(s *search) bool {
+	m, w := &n.router.mu, &n.Ranker.weights
+	m.Lock()
+	x, routed := m.routed[s.task.ID]
+	if routed && x.attempts == s.task.Attempts {
+		m.Unlock()
+		return false
+	}
+	m.routed = put(m.routed, s.task.ID, routing{attempts: s.task.Attempts, count: maxRoutings})
+	m.Unlock()
+	return n.Sched.OfferBest(s.handle, s.class, func(agent string) float64 {
+		inputs, able := s.ratings.able(s.ranking, agent)
+		if !able || !outranks(w, inputs, s.floor) || slices.Contains(s.without, agent) {
+			return 0
+		}
+		return w.Score(inputs) - w.Score(s.floor)
+	})
+}
+
+// allowLarge reports whether a search in a large fleet is within its rate limit, and counts it if so.
+func (r *router) allowLarge(now int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.largeAt > now {
+		return false
+	}
+	r.mu.largeAt = max(r.mu.largeAt, now-missBurst*largeSearchMillis) + largeSearchMillis
+	return true
 }
 
 // begin reports whether a search is worth running, and counts it if so.
@@ -160,8 +206,10 @@ func (r *router) end(found bool, result *searchResult, now int64) {
 
 // put sets an entry of a cache, which it empties when it is full.
 func put[K comparable, V any](m map[K]V, key K, value V) map[K]V {
-	if m == nil || len(m) >= maxRoutingEntries {
+	if m == nil {
 		m = map[K]V{}
+	} else if len(m) >= maxRoutingEntries {
+		clear(m)
 	}
 	m[key] = value
 	return m
@@ -219,7 +267,7 @@ func (n *Agents) reroute(s *search) (passed bool) {
 
 // passTo gives a search's task to an idle agent, and reports whether that worked.
 func (n *Agents) passTo(s *search, a idleAt) bool {
-	if a.node != n.ID.RaftID {
+	if a.node != n.ID.RaftID && n.soleLeader() != n.ID.RaftID { // otherwise its credit stands here
 		n.RemoteIdle.take(a.agent)
 		n.Background(func() { n.assignRemote(s.handle, a.agent, a.node, s.agent) })
 		return true

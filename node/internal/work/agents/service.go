@@ -2,8 +2,10 @@ package agents
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -47,7 +49,8 @@ type Agents struct {
 	router     router
 	rejections rejections
 
-	claimBatches *route.Batcher[lease.RenewRequest, claimResult] // by shard
+	lender  lender
+	granter granter
 
 	lanes lanes
 	keys  keyOwners
@@ -75,7 +78,10 @@ func New(r *route.Router, d *directory.Directory, e *eligibility.Service, decide
 	n.AgentSlots.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now
 	n.witnesses.wake, n.lanes.wake = make(chan struct{}, 1), make(chan struct{}, 1)
-	n.claimBatches = route.NewBatcher(r, lease.MaxRenewals, n.claims)
+	n.lender.mu.last, n.lender.mu.open = rand.Uint64()>>16, map[uint64]*credit{}
+	n.lender.moved = make(chan struct{}, 1)
+	n.granter = granter{wake: make(chan struct{}, 1), peers: map[uint64]*lendingPeer{}, agents: map[string]*remoteAgent{}}
+	r.Control.Watch(ledger.TableFormat, func() { route.Wake(n.lender.moved) })
 	n.registerHandlers()
 	d.Watch(n.removeSlot) // the next lease sees the new capabilities
 	e.Watch(n.eligibilityChanged)
@@ -90,6 +96,8 @@ func (n *Agents) Run() {
 	n.Loop(n.timerLoop)
 	n.Loop(n.agentLoop)
 	n.Loop(n.depthLoop)
+	n.Loop(n.grantLoop)
+	n.Loop(n.relendLoop)
 	n.Loop(n.renewLoop)
 	n.Loop(n.overdueLoop)
 	n.Loop(n.stealLoop)
@@ -117,7 +125,10 @@ func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodBodies, n.bodiesHere)
 	n.HandleBytes(route.MethodSteal, n.serveSteal)
 	n.HandleBytes(route.MethodLease, n.serveLease)
-	n.HandleInline(route.MethodLease, n.serveLeaseInline)
+	n.OnNotice(route.NotifyCredit, func(from uint64, body []byte) { n.granter.post(grantEvent{from: from, body: body}) })
+	n.OnNotice(route.NotifyGrants, n.grantsHeard)
+	n.OnNotice(route.NotifyStart, n.startHeard)
+	n.OnNotice(route.NotifyStartRejected, n.startRejected)
 	route.OnJSONNotice(n.Router, route.NotifyDepths, n.heard)
 	n.OnNotice(route.NotifyIdle, n.Stealer.idleHeard)
 	n.OnNotice(route.NotifyStealable, n.Stealer.handleStealable)

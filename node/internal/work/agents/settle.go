@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -138,10 +137,10 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	}
 	n.deferThrottled(ctx, agentID, list)
 	n.tracker.RecordSettlements(agentID, list)
-	defer n.noteSettled(n.noteSettling(agentID, len(list)), len(list))
+	slot := n.noteSettling(agentID, len(list))
+	defer n.noteSettled(slot, len(list))
 	cmds := make([]ledger.Command, len(list))
-	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions
-	ids := make([]ledger.TaskID, len(list))
+	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions; ID is always set
 	caller := api.CallerOf(ctx)
 	approver := rules.ActsAndApproves(&caller)
 	for i := range list {
@@ -161,35 +160,33 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			verdicts[i].Error = problem.From(err)
 			continue
 		}
-		ids[i], cmds[i] = id, c
+		ends[i].ID, cmds[i] = id, c
 	}
-	shard := func(i int) uint32 { return ids[i].Shard() }
-	var gates gated
+	if slot != nil && slot.limits.Limited() {
+		n.setSettling(list, ends, true)
+		defer n.setSettling(list, ends, false)
+	}
+	shard := func(i int) uint32 { return ends[i].ID.Shard() }
+	var gated []int // settlements whose results must pass a quality gate
 	n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) {
 		if a.Err == nil && a.Outcome.Code == ledger.NotJudged {
-			gates.add(i)
+			gated = append(gated, i)
 			return
 		}
-		n.settleVerdict(&verdicts[i], &list[i], ids[i], a)
+		n.settleVerdict(&verdicts[i], &list[i], ends[i].ID, a)
 	})
-	if len(gates.list) > 0 {
-		n.judge(ctx, gates.list, cmds, verdicts)
-		n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ids[i], a) })
+	if len(gated) > 0 {
+		n.judge(ctx, gated, cmds, verdicts)
+		n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ends[i].ID, a) })
 	}
 	return verdicts, nil
 }
 
-// gated collects the settlements whose results must pass a quality gate. Shards add to it
-// concurrently.
-type gated struct {
-	mu   sync.Mutex
-	list []int
-}
-
-func (g *gated) add(i int) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.list = append(g.list, i)
+// setSettling frees or occupies again the slots of the valid settlements.
+func (n *Agents) setSettling(list []api.Settlement, ends []ledger.Complete, settling bool) {
+	for i := range list {
+		n.Holds.SetSettling(ends[i].ID, list[i].AgentID, list[i].Epoch, settling)
+	}
 }
 
 // judge runs the quality gates for the settlements at the given indexes. It replaces their entries in cmds

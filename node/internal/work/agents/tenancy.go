@@ -60,7 +60,13 @@ func (n *Agents) settleOwn(ctx context.Context, agent string, list []api.Settlem
 // claimOwn is like claimMany, but revokes the tasks of fleets that the caller's agents do not serve.
 func (n *Agents) claimOwn(ctx context.Context, agent string, list []api.HeldClaim) []api.SessionEvent {
 	allowed, refused := splitHeld(ctx, n, list, func(c *api.HeldClaim) string { return c.TaskID })
-	lost := n.claimMany(ctx, agent, allowed)
+	for len(allowed) > 0 && n.reportStart(agent, &allowed[0]) {
+		allowed = allowed[1:]
+	}
+	var lost []api.SessionEvent
+	if len(allowed) > 0 {
+		lost = n.claimMany(ctx, agent, allowed)
+	}
 	for i, e := range refused {
 		if e != nil && n.stopRenewing(agent, list[i].Held, e) {
 			lost = append(lost, api.SessionEvent{Type: "revoked", TaskID: list[i].TaskID, Epoch: list[i].Epoch, Reason: e.Code})

@@ -73,6 +73,7 @@ func (n *Agents) witnessLoop() {
 // PeerUp resends state to a peer that has reconnected and may have restarted.
 func (n *Agents) PeerUp(id uint64) {
 	n.RemoteIdle.Again.Store(true)
+	route.Wake(n.lender.moved)
 	n.Stealer.PeerUp(id)
 	if list := n.Holds.Witnessed(); len(list) > 0 {
 		n.Background(func() { n.NotifyPeer(id, route.NotifyWitness, list) })

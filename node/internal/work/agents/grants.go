@@ -1,0 +1,360 @@
+package agents
+
+// Dispatch by credit, on the shard leader; credits.go has the invariants. One loop owns the credits that peers have
+// lent. Each turn takes the events that have arrived, and sends one message of grants to each peer. A standing credit
+// waits in the scheduler as a worker without a goroutine, so it is ranked with the local agents. Whatever may block
+// runs in the background, and returns to the loop as an event.
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/sched"
+)
+
+const (
+	// lenderSilence is how long a peer may stay silent after a grant before its standing credits end. It limits the
+	// tasks that wait for their leases to expire because a node hangs.
+	lenderSilence   = 100 * time.Millisecond
+	borrowedIdleFor = time.Minute // after which the workers of an agent without credits are closed
+	maxGrantsBytes  = 256 << 10   // after which a message of grants is sent within a turn
+)
+
+// grantEvent is a message from a peer, the loss of a peer, or progress of a credit.
+type grantEvent struct {
+	from   uint64
+	body   []byte
+	down   bool
+	credit *heldCredit
+	grants []lease.WireGrant // from a background job
+}
+
+// heldCredit is a peer's credit. It is reused for the same agent, together with its worker.
+type heldCredit struct {
+	creditTerms
+	from     *lendingPeer
+	agent    *remoteAgent
+	names    []string
+	buf      []sched.Handle
+	worker   *sched.Worker // nil until needed
+	ready    func()
+	watching bool
+	recalled bool
+}
+
+type remoteAgent struct {
+	name string
+	free []*heldCredit
+	open int
+	used bool // since the last sweep
+}
+
+// lendingPeer is a peer's state for the life of one connection.
+type lendingPeer struct {
+	id        uint64
+	down      bool
+	credits   map[uint64]*heldCredit
+	message   []byte
+	granted   []lease.WireGrant // the grants in message
+	received  uint64            // bytes from the peer at grantedAt
+	grantedAt time.Time         // of the first grant since the peer last sent anything
+}
+
+// granter is the state of grantLoop.
+type granter struct {
+	wake chan struct{} // capacity 1
+	mu   struct {
+		sync.Mutex
+		events []grantEvent
+	}
+
+	// Owned by grantLoop.
+	peers   map[uint64]*lendingPeer
+	agents  map[string]*remoteAgent
+	names   map[string][]string // caches readNames
+	grants  []lease.WireGrant
+	encoded []byte
+}
+
+func (g *granter) post(e grantEvent) {
+	g.mu.Lock()
+	g.mu.events = append(g.mu.events, e)
+	g.mu.Unlock()
+	route.Wake(g.wake)
+}
+
+func (n *Agents) grantLoop() {
+	g := &n.granter
+	sweep := time.NewTicker(borrowedIdleFor)
+	defer sweep.Stop()
+	var events []grantEvent
+	for {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-sweep.C:
+			g.sweep()
+		case <-g.wake:
+		}
+		g.mu.Lock()
+		events, g.mu.events = g.mu.events, events[:0]
+		g.mu.Unlock()
+		for i := range events {
+			_ = contain.Run(n.Cfg.Logger, "dispatch", func() { n.handleGrantEvent(&events[i]) }) // the lender times out
+		}
+		clear(events)
+		for _, p := range g.peers {
+			n.sendGrants(p)
+		}
+	}
+}
+
+func (n *Agents) handleGrantEvent(e *grantEvent) {
+	switch c := e.credit; {
+	case e.down:
+		n.dropLender(e.from)
+	case c == nil:
+		n.acceptCredit(e.from, e.body)
+	case c.watching:
+		n.resumeCredit(c)
+	case len(e.grants) > 0:
+		n.respond(c, e.grants)
+	default:
+		n.matchCredit(c, nil)
+	}
+}
+
+func (n *Agents) dropLender(id uint64) {
+	p := n.granter.peers[id]
+	if p == nil {
+		return
+	}
+	delete(n.granter.peers, id)
+	p.down = true
+	for _, c := range p.credits {
+		c.recall()
+	}
+	n.sendGrants(p)
+}
+
+func (c *heldCredit) recall() {
+	c.recalled = true
+	if c.watching {
+		c.worker.Wake()
+	}
+}
+
+// acceptCredit handles a NotifyCredit message.
+func (n *Agents) acceptCredit(from uint64, body []byte) {
+	g := &n.granter
+	var terms creditTerms
+	agent, encoded, ok := terms.read(body)
+	p := g.peers[from]
+	if p == nil {
+		p = &lendingPeer{id: from, credits: map[uint64]*heldCredit{}}
+		g.peers[from] = p
+	}
+	if c := p.credits[terms.id]; c != nil {
+		c.recall()
+		return
+	}
+	names, known := g.names[string(encoded)]
+	if !known {
+		names = readNames(encoded)
+		g.names = put(g.names, string(encoded), names)
+	}
+	if !ok || terms.kind == creditRecall || terms.kind == creditFront && len(names) != 2 {
+		n.appendResponse(p, terms.id, sched.Front{}, nil) // ignored if the credit already has its response
+		return
+	}
+	c := g.creditFor(agent)
+	c.creditTerms, c.from, c.names, c.recalled = terms, p, names, false
+	c.buf = slices.Grow(c.buf[:0], c.max)[:c.max]
+	p.credits[c.id] = c
+	if c.kind != creditFront {
+		if c.worker == nil {
+			c.worker = n.Sched.AddWorker(sched.WorkerConfig{Name: c.agent.name, Capabilities: names})
+		}
+		c.worker.UpdateCapabilities(names)
+		c.worker.Update(c.rank.Success-remoteMargin, c.rank.Load+remoteMargin, c.rank.Trust-remoteMargin) // a local agent needs no message
+	}
+	n.matchCredit(c, nil)
+}
+
+// creditFor returns an unused credit of an agent.
+func (g *granter) creditFor(agent []byte) *heldCredit {
+	a := g.agents[string(agent)]
+	if a == nil {
+		a = &remoteAgent{name: string(agent)}
+		g.agents[a.name] = a
+	}
+	a.open++
+	a.used = true
+	if last := len(a.free) - 1; last >= 0 {
+		c := a.free[last]
+		a.free = a.free[:last]
+		return c
+	}
+	c := &heldCredit{agent: a}
+	c.ready = func() { g.post(grantEvent{credit: c}) }
+	return c
+}
+
+// sweep forgets the agents that have had no credit since the last sweep.
+func (g *granter) sweep() {
+	for name, a := range g.agents {
+		if a.used || a.open > 0 {
+			a.used = false
+			continue
+		}
+		delete(g.agents, name)
+		for _, c := range a.free {
+			if c.worker != nil {
+				c.worker.Close()
+			}
+		}
+	}
+}
+
+// resumeCredit continues with a standing credit that the scheduler has woken.
+func (n *Agents) resumeCredit(c *heldCredit) {
+	c.watching = false
+	given := c.worker.Resume()
+	if p := c.from; p.down || n.silent(p) {
+		for _, h := range c.buf[:given] {
+			if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
+				d.Requeue(h)
+			}
+		}
+		n.respond(c, nil)
+		return
+	}
+	if given > 0 && given < len(c.buf) {
+		given += c.worker.TryTake(c.buf[given:])
+	}
+	n.matchCredit(c, c.buf[:given])
+}
+
+// silent reports whether a peer has sent nothing for lenderSilence since it got a grant.
+func (n *Agents) silent(p *lendingPeer) bool {
+	return n.Peers.Received(p.id) == p.received && time.Since(p.grantedAt) > n.PeerTimeout(lenderSilence)
+}
+
+// matchCredit leases tasks for a credit, starting with the handles that the scheduler gave it while it waited.
+func (n *Agents) matchCredit(c *heldCredit, hs []sched.Handle) {
+	g, agent := &n.granter, c.agent.name
+	for ; ; hs = nil {
+		scope := candidateScope{here: len(hs) > 0}
+		if len(hs) == 0 {
+			hs = n.takeForCredit(c)
+		}
+		if len(hs) == 0 {
+			break
+		}
+		search, passed := n.planSearch(hs, agent)
+		if passed {
+			continue
+		}
+		if search != nil || slices.ContainsFunc(hs, n.leaseMayBlock) {
+			n.leaseInBackground(c, hs, search, scope)
+			return
+		}
+		g.grants = n.leaseRemote(g.grants[:0], hs, agent, c.from.id, scope)
+		if len(g.grants) > 0 {
+			n.respond(c, g.grants)
+			return
+		}
+	}
+	if c.kind != creditStanding || c.recalled {
+		n.respond(c, nil)
+		return
+	}
+	c.watching = true
+	c.worker.Watch(c.buf, c.ready)
+}
+
+func (n *Agents) leaseInBackground(c *heldCredit, hs []sched.Handle, s *search, scope candidateScope) {
+	n.Background(func() {
+		e := grantEvent{credit: c}
+		defer func() { n.granter.post(e) }()
+		if !n.reroute(s) {
+			e.grants = n.leaseRemote(nil, hs, c.agent.name, c.from.id, scope)
+		}
+	})
+}
+
+// takeForCredit dequeues the next handles for a credit. A recalled credit still serves an agent that has tasks in its
+// lanes, because their announcement is the usual cause of a recall.
+func (n *Agents) takeForCredit(c *heldCredit) []sched.Handle {
+	if c.from.down || c.recalled && n.lanesOf(c.agent.name) == nil {
+		return nil
+	}
+	caps := c.names
+	if c.kind == creditFront {
+		caps = caps[:1]
+	}
+	if hs := n.takeRetries(c.agent.name, caps, c.max); len(hs) > 0 {
+		return hs
+	}
+	if c.kind == creditFront {
+		return c.buf[:n.takeFront(&lease.Depth{Capability: c.names[0], Fleet: c.names[1], Band: c.band}, c.buf)]
+	}
+	return c.buf[:n.takeLocal(c.worker, c.agent.name, c.buf)]
+}
+
+// leaseMayBlock reports whether the lease of a queued task needs a commit or an evaluation of rules.
+func (n *Agents) leaseMayBlock(h sched.Handle) bool {
+	d := n.LeaseTable(lease.HandleShard(h))
+	if d == nil {
+		return false
+	}
+	b, _ := d.QueuedTask(h)
+	return b.Logged || n.rules.Active() && (b.Approved || n.rules.Governs(b.Fleet))
+}
+
+// respond ends a credit.
+func (n *Agents) respond(c *heldCredit, grants []lease.WireGrant) {
+	var left sched.Front
+	if c.kind == creditFront {
+		if class, err := n.Sched.ClassOf(c.names[1], c.names[0]); err == nil {
+			left = n.Sched.Front(class, c.band)
+		}
+	}
+	n.appendResponse(c.from, c.id, left, grants)
+	delete(c.from.credits, c.id)
+	c.agent.open--
+	c.agent.free = append(c.agent.free, c)
+}
+
+func (n *Agents) appendResponse(p *lendingPeer, id uint64, left sched.Front, grants []lease.WireGrant) {
+	g := &n.granter
+	if len(p.message) == 0 {
+		p.message = appendNumbers(p.message, uint64(n.LedgerMillis()))
+	}
+	g.encoded = lease.AppendGrants(g.encoded[:0], grants)
+	p.message = appendNumbers(p.message, id, uint64(left.Queued), uint64(left.OldestMillis), uint64(len(g.encoded)))
+	p.message = append(p.message, g.encoded...)
+	p.granted = append(p.granted, grants...)
+	if p.down || len(p.message) > maxGrantsBytes {
+		n.sendGrants(p)
+	}
+}
+
+// sendGrants sends the pending responses to a peer, or returns their leases if it cannot.
+func (n *Agents) sendGrants(p *lendingPeer) {
+	if len(p.message) == 0 {
+		return
+	}
+	n.announceShards(p.granted)
+	if received := n.Peers.Received(p.id); received != p.received && len(p.granted) > 0 {
+		p.received, p.grantedAt = received, time.Now()
+	}
+	if p.down || n.Peers.Notify(p.id, route.NotifyGrants, p.message) != nil {
+		n.returnGrants(grantsOf(p.granted))
+	}
+	p.message, p.granted = p.message[:0], p.granted[:0]
+}
