@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -206,7 +207,7 @@ func (c *conn) respondNow(id uint64, out []byte, err error) {
 			return // sent, or discarded because the connection closed
 		}
 	}
-	go c.respond(id, out, err) // exits when the queue has space or the connection closes
+	go c.respond(id, slices.Clone(out), err) // exits when the queue has space or the connection closes
 }
 
 // respond queues a response and blocks while the queue is full. The response is discarded if the

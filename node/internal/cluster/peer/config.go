@@ -163,7 +163,7 @@ type Server interface {
 	// Serve runs on the connection's reader goroutine and must not block. If it returns true, it
 	// must call answer exactly once, from any goroutine, with the values Request would return. Such
 	// requests have no concurrency limit, timeout or cancellation. If it returns false, Request is
-	// called instead.
+	// called instead. The request is valid only until answer is called, and answer copies the response.
 	Serve(from uint64, method uint8, body []byte, answer func(body []byte, err error)) bool
 }
 

@@ -26,6 +26,7 @@ type conn struct {
 	h             Handler
 	nc            *countingConn
 	fr            *frameReader // used only by the read goroutine
+	inline        *inlineCall  // likewise
 	out           *outbox
 	compressAbove int
 	ctx           context.Context // parent context of inbound requests

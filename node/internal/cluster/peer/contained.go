@@ -18,20 +18,6 @@ func (c *conn) handleRequest(ctx context.Context, method uint8, body []byte) (ou
 	return out, err
 }
 
-// serveInline reports whether the handler accepted a request on the reader goroutine.
-func (c *conn) serveInline(id uint64, method uint8, body []byte) (taken bool) {
-	s, ok := c.h.(Server)
-	if !ok {
-		return false
-	}
-	answer := func(out []byte, err error) { c.respondNow(id, out, err) }
-	if contain.Run(c.t.cfg.Logger, "peer request", func() { taken = s.Serve(c.peer.id, method, body, answer) }) != nil {
-		answer(nil, ErrCallLost) // the caller ignores a second response
-		return true
-	}
-	return taken
-}
-
 func (c *conn) handleNotification(kind uint8, body []byte) {
 	_ = contain.Run(c.t.cfg.Logger, "peer notification", func() { c.h.Notify(c.peer.id, kind, body) })
 }

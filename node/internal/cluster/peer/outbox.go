@@ -1,6 +1,9 @@
 package peer
 
-import "sync"
+import (
+	"runtime"
+	"sync"
+)
 
 // outbox is the send queue of one connection. It stores encoded frames contiguously in fixed-size
 // chunks. Senders append under the lock, and a single writer sends one chunk per write. Under load,
@@ -187,6 +190,7 @@ func (o *outbox) take(done *chunk) *chunk {
 		}
 		o.mu.Unlock()
 		<-o.wake
+		runtime.Gosched() // goroutines that are ready add their frames to this write
 	}
 }
 

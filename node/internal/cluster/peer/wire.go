@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/s2"
@@ -144,9 +145,12 @@ func (f *frame) encodeHeader(h *head, flags uint8, body []byte) {
 	prefix := f.prefix(&p)
 	h.n = frameHeaderBytes + copy(h.b[frameHeaderBytes:], prefix)
 	h.b[8], h.b[9] = f.typ, flags
-	crc := crc32.Update(0, castagnoli, h.b[8:h.n])
+	crc := ^uint32(0)
+	for _, b := range h.b[8:h.n] { // crc32.Update would move h to the heap
+		crc = castagnoli[byte(crc)^b] ^ crc>>8
+	}
 	binary.LittleEndian.PutUint32(h.b[0:], uint32(2+len(prefix)+len(body)))
-	binary.LittleEndian.PutUint32(h.b[4:], crc32.Update(crc, castagnoli, body))
+	binary.LittleEndian.PutUint32(h.b[4:], crc32.Update(^crc, castagnoli, body))
 }
 
 // appendFrame encodes f without compression, for handshakes, streams and tests. The hot path is
@@ -176,10 +180,18 @@ func compress(buf *[]byte, body []byte) (out []byte, flags uint8) {
 
 // frameReader reads and validates untrusted frames.
 type frameReader struct {
-	r      *bufio.Reader
-	max    int    // maximum uncompressed body size
-	packed []byte // reused buffer for compressed bodies
+	r       *bufio.Reader
+	max     int     // maximum uncompressed body size
+	packed  []byte  // reused buffer for compressed bodies
+	arena   []byte  // unused space for small payloads
+	request *[]byte // if set, the buffer for requests up to maxReusedBytes
 }
+
+const (
+	smallPayloadBytes = 256
+	arenaBytes        = 4 << 10
+	maxReusedBytes    = 128 << 10
+)
 
 // readBufferBytes is the socket read size. It holds a batch of at least 64 small frames.
 const readBufferBytes = 64 << 10
@@ -188,7 +200,7 @@ func newFrameReader(r io.Reader, max int) *frameReader {
 	return &frameReader{r: bufio.NewReaderSize(r, readBufferBytes), max: max}
 }
 
-// next reads one frame into f. The caller owns the body. io.EOF means that the stream ended at a
+// next reads one frame into f. The caller owns the body, unless it is in fr.request. io.EOF means that the stream ended at a
 // frame boundary.
 func (fr *frameReader) next(f *frame) error {
 	hdr, err := fr.r.Peek(frameHeaderBytes)
@@ -212,7 +224,7 @@ func (fr *frameReader) next(f *frame) error {
 		return fmt.Errorf("%w: type %d, %d bytes, limit %d", errFrameLarge, typ, size, fr.max)
 	}
 	_, _ = fr.r.Discard(frameHeaderBytes) // cannot fail after Peek
-	payload, err := fr.payload(int(size), flags)
+	payload, err := fr.payload(int(size), typ, flags)
 	if err != nil {
 		return err
 	}
@@ -228,16 +240,23 @@ func (fr *frameReader) next(f *frame) error {
 	return err
 }
 
-// payload reads size bytes. A compressed payload is read into a reused buffer. An uncompressed payload gets a
-// new buffer, which the handler will own.
-func (fr *frameReader) payload(size int, flags uint8) ([]byte, error) {
+// payload reads size bytes. Compressed payloads and requests are read into reused buffers. The handler owns any other
+// payload, although small ones share an allocation.
+func (fr *frameReader) payload(size int, typ, flags uint8) ([]byte, error) {
 	var b []byte
-	if flags&flagS2 != 0 {
-		if cap(fr.packed) < size {
-			fr.packed = make([]byte, size)
-		}
+	switch {
+	case flags&flagS2 != 0:
+		fr.packed = slices.Grow(fr.packed[:0], size)
 		b = fr.packed[:size]
-	} else {
+	case size <= smallPayloadBytes:
+		if len(fr.arena) < size {
+			fr.arena = make([]byte, arenaBytes)
+		}
+		b, fr.arena = fr.arena[:size:size], fr.arena[size:]
+	case typ == typeRequest && fr.request != nil && size <= maxReusedBytes:
+		*fr.request = slices.Grow((*fr.request)[:0], size)[:size]
+		b = *fr.request
+	default:
 		b = make([]byte, size)
 	}
 	if _, err := io.ReadFull(fr.r, b); err != nil {
