@@ -198,11 +198,29 @@ const (
 type outcomes struct {
 	answers []CommandResult
 	left    atomic.Int32
-	done    chan struct{} // closed after the last result
+	done    chan struct{}          // capacity 1; signalled after the last result
+	collect func(raftstore.Result) // take
+	encoded []byte                 // the proposed commands
 	mu      struct {
 		sync.Mutex
 		abandoned bool // the caller has returned; answers must not change
 	}
+}
+
+var outcomesPool sync.Pool
+
+// maxPooledBytes limits the command buffer that is kept for the next batch.
+const maxPooledBytes = 256 << 10
+
+func newOutcomes(answers []CommandResult) *outcomes {
+	w, ok := outcomesPool.Get().(*outcomes)
+	if !ok {
+		w = &outcomes{done: make(chan struct{}, 1)}
+		w.collect = w.take
+	}
+	w.answers = answers
+	w.left.Store(int32(len(answers)))
+	return w
 }
 
 func (w *outcomes) take(r raftstore.Result) {
@@ -213,7 +231,7 @@ func (w *outcomes) take(r raftstore.Result) {
 	}
 	w.mu.Unlock()
 	if w.left.Add(-1) == 0 {
-		close(w.done)
+		w.done <- struct{}{}
 	}
 }
 
@@ -231,10 +249,12 @@ func (n *Router) doLocal(ctx context.Context, expired <-chan struct{}, shard uin
 	if err := n.awaitPayloadsWritten(ctx, expired, shard, cmds); err != nil {
 		return failAll(len(cmds), err)
 	}
-	w := &outcomes{answers: answers, done: make(chan struct{})}
-	w.left.Store(int32(len(cmds)))
-	n.proposeAll(shard, cmds, w.take)
+	w := newOutcomes(answers)
+	w.encoded = n.proposeAll(shard, cmds, w.encoded[:0], w.collect)
 	if n.await(ctx, expired, w.done) {
+		if cap(w.encoded) <= maxPooledBytes {
+			outcomesPool.Put(w)
+		}
 		return answers
 	}
 	w.mu.Lock()
@@ -253,12 +273,12 @@ var proposals = sync.Pool{New: func() any { return new([]raftstore.Proposal) }}
 
 // proposeAll proposes commands on this node. It calls done once per command, either inline or from
 // the shard's goroutine. Result.Ref is the command's index. Result.Err is set for a command that is
-// rejected before being proposed.
-func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(raftstore.Result)) {
+// rejected before being proposed. It encodes the commands into buf and returns that buffer, which the store uses
+// until the last result.
+func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, done func(raftstore.Result)) []byte {
 	list := proposals.Get().(*[]raftstore.Proposal)
 	ps := (*list)[:0]
 	now, room := n.NowMillis(), n.newAdmission(shard)
-	var buf []byte
 	for i, c := range cmds {
 		if x, ok := ledger.Unwrap(c).(*ledger.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
 			done(raftstore.Result{Outcome: ledger.Outcome{Code: ledger.NotJudged, ID: x.ID}.Append(nil), Ref: uint32(i)})
@@ -297,6 +317,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 	clear(ps)
 	*list = ps
 	proposals.Put(list)
+	return buf
 }
 
 // isAsync reports whether a command is acknowledged as soon as it is proposed. This applies to

@@ -77,7 +77,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 
 // serveDo handles a batch of commands forwarded by another node. It may block while it validates them.
 func (n *Router) serveDo(ctx context.Context, b []byte) []byte {
-	shard, cmds, err := decodeDo(b)
+	shard, cmds, err := decodeDo(nil, b)
 	if err != nil {
 		return errForwarded(err)
 	}
@@ -100,19 +100,51 @@ type forwarded struct {
 	results []raftstore.Result // each element has a single writer
 	left    atomic.Int32
 	answer  func(body []byte, err error)
+	cmds    []ledger.Command
+	encoded []byte                 // the proposed commands, and then the response
+	done    func(raftstore.Result) // take
+}
+
+var forwardedPool sync.Pool
+
+func newForwarded() *forwarded {
+	w, ok := forwardedPool.Get().(*forwarded)
+	if !ok {
+		w = new(forwarded)
+		w.done = w.take
+	}
+	return w
 }
 
 func (w *forwarded) take(r raftstore.Result) {
 	w.results[r.Ref] = r
-	if w.left.Add(-1) == 0 {
-		w.answer(encodeResults(w.results), nil)
+	w.release()
+}
+
+// release counts a result or the end of proposeAll, and responds after the last of them.
+func (w *forwarded) release() {
+	if w.left.Add(-1) > 0 {
+		return
+	}
+	w.encoded = appendResults(w.encoded[:0], w.results)
+	w.answer(w.encoded, nil)
+	w.free()
+}
+
+func (w *forwarded) free() {
+	clear(w.results)
+	clear(w.cmds)
+	if cap(w.encoded) <= maxPooledBytes {
+		forwardedPool.Put(w)
 	}
 }
 
 // forwardedNow is the non-blocking fast path of serveDo. It handles the common task and reservation commands,
 // which can be validated without blocking. It returns false if the batch needs serveDo.
 func (n *Router) forwardedNow(b []byte, answer func(body []byte, err error)) bool {
-	shard, cmds, err := decodeDo(b)
+	w := newForwarded()
+	shard, cmds, err := decodeDo(w.cmds[:0], b)
+	w.cmds = cmds
 	if err != nil {
 		answer(errForwarded(err), nil)
 		return true
@@ -125,15 +157,17 @@ func (n *Router) forwardedNow(b []byte, answer func(body []byte, err error)) boo
 		switch ledger.Unwrap(c).(type) {
 		case *ledger.Sealed, *ledger.Submit, *ledger.Complete, *ledger.Fail, *ledger.Reserve, *ledger.Prolong, *ledger.Unreserve, *ledger.UnreserveAsOf:
 		default:
+			w.free()
 			return false
 		}
 	}
 	if len(cmds) == 0 || n.payloadBacklog(shard, cmds) != nil {
 		return false
 	}
-	w := &forwarded{results: make([]raftstore.Result, len(cmds)), answer: answer}
-	w.left.Store(int32(len(cmds)))
-	n.proposeAll(shard, cmds, w.take)
+	w.results, w.answer = slices.Grow(w.results[:0], len(cmds))[:len(cmds)], answer
+	w.left.Store(int32(len(cmds)) + 1)
+	w.encoded = n.proposeAll(shard, cmds, w.encoded[:0], w.done)
+	w.release()
 	return true
 }
 
@@ -149,14 +183,14 @@ const (
 // decoders is a pool of *ledger.Decoder for forwarded commands.
 var decoders = sync.Pool{New: func() any { return new(ledger.Decoder) }}
 
-func decodeDo(b []byte) (shard uint32, cmds []ledger.Command, err error) {
+func decodeDo(into []ledger.Command, b []byte) (shard uint32, cmds []ledger.Command, err error) {
 	r := NewReader(b)
 	shard = uint32(r.Uvarint())
 	count := r.Uvarint()
 	if r.bad || count > MaxForwarded {
 		return 0, nil, problem.ErrShort
 	}
-	cmds = make([]ledger.Command, 0, min(count, uint64(len(r.b))))
+	cmds = slices.Grow(into, min(int(count), len(r.b)))
 	d := decoders.Get().(*ledger.Decoder)
 	defer decoders.Put(d)
 	for range count {
@@ -191,9 +225,9 @@ func encodeAnswers(answers []CommandResult) []byte {
 	return b
 }
 
-// encodeResults is like encodeAnswers, but copies outcomes without decoding them.
-func encodeResults(results []raftstore.Result) []byte {
-	b := append(make([]byte, 0, 1+usualAnswerBytes*len(results)), StatusOK)
+// appendResults is like encodeAnswers, but copies outcomes without decoding them.
+func appendResults(b []byte, results []raftstore.Result) []byte {
+	b = append(b, StatusOK)
 	for i := range results {
 		if r := &results[i]; r.Err == nil && r.Outcome != nil {
 			b = binary.AppendUvarint(append(b, wireOutcome), uint64(len(r.Outcome)))

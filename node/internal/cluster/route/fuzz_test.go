@@ -15,7 +15,7 @@ func FuzzForwarded(f *testing.F) {
 	f.Add(append([]byte{1, 1, byte(len(one))}, one...), 1)
 	f.Add(encodeAnswers([]CommandResult{{Outcome: ledger.Outcome{Code: ledger.OK, ID: id}}, {Err: problem.ErrNotLeader}, {Err: problem.DiskFull()}})[1:], 3)
 	f.Fuzz(func(t *testing.T, b []byte, count int) {
-		if _, cmds, err := decodeDo(b); err == nil && len(cmds) > MaxForwarded {
+		if _, cmds, err := decodeDo(nil, b); err == nil && len(cmds) > MaxForwarded {
 			t.Fatalf("%d commands", len(cmds))
 		}
 		if count < 0 || count > MaxForwarded {

@@ -41,7 +41,8 @@ func (n *Router) HandleBytes(m Method, local func(ctx context.Context, from uint
 }
 
 // InlineHandler serves a request on the goroutine that reads the peer's connection, so it must not block. If it
-// returns true, it calls answer once, from any goroutine. Otherwise the method's regular handler runs.
+// returns true, it calls answer once, from any goroutine, and must not use body afterwards.
+// Otherwise the method's regular handler runs.
 type InlineHandler func(body []byte, answer func(body []byte, err error)) bool
 
 // HandleInline adds a fast path to a method that already has a handler.

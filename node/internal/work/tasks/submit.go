@@ -27,7 +27,10 @@ func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope
 		return nil, err
 	}
 	b.keyless = n.anyShard()
-	batch := &batchEncoder{builder: b, seals: make([]ledger.Sealed, len(specs))}
+	batch := &batchEncoder{builder: b}
+	if len(specs) > 1 {
+		batch.seals = make([]ledger.Sealed, len(specs))
+	}
 	return n.admit(ctx, admission{
 		operation: "submit",
 		size:      len(specs),
@@ -46,7 +49,7 @@ func (n *Tasks) batchCommand(ctx context.Context, b *batchEncoder, specs []api.T
 		return c, nil, nil
 	}
 	c, ruled, err := n.checkedCommand(ctx, &b.builder, &b.scratch, &specs[i], i, nil)
-	if c != ledger.Command(&b.scratch) {
+	if c != ledger.Command(&b.scratch) || len(specs) == 1 { // the router encodes a single task into a reused buffer
 		return c, ruled, err
 	}
 	open := ruled != nil || err != nil || ledger.Compressible(c) // the router compresses only decoded commands
