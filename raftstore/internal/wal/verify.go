@@ -41,11 +41,15 @@ func (l *Log) verifyFile(start, end int64, pace func(int) error) error {
 	for at := start; at < end; {
 		_, err := io.ReadFull(r, header)
 		h, ok := headAt(header, at)
-		sum := crc32.New(castagnoli)
-		if ok && err == nil {
-			_, err = io.CopyN(sum, r, h.length)
+		var sum uint32
+		for left := h.length; ok && err == nil && left > 0; {
+			var part []byte
+			part, err = r.Peek(int(min(left, int64(r.Size()))))
+			sum = crc32.Update(sum, castagnoli, part)
+			_, _ = r.Discard(len(part)) // cannot fail after Peek
+			left -= int64(len(part))
 		}
-		if err == nil && (!ok || sum.Sum32() != h.body) {
+		if err == nil && (!ok || sum != h.body) {
 			err = ErrCorrupt
 		}
 		if err != nil {

@@ -18,7 +18,11 @@ const (
 )
 
 func (s *Service) scrubLoop() {
-	for pause := scrubDelay; route.Sleep(s.r.Ctx, pause); {
+	pause := scrubDelay
+	if s.r.ID.Incarnation == 1 { // all its files are new
+		pause = minScrubPause
+	}
+	for route.Sleep(s.r.Ctx, pause) {
 		began := time.Now()
 		s.scrub()
 		s.passes.Add(1)
