@@ -18,7 +18,8 @@ type Holdings struct {
 	mu     struct {
 		sync.Mutex
 		byTask idTable[*hold]
-		free   []*hold // free list
+		free   []*hold   // free list
+		spare  []*holder // likewise
 		agents map[string]*holder
 		last   *holder // caches the last lookup in agents
 		// aside holds, for each agent, the capacity that lease calls in progress have reserved.
@@ -134,7 +135,12 @@ func (h *Holdings) holder(agent string) *holder {
 	}
 	by := h.mu.agents[agent]
 	if by == nil {
-		by = &holder{agent: agent}
+		if last := len(h.mu.spare) - 1; last >= 0 {
+			by, h.mu.spare = h.mu.spare[last], h.mu.spare[:last]
+		} else {
+			by = new(holder)
+		}
+		*by = holder{agent: agent}
 		h.mu.agents[agent] = by
 	}
 	h.mu.last = by
@@ -299,6 +305,7 @@ func (h *Holdings) uncount(x *hold) {
 	if by.held == 0 {
 		delete(h.mu.agents, by.agent)
 		h.mu.last = nil
+		h.mu.spare = append(h.mu.spare, by)
 	}
 	h.notifyAllStarted(by)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,9 +29,10 @@ type session struct {
 	log      *slog.Logger
 	jobs     contain.Group
 	workers  *workers
-	settling sync.WaitGroup  // batches in flight
-	lasting  context.Context // of settlements; cancelled settleGrace after ctx
-	draining bool            // the agent asked to drain; only the reader goroutine uses this field
+	settling sync.WaitGroup   // batches in flight
+	lasting  context.Context  // of settlements; cancelled settleGrace after ctx
+	draining bool             // the agent asked to drain; only the reader goroutine uses this field
+	oneClaim [1]api.HeldClaim // likewise; saves an allocation
 
 	mu struct {
 		sync.Mutex
@@ -265,7 +267,8 @@ func (x *session) credit() int64 {
 // claim forwards start and progress reports. It blocks the reader, which slows down an agent that
 // reports faster than the shard leaders respond.
 func (x *session) claim(m *wire.SessionRequest) error {
-	list := make([]api.HeldClaim, 0, len(m.Started)+len(m.Progress))
+	list := slices.Grow(x.oneClaim[:0], len(m.Started)+len(m.Progress))
+	defer clear(x.oneClaim[:])
 	for _, c := range m.Started {
 		list = append(list, api.HeldClaim{Held: api.Held{TaskID: c.TaskId, Epoch: c.Epoch}, Start: true})
 	}
@@ -291,7 +294,12 @@ func (x *session) settled(m *wire.SessionRequest) {
 	list := m.Settle
 	var verdicts []api.SettleVerdict
 	err := contain.Call(x.log, "settlement", func() (err error) { verdicts, err = x.w.Settle(x.lasting, list); return err })
-	a := &pb.Settled{Seq: m.SettleSeq, Count: uint32(len(list))}
+	var response struct { // one allocation
+		message wire.SessionResponse
+		settled pb.Settled
+	}
+	a := &response.settled
+	a.Seq, a.Count = m.SettleSeq, uint32(len(list))
 	for i := range list {
 		switch {
 		case err != nil:
@@ -301,8 +309,8 @@ func (x *session) settled(m *wire.SessionRequest) {
 			a.Verdicts = append(a.Verdicts, &pb.SettleVerdict{Index: uint32(i), State: v.State, Replayed: v.Replayed, Problem: wire.ProblemOf(v.Error), Reason: v.Reason})
 		}
 	}
-	answer := &wire.SessionResponse{}
-	if answer.Settled = a; x.out.send(answer) != nil {
+	response.message.Settled = a
+	if x.out.send(&response.message) != nil {
 		x.cancel(nil)
 	}
 }

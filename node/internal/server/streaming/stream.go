@@ -336,6 +336,7 @@ func (s *server) submits(ctx context.Context, st batches, c *call, h http.Header
 
 func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.Header) error {
 	by := cmp.Or(text.Header(h.Get("X-Quorate-Actor"), maxActorBytes), c.remote)
+	unnamed, named := ctx, ops.As(ctx, by) // saves a context for each request
 	out := newSender(st.Send, s.cfg.SendTimeout, c.cut)
 	slots := make(chan struct{}, maxSubmitting)
 	s.workers.open()
@@ -366,9 +367,9 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 			defer wait.Done()
 			defer func() { <-slots }()
 			defer answered()
-			who := by
+			ctx, who := named, by
 			if m.By != "" {
-				who = m.By
+				ctx, who = unnamed, m.By
 			}
 			// Ignore send errors: the reader also detects a broken stream.
 			if contain.Run(s.cfg.Logger, "stream", func() { _ = out.send(s.submit(ctx, m, who)) }) != nil {

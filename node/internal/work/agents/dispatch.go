@@ -367,7 +367,7 @@ func (n *Agents) leaseHandles(out []lease.Grant, hs []sched.Handle, agent string
 	}
 	record := n.sample(out, agent, node, of) // sample first, because the commit may be slow
 	if slices.ContainsFunc(out, func(g lease.Grant) bool { return g.Logged }) {
-		out = n.commitLeases(slices.Clone(out), agent, node)
+		out = n.commitLeases(append([]lease.Grant(nil), out...), agent, node) // a copy, so that out can stay on the stack
 	}
 	if record != nil && len(out) > 0 && out[0].ID == record.ID {
 		n.Propose(record.ID.Shard(), []ledger.Command{record})

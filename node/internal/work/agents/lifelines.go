@@ -308,7 +308,7 @@ func (n *Agents) startSteal(s idleAgent, victims uint64) {
 	t.mu.robs[s.agentSlot] = struct{}{}
 	t.mu.Unlock()
 	n.Background(func() {
-		if !n.stealFrom(s.agentSlot, victims, &s.call) {
+		if !n.stealFrom(s.agentSlot, victims, s.call) {
 			pause := time.NewTimer(stealRetryDelay)
 			defer pause.Stop()
 			select {

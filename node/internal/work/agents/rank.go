@@ -65,7 +65,8 @@ type ratings struct {
 type ratingEntry struct {
 	agent        string
 	load, trust  float64
-	record       *trust.Record // nil unless the agent has both results and a wildcard
+	record       *trust.Record                // nil unless the agent has both results and a wildcard
+	choice       atomic.Pointer[lease.Choice] // the last result of Choose
 	trustBonus   float32
 	first, count uint32 // the range of caps that holds this agent's capabilities
 	well, Works  bool
@@ -238,8 +239,13 @@ func (r *ranker) Choose(capability, agent string) *lease.Choice {
 		return nil
 	}
 	of := c.ranking(capability, r.weights)
+	if last := a.choice.Load(); last != nil && last.Of == of {
+		return last
+	}
 	s, _ := c.standing(a, of)
-	return &lease.Choice{RankInputs: s, Of: of}
+	choice := &lease.Choice{RankInputs: s, Of: of}
+	a.choice.Store(choice)
+	return choice
 }
 
 // ranking ranks the agents that may take a class, which is a capability with an optional scope.

@@ -21,7 +21,7 @@ const (
 // pickVictim returns the index of the agent to steal from. It picks the most loaded agent, considering only
 // agents above heavyLoad if there are any. With more than exactVictims candidates, it compares a random two.
 func pickVictim(list []lease.Victim) int {
-	var heavy []int
+	heavy := make([]int, 0, 256) // usually on the stack
 	for i := range list {
 		if list[i].Load > heavyLoad {
 			heavy = append(heavy, i)

@@ -156,7 +156,7 @@ func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Wir
 
 // stealFrom steals tasks from a node's agents for an idle agent, up to the capacity of its waiting lease
 // call. It reports whether it got any.
-func (n *Agents) stealFrom(s *agentSlot, victims uint64, call *parkedCall) (some bool) {
+func (n *Agents) stealFrom(s *agentSlot, victims uint64, call parkedCall) (some bool) {
 	held := n.Holds.Count(s.agent)
 	q := stealUnstartedRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.maxTasks, lease.StealBatch), Load: n.loadOf(s.agent, held)}
 	var got []lease.WireGrant
