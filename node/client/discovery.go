@@ -3,6 +3,7 @@ package client
 import (
 	"crypto/tls"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -32,6 +33,7 @@ type nodeSet struct {
 	only        bool // use only the configured addresses
 	keepProxy   bool // see Config.StayBehindProxy
 	configured  []*endpoint
+	rotation    int // of the discovered addresses, so that a failed node's clients spread over the others
 	now         func() time.Time
 	list        atomic.Pointer[[]*endpoint] // configured, then discovered; the slice is immutable
 	at          atomic.Pointer[endpoint]    // the current node, which receives the next call
@@ -49,7 +51,7 @@ type endpoint struct {
 }
 
 func newNodeSet(urls []string, only bool) *nodeSet {
-	b := &nodeSet{only: only, now: time.Now}
+	b := &nodeSet{only: only, now: time.Now, rotation: rand.Int()}
 	for _, u := range urls {
 		b.configured = append(b.configured, &endpoint{url: u})
 	}
@@ -169,6 +171,10 @@ func (b *nodeSet) updateNodes(p *endpoint, addrs []string) {
 		} else {
 			list = append(list, &endpoint{url: u})
 		}
+	}
+	if discovered := list[len(b.configured):]; len(discovered) > 1 {
+		first := b.rotation % len(discovered)
+		copy(discovered, slices.Concat(discovered[first:], discovered[:first]))
 	}
 	if !slices.Equal(list, old) {
 		b.list.Store(&list)

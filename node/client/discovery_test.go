@@ -27,6 +27,7 @@ func (b *nodeSet) urls() (list []string) {
 // the advertising node's scheme. Unusable addresses are ignored.
 func TestAdvertisedAddresses(t *testing.T) {
 	b := newNodeSet([]string{"https://lb.example/x", "http://10.0.0.1:7700"}, false)
+	b.rotation = 0
 	b.updateNodes(b.configured[0], []string{"10.0.0.2:7700", "[2001:db8::1]:7700", "0.0.0.0:7700", "[::]:7700", ":7700", "127.0.0.1:7700", "[::1]:7700", "10.0.0.2", "n3.example:7700"})
 	want := []string{"https://lb.example/x", "http://10.0.0.1:7700", "https://10.0.0.2:7700", "https://[2001:db8::1]:7700", "https://n3.example:7700"}
 	if got := b.urls(); !slices.Equal(got, want) {
@@ -188,5 +189,17 @@ func TestNodeDiscovery(t *testing.T) {
 	c.nodes.failover(c.nodes.current(), api.Errorf(503, 5, "no_leader", api.RetryLater, "x"))
 	if call(); dead.Load() != before {
 		t.Error("the dead node was retried during its backoff")
+	}
+}
+
+func TestClientsFailOverToDifferentNodes(t *testing.T) {
+	next := map[string]int{}
+	for range 200 {
+		b := newNodeSet([]string{"http://n1:1"}, false)
+		b.updateNodes(b.current(), []string{"n1:1", "n2:1", "n3:1"})
+		next[b.after(b.current()).url]++
+	}
+	if next["http://n2:1"] < 50 || next["http://n3:1"] < 50 {
+		t.Errorf("the clients of n1 moved to %v", next)
 	}
 }

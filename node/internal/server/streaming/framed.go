@@ -1,6 +1,7 @@
 package streaming
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -86,6 +87,10 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	l := line.New(conn, buffered.Reader, s.cfg.MaxMessageBytes, line.NodeTimes, c.take)
+	*buffered.Writer = bufio.Writer{} // the HTTP server would keep its buffers for as long as the stream lasts
+	if buffered.Reader.Buffered() == 0 {
+		*buffered.Reader = bufio.Reader{}
+	}
 	c.to = l
 	link := liveness.From(r.Context())
 	link.Expect(beatInterval(r.Header))

@@ -27,11 +27,12 @@ func body(r *http.Request) ([]byte, error) {
 }
 
 func bodyError(err error) error {
+	if err == nil {
+		return nil
+	}
 	var tooLarge *http.MaxBytesError
 	var e *api.Error
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &e): // the in-flight byte limit was exceeded
 		return e
 	case errors.As(err, &tooLarge):

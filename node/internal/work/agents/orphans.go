@@ -2,6 +2,7 @@ package agents
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -57,6 +58,11 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 		list, _ := route.QueryLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error, the leases expire normally
 		leases = append(leases, list...)
 	}
+	held := make(map[api.Held]bool, len(listed))
+	for _, h := range listed {
+		held[h] = true
+	}
+	leases = slices.DeleteFunc(leases, func(l lease.WireGrant) bool { return held[api.Held{TaskID: l.ID.String(), Epoch: l.Epoch}] })
 	if len(leases) == 0 {
 		return
 	}
@@ -68,13 +74,9 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 	if n.Sessions.of(w.agent) != w.session || w.conn.Silent() {
 		return
 	}
-	held := make(map[api.Held]bool, len(listed))
-	for _, h := range listed {
-		held[h] = true
-	}
 	var cmds []ledger.Command
 	for _, l := range leases {
-		if !held[api.Held{TaskID: l.ID.String(), Epoch: l.Epoch}] && !n.Holds.HasLease(l.ID, l.Epoch) {
+		if !n.Holds.HasLease(l.ID, l.Epoch) {
 			cmds = append(cmds, &ledger.Expire{ID: l.ID, Agent: w.agent, Epoch: l.Epoch, Reason: ledger.ReasonAgentLost})
 		}
 	}

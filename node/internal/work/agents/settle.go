@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -135,7 +136,9 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			verdicts[i].Error = problem.FromOrNil(n.releaseUnreadable(ctx, cmp.Or(s.AgentID, agentID), s))
 		}
 	}
-	n.deferThrottled(ctx, agentID, list)
+	if slices.ContainsFunc(list, func(s api.Settlement) bool { return s.Verdict != api.VerdictComplete }) { // the call would grow the stack
+		n.deferThrottled(ctx, agentID, list)
+	}
 	n.tracker.RecordSettlements(agentID, list)
 	slot := n.noteSettling(agentID, len(list))
 	defer n.noteSettled(slot, len(list))

@@ -29,6 +29,28 @@ const replicaWait = 100 * time.Millisecond
 func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease {
 	out := make([]api.Lease, len(got))
 	n.offered(got, out)
+	for i := range out {
+		if out[i].TaskID == "" {
+			n.fetchMissing(ctx, got, out)
+			break
+		}
+	}
+	if n.FormatOf(spec.ControlShard) >= ledger.Format4 {
+		for i := range out {
+			out[i].StepProtocol = api.StepProtocol
+		}
+	}
+	if s := n.Cfg.Sampler; s != nil {
+		for i, g := range got {
+			out[i].Traceparent = s.Span(g.ID, g.Epoch, out[i].Traceparent)
+		}
+	}
+	return out
+}
+
+// fetchMissing fills in the leases that the fast path has left empty. Its large stack frame would double the stack of
+// every session if it were part of fetchBodies.
+func (n *Agents) fetchMissing(ctx context.Context, got []lease.Grant, out []api.Lease) {
 	far := map[uint32][]lease.WireGrant{}
 	places := map[uint32][]int{} // indexes in out of the entries in far
 	for i, g := range got {
@@ -55,17 +77,6 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 			out[places[shard][i]] = l
 		}
 	}
-	if n.FormatOf(spec.ControlShard) >= ledger.Format4 {
-		for i := range out {
-			out[i].StepProtocol = api.StepProtocol
-		}
-	}
-	if s := n.Cfg.Sampler; s != nil {
-		for i, g := range got {
-			out[i].Traceparent = s.Span(g.ID, g.Epoch, out[i].Traceparent)
-		}
-	}
-	return out
 }
 
 // offersAtOnce limits the tasks read each time the shard's lock is taken. One such read delays the
