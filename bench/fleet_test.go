@@ -102,3 +102,12 @@ func TestConnectOnProcesses(t *testing.T) {
 		t.Errorf("got %+v, error %v", r, err)
 	}
 }
+
+// The bound leaves room for a slow machine, on which periodic work is shared by fewer lifecycles.
+func TestFleetAllocations(t *testing.T) {
+	const most = 80
+	r, err := Fleet(t.Context(), FleetConfig{Binary: executable(t), Agents: 120, Duration: 2 * time.Second, WarmUp: 2 * time.Second})
+	if err != nil || r.Allocations == 0 || r.Allocations > most {
+		t.Errorf("got %+v, error %v; want at most %d allocations per lifecycle", r.FleetCounts, err, most)
+	}
+}
