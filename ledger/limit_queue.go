@@ -51,6 +51,8 @@ type limit struct {
 	window minHeap[*request]            // the requests with a start in the window, oldest first
 	due    int64                        // when LimitsDue has work; 0: never
 	place  int                          // in limitTable.due
+
+	batches map[batchID]waitingBatch
 }
 
 type limitKey struct {
@@ -83,6 +85,7 @@ type request struct {
 	lane     uint8
 	state    requestState
 	seq      uint64 // order of arrival
+	batch    uint64 // seq of the first waiting request of its batch; 0 before Format4
 	started  int64  // when the shard learned of the lease; 0: no start in the window
 	place    int    // in the key's queue while it waits, and later in the limit's window
 }
@@ -125,12 +128,16 @@ func (q *request) before(o *request) bool {
 type queued struct{ *request }
 
 func (q queued) before(o queued) bool {
-	return cmp.Or(cmp.Compare(o.priority, q.priority), cmp.Compare(q.id.Millis(), o.id.Millis()), cmp.Compare(q.seq, o.seq)) < 0
+	return cmp.Or(cmp.Compare(o.priority, q.priority), cmp.Compare(q.id.Millis(), o.id.Millis()),
+		cmp.Compare(cmp.Or(q.batch, q.seq), cmp.Or(o.batch, o.seq)), slices.Compare(q.id[8:], o.id[8:]), cmp.Compare(q.seq, o.seq)) < 0
 }
 
 // count adds a request to the counts and heaps of its key and limit, or with sign -1 removes it.
 func (q *request) count(sign int) {
 	k := q.key
+	if q.state == requestWaiting {
+		k.of.countBatch(q, sign)
+	}
 	for _, n := range [...]*limitCounts{&k.limitCounts, &k.of.limitCounts} {
 		n.requests += sign
 		if q.state == requestWaiting {
@@ -238,6 +245,9 @@ func (t *Tasks) addRequest(c *LimitUse) *request {
 		t.sendToBack(k)
 	}
 	q := &request{limitRow: limitRow{name: requestRowName(c.ID, c.Round)}, key: k, id: c.ID, round: c.Round, priority: c.Priority, seq: t.nextLimitSeq()}
+	if t.journal.rules >= Format4 {
+		q.batch = cmp.Or(l.batches[batchOf(q.id)].seq, q.seq)
+	}
 	if c.Phase == LimitAsk {
 		q.lane = laneStart
 	}
@@ -367,7 +377,7 @@ func (t *Tasks) repeatGrants(revoke bool, selected func(*request) bool) {
 //	'G' zeros         sequence number, AsOf, shards that are not recounted (count, then numbers)
 //	'G' limit name    fleet, name, rule, paused until
 //	'H' key name      limit name (16 bytes), turn
-//	'I' request name  key name, task ID (16 bytes each), round, priority, lane, state (u8 each), seq, started
+//	'I' request name  key name, task ID (16 bytes each), round, priority, lane, state (u8 each), seq, started, batch (if any)
 const (
 	prefixLimit        = 'G'
 	prefixLimitKey     = 'H'
@@ -422,7 +432,11 @@ func (k *limitKey) appendRow(dst []byte) []byte {
 
 func (q *request) appendRow(dst []byte) []byte {
 	dst = appendUint(append(append(dst, q.key.name[:]...), q.id[:]...), uint64(q.round))
-	return appendInt(appendUint(append(dst, uint8(q.priority), q.lane, uint8(q.state)), q.seq), q.started)
+	dst = appendInt(appendUint(append(dst, uint8(q.priority), q.lane, uint8(q.state)), q.seq), q.started)
+	if q.batch != 0 {
+		dst = appendUint(dst, q.batch)
+	}
+	return dst
 }
 
 // row encodes a row for the checkpoint, or returns nil if it was deleted.
@@ -522,6 +536,9 @@ func (s *limitTable) loadRequest(name [16]byte, r *reader) {
 	if q.seq, q.started = r.uint(), r.int(); q.key == nil || q.lane >= limitLanes || q.state >= requestStateEnd {
 		r.fail("invalid request for a slot")
 		return
+	}
+	if len(r.rest()) > 0 {
+		q.batch = r.uint()
 	}
 	s.addRequest(q)
 	s.rehash(&q.limitRow, r.b)
