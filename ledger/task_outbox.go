@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 )
 
@@ -57,6 +58,15 @@ func (t *Tasks) Outbox(limit int) []Letter {
 	n := min(limit, len(t.outbox.letters))
 	return slices.Clone(t.outbox.letters[:n])
 }
+
+// OutboxFrom iterates over the unacknowledged messages whose Seq is at least seq, oldest first.
+func (t *Tasks) OutboxFrom(seq uint64) iter.Seq[Letter] {
+	first, _ := slices.BinarySearchFunc(t.outbox.letters, seq, func(l Letter, seq uint64) int { return cmp.Compare(l.Seq, seq) })
+	return slices.Values(t.outbox.letters[first:])
+}
+
+// IsSagaAsk reports whether the message is a [SagaAsk].
+func (l Letter) IsSagaAsk() bool { return len(l.Command) > 1 && kind(l.Command[1]) == kindSagaAsk }
 
 // Stuck returns the IDs of tasks with an unresolved failed rollback, in ascending order.
 func (t *Tasks) Stuck() []TaskID { return slices.Clone(t.stuck) }

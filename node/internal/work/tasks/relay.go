@@ -6,61 +6,24 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// relayBatch is the number of cross-shard messages that a shard delivers per batch.
-const relayBatch = 256
-
-// relayInterval is how often the relay polls for messages that arrived without a notification, such as those
-// waiting in a shard that this node has just begun to lead.
-const relayInterval = 500 * time.Millisecond
-
-// relayLoop delivers the cross-shard messages of the shards that this node leads, retrying until
-// they are acknowledged.
-func (n *Tasks) relayLoop() {
-	t := n.Ticker(relayInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-n.Ctx.Done():
-			return
-		case <-n.OutboxReady:
-		case <-t.C:
-		}
-		for again := true; again && n.Ctx.Err() == nil; {
-			again = false
-			for shard, r := range *n.Replicas.Of.Load() {
-				m := r.Machine
-				if id, _ := n.Leaders.Of(shard); id != n.ID.RaftID {
-					continue
-				}
-				var letters []ledger.Letter
-				m.View(func(t *ledger.Tasks) { letters = t.Outbox(relayBatch) })
-				if len(letters) > 0 {
-					again = n.deliver(shard, letters) && len(letters) == relayBatch || again
-				}
-			}
-		}
-	}
-}
-
-// deliver proposes messages on their destination shards and acknowledges those that were applied,
+// deliver proposes a lane's messages on their destination shard and acknowledges those that were applied,
 // whatever the outcome. It reports whether all were acknowledged.
-func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
+func (n *Tasks) deliver(k lane, letters []ledger.Letter) bool {
 	ctx, cancel := n.WithPeerTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
-	byShard := map[uint32][]int{}
-	cmds := make([]ledger.Command, len(letters))
+	var cmds []ledger.Command
+	var seqs []uint64
 	var ack ledger.Ack
-	for i, l := range letters {
+	for _, l := range letters {
 		c, err := ledger.DecodeCommand(l.Command)
 		if err != nil {
-			n.Cfg.Logger.Error("cannot decode a cross-shard message", "layer", "L5", "shard", from, "letter", l.Seq, "error", err)
+			n.Cfg.Logger.Error("cannot decode a cross-shard message", "layer", "L5", "shard", k.from, "letter", l.Seq, "error", err)
 			continue
 		}
 		if ask, ok := c.(*ledger.SagaAsk); ok {
@@ -69,24 +32,20 @@ func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
 			}
 			continue
 		}
-		cmds[i] = c
-		byShard[l.Shard] = append(byShard[l.Shard], i)
+		cmds = append(cmds, c)
+		seqs = append(seqs, l.Seq)
 	}
-	for shard, idx := range byShard {
-		batch := make([]ledger.Command, len(idx))
-		for k, i := range idx {
-			batch[k] = cmds[i]
-		}
-		for k, a := range n.Do(ctx, shard, batch) {
+	if len(cmds) > 0 {
+		for i, a := range n.Do(ctx, k.to, cmds) {
 			if a.Err == nil {
-				ack.Seqs = append(ack.Seqs, letters[idx[k]].Seq)
+				ack.Seqs = append(ack.Seqs, seqs[i])
 			}
 		}
 	}
 	if len(ack.Seqs) == 0 {
 		return false
 	}
-	a := n.DoLocal(ctx, from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend the messages
+	a := n.DoLocal(ctx, k.from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend the messages
 	return a.Err == nil && len(ack.Seqs) == len(letters)
 }
 
