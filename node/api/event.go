@@ -2,9 +2,8 @@ package api
 
 // EventRequest subscribes to the audit records of the responding node.
 type EventRequest struct {
-	// After is the ID of the last event received. The stream resumes after it on any node with
-	// replicas of the same shards. "start" streams from the beginning, and an empty value streams
-	// only new events.
+	// After is the ID of the last event received. The stream resumes after it on any node.
+	// "start" streams from the beginning, and an empty value streams only new events.
 	After  string
 	Filter AuditFilter
 }

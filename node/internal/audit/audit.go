@@ -136,9 +136,12 @@ type position struct {
 	head   ledger.Head
 }
 
+// visitor receives a record and the position after it. It returns false to stop.
+type visitor func(r *ledger.Record, body []byte, at position) bool
+
 // walkShard reads a shard's journal from the given position and verifies the hash chain. It returns the first
 // record that fails verification, if any.
-func (n *Audit) walkShard(ctx context.Context, shard uint32, from position, fn func(r *ledger.Record, body []byte, at position) bool) (bad *api.BadRecord, err error) {
+func (n *Audit) walkShard(ctx context.Context, shard uint32, from position, fn visitor) (bad *api.BadRecord, err error) {
 	var j raftstore.Journal = RemoteJournal{ctx, n, shard}
 	if own := n.Store.Journal(shard); own != nil {
 		j = own
@@ -146,7 +149,12 @@ func (n *Audit) walkShard(ctx context.Context, shard uint32, from position, fn f
 	if from.offset > j.Size() {
 		return nil, nil // this replica is behind the position
 	}
-	err = j.Read(from.offset, func(_, next int64, b []byte) bool {
+	return n.walkJournal(ctx, shard, j.Read, from, fn)
+}
+
+// walkJournal is walkShard for any source of records.
+func (n *Audit) walkJournal(ctx context.Context, shard uint32, read func(int64, func(offset, next int64, record []byte) bool) error, from position, fn visitor) (bad *api.BadRecord, err error) {
+	err = read(from.offset, func(_, next int64, b []byte) bool {
 		head, r, body, verr := ledger.VerifyChain(shard, from.head, b)
 		if verr != nil {
 			bad = &api.BadRecord{Shard: shard, Seq: from.head.Seq + 1, Reason: verr.Error()}

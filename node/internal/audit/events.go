@@ -6,6 +6,8 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -23,7 +25,7 @@ const (
 	eventIDShard      = 4 + 8 + 8 + 32 // bytes per shard in an event ID: shard, offset, sequence, chain hash
 )
 
-// Events passes records to fn as this node applies them, until ctx is done or fn fails. Within a shard,
+// Events passes the records of all shards to fn, until ctx is done or fn fails. Within a shard,
 // records arrive in order and exactly once. Events first passes the ID of the starting position to the
 // callback ready. A client that resumes from that ID misses no events, even on another node.
 func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id string), fn func(api.Event) error) error {
@@ -31,12 +33,59 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 	if err != nil {
 		return err
 	}
-	for shard, p := range at {
-		if n.lostAt(ctx, shard, p) != 0 {
+	for shard := range n.Shards {
+		if p, ok := at[shard]; ok && q.After != "" && n.isLost(ctx, shard, p) {
 			return problem.BadEventID.Errorf("the Last-Event-ID belongs to records that shard %d has lost", shard)
+		}
+		if q.After == "" && !n.replicates(shard) {
+			if at[shard], err = n.remoteEnd(ctx, shard); err != nil {
+				return err
+			}
 		}
 	}
 	ready(n.eventID(at))
+	remote := &remoteEvents{n: n, polls: map[uint32]*poll{}, arrived: make(chan struct{}, 1)}
+	ctx, cancel := context.WithCancel(ctx)
+	defer remote.running.Wait()
+	defer cancel()
+	return n.stream(ctx, at, &q.Filter, remote.arrived, fn, func(shard uint32, visit visitor) (*api.BadRecord, error) {
+		if remote.polls[shard] != nil || !n.replicates(shard) {
+			return remote.walk(ctx, shard, at, visit)
+		}
+		return n.walkLocal(ctx, shard, at, visit)
+	})
+}
+
+// LocalEvents is like Events, but passes only the new records of this node's replicas.
+func (n *Audit) LocalEvents(ctx context.Context, ready func(), fn func(api.Event) error) error {
+	at := n.localEnds()
+	ready()
+	return n.stream(ctx, at, &api.AuditFilter{}, nil, fn, func(shard uint32, visit visitor) (*api.BadRecord, error) {
+		return n.walkLocal(ctx, shard, at, visit)
+	})
+}
+
+// eventSource visits the records of a shard that follow the stream's position and are available without waiting.
+type eventSource func(shard uint32, visit visitor) (*api.BadRecord, error)
+
+// walkLocal reads the local journal, if there is one. A shard without a position is read from its start.
+func (n *Audit) walkLocal(ctx context.Context, shard uint32, at map[uint32]position, visit visitor) (*api.BadRecord, error) {
+	if n.Store.Journal(shard) == nil {
+		return nil, nil
+	}
+	from, ok := at[shard]
+	if !ok {
+		start, err := n.FloorHere(shard)
+		if err != nil {
+			return nil, err
+		}
+		from = start.position
+	}
+	return n.walkShard(ctx, shard, from, visit)
+}
+
+// stream reads the shards in turn, and advances at. The channel arrived announces records from other nodes.
+func (n *Audit) stream(ctx context.Context, at map[uint32]position, f *api.AuditFilter, arrived <-chan struct{}, fn func(api.Event) error, source eventSource) error {
 	lively := false
 	told := time.Now()
 	tell := func(ev api.Event) error {
@@ -46,13 +95,13 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 	for ctx.Err() == nil && n.Ctx.Err() == nil {
 		wake := n.Applied.Next()
 		some := false
-		for _, shard := range n.Store.Shards() {
-			got, err := n.eventsOf(ctx, shard, at, &q.Filter, tell)
+		for shard := range n.Shards {
+			got, err := n.eventsOf(ctx, shard, at, f, tell, source)
 			if err != nil {
 				return err
 			}
 			some = some || got
-			if lag := n.Head(shard).Seq - at[shard].head.Seq; lively && lag > maxEventLag && lag < 1<<63 {
+			if lag := n.Head(shard).Seq - at[shard].head.Seq; lively && got && lag > maxEventLag && lag < 1<<63 {
 				return problem.ReaderTooSlow.Errorf("the reader is %d records behind; the limit is %d", lag, maxEventLag)
 			}
 		}
@@ -68,6 +117,7 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 		look := time.NewTimer(eventPollInterval)
 		select {
 		case <-wake:
+		case <-arrived:
 		case <-look.C:
 		case <-ctx.Done():
 		case <-n.Ctx.Done():
@@ -78,18 +128,10 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 }
 
 // eventsOf passes up to eventBatch of a shard's records to fn, and reports whether it read any.
-func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]position, f *api.AuditFilter, fn func(api.Event) error) (some bool, err error) {
-	from, ok := at[shard]
-	if !ok { // streaming from the start, or the replica is new on this node
-		start, err := n.FloorHere(shard)
-		if err != nil {
-			return false, err
-		}
-		from = start.position
-	}
+func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]position, f *api.AuditFilter, fn func(api.Event) error, source eventSource) (some bool, err error) {
 	count, caller := 0, api.CallerOf(ctx)
 	var fnErr error
-	bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, next position) bool {
+	bad, err := source(shard, func(r *ledger.Record, body []byte, next position) bool {
 		at[shard] = next
 		some = true
 		if x := renderRecord(r, body); selects(f, &x) && mayRead(&caller, shard, r.Verb, r.Fleet) {
@@ -120,11 +162,8 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]positi
 // eventID encodes a position in all shards. The ID is valid on any node.
 func (n *Audit) eventID(at map[uint32]position) string {
 	b := make([]byte, 0, eventIDShard*len(at))
-	for shard := range n.Shards {
-		p, ok := at[shard]
-		if !ok {
-			continue
-		}
+	for _, shard := range slices.Sorted(maps.Keys(at)) {
+		p := at[shard]
 		b = binary.BigEndian.AppendUint32(b, shard)
 		b = binary.BigEndian.AppendUint64(b, uint64(p.offset))
 		b = binary.BigEndian.AppendUint64(b, p.head.Seq)
@@ -134,17 +173,14 @@ func (n *Audit) eventID(at map[uint32]position) string {
 }
 
 // EventStart returns the starting position of a stream. The argument is "start" for the beginning of the log,
-// "" for its current end, or an event ID to resume after.
+// "" for the end of the local journals, or an event ID to resume after.
 func (n *Audit) EventStart(after string) (map[uint32]position, error) {
 	at := map[uint32]position{}
 	switch after {
 	case "start":
 		return at, nil
 	case "":
-		for _, shard := range n.Store.Shards() {
-			at[shard] = n.journalEnd(shard)
-		}
-		return at, nil
+		return n.localEnds(), nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil || len(b) < problem.CursorMACBytes || (len(b)-problem.CursorMACBytes)%eventIDShard != 0 || !hmac.Equal(b[:problem.CursorMACBytes], problem.CursorMAC(n.CursorKey, b[problem.CursorMACBytes:])) {
@@ -155,6 +191,14 @@ func (n *Audit) EventStart(after string) (map[uint32]position, error) {
 			head: ledger.Head{Seq: binary.BigEndian.Uint64(b[12:]), Hash: [32]byte(b[20:eventIDShard])}}
 	}
 	return at, nil
+}
+
+func (n *Audit) localEnds() map[uint32]position {
+	at := map[uint32]position{}
+	for _, shard := range n.Store.Shards() {
+		at[shard] = n.journalEnd(shard)
+	}
+	return at
 }
 
 // journalEnd returns the position after a shard's last record. It blocks Apply while it reads, so

@@ -61,7 +61,11 @@ func (n *Audit) floorOf(ctx context.Context, shard uint32) (floor, error) {
 	if n.Store.Journal(shard) != nil {
 		return n.FloorHere(shard)
 	}
-	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardRequest{Shard: shard}, n.headHere)
+	return n.remoteFloor(ctx, shard)
+}
+
+func (n *Audit) remoteFloor(ctx context.Context, shard uint32) (floor, error) {
+	a, err := atOtherHolder[route.HeadResponse](ctx, n, shard, route.MethodHead, route.ShardRequest{Shard: shard})
 	if err != nil {
 		return floor{}, err
 	}

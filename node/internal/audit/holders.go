@@ -36,7 +36,6 @@ func (n *Audit) registerHandlers() {
 // atHolder runs a request locally if this node has a replica of the shard. Otherwise it tries the
 // shard's leader, then the other replicas.
 func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
-	var zero R
 	var errs []error
 	if n.Store.Journal(shard) != nil {
 		r, err := local(ctx, q)
@@ -45,6 +44,12 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 		}
 		errs = append(errs, problem.ProofArchived.Errorf("shard %d: cannot build a proof for this log size because this node has no hashes from before the start of its journal", shard))
 	}
+	return atOtherHolder[R](ctx, n, shard, m, q, errs...)
+}
+
+// atOtherHolder is atHolder without the local replica. The last argument holds the errors of earlier attempts.
+func atOtherHolder[R, Q any](ctx context.Context, n *Audit, shard uint32, m route.Method, q Q, errs ...error) (R, error) {
+	var zero R
 	leader, _ := n.Leaders.Of(shard)
 	ids := []uint64{leader}
 	if p, ok := n.Placement(shard); ok {

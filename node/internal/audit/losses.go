@@ -42,7 +42,7 @@ func (n *Audit) lostAt(ctx context.Context, shard uint32, p position) uint64 {
 
 // Resume returns p, or the end of the history that was kept if p lies in a lost one.
 func (n *Audit) Resume(ctx context.Context, shard uint32, p Position) (Position, error) {
-	seq := n.lostAt(ctx, shard, position{offset: p.Offset, head: ledger.Head{Seq: p.Seq, Hash: p.Hash}})
+	seq := n.lostAt(ctx, shard, importPosition(p))
 	if seq == 0 {
 		return p, nil
 	}

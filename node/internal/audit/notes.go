@@ -31,6 +31,15 @@ func (n *Audit) noteHere(_ context.Context, q noteRequest) (a noteResponse, err 
 	return a, err
 }
 
+// noteOf reads a note from a replica that has the record. To one that lacks the record, the note looks erased.
+func (n *Audit) noteOf(ctx context.Context, x *api.Record, number uint64) (noteResponse, error) {
+	q := noteRequest{x.Shard, number}
+	if n.Head(x.Shard).Seq < x.Seq && !n.replicates(x.Shard) {
+		return atOtherHolder[noteResponse](ctx, n, x.Shard, route.MethodNote, q)
+	}
+	return atHolder(ctx, n, x.Shard, route.MethodNote, q, n.noteHere)
+}
+
 // fillNote replaces a record's reference to a note with the note's text. The reference stays if the text
 // has moved into a later record.
 func (n *Audit) fillNote(ctx context.Context, x *api.Record) error {
@@ -42,7 +51,7 @@ func (n *Audit) fillNote(ctx context.Context, x *api.Record) error {
 		if reference == "" {
 			continue
 		}
-		a, err := atHolder(ctx, n, x.Shard, route.MethodNote, noteRequest{x.Shard, number}, n.noteHere)
+		a, err := n.noteOf(ctx, x, number)
 		switch {
 		case err != nil:
 			return err

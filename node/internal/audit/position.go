@@ -19,6 +19,10 @@ type Position struct {
 
 func exportPosition(p position) Position { return Position{p.head.Seq, p.offset, p.head.Hash} }
 
+func importPosition(p Position) position {
+	return position{p.Offset, ledger.Head{Seq: p.Seq, Hash: p.Hash}}
+}
+
 // End returns the position after a shard's last local record.
 func (n *Audit) End(shard uint32) Position { return exportPosition(n.journalEnd(shard)) }
 
@@ -41,7 +45,7 @@ func (n *Audit) After(ctx context.Context, shard uint32, from Position, fn func(
 	if err != nil {
 		return 0, err
 	}
-	at := position{offset: from.Offset, head: ledger.Head{Seq: from.Seq, Hash: from.Hash}}
+	at := importPosition(from)
 	if from.Offset < start.offset || from.Seq == 0 {
 		lost, at = start.Records-min(from.Seq, start.Records), start.position
 	}

@@ -253,7 +253,7 @@ func (m *repairer) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 		if !m.n.Peers.Up(v.RaftID) {
 			continue
 		}
-		a, err := route.CallPeer[recordsRequest, recordsResponse](m.ctx, m.n.Router, v.RaftID, route.MethodRecords, recordsRequest{m.shard, m.at.offset})
+		a, err := route.CallPeer[recordsRequest, recordsResponse](m.ctx, m.n.Router, v.RaftID, route.MethodRecords, recordsRequest{Shard: m.shard, Offset: m.at.offset})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", v.NodeID, err))
 			continue

@@ -124,14 +124,14 @@ func (n *Telemetry) leads(shard uint32) bool {
 }
 
 func (n *Telemetry) follow() {
-	begin := func(string) {
+	begin := func() {
 		for _, shard := range n.Store.Shards() {
 			n.seen[shard].Store(n.audit.Head(shard).Seq)
 		}
 		n.advanced.Ring()
 	}
 	for n.Ctx.Err() == nil {
-		err := n.audit.Events(n.Ctx, api.EventRequest{Filter: api.AuditFilter{Shard: -1}}, begin, func(ev api.Event) error {
+		err := n.audit.LocalEvents(n.Ctx, begin, func(ev api.Event) error {
 			if contain.Call(n.log, "span", func() error { return n.take(&ev.Record) }) != nil {
 				n.dropped.Inc()
 			}
