@@ -259,13 +259,14 @@ type taskListCmd struct {
 	Session  string   `help:"Filter by session."`
 	Parent   string   `env:"-" placeholder:"ID" help:"List only the children of this task."`
 	Failed   bool     `name:"rollback-failed" help:"List only tasks with an unresolved rollback failure."`
+	Partial  bool     `env:"-" help:"Skip shards that have no leader, instead of failing."`
 	onePage  `embed:""`
 	Last     int `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
 }
 
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.TaskFilter{States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent,
-		SessionID: c.Session, ParentTaskID: c.Parent, RollbackFailed: c.Failed, Limit: c.Limit, Cursor: c.Cursor}
+		SessionID: c.Session, ParentTaskID: c.Parent, RollbackFailed: c.Failed, Partial: c.Partial, Limit: c.Limit, Cursor: c.Cursor}
 	if c.Last != 0 {
 		f.Last, f.Limit = c.Last, 0
 	}
@@ -284,6 +285,9 @@ func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 		}
 		return append(row, short(string(t.Progress), 40), listedDescription(&t, 60))
 	})
+	for _, shard := range p.MissingShards {
+		say(con.err, "incomplete: shard %d has no leader\n", shard)
+	}
 	printNextCursor(con, p.NextCursor)
 	return nil
 }

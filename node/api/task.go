@@ -112,6 +112,9 @@ type TaskFilter struct {
 	Last           int       `query:"last"`            // return the newest Last tasks in one page, newest first; excludes Limit and Cursor
 	Before         time.Time // with Last, only tasks created before this time
 	Brief          bool      // with Last, omit input, context, result and other payloads
+
+	// Partial omits the shards that have no leader, instead of failing. The page names them.
+	Partial bool `query:"partial"`
 }
 
 // Page sizes of every list.
@@ -127,6 +130,8 @@ const MaxBatch = 1024
 type TaskPage struct {
 	Tasks      []Task `json:"tasks"`
 	NextCursor string `json:"next_cursor,omitempty"`
+
+	MissingShards []uint32 `json:"missing_shards,omitempty" doc:"With partial=true, the shards that this page skipped because they have no leader"`
 }
 
 // LeaseRequest requests tasks for one agent.

@@ -152,6 +152,9 @@ func (n *Members) beginPlacement() {
 
 // ViewShard asks a shard's leader for the state of its replicas.
 func (n *Members) ViewShard(shard uint32) (shardView, error) {
+	if n.Stalled(shard) { // waiting would delay the repair of the other shards
+		return shardView{}, n.NoLeader(shard)
+	}
 	ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
 	defer cancel()
 	return route.QueryLeader(ctx, n.Router, shard, route.MethodShard, shard, n.shardHere)

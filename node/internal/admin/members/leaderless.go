@@ -27,9 +27,15 @@ const diagnoseLimit = 2 * time.Second
 // watchLeaderless logs a diagnosis once each time that a shard loses its leader.
 func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
 	due, back := h.Check(now, n.Shards, func(shard uint32) uint64 {
+		if !n.HasLeader(shard) { // without a local replica, the last known leader may be dead
+			return 0
+		}
 		id, _ := n.Leaders.Of(shard)
 		return id
 	})
+	if len(due)+len(back) > 0 {
+		n.SetStalled(h.Reported)
+	}
 	for _, shard := range due {
 		n.Background(func() { n.Cfg.Logger.Warn("no leader: "+n.WhyLeaderless(shard), "layer", "L5", "shard", shard) })
 	}

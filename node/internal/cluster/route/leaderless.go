@@ -1,6 +1,7 @@
 package route
 
 import (
+	"maps"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/timing"
@@ -40,4 +41,20 @@ func (h *Leaderless) Check(now time.Time, shards uint32, leader func(uint32) uin
 		}
 	}
 	return due, back
+}
+
+// HasLeader reports whether this node knows a leader of the shard, and is connected to it.
+func (n *Router) HasLeader(shard uint32) bool {
+	id, _ := n.Leaders.Of(shard)
+	return id != 0 && (id == n.ID.RaftID || n.Peers != nil && n.Peers.Up(id))
+}
+
+// SetStalled records the shards that have been leaderless for LeaderlessAfter.
+func (n *Router) SetStalled(shards map[uint32]bool) { n.stalled.Store(new(maps.Clone(shards))) }
+
+// Stalled reports whether a shard has been leaderless for longer than an election takes. Work that involves
+// all shards should not wait for such a shard.
+func (n *Router) Stalled(shard uint32) bool {
+	shards := n.stalled.Load()
+	return shards != nil && (*shards)[shard] && !n.HasLeader(shard)
 }

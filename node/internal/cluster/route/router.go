@@ -50,12 +50,15 @@ type Router struct {
 	LeadershipChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
 	Backlog           chan struct{} // capacity 1: work is queued that no local worker took
 	OutboxReady       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
-	Applied           Notifier      // signalled after entries are applied
-	Draining          atomic.Bool
-	CannotPrune       atomic.Bool   // disk space is short, and the disk policy prune has nothing more to delete
-	CannotTrim        atomic.Bool   // the headroom is short, and no completed task has an input or steps to delete
-	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
-	Leaving           chan struct{} // closed when draining starts
+
+	stalled atomic.Pointer[map[uint32]bool] // see SetStalled
+
+	Applied     Notifier // signalled after entries are applied
+	Draining    atomic.Bool
+	CannotPrune atomic.Bool   // disk space is short, and the disk policy prune has nothing more to delete
+	CannotTrim  atomic.Bool   // the headroom is short, and no completed task has an input or steps to delete
+	founded     time.Time     // when this process bootstrapped the cluster; zero if it did not
+	Leaving     chan struct{} // closed when draining starts
 
 	clockAhead   int64                     // the clock's offset at the last CheckClock
 	caughtUp     atomic.Pointer[time.Time] // see FreshControl

@@ -55,6 +55,9 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 	}
 	var leases []lease.WireGrant
 	for shard := uint32(1); shard < n.Shards; shard++ {
+		if n.Stalled(shard) {
+			continue
+		}
 		list, _ := route.QueryLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error, the leases expire normally
 		leases = append(leases, list...)
 	}

@@ -55,8 +55,15 @@ func (u *usage) obstacle(key string) string {
 
 // Check reports the missing limits that tasks wait for.
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
-	for _, m := range *s.r.Replicas.Of.Load() { // local replicas, so that the report never waits for a leader
-		list := usageIn(m.Machine, "")
+	ctx, cancel := s.r.WithPeerTimeout(ctx, route.StatsTimeout)
+	defer cancel()
+	for shard := uint32(1); shard < s.r.Shards; shard++ {
+		var list []usage
+		if m := s.r.TaskShard(shard); m != nil {
+			list = usageIn(m, "")
+		} else if s.r.HasLeader(shard) {
+			list, _ = s.ask(ctx, usageRequest{Shard: shard}) // other checks report a shard that does not respond
+		}
 		for i := range list {
 			if u, caller := &list[i], api.CallerOf(ctx); u.missing() && u.All.Waiting > 0 && caller.Sees(u.Name.Fleet) {
 				add(5, "limits", "warn", "quorate limit list shows every missing limit; create it with quorate limit set, or cancel its tasks",

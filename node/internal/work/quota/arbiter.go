@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -136,6 +137,7 @@ type shardRequest struct {
 	Shard uint32   `json:"shard"`
 	Fleet string   `json:"fleet"`
 	Keys  []string `json:"keys,omitempty"`
+	Stale bool     `json:"stale,omitempty"` // any replica may report the usage; older releases ignore it
 }
 
 // shardUsage is a fleet's usage in one shard. If the request names no fleet, ByFleet has every fleet's stored bytes.
@@ -158,14 +160,38 @@ func (s *Service) usageByShard(ctx context.Context, fleet string) ([]shardUsage,
 	var wait contain.Group
 	for shard := uint32(1); shard < s.r.Shards; shard++ {
 		wait.Go(func() {
-			parts[shard], errs[shard] = route.QueryLeader(ctx, s.r, shard, route.MethodFleetUsage, shardRequest{Shard: shard, Fleet: fleet}, s.usageHere)
+			parts[shard], errs[shard] = s.measure(ctx, shardRequest{Shard: shard, Fleet: fleet})
 		})
 	}
 	wait.Wait()
 	return parts, cmp.Or(errs...)
 }
 
+// measure asks a shard's leader for its usage. A stalled shard accepts no tasks, so any remaining replica stands in.
+func (s *Service) measure(ctx context.Context, q shardRequest) (shardUsage, error) {
+	if !s.r.Stalled(q.Shard) {
+		return route.QueryLeader(ctx, s.r, q.Shard, route.MethodFleetUsage, q, s.usageHere)
+	}
+	q.Stale = true
+	p, _ := s.r.Placement(q.Shard)
+	for _, id := range p.Voters {
+		u, err := shardUsage{}, problem.ErrNotLeader
+		if id == s.r.ID.RaftID {
+			u, err = s.usageHere(ctx, q)
+		} else if s.r.Peers.Up(id) {
+			u, err = route.CallPeer[shardRequest, shardUsage](ctx, s.r, id, route.MethodFleetUsage, q)
+		}
+		if err == nil {
+			return u, nil
+		}
+	}
+	return shardUsage{}, s.r.NoLeader(q.Shard)
+}
+
 func (s *Service) usageHere(ctx context.Context, q shardRequest) (u shardUsage, _ error) {
+	if st, _ := s.r.Store.ShardStatus(q.Shard); q.Stale && slices.Contains(st.Voters, s.r.ID.RaftID) { // a learner may be empty
+		ctx = api.WithStale(ctx)
+	}
 	m, err := s.r.CurrentShard(ctx, q.Shard)
 	if err != nil {
 		return u, err

@@ -8,5 +8,7 @@
 // The arbiter's state is not replicated. A new arbiter does not know the grants in flight, so each change of
 // leader can exceed a quota by those tasks, which fit into the quota themselves, and by one burst of the rate.
 //
+// A task shard that stays without a leader is measured at a remaining replica, which may lack its latest tasks.
+//
 // Tasks that the ledger creates or requeues do not pass this package. They count as usage but are never rejected.
 package quota

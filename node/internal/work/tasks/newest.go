@@ -30,13 +30,16 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter, hidden []string) (
 	var all contain.Group
 	for shard := uint32(1); shard < n.Shards; shard++ { // shards are read concurrently, because each read waits for its leader
 		all.Go(func() {
-			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.newestHere)
+			answers[shard], errs[shard] = n.listShard(ctx, route.MethodNewest, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.newestHere)
 		})
 	}
 	all.Wait()
 	for shard, a := range answers {
 		if errs[shard] != nil {
 			return page, errs[shard]
+		}
+		if a.missing {
+			page.MissingShards = append(page.MissingShards, uint32(shard))
 		}
 		page.Tasks = append(page.Tasks, a.Tasks...)
 	}

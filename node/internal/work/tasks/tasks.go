@@ -158,6 +158,8 @@ type listResponse struct {
 	Tasks []api.Task `json:"tasks"`
 	Last  []byte     `json:"last,omitempty"` // last ID scanned, if there may be more
 	size  int        // total payload bytes
+
+	missing bool // a partial list omits the shard
 }
 
 // stepTasks is the minimum number of tasks that one scan step copies. The filter may discard some, so filling
@@ -195,7 +197,7 @@ func (n *Tasks) visibleTasks(ctx context.Context, f api.TaskFilter) (api.TaskPag
 	page.Tasks = slices.DeleteFunc(page.Tasks, func(t api.Task) bool {
 		return !c.Sees(t.FleetID) && (c.Fleet == "" || !n.rules.Fleets.Serves(c.Fleet, t.FleetID))
 	})
-	return page, err
+	return page, offerPartial(&f, err)
 }
 
 func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (api.TaskPage, error) {
@@ -237,9 +239,12 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 	}
 	for size := 0; cur.Shard < n.Shards; {
 		f.Limit = limit - len(page.Tasks)
-		a, err := route.Read(ctx, n.Router, cur.Shard, route.MethodTasks, listRequest{Shard: cur.Shard, After: cur.After, Filter: f, Hidden: hidden}, n.tasksHere)
+		a, err := n.listShard(ctx, route.MethodTasks, listRequest{Shard: cur.Shard, After: cur.After, Filter: f, Hidden: hidden}, n.tasksHere)
 		if err != nil {
 			return page, err
+		}
+		if a.missing {
+			page.MissingShards = append(page.MissingShards, cur.Shard)
 		}
 		page.Tasks = append(page.Tasks, a.Tasks...)
 		for i := range a.Tasks {
