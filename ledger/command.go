@@ -356,6 +356,7 @@ var commands = [256]commandInfo{
 	kindDocumentPut:      onControl(Format2, (*Control).documentPut),
 	kindDocumentRemove:   onControl(Format2, (*Control).documentRemove),
 
+	kindNodeZone:       onControl(Format4, (*Control).nodeZone),
 	kindReplicationSet: onControl(Format3, (*Control).replicationSet),
 	kindNodeReplace:    onControl(Format3, (*Control).nodeReplace),
 	kindNodeReadmit:    onControl(Format3, (*Control).nodeReadmit),

@@ -42,7 +42,8 @@ type Member struct {
 	RaftID      uint64
 	NodeID      string
 	State       MemberState
-	SinceMillis int64 // time of the last state change
+	SinceMillis int64  // time of the last state change
+	Zone        string // empty: none
 }
 
 // holdsReplicas reports whether the member may hold replicas.
@@ -120,7 +121,7 @@ func (c *Control) blockingMember(of uint64, to MemberState) uint64 {
 
 // Membership rows; see control_checkpoint.go for the other control rows:
 //
-//	'm' raft ID u64 BE  a member: raft ID, node ID, state u8, since
+//	'm' raft ID u64 BE  a member: raft ID, node ID, state u8, since, zone (if any)
 //	'i' node ID         an admitted node: node ID, peer address, by, since
 //	'p' shard u32 BE    a placement: epoch, voters, learners
 //	'y' node ID         a removed node: node ID, raft ID
@@ -143,11 +144,18 @@ func (m *Member) key() string { return raftName(m.RaftID) }
 
 func (m *Member) append(dst []byte) []byte {
 	dst = appendString(appendUint(dst, m.RaftID), m.NodeID)
-	return appendInt(append(dst, uint8(m.State)), m.SinceMillis)
+	dst = appendInt(append(dst, uint8(m.State)), m.SinceMillis)
+	if m.Zone != "" {
+		dst = appendString(dst, m.Zone)
+	}
+	return dst
 }
 
 func (m *Member) read(r *reader) {
 	*m = Member{RaftID: r.uint(), NodeID: r.string(), State: MemberState(r.u8()), SinceMillis: r.int()}
+	if len(r.rest()) > 0 {
+		m.Zone = r.string()
+	}
 	if m.State < MemberJoining || m.State > MemberMaintenance {
 		r.fail("unknown member state")
 	}

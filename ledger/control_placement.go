@@ -6,9 +6,10 @@ import (
 )
 
 // planner distributes shards across members with as few moves as possible. It moves a voter only to
-// vacate an ineligible node or to balance load.
+// vacate an ineligible node, to obey a placementRule or to balance load.
 type planner struct {
 	nodes []uint64 // nodes eligible for voters, ascending
+	zones []string // zone per node
 	load  []int    // task shard voters per node
 	leads []int    // preferred leaderships per node
 }
@@ -20,6 +21,7 @@ func (c *Control) replan() {
 	for _, m := range c.members.rows {
 		if m.holdsReplicas() {
 			p.nodes = append(p.nodes, m.RaftID)
+			p.zones = append(p.zones, m.Zone)
 		}
 	}
 	if len(p.nodes) == 0 || len(c.placements) == 0 {
@@ -30,18 +32,34 @@ func (c *Control) replan() {
 	for shard := range c.placements {
 		next[shard] = p.keep(c.placements[shard].Voters, shard != ControlShard)
 	}
-	for shard := range next {
-		want := min(c.factor(), len(p.nodes))
-		if shard == ControlShard && len(p.nodes) >= controlFactor && c.journal.rules >= Format2 {
-			want = controlFactor
-		}
-		next[shard] = p.fill(next[shard], want, shard != ControlShard)
+	control, tasks := c.voterCounts(&p)
+	var rules []placementRule
+	if c.journal.rules >= Format4 {
+		rules = p.rules(next, control, tasks)
 	}
-	p.level(next)
+	p.enforce(next, rules)
+	for shard := range next {
+		want, allows := tasks, anyNode
+		if shard == ControlShard {
+			want = control
+		}
+		if rules != nil {
+			allows = rules[shard]
+		}
+		next[shard] = p.fill(next[shard], want, shard != ControlShard, allows)
+	}
+	if rules == nil {
+		p.level(next)
+	} else {
+		p.levelWithin(next, rules)
+	}
 	for shard := range next {
 		p.lead(next[shard], c.placements[shard].Voters, len(next))
 	}
 	p.levelLeads(next)
+	if rules != nil {
+		p.levelLeadsWithin(next)
+	}
 	for _, m := range c.members.rows { // the remaining nodes are learners of the control shard
 		if id := m.RaftID; !slices.Contains(next[ControlShard], id) && m.State != MemberRemoving {
 			learners = append(learners, id)
@@ -59,6 +77,18 @@ func (c *Control) replan() {
 		*old = want
 		c.touch(rowPlacement, shardRow(uint32(shard)))
 	}
+}
+
+// voterCounts returns the number of voters of the control shard and of a task shard.
+func (c *Control) voterCounts(p *planner) (control, tasks int) {
+	tasks = min(c.factor(), len(p.nodes))
+	switch {
+	case len(p.nodes) < controlFactor || c.journal.rules < Format2:
+		return tasks, tasks
+	case p.severalZones() && p.zoneShare(controlFactor) > controlFactor/2 && p.zoneShare(tasks) <= tasks/2:
+		return tasks, tasks // more voters would give one zone a majority
+	}
+	return controlFactor, tasks
 }
 
 func (p *planner) at(id uint64) (int, bool) { return slices.BinarySearch(p.nodes, id) }
@@ -79,7 +109,7 @@ func (p *planner) keep(voters []uint64, counts bool) []uint64 {
 
 // fill adjusts a shard to want voters. It removes voters from the most loaded nodes or adds them to
 // the least loaded.
-func (p *planner) fill(voters []uint64, want int, counts bool) []uint64 {
+func (p *planner) fill(voters []uint64, want int, counts bool, allows placementRule) []uint64 {
 	for len(voters) > want {
 		out := 0
 		for k := range voters {
@@ -95,7 +125,7 @@ func (p *planner) fill(voters []uint64, want int, counts bool) []uint64 {
 	for len(voters) < want {
 		best := -1
 		for i, id := range p.nodes {
-			if !slices.Contains(voters, id) && (best < 0 || p.load[i] < p.load[best]) {
+			if !slices.Contains(voters, id) && (best < 0 || p.load[i] < p.load[best]) && allows(voters, i) {
 				best = i
 			}
 		}

@@ -117,6 +117,7 @@ func fullReplicationCommands(node Node) []Command {
 	return []Command{
 		&ReplicationSet{Factor: 5, By: "bob"},
 		&NodeReplace{Old: 1 << 40, Node: node},
+		&NodeZone{RaftID: 1 << 40, Zone: "eu-1a"},
 		&NodeReadmit{NodeID: "n4", PeerAddr: "127.0.0.1:7711", By: "bob"},
 		&FirstTokenPut{Hash: [32]byte{1, 31: 2}, Name: "admin", Role: "admin", By: "n1"},
 	}

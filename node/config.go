@@ -41,6 +41,9 @@ type Config struct {
 	// NodeID is the node's permanent name in the cluster. By default it is generated at the first
 	// start and stored in DataDir.
 	NodeID string
+	// Zone names the nodes that may fail together with this one, such as an availability zone or a rack. Replicas
+	// are spread over zones. Default: none.
+	Zone string
 	// APIAddr, PeerAddr and GossipAddr are the listen addresses: host:port, a host or a port. Port
 	// 0 picks a free port. Default: 127.0.0.1 with ports 7700, 7701 and 7702.
 	APIAddr, PeerAddr, GossipAddr string
@@ -320,6 +323,9 @@ func (c Config) validate() error {
 	if c.NodeID != "" && (len(c.NodeID) > members.MaxNodeIDBytes || !members.NodeIDPattern.MatchString(c.NodeID)) {
 		bad("node ID %q: want up to %d letters, digits, '.', '_' or '-', with a letter or digit at both ends", c.NodeID, members.MaxNodeIDBytes)
 	}
+	if c.Zone != "" && !members.IsNodeID(c.Zone) {
+		bad("--zone %q: %s", c.Zone, members.WantNodeID)
+	}
 	if len(c.Cluster) > members.MaxNodeIDBytes || !members.NodeIDPattern.MatchString(c.Cluster) {
 		bad("cluster name %q: want up to %d letters, digits, '.', '_' or '-'", c.Cluster, members.MaxNodeIDBytes)
 	}
@@ -409,6 +415,6 @@ func (c *Config) settings() *route.Settings {
 	return &route.Settings{Secret: secret, Sampler: sampler, FS: c.FS, DataDir: c.DataDir, ArchiveDir: c.ArchiveDir, Logger: c.Logger, Now: c.Now, Clock: c.clock, Version: Version(),
 		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
 		MemoryBudgetBytes: c.MemoryBudgetBytes, HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
-		PruneDisk:  c.DiskPolicy == DiskPrune,
+		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone,
 		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, HoldFormat: uint8(c.HoldFormat), Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
 }

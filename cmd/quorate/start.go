@@ -46,6 +46,7 @@ func (f logFlags) logger(w io.Writer) *slog.Logger {
 type startCmd struct {
 	DataDir            string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
 	NodeID             string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
+	Zone               string         `placeholder:"NAME" help:"Availability zone or rack of the node. Replicas are spread over zones, so that with three the cluster survives the loss of one."`
 	API                string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
 	Peer               string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
 	Gossip             string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
@@ -137,7 +138,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 	if c.Preset == "edge" {
 		e = node.Edge()
 	}
-	return node.Config{DataDir: c.DataDir, NodeID: c.NodeID, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
+	return node.Config{DataDir: c.DataDir, NodeID: c.NodeID, Zone: c.Zone, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
 		CallDrain: cmp.Or(c.CallDrain, -1), Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: valueOr(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,

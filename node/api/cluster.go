@@ -64,6 +64,7 @@ type NodeStatus struct {
 	GossipAddr string      `json:"gossip_addr"`
 	State      string      `json:"state" enum:"alive,unreachable,left"`
 	Role       string      `json:"role" enum:"member,gateway,joining,draining,removing"`
+	Zone       string      `json:"zone,omitempty" doc:"Zone from --zone"`
 	Leads      int         `json:"leads_shards"`
 	Agents     int         `json:"connected_agents"`
 	Version    string      `json:"version,omitempty"`

@@ -71,12 +71,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: quorate}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: topology.kubernetes.io/zone
-                labelSelector:
-                  matchLabels: {app.kubernetes.io/name: quorate}
+      topologySpreadConstraints:
+        # DoNotSchedule enforces the spread, but rejects Kubernetes nodes that have no zone label.
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: quorate}
       containers:
         - name: quorate
           image: quorate:latest
@@ -108,6 +109,10 @@ spec:
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
+            # Kubernetes 1.35 and later copy this label from the pod's node. Without it, the zone is empty.
+            - name: QUORATE_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
             # Keep this equal to replicas: one surviving volume then prevents a second cluster.
             - name: QUORATE_BOOTSTRAP_EXPECT
               value: "3"

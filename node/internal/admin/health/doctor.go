@@ -43,6 +43,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
 	checkTolerance(&c, add)
+	checkZones(&c, add)
 	checkFormat(c.Format, add)
 	checkDisks(&c, add)
 	n.checkMemory(add)

@@ -13,18 +13,10 @@ import (
 // replicationOf summarizes the replicas of c's shards. The weakest shard determines the fault tolerance.
 func replicationOf(c *api.Cluster, factor int) *api.ReplicationStatus {
 	r := &api.ReplicationStatus{Factor: factor, Survives: len(c.Nodes)}
+	for _, q := range quorumsOf(c) {
+		r.Survives = max(0, min(r.Survives, q.spare))
+	}
 	for _, s := range c.Shards {
-		voters := s.Voters
-		if len(voters) == 0 { // it has no leader, and no replica here
-			voters = s.Placed
-		}
-		up := 0
-		for _, x := range c.Nodes {
-			if x.State == "alive" && slices.Contains(voters, x.NodeID) {
-				up++
-			}
-		}
-		r.Survives = max(0, min(r.Survives, up-(len(voters)/2+1)))
 		if s.Moving {
 			r.MovingShards++
 		}
@@ -62,6 +54,7 @@ func checkTolerance(c *api.Cluster, add route.AddCheck) {
 	if len(spare) > 0 && len(spare) < members {
 		detail += "; no task shard on " + strings.Join(spare, ", ")
 	}
+	detail += describePairs(c)
 	switch {
 	case members < r.Factor && r.Factor > ledger.ReplicationFactor:
 		add(5, "tolerance", "warn", fmt.Sprintf("add nodes with quorate node add, or run quorate cluster replication %d", ledger.ReplicationFactor),

@@ -248,10 +248,10 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 }
 
 func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
-	known, roles := map[uint64]ledger.Node{}, map[uint64]string{}
+	known, membership := map[uint64]ledger.Node{}, map[uint64]ledger.Member{}
 	n.Control.View(func(ctl *ledger.Control) {
 		for _, m := range ctl.Members() {
-			roles[m.RaftID] = m.State.String()
+			membership[m.RaftID] = m
 		}
 		for _, x := range ctl.Nodes() {
 			known[x.RaftID] = x
@@ -262,8 +262,8 @@ func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
 		s, alive := all[v.RaftID]
 		ns := api.NodeStatus{NodeID: v.NodeID, RaftID: fmt.Sprintf("%016x", v.RaftID), APIAddr: x.APIAddr, PeerAddr: x.PeerAddr,
 			GossipAddr: x.GossipAddr, State: "unreachable", Role: "member", Version: x.Version}
-		if role := roles[v.RaftID]; role != "" {
-			ns.Role = role
+		if m, ok := membership[v.RaftID]; ok {
+			ns.Role, ns.Zone = m.State.String(), m.Zone
 		}
 		if alive {
 			ns.Disk, ns.CertificateExpiresAt = &s.Disk, s.CertificateExpiresAt

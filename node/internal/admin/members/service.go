@@ -38,6 +38,7 @@ func New(r *route.Router, logs *audit.Audit, depths queueDepths) *Members {
 func (n *Members) Run() {
 	n.Loop(n.balanceLoop)
 	n.Loop(n.leadsLoop)
+	n.Loop(n.zoneLoop)
 	n.Loop(n.adminLoop)
 	n.Loop(n.laggardLoop)
 }

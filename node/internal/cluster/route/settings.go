@@ -39,6 +39,7 @@ type Settings struct {
 	HealthyFor time.Duration
 	PingAfter  time.Duration
 	Dial       testhook.Dial      // tests only
+	Zone       string             // empty: none
 	HoldFormat uint8              // 0: no hold
 	Reads      func() uint8       // tests only
 	Archives   func(string) error // tests only: injects failures between archiving steps
