@@ -21,7 +21,8 @@ import (
 //
 // Only the lease tables know the leases granted through a node that has crashed or restarted, so
 // every response includes their entries. If a shard's table does not respond, as during a failover,
-// the agent has no capacity. A lease counts until it is reported, returned, moved or expired. A
+// the agent has no capacity, unless that lasts and this node knows all its leases.
+// A lease counts until it is reported, returned, moved or expired. A
 // dead node therefore blocks its agents only while they may still hold leases.
 //
 // An unreachable node is queried through the other nodes. If they cannot reach it either, it may
@@ -61,6 +62,7 @@ type Usage struct {
 	Asking   sync.Mutex // acquired before the Holdings lock
 	wake     func()     // wakes waiting lease calls when a capability has capacity again
 	queries  uint64     // number of queries from peers
+	alone    bool       // the result of the last complete query, unless a peer has queried since
 	promises map[uint64]time.Time
 	// Others is the number of tasks held or reserved on peers, as of the last query.
 	Others     int
@@ -181,10 +183,11 @@ type promiseTo struct {
 
 // usageQuery is one round of queries to peers about an agent's usage.
 type usageQuery struct {
-	of      []NodeRef
-	Trusted bool   // all promises are valid, so no query was sent
-	asked   uint64 // value of Usage.queries at the start
-	at      time.Time
+	of       []NodeRef
+	Trusted  bool   // all promises are valid, so no query was sent
+	WasAlone bool   // the agent has used no other node since the last complete query
+	asked    uint64 // value of Usage.queries at the start
+	at       time.Time
 
 	Answers []UsageReport
 	Silent  []uint64 // peers that did not respond
@@ -219,6 +222,7 @@ func (h *Holdings) FinishQuery(agent string, u *Usage, q *usageQuery) (alone boo
 			u.promises[v.RaftID] = q.at.Add(promiseTTL)
 		}
 	}
+	u.alone = alone
 	return alone
 }
 
@@ -256,7 +260,7 @@ func (h *Holdings) ForgetPromises() {
 func (h *Holdings) StartQuery(u *Usage, peers []NodeRef) usageQuery {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	q := usageQuery{of: peers, Trusted: true, at: h.clock(), asked: u.queries}
+	q := usageQuery{of: peers, Trusted: true, WasAlone: u.alone, at: h.clock(), asked: u.queries}
 	for _, v := range peers {
 		q.Trusted = q.Trusted && !q.at.After(u.promises[v.RaftID])
 	}

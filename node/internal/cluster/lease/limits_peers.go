@@ -30,6 +30,7 @@ func (h *Holdings) ReportUsage(q *UsageRequest) UsageReport {
 	defer h.mu.Unlock()
 	if u := h.mu.uses[q.Agent]; u != nil && !q.Look {
 		u.queries++
+		u.alone = false
 		delete(u.promises, q.Node)
 		u.wake() // makes waiting calls release their reserved capacity
 	}

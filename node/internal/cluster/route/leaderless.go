@@ -50,7 +50,15 @@ func (n *Router) HasLeader(shard uint32) bool {
 }
 
 // SetStalled records the shards that have been leaderless for LeaderlessAfter.
-func (n *Router) SetStalled(shards map[uint32]bool) { n.stalled.Store(new(maps.Clone(shards))) }
+func (n *Router) SetStalled(shards map[uint32]bool) {
+	if old := n.stalled.Load(); old == nil || !maps.Equal(*old, shards) {
+		n.stalledAt.Store(n.LedgerMillis())
+		n.stalled.Store(new(maps.Clone(shards)))
+	}
+}
+
+// StalledAt returns a ledger time since which all stalled shards have had no leader.
+func (n *Router) StalledAt() int64 { return n.stalledAt.Load() - LeaderlessAfter.Milliseconds() }
 
 // Stalled reports whether a shard has been leaderless for longer than an election takes. Work that involves
 // all shards should not wait for such a shard.

@@ -51,7 +51,8 @@ type Router struct {
 	Backlog           chan struct{} // capacity 1: work is queued that no local worker took
 	OutboxReady       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
 
-	stalled atomic.Pointer[map[uint32]bool] // see SetStalled
+	stalled   atomic.Pointer[map[uint32]bool] // see SetStalled
+	stalledAt atomic.Int64
 
 	Applied     Notifier // signalled after entries are applied
 	Draining    atomic.Bool

@@ -158,13 +158,17 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	}
 	n.checkHeartbeatInterval(id)
 	n.directory.ReportConnected(id)
+	reconciled := true
 	for _, h := range holding {
 		if _, err := n.Renew(ctx, h.TaskID, api.Claim{AgentID: id, Epoch: h.Epoch}); err != nil {
 			if e := problem.From(err); e.Retry == api.RetryNo {
 				s.revoke(api.SessionEvent{Type: "revoked", TaskID: h.TaskID, Epoch: h.Epoch, Reason: e.Code})
+			} else {
+				reconciled = false
 			}
 		}
 	}
+	s.reconciled.Store(reconciled)
 	ping := time.NewTicker(sessionPing)
 	defer ping.Stop()
 	for {

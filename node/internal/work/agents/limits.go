@@ -50,7 +50,7 @@ func (n *Agents) QueryUsage(ctx context.Context, agent string, u *lease.Usage) (
 				led[shard] = true
 			}
 		}
-		q.AllLed = n.allLed(led)
+		q.AllLed = n.allLed(led, q.WasAlone || n.knowsLeasesOf(agent))
 	}
 	return h.FinishQuery(agent, u, &q)
 }
@@ -140,10 +140,19 @@ func (n *Agents) addTableUsage(x *lease.UsageReport, agent string) {
 	}
 }
 
-// allLed reports whether the set led contains every task shard.
-func (n *Agents) allLed(led map[uint32]bool) bool {
+// knowsLeasesOf reports whether an agent can hold no lease in a stalled shard without this node's knowledge.
+func (n *Agents) knowsLeasesOf(agent string) bool {
+	if s := n.Sessions.of(agent); s != nil && s.reconciled.Load() {
+		return true
+	}
+	a, ok := n.directory.Local(agent)
+	return ok && a.RegisteredMillis > n.StalledAt()
+}
+
+// allLed reports whether the set led contains every task shard, except the stalled ones if skipStalled is true.
+func (n *Agents) allLed(led map[uint32]bool, skipStalled bool) bool {
 	for shard := range n.Shards {
-		if shard != spec.ControlShard && !led[shard] {
+		if shard != spec.ControlShard && !led[shard] && !(skipStalled && n.Stalled(shard)) {
 			return false
 		}
 	}

@@ -24,15 +24,16 @@ type sessions struct {
 }
 
 type session struct {
-	notify   chan struct{} // capacity 1; signals pending events
-	fenced   chan struct{} // closed when the session is replaced or terminated
-	why      error         // reason for termination; set before fenced is closed
-	opened   time.Time
-	work     bool // true for a work session, whose leases the node renews
-	turn     uint32
-	wanted   atomic.Int64 // number of additional tasks that the agent last requested
-	draining atomic.Bool  // the agent takes no more tasks
-	capacity *capacity
+	notify     chan struct{} // capacity 1; signals pending events
+	fenced     chan struct{} // closed when the session is replaced or terminated
+	why        error         // reason for termination; set before fenced is closed
+	opened     time.Time
+	work       bool // true for a work session, whose leases the node renews
+	turn       uint32
+	wanted     atomic.Int64 // number of additional tasks that the agent last requested
+	draining   atomic.Bool  // the agent takes no more tasks
+	reconciled atomic.Bool  // this node has recorded or revoked every lease that the agent listed
+	capacity   *capacity
 
 	// Liveness reporting, guarded by the lock of sessions.
 	serial    uint64 // spreads the sessions over the ticks

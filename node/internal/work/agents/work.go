@@ -68,6 +68,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 			}
 		}
 	}
+	w.session.reconciled.Store(resumed || len(h.Held) == 0)
 	n.loadLeasesOnce()
 	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
 	if !created { // a new agent has no leases

@@ -220,6 +220,8 @@ func TestShardsWorkBesideALeaderlessOne(t *testing.T) {
 				t.Errorf("%d tasks without shards %v", tasks, missing)
 			}
 		}
+		c.ExpectCode("", nodetest.Err(n.Register(t.Context(), nodetest.Manifest("limited", 1, "*:*"))))
+		n.MustLease("limited")
 		under := func(home uint32) api.TaskSpec {
 			return api.TaskSpec{Action: "export", Target: "data", Limit: &api.TaskLimit{Name: limits[home]}}
 		}
