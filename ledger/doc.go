@@ -43,7 +43,7 @@
 // in an immutable encoded spec, which readers may retain. Bloom filters over keys and old
 // IDs (3 bytes each) avoid a checkpoint read per submit, which would cost 40% of throughput.
 // Writes are batched into checkpoints, because each key costs 2 µs per replica.
-// Large inputs, contexts and results are in the payload store; see store_payload.go.
+// Large payloads and most waiting tasks are only on disk; see store_payload.go and store_paging.go.
 //
 // # Transactions
 //

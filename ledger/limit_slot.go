@@ -156,14 +156,17 @@ func (t *Tasks) limitGrant(c *LimitGrant) Outcome {
 	return e.outcome(OK, false)
 }
 
+func (e *entry) limited() bool { return e.x != nil && e.x.Slot.State != SlotNone }
+
 // limitedTasks returns the unfinished tasks that wait for a slot or hold one, in ID order.
 func (t *Tasks) limitedTasks() (places []uint32) {
+	t.pageInAll(func(s *stub) bool { return s.has(traitLimited) })
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
 		if !ok {
 			return places
 		}
-		if x := t.slab.at(it.place).x; x != nil && x.Slot.State != SlotNone {
+		if t.slab.at(it.place).limited() {
 			places = append(places, it.place)
 		}
 	}

@@ -18,6 +18,7 @@ type shardSet struct {
 	colds  [4]*memCold
 	now    int64
 	serial uint64
+	twins  [4]*pagedTwin
 }
 
 func newShardSet(t testing.TB) *shardSet {
@@ -25,6 +26,7 @@ func newShardSet(t testing.TB) *shardSet {
 	for shard := uint32(1); shard < 4; shard++ {
 		c.colds[shard] = newMemCold()
 		c.shards[shard] = NewTasks(shard, c.colds[shard], func([]byte) {})
+		c.twins[shard] = newPagedTwin(t, shard, c.colds[shard], nil)
 		c.apply(shard, &Format{Version: FormatNow})
 	}
 	return c
@@ -36,7 +38,12 @@ func (c *shardSet) apply(shard uint32, cmd Command) Outcome {
 
 func (c *shardSet) applyBytes(shard uint32, cmd []byte) Outcome {
 	c.serial++
-	o, _ := c.shards[shard].Apply(At{Index: c.serial, Term: 1, TimeMillis: c.now}, cmd, nil)
+	at := At{Index: c.serial, Term: 1, TimeMillis: c.now}
+	if c.serial < 250 { // a twin is too slow for long tests
+		o, _ := c.twins[shard].applyBeside(c.t, c.shards[shard], at, cmd)
+		return o
+	}
+	o, _ := c.shards[shard].Apply(at, cmd, nil)
 	return o
 }
 
@@ -143,6 +150,7 @@ func (c *shardSet) checkpoint(shard uint32) shardCopy {
 
 func (c *shardSet) load(shard uint32, from shardCopy) {
 	c.colds[shard], c.shards[shard] = from.cold, NewTasks(shard, from.cold, func([]byte) {})
+	c.twins[shard] = newPagedTwin(c.t, shard, from.cold, from.meta)
 	if err := c.shards[shard].Restore(from.meta); err != nil {
 		c.t.Fatal(err)
 	}

@@ -104,6 +104,8 @@ type replica struct {
 	take    func(n int)
 	more    bool // the last Freeze has parts left to take
 	thawing bool
+	read    *ReadAhead
+	reader  *Tasks  // planned read
 	lent    []*Room // hold the rows of the last Freeze
 	free    []*Room // reusable, their rows are written
 }
@@ -172,10 +174,13 @@ func (p *replica) disturb(t *testing.T, r *rand.Rand, applied int) int {
 			s = p.s
 		}
 		p.s, p.journal.records = s, p.journal.records[:p.records]
+		p.s.SetCacheBytes([]int64{0, 1, 16 << 10}[r.IntN(3)])
 		if err := p.s.Restore(p.meta); err != nil {
 			t.Fatal(err)
 		}
 		return p.applied
+	case 4:
+		p.readAhead(r)
 	}
 	return applied
 }
@@ -261,6 +266,7 @@ func replayLog(t *testing.T, r *rand.Rand, log [][]byte, at []At) *replica {
 	ops := len(log)
 	uninterrupted, disturbed := newReplica(t), newReplica(t)
 	outcomes, wantEvents, digests, changed := make([]Outcome, ops), make([][]Event, ops), make([]uint64, ops), make([]uint64, ops)
+	disturbed.s.SetCacheBytes(1)
 	lives := map[TaskID]*life{}
 	for i := range log {
 		outcomes[i], wantEvents[i] = uninterrupted.s.Apply(at[i], log[i], nil)
@@ -467,4 +473,15 @@ func randomTxn(r *rand.Rand, pick func() TaskID, agent string, now int64) Comman
 			&HandoffAnswer{ID: pick(), Number: 1, As: HandoffQueued + HandoffState(r.IntN(5)), By: to, Next: agent}}[r.IntN(3)]
 	}
 	return &Fail{ID: pick(), Agent: agent, Epoch: epoch, Retryable: r.IntN(2) == 0}
+}
+
+// readAhead finishes the previous read and starts another.
+func (p *replica) readAhead(r *rand.Rand) {
+	if p.read != nil && p.reader == p.s { // commands and checkpoints may have run since the read
+		p.s.FinishReadAhead(p.read)
+	}
+	if w := p.s.stubs.from(NewTaskID(1, p.s.now-r.Int64N(20_000), 0)); w.peek() != nil {
+		p.read, p.reader = p.s.PlanReadAhead(w.peek().ID), p.s
+		p.read.Read()
+	}
 }

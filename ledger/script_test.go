@@ -48,6 +48,7 @@ type script struct {
 	control *Control
 	cold    *memCold
 	journal *memJournal
+	twin    *pagedTwin
 	args    map[string]string
 	index   uint64
 	now     int64
@@ -59,6 +60,7 @@ type script struct {
 func newScript(t *testing.T) *script {
 	s := &script{cold: newMemCold(), now: 1000, labels: map[TaskID]string{}}
 	s.tasks, s.journal = newTestTasks(t, 1, s.cold)
+	s.twin = newPagedTwin(t, 1, s.cold, nil)
 	s.control = NewControl(s.cold, s.journal.append)
 	return s
 }
@@ -219,7 +221,7 @@ func (s *script) command(name string) Command {
 func (s *script) run(t *testing.T, cmd string) string {
 	if c := s.command(cmd); c != nil {
 		s.index++
-		o, events := s.tasks.Apply(At{Index: s.index, Term: uint64(s.num("term", 0)), TimeMillis: s.now}, c.Append(nil), nil)
+		o, events := s.twin.applyBeside(t, s.tasks, At{Index: s.index, Term: uint64(s.num("term", 0)), TimeMillis: s.now}, c.Append(nil))
 		return s.answer(o, events)
 	}
 	switch cmd {
@@ -258,6 +260,7 @@ func (s *script) run(t *testing.T, cmd string) string {
 		s.tasks.Thaw()
 		return s.memory()
 	case "restart": // from the last checkpoint, without replay
+		s.twin = newPagedTwin(t, 1, s.cold, s.meta)
 		if err := s.tasks.Restore(s.meta); err != nil {
 			return err.Error() + "\n"
 		}

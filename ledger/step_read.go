@@ -1,6 +1,9 @@
 package ledger
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // StepSummary describes a task's steps.
 type StepSummary struct {
@@ -56,29 +59,6 @@ const (
 	stepPageReads = 512
 	stepPageBytes = 1 << 20
 )
-
-// peekEntry is like find for the read methods. It returns nil if the task does not exist.
-func (t *Tasks) peekEntry(id TaskID) (*entry, error) {
-	if i := t.byID.find((*[16]byte)(&id)); i != 0 {
-		if e := t.slab.at(i); !e.evicted() {
-			return e, nil
-		}
-		return nil, nil
-	}
-	if !t.mayBeCold(&id) {
-		return nil, nil
-	}
-	b, ok, err := t.cold.Get(endedKey(id))
-	if err != nil || !ok {
-		return nil, err
-	}
-	w := new(row)
-	if err := w.decode(id, b); err != nil {
-		return nil, err
-	}
-	w.e.class = &class{fleet: string(w.v.fleet)}
-	return &w.e, nil
-}
 
 // Steps returns a page of steps, ordered by Seq unless the query has names. Large values are missing until
 // [Step.Load] is called, which a caller that holds a lock does after releasing it.
@@ -196,30 +176,28 @@ func (t *Tasks) Questions(fleet string, after TaskID, afterSeq uint32) (list []Q
 		}
 		return false
 	}
-	if i := t.byID.find((*[16]byte)(&after)); i != 0 && visit(t.slab.at(i), afterSeq) {
+	read := func(id TaskID, from uint32) (full bool) {
+		var e *entry
+		e, err = t.peekEntry(id)
+		return err != nil || visit(e, from)
+	}
+	if !after.IsZero() && afterSeq != math.MaxUint32 && read(after, afterSeq) {
 		return list, next, nextSeq, true, wrapCold(t.shard, err)
 	}
-	w := t.order.from(after)
-	for range scanTasks {
-		it, ok := w.peek()
-		if !ok {
-			return list, next, nextSeq, false, nil
+	seen := 0
+	for x := range t.indexedAfter(after) {
+		onDisk := x.stub != nil && x.stub.has(traitQuestion) && (fleet == "" || fleet == x.stub.shared.Fleet)
+		if seen == scanTasks || visit(x.entry, 0) || onDisk && read(x.id, 0) {
+			return list, next, nextSeq, true, wrapCold(t.shard, err)
 		}
-		if visit(t.slab.at(it.place), 0) {
-			break
-		}
-		next, nextSeq = it.id, 1<<32-1
-		w.next()
+		next, nextSeq = x.id, math.MaxUint32
+		seen++
 	}
-	return list, next, nextSeq, true, wrapCold(t.shard, err)
+	return list, next, nextSeq, false, nil
 }
 
 // EndedBy reports whether the given lease was the task's last one and its holder gave it back, as by a [Suspend].
 func (t *Tasks) EndedBy(c *Claim) bool {
-	i := t.byID.find((*[16]byte)(&c.ID))
-	if i == 0 {
-		return false
-	}
-	e := t.slab.at(i)
-	return e.ended == endReleased && e.epoch == c.Epoch && e.agent == c.Agent
+	e := t.peekIndexed(&c.ID)
+	return e != nil && e.ended == endReleased && e.epoch == c.Epoch && e.agent == c.Agent
 }

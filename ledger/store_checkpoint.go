@@ -30,6 +30,8 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 		t.frozen, t.dirty = append(t.frozen, t.dirty...), t.dirty[:0]
 	}
 	t.freeze++
+	t.generation++
+	t.writing, t.cache.pagedIn = true, 0
 	t.renewal.steps = renewalMinSteps + 4*len(t.frozen)/renewalStepRows
 	return t.appendMeta(nil)
 }
@@ -133,7 +135,7 @@ func (t *Tasks) entryForUpdate(i uint32) *entry {
 }
 
 // Thaw tells the ledger that the last Freeze is readable from Cold. The finished tasks in that
-// checkpoint are dropped from memory, unless they have changed since.
+// checkpoint are dropped from memory, unless they have changed since. The waiting ones may be paged out.
 func (t *Tasks) Thaw() {
 	for t.ThawSome(len(t.frozen)) {
 	}
@@ -149,18 +151,16 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 	for _, i := range t.frozen[t.thawed:to] {
 		e := t.slab.at(i)
 		if !e.state.Terminal() || e.listed != 0 || e.flags&flagUnused != 0 {
+			t.noteCached(i, e)
 			continue
 		}
-		t.byID.remove(i)
 		t.oldIDs.add((*[16]byte)(&e.id))
 		t.leftMillis = max(t.leftMillis, e.id.Millis())
-		if e.key != ([16]byte{}) {
-			t.byKey.remove(i)
-		}
-		t.order.drop(e.id)
-		t.slab.put(i)
+		t.freeEntry(i, e)
 	}
 	t.order.sweep()
+	t.writing = false
+	t.shrinkCache()
 	if t.thawed = to; to < len(t.frozen) {
 		return true
 	}
@@ -189,6 +189,9 @@ func (t *Tasks) restore(meta []byte) error {
 		return fmt.Errorf("meta: %w", err)
 	}
 	t.restoredMillis, t.leftMillis = t.coldMillis, t.coldMillis
+	if err := t.loadLazyFloor(); err != nil {
+		return err
+	}
 	var bad error
 	var open [NumStates]uint64
 	var w row
@@ -197,19 +200,11 @@ func (t *Tasks) restore(meta []byte) error {
 		if bad = checkRowKey(key); bad != nil {
 			return false
 		}
-		if bad = w.decode(TaskID(key[1:]), value); bad != nil {
+		if bad = t.decodeOpen(&w, TaskID(key[1:]), value); bad != nil {
 			return false
 		}
-		e := w.entry(t.names)
-		if e.state.Terminal() || e.id.Shard() != t.shard {
-			bad = fmt.Errorf("task %s is not an open task of this shard: %w", e.id, ErrMalformed)
-			return false
-		}
-		open[e.state]++
-		_, kept := t.keep(&e)
-		if t.waiting.update(kept); e.x != nil && len(e.x.Handoffs) > 0 {
-			t.indexHandoffs(e.id)
-		}
+		open[w.e.state]++
+		t.restoreOpen(&w)
 		return true
 	})
 	if err = cmp.Or(err, bad); err != nil {
@@ -226,7 +221,10 @@ func (t *Tasks) restore(meta []byte) error {
 	if !t.stored.known {
 		t.countStored()
 	}
-	return t.restoreExtras()
+	if err := t.restoreExtras(); err != nil {
+		return err
+	}
+	return t.pageInPinned()
 }
 
 func checkRowKey(key []byte) error {
@@ -282,6 +280,8 @@ func appendKeyKey(dst []byte, era uint32, key *[16]byte) []byte {
 	}
 	return append(binary.BigEndian.AppendUint32(append(dst, prefixKey), era), key[:]...)
 }
+
+func openKey(id TaskID) []byte { return appendRowKey(nil, prefixOpen, (*[16]byte)(&id)) }
 
 func endedKey(id TaskID) []byte           { return appendRowKey(nil, prefixEnded, (*[16]byte)(&id)) }
 func prefixRange(p byte) ([]byte, []byte) { return []byte{p}, []byte{p + 1} }
@@ -427,13 +427,18 @@ func (w *row) decode(id TaskID, b []byte) error {
 	return nil
 }
 
+// view returns the row's own entry, which aliases the encoded bytes and lacks the error.
+func (w *row) view(n *names) *entry {
+	e := &w.e
+	e.class, e.agent = n.class(w.v.fleet, w.v.action, w.v.target), n.intern(w.agent)
+	e.flags = flagKeyRow | w.v.related()
+	return e
+}
+
 // entry converts the row to an in-memory entry that does not alias the encoded bytes.
 func (w *row) entry(n *names) entry {
-	e := w.e
-	e.class = n.class(w.v.fleet, w.v.action, w.v.target)
-	e.agent, e.err = n.intern(w.agent), string(w.err)
-	e.result, e.spec = clone(e.result), clone(e.spec)
-	e.flags = flagKeyRow | w.v.related()
+	e := *w.view(n)
+	e.err, e.result, e.spec = string(w.err), clone(e.result), clone(e.spec)
 	e.counted = e.storedBytes()
 	if e.state.Terminal() {
 		e.flags |= flagEndedRow

@@ -396,6 +396,7 @@ func (t *Tasks) storeSpecFields(e *entry) {
 // storeOpenTasks moves the large fields of the unfinished tasks to the payload store. It runs once,
 // when the shard adopts format 3.
 func (t *Tasks) storeOpenTasks() {
+	t.pageInAll(func(*stub) bool { return true })
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
 		if !ok {

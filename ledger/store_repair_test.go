@@ -98,6 +98,7 @@ func TestRepairedCheckpointTakesALostSignalAgain(t *testing.T) {
 	meta, row := c.checkpoint(1).meta, stepKey(id, 2)
 	c.colds[1].write(nil, [][]byte{row[:]})
 	loadRepaired(t, c.shards[1], c.colds[1], meta)
+	c.restart(1)
 	if o := c.apply(1, signal); o.Replayed || o.Detail != "go#1" {
 		t.Errorf("the signal does not replace the lost one: %+v", o)
 	}

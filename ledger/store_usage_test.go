@@ -16,7 +16,7 @@ func checkStoredBytes(t testing.TB, s *Tasks) {
 	want := map[string]int64{}
 	for key, value := range cold.rows {
 		var w row
-		if key[0] == prefixEnded && len(key) == rowKeySize && s.byID.find((*[16]byte)([]byte(key[1:]))) == 0 && w.decode(TaskID{}, value) == nil {
+		if (key[0] == prefixEnded || key[0] == prefixOpen) && len(key) == rowKeySize && s.byID.find((*[16]byte)([]byte(key[1:]))) == 0 && w.decode(TaskID{}, value) == nil {
 			want[string(w.v.fleet)] += w.entry(s.names).counted
 		}
 	}

@@ -174,6 +174,15 @@ func checkInvariants(t testing.TB, s *Tasks) {
 	if tasks, bytes := s.InMemory(); tasks != n || bytes != specs {
 		t.Fatalf("%d tasks with specs of %d bytes in memory, counted %d and %d", n, specs, tasks, bytes)
 	}
+	for w := s.stubs.from(TaskID{}); w.peek() != nil; w.next() {
+		var stored row
+		b := w.peek().Unpack()
+		value, _, _ := s.cold.Get(openKey(b.ID))
+		if err := s.decodeOpen(&stored, b.ID, value); err != nil || stored.view(s.names).brief() != b || s.byID.find((*[16]byte)(&b.ID)) != 0 {
+			t.Fatalf("the stub %+v differs from its row, or has an entry: %v", b, err)
+		}
+		open[b.State]++
+	}
 	for st, k := range open {
 		if c := s.counts[st]; !State(st).Terminal() && c != k || c < k {
 			t.Fatalf("%d tasks %s in memory, counted %d", k, State(st), c)

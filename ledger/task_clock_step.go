@@ -63,18 +63,25 @@ func (t *Tasks) postponeMessages(step SkippedTime) {
 	t.changes = mix(t.changes, sum)
 }
 
+// timed reports whether an unfinished task has a time that postponeTasks may change.
+func (e *entry) timed() bool {
+	if e.steps != nil && e.steps.due != 0 || e.x != nil && max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) > 0 {
+		return true
+	}
+	return e.notBefore > 0 && (e.attempts > 0 || e.ended == endReleased || e.x != nil && !e.x.Of.IsZero())
+}
+
 func (t *Tasks) postponeTasks(step SkippedTime, since int64) {
-	for w := t.order.from(TaskID{}); ; w.next() {
-		it, ok := w.peek()
-		if !ok {
-			return
+	var ids []TaskID
+	for x := range t.indexedAfter(TaskID{}) {
+		if e := x.entry; e == nil && x.stub.has(traitTimed) || e != nil && !e.state.Terminal() && e.timed() {
+			ids = append(ids, x.id)
 		}
-		e := t.slab.at(it.place)
-		if e.state.Terminal() {
-			continue
-		}
+	}
+	for _, id := range ids {
+		i, e := t.find(id)
 		if e.steps != nil && e.steps.due != 0 {
-			t.postponeSteps(it.place, step, since)
+			t.postponeSteps(i, step, since)
 		}
 		recent := e.updated >= since
 		retry := e.attempts > 0 || e.ended == endReleased && since != 0
@@ -83,13 +90,13 @@ func (t *Tasks) postponeTasks(step SkippedTime, since int64) {
 		if !delayed && (e.x == nil || max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) <= step.FromMillis) {
 			continue
 		}
-		if e = t.entryForUpdate(it.place); e.x != nil {
+		if e.x != nil {
 			step.postpone(&e.x.Inquiry.ActiveMillis)
 			if recent {
 				step.postpone(&e.x.Inquiry.RetryMillis)
 			}
 		}
-		if t.touch(it.place, e); delayed {
+		if t.touch(i, e); delayed {
 			step.postpone(&e.notBefore)
 			t.emitEvent(e, e.state, "", false)
 		}

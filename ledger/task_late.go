@@ -13,8 +13,8 @@ package ledger
 
 // AcceptsLate reports whether the holder of an expired lease may still complete the task.
 func (t *Tasks) AcceptsLate(id TaskID, agent string, epoch uint64) bool {
-	i := t.byID.find((*[16]byte)(&id))
-	return i != 0 && t.acceptsLate(t.slab.at(i), agent, epoch)
+	e := t.peekIndexed(&id)
+	return e != nil && t.acceptsLate(e, agent, epoch)
 }
 
 func (t *Tasks) acceptsLate(e *entry, agent string, epoch uint64) bool {

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Task reads one task with its payloads, from memory or from the checkpoint.
@@ -23,24 +24,11 @@ func (t *Tasks) Task(id TaskID) (Task, bool, error) {
 // Peek is like Task, but neither reads nor decompresses stored payloads. The input, context and result
 // may be missing until [Task.Load] is called, which a caller that holds a lock does after releasing it.
 func (t *Tasks) Peek(id TaskID) (Task, bool, error) {
-	if i := t.byID.find((*[16]byte)(&id)); i != 0 {
-		if t.slab.at(i).evicted() {
-			return Task{}, false, nil
-		}
-		return t.inMemory(t.slab.at(i)), true, nil
-	}
-	if !t.mayBeCold(&id) {
-		return Task{}, false, nil
-	}
-	b, ok, err := t.cold.Get(endedKey(id))
-	if err != nil || !ok {
+	e, err := t.peekEntry(id)
+	if e == nil {
 		return Task{}, false, wrapCold(t.shard, err)
 	}
-	var w row
-	if err := w.decode(id, b); err != nil {
-		return Task{}, false, wrapCold(t.shard, err)
-	}
-	return t.fromRow(&w), true, nil
+	return t.inMemory(e), true, nil
 }
 
 func (t *Tasks) fromRow(w *row) Task {
@@ -66,29 +54,30 @@ func (t *Tasks) inMemory(e *entry) Task {
 	return task
 }
 
-// LiveKey returns the ID of the in-memory task that has the given idempotency key, or whose ID is
-// the key. It returns zero if no such task is in memory.
+// LiveKey returns the ID of the unfinished or in-memory task that has the given idempotency key, or whose ID is
+// the key. It returns zero if there is none, or if it cannot be read.
 func (t *Tasks) LiveKey(fleet, key string) TaskID {
 	k := keyHash([]byte(fleet), []byte(key))
 	if i := t.byKey.find(&k); i != 0 {
 		return t.slab.at(i).id
 	}
+	if t.stubs.count > 0 && t.keys.mayHave(&k) {
+		if task, found, _ := t.PeekKey(fleet, key); found && !task.State.Terminal() {
+			return task.ID
+		}
+	}
 	if id, ok := idInKey([]byte(key)); ok {
-		if i := t.byID.find((*[16]byte)(&id)); i != 0 && t.slab.at(i).class.fleet == fleet {
+		if e := t.peekIndexed(&id); e != nil && e.class.fleet == fleet {
 			return id
 		}
 	}
 	return TaskID{}
 }
 
-// Live calls fn for each unfinished task in ID order until fn returns false.
+// Live calls fn for each unfinished task in ID order until fn returns false. It reads no rows.
 func (t *Tasks) Live(fn func(Brief) bool) {
-	for w := t.order.from(TaskID{}); ; w.next() {
-		it, ok := w.peek()
-		if !ok {
-			return
-		}
-		if e := t.slab.at(it.place); !e.state.Terminal() && !fn(e.brief()) {
+	for x := range t.indexedAfter(TaskID{}) {
+		if x.stub != nil && !fn(x.stub.Unpack()) || x.entry != nil && !x.entry.state.Terminal() && !fn(x.entry.brief()) {
 			return
 		}
 	}
@@ -116,6 +105,9 @@ func (t *Tasks) List(q Query) ([]Task, error) {
 // scanTasks limits the tasks that one Scan examines, so that it takes a few milliseconds.
 const scanTasks = 4096
 
+// scanReadCost is the share of scanTasks that reading the row of a stub uses.
+const scanReadCost = 16
+
 // Scan returns one page of the tasks that match q, in ID order. It examines a bounded number of
 // tasks and returns a cursor for the next page.
 func (t *Tasks) Scan(q Query) (Page, error) { return t.Count(q, nil) }
@@ -123,14 +115,24 @@ func (t *Tasks) Scan(q Query) (Page, error) { return t.Count(q, nil) }
 // Count is like [Tasks.Scan], but passes the fleet and state of each matching task to count instead
 // of copying the task into the page. A nil count makes it a Scan.
 func (t *Tasks) Count(q Query, count func(fleet string, s State)) (Page, error) {
-	s := scan{t: t, q: &q, mem: t.order.from(q.After), page: Page{Next: q.After}, count: count}
+	s := scan{t: t, q: &q, page: Page{Next: q.After}, count: count}
+	s.mem = taskWalk{entries: t.order.from(q.After), stubs: t.stubs.from(q.After)}
+	return s.run(Cold.Scan)
+}
+
+// run fills the page. scanRows must have the direction of s.mem.
+func (s *scan) run(scanRows func(c Cold, from, to []byte, fn func(key, value []byte) bool) error) (Page, error) {
+	t, q := s.t, s.q
+	if !q.selectsState(StateReady) && !q.selectsState(StateSubmitted) && !q.selectsState(StateAwaitingApproval) {
+		s.mem.stubs = stubWalk{}
+	}
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
-		s.memory(nil) // all unfinished tasks are in memory
+		s.memory(nil) // every unfinished task has an entry or a stub
 		return s.result()
 	}
 	from, to := q.endedRange()
 	var w row
-	err := t.cold.Scan(from, to, func(key, value []byte) bool {
+	err := scanRows(t.cold, from, to, func(key, value []byte) bool {
 		if s.bad = checkRowKey(key); s.bad != nil {
 			return false
 		}
@@ -151,12 +153,36 @@ func (t *Tasks) Count(q Query, count func(fleet string, s State)) (Page, error) 
 
 // result returns the page, after loading its payloads if the query asks for them.
 func (s *scan) result() (Page, error) {
+	if err := s.readPaged(); err != nil {
+		return Page{}, wrapCold(s.t.shard, err)
+	}
 	for i := 0; i < len(s.page.Tasks) && !s.q.Peek; i++ {
 		if err := s.page.Tasks[i].Load(AllPayloads); err != nil {
 			return Page{}, err
 		}
 	}
 	return s.page, nil
+}
+
+// readPaged adds the matches among s.paged. It follows the scan of rows, because Cold need not be reentrant.
+func (s *scan) readPaged() error {
+	if len(s.paged) == 0 {
+		return nil
+	}
+	for _, id := range s.paged {
+		e, err := s.t.peekEntry(id)
+		if err != nil {
+			return err
+		}
+		if e != nil {
+			s.entry(e)
+		}
+	}
+	slices.SortFunc(s.page.Tasks, func(a, b Task) int { return a.ID.Compare(b.ID) })
+	if s.mem.descending {
+		slices.Reverse(s.page.Tasks)
+	}
+	return nil
 }
 
 // endedRange returns the key range of the finished tasks that q can match.
@@ -173,57 +199,92 @@ func (q *Query) endedRange() (from, to []byte) {
 
 // scan merges in-memory tasks with checkpoint rows.
 type scan struct {
-	t    *Tasks
-	q    *Query
-	mem  walk
-	page Page
-	seen int
-	bad  error
+	t     *Tasks
+	q     *Query
+	mem   taskWalk
+	paged []TaskID // stubs that may match
+	page  Page
+	seen  int
+	bad   error
 
 	count func(fleet string, s State) // if set, receives the matches in place of the page
 }
 
 // full reports whether the page has reached a limit, and sets page.More accordingly.
 func (s *scan) full() bool {
-	s.page.More = s.seen >= scanTasks || s.q.Limit > 0 && len(s.page.Tasks) >= s.q.Limit
+	s.page.More = s.seen >= scanTasks || s.q.Limit > 0 && len(s.page.Tasks)+len(s.paged) >= s.q.Limit
 	return s.page.More
 }
 
-// memory visits in-memory tasks as far as upTo, or all of them if it is nil. It returns false when
+// memory visits entries and stubs as far as last, or all of them if it is nil. It returns false when
 // the page is full.
-func (s *scan) memory(upTo *TaskID) bool {
-	for ; ; s.mem.next() {
-		it, ok := s.mem.peek()
-		if !ok || upTo != nil && it.id.Compare(*upTo) > 0 || !s.q.Before.IsZero() && it.id.Compare(s.q.Before) >= 0 {
+func (s *scan) memory(last *TaskID) bool {
+	beyond := 1
+	if s.mem.descending {
+		beyond = -1
+	}
+	for {
+		x, ok := s.mem.peek()
+		if !ok || last != nil && x.id.Compare(*last) == beyond || !s.q.covers(x.id) {
 			return true
 		}
-		if !s.entry(it) {
+		if s.full() {
 			return false
 		}
+		s.page.Next = x.id
+		s.seen++
+		if x.stub != nil {
+			s.stub(x.stub)
+		} else {
+			s.entry(x.entry)
+		}
+		s.mem.skip(x)
 	}
 }
 
-// entry visits one in-memory task. It returns false when the page is full.
-func (s *scan) entry(it orderItem) bool {
-	if s.full() {
-		return false
+func (q *Query) covers(id TaskID) bool {
+	return id.Compare(q.After) > 0 && (q.Before.IsZero() || id.Compare(q.Before) < 0)
+}
+
+func (s *scan) entry(e *entry) {
+	switch {
+	case e.evicted() || !s.q.selects(e):
+	case s.count != nil:
+		s.count(e.class.fleet, e.state)
+	default:
+		s.page.Tasks = append(s.page.Tasks, s.t.inMemory(e))
 	}
-	s.page.Next = it.id
-	s.seen++
-	if e := s.t.slab.at(it.place); !e.evicted() && s.q.selects(e) {
-		if s.count != nil {
-			s.count(e.class.fleet, e.state)
-		} else {
-			s.page.Tasks = append(s.page.Tasks, s.t.inMemory(e))
-		}
+}
+
+func (s *scan) stub(x *stub) {
+	switch q := s.q; {
+	case !q.maySelect(x):
+	case s.count != nil && cmp.Or(q.Action, q.Target, q.Agent, q.Session) == "" && q.Parent.IsZero():
+		s.count(x.shared.Fleet, x.shared.State)
+	default:
+		s.paged = append(s.paged, x.ID)
+		s.seen += scanReadCost
 	}
-	return true
+}
+
+// maySelect is false if a stub proves that its task does not match.
+func (q *Query) maySelect(x *stub) bool {
+	b := x.shared
+	switch {
+	case !q.selectsState(b.State), q.Fleet != "" && q.Fleet != b.Fleet:
+	case !strings.HasPrefix(b.Capability, q.Action), !strings.HasSuffix(b.Capability, q.Target):
+	case q.Agent != "" && uint8(nameTag(q.Agent)) != x.agent, q.Session != "" && nameTag(q.Session) != x.session:
+	case !q.Parent.IsZero() && (!x.has(traitParent) || !b.Parent.IsZero() && b.Parent != q.Parent): // a hook's brief has no parent
+	default:
+		return q.Ready == nil || b.State != StateReady || q.Ready(&x.ID)
+	}
+	return false
 }
 
 // row visits one checkpoint row. It returns false when the page is full or the row is corrupt.
 func (s *scan) row(w *row, id TaskID, value []byte) bool {
-	if s.t.byID.find((*[16]byte)(&id)) != 0 {
-		return true // the in-memory entry is authoritative
+	if s.t.byID.find((*[16]byte)(&id)) != 0 || s.t.stubs.find(id) != nil {
+		return true // the entry or stub is authoritative
 	}
 	if s.full() {
 		return false
@@ -285,7 +346,7 @@ func (q *Query) selectsState(s State) bool {
 func (t *Tasks) Counts() [NumStates]uint64 { return t.counts }
 
 // InMemory returns the number of tasks in memory and the total size of their specs, without stored
-// payloads. It includes tasks that finished since the last checkpoint.
+// payloads. It includes tasks that finished since the last checkpoint, but not those of [Tasks.Paging].
 func (t *Tasks) InMemory() (tasks, specBytes int) { return t.slab.used, t.slab.bytes }
 
 // Head returns the head of the shard's audit chain.
@@ -356,16 +417,13 @@ func (e *entry) hash(h uint64) uint64 {
 func (t *Tasks) Digest() uint64 {
 	h := t.Summary()
 	var buf []byte
-	for w := t.order.from(TaskID{}); ; w.next() {
-		it, ok := w.peek()
-		if !ok {
-			return h
-		}
-		if e := t.slab.at(it.place); !e.state.Terminal() {
+	for x := range t.indexedAfter(TaskID{}) {
+		if e := t.peekIndexed(&x.id); e != nil && !e.state.Terminal() {
 			buf = e.appendRow(buf[:0])
 			h = hashBytes(mix(h, binary.BigEndian.Uint64(e.id[8:])), buf)
 		}
 	}
+	return h
 }
 
 // PeekKey is like [Tasks.Peek] for the task that has an idempotency key in a fleet.
@@ -424,44 +482,9 @@ func scanBack(c Cold, from, to []byte, fn func(key, value []byte) bool) error {
 // ScanBack is like [Tasks.Scan] but lists the newest tasks first. To continue, set [Query].Before
 // to the page's Next.
 func (t *Tasks) ScanBack(q Query) (Page, error) {
-	s := scan{t: t, q: &q, mem: t.order.before(q.Before), page: Page{Next: q.Before}}
-	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
-		s.memoryBack(nil)
-		return s.result()
-	}
-	from, to := q.endedRange()
-	var w row
-	err := scanBack(t.cold, from, to, func(key, value []byte) bool {
-		if s.bad = checkRowKey(key); s.bad != nil {
-			return false
-		}
-		id := TaskID(key[1:])
-		if !s.memoryBack(&id) {
-			return false
-		}
-		return s.row(&w, id, value)
-	})
-	if err = cmp.Or(err, s.bad); err != nil {
-		return Page{}, wrapCold(t.shard, err)
-	}
-	if !s.page.More {
-		s.memoryBack(nil)
-	}
-	return s.result()
-}
-
-// memoryBack visits in-memory tasks in descending order as far as downTo, or all of them if it is
-// nil. It returns false when the page is full.
-func (s *scan) memoryBack(downTo *TaskID) bool {
-	for ; ; s.mem.item-- {
-		it, ok := s.mem.peekBack()
-		if !ok || downTo != nil && it.id.Compare(*downTo) < 0 || it.id.Compare(s.q.After) <= 0 {
-			return true
-		}
-		if !s.entry(it) {
-			return false
-		}
-	}
+	s := scan{t: t, q: &q, page: Page{Next: q.Before}}
+	s.mem = taskWalk{entries: t.order.before(q.Before), stubs: t.stubs.before(q.Before), descending: true}
+	return s.run(scanBack)
 }
 
 // before returns a cursor at the last item less than id. A zero id selects the last item.
@@ -510,23 +533,35 @@ type Kin struct {
 // unfinished tasks that have a parent.
 type KinOf struct{ Fleet, Session string }
 
-// Kin lists the matching tasks with IDs greater than after, in ID order. It examines a bounded
-// number of tasks. If more is true, call it again with next.
+// Kin is like [Tasks.ScanKin], but ends the list at a task that it cannot read.
 func (t *Tasks) Kin(of KinOf, after TaskID) (list []Kin, next TaskID, more bool) {
+	list, next, more, _ = t.ScanKin(of, after)
+	return list, next, more
+}
+
+// ScanKin lists the matching tasks with IDs greater than after, in ID order. It examines a bounded
+// number of tasks. If more is true, call it again with next.
+func (t *Tasks) ScanKin(of KinOf, after TaskID) (list []Kin, next TaskID, more bool, err error) {
 	next = after
-	seen := 0
-	for w := t.order.from(after); ; w.next() {
-		it, ok := w.peek()
-		if !ok {
-			return list, next, false
+	seen, session := 0, nameTag(of.Session)
+	for x := range t.indexedAfter(after) {
+		if seen >= scanTasks {
+			return list, next, true, nil
 		}
-		if seen == scanTasks {
-			return list, next, true
-		}
-		next = it.id
+		next = x.id
 		seen++
-		e := t.slab.at(it.place)
-		if e.state.Terminal() || e.evicted() || e.flags&flagRelated == 0 || of.Session != "" && e.class.fleet != of.Fleet {
+		e := x.entry
+		switch s := x.stub; {
+		case s == nil, of.Session == "" && !s.has(traitParent), of.Session != "" && s.session != session:
+		case of.Session == "" && !s.has(traitTxn):
+			list = append(list, Kin{ID: s.ID, Parent: s.shared.Parent, State: s.shared.State})
+		default:
+			seen += scanReadCost
+			if e, err = t.peekEntry(s.ID); err != nil {
+				return list, next, false, wrapCold(t.shard, err)
+			}
+		}
+		if e == nil || e.state.Terminal() || e.evicted() || e.flags&flagRelated == 0 || of.Session != "" && e.class.fleet != of.Fleet {
 			continue
 		}
 		var v specView
@@ -544,6 +579,7 @@ func (t *Tasks) Kin(of KinOf, after TaskID) (list []Kin, next TaskID, more bool)
 		}
 		list = append(list, k)
 	}
+	return list, next, false, nil
 }
 
 // Waiting is the number and the encoded size of a fleet's tasks that are submitted, awaiting approval or ready.
@@ -578,7 +614,7 @@ func (x *waitingIndex) of(fleet string) *Waiting {
 
 // update counts or uncounts a task after its state was set.
 func (x *waitingIndex) update(e *entry) {
-	waits := e.state == StateReady || e.state == StateSubmitted || e.state == StateAwaitingApproval
+	waits := e.waits()
 	if !waits && e.waiting == 0 {
 		return
 	}
@@ -606,13 +642,14 @@ func (t *Tasks) Waiting(fleet string, leased []TaskID) map[string]Waiting {
 		out[fleet] = *w
 	}
 	for k := range leased {
-		i := t.byID.find((*[16]byte)(&leased[k]))
-		if i == 0 {
-			continue
+		owner, size := "", uint32(0)
+		if i := t.byID.find((*[16]byte)(&leased[k])); i != 0 {
+			owner, size = t.slab.at(i).class.fleet, t.slab.at(i).waiting
+		} else if s := t.stubs.find(leased[k]); s != nil {
+			owner, size = s.shared.Fleet, s.waiting
 		}
-		if e := t.slab.at(i); e.waiting != 0 && (fleet == "" || e.class.fleet == fleet) {
-			w := out[e.class.fleet]
-			out[e.class.fleet] = Waiting{w.Tasks - 1, w.Bytes - int64(e.waiting)}
+		if size != 0 && (fleet == "" || owner == fleet) {
+			out[owner] = Waiting{out[owner].Tasks - 1, out[owner].Bytes - int64(size)}
 		}
 	}
 	return out

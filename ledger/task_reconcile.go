@@ -122,13 +122,9 @@ func (e *entry) linked() bool {
 
 // linkedTasks returns the linked tasks in ID order, optionally with the finished ones.
 func (t *Tasks) linkedTasks(finished bool) (ids []TaskID) {
-	for w := t.order.from(TaskID{}); ; w.next() {
-		it, ok := w.peek()
-		if !ok {
-			break
-		}
-		if e := t.slab.at(it.place); e.linked() && (finished || !e.state.Terminal()) {
-			ids = append(ids, e.id)
+	for x := range t.indexedAfter(TaskID{}) {
+		if e := x.entry; e == nil && x.stub.has(traitLinked) || e != nil && e.linked() && (finished || !e.state.Terminal()) {
+			ids = append(ids, x.id)
 		}
 	}
 	if !finished {

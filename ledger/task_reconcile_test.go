@@ -506,6 +506,7 @@ func TestLostResultOfAnEffectDoesNotFailItsStep(t *testing.T) {
 	ref := e.stored.ref(slotResult)
 	row := ref.key(d.ID, slotResult)
 	c.colds[shard].write(nil, [][]byte{row[:]})
+	c.restart(shard)
 	c.must(parent.Shard(), &SaveSteps{Claim: c.claim(parent), Steps: []NewStep{{Name: "pay", Kind: StepChild, Task: d.Append(nil), Effect: true}}})
 	c.settle()
 	if s := mustRead(c.shards[parent.Shard()].Steps(StepQuery{ID: parent})).Steps[0]; s.State != StepDone || string(s.Value) != "null" {

@@ -56,6 +56,8 @@ func (t *Tasks) adoptEarlierLoss() {
 
 // revokeAll raises the epochs of the unfinished tasks to floor, and puts their effects in doubt.
 func (t *Tasks) revokeAll(floor uint64) {
+	t.raiseLazily(floor)
+	t.pageInAll(func(s *stub) bool { return s.shared.Epoch < floor })
 	var affected []TaskID // handled after the loop, because new verify tasks would invalidate the cursor
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
@@ -63,6 +65,7 @@ func (t *Tasks) revokeAll(floor uint64) {
 			break
 		}
 		e := t.entryForUpdate(it.place)
+		t.lazyFloor.raise(e)
 		if e.state.Terminal() || e.epoch >= floor {
 			continue
 		}

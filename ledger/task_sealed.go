@@ -113,20 +113,16 @@ func nilIfEmpty(b []byte) []byte {
 }
 
 // Offer fills into with the task fields that are sent to an agent with a lease. These exclude the
-// submitter and the request hash. It returns false if the task is not in memory or was evicted, or if a
-// payload cannot be read.
+// submitter and the request hash. It returns false if the task has finished and left memory, or if it
+// cannot be read.
 func (t *Tasks) Offer(id *TaskID, into *Task) bool {
 	return t.PeekOffer(id, into) && into.Load(AllPayloads) == nil
 }
 
 // PeekOffer is to Offer as [Tasks.Peek] is to [Tasks.Task].
 func (t *Tasks) PeekOffer(id *TaskID, into *Task) bool {
-	i := t.byID.find((*[16]byte)(id))
-	if i == 0 {
-		return false
-	}
-	e := t.slab.at(i)
-	if e.evicted() {
+	e := t.peekIndexed(id)
+	if e == nil || e.evicted() {
 		return false
 	}
 	var v specView

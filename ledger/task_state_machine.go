@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Tasks is the deterministic state machine of one task shard. Unfinished tasks are always in
-// memory. Finished tasks stay in memory until they are checkpointed, and are read from the
+// Tasks is the deterministic state machine of one task shard. Unfinished tasks are in memory, unless they are
+// paged out (see store_paging.go). Finished tasks stay in memory until they are checkpointed, and are read from the
 // checkpoint after that. Large inputs, contexts and results are in memory only until they are
 // checkpointed, even if their task is unfinished.
 //
@@ -39,6 +39,13 @@ type Tasks struct {
 	encoded int      // progress of FreezeSome in frozen
 	thawed  int      // progress of ThawSome in frozen
 	rows    rows     // rows encoded early because a command changed their task
+
+	stubs      stubIndex
+	cache      taskCache
+	cacheLimit int64  // see SetCacheBytes
+	writing    bool   // the last Freeze may not be readable from Cold yet
+	generation uint64 // counts the calls of Freeze and Restore, without which the row of a stub cannot change
+	lazyFloor  lazyFloor
 
 	// These fields avoid needless checkpoint reads. keys contains every idempotency key and is
 	// checked first, because almost every key is new. eras counts the key rows per era.
@@ -120,6 +127,8 @@ func (t *Tasks) reset() {
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys = nil
+	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
+	t.generation++
 	t.stored.reset()
 }
 
@@ -140,6 +149,7 @@ func (t *Tasks) Apply(at At, cmd []byte, events []Event) (Outcome, []Event) {
 	}
 	t.todo = t.todo[:0]
 	t.noteChanged()
+	t.shrinkCache()
 	events, t.events = t.events, nil
 	return o, events
 }
@@ -253,14 +263,21 @@ func (t *Tasks) mustReadAll(r *reader) {
 	}
 }
 
-// find returns a task's slab index and entry, or a nil entry if the task does not exist. For a task
-// that is only in the checkpoint, the index is 0 and the entry is valid until the next find.
+// find returns a task's slab index and entry, or a nil entry if the task does not exist. For a finished
+// task that is only in the checkpoint, the index is 0 and the entry is valid until the next find.
 func (t *Tasks) find(id TaskID) (uint32, *entry) {
 	if i := t.byID.find((*[16]byte)(&id)); i != 0 {
 		if e := t.entryForUpdate(i); !e.evicted() {
 			return i, e
 		}
 		return 0, nil
+	}
+	if t.stubs.find(id) != nil {
+		i, err := t.pageIn(id)
+		if err != nil {
+			panic(fmt.Sprintf("ledger: shard %d task %s: reading the checkpoint: %v", t.shard, id, err))
+		}
+		return i, t.slab.at(i)
 	}
 	if !t.mayBeCold(&id) {
 		return 0, nil
@@ -377,6 +394,16 @@ func (t *Tasks) allocEntry(id *TaskID) (uint32, *entry) {
 func (t *Tasks) indexEntry(i uint32, e *entry) {
 	t.slab.bytes += len(e.spec)
 	t.keepKey(i, e)
+}
+
+// freeEntry removes an entry from memory. The caller must then sweep t.order.
+func (t *Tasks) freeEntry(i uint32, e *entry) {
+	t.byID.remove(i)
+	if e.key != ([16]byte{}) {
+		t.byKey.remove(i)
+	}
+	t.order.drop(e.id)
+	t.slab.put(i)
 }
 
 // touch marks a task dirty for the next Freeze and for Changed.

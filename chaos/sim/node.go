@@ -149,6 +149,7 @@ func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
 		return &control{Control: ledger.NewControl(rows, write), expiresEarly: plant == PlantLeaderHurried}
 	}
 	m := tasks{Tasks: ledger.NewTasks(shard, rows, write)}
+	m.SetCacheBytes([]int64{0, 1, 4 << 10}[n.id%3]) // replicas must agree whether they page out no, all or some waiting tasks
 	if n.sim.limits {
 		return limitMachine{m, plant == PlantSlotFreedEarly}
 	}
