@@ -35,17 +35,20 @@ type Table struct {
 	Retried atomic.Int32                           // number of slots with failed attempts; if 0, retries.go takes a fast path
 	// Preferring is the number of slots with a Preference; if 0, leases skip the affinity checks.
 	Preferring atomic.Int32
-	counted    countCache
+	// Unpacked is the number of waiting tasks above which the table packs slots; see table_packed.go.
+	Unpacked int
+	counted  countCache
 
 	mu struct {
 		sync.Mutex
 		term      uint64  // 0: this node does not lead the shard
 		fresh     bool    // tasks created in this term may be leased
 		opened    bool    // recovery is complete, so all tasks may be leased
-		slots     []*slot // pointers into chunks, so that growing the slice copies no slots
-		chunk     []slot  // unused part of the last chunk
+		slots     []*slot // nil: packed
+		packed    packedSlots
+		firstGen  uint32 // generation of a new slot; above those of earlier terms
 		free      []uint32
-		byID      idTable[uint32] // each task's slot index + 1
+		byID      idTable[uint32] // each task's slot index + 1, unless packed.byHash has it
 		wheel     wheel
 		suspended suspended
 		leased    int
@@ -129,7 +132,7 @@ const (
 func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *ledger.Brief) string { return b.Capability }}
-	d.Scoped = d.Class
+	d.Scoped, d.Unpacked = d.Class, defaultUnpacked
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	return d
 }
@@ -160,6 +163,8 @@ func (d *Table) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 		if !d.watch(i) {
 			d.rearm(i)
 		}
+		d.packLater(i)
+		d.packLoose()
 		return true
 	})
 }
@@ -176,12 +181,13 @@ func (d *Table) clear() {
 	m.term, m.fresh, m.opened, m.leased = 0, false, false, 0
 	m.wheel.reset()
 	m.suspended = suspended{}
-	m.free = m.free[:0]
-	for i := range m.slots {
-		d.forgetAffinity(m.slots[i])
-		*m.slots[i] = slot{gen: m.slots[i].gen + 1} // makes the task's existing scheduler entries stale
-		m.free = append(m.free, uint32(i))
+	var scratch slot
+	for i := range uint32(len(m.slots)) {
+		s := d.view(i, &scratch)
+		d.forgetAffinity(s)
+		m.firstGen = max(m.firstGen, s.gen+1) // makes the task's existing scheduler entries stale
 	}
+	m.slots, m.free, m.packed = nil, nil, packedSlots{}
 	m.byID.clear()
 	d.Retried.Store(0)
 	clear(m.lastSeen)
@@ -252,12 +258,13 @@ func (d *Table) RestoreLate(term uint64, reports []Report, nowMillis int64) {
 }
 
 // unleased returns the ready, unleased tasks for which the callback returns true. Call with the lock held.
-func (d *Table) unleased(which func(*slot) bool) (out []Ready) {
-	for i := range d.mu.slots {
-		s := d.mu.slots[i]
-		if s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.brief.ID.IsZero() && !s.brief.Self && which(s) {
-			out = append(out, d.ready(uint32(i)))
-		}
+func (d *Table) unleased(which func(*slot) bool) []Ready {
+	places := d.selectSlots(func(s *slot) bool {
+		return s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.brief.Self && which(s)
+	})
+	out := make([]Ready, len(places))
+	for k, i := range places {
+		d.update(i, func() { out[k] = d.ready(i) })
 	}
 	return out
 }
@@ -318,6 +325,11 @@ func (d *Table) ready(i uint32) Ready {
 // own changes.
 func (d *Table) put(b *ledger.Brief) uint32 {
 	m := &d.mu
+	if i, ok := m.packed.find(&b.ID); ok {
+		d.unpack(i)
+		m.slots[i].brief = *b
+		return i
+	}
 	at := m.byID.put(&b.ID)
 	i := *at - 1
 	if *at == 0 {
@@ -325,8 +337,10 @@ func (d *Table) put(b *ledger.Brief) uint32 {
 			i, m.free = m.free[n-1], m.free[:n-1]
 		} else {
 			i = uint32(len(m.slots))
-			m.slots = append(m.slots, d.slot())
+			m.slots = append(m.slots, m.packed.newSlot())
+			*m.slots[i] = slot{gen: m.firstGen}
 		}
+		d.unpack(i)
 		*at = i + 1
 		m.slots[i].epoch = b.Epoch
 		if e, ok := m.lastSeen[b.ID]; ok {
@@ -334,20 +348,9 @@ func (d *Table) put(b *ledger.Brief) uint32 {
 			delete(m.lastSeen, b.ID)
 		}
 	}
+	d.unpack(i)
 	m.slots[i].brief = *b
 	return i
-}
-
-const slotChunk = 256
-
-// slot allocates an empty slot.
-func (d *Table) slot() *slot {
-	if len(d.mu.chunk) == 0 {
-		d.mu.chunk = make([]slot, slotChunk)
-	}
-	s := &d.mu.chunk[0]
-	d.mu.chunk = d.mu.chunk[1:]
-	return s
 }
 
 // drop removes a finished or suspended task.
@@ -365,6 +368,9 @@ func (d *Table) drop(i uint32) {
 	m.byID.remove(&s.brief.ID)
 	m.wheel.disarm(i)
 	*s = slot{gen: s.gen + 1}
+	if d.wasPacked(i) {
+		d.dropPacked(i)
+	}
 	m.free = append(m.free, i)
 }
 
@@ -390,6 +396,7 @@ func (d *Table) Applied(events []ledger.Event) {
 		i := d.put(&e.Brief)
 		s := d.mu.slots[i]
 		if e.Consent && !s.waits() { // the holder keeps its lease
+			d.packLater(i)
 			continue
 		}
 		var was lease
@@ -418,6 +425,7 @@ func (d *Table) Applied(events []ledger.Event) {
 		if e.State == ledger.StateReady && (d.mu.opened || d.mu.fresh) && !e.Self {
 			out = append(out, d.ready(i))
 		}
+		d.packLater(i)
 	}
 	d.mu.Unlock()
 	if d.out = out; len(out) > 0 {
@@ -443,17 +451,27 @@ func (d *Table) watch(i uint32) bool {
 
 // find returns the slot index of an open task. Call with the lock held.
 func (d *Table) find(id ledger.TaskID) (uint32, bool) {
-	if i := d.mu.byID.find(&id); i != nil {
+	i, ok := d.indexOf(&id)
+	if ok {
+		d.borrow(i)
+	}
+	return i, ok
+}
+
+// indexOf is like find, but leaves the slot packed.
+func (d *Table) indexOf(id *ledger.TaskID) (uint32, bool) {
+	if i := d.mu.byID.find(id); i != nil {
 		return *i - 1, true
 	}
-	return 0, false
+	return d.mu.packed.find(id)
 }
 
 // slotOf returns the slot index of a handle, or false if the handle is stale.
 func (d *Table) slotOf(h sched.Handle) (uint32, bool) {
 	i, gen := uint32(h), uint32(h>>handleSlotBits)&(1<<handleGenBits-1)
-	if int(i) >= len(d.mu.slots) || d.mu.slots[i].gen&(1<<handleGenBits-1) != gen {
+	if int(i) >= len(d.mu.slots) || d.generation(i)&(1<<handleGenBits-1) != gen {
 		return 0, false
 	}
+	d.borrow(i)
 	return i, true
 }

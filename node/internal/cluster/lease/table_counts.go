@@ -73,9 +73,10 @@ func (d *Table) countRun(from int, include func(fleet string) bool, into map[str
 		d.mu.suspended.count(include, into)
 	}
 	var c *TableCounts
+	var scratch slot
 	last := ""
 	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
-		s := d.mu.slots[i]
+		s := d.view(uint32(i), &scratch)
 		if s.brief.ID.IsZero() || include != nil && !include(s.brief.Fleet) {
 			continue
 		}

@@ -262,13 +262,14 @@ func (d *Table) AdmitLate(id ledger.TaskID, epoch uint64, nowMillis int64) Claim
 func (d *Table) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	i, found := d.find(id)
+	i, found := d.indexOf(&id) // a list asks about every task
 	if !found {
 		return lease{}, 0, false
 	}
-	l = d.mu.slots[i].lease
+	s := d.view(i, new(slot))
+	l = s.lease
 	l.Expires += d.Offset()
-	return l, d.mu.slots[i].epoch, l.Agent != ""
+	return l, s.epoch, l.Agent != ""
 }
 
 // Lost returns commands that expire all of an agent's leases.

@@ -61,6 +61,7 @@ func (d *Table) rearm(i uint32) {
 func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) {
 	var back []Ready
 	d.mu.Lock()
+	d.packLoose()
 	if d.mu.term == 0 || !d.mu.opened {
 		d.mu.Unlock()
 		return nil, nil
@@ -68,7 +69,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 	offset := d.Offset()
 	ledgerMillis := nowMillis + offset
 	passed := func(t, now int64) bool { return t > 0 && t <= now }
-	d.mu.wheel.advance(nowMillis, func(i uint32) {
+	d.fireTimers(nowMillis, func(i uint32) {
 		s := d.mu.slots[i]
 		b, l := &s.brief, &s.lease
 		propose := func(c ledger.Command) { cmds, s.nextTry = append(cmds, c), nowMillis+ProposeAgainMs }
@@ -110,4 +111,24 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		d.push(back)
 	}
 	return cmds, asks
+}
+
+// maxPackedPerTick limits the timers of packed slots that fire at once. Each may bring a task into memory on every replica.
+const maxPackedPerTick = 2048
+
+// fireTimers calls fire with each slot that is due, unpacked. It spreads a backlog with one due time over later ticks.
+func (d *Table) fireTimers(nowMillis int64, fire func(i uint32)) {
+	packed := int64(0)
+	d.mu.wheel.advance(nowMillis, func(i uint32) {
+		if d.mu.slots[i] != nil {
+			fire(i)
+			return
+		}
+		if packed >= maxPackedPerTick {
+			d.mu.wheel.arm(i, nowMillis+packed/maxPackedPerTick*TimerInterval.Milliseconds())
+		} else {
+			d.update(i, func() { fire(i) })
+		}
+		packed++
+	})
 }

@@ -54,10 +54,8 @@ func (d *Table) raise(i uint32, nowMillis int64) (Ready, bool) {
 func (d *Table) RearmAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i := range d.mu.slots {
-		if !d.mu.slots[i].brief.ID.IsZero() {
-			d.rearm(uint32(i))
-		}
+	for _, i := range d.selectSlots(func(*slot) bool { return true }) {
+		d.update(i, func() { d.rearm(i) })
 	}
 }
 
@@ -66,11 +64,13 @@ func (d *Table) Again() {
 	d.mu.Lock()
 	var out []Ready
 	if d.mu.opened || d.mu.fresh {
-		for i, s := range d.mu.slots {
-			if s.waits() && !s.brief.ID.IsZero() && !s.deferred && (d.mu.opened || !s.old) {
-				s.gen++ // makes the task's existing scheduler entry stale
-				out = append(out, d.ready(uint32(i)))
-			}
+		places := d.selectSlots(func(s *slot) bool { return s.waits() && !s.deferred && (d.mu.opened || !s.old) })
+		out = make([]Ready, len(places))
+		for k, i := range places {
+			d.update(i, func() {
+				d.mu.slots[i].gen++ // makes the task's existing scheduler entry stale
+				out[k] = d.ready(i)
+			})
 		}
 	}
 	d.mu.Unlock()

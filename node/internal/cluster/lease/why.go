@@ -67,10 +67,12 @@ func (d *Table) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 
 // rivals calls fn, with the lock held, for each other queued task in the same scheduler class.
 func (d *Table) rivals(of *slot, fn func(*slot)) {
+	var scratch slot
 	for from := 0; ; from += scanBatch {
 		d.mu.Lock()
 		to := min(from+scanBatch, len(d.mu.slots))
-		for _, s := range d.mu.slots[min(from, to):to] {
+		for i := from; i < to; i++ {
+			s := d.view(uint32(i), &scratch)
 			if s.waits() && !s.deferred && s.brief.Capability == of.brief.Capability && s.brief.ID != of.brief.ID && !s.brief.ID.IsZero() {
 				fn(s)
 			}

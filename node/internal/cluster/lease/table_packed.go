@@ -1,0 +1,224 @@
+package lease
+
+import (
+	"github.com/quorate/quorate/ledger"
+)
+
+// A slot takes over 400 bytes, mostly for a lease that a waiting task does not have. Once a table has a backlog, it
+// packs the slots of waiting tasks into 56 bytes. Invariants:
+//
+//   - Packing loses nothing. The slot keeps its index, generation and timer, so handles stay valid.
+//   - slots[i] is nil while slot i is packed. [Table.find] and [Table.slotOf] unpack the slot that they return.
+//     A scan uses [Table.view] or [Table.update] instead.
+//   - A pointer to a slot is valid only until the lock is released.
+
+// packedSlot is a slot without a lease. A free one has only a generation.
+type packedSlot struct {
+	brief   ledger.PackedBrief
+	queued  uint64
+	gen     uint32
+	classes uint16 // low bits of slot.classes
+	raised  uint8
+	old     bool
+}
+
+// slotHistory holds the fields that few waiting slots use.
+type slotHistory struct {
+	epoch, inherited uint64
+	nextTry          int64
+	last             string
+	why              *Choice
+	tried            *failedAttempts
+	affinity         *affinity
+	deferred         bool
+}
+
+func (s *slot) plainHistory() slotHistory {
+	h := slotHistory{epoch: s.brief.Epoch}
+	if s.old {
+		h.inherited = s.brief.Epoch
+	}
+	return h
+}
+
+// packedSlots is the packed part of a table. The zero value is empty.
+type packedSlots struct {
+	chunks  []*[packedChunk]packedSlot
+	history map[uint32]*slotHistory // by slot; only if it differs from plainHistory
+	byHash  map[uint32]uint32       // replaces byID from a slot's first packing, unless another task has the same hash
+	packer  ledger.BriefPacker
+	loose   []uint32 // slots to pack at the next tick, if they still wait
+	spare   []*slot
+}
+
+const (
+	packedChunk     = 255  // fills a size class of the allocator
+	defaultUnpacked = 1024 // see Table.Unpacked
+	maxLoose        = 2048 // more are packed before the next tick
+	maxSpareSlots   = maxLoose
+)
+
+func shortHash(id *ledger.TaskID) uint32 { return uint32(hashID(id) >> 32) }
+
+func (x *packedSlots) at(i uint32) *packedSlot {
+	for int(i/packedChunk) >= len(x.chunks) {
+		x.chunks = append(x.chunks, new([packedChunk]packedSlot))
+	}
+	return &x.chunks[i/packedChunk][i%packedChunk]
+}
+
+// find returns the index of a task that is in byHash.
+func (x *packedSlots) find(id *ledger.TaskID) (uint32, bool) {
+	if len(x.byHash) == 0 {
+		return 0, false
+	}
+	i, ok := x.byHash[shortHash(id)]
+	return i, ok && x.at(i).brief.ID == *id
+}
+
+// newSlot returns a slot with arbitrary contents.
+func (x *packedSlots) newSlot() *slot {
+	last := len(x.spare) - 1
+	if last < 0 {
+		return new(slot)
+	}
+	s := x.spare[last]
+	x.spare = x.spare[:last]
+	return s
+}
+
+// view returns slot i for reading. It copies a packed slot into scratch.
+func (d *Table) view(i uint32, scratch *slot) *slot {
+	if s := d.mu.slots[i]; s != nil {
+		return s
+	}
+	p, s, classes := d.mu.packed.at(i), scratch, d.classes.Load()
+	*s = slot{gen: p.gen, queued: p.queued, raised: p.raised, old: p.old}
+	s.brief, s.classes = p.brief.Unpack(), classes-uint32(uint16(classes)-p.classes)
+	h := s.plainHistory()
+	if kept := d.mu.packed.history[i]; kept != nil {
+		h = *kept
+	}
+	s.epoch, s.inherited, s.nextTry, s.deferred = h.epoch, h.inherited, h.nextTry, h.deferred
+	s.last, s.why, s.tried, s.affinity = h.last, h.why, h.tried, h.affinity
+	return s
+}
+
+func (d *Table) generation(i uint32) uint32 {
+	if s := d.mu.slots[i]; s != nil {
+		return s.gen
+	}
+	return d.mu.packed.at(i).gen
+}
+
+// unpack makes slots[i] valid, and reports whether it was packed.
+func (d *Table) unpack(i uint32) bool {
+	if d.mu.slots[i] != nil {
+		return false
+	}
+	d.mu.slots[i] = d.view(i, d.mu.packed.newSlot())
+	delete(d.mu.packed.history, i)
+	return true
+}
+
+// borrow unpacks a slot until the next tick.
+func (d *Table) borrow(i uint32) {
+	if d.unpack(i) {
+		d.mu.packed.loose = append(d.mu.packed.loose, i)
+	}
+}
+
+// pack packs a slot if its task waits.
+func (d *Table) pack(i uint32) {
+	s, x := d.mu.slots[i], &d.mu.packed
+	if s == nil || s.brief.ID.IsZero() || s.lease.Agent != "" || s.leasing || s.ending || s.by != nil {
+		return
+	}
+	p := x.at(i)
+	if p.brief.ID.IsZero() {
+		d.indexByHash(i, &s.brief.ID)
+	}
+	if p.brief.Unpack() != s.brief {
+		p.brief, _ = x.packer.Pack(s.brief)
+	}
+	*p = packedSlot{brief: p.brief, queued: s.queued, gen: s.gen, classes: uint16(s.classes), raised: s.raised, old: s.old}
+	if h := (slotHistory{s.epoch, s.inherited, s.nextTry, s.last, s.why, s.tried, s.affinity, s.deferred}); h != s.plainHistory() {
+		x.history[i] = new(h)
+	}
+	d.release(i)
+}
+
+func (d *Table) indexByHash(i uint32, id *ledger.TaskID) {
+	x, hash := &d.mu.packed, shortHash(id)
+	if _, taken := x.byHash[hash]; taken {
+		return
+	}
+	if x.byHash == nil {
+		x.byHash, x.history = map[uint32]uint32{}, map[uint32]*slotHistory{}
+	}
+	x.byHash[hash] = i
+	d.mu.byID.remove(id)
+}
+
+func (d *Table) release(i uint32) {
+	if x := &d.mu.packed; len(x.spare) < maxSpareSlots {
+		x.spare = append(x.spare, d.mu.slots[i])
+	}
+	d.mu.slots[i] = nil
+}
+
+// wasPacked reports whether the task in slot i has been packed at some time.
+func (d *Table) wasPacked(i uint32) bool {
+	x := &d.mu.packed
+	return int(i/packedChunk) < len(x.chunks) && !x.at(i).brief.ID.IsZero()
+}
+
+// dropPacked packs a slot that was just freed, so that draining a backlog takes no memory.
+func (d *Table) dropPacked(i uint32) {
+	x := &d.mu.packed
+	p := x.at(i)
+	if _, ok := x.find(&p.brief.ID); ok {
+		delete(x.byHash, shortHash(&p.brief.ID))
+	}
+	*p = packedSlot{gen: d.mu.slots[i].gen}
+	d.release(i)
+}
+
+// packLater schedules the packing of a changed slot if there is a backlog. A task that is leased by then is never
+// packed. It invalidates all pointers to slots.
+func (d *Table) packLater(i uint32) {
+	x := &d.mu.packed
+	if d.mu.byID.count-d.mu.leased > d.Unpacked || d.wasPacked(i) {
+		x.loose = append(x.loose, i)
+	}
+	if len(x.loose) >= maxLoose {
+		d.packLoose()
+	}
+}
+
+func (d *Table) packLoose() {
+	for _, i := range d.mu.packed.loose {
+		d.pack(i)
+	}
+	d.mu.packed.loose = d.mu.packed.loose[:0]
+}
+
+// selectSlots returns the indexes of the open tasks that match.
+func (d *Table) selectSlots(match func(*slot) bool) (places []uint32) {
+	var scratch slot
+	for i := range uint32(len(d.mu.slots)) {
+		if s := d.view(i, &scratch); !s.brief.ID.IsZero() && match(s) {
+			places = append(places, i)
+		}
+	}
+	return places
+}
+
+// update keeps slot i unpacked while change runs.
+func (d *Table) update(i uint32, change func()) {
+	packed := d.unpack(i)
+	change()
+	if packed {
+		d.pack(i)
+	}
+}
