@@ -54,7 +54,7 @@ type Options struct {
 }
 
 // workloads lists all workloads. Each is declared in its own file.
-var workloads = []Workload{lifecycleWorkload, fleetWorkload, baselineWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload,
+var workloads = []Workload{lifecycleWorkload, fleetWorkload, backlogWorkload, baselineWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload,
 	durableWorkload, replicatedWorkload, waitingWorkload}
 
 func findWorkload(name string) (Workload, error) {

@@ -16,6 +16,7 @@ type benchCmd struct {
 	Curve         benchCurveCmd         `cmd:"" help:"Measure task lifecycle latency at several rates."`
 	Raftstore     benchRaftstoreCmd     `cmd:"" help:"Measure Raft proposals per second on three processes."`
 	Idle          benchIdleCmd          `cmd:"" help:"Measure CPU and memory use of three idle nodes."`
+	Backlog       benchBacklogCmd       `cmd:"" help:"Measure the memory and restart time of a node with many waiting tasks."`
 	Edge          benchEdgeCmd          `cmd:"" help:"Measure device writes, idle traffic, program size and idle memory."`
 	Skew          benchSkewCmd          `cmd:"" help:"Measure the cost of sending all work to one node."`
 	Actions       benchActionsCmd       `cmd:"" help:"Measure exactly-once actions per second."`
@@ -61,6 +62,19 @@ type benchCompareCmd struct {
 }
 
 func (c *benchCompareCmd) Run(con console) error { return bench.Compare(con.out, c.Before, c.After) }
+
+type benchBacklogCmd struct {
+	Tasks   int           `default:"1000000" help:"Number of waiting tasks. Half of them are delayed."`
+	Payload int           `default:"1024" help:"Task input size in bytes."`
+	Settle  time.Duration `default:"20s" help:"How long to wait before measuring memory."`
+	Profile string        `placeholder:"DIR" help:"Directory for CPU and heap profiles of the node."`
+	JSON    bool          `name:"json" help:"Print JSON."`
+}
+
+func (c *benchBacklogCmd) Run(ctx context.Context, con console) error {
+	_, err := bench.Backlog(ctx, bench.BacklogConfig{Tasks: c.Tasks, PayloadBytes: c.Payload, Settle: c.Settle, Profile: c.Profile, JSON: c.JSON, Out: con.out})
+	return err
+}
 
 type benchIdleCmd struct {
 	Preset   string        `enum:",edge" default:"" help:"Node preset: edge."`

@@ -243,6 +243,7 @@ var examples = map[string][]string{
 	"bench fleet":        {"quorate bench fleet --workload working --secure", "quorate bench fleet --workload connect --agents 1000 --kill"},
 	"bench curve":        {"quorate bench curve --rates 1000,4000,16000 --plot latency.svg"},
 	"bench raftstore":    {"quorate bench raftstore --shards 1,8"},
+	"bench backlog":      {"quorate bench backlog --tasks 200000"},
 	"bench idle":         {"quorate bench idle --preset edge --agents 100"},
 	"bench edge":         {"quorate bench edge", "quorate bench edge --program ./sensor --dir /mnt/sdcard --json"},
 	"bench affinity":     {"quorate bench affinity", "quorate bench affinity --load 80 --cold-start 40ms --json"},
