@@ -61,6 +61,7 @@ func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	}
 	p.setsClocks = p.secure && acceptsFlag(cfg.Binary, clockFlag, "none")
 	nodes := proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}}
+	nodes.Env = []string{"QUORATE_TASK_CACHE=2KiB"} // waiting tasks are read from disk; older releases ignore it
 	if cfg.Edge {
 		nodes.Shards, nodes.Args = 1, append(nodes.Args, "--preset", "edge", "--disk-policy", "prune")
 	}

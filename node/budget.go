@@ -1,8 +1,11 @@
 package node
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/hostmemory"
 	"github.com/quorate/quorate/node/internal/server/limiter"
 	"github.com/quorate/quorate/node/internal/server/streaming"
 	"github.com/quorate/quorate/node/internal/server/web"
@@ -20,6 +23,34 @@ const (
 	streamBytes    = 32 << 10
 	connBytes      = 16 << 10
 )
+
+const (
+	hostMemoryPart    = 4 // of the host's memory, for unfinished tasks if there is no memory budget
+	softLimitFactor   = 3 // a lower soft limit makes a busy node collect garbage continuously (docs/benchmarks.md)
+	maxTaskCacheBytes = 4 << 20
+	taskCachePart     = 256
+	cacheBytesPerSlot = 4 << 10 // the task cache also sets how many lease table slots stay unpacked
+)
+
+// taskMemory returns the budget for unfinished tasks, or 0 if there is none.
+func (c *Config) taskMemory() int64 {
+	host := cmp.Or(c.hooks.HostMemory, hostmemory.Limit())
+	if c.MemoryBudgetBytes != 0 || host == 0 {
+		return c.MemoryBudgetBytes
+	}
+	return max(host/hostMemoryPart, MinMemoryBudget)
+}
+
+// atMost lowers a default size to a part of the budget for unfinished tasks, so that it suits a small host.
+func (c *Config) atMost(size, part int64) int64 { return min(size, cmp.Or(c.taskMemory()/part, size)) }
+
+func (c *Config) taskCache() int64 {
+	return cmp.Or(c.TaskCacheBytes, c.atMost(maxTaskCacheBytes, taskCachePart))
+}
+
+// SoftMemoryLimit returns the GOMEMLIMIT for a process that only runs this node: three times the memory budget,
+// or else three quarters of the cgroup's or host's memory. It returns 0 if neither is known.
+func (c *Config) SoftMemoryLimit() int64 { return softLimitFactor * c.taskMemory() }
 
 // logRetainPart divides the disk budget into the log entries that the task shards keep for lagging peers.
 const logRetainPart = 32
@@ -41,6 +72,18 @@ const (
 	minCheckpointBytes = 512 << 10
 )
 
+func (c *Config) validateMemory(bad func(format string, args ...any)) {
+	if b := c.MemoryBudgetBytes; int64(int(b)) != b {
+		bad("memory budget %d: want less than 2 GiB on a 32-bit platform", b)
+	}
+	if c.TaskCacheBytes < 0 {
+		bad("task cache %d: want a positive size, or 0 for the default", c.TaskCacheBytes)
+	}
+	if c.MemoryBudgetBytes != 0 && c.MemoryBudgetBytes < MinMemoryBudget {
+		bad("memory budget %d: want at least %d bytes, or 0 for the default sizes", c.MemoryBudgetBytes, int64(MinMemoryBudget))
+	}
+}
+
 func (c *Config) validateDisk(bad func(format string, args ...any)) {
 	if c.DiskBudgetBytes != 0 && c.DiskBudgetBytes < MinDiskBudget && !c.hooks.AnyDiskBudget {
 		bad("disk budget %d: want at least %d bytes, or 0 for no limit", c.DiskBudgetBytes, int64(MinDiskBudget))
@@ -61,7 +104,7 @@ func (c *Config) storeBudget(s *raftstore.Config, shards uint32) {
 	s.DiskReserveBytes, s.DiskBudgetBytes = c.DiskReserveBytes, c.DiskBudgetBytes
 	s.MaxCommandBytes = c.commandBytes()
 	s.LogRetainBytes = c.DiskBudgetBytes / logRetainPart / int64(max(shards, 2)-1)
-	s.CheckpointMinBytes, s.CheckpointBytes = minCheckpointBytes, maxCheckpointBytes
+	s.CheckpointMinBytes, s.CheckpointBytes = minCheckpointBytes, c.atMost(maxCheckpointBytes, checkpointPart)
 	if b := c.MemoryBudgetBytes; b != 0 {
 		s.CheckpointBytes = b / checkpointPart
 	}
@@ -100,8 +143,11 @@ func (c *Config) peerBudget(p *peer.Config) {
 	}
 }
 
+// minArrivingBytes fits the largest batch that a node without a memory budget accepts.
+const minArrivingBytes = 80 << 20
+
 func (c *Config) apiBudget(w *web.Config, s *streaming.Config) {
-	g, arriving := limiter.Config{}, int64(0)
+	g, arriving := limiter.Config{}, max(c.atMost(limiter.MaxInFlightBytes, arrivingPart), minArrivingBytes)
 	if b := c.MemoryBudgetBytes; b != 0 {
 		w.MaxBatchBytes = max(int(b/bodyPart), 2*c.MaxPayloadBytes+bodySlackBytes)
 		g.InAll = int(b / streamBytes)
@@ -123,3 +169,12 @@ const messageSlackBytes = 2 << 20
 
 // bodySlackBytes is the headroom in an HTTP body beyond its payloads.
 const bodySlackBytes = 64 << 10
+
+// BacklogBytes returns the approximate memory of the index of the tasks that wait on this node's disk. That part of
+// the heap produces no garbage, so a program may lower GOGC as it grows.
+func (n *Node) BacklogBytes() int64 {
+	if c := n.core.Load(); c != nil {
+		return c.BacklogBytes()
+	}
+	return 0
+}

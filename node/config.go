@@ -163,11 +163,14 @@ type Config struct {
 	DiskPolicy string
 	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
 	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in
-	// which each counts as 1 KiB plus its fields. An input, context or result of 2 KiB or more waits on
-	// disk and does not count. When that budget is used up, the shards this node leads reject
-	// new tasks (memory_full), so use the same value on all nodes. Set GOMEMLIMIT to three times the budget.
-	// The default, 0, chooses sizes for throughput and limits unfinished tasks only by available memory.
+	// which one that waits on disk counts as about 200 bytes, and any other as 1 KiB plus its fields below 2 KiB.
+	// When that budget is used up, the shards this node leads reject new tasks (memory_full), so use the same
+	// value on all nodes. See also [Config.SoftMemoryLimit]. The default, 0, chooses sizes for throughput. On Linux
+	// and macOS, it gives unfinished tasks a quarter of the cgroup's or host's memory.
 	MemoryBudgetBytes int64
+	// TaskCacheBytes limits the waiting tasks that each shard keeps in memory once they are on disk. Nodes may
+	// differ. The default is 4 MiB, or 1/256 of the budget for unfinished tasks if that is less.
+	TaskCacheBytes int64
 	// TaskRetention is how long the shards this node leads keep finished tasks and their
 	// idempotency keys, unless the fleet has its own retention (SetRetention). Audit records are
 	// not affected. At least MinTaskRetention; default 0, forever.
@@ -340,12 +343,7 @@ func (c Config) validate() error {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}
 	c.validateDisk(bad)
-	if b := c.MemoryBudgetBytes; int64(int(b)) != b {
-		bad("memory budget %d: want less than 2 GiB on a 32-bit platform", b)
-	}
-	if c.MemoryBudgetBytes != 0 && c.MemoryBudgetBytes < MinMemoryBudget {
-		bad("memory budget %d: want at least %d bytes, or 0 for the default sizes", c.MemoryBudgetBytes, int64(MinMemoryBudget))
-	}
+	c.validateMemory(bad)
 	if c.BootstrapExpect < 1 || c.BootstrapExpect > MaxVoters || c.BootstrapExpect%2 == 0 {
 		bad("bootstrap-expect %d: want 1, 3, 5 or 7", c.BootstrapExpect)
 	}
@@ -414,7 +412,8 @@ func (c *Config) settings() *route.Settings {
 	}
 	return &route.Settings{Secret: secret, Sampler: sampler, FS: c.FS, DataDir: c.DataDir, ArchiveDir: c.ArchiveDir, Logger: c.Logger, Now: c.Now, Clock: c.clock, Version: Version(),
 		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
-		MemoryBudgetBytes: c.MemoryBudgetBytes, HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
+		MemoryBudgetBytes: c.MemoryBudgetBytes, TaskMemoryBytes: c.taskMemory(), TaskCacheBytes: c.taskCache(),
+		HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
 		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone,
 		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, HoldFormat: uint8(c.HoldFormat), Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
 }

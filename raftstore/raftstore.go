@@ -72,6 +72,8 @@ type Changes struct {
 	// FreedBytes estimates the size of the old rows that these changes delete. The store compacts the state
 	// once they add up; see [Store.Reclaim].
 	FreedBytes int64
+	// Urgent writes the changes without pauses for foreground work, because that work is waiting for them.
+	Urgent bool
 
 	// More, if set, returns further changes until more is false. It runs concurrently with Apply,
 	// but must return the state as of Freeze.

@@ -59,7 +59,11 @@ func (g *stateGroup) next() {
 	group := g.mu.waiting
 	g.mu.waiting = nil
 	g.mu.Unlock()
-	g.pace.begin()
+	pace := g.pace
+	if slices.ContainsFunc(group, func(w *stateWrite) bool { return w.changes.Urgent }) {
+		pace = nil
+	}
+	pace.begin()
 	rows := 0
 	var err error
 	for i, w := range group {
@@ -71,11 +75,11 @@ func (g *stateGroup) next() {
 			break
 		}
 		err = w.prepare(w)
-		rows += 1 + w.gathered(g.pace).count
+		rows += 1 + w.gathered(pace).count
 	}
 	if err == nil {
 		sorted := slices.SortedFunc(slices.Values(group), func(a, b *stateWrite) int { return cmp.Compare(a.shard, b.shard) })
-		err = g.write(group[0].name, sorted, g.pace)
+		err = g.write(group[0].name, sorted, pace)
 	}
 	for _, w := range group {
 		w.done, w.err = true, err

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -10,7 +12,7 @@ import (
 )
 
 // The Go runtime keeps twice the live heap for minutes after a burst of work. A node returns that memory once it is
-// quiet, at the cost of one collection per burst.
+// quiet, at the cost of two collections per burst.
 const (
 	quietInterval = 2 * time.Second
 	quietBytes    = 4 << 20  // a quiet node allocates less in one interval
@@ -29,13 +31,27 @@ func (d *burstDetector) ended(allocated uint64) bool {
 	return true
 }
 
-// releaseMemoryAfterBursts runs until ctx is done.
-func releaseMemoryAfterBursts(ctx context.Context) {
-	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+// minGCPercent bounds the cost of marking a backlog's index.
+const minGCPercent = 33
+
+// gcPercent returns the GOGC that reserves no room for garbage on behalf of a backlog's index, which produces none.
+func gcPercent(live, backlog uint64) int {
+	return max(100-int(100*min(backlog, live)/max(live, 1)), minGCPercent)
+}
+
+// manageMemory runs until ctx is done.
+func manageMemory(ctx context.Context, backlogBytes func() int64) {
+	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	var d burstDetector
-	for ctxtime.Sleep(ctx, quietInterval) {
+	percent := 100
+	for running := true; running; running = ctxtime.Sleep(ctx, quietInterval) {
 		metrics.Read(sample)
+		if want := gcPercent(sample[1].Value.Uint64(), uint64(backlogBytes())); want != percent && os.Getenv("GOGC") == "" {
+			percent = want
+			debug.SetGCPercent(percent)
+		}
 		if d.ended(sample[0].Value.Uint64()) {
+			runtime.GC() // pooled buffers survive one collection
 			debug.FreeOSMemory()
 		}
 	}

@@ -13,3 +13,11 @@ func TestMemoryIsReleasedOncePerBurst(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyABacklogLowersGCPercent(t *testing.T) {
+	for heap, want := range map[[2]uint64]int{{0, 0}: 100, {1000, 0}: 100, {1000, 250}: 75, {1000, 2000}: minGCPercent} {
+		if got := gcPercent(heap[0], heap[1]); got != want {
+			t.Errorf("%d live bytes, %d of them backlog: %d, want %d", heap[0], heap[1], got, want)
+		}
+	}
+}

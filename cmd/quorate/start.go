@@ -65,7 +65,8 @@ type startCmd struct {
 	DiskReserve        *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
 	DiskBudget         *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
 	DiskPolicy         string         `enum:"refuse,prune" default:"refuse" help:"What to do as disk space runs out: refuse rejects new tasks; prune deletes the oldest finished tasks and audit records, whatever their retention."`
-	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput."`
+	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput, and gives unfinished tasks a quarter of the cgroup's or host's memory."`
+	TaskCache          int64          `type:"bytes" placeholder:"BYTES" help:"Memory per shard for waiting tasks that are also on disk. 0 selects up to 4 MiB."`
 	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
 	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
 	EffectKeyRetention time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
@@ -143,7 +144,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
 		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes), DiskPolicy: c.DiskPolicy,
-		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
+		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), TaskCacheBytes: c.TaskCache, AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
 		BackupDir: c.BackupDir, BackupInterval: nonZero(c.BackupInterval), BackupKeep: nonZero(c.BackupKeep), HoldFormat: c.HoldFormat,
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OIDCGroupsClaim: c.OIDCGroupsClaim, OIDCNameClaim: c.OIDCNameClaim,
@@ -185,8 +186,8 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 			return usageError{fmt.Errorf("--first-token: %w", err)}
 		}
 	}
-	if b := cfg.MemoryBudgetBytes; b > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(3 * b) // a lower soft limit makes a busy node collect garbage continuously (docs/benchmarks.md)
+	if limit := cfg.SoftMemoryLimit(); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limit)
 	}
 	n, err := node.Open(cfg)
 	if errors.As(err, new(*api.AddressError)) {
@@ -199,7 +200,7 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 	defer releaser.Wait()
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	releaser.Go(func() { releaseMemoryAfterBursts(running) })
+	releaser.Go(func() { manageMemory(running, n.BacklogBytes) })
 	select {
 	case <-ctx.Done():
 		cfg.Logger.Info("stopping", "layer", "L1", "node", n.NodeID(), "reason", context.Cause(ctx).Error())

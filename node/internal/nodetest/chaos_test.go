@@ -25,6 +25,7 @@ func TestChaos(t *testing.T) {
 	clocks := new(sync.Map)
 	options := nodetest.Options{Secure: true, Shards: 2, Latency: 20 * time.Millisecond,
 		Config: func(cfg *node.Config) {
+			cfg.TaskCacheBytes = 1
 			cfg.AutoApprove = []string{"pay:counter"}
 			cfg.Now = func() time.Time {
 				offset, _ := clocks.LoadOrStore(cfg.NodeID, time.Duration(0))

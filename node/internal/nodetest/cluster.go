@@ -35,6 +35,8 @@ type Options struct {
 	// LogRetain is the number of raft log entries to keep; a small one forces snapshots.
 	// Setting it also makes nodes write state checkpoints however little has changed.
 	LogRetain uint64
+	// HostMemory is the memory of each node's host; default 16 GiB.
+	HostMemory int64
 }
 
 // Cluster is a set of nodes on one network. Its methods fail the test on error.

@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -82,7 +83,7 @@ func (n *Node) config() node.Config {
 	c.check(err)
 	cfg.GossipPacketConn, err = n.Host.ListenPacket("udp", n.addr(api.GossipPort))
 	c.check(err)
-	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain, AnyDiskBudget: true}
+	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain, AnyDiskBudget: true, HostMemory: cmp.Or(o.HostMemory, 16<<30)}
 	if o.MaxFormat != nil {
 		hooks.MaxFormat = func() uint8 { return o.MaxFormat(n.ID) }
 	}

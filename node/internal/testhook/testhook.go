@@ -16,6 +16,8 @@ type Hooks struct {
 	LogRetain uint64
 	// AnyDiskBudget lifts the minimum of the disk budget.
 	AnyDiskBudget bool
+	// HostMemory replaces the size of the host's memory.
+	HostMemory int64
 }
 
 // Package node sets these functions. Their types cannot name it, because it

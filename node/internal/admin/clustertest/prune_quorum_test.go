@@ -57,7 +57,7 @@ func TestShortMinorityStandsAside(t *testing.T) {
 				case trouble == "budget":
 					c.DiskBudgetBytes = budget / 2
 				case trouble == "memory":
-					c.MemoryBudgetBytes = node.MinMemoryBudget
+					c.MemoryBudgetBytes, c.TaskCacheBytes = node.MinMemoryBudget, node.MinMemoryBudget
 				}
 				if trouble == "memory" {
 					c.DiskBudgetBytes = 0

@@ -65,6 +65,8 @@ func TestWorkResumesAfterRetention(t *testing.T) {
 // While one fleet's backlog fills a budget, workers can still drain it, and another fleet has a limited share.
 func TestHeadroom(t *testing.T) {
 	memory := func(c *node.Config) { c.DiskBudgetBytes, c.MemoryBudgetBytes = 0, node.MinMemoryBudget }
+	smallHost := small(1, node.DiskRefuse, func(c *node.Config) { c.DiskBudgetBytes, c.MemoryBudgetBytes = 0, 0 })
+	smallHost.HostMemory = 4 * node.MinMemoryBudget
 	for name, x := range map[string]struct {
 		options nodetest.Options
 		size    int
@@ -72,7 +74,8 @@ func TestHeadroom(t *testing.T) {
 	}{
 		"disk":   {small(3, node.DiskRefuse), inputBytes, "disk_full"},
 		"prune":  {small(1, node.DiskPrune), inputBytes, "disk_full"},
-		"memory": {small(1, node.DiskRefuse, memory), 1024, "memory_full"},
+		"memory": {small(1, node.DiskRefuse, memory), 64, "memory_full"},
+		"host":   {smallHost, 64, "memory_full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, x.options, func(t *testing.T, c *nodetest.Cluster) {
@@ -81,6 +84,10 @@ func TestHeadroom(t *testing.T) {
 				fill(c, n, x.size, x.code, func(ids []string) { backlog = append(backlog, ids...) })
 				coordinate(c, n)
 				ids, code := submit(t, n, "other", 1000, 1024)
+				for more := ids; code == "" && len(ids) < len(backlog)/10; ids = append(ids, more...) {
+					c.Advance(2 * time.Second)
+					more, code = submit(t, n, "other", 1000, 1024)
+				}
 				if len(ids) < 100 || code != x.code {
 					t.Errorf("another fleet submitted %d tasks, then got %q", len(ids), code)
 				}

@@ -117,7 +117,7 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 
 // checkMemory checks this node's memory budget for live tasks.
 func (n *Health) checkMemory(add route.AddCheck) {
-	live, budget := n.LiveBytes()>>20, n.Cfg.MemoryBudgetBytes>>20
+	live, budget := n.LiveBytes()>>20, n.Cfg.TaskMemoryBytes>>20
 	switch {
 	case budget == 0:
 		add(5, "memory", "ok", "", "live tasks use about %d MiB on this node; no budget is set", live)

@@ -29,7 +29,7 @@ func (n *Members) SetDamaged(damaged bool) { n.damaged.Store(damaged) }
 
 func (n *Members) pressure() pressure {
 	space, memoryEighths := n.Store.Space(), int64(0)
-	if budget := n.Cfg.MemoryBudgetBytes; budget > 0 {
+	if budget := n.Cfg.TaskMemoryBytes; budget > 0 {
 		memoryEighths = 8 * n.LiveBytes() / budget
 	}
 	switch {

@@ -86,7 +86,7 @@ func (n *Router) newAdmission(shard uint32) admission {
 // check returns an error if memory is too short for a command. needsDisk is true if the store must reject the
 // command while its space is low.
 func (a *admission) check(c ledger.Command) (needsDisk bool, err error) {
-	class, budget := classOf(c), a.n.Cfg.MemoryBudgetBytes
+	class, budget := classOf(c), a.n.Cfg.TaskMemoryBytes
 	memoryFull := budget != 0 && a.live >= budget
 	if class == classOther || !memoryFull && !a.diskLow {
 		return class == classTask, nil

@@ -12,6 +12,16 @@ func (n *Router) LiveBytes() (sum int64) {
 
 // MemoryFull reports whether live tasks have exhausted the memory budget.
 func (n *Router) MemoryFull() bool {
-	b := n.Cfg.MemoryBudgetBytes
+	b := n.Cfg.TaskMemoryBytes
 	return b != 0 && n.LiveBytes() >= b
+}
+
+// BacklogBytes returns the part of LiveBytes that indexes the tasks that wait on disk.
+func (n *Router) BacklogBytes() (sum int64) {
+	for _, r := range *n.Replicas.Of.Load() {
+		if r.Machine != nil {
+			sum += r.Machine.paged.Load()
+		}
+	}
+	return sum
 }

@@ -10,6 +10,25 @@ const (
 	unsavedMemoryPart = 8 // of the memory budget; the checkpoint then starts at once
 )
 
+// A backlog grows or drains through memory, and a flood can outrun the checkpoints. These limits apply to the tasks that
+// have joined or left it since the last Freeze.
+const (
+	urgentBacklogBytes = 4 << 20 // an unpaced checkpoint starts at once
+	maxBacklogBytes    = 6 << 20 // new work waits for it to start
+	firstBacklogBytes  = 8 << 20 // replaces both while no task is on disk; less may just be work in flight
+)
+
+// backlogPressure applies these limits. It requires Mu.
+func (m *TaskMachine) backlogPressure() (urgent, full bool) {
+	paging := m.Mu.Tasks.Paging()
+	tasks, specs := m.Mu.Tasks.InMemory()
+	bytes := int64(paging.Unsaved) * int64(taskBytes/2+specs/max(tasks, 1))
+	if paging.Tasks == 0 {
+		return bytes >= firstBacklogBytes, bytes >= firstBacklogBytes
+	}
+	return bytes >= urgentBacklogBytes, bytes >= maxBacklogBytes
+}
+
 var _ raftstore.Advisor = (*TaskMachine)(nil)
 
 // CheckpointNeed implements raftstore.Advisor.
@@ -18,8 +37,12 @@ func (m *TaskMachine) CheckpointNeed() raftstore.Need { return raftstore.Need(m.
 // updateCheckpointNeed requires Mu.
 func (m *TaskMachine) updateCheckpointNeed() {
 	u, need := m.Mu.Tasks.Unsaved(), raftstore.NeedNone
+	urgent, full := m.backlogPressure()
+	if m.flooded.Swap(full) && !full {
+		m.written.Ring()
+	}
 	switch budget := m.MemoryBudget; {
-	case budget > 0 && int64(u.Tasks)*taskBytes >= budget/unsavedMemoryPart:
+	case budget > 0 && int64(u.Tasks)*taskBytes >= budget/unsavedMemoryPart, urgent:
 		need = raftstore.NeedNow
 	case u.Tasks >= unsavedTasks || u.FreedBytes >= unsavedFreedBytes || u.Erased || u.Tasks > 0 && m.MemoryFull != nil && m.MemoryFull():
 		need = raftstore.NeedSoon

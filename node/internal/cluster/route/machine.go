@@ -41,10 +41,12 @@ type TaskMachine struct {
 	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
 	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
 
-	need atomic.Uint32 // a raftstore.Need; written under Mu
+	paged atomic.Int64  // approximate bytes used by the tasks that wait on disk; written under Mu
+	need  atomic.Uint32 // a raftstore.Need; written under Mu
 
 	unwritten atomic.Int64 // bytes of payloads that await a checkpoint; written under Mu
-	written   Notifier     // signalled when unwritten falls
+	flooded   atomic.Bool  // see maxBacklogBytes; written under Mu
+	written   Notifier     // signalled when unwritten falls or flooded ends
 }
 
 // taskBytes is the memory overhead of a live task in the ledger and scheduler, excluding its
@@ -56,7 +58,9 @@ func (m *TaskMachine) updateMemoryUsage() {
 	tasks, specs := m.Mu.Tasks.InMemory()
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
 	_, mail := m.Mu.Tasks.MessagesEnd()
-	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail) + m.noteLimits())
+	paging := m.Mu.Tasks.Paging()
+	m.paged.Store(paging.Bytes)
+	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail) + paging.Bytes + m.noteLimits())
 	m.updateCheckpointNeed()
 	if now := int64(m.Mu.Tasks.UnwrittenPayloadBytes()); now < m.unwritten.Swap(now) {
 		m.written.Ring()
@@ -91,6 +95,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	}
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
 	events := m.events[:0]
+	m.ReadAhead(len(e.Commands), func(i int) ledger.TaskID { return ledger.CommandTask(e.Commands[i]) })
 	m.lockToApply()
 	for i, c := range e.Commands {
 		var o ledger.Outcome
@@ -204,7 +209,8 @@ func (m *TaskMachine) Freeze() raftstore.Changes {
 	m.lent = nil // do not reuse the buffers of an unfinished checkpoint, which may still be in use
 	defer m.updateCheckpointNeed()
 	freed := m.Mu.Tasks.Unsaved().FreedBytes
-	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), Purge: m.Mu.Tasks.Purgeable(), FreedBytes: freed, More: m.freezeSome, Durable: m.thawSome}
+	urgent, _ := m.backlogPressure()
+	return raftstore.Changes{Urgent: urgent, Meta: m.Mu.Tasks.BeginFreeze(), Reclaim: m.Mu.Tasks.Reclaimable(), Purge: m.Mu.Tasks.Purgeable(), FreedBytes: freed, More: m.freezeSome, Durable: m.thawSome}
 }
 
 func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {

@@ -83,13 +83,15 @@ const (
 	unwrittenPart         = 4 // of the memory budget, if there is one
 )
 
-// payloadBacklog returns the shard's machine if cmds must wait for its payloads to be written, or else nil.
+// payloadBacklog returns the shard's machine if cmds must wait for its payloads or waiting tasks to be written, or else nil.
 func (n *Router) payloadBacklog(shard uint32, cmds []ledger.Command) *TaskMachine {
 	limit := int64(defaultUnwrittenBytes)
 	if b := n.Cfg.MemoryBudgetBytes; b != 0 {
 		limit = b / unwrittenPart
+	} else if b := n.Cfg.TaskMemoryBytes; b != 0 {
+		limit = min(limit, b/unwrittenPart)
 	}
-	if m := n.TaskShard(shard); m != nil && m.unwritten.Load() >= limit && slices.ContainsFunc(cmds, isNew) {
+	if m := n.TaskShard(shard); m != nil && (m.unwritten.Load() >= limit || m.flooded.Load()) && slices.ContainsFunc(cmds, isNew) {
 		return m
 	}
 	return nil

@@ -30,9 +30,11 @@ type Settings struct {
 	TaskRetention      time.Duration
 	SampleLeases       int // negative disables sampling
 	MemoryBudgetBytes  int64
-	PruneDisk          bool // the disk policy is prune
-	HasPolicy          bool // a Policy is configured
-	Unhashed           bool // audit records are stored but not hashed
+	TaskMemoryBytes    int64 // for unfinished tasks: the memory budget, or else a share of the host; 0: unlimited
+	TaskCacheBytes     int64 // per shard
+	PruneDisk          bool  // the disk policy is prune
+	HasPolicy          bool  // a Policy is configured
+	Unhashed           bool  // audit records are stored but not hashed
 
 	Sampler *spec.Sampler // nil if the node exports no spans
 

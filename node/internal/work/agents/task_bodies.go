@@ -93,6 +93,7 @@ func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 			k++
 		}
 		if m := n.TaskShard(shard); m != nil {
+			m.ReadAhead(k, func(i int) ledger.TaskID { return got[i].ID })
 			m.View(func(all *ledger.Tasks) {
 				for i, g := range got[:k] {
 					switch {

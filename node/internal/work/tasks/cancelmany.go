@@ -39,8 +39,8 @@ func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedRe
 	if err != nil {
 		return a, err
 	}
-	m.View(func(t *ledger.Tasks) { a.List, a.Next, a.More = t.Kin(q.Of, q.After) })
-	return a, nil
+	m.View(func(t *ledger.Tasks) { a.List, a.Next, a.More, err = t.ScanKin(q.Of, q.After) })
+	return a, err
 }
 
 // relatedTasks returns the unfinished tasks in all shards for which the callback returns true.

@@ -1,0 +1,2 @@
+// Package hostmemory finds out how much memory this process may use.
+package hostmemory

@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package hostmemory
+
+func physical() int64 { return 0 }
