@@ -37,7 +37,7 @@ func TestArchiveOnNewReplica(t *testing.T) {
 	shard := uint32(0)
 	c.eventually("a local shard that starts after the archived records", func() error {
 		err := errors.New("none")
-		for s := uint32(1); s < k.Shards; s++ {
+		for s := uint32(1); s < k.Shards(); s++ {
 			if k.Store.Journal(s) == nil {
 				continue
 			}

@@ -22,7 +22,7 @@ func (c *testCluster) formats() (list []shardFormat) {
 			continue // a gateway
 		}
 		core.Control.View(func(l *ledger.Control) { list = append(list, shardFormat{l.Format(), l.AuditVersion()}) })
-		for shard := range core.Shards {
+		for shard := range core.Shards() {
 			if m := core.TaskShard(shard); m != nil {
 				m.View(func(l *ledger.Tasks) { list = append(list, shardFormat{l.Format(), l.AuditVersion()}) })
 			}

@@ -85,7 +85,7 @@ func (c *testCluster) isState(id, state string) error {
 // placed returns an error unless every shard's replicas and leader match its placement.
 func (c *testCluster) placed() error {
 	k := c.nodes[0].core.Load()
-	for shard := range k.Shards {
+	for shard := range k.Shards() {
 		p, ok := k.Placement(shard)
 		v, err := k.members.ViewShard(shard)
 		if err != nil || !ok {

@@ -31,7 +31,7 @@ func (n *Audit) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, e
 	if err != nil {
 		return page, err
 	}
-	if f.Shard >= int(n.Shards) {
+	if f.Shard >= int(n.Shards()) {
 		return page, problem.NoShard(uint32(f.Shard))
 	}
 	if err := n.auditBarrier(ctx, f.Shard); err != nil {
@@ -74,7 +74,7 @@ func (n *Audit) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.
 
 // archivedOf lists the archived record ranges of the given shard, or of all shards if the number is negative.
 func (n *Audit) archivedOf(ctx context.Context, only int) (list []api.Archived, err error) {
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		if only >= 0 && uint32(only) != shard {
 			continue
 		}
@@ -93,10 +93,10 @@ func (n *Audit) archivedOf(ctx context.Context, only int) (list []api.Archived, 
 // the record. It verifies the hash chain as it goes, so an altered journal yields an error and
 // never a truncated list.
 func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.Cursor, fn func(api.Record, problem.Cursor) error) error {
-	if f.Shard >= int(n.Shards) {
+	if f.Shard >= int(n.Shards()) {
 		return problem.NoShard(uint32(f.Shard))
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		if shard < cur.Shard || f.Shard >= 0 && uint32(f.Shard) != shard {
 			continue
 		}
@@ -266,7 +266,7 @@ func stateName(s ledger.State) string {
 // LedgerHeads returns the Merkle tree head of each local shard. At audit level "log" it returns the
 // journal heads and their checksums instead.
 func (n *Audit) LedgerHeads(context.Context) ([]api.LedgerHead, error) {
-	heads := make([]api.LedgerHead, 0, n.Shards)
+	heads := make([]api.LedgerHead, 0, n.Shards())
 	for _, shard := range n.Store.Shards() {
 		if l, err := n.MerkleLog(shard); err == nil {
 			h := l.Head()

@@ -56,7 +56,7 @@ func (n *Audit) Checkpoint(ctx context.Context) ([]byte, error) {
 	if n.FormatOf(spec.ControlShard) >= checkpointFormat {
 		c.Version = 2
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		h, err := n.treeHead(ctx, shard)
 		if err != nil {
 			return nil, err
@@ -112,7 +112,7 @@ func (n *Audit) checkpointNow() {
 	for _, h := range n.MerkleLogs.signer.Last() {
 		signed[h.Shard] = h.Size
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		h, err := n.treeHead(ctx, shard)
 		fresh = fresh || err == nil && h.Size > signed[shard]
 	}
@@ -297,7 +297,7 @@ func (n *Audit) AuditKeys(context.Context) (string, error) {
 
 // ProveRecord creates a checkpoint and returns a record's inclusion proof against it.
 func (n *Audit) ProveRecord(ctx context.Context, shard uint32, seq uint64) (proof.RecordProof, error) {
-	if shard >= n.Shards {
+	if shard >= n.Shards() {
 		return proof.RecordProof{}, problem.NoShard(shard)
 	}
 	have, err := n.treeHead(ctx, shard)
@@ -345,7 +345,7 @@ func (n *Audit) checkpointParsed(ctx context.Context) ([]byte, proof.Checkpoint,
 
 // ProveConsistency proves that a shard's current log extends its earlier log of the given size.
 func (n *Audit) ProveConsistency(ctx context.Context, shard uint32, from uint64) (proof.ConsistencyProof, error) {
-	if shard >= n.Shards {
+	if shard >= n.Shards() {
 		return proof.ConsistencyProof{}, problem.NoShard(shard)
 	}
 	_, c, err := n.checkpointParsed(ctx)

@@ -33,7 +33,7 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 	if err != nil {
 		return err
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		if p, ok := at[shard]; ok && q.After != "" && n.isLost(ctx, shard, p) {
 			return problem.BadEventID.Errorf("the Last-Event-ID belongs to records that shard %d has lost", shard)
 		}
@@ -95,7 +95,7 @@ func (n *Audit) stream(ctx context.Context, at map[uint32]position, f *api.Audit
 	for ctx.Err() == nil && n.Ctx.Err() == nil {
 		wake := n.Applied.Next()
 		some := false
-		for shard := range n.Shards {
+		for shard := range n.Shards() {
 			got, err := n.eventsOf(ctx, shard, at, f, tell, source)
 			if err != nil {
 				return err

@@ -22,7 +22,7 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 	}
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID)}
 	starts, before := map[uint32]floor{}, map[uint32]proof.Tree{}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		have, err := n.recordCount(ctx, shard)
 		if err != nil {
 			return err

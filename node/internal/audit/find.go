@@ -86,7 +86,7 @@ func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []merkle.Term,
 	if s.page.Archived, err = n.archivedOf(ctx, f.Shard); err != nil {
 		return api.RecordPage{}, err
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		used := shard == spec.ControlShard && f.TaskID != "" && f.Verb == ledger.VerbCredentialUse
 		if shard < cur.Shard || f.Shard >= 0 && uint32(f.Shard) != shard && !used {
 			continue

@@ -102,9 +102,9 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	}
 	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
-	errs := make([]error, n.Shards)
+	errs := make([]error, n.Shards())
 	var wg contain.Group
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		if only >= 0 && uint32(only) != shard {
 			continue
 		}

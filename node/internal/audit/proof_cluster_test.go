@@ -149,7 +149,7 @@ func TestAuditOfRemoteShards(t *testing.T) {
 		c.Eventually("a node that lacks a shard", func() error {
 			for _, n := range c.Nodes {
 				k := n.Router()
-				for shard := range k.Shards {
+				for shard := range k.Shards() {
 					if shard != spec.ControlShard && k.Store.Journal(shard) == nil {
 						lacking, missing = n, shard
 						return nil
@@ -158,7 +158,7 @@ func TestAuditOfRemoteShards(t *testing.T) {
 			}
 			return errors.New("every node has every shard")
 		})
-		shards := lacking.Router().Shards
+		shards := lacking.Router().Shards()
 		var keys []string
 		c.Eventually("five keys", func() error {
 			text, err := lacking.AuditKeys(t.Context())

@@ -176,7 +176,7 @@ var errJournalGone = errors.New("journal files were truncated or missing")
 func (n *Audit) trailLoop() {
 	t := n.Ticker(trailInterval)
 	defer t.Stop()
-	signed, trails := n.Cfg.Now(), make([]trail, n.Shards)
+	signed, trails := n.Cfg.Now(), make([]trail, n.Shards())
 	for _, shard := range n.Store.Shards() {
 		if n.Store.JournalPatched(shard) {
 			n.RepairJournal(shard, errJournalGone)
@@ -195,7 +195,7 @@ func (n *Audit) trailLoop() {
 			continue
 		}
 		now := n.Cfg.Now()
-		for shard := range n.Shards {
+		for shard := range n.Shards() {
 			if err := n.follow(shard, &trails[shard], now); err != nil && !isDamage(err) && n.Ctx.Err() == nil {
 				n.Cfg.Logger.Warn("cannot hash audit records", "layer", "L7", "shard", shard, "error", err)
 			}

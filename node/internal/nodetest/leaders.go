@@ -37,7 +37,7 @@ func (c *Cluster) MoveLeaders(shards ...uint32) {
 // Terms returns the sum of the first node's raft terms, which changes with any election.
 func (c *Cluster) Terms() (sum uint64) {
 	r := c.Nodes[0].Router()
-	for shard := range r.Shards {
+	for shard := range r.Shards() {
 		status, _ := r.Store.ShardStatus(shard)
 		sum += status.Term
 	}
@@ -57,7 +57,7 @@ func (c *Cluster) AwaitPlacement() {
 	c.t.Helper()
 	c.Eventually("the placement of all shards", func() error {
 		r := c.Running()[0].Router()
-		for shard := range r.Shards {
+		for shard := range r.Shards() {
 			want, placed := r.Placement(shard)
 			have, _ := c.Leader(shard).Router().Store.ShardStatus(shard)
 			learners := slices.DeleteFunc(slices.Clone(want.Learners), func(id uint64) bool { return id != r.ID.RaftID && !r.Peers.Up(id) })

@@ -49,7 +49,7 @@ func (l *Limits) ShardOf(s *ledger.Spec, fallback uint32) uint32 {
 		return l.KeyShard(s.Fleet, s.Key)
 	case s.Affinity != "":
 		return l.AffinityShard(s.Fleet, s.Affinity)
-	case parent != ControlShard && parent < l.Shards:
+	case parent != ControlShard && parent < l.Shards():
 		return parent
 	}
 	return fallback

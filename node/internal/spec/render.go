@@ -92,7 +92,7 @@ func (l *Limits) TaskID(s string) (ledger.TaskID, error) {
 	if err != nil {
 		return id, problem.BadTaskID(s)
 	}
-	if id.Shard() == ControlShard || id.Shard() >= l.Shards {
+	if id.Shard() == ControlShard || id.Shard() >= l.Shards() {
 		return id, problem.TaskNotFound.TaskErrorf(s, "task %s names shard %d, which this cluster does not have", s, id.Shard())
 	}
 	return id, nil

@@ -25,7 +25,7 @@ const (
 
 // Limits holds the cluster settings that validation depends on.
 type Limits struct {
-	Shards          uint32 // including the control shard
+	FoundingShards  uint32 // including the control shard
 	MaxPayloadBytes int
 	// ToLedger converts a time in a request to ledger time, in Unix milliseconds. If it is nil, they are equal.
 	ToLedger func(time.Time) int64
@@ -235,10 +235,13 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 	return nil
 }
 
+// Shards returns the number of shards, including the control shard.
+func (l *Limits) Shards() uint32 { return l.FoundingShards }
+
 // KeyShard returns the task shard that owns an idempotency key. A key that is a task ID maps to
 // that task's shard.
 func (l *Limits) KeyShard(fleet, key string) uint32 {
-	if shard, ok := ledger.KeyShard(key); ok && shard != ControlShard && shard < l.Shards {
+	if shard, ok := ledger.KeyShard(key); ok && shard != ControlShard && shard < l.Shards() {
 		return shard
 	}
 	return l.hashShard(fleet, key)
@@ -246,7 +249,7 @@ func (l *Limits) KeyShard(fleet, key string) uint32 {
 
 func (l *Limits) hashShard(fleet, key string) uint32 {
 	h := fnv64a(fnv64a(fnvOffset, fleet)*fnvPrime, key) // hashes fleet, a zero byte, then key
-	return 1 + uint32(h%uint64(l.Shards-1))
+	return 1 + uint32(h%uint64(l.Shards()-1))
 }
 
 // Constants of 64-bit FNV-1a. fnv64a matches hash/fnv, but takes strings.

@@ -114,7 +114,7 @@ func (s *Service) shardHere(ctx context.Context, shard uint32, w io.Writer) erro
 
 // Shard writes a current snapshot of a shard to w, fetching it from the shard's leader.
 func (s *Service) Shard(ctx context.Context, shard uint32, w io.Writer) error {
-	if shard >= s.Shards {
+	if shard >= s.Shards() {
 		return problem.NoShard(shard)
 	}
 	s.prepare(ctx, shard)

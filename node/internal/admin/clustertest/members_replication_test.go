@@ -41,7 +41,7 @@ func awaitReplication(c *nodetest.Cluster, want api.ReplicationStatus) {
 func writeEveryShard(c *nodetest.Cluster) (ids []string) {
 	c.T().Helper()
 	c.Register(fmt.Sprint("a", time.Now().UnixNano()), "other:work")
-	for written := map[uint32]bool{}; len(written) < int(c.Running()[0].Router().Shards)-1; {
+	for written := map[uint32]bool{}; len(written) < int(c.Running()[0].Router().Shards())-1; {
 		ids = append(ids, c.Submit(anyTask))
 		written[c.ShardOf(ids[len(ids)-1])] = true
 	}

@@ -231,7 +231,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 			queue[name] = sum
 		}
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		s, ok := led[shard]
 		if !ok {
 			s = n.ShardStatus(shard)
@@ -314,7 +314,7 @@ func (n *Health) Ready() error {
 	if n.Draining.Load() {
 		return problem.Draining()
 	}
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		if id, _ := n.Leaders.Of(shard); id == 0 {
 			return n.NoLeader(shard)
 		}

@@ -312,7 +312,7 @@ func (n *Members) founders() []uint64 {
 }
 
 func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) {
-	if shard >= n.Shards {
+	if shard >= n.Shards() {
 		return struct{}{}, problem.ErrShort
 	}
 	n.replicaMu.Lock()

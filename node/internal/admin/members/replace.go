@@ -102,7 +102,7 @@ func (n *Members) checkDown(ctx context.Context, old uint64, nodeID string) erro
 
 // checkQuorumsWithout returns nil if a majority of every shard's voters is up, not counting one member.
 func (n *Members) checkQuorumsWithout(ctx context.Context, old uint64, nodeID string) error {
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		probe, cancel := n.WithPeerTimeout(ctx, probeTimeout) // short, so that the caller still receives the reason
 		v, err := route.QueryLeader(probe, n.Router, shard, route.MethodShard, shard, n.shardHere)
 		cancel()

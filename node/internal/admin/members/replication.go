@@ -70,7 +70,7 @@ func (n *Members) downHolders() (names []string) {
 
 // forecast returns the replicas that an admitted node will get.
 func (n *Members) forecast(nodeID string) *api.NodeForecast {
-	f := &api.NodeForecast{OfTaskShards: int(n.Shards) - 1}
+	f := &api.NodeForecast{OfTaskShards: int(n.Shards()) - 1}
 	invited := 0
 	n.Control.View(func(c *ledger.Control) {
 		invited = len(c.Invites())

@@ -154,7 +154,7 @@ func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
 	if format < p.Supported {
 		waits = "`quorate cluster format --release`, because --hold-format is set"
 	}
-	for s := uint32(1); shard == spec.ControlShard && s < n.Shards; s++ {
+	for s := uint32(1); shard == spec.ControlShard && s < n.Shards(); s++ {
 		if p.shards[s] < format {
 			format, waits = p.shards[s], fmt.Sprintf("shard %d, whose leader has not raised its format", s)
 		}
@@ -179,8 +179,8 @@ func (n *Router) ReleaseFormat(ctx context.Context) (api.FormatStatus, error) {
 		return api.FormatStatus{}, problem.FormatUnsupported.Errorf("cannot adopt ledger format %d while these nodes are down or run an older release: %s",
 			ledger.FormatNow, strings.Join(old, ", "))
 	}
-	for i := range n.Shards {
-		shard := (i + 1) % n.Shards // the control shard comes last
+	for i := range n.Shards() {
+		shard := (i + 1) % n.Shards() // the control shard comes last
 		if _, err := n.Commit(ctx, shard, &ledger.Format{Version: ledger.FormatNow}, problem.RefusedChange); err != nil {
 			return api.FormatStatus{}, err
 		}

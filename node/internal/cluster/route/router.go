@@ -73,7 +73,7 @@ type Router struct {
 
 // New returns a Router without replicas. The caller must set Store and Sched.
 func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.Transport, fatal func(error)) *Router {
-	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{Shards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
+	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{FoundingShards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
 		Control: newControlMachine(), Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
 		LeadershipChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), OutboxReady: make(chan struct{}, 1), Leaving: make(chan struct{})}
 	if cfg.Clock != nil {

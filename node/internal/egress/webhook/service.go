@@ -274,7 +274,7 @@ func (n *Service) placeHere(ctx context.Context, q route.ShardRequest) (audit.Po
 func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
 	ctx, cancel := n.WithPeerTimeout(ctx, placeTimeout)
 	defer cancel()
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLogPosition, route.ShardRequest{Shard: shard}, n.placeHere)
 		if err != nil {
 			return nil, problem.From(err)

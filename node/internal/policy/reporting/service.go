@@ -135,7 +135,7 @@ func (s *Service) generate(ctx context.Context, c report.Config) (_ *os.File, er
 func (s *Service) snapshot(ctx context.Context, c *report.Config) (sizes map[uint32]uint64, err error) {
 	waiting, cancel := s.log.WithCallTimeout(ctx)
 	defer cancel()
-	for shard := range s.log.Shards {
+	for shard := range s.log.Shards() {
 		if err := s.log.WaitCaughtUp(waiting, shard); err != nil {
 			return nil, problem.From(err)
 		}

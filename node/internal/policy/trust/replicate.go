@@ -168,7 +168,7 @@ func (s *Service) importOwn(ctx context.Context) {
 	if s.isReplicated() {
 		return
 	}
-	all, last := s.snapshot(s.r.Shards)
+	all, last := s.snapshot(s.r.Shards())
 	for len(all) > 0 {
 		k := 0
 		for size := 0; k < len(all) && size < maxBatchAgents; k++ {

@@ -111,7 +111,7 @@ func (n *Agents) queueChildren(list []lease.Ready) {
 	for _, r := range list {
 		parent := r.Prefer.Parent
 		holder, known := holders[parent]
-		if shard := parent.Shard(); !known && shard != 0 && shard < n.Shards && ctx.Err() == nil {
+		if shard := parent.Shard(); !known && shard != 0 && shard < n.Shards() && ctx.Err() == nil {
 			holder, _ = route.QueryLeader(ctx, n.Router, shard, route.MethodLastHolder, parent, n.lastHolderHere) // on error, prefer nobody
 			holders[parent] = holder
 		}

@@ -80,7 +80,7 @@ func (n *Agents) lendsCredit() bool { return n.FormatOf(spec.ControlShard) >= le
 
 // soleLeader returns the node at which all credits stand, or 0 if there is none.
 func (n *Agents) soleLeader() uint64 {
-	if id := n.Leaders.Sole(n.Shards); id != 0 && n.lendsCredit() {
+	if id := n.Leaders.Sole(n.Shards()); id != 0 && n.lendsCredit() {
 		return id
 	}
 	return 0

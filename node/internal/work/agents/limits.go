@@ -151,7 +151,7 @@ func (n *Agents) knowsLeasesOf(agent string) bool {
 
 // allLed reports whether the set led contains every task shard, except the stalled ones if skipStalled is true.
 func (n *Agents) allLed(led map[uint32]bool, skipStalled bool) bool {
-	for shard := range n.Shards {
+	for shard := range n.Shards() {
 		if shard != spec.ControlShard && !led[shard] && !(skipStalled && n.Stalled(shard)) {
 			return false
 		}

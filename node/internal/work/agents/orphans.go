@@ -54,7 +54,7 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 		return
 	}
 	var leases []lease.WireGrant
-	for shard := uint32(1); shard < n.Shards; shard++ {
+	for shard := uint32(1); shard < n.Shards(); shard++ {
 		if n.Stalled(shard) {
 			continue
 		}

@@ -96,7 +96,7 @@ func (n *Agents) heldByPool(ctx context.Context, pool, agent string) (map[string
 		return nil, err
 	}
 	held := map[string]string{}
-	for shard := uint32(1); shard < n.Shards; shard++ {
+	for shard := uint32(1); shard < n.Shards(); shard++ {
 		leases, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, agent}, n.leasesOfHere)
 		if err != nil {
 			return nil, err

@@ -146,7 +146,7 @@ func (n *Handoffs) handoffsHere(ctx context.Context, q listRequest) ([]api.Hando
 func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handoff, err error) {
 	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
-	for shard := uint32(1); shard < n.Shards; shard++ {
+	for shard := uint32(1); shard < n.Shards(); shard++ {
 		q.Shards = append(q.Shards, shard)
 	}
 	for {

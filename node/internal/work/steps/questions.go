@@ -144,7 +144,7 @@ func (s *Service) Questions(ctx context.Context, f api.QuestionFilter) (api.Ques
 		return page, err
 	}
 	caller := api.CallerOf(ctx)
-	for cur.Shard = max(cur.Shard, 1); cur.Shard < s.Shards; cur.Shard++ {
+	for cur.Shard = max(cur.Shard, 1); cur.Shard < s.Shards(); cur.Shard++ {
 		if len(page.Questions) >= limit {
 			page.NextCursor = cur.Seal(s.CursorKey)
 			break

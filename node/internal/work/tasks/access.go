@@ -78,7 +78,7 @@ func (n *Tasks) checkLinks(ctx context.Context, s *ledger.Spec) *api.Error {
 		return nil
 	}
 	caller := api.CallerOf(ctx)
-	if shard := s.Parent.Shard(); shard == spec.ControlShard || shard >= n.Shards || !caller.Confined() && len(n.rules.Fleets.Closed()) == 0 {
+	if shard := s.Parent.Shard(); shard == spec.ControlShard || shard >= n.Shards() || !caller.Confined() && len(n.rules.Fleets.Closed()) == 0 {
 		return nil
 	}
 	parent, err := n.recordedOrigin(ctx, s.Parent)

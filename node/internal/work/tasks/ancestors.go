@@ -71,7 +71,7 @@ func (n *Tasks) newAncestry() *ancestry {
 	failures := map[uint32]error{} // a nil entry means that the local replica, if any, has caught up
 	return &ancestry{read: func(id ledger.TaskID) (x ancestor) {
 		shard := id.Shard()
-		if shard == spec.ControlShard || shard >= n.Shards { // a task of another cluster
+		if shard == spec.ControlShard || shard >= n.Shards() { // a task of another cluster
 			return x
 		}
 		err, tried := failures[shard]

@@ -45,7 +45,7 @@ func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedRe
 
 // relatedTasks returns the unfinished tasks in all shards for which the callback returns true.
 func (n *Tasks) relatedTasks(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin) (bool, error)) (list []ledger.Kin, err error) {
-	for shard := uint32(1); shard < n.Shards; shard++ {
+	for shard := uint32(1); shard < n.Shards(); shard++ {
 		q := relatedRequest{Shard: shard, Of: of}
 		for more := true; more; {
 			a, err := route.OnLeader(ctx, n.Router, shard, route.MethodRelatedTasks, q, n.relatedLocal)

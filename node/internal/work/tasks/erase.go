@@ -28,7 +28,7 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 			return api.Task{}, err
 		}
 	}
-	byShard := make([][]ledger.Command, n.Shards)
+	byShard := make([][]ledger.Command, n.Shards())
 	for _, id := range family[1:] {
 		byShard[id.Shard()] = append(byShard[id.Shard()], &ledger.Erase{ID: id, By: by, Reason: "with task " + tid.String()})
 	}
@@ -38,7 +38,7 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 		return api.Task{}, missing
 	}
 	n.forgetOutput(family)
-	for shard := uint32(1); whole && shard < n.Shards; shard++ {
+	for shard := uint32(1); whole && shard < n.Shards(); shard++ {
 		for ids := range slices.Chunk(family, ledger.MaxErased) {
 			byShard[shard] = append(byShard[shard], &ledger.EraseCopies{Tasks: ids})
 		}
@@ -140,7 +140,7 @@ func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		return nil, nil
 	}
-	for shard := uint32(1); shard < n.Shards; shard++ {
+	for shard := uint32(1); shard < n.Shards(); shard++ {
 		for ids := range slices.Chunk(origins, maxOrigins) {
 			a, err := route.OnLeader(ctx, n.Router, shard, route.MethodDerived, derivedRequest{Shard: shard, Origins: ids}, n.derivedHere)
 			if err != nil {

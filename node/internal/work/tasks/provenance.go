@@ -101,7 +101,7 @@ func (n *Tasks) originOf(ctx context.Context, id ledger.TaskID) (origin, error) 
 
 // recordedOrigin reads a task or, after retention, the audit record of its creation.
 func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, error) {
-	if id.Shard() == spec.ControlShard || id.Shard() >= n.Shards { // a task of another cluster
+	if id.Shard() == spec.ControlShard || id.Shard() >= n.Shards() { // a task of another cluster
 		return origin{}, nil
 	}
 	if m := n.TaskShard(id.Shard()); m != nil {

@@ -98,7 +98,7 @@ func (n *Tasks) retentionLoop() {
 	from := map[uint32]ledger.TaskID{}
 	n.Every(retentionInterval, func() {
 		p := n.retentionPolicy()
-		for shard := range n.Shards {
+		for shard := range n.Shards() {
 			if leader, _ := n.Leaders.Of(shard); shard != spec.ControlShard && leader == n.ID.RaftID {
 				from[shard] = n.evictEnded(shard, &p, n.LedgerMillis(), from[shard])
 			}

@@ -96,7 +96,7 @@ func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) 
 // anyShard picks a shard for tasks without an idempotency key. It is called once per request, so
 // that a batch stays in one log entry. It skips shards without a leader, unless none has one.
 func (n *Tasks) anyShard() uint32 {
-	count := uint64(n.Shards - 1)
+	count := uint64(n.Shards() - 1)
 	turn := n.nextShard.Add(1)
 	for skipped := range count {
 		if shard := 1 + uint32((turn+skipped)%count); count == 1 || n.HasLeader(shard) {

@@ -237,7 +237,7 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 	if cur.Shard == 0 {
 		cur.Shard = 1
 	}
-	for size := 0; cur.Shard < n.Shards; {
+	for size := 0; cur.Shard < n.Shards(); {
 		f.Limit = limit - len(page.Tasks)
 		a, err := n.listShard(ctx, route.MethodTasks, listRequest{Shard: cur.Shard, After: cur.After, Filter: f, Hidden: hidden}, n.tasksHere)
 		if err != nil {
@@ -253,7 +253,7 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 		if cur.After = a.Last; a.Last == nil {
 			cur.Shard++
 		}
-		if (len(page.Tasks) >= limit || size >= route.PageBytes) && cur.Shard < n.Shards {
+		if (len(page.Tasks) >= limit || size >= route.PageBytes) && cur.Shard < n.Shards() {
 			page.NextCursor = cur.Seal(n.CursorKey)
 			break
 		}

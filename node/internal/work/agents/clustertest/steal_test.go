@@ -268,7 +268,7 @@ func disruptCluster(ctx context.Context, c *nodetest.Cluster) {
 		i := rand.IntN(3)
 		a, b := c.Nodes[i].Router(), c.Nodes[(i+1+rand.IntN(2))%3].Router()
 		if turn%2 == 0 {
-			for shard := range a.Shards {
+			for shard := range a.Shards() {
 				if st, ok := a.Store.ShardStatus(shard); ok && st.Leader == a.ID.RaftID && shard != spec.ControlShard {
 					_ = a.Store.TransferLeader(ctx, shard, b.ID.RaftID) // leadership may already be changing
 					break
