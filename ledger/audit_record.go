@@ -119,6 +119,8 @@ const (
 	VerbNodeRetire      = "node_retire"
 	VerbNodeReplace     = "node_replace"
 	VerbReplicationSet  = "replication_set"
+	VerbGrowth          = "growth"
+	VerbFence           = "fence"
 	VerbAgentRegister   = "agent_register"
 	VerbAgentState      = "agent_state"
 	VerbAgentDeregister = "agent_deregister"
@@ -299,7 +301,7 @@ var verbs = []string{
 	VerbCheckpoint, VerbSnapshot, VerbVerified, VerbRollback, VerbRolledBack, VerbSaga, VerbDependency,
 	VerbRefused, VerbClusterInit, VerbNodeUp, VerbNodeRemove, VerbPlacementInit, VerbNodeAdmit,
 	VerbNodeUninvite, VerbNodeJoin, VerbNodeState, VerbNodeRetire, VerbAgentRegister, VerbAgentState,
-	VerbNodeReplace, VerbReplicationSet, VerbScheduleSkip, VerbReport, VerbNote,
+	VerbNodeReplace, VerbReplicationSet, VerbScheduleSkip, VerbReport, VerbNote, VerbGrowth, VerbFence,
 	VerbAgentDeregister, VerbClusterRestored, VerbAuditFormat, VerbFormat, VerbClockStep, VerbNodeKey, VerbErase, VerbEvict,
 	VerbFleetRetention, VerbCompliance, VerbPackPut, VerbPackRemove, VerbFleetBind, VerbTokenPut,
 	VerbTokenRemove, VerbClusterRekey, VerbIdentityPut, VerbIdentityRotate, VerbIdentityState, VerbAgentPermit,

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -78,7 +79,7 @@ func fullCommands() []Command {
 	full = append(append(full, fullCompressedCommand(id)), fullTxnCommands(id, parent, spec)...)
 	full = append(full, fullReservationCommands(id, parent)...)
 	full = append(append(append(full, fullCollaborationCommands()...), fullStepCommands(id, parent, spec)...), fullLimitCommands(id)...)
-	full = append(append(full, fullCredentialCommands()...), fullReplicationCommands(node)...)
+	full = slices.Concat(full, fullCredentialCommands(), fullReplicationCommands(node), fullGrowthCommands())
 	full = append(append(full, fullOutletCommands()...), fullResourceAndTallyCommands()...)
 	full = append(append(full, fullGateCommands(id, spec)...), fullCertificateCommands()...)
 	for _, c := range full[:len(full):len(full)] {

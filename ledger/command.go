@@ -232,6 +232,11 @@ var commands = [256]commandInfo{
 	// Lost history
 	kindReconcile: onTxn[Reconcile](Format4),
 
+	// Growth
+	kindGrow:        onControl(Format4, (*Control).grow),
+	kindGrowthLimit: onControl(Format4, (*Control).growthLimit),
+	kindFence:       onTxn[Fence](Format4),
+
 	// Rules and gates
 	kindTighten:            onTxn[Tighten](Format3),
 	kindJudgedVerification: onTxn[JudgedVerification](Format3),

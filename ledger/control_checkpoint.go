@@ -159,6 +159,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.undelivered, c, rowUndelivered, unlimited),
 		initTable(&c.costIndex, c, rowCostIndex, unlimited),
 		initTable(&c.ownerships, c, rowOwnership, unlimited),
+		initTable(&c.growth, c, rowGrowth, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

@@ -300,6 +300,11 @@ func (c *Control) replicationSet(x *ReplicationSet) Outcome {
 // Forecast returns the number of task shards that a new node will hold, and whether it will vote in the
 // control shard. It assumes that the joining and the other admitted nodes become full members first.
 func (c *Control) Forecast(nodeID string) (taskShards int, votes bool) {
+	return c.ForecastGrown(nodeID, 0)
+}
+
+// ForecastGrown is like [Control.Forecast], for a cluster that then grows to a number of task shards.
+func (c *Control) ForecastGrown(nodeID string, grown uint32) (taskShards int, votes bool) {
 	d := c.Clone()
 	activate := func(m Member) {
 		m.State = MemberActive
@@ -319,6 +324,7 @@ func (c *Control) Forecast(nodeID string) (taskShards int, votes bool) {
 		}
 	}
 	activate(Member{RaftID: id})
+	d.placeShards(grown)
 	for _, p := range d.placements {
 		switch {
 		case !slices.Contains(p.Voters, id):

@@ -51,6 +51,7 @@ type Control struct {
 	managers    controlTable[manager, *manager]
 	ownerships  controlTable[ownershipRow, *ownershipRow]
 	documents   controlTable[Document, *Document]
+	growth      controlTable[Growth, *Growth]
 	resources   controlTable[Resource, *Resource]
 	tallies     controlTable[Tally, *Tally]
 	tallyLog    controlTable[TallyLog, *TallyLog]
@@ -199,6 +200,7 @@ func (c *Control) restored(x *ClusterRestored) Outcome {
 	c.clearMembers()
 	c.cluster = Cluster{ID: x.ClusterID, Name: x.Name, Shards: x.Shards}
 	c.touch(rowCluster, "")
+	c.endGrowth()
 	for i := range x.Members {
 		c.nodes.put(&x.Members[i])
 	}

@@ -233,6 +233,7 @@ const (
 	TablePacks       Table = rowPack
 	TableBindings    Table = rowBinding
 	TableResources   Table = rowResource
+	TableGrowth      Table = rowGrowth
 	TableTallyLog    Table = rowTallyLog // changes with each batch of tallies
 )
 

@@ -30,3 +30,16 @@ func hashBytes(seed uint64, b []byte) uint64 {
 	}
 	return mix(h, last)
 }
+
+// Constants of 64-bit FNV-1a. fnv64a matches hash/fnv, but takes strings.
+const (
+	fnvOffset = 14695981039346656037
+	fnvPrime  = 1099511628211
+)
+
+func fnv64a(h uint64, s string) uint64 {
+	for i := range len(s) {
+		h = (h ^ uint64(s[i])) * fnvPrime
+	}
+	return h
+}

@@ -89,6 +89,7 @@ const (
 	IsQuestion              // the signal's name is a question, which needs an AnswerStep
 	NotOwner                // the object belongs to a higher Level
 
+	Moved // the shard lacks the idempotency key, and another one owns it; see Fence
 	codeEnd
 )
 
@@ -100,7 +101,7 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 	"duplicate", "handoff_over", "not_the_receiver",
 	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
 	"not_the_verifier",
-	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question", "not_owner"}
+	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question", "not_owner", "key_moved"}
 
 // String returns the stable name used in errors and records.
 func (c Code) String() string { return word(codeNames, uint8(c)) }

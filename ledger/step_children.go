@@ -85,6 +85,10 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 	created := false
 	if len(c.Task) > 0 {
 		o := t.createFrom(c.Parent, c.Task)
+		if o.Code == Moved {
+			t.forwardSpawn(*c)
+			return Outcome{ID: id}
+		}
 		if o.Code != OK {
 			t.rejectChild(c, o.Code, o.Detail)
 			return o

@@ -47,6 +47,9 @@ func (c *Fork) read(r *reader) {
 }
 
 func (t *Tasks) fork(c *Fork) Outcome {
+	if c.Source.Shard() != t.shard && len(t.generations) > 1 { // it was sent to a former owner of its key
+		return Outcome{Code: Moved}
+	}
 	_, source := t.find(c.Source)
 	if source == nil || childID(c.Task, TaskID{}).IsZero() {
 		return Outcome{Code: Invalid, ID: c.Source, Detail: "the original no longer exists, or the copy is invalid"}

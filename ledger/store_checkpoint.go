@@ -215,7 +215,7 @@ func (t *Tasks) restore(meta []byte) error {
 			return fmt.Errorf("%d tasks are %s, but the metadata counts %d: %w", n, State(s), t.counts[s], ErrMalformed)
 		}
 	}
-	if err := cmp.Or(t.restoreKeys(), t.loadLosses(), t.loadLostKeys(), t.loadNoteCount()); err != nil {
+	if err := cmp.Or(t.restoreKeys(), t.loadLosses(), t.loadLostKeys(), t.loadFence(), t.loadNoteCount()); err != nil {
 		return err
 	}
 	if !t.stored.known {

@@ -1,5 +1,7 @@
 package ledger
 
+import "slices"
+
 // A client may submit a task again after damage has destroyed it. Its effects must then be verified first, so a repair
 // leaves the most exact marks that it can:
 //
@@ -26,6 +28,20 @@ func capabilityMark(fleet, capability string) [16]byte {
 
 func (c *CheckpointRepair) mark(hash [16]byte) {
 	c.Rows = append(c.Rows, KV{appendRowKey(nil, prefixLostKey, &hash), []byte{1}})
+}
+
+// Marks returns the marks that the repair adds, for [Fence].LostKeys.
+func (c *CheckpointRepair) Marks() (marks [][16]byte) {
+	for _, row := range c.Rows {
+		switch {
+		case row.Key[0] != prefixLostKey:
+		case row.Value != nil:
+			marks = append(marks, [16]byte(row.Key[1:]))
+		default:
+			marks = slices.DeleteFunc(marks, func(m [16]byte) bool { return m == [16]byte(row.Key[1:]) })
+		}
+	}
+	return marks
 }
 
 // LacksKeys reports whether the key of some lost task is unknown. Then pass each audit record to AddRecord, in order.

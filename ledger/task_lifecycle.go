@@ -241,6 +241,9 @@ func (t *Tasks) submit(r *reader) Outcome {
 		if e := t.findByKeyOrID(v.fleet, v.key, &key); e != nil {
 			return replay(e, &request)
 		}
+		if t.moved(v.fleet, v.key) {
+			return Outcome{Code: Moved}
+		}
 	}
 	if _, e := t.find(id); e != nil {
 		if len(v.key) > 0 || e.key != ([16]byte{}) {

@@ -428,7 +428,10 @@ func (t *Tasks) Digest() uint64 {
 
 // PeekKey is like [Tasks.Peek] for the task that has an idempotency key in a fleet.
 func (t *Tasks) PeekKey(fleet, key string) (Task, bool, error) {
-	hash := keyHash([]byte(fleet), []byte(key))
+	return t.peekKey(keyHash([]byte(fleet), []byte(key)))
+}
+
+func (t *Tasks) peekKey(hash [16]byte) (Task, bool, error) {
 	if i := t.byKey.find(&hash); i != 0 {
 		return t.Peek(t.slab.at(i).id)
 	}
@@ -655,11 +658,12 @@ func (t *Tasks) Waiting(fleet string, leased []TaskID) map[string]Waiting {
 	return out
 }
 
-// MayHaveKey reports whether a task may have an idempotency key. It reads no checkpoint, and only false is certain.
+// MayHaveKey reports whether a task of this shard or of a later owner may have an idempotency key.
+// It reads no checkpoint, and only false is certain.
 func (t *Tasks) MayHaveKey(fleet, key string) bool {
 	hash := keyHash([]byte(fleet), []byte(key))
 	_, isID := idInKey([]byte(key))
-	return isID || t.keys.mayHave(&hash)
+	return isID || t.keys.mayHave(&hash) || t.moved([]byte(fleet), []byte(key))
 }
 
 // The functions below report resource usage to the node, which decides when to write a checkpoint and

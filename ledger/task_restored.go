@@ -29,6 +29,9 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	if t.journal.rules < Format4 {
 		return Outcome{}
 	}
+	if !c.salvaged() {
+		t.unfenceBeyond(c.Shards)
+	}
 	if t.mail.last < c.EpochFloor {
 		t.mail.last, t.mail.changed = c.EpochFloor, append(t.mail.changed, c.EpochFloor)
 	}

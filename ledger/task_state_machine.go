@@ -82,7 +82,10 @@ type Tasks struct {
 
 	restoredAt int64  // when the latest loss of history ended, in any shard; 0: none
 	losses     losses // of this shard
-	previous   int64  // now, before the current log entry
+
+	generations Generations // see Fence
+
+	previous int64 // now, before the current log entry
 
 	payloads payloadStore
 	carried  [taskSlots]carriedField // the compressed fields of the current command
@@ -126,7 +129,7 @@ func (t *Tasks) reset() {
 	t.limits = limitTable{}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
-	t.lostKeys = nil
+	t.lostKeys, t.generations = nil, nil
 	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
 	t.generation++
 	t.stored.reset()
@@ -615,6 +618,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.judgedVerification(c)
 	case *Reconcile:
 		return t.peerLostHistory(c)
+	case *Fence:
+		return t.fence(c)
 	case *Tighten:
 		return t.tighten(c)
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:

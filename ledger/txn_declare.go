@@ -179,6 +179,9 @@ func (t *Tasks) declare(r *reader) Outcome {
 	if known := t.findDeclared(&c, &v); known != nil {
 		return t.replayDeclaration(known.id, &c)
 	}
+	if t.moved(v.fleet, v.key) {
+		return Outcome{Code: Moved}
+	}
 	if _, e := t.find(c.ID); e != nil {
 		return Outcome{Code: Exists, ID: c.ID, State: e.state, Epoch: e.epoch, Detail: "the task ID belongs to another task"}
 	}
@@ -483,6 +486,9 @@ func (t *Tasks) recall(c *Recall) Outcome {
 	fleet, name := []byte(c.Fleet), []byte(c.Key)
 	key := keyHash(fleet, name)
 	e := t.findByKeyOrID(fleet, name, &key)
+	if e == nil && t.moved(fleet, name) {
+		return Outcome{Code: Moved}
+	}
 	if e == nil {
 		return Outcome{Code: NotFound}
 	}

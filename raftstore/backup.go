@@ -15,7 +15,7 @@ func (s *Store) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkpointAt(ctx, shard, index); err != nil {
+	if err := s.CheckpointAt(ctx, shard, index); err != nil {
 		return err
 	}
 	sh := s.shard(shard)
@@ -26,8 +26,8 @@ func (s *Store) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	return nil
 }
 
-// checkpointAt waits for a durable state checkpoint at or above index, triggering one if needed.
-func (s *Store) checkpointAt(ctx context.Context, shard uint32, index uint64) error {
+// CheckpointAt waits for a durable state checkpoint at or above index, triggering one if needed.
+func (s *Store) CheckpointAt(ctx context.Context, shard uint32, index uint64) error {
 	sh, err := s.running(shard)
 	if err != nil {
 		return err

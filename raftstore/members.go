@@ -47,6 +47,16 @@ func (s *Store) Change(ctx context.Context, shard uint32, c Change) (index uint6
 // initial voters. The replica is inactive until the group adds it as a learner, and then catches up
 // from the log or a snapshot. Create does nothing if the replica exists.
 func (s *Store) Create(shard uint32, founders []uint64) error {
+	return s.create(shard, founders, false)
+}
+
+// CreateAdded is like Create, for a shard that was added after Bootstrap. This node may then be one of the founders
+// without having had a replica. The founders elect a leader once most of them have one.
+func (s *Store) CreateAdded(shard uint32, founders []uint64) error {
+	return s.create(shard, founders, true)
+}
+
+func (s *Store) create(shard uint32, founders []uint64, added bool) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
 	switch {
@@ -59,7 +69,7 @@ func (s *Store) Create(shard uint32, founders []uint64) error {
 	}
 	var sh *shardHandle
 	err := s.guard(func() error {
-		if err := s.disk.create(shard, slices.Sorted(slices.Values(founders))); err != nil {
+		if err := s.disk.create(shard, slices.Sorted(slices.Values(founders)), added); err != nil {
 			return err
 		}
 		opened, err := s.openShard(shard)

@@ -63,7 +63,7 @@ func presentValue(ids []uint32) []byte {
 
 // create initializes an empty replica and clears any leftovers of a dropped one. The log is written
 // last and is the commit point.
-func (d *disk) create(id uint32, founders []uint64) error {
+func (d *disk) create(id uint32, founders []uint64, added bool) error {
 	if err := d.clearState(id); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (d *disk) create(id uint32, founders []uint64) error {
 	term, vote := uint64(bootTerm), uint64(0)
 	if found {
 		term, vote = max(term, tomb[0]), tomb[1]
-	} else if slices.Contains(founders, d.cfg.RaftID) {
+	} else if !added && slices.Contains(founders, d.cfg.RaftID) {
 		return fmt.Errorf("this node was an initial voter of the shard, but its replica is missing and its earlier votes are unknown: %w", ErrCorrupt)
 	}
 	c := checkpoint{index: bootIndex, term: bootTerm, conf: &pb.ConfState{Voters: founders}}

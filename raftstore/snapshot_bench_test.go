@@ -170,7 +170,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 	l := &loader{b: b, to: w.leader(0).store.Load()}
 	l.propose(*snapshotMiB<<20/(2*bulkyBytes), 64, []byte("b"), nil)
-	if err := l.to.checkpointAt(b.Context(), 0, l.to.Status()[0].Applied); err != nil {
+	if err := l.to.CheckpointAt(b.Context(), 0, l.to.Status()[0].Applied); err != nil {
 		b.Fatal(err)
 	}
 	stop := make(chan struct{})
