@@ -34,6 +34,11 @@ const (
 	PlantStepForgotten    Plant = "step-forgotten"      // some steps are acknowledged without their values
 	PlantSlotFreedEarly   Plant = "slot-freed-early"    // a limit frees a slot when its task starts
 	PlantDamageIgnored    Plant = "damage-ignored"      // a corrupt log tail is treated as a torn write
+
+	PlantUnfencedTrusted    Plant = "unfenced-trusted"     // a replica without the fence proves that a key is absent
+	PlantTombstoneIgnored   Plant = "tombstone-ignored"    // a former owner passes on a key that a tombstone has
+	PlantMovedSpawnRejected Plant = "moved-spawn-rejected" // a child whose key has moved is not forwarded
+	PlantRestoreUnfenced    Plant = "restore-unfenced"     // a restore does not repeat the fences
 )
 
 // Plants lists all planted bugs.
@@ -42,6 +47,7 @@ var Plants = []Plant{
 	PlantInstallHalf, PlantStaleContext, PlantReadAlone, PlantOldTermCommit, PlantTombForgotten, PlantApplyDiffers,
 	PlantVotesUnsaid, PlantLeaderUntold, PlantDamageIgnored, PlantReachForgotten, PlantTailTrusted, PlantTwoHolders,
 	PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten, PlantSlotFreedEarly,
+	PlantUnfencedTrusted, PlantTombstoneIgnored, PlantMovedSpawnRejected, PlantRestoreUnfenced,
 }
 
 // plantOutgoing alters an outgoing message to simulate a planted bug.

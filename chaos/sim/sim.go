@@ -203,7 +203,13 @@ func Run(cfg Config) (stats Stats, err error) {
 			err = v.Failure
 		}
 	}()
-	s.run(cfg.Steps)
+	growthOnly := slices.Contains(growthPlants, cfg.Plant)
+	if !growthOnly {
+		s.run(cfg.Steps)
+	}
+	if growthOnly || cfg.Plant == PlantNone && cfg.Seed%12 == 1 {
+		s.runGrowth()
+	}
 	return stats, nil
 }
 

@@ -143,3 +143,15 @@ func TestSearch(t *testing.T) {
 		t.Fatalf("%v:\n%s", err, &out)
 	}
 }
+
+// TestGrowth runs only the growth model, which is much faster than the rest.
+func TestGrowth(t *testing.T) {
+	defer func() {
+		if p := recover(); p != nil {
+			t.Fatal(p)
+		}
+	}()
+	for seed := range uint64(40) {
+		newSim(Config{Seed: seed}).runGrowth()
+	}
+}
