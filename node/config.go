@@ -126,7 +126,7 @@ type Config struct {
 	BootstrapExpect int
 	// Cluster is the cluster's name. Default: the name stored in DataDir, or "quorate".
 	Cluster string
-	// Shards is the number of task shards of a new cluster, at most 64. It cannot be changed later.
+	// Shards is the number of task shards of a new cluster, at most 64. It grows when nodes are added.
 	// Default: one per four CPUs of the bootstrapping node, and at least one. Fewer shards are
 	// faster as long as one node's CPUs can handle the load; see docs/benchmarks.md.
 	Shards int
@@ -246,7 +246,7 @@ func (c *Config) ranking() sched.Config {
 
 // Configuration limits.
 const (
-	MaxShards        = 64
+	MaxShards        = ledger.MaxTaskShards
 	maxDefaultShards = 16 // reached with 64 CPUs
 	MaxVoters        = 7
 	maxPayloadLimit  = 4 << 20

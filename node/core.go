@@ -111,7 +111,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnFatal: fatal, OnDamage: cfg.repair.Found}
 	sc.HistoryLost = func(shard uint32, lastTerm, kept uint64) [][]byte {
 		cfg.repair.LostWrites(shard, kept)
-		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: id.Shards, LastTerm: lastTerm, Kept: kept}.Commands()
+		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept}.Commands()
 	}
 	n.audit.JournalRepaired = cfg.repair.RepairedInPlace
 	cfg.storeTiming(&sc, peers)

@@ -135,6 +135,8 @@ type restore struct {
 	began    time.Time  // real start time; a later restore gets higher raft terms
 	security security.State
 	history  *ledger.DocumentPut
+	control  *ledger.Control // of the source
+	fence    ledger.Fence    // has the generations of the source
 }
 
 func (r *restore) run(ctx context.Context) error {
@@ -146,7 +148,7 @@ func (r *restore) run(ctx context.Context) error {
 		return err
 	}
 	if r.cfg.Backup != "" {
-		err = r.checkBackup()
+		err = r.checkBackup(ctx)
 	} else {
 		r.survivor = &survivors{dirs: r.cfg.survivorDirs(), nodes: map[string]string{}}
 		defer r.survivor.close()
@@ -158,7 +160,7 @@ func (r *restore) run(ctx context.Context) error {
 	if err := r.newIdentities(); err != nil {
 		return err
 	}
-	if err := r.plan(ctx); err != nil {
+	if err := r.plan(); err != nil {
 		return err
 	}
 	for i, dir := range dirs {
@@ -221,7 +223,7 @@ func (r *restore) undo(dirs []string) error {
 	return errors.Join(errs...)
 }
 
-func (r *restore) checkBackup() error {
+func (r *restore) checkBackup(ctx context.Context) error {
 	m, err := backup.Check(r.cfg.Backup)
 	if err != nil {
 		return err
@@ -231,7 +233,7 @@ func (r *restore) checkBackup() error {
 	}
 	r.name, r.count, r.out.Backup = m.Cluster, m.Shards, &m
 	r.what = "backup of " + m.Time.Format(time.RFC3339)
-	return nil
+	return r.loadControl(ctx)
 }
 
 // newIdentities generates the identities of the new nodes.
@@ -244,7 +246,7 @@ func (r *restore) newIdentities() (err error) {
 	for i, m := range r.cfg.Members {
 		voters[i] = bootstrap.Voter{NodeID: m.NodeID, PeerAddr: m.PeerAddr}
 	}
-	if r.ids, err = bootstrap.NewIdentities(name, r.count, voters, nil); err != nil {
+	if r.ids, err = bootstrap.NewIdentities(name, 1+r.fence.Generations[0], voters, nil); err != nil {
 		return err
 	}
 	r.out.Cluster, r.out.ClusterID, r.out.OldClusterID = name, r.ids[0].ClusterID.String(), r.from.String()
@@ -268,6 +270,8 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	list := [][]byte{(&ledger.AuditFormat{Version: ledger.AuditFormatNow}).Append(nil), (&ledger.Format{Version: ledger.FormatNow}).Append(nil), c.Append(nil)}
 	if info.Shard == spec.ControlShard {
 		list = append(list, r.history.Append(nil))
+	} else if len(r.fence.Generations) > 1 { // the copy may predate its fence, while a later owner's copy has keys
+		list = append(list, r.fence.Append(nil))
 	}
 	return list
 }

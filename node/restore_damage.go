@@ -74,6 +74,7 @@ func (r *restore) repairTasks(ctx context.Context, c *raftstore.ShardCopy, d *Re
 	if err != nil {
 		return err
 	}
+	r.fence.LostKeys = append(r.fence.LostKeys, fix.Marks()...) // such a key may now have another owner
 	c.Patch(fix.Meta, fix.Rows)
 	d.LostCount = max(fix.LostCount, uint64(len(fix.Lost)))
 	d.Lost = r.warnTasks(d.Shard, "that are lost", d.LostCount, fix.Lost)

@@ -18,13 +18,30 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// plan reads the source's control shard before anything is written. It determines the new cluster's security
-// settings and, for each shard, the last log index shared with the source.
-func (r *restore) plan(ctx context.Context) error {
-	c, err := r.readControl(ctx)
+// loadControl reads the source's control shard, which tells whether the cluster has added task shards.
+func (r *restore) loadControl(ctx context.Context) (err error) {
+	r.control, err = r.readControl(ctx)
 	if err != nil {
 		return err
 	}
+	g := r.control.Growth().Generations
+	if len(g) == 0 { // the cluster was not initialized yet
+		g = ledger.Generations{r.count - 1}
+	}
+	if r.survivor != nil && g[0] == r.count-1 { // an identity file has the founding number
+		r.count = 1 + g.TaskShards()
+	}
+	r.fence.Generations = g.Within(r.count)
+	if len(r.fence.Generations) == 0 || r.fence.Generations.TaskShards() != r.count-1 {
+		return errors.New("the control shard has lost its record of the added shards: add another node's directory, or restore another backup")
+	}
+	return nil
+}
+
+// plan runs before anything is written. It determines the new cluster's security
+// settings and, for each shard, the last log index shared with the source.
+func (r *restore) plan() error {
+	c := r.control
 	if err := r.planSecurity(c); err != nil {
 		return err
 	}

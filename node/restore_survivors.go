@@ -103,8 +103,8 @@ func loadSurvivorIdentity(dir string) (bootstrap.Identity, error) {
 
 func (r *restore) chooseCopies(ctx context.Context) error {
 	s := r.survivor
-	s.copies = make([]*raftstore.ShardCopy, r.count)
-	for shard := range r.count {
+	for shard := uint32(0); shard < r.count; shard++ { // the control shard may raise the count
+		s.copies = append(s.copies, nil)
 		c, err := s.Best(ctx, shard)
 		if errors.Is(err, raftstore.ErrNoCopy) {
 			r.out.Survivor.Shards = append(r.out.Survivor.Shards, shard)
@@ -119,7 +119,14 @@ func (r *restore) chooseCopies(ctx context.Context) error {
 		for _, damage := range c.Damage {
 			r.warn(fmt.Sprintf("a copy of shard %d is damaged: %v", shard, damage))
 		}
-		if err := r.repairCopy(ctx, shard, c); err != nil {
+		err = r.repairCopy(ctx, shard, c)
+		if err == nil && shard == spec.ControlShard {
+			err = r.loadControl(ctx)
+			if err != nil {
+				err = cmp.Or(r.checkLosses(), err) // damage explains the failure, and has a remedy
+			}
+		}
+		if err != nil {
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}
 	}

@@ -27,7 +27,7 @@ func (c *testCluster) oldSubmit(n *core, s api.TaskSpec, input string) string {
 	spec.SubmittedBy, spec.Input = "test", []byte(input)
 	shard := uint32(1)
 	if s.IdempotencyKey != "" {
-		shard = n.KeyShard(spec.Fleet, spec.Key)
+		shard = n.HomeShard(spec.Fleet, spec.Key)
 	}
 	id := ledger.NewTaskID(shard, n.LedgerMillis(), n.Random())
 	a := n.Do(c.t.Context(), shard, []ledger.Command{&ledger.Submit{ID: id, RequestHash: ledger.DeclareHash(spec, &ledger.Terms{}), Spec: *spec}})[0]

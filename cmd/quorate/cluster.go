@@ -104,6 +104,9 @@ func printStatus(con console, v *api.Cluster) {
 	if v.Replication != nil {
 		say(w, "%s\n", v.Replication.Describe(len(v.Shards)))
 	}
+	if v.Growth != nil && v.Growth.Stage != "" {
+		say(w, "%s\n", v.Growth.Describe())
+	}
 	printPauses(w, v.Pauses...)
 	if v.Format != nil {
 		say(w, "%s\n", v.Format.Describe())

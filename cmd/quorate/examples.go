@@ -227,6 +227,7 @@ var examples = map[string][]string{
 	"node remove":         {"quorate node remove n2 --wait 10m"},
 	"keygen":              {"quorate keygen > quorate.key"},
 	"cluster ca":          {"quorate cluster ca > ca.pem", "quorate cluster ca --key quorate.key > ca.pem"},
+	"cluster growth":      {"quorate cluster growth --max-shards 8"},
 	"cluster replication": {"quorate cluster replication 5 --wait 10m"},
 	"cluster format":      {"quorate cluster format --release"},
 	"cluster rotate-key":  {"quorate cluster rotate-key --out new.key"},

@@ -23,6 +23,7 @@ import (
 type clusterCmd struct {
 	CA          clusterCACmd     `cmd:"" name:"ca" help:"Print the cluster's CA certificate as PEM."`
 	RotateKey   rotateKeyCmd     `cmd:"" help:"Replace the cluster key without downtime."`
+	Growth      growthCmd        `cmd:"" help:"Show or limit the growth of the number of task shards."`
 	Replication replicationCmd   `cmd:"" help:"Show or set the number of replicas per shard."`
 	Format      clusterFormatCmd `cmd:"" help:"Show the ledger format, or release its hold to finish an upgrade."`
 }

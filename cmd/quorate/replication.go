@@ -65,6 +65,10 @@ func printForecast(con console, nodeID string, f *api.NodeForecast) {
 		control = "a voting replica"
 	}
 	say(con.out, "%s will hold %s and %s of the control shard (replication factor %d)\n", nodeID, tasks, control, f.Factor)
+	if g := f.Growth; g != nil {
+		say(con.out, "once the members have been stable for %v, the cluster grows from %d to %d task shards, and %s holds %d of them\n",
+			time.Duration(g.AfterSeconds)*time.Second, f.OfTaskShards, g.OfTaskShards, nodeID, g.TaskShards)
+	}
 	if f.Hint != "" {
 		say(con.out, "  → %s\n", f.Hint)
 	}

@@ -55,7 +55,7 @@ type startCmd struct {
 	Rejoin             bool           `help:"With an empty data directory, take over --node-id from a member that is down. Needs --cluster-key. A new cluster then forms only after every address in --join has responded."`
 	BootstrapExpect    int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
 	Cluster            string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
-	Shards             *int           `placeholder:"N" help:"Number of task shards in a new cluster; it cannot be changed later. 0 uses one per four CPUs of the bootstrapping node."`
+	Shards             *int           `placeholder:"N" help:"Number of task shards in a new cluster; it grows when nodes are added. 0 uses one per four CPUs of the bootstrapping node."`
 	NetworkProfile     string         `enum:"lan,wan" default:"lan" help:"Network between the nodes: lan or wan. wan suits slow, distant or metered links: longer timeouts, less idle traffic and slower failover. Use the same value on every node."`
 	HeartbeatInterval  time.Duration  `placeholder:"DURATION" help:"Interval between raft heartbeats, a multiple of 100ms. Default: 300ms for lan, 3s for wan."`
 	ElectionTimeout    time.Duration  `placeholder:"DURATION" help:"Silence after which a leader is replaced: 1s to 1m, and at least three heartbeat intervals. Other timeouts between nodes derive from it. Default: 1s for lan, 10s for wan."`

@@ -27,6 +27,7 @@ type Cluster struct {
 	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"Authentication mode recorded in the responding node's data directory"`
 
 	Replication *ReplicationStatus `json:"replication,omitempty"`
+	Growth      *GrowthStatus      `json:"growth,omitempty"`
 	Format      *FormatStatus      `json:"format,omitempty"`
 	Pauses      []Pause            `json:"pauses,omitempty"`
 }

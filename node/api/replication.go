@@ -33,4 +33,6 @@ type NodeForecast struct {
 	ControlVoter bool   `json:"control_voter" doc:"True if the node will vote in the control shard; otherwise it holds a copy"`
 	Factor       int    `json:"replication_factor"`
 	Hint         string `json:"hint,omitempty" doc:"How to make use of a node that will hold no task shard"`
+
+	Growth *GrowthForecast `json:"growth,omitempty" doc:"Set if the cluster will then add task shards"`
 }

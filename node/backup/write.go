@@ -45,6 +45,10 @@ func Write(ctx context.Context, src Source, path string, now time.Time) (string,
 		return "", m, fmt.Errorf("backup: %s exists: choose another name, or a directory", path)
 	}
 	err = m.write(ctx, src, path)
+	for errors.Is(err, errGrown) { // the number of shards is limited
+		m.Contents = nil
+		err = m.write(ctx, src, path)
+	}
 	if m.report(ctx, src, path, err); err != nil {
 		return "", m, fmt.Errorf("backup: %w", err)
 	}
@@ -143,6 +147,9 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 			return err
 		}
 	}
+	if err := m.checkShards(ctx, src); err != nil {
+		return err
+	}
 	if local, ok := src.(interface{ OmittedPayloads() bool }); ok {
 		m.OmitsPayloads = local.OmittedPayloads()
 	}
@@ -150,6 +157,18 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 		return err
 	}
 	return final()
+}
+
+var errGrown = errors.New("the cluster added shards during the backup: start it again")
+
+// checkShards returns errGrown if the copies may refer to tasks in shards that the backup lacks. It then updates m.Shards.
+func (m *Manifest) checkShards(ctx context.Context, src Source) error {
+	v, err := src.Cluster(ctx)
+	if err != nil || len(v.Shards) <= int(m.Shards) {
+		return err
+	}
+	m.Shards = uint32(len(v.Shards))
+	return errGrown
 }
 
 // stream verifies one shard and appends it to f, after a placeholder for its length. It closes

@@ -87,6 +87,12 @@ func (c *Client) SetReplication(ctx context.Context, in api.Replication) (out ap
 	return out, err
 }
 
+// SetGrowth calls PUT /v1/cluster/growth. Limit the number of task shards that the cluster grows to. GET /v1/cluster shows the setting and the progress.
+func (c *Client) SetGrowth(ctx context.Context, in api.Growth) (out api.Growth, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/cluster/growth", in, &out)
+	return out, err
+}
+
 // ReleaseFormat calls POST /v1/cluster/format/release. Adopt the newest ledger format despite --hold-format. This cannot be undone.
 func (c *Client) ReleaseFormat(ctx context.Context) (out api.FormatStatus, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/cluster/format/release", nil, &out)

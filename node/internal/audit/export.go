@@ -23,6 +23,9 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID)}
 	starts, before := map[uint32]floor{}, map[uint32]proof.Tree{}
 	for shard := range n.Shards() {
+		if int(shard) == len(sizes) && slices.Contains(n.Growth().Generations, shard-1) {
+			break // the checkpoint predates the remaining shards
+		}
 		have, err := n.recordCount(ctx, shard)
 		if err != nil {
 			return err

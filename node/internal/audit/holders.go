@@ -102,9 +102,10 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	}
 	ctx, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
-	errs := make([]error, n.Shards())
+	shards := n.Shards()
+	errs := make([]error, shards)
 	var wg contain.Group
-	for shard := range n.Shards() {
+	for shard := range shards {
 		if only >= 0 && uint32(only) != shard {
 			continue
 		}

@@ -176,7 +176,7 @@ var errJournalGone = errors.New("journal files were truncated or missing")
 func (n *Audit) trailLoop() {
 	t := n.Ticker(trailInterval)
 	defer t.Stop()
-	signed, trails := n.Cfg.Now(), make([]trail, n.Shards())
+	signed, trails := n.Cfg.Now(), make([]trail, 1+ledger.MaxTaskShards)
 	for _, shard := range n.Store.Shards() {
 		if n.Store.JournalPatched(shard) {
 			n.RepairJournal(shard, errJournalGone)

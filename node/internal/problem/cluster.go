@@ -53,6 +53,11 @@ var (
 		meaning: "The node's replica has not caught up to the requested position.",
 		hint:    "retry shortly, or use another node",
 	})
+	keyMoved = declare(entry{
+		code: "key_moved", status: 503, layer: 5, retry: api.RetryLater,
+		meaning: "The cluster has added shards, and the node has not found the shard of the idempotency key yet. Nothing was changed.",
+		hint:    "retry shortly with the same key, or use another node",
+	})
 	notFormed = declare(entry{
 		code: "not_formed", status: 503, layer: 5, retry: api.RetryLater,
 		meaning: "The cluster has not formed yet because its nodes have not discovered each other.",
@@ -320,3 +325,11 @@ func RefusedResource(id ledger.ResourceID, o ledger.Outcome) *api.Error {
 }
 
 func Draining() *api.Error { return draining.Errorf("this node is shutting down") }
+
+// KeyMoved is the error for a request that reached a former owner of its idempotency key.
+func KeyMoved() *api.Error {
+	return keyMoved.Errorf("the idempotency key now belongs to another shard")
+}
+
+// IsKeyMoved reports whether e, which may be nil, is a [KeyMoved].
+func IsKeyMoved(e *api.Error) bool { return e != nil && e.Code == keyMoved.code }

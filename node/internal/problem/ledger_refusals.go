@@ -143,7 +143,7 @@ var refusals = map[ledger.Code]*entry{
 	ledger.InLine: inLine, ledger.Reserved: reserved, ledger.CircularWait: circularWait, ledger.ReservationsFull: tooManyReservations,
 	ledger.MailboxFull: mailboxFull, ledger.HandoffOpen: duplicate, ledger.HandoffOver: handoffOver, ledger.NotReceiver: notTheReceiver,
 	ledger.StepDiffers: StepDiffers, ledger.StepTooLarge: StepTooLarge, ledger.TooManySteps: TooManySteps, ledger.TaskFinished: taskFinished,
-	ledger.AlreadyAnswered: alreadyAnswered, ledger.IsQuestion: isQuestion, ledger.NotOwner: notOwner,
+	ledger.AlreadyAnswered: alreadyAnswered, ledger.IsQuestion: isQuestion, ledger.NotOwner: notOwner, ledger.Moved: keyMoved,
 }
 
 // RefusedChange converts the ledger's rejection of a node, agent or rule pack command to an API

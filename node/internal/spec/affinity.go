@@ -39,21 +39,3 @@ func parseAffinity(s *api.TaskSpec, spec *ledger.Spec) *api.Error {
 	}
 	return CheckText("affinity", s.Affinity)
 }
-
-// ShardOf returns the shard for a new task. An idempotency key determines the shard, because each
-// shard deduplicates only its own keys. Otherwise the task goes to the shard whose leader knows its
-// preferred agent: that of its affinity key, or else that of its parent. Other tasks go to fallback.
-func (l *Limits) ShardOf(s *ledger.Spec, fallback uint32) uint32 {
-	switch parent := s.Parent.Shard(); {
-	case s.Key != "":
-		return l.KeyShard(s.Fleet, s.Key)
-	case s.Affinity != "":
-		return l.AffinityShard(s.Fleet, s.Affinity)
-	case parent != ControlShard && parent < l.Shards():
-		return parent
-	}
-	return fallback
-}
-
-// AffinityShard returns the task shard for a fleet's affinity key.
-func (l *Limits) AffinityShard(fleet, key string) uint32 { return l.hashShard(fleet, key) }

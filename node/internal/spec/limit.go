@@ -10,7 +10,7 @@ import (
 
 // LimitShard returns the home shard of a concurrency or rate limit, which counts its slots.
 func (l *Limits) LimitShard(n ledger.LimitName) uint32 {
-	return l.hashShard(n.Fleet, "limit\x00"+n.Name)
+	return l.HomeShard(n.Fleet, "limit\x00"+n.Name)
 }
 
 // CheckLimitName validates the fleet and the name of a concurrency or rate limit.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -29,6 +30,8 @@ type Limits struct {
 	MaxPayloadBytes int
 	// ToLedger converts a time in a request to ledger time, in Unix milliseconds. If it is nil, they are equal.
 	ToLedger func(time.Time) int64
+
+	growth atomic.Pointer[ledger.Growth]
 }
 
 // LedgerTimeOf converts a time in a request to ledger time.
@@ -233,34 +236,4 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 	}
 	spec.Retry.MaxDelayMillis = max(spec.Retry.MaxDelayMillis, spec.Retry.InitialDelayMillis)
 	return nil
-}
-
-// Shards returns the number of shards, including the control shard.
-func (l *Limits) Shards() uint32 { return l.FoundingShards }
-
-// KeyShard returns the task shard that owns an idempotency key. A key that is a task ID maps to
-// that task's shard.
-func (l *Limits) KeyShard(fleet, key string) uint32 {
-	if shard, ok := ledger.KeyShard(key); ok && shard != ControlShard && shard < l.Shards() {
-		return shard
-	}
-	return l.hashShard(fleet, key)
-}
-
-func (l *Limits) hashShard(fleet, key string) uint32 {
-	h := fnv64a(fnv64a(fnvOffset, fleet)*fnvPrime, key) // hashes fleet, a zero byte, then key
-	return 1 + uint32(h%uint64(l.Shards()-1))
-}
-
-// Constants of 64-bit FNV-1a. fnv64a matches hash/fnv, but takes strings.
-const (
-	fnvOffset = 14695981039346656037
-	fnvPrime  = 1099511628211
-)
-
-func fnv64a(h uint64, s string) uint64 {
-	for i := range len(s) {
-		h = (h ^ uint64(s[i])) * fnvPrime
-	}
-	return h
 }

@@ -46,6 +46,7 @@ const everything = `
 - {kind: notice, fleet_id: web, name: hello, text: Hello}
 - {kind: fleet_settings, require_declared: true}
 - {kind: replication, factor: 3}
+- {kind: growth, max_task_shards: 8}
 - {kind: fleet, fleet_id: pay, closed: true, pinned_packs: [own@1], quota: {max_waiting_tasks: 10}}
 - {kind: fleet, fleet_id: web}
 - {kind: pack, builtin: soc2-basics}` + pack
@@ -259,7 +260,7 @@ func TestPrune(t *testing.T) {
 				kinds = append(kinds, strings.TrimSpace(kind))
 			}
 		}
-		if f, err := admin.Fleet(admin.t.Context(), "pay"); err != nil || !f.Closed || fmt.Sprint(kinds) != "[pack replication fleet fleet_settings]" {
+		if f, err := admin.Fleet(admin.t.Context(), "pay"); err != nil || !f.Closed || fmt.Sprint(kinds) != "[growth pack replication fleet fleet_settings]" {
 			admin.t.Errorf("want only the closed fleet and its pinned pack; got %v, %+v, %v", kinds, f, err)
 		}
 	})

@@ -47,6 +47,8 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	checkFormat(c.Format, add)
 	checkDisks(&c, add)
 	n.checkMemory(add)
+	n.checkCapacity(add)
+	n.members.CheckGrowth(c.Growth, add)
 	n.checkClocks(add)
 	if !api.CallerOf(ctx).Confined() {
 		err = n.checkAllFleets(ctx, add)

@@ -64,6 +64,17 @@ func (n *Health) diskStatus() api.DiskStatus {
 	return api.DiskStatus{FreeBytes: h.FreeBytes, ReserveBytes: h.ReserveBytes, UsedBytes: h.UsedBytes, BudgetBytes: h.BudgetBytes, Low: h.Low, Stalled: h.Stalled, Parts: n.diskParts()}
 }
 
+// growAtPercent is the use of the memory budget at which the doctor advises adding nodes.
+const growAtPercent = 70
+
+// checkCapacity advises growth while it still helps: a backlog stays on its nodes.
+func (n *Health) checkCapacity(add route.AddCheck) {
+	if budget := n.Cfg.TaskMemoryBytes; budget != 0 && n.LiveBytes() >= budget/100*growAtPercent {
+		add(5, "capacity", "warn", "add workers, raise the budget, or add nodes with quorate node add before it is used up: new shards take only new tasks",
+			"live tasks use %d%% of this node's memory budget", n.LiveBytes()*100/budget)
+	}
+}
+
 // checkPlacement checks that every shard has enough replicas on live nodes.
 func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 	alive := map[string]bool{}

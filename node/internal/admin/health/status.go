@@ -242,6 +242,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 	n.clusterNodes(&c, all)
 	factor, _ := n.members.Replication()
 	c.Replication = replicationOf(&c, factor)
+	c.Growth = n.members.GrowthStatus()
 	c.Format, c.Pauses = n.formatStatus(all), n.fleets.LocalPauses(ctx)
 	n.clusterQueue(&c, queue, of.caller())
 	return c, nil

@@ -98,6 +98,7 @@ func (n *Members) administer() {
 		return
 	}
 	n.admin.members, n.admin.placements = members, placements
+	n.startGrowth()
 	views := make([]shardView, len(placements))
 	settled := true
 	for i := range placements {
@@ -312,11 +313,16 @@ func (n *Members) founders() []uint64 {
 }
 
 func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) {
-	if shard >= n.Shards() {
-		return struct{}{}, problem.ErrShort
+	var g ledger.Growth
+	n.Registry(func(c *ledger.Control) { g = c.Growth() })
+	if shard >= n.FoundingShards && shard > g.Planned().TaskShards() {
+		return struct{}{}, problem.NotThereYet.Errorf("this node does not know of shard %d yet", shard)
 	}
 	n.replicaMu.Lock()
 	defer n.replicaMu.Unlock()
+	if int(shard) < len(g.Founders) && g.Founders[shard] != nil {
+		return struct{}{}, n.Store.CreateAdded(shard, g.Founders[shard])
+	}
 	return struct{}{}, n.Store.Create(shard, n.founders())
 }
 

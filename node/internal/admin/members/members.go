@@ -323,6 +323,8 @@ func (n *Members) registerRPCs() {
 	route.Handle(n.Router, route.MethodCreate, n.createHere)
 	route.Handle(n.Router, route.MethodDrop, n.DropHere)
 	route.Handle(n.Router, route.MethodRetired, n.retiredHere)
+	route.Handle(n.Router, route.MethodFence, n.fenceHere)
+	route.Handle(n.Router, route.MethodSaveShards, n.saveShardsHere)
 	route.Handle(n.Router, route.MethodNodes, n.nodesHere)
 }
 

@@ -24,6 +24,8 @@ var (
 		ops.Operate, ops.ClusterWide, (*Members).AddNode)
 	_ = ops.Declare(Ops, "set_replication", "PUT /v1/cluster/replication", "Set the number of replicas of each shard. GET /v1/cluster shows the setting and the progress.",
 		ops.Operate, ops.ClusterWide, (*Members).SetReplication, ops.Client("SetReplication"))
+	_ = ops.Declare(Ops, "set_growth", "PUT /v1/cluster/growth", "Limit the number of task shards that the cluster grows to. GET /v1/cluster shows the setting and the progress.",
+		ops.Operate, ops.ClusterWide, (*Members).SetGrowth, ops.Client("SetGrowth"))
 	_ = ops.Declare(Ops, "release_format", "POST /v1/cluster/format/release", "Adopt the newest ledger format despite --hold-format. This cannot be undone.",
 		ops.Operate, ops.ClusterWide, ops.NoInput((*Members).ReleaseFormat), ops.Client("ReleaseFormat"))
 	_ = ops.Declare(Ops, "promote_node", "POST /v1/nodes/{id}/promote", "Promote a caught-up joining node to a full member, or end a drain or maintenance.",

@@ -70,21 +70,27 @@ func (n *Members) downHolders() (names []string) {
 
 // forecast returns the replicas that an admitted node will get.
 func (n *Members) forecast(nodeID string) *api.NodeForecast {
-	f := &api.NodeForecast{OfTaskShards: int(n.Shards()) - 1}
+	f := &api.NodeForecast{OfTaskShards: int(n.Growth().Planned().TaskShards())}
 	invited := 0
 	n.Control.View(func(c *ledger.Control) {
 		invited = len(c.Invites())
 		f.Factor, _ = c.Replication()
 		f.TaskShards, f.ControlVoter = c.Forecast(nodeID)
+		if target, after := n.growthTarget(c, countFunc(c.Members(), stays)+invited); target != 0 {
+			f.Growth = &api.GrowthForecast{OfTaskShards: int(target), AfterSeconds: after.Seconds()}
+			f.Growth.TaskShards, _ = c.ForecastGrown(nodeID, target)
+		}
 	})
 	switch {
 	case len(n.Others()) == 0 && invited <= 1:
 		f.Hint = "warning: a cluster of two nodes stops if either fails, so add a third node too"
+	case f.Growth != nil:
+		f.Hint = fmt.Sprintf("growth cannot be undone; if the nodes are only for `quorate cluster replication 5`, prevent it with `quorate cluster growth --max-shards %d`", f.OfTaskShards)
 	case f.TaskShards > 0:
 	case f.Factor < ledger.MaxReplicationFactor:
 		f.Hint = "with five nodes, run `quorate cluster replication 5` to put each shard on five of them and survive two failures"
 	default:
-		f.Hint = fmt.Sprintf("the node is a spare: it gets the replicas of a node that is drained or stays down. To spread tasks over more than %d nodes, create the cluster with more --shards", f.Factor*f.OfTaskShards)
+		f.Hint = fmt.Sprintf("the node is a spare: it gets the replicas of a node that is drained or stays down. To spread tasks over more than %d nodes, add more nodes and check the maximum with `quorate cluster growth`", f.Factor*f.OfTaskShards)
 	}
 	return f
 }

@@ -11,8 +11,10 @@ import (
 
 // Members manages cluster membership and replica placement.
 type Members struct {
-	replacing atomic.Bool // a request to replace a raft ID is being decided
-	damaged   atomic.Bool // see SetDamaged
+	replacing   atomic.Bool   // a request to replace a raft ID is being decided
+	growing     atomic.Bool   // see startGrowth
+	savedShards atomic.Uint32 // see saveShardsHere
+	damaged     atomic.Bool   // see SetDamaged
 	*route.Router
 	audit     *audit.Audit
 	depths    queueDepths

@@ -11,6 +11,7 @@ import (
 type Salvage struct {
 	ClusterID     [16]byte
 	Shard, Shards uint32 // Shards includes the control shard
+	Generations   ledger.Generations
 	LastTerm      uint64 // no lost entry had a higher term, and every later leader has one
 	Kept          uint64 // index of the last entry that was kept
 }
@@ -25,7 +26,13 @@ func (s Salvage) Commands() [][]byte {
 	if s.Shard != ledger.ControlShard {
 		c.Members = []ledger.Node{{RaftID: 1, NodeID: "unused"}}
 	}
-	return [][]byte{c.Append(nil)}
+	var list [][]byte
+	if s.Shard != ledger.ControlShard && len(s.Generations) > 1 { // the lost entries may include a fence
+		for _, x := range (&ledger.Fence{Generations: s.Generations}).InFormat(ledger.Format4) {
+			list = append(list, x.Append(nil))
+		}
+	}
+	return append(list, c.Append(nil))
 }
 
 // SalvageSuffix is like [History.Suffix], for the salvages among a shard's losses.

@@ -63,6 +63,7 @@ func (n *Router) do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	}
 	answers := n.doWithRetries(ctx, shard, cmds)
 	n.retryWhileFreeing(ctx, shard, cmds, answers)
+	rejectMoved(answers)
 	return answers
 }
 

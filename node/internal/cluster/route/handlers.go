@@ -125,6 +125,7 @@ func (n *Router) registerHandlers() {
 		return n.journalHere(uint32(shard))
 	})
 	Handle(n, MethodFormats, n.formatsHere)
+	Handle(n, MethodPassesOn, n.passesHere)
 	Handle(n, MethodCatchUp, n.catchUpHere)
 	n.OnNotice(NotifyLeads, n.handleLeaderships)
 }

@@ -131,6 +131,10 @@ const (
 	MethodSteps     Method = 248 // a task's steps
 	MethodQuestions Method = 249 // a shard's open questions
 
+	MethodPassesOn   Method = 36 // which idempotency keys a former owner lacks; this and the next two need ledger format 4
+	MethodFence      Method = 37 // what a new shard inherits from its parent
+	MethodSaveShards Method = 38 // waits until a node has stored the number of shards
+
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes
 )
 

@@ -184,7 +184,7 @@ func (n *Router) handleLeaderships(from uint64, body []byte) {
 	if json.Unmarshal(body, &led) != nil {
 		return
 	}
-	for shard := range n.Shards() {
+	for shard := range 1 + n.Growth().Planned().TaskShards() {
 		if st, here := n.Store.ShardStatus(shard); here {
 			member := slices.Contains(st.Voters, n.ID.RaftID) || slices.Contains(st.Learners, n.ID.RaftID)
 			n.Leaders.member(shard, member)

@@ -85,6 +85,8 @@ func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.
 	}
 	n.Ctx, n.Stop = context.WithCancel(context.Background())
 	n.Contacts.Store(&[]lease.NodeRef{})
+	n.SetGrowth(ledger.Growth{})
+	n.Control.Watch(ledger.TableGrowth, func() { n.Control.View(func(c *ledger.Control) { n.SetGrowth(c.Growth()) }) })
 	n.registerHandlers()
 	return n
 }

@@ -69,7 +69,7 @@ func TestMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Eventually("the message ends", func() error {
-			shard := c.Nodes[0].Router().KeyShard("", "mail\x00cy")
+			shard := c.Nodes[0].Router().HomeShard("", "mail\x00cy")
 			if c.Leader(shard).Router().TaskShard(shard).Inboxes.Ends.Load() != 0 {
 				return errors.New("the shard still has it")
 			}

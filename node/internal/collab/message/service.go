@@ -62,7 +62,7 @@ func (n *Messages) Run() {
 }
 
 // shardOf returns the shard that stores a recipient's messages. The mapping must never change.
-func (n *Messages) shardOf(who string) uint32 { return n.KeyShard("", "mail\x00"+who) }
+func (n *Messages) shardOf(who string) uint32 { return n.HomeShard("", "mail\x00"+who) }
 
 // Send queues a message for an agent or a person.
 func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) {

@@ -18,7 +18,7 @@ const followLimit = 5 * time.Second
 // it shortly afterwards, and no other agent can take the reservation in between.
 func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out []api.Reservation) {
 	var shards []uint32
-	for s := uint32(1); s < n.Shards(); s++ {
+	for s := uint32(1); s < n.FoundingShards; s++ {
 		if m := n.TaskShard(s); m != nil && m.Reserved.OfTasks.Load() > 0 && !n.Stalled(s) || m == nil && n.HasLeader(s) {
 			shards = append(shards, s)
 		}

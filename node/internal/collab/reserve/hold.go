@@ -249,5 +249,5 @@ func (n *Reserve) shardOf(fleet, key string, repository bool) uint32 {
 	if repository {
 		fleet = ""
 	}
-	return n.KeyShard(fleet, key)
+	return n.HomeShard(fleet, key)
 }

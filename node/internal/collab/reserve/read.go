@@ -60,7 +60,7 @@ func (n *Reserve) readLocal(ctx context.Context, q getRequest) (a getResponse, e
 // reservationID parses a reservation ID.
 func (n *Reserve) reservationID(s string) (ledger.TaskID, error) {
 	if len(s) > 0 && s[0] == 'r' {
-		if id, err := ledger.ParseTaskID("t" + s[1:]); err == nil && id.Shard() != spec.ControlShard && id.Shard() < n.Shards() {
+		if id, err := ledger.ParseTaskID("t" + s[1:]); err == nil && id.Shard() != spec.ControlShard && id.Shard() < n.FoundingShards {
 			return id, nil
 		}
 	}
@@ -293,7 +293,7 @@ func (n *Reserve) parseFilter(f *api.ReservationFilter) (q listRequest, err erro
 	case f.FleetID != "" && f.Name != "":
 		q.Shards = []uint32{n.shardOf(f.FleetID, nameKey(f.Name), false)}
 	default:
-		for s := uint32(1); s < n.Shards(); s++ {
+		for s := uint32(1); s < n.FoundingShards; s++ {
 			q.Shards = append(q.Shards, s)
 		}
 	}

@@ -46,7 +46,7 @@ func New(r *route.Router, a *audit.Audit, cfg *Config) *Telemetry {
 	x := newExporter(cfg, transport, r.Cfg.Logger, spans)
 	x.scope = scope{"quorate", r.Cfg.Version}
 	x.resource = resourceOf(append([][2]string{{"service.name", "quorate"}, {"service.namespace", r.ID.Cluster}, {"service.instance.id", r.ID.NodeID}, {"service.version", r.Cfg.Version}}, cfg.resource...))
-	return &Telemetry{Router: r, exporter: x, audit: a, seen: make([]atomic.Uint64, r.Shards())}
+	return &Telemetry{Router: r, exporter: x, audit: a, seen: make([]atomic.Uint64, 1+ledger.MaxTaskShards)}
 }
 
 // resourceOf returns a resource with the last value of each attribute.

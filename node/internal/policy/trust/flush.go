@@ -51,9 +51,10 @@ func (s *Service) Flush(ctx context.Context) error {
 			return errors.New("trust scores are missing: the control shard's leader has not imported them yet")
 		}
 	}
-	errs := make([]error, s.r.Shards())
+	shards := s.r.Shards()
+	errs := make([]error, shards)
 	var wg sync.WaitGroup
-	for shard := uint32(1); shard < s.r.Shards(); shard++ {
+	for shard := uint32(1); shard < shards; shard++ {
 		wg.Go(func() { errs[shard] = s.flushWithRetries(ctx, shard) })
 	}
 	wg.Wait()

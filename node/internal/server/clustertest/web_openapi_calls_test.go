@@ -219,6 +219,7 @@ func (d *openAPIChecker) cluster() {
 	d.call(200, "cluster", "GET /v1/cluster", "")
 	d.call(200, "doctor", "GET /v1/doctor", "")
 	d.call(200, "list_nodes", "GET /v1/nodes", "")
+	d.call(200, "set_growth", "PUT /v1/cluster/growth", `{"max_task_shards":16}`)
 	d.call(200, "set_replication", "PUT /v1/cluster/replication", `{"factor":3}`)
 	d.call(409, "set_replication", "PUT /v1/cluster/replication", `{"factor":5}`)
 	d.call(200, "release_format", "POST /v1/cluster/format/release", "")

@@ -116,7 +116,7 @@ func (s *Service) List(ctx context.Context, f api.LimitFilter) (api.LimitList, e
 		list[i].Usage, place[ledger.LimitName{Fleet: list[i].FleetID, Name: list[i].Name}] = &api.LimitUsage{}, i
 	}
 	caller := api.CallerOf(ctx)
-	for shard := uint32(1); shard < s.r.Shards(); shard++ {
+	for shard := uint32(1); shard < s.r.FoundingShards; shard++ {
 		found, err := s.ask(ctx, usageRequest{Shard: shard, Fleet: f.FleetID})
 		if err != nil {
 			return api.LimitList{}, err

@@ -57,7 +57,7 @@ func (u *usage) obstacle(key string) string {
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	ctx, cancel := s.r.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
-	for shard := uint32(1); shard < s.r.Shards(); shard++ {
+	for shard := uint32(1); shard < s.r.FoundingShards; shard++ {
 		var list []usage
 		if m := s.r.TaskShard(shard); m != nil {
 			list = usageIn(m, "")

@@ -156,9 +156,10 @@ func (s *Service) Usage(ctx context.Context, fleet string) (sum api.FleetUsage, 
 }
 
 func (s *Service) usageByShard(ctx context.Context, fleet string) ([]shardUsage, error) {
-	parts, errs := make([]shardUsage, s.r.Shards()), make([]error, s.r.Shards())
+	shards := s.r.Shards()
+	parts, errs := make([]shardUsage, shards), make([]error, shards)
 	var wait contain.Group
-	for shard := uint32(1); shard < s.r.Shards(); shard++ {
+	for shard := uint32(1); shard < shards; shard++ {
 		wait.Go(func() {
 			parts[shard], errs[shard] = s.measure(ctx, shardRequest{Shard: shard, Fleet: fleet})
 		})

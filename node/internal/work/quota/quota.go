@@ -84,6 +84,7 @@ type Task struct {
 	Immediate bool   `json:"immediate,omitempty"` // it starts at once, so it never counts as waiting
 	Child     bool   `json:"child,omitempty"`     // a step creates it
 	Key       string `json:"-"`                   // idempotency key, if any
+	Shard     uint32 `json:"-"`                   // where the key was routed
 	Async     bool   `json:"-"`                   // it is acknowledged before it is committed
 }
 
@@ -147,8 +148,7 @@ func (a *Admission) findRepeats(ctx context.Context) {
 	byShard := map[uint32][]int{}
 	for i, t := range a.Tasks {
 		if t.Key != "" {
-			shard := a.s.r.KeyShard(a.Fleet, t.Key)
-			byShard[shard] = append(byShard[shard], i)
+			byShard[t.Shard] = append(byShard[t.Shard], i)
 		}
 	}
 	var wait contain.Group

@@ -156,15 +156,15 @@ type id struct {
 }
 
 // shard returns the task shard that holds the schedule's cursor and tasks. The function must never change.
-func (x id) shard(l *spec.Limits) uint32 { return l.AffinityShard(x.Fleet, "schedule:"+x.Name) }
+func (x id) shard(l *spec.Limits) uint32 { return l.HomeShard(x.Fleet, "schedule:"+x.Name) }
 
 // taskAt returns the task for one time. Its idempotency key ends with the first number that maps the key to the
 // schedule's shard, so that it is found like any other key.
 func (d *definition) taskAt(x id, at time.Time, l *spec.Limits) api.TaskSpec {
 	t := d.Task
 	t.FleetID = x.Fleet
-	for n, shard := 0, x.shard(l); n == 0 || l.KeyShard(x.Fleet, t.IdempotencyKey) != shard; n++ {
-		t.IdempotencyKey = fmt.Sprintf("schedule:%s:%s:%d", x.Name, at.UTC().Format(time.RFC3339), n)
+	for n, shard := 0, x.shard(l); n == 0 || l.HomeShard(x.Fleet, t.IdempotencyKey) != shard; n++ {
+		t.IdempotencyKey = fmt.Sprintf(ledger.ScheduleKeyPrefix+"%s:%s:%d", x.Name, at.UTC().Format(time.RFC3339), n)
 	}
 	when, _ := json.Marshal(api.ScheduledTime{Name: x.Name, At: at}) // fails only after the year 9999; the task is then rejected
 	rest := []byte("}")

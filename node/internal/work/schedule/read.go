@@ -232,7 +232,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 		return
 	}
 	var requests []cursorsRequest
-	for shard := uint32(1); shard < s.Shards(); shard++ {
+	for shard := uint32(1); shard < s.FoundingShards; shard++ {
 		if leader, _ := s.Leaders.Of(shard); leader != 0 {
 			requests = append(requests, cursorsRequest{Shard: shard, Failing: true})
 		}
@@ -240,7 +240,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	ctx, cancel := s.WithPeerTimeout(ctx, time.Second)
 	defer cancel()
 	cursors, failed := s.cursors(ctx, requests)
-	total, silent := len(all), int(s.Shards())-1-len(requests)+len(failed)
+	total, silent := len(all), int(s.FoundingShards)-1-len(requests)+len(failed)
 	failing := slices.DeleteFunc(all, func(x *ledger.Resource) bool {
 		if _, ok := cursors[id{x.Fleet, x.Name}]; !ok {
 			return true

@@ -54,7 +54,7 @@ func New(r *route.Router, store *resource.Store, fleets *fleet.Service, submit *
 
 // Run starts one runner for each task shard.
 func (s *Service) Run() {
-	for shard := uint32(1); shard < s.Shards(); shard++ {
+	for shard := uint32(1); shard < s.FoundingShards; shard++ {
 		s.Loop(func() { (&runner{Service: s, shard: shard}).run() })
 	}
 }

@@ -331,11 +331,15 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *a
 // freeKey gives a new effect a key that no candidate has. A given key is taken from a candidate that did not happen.
 func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool) error {
 	for place, n := t.IdempotencyKey, 2; len(a.pools) > 0; n++ {
-		found := a.Do(ctx, a.KeyShard(t.FleetID, t.IdempotencyKey), []ledger.Command{&ledger.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
-		id := found.Outcome.ID
-		switch p := findPool(a.pools, id); {
-		case found.Err != nil:
+		var id ledger.TaskID
+		err := a.AtKeyOwner(ctx, t.FleetID, t.IdempotencyKey, func(shard uint32) error {
+			found := a.Do(ctx, shard, []ledger.Command{&ledger.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
+			id = found.Outcome.ID
 			return found.Err
+		})
+		switch p := findPool(a.pools, id); {
+		case err != nil:
+			return err
 		case id.IsZero() && !given:
 			return a.checkComplete()
 		case p == nil:

@@ -17,10 +17,21 @@ import (
 // per action, in order. A "go" verdict means that the lease is fsynced on a quorum. Repeating a
 // declaration returns the action's current status.
 func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
+	mayWait := len(list) == 1
+	verdicts, err := n.declareOnce(ctx, list, mayWait)
+	errorOf := func(v *api.ActionVerdict) *api.Error { return v.Error }
+	readmitMoved(ctx, n, list, verdicts, errorOf, func(moved []api.ActionRequest, _ []int) ([]api.ActionVerdict, error) {
+		return n.declareOnce(ctx, moved, mayWait)
+	})
+	return verdicts, err
+}
+
+func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWait bool) ([]api.ActionVerdict, error) {
 	b, err := n.newBuilder(ctx, len(list), "actions")
 	if err != nil {
 		return nil, err
 	}
+	b.owners = n.FindOwners(ctx, len(list), func(i int) (string, string) { return list[i].FleetID, list[i].IdempotencyKey })
 	if err := n.FreshControl(ctx); err != nil { // this node alone evaluates the rules for an action that starts at once
 		return nil, err
 	}
@@ -51,7 +62,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 			verdicts[i] = refusedAction(r.Error)
 		}
 	}
-	if len(list) == 1 && first != nil && list[0].WaitSeconds > 0 {
+	if mayWait && first != nil && list[0].WaitSeconds > 0 {
 		verdicts[0] = n.awaitAction(ctx, first, verdicts[0], list[0].WaitSeconds)
 	}
 	return verdicts, nil

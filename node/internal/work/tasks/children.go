@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -33,11 +34,25 @@ func rejectsChild(e *api.Error) bool {
 // SubmitChildren is like [Tasks.Submit], but leaves the creation of the tasks to commit, because the parent's shard
 // creates them under the parent's lease. If a new child is malformed, it returns its index without calling commit.
 // salted says that the parent's digests are salted; those of its children then are too.
-func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, salted bool, commit func([]Child) error) (int, error) {
+func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, salted bool, commit func([]Child) error) (malformed int, err error) {
+	n.Reroute(ctx, func() bool {
+		malformed, err = n.submitChildrenOnce(ctx, specs, salted, func(children []Child) error {
+			if slices.ContainsFunc(children, func(c Child) bool { return problem.IsKeyMoved(c.Error) }) {
+				return problem.KeyMoved()
+			}
+			return commit(children)
+		})
+		return problem.IsKeyMoved(problem.FromOrNil(err))
+	})
+	return malformed, err
+}
+
+func (n *Tasks) submitChildrenOnce(ctx context.Context, specs []api.TaskSpec, salted bool, commit func([]Child) error) (int, error) {
 	b, err := n.newBuilder(ctx, len(specs), "children")
 	if err != nil {
 		return -1, err
 	}
+	b.owners = n.ownersOf(ctx, specs)
 	b.child, b.salted = true, salted
 	b.traceparent = "" // a child inherits its parent's trace, not the request's
 	children, malformed := make([]Child, len(specs)), -1

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -15,11 +16,12 @@ import (
 type builder struct {
 	by                      string
 	now                     int64
-	keyless                 uint32 // the shard of tasks without an idempotency key
-	serial                  uint64 // of the first task's ID
-	traceparent, tracestate string // for tasks that have none
-	child                   bool   // digests omit the parent and session, so that several parents can find a task by its key
-	salted                  bool   // digests are salted whatever the rules say
+	owners                  route.KeyOwners // the shards of tasks with an idempotency key
+	keyless                 uint32          // the shard of tasks without an idempotency key
+	serial                  uint64          // of the first task's ID
+	traceparent, tracestate string          // for tasks that have none
+	child                   bool            // digests omit the parent and session, so that several parents can find a task by its key
+	salted                  bool            // digests are salted whatever the rules say
 	format                  affinityFormat
 
 	provenance []byte // of the tasks with the creator and parent of the following task
@@ -44,6 +46,13 @@ func (n *Tasks) newBuilder(ctx context.Context, size int, items string) (builder
 // taskID returns the ID of the i-th task. Ascending IDs keep a batch adjacent in storage.
 func (b *builder) taskID(shard uint32, i int) ledger.TaskID {
 	return ledger.NewTaskID(shard, b.now, b.serial+uint64(i))
+}
+
+func (n *Tasks) shardOf(b *builder, task *ledger.Spec) uint32 {
+	if task.Key != "" {
+		return b.owners.Of(task.Fleet, task.Key)
+	}
+	return n.KeylessShard(task, b.keyless)
 }
 
 // checkedCommand is taskCommand with the checks that need cluster state.
@@ -103,7 +112,7 @@ func (n *Tasks) taskCommand(b *builder, plain *ledger.Submit, s *api.TaskSpec, i
 		hashed = new(*task)
 		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
 	}
-	id := b.taskID(n.ShardOf(task, b.keyless), i)
+	id := b.taskID(n.shardOf(b, task), i)
 	hash := ledger.DeclareHash(hashed, &terms) // hash the request before rules modify it
 	if err = n.addClusterGates(&terms, task); err != nil {
 		return nil, nil, err

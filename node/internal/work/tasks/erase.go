@@ -28,7 +28,7 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 			return api.Task{}, err
 		}
 	}
-	byShard := make([][]ledger.Command, n.Shards())
+	byShard := map[uint32][]ledger.Command{}
 	for _, id := range family[1:] {
 		byShard[id.Shard()] = append(byShard[id.Shard()], &ledger.Erase{ID: id, By: by, Reason: "with task " + tid.String()})
 	}

@@ -35,7 +35,8 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 		s.After, s.OnDependencyFailure = t.After, t.OnDependencyFailure
 	}
 	request := sha256.Sum256(fmt.Appendf(source[:], "%q %q", r.FromStep, cmp.Or(r.Key, fmt.Sprint(n.Random()))))
-	for i := 0; i == 0 || n.KeyShard(s.FleetID, s.IdempotencyKey) != source.Shard(); i++ { // the ledger copies within one shard
+	// The ledger copies within one shard, and a request that is repeated after growth must get the same key.
+	for i := 0; i == 0 || !n.Growth().Generations.AlwaysOwns(source.Shard(), s.FleetID, s.IdempotencyKey); i++ {
 		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)
 	}
 	p := CallerProvenance(ctx)
@@ -77,6 +78,7 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 	s := requestOf(&t)
 	s.Input, s.Gate = input, nil
 	b.by, b.keyless = t.SubmittedBy, id.Shard()
+	b.owners = n.ownersOf(ctx, nil) // no task is created
 	b.provenance = new(originOfTask(&t)).Encode()
 	c, ruled, e := n.taskCommand(&b, new(ledger.Submit), &s, 0, nil)
 	if ruled != nil {

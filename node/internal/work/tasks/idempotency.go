@@ -254,17 +254,26 @@ func (n *Tasks) listByKey(ctx context.Context, f api.TaskFilter, hidden []string
 		return page, err
 	}
 	f.FleetID = cmp.Or(f.FleetID, api.DefaultFleet)
-	shard := n.KeyShard(f.FleetID, f.IdempotencyKey)
-	a, err := route.Read(ctx, n.Router, shard, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.tasksHere)
-	page.Tasks = append(page.Tasks, a.Tasks...)
+	err := n.AtKeyOwner(ctx, f.FleetID, f.IdempotencyKey, func(shard uint32) error {
+		a, err := route.Read(ctx, n.Router, shard, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.tasksHere)
+		page.Tasks = append(page.Tasks, a.Tasks...)
+		return err
+	})
 	return page, err
 }
 
 func (n *Tasks) keyedHere(m *route.TaskMachine, q *listRequest) (out listResponse, err error) {
 	f := &q.Filter
 	var task ledger.Task
-	var ok bool
-	m.View(func(t *ledger.Tasks) { task, ok, err = t.PeekKey(f.FleetID, f.IdempotencyKey) })
+	var ok, moved bool
+	hash, movable := ledger.MovableKey(f.FleetID, f.IdempotencyKey)
+	m.View(func(t *ledger.Tasks) {
+		task, ok, err = t.PeekKey(f.FleetID, f.IdempotencyKey)
+		moved = !ok && movable && t.PassesOn(&hash)
+	})
+	if moved {
+		return out, problem.KeyMoved()
+	}
 	if err != nil {
 		return out, problem.Internal(err)
 	}

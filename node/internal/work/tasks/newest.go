@@ -26,9 +26,10 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter, hidden []string) (
 	if err := n.Upgraded(ctx, "listing the newest tasks"); err != nil {
 		return page, err
 	}
-	answers, errs := make([]listResponse, n.Shards()), make([]error, n.Shards())
+	shards := n.Shards()
+	answers, errs := make([]listResponse, shards), make([]error, shards)
 	var all contain.Group
-	for shard := uint32(1); shard < n.Shards(); shard++ { // shards are read concurrently, because each read waits for its leader
+	for shard := uint32(1); shard < shards; shard++ { // shards are read concurrently, because each read waits for its leader
 		all.Go(func() {
 			answers[shard], errs[shard] = n.listShard(ctx, route.MethodNewest, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.newestHere)
 		})

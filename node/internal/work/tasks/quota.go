@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/quota"
 )
 
@@ -32,6 +33,7 @@ func (n *Tasks) applyQuotas(ctx context.Context, b *admission) (list []admitted)
 		cmds, tasks := make([]ledger.Command, len(items)), make([]quota.Task, len(items))
 		for k, i := range items {
 			cmds[k], tasks[k] = quotaTask(b.cmds[i])
+			tasks[k].Shard = spec.DeclaredID(cmds[k]).Shard()
 		}
 		a := n.Quotas.Admit(ctx, fleet, tasks)
 		for k, i := range items {

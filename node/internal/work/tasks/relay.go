@@ -64,7 +64,7 @@ func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
 	all := len(steps)
 	steps, part := newestSteps(steps)
 	h := sha256.Sum256(append([]byte("saga\x00"), ask.Cause[:]...))
-	id := ledger.NewTaskID(n.KeyShard(ask.Fleet, "session\x00"+ask.Session), ask.Cause.Millis(), binary.BigEndian.Uint64(h[:]))
+	id := ledger.NewTaskID(n.HomeShard(ask.Fleet, "session\x00"+ask.Session), ask.Cause.Millis(), binary.BigEndian.Uint64(h[:]))
 	a := n.Do(ctx, id.Shard(), []ledger.Command{&ledger.Saga{ID: id, Fleet: ask.Fleet, Session: ask.Session, Steps: steps, By: "ledger",
 		Reason: part + "step " + ask.Cause.String() + " failed", Cause: ask.Cause}})[0]
 	if a.Err != nil {

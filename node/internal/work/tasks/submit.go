@@ -22,11 +22,24 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 
 // SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
 func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
+	verdicts, err := n.submitOnce(ctx, specs, envelope)
+	errorOf := func(v *api.SubmitVerdict) *api.Error { return v.Error }
+	readmitMoved(ctx, n, specs, verdicts, errorOf, func(moved []api.TaskSpec, indexes []int) ([]api.SubmitVerdict, error) {
+		if envelope == nil {
+			return n.submitOnce(ctx, moved, nil)
+		}
+		return n.submitOnce(ctx, moved, func(i int, task ledger.Command) ledger.Command { return envelope(indexes[i], task) })
+	})
+	return verdicts, err
+}
+
+func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
 	b, err := n.newBuilder(ctx, len(specs), "tasks")
 	if err != nil {
 		return nil, err
 	}
 	b.keyless = n.anyShard()
+	b.owners = n.ownersOf(ctx, specs)
 	batch := &batchEncoder{builder: b}
 	if len(specs) > 1 {
 		batch.seals = make([]ledger.Sealed, len(specs))
@@ -96,7 +109,7 @@ func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) 
 // anyShard picks a shard for tasks without an idempotency key. It is called once per request, so
 // that a batch stays in one log entry. It skips shards without a leader, unless none has one.
 func (n *Tasks) anyShard() uint32 {
-	count := uint64(n.Shards() - 1)
+	count := uint64(n.OpenTaskShards())
 	turn := n.nextShard.Add(1)
 	for skipped := range count {
 		if shard := 1 + uint32((turn+skipped)%count); count == 1 || n.HasLeader(shard) {

@@ -46,7 +46,7 @@ func (n *Tasks) fromTemplate(batch *batchEncoder, s *api.TaskSpec, i int) ledger
 		return nil
 	}
 	if s.IdempotencyKey != "" {
-		shard = n.KeyShard(m.fleet, s.IdempotencyKey)
+		shard = batch.owners.Of(m.fleet, s.IdempotencyKey)
 	}
 	sealed := &batch.seals[0]
 	batch.seals = batch.seals[1:]

@@ -34,7 +34,7 @@ func TestCopyOf(t *testing.T) {
 	n := alone()
 	specs := []api.TaskSpec{{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`1`)},
 		{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`{"x":2}`), IdempotencyKey: "k"}}
-	batch := &batchEncoder{builder: builder{by: "me", now: 7, keyless: 3, serial: 9}, seals: make([]ledger.Sealed, 10)}
+	batch := &batchEncoder{builder: builder{owners: n.ownersOf(n.Ctx, nil), by: "me", now: 7, keyless: 3, serial: 9}, seals: make([]ledger.Sealed, 10)}
 	var room ledger.Submit
 	if _, _, err := n.taskCommand(&batch.builder, &room, &specs[0], 0, nil); err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestCopyOf(t *testing.T) {
 	if _, _, err := n.taskCommand(&batch.builder, &room, &specs[1], 1, nil); err != nil || got == nil {
 		t.Fatal(got, err)
 	}
-	if want := room.Append(nil); !bytes.Equal(got.Append(nil), want) || spec.DeclaredID(got).Shard() != n.KeyShard("default", "k") {
+	if want := room.Append(nil); !bytes.Equal(got.Append(nil), want) || spec.DeclaredID(got).Shard() != n.HomeShard("default", "k") {
 		t.Errorf("%x, want %x", got.Append(nil), want)
 	}
 	for name, spoil := range map[string]func(*api.TaskSpec){
@@ -79,7 +79,7 @@ func BenchmarkSubmitCommands(b *testing.B) {
 }
 
 func (n *Tasks) benchCommands(b *testing.B, specs []api.TaskSpec) {
-	batch := &batchEncoder{builder: builder{by: "me", now: n.LedgerMillis(), keyless: n.anyShard()}, seals: make([]ledger.Sealed, len(specs))}
+	batch := &batchEncoder{builder: builder{owners: n.ownersOf(n.Ctx, nil), by: "me", now: n.LedgerMillis(), keyless: n.anyShard()}, seals: make([]ledger.Sealed, len(specs))}
 	for i := range specs {
 		if _, ruled, err := n.batchCommand(b.Context(), batch, specs, i); err != nil || ruled != nil {
 			b.Fatal(err)

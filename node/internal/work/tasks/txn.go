@@ -192,7 +192,7 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	case len(steps) == 0:
 		return api.Task{}, problem.NothingToRollBack.Errorf("session %s of fleet %s has nothing to roll back", session, r.FleetID)
 	}
-	shard := n.KeyShard(r.FleetID, "session\x00"+session)
+	shard := n.HomeShard(r.FleetID, "session\x00"+session)
 	steps, part := newestSteps(steps)
 	c := &ledger.Saga{ID: ledger.NewTaskID(shard, n.LedgerMillis(), n.Random()), Fleet: r.FleetID, Session: session, Steps: steps, By: r.By, Reason: part + spec.SanitizeText(r.Reason)}
 	return n.govern(ctx, c.ID, c)
