@@ -54,7 +54,7 @@ type Cluster interface {
 // to its address go to the node that replaced it.
 type endpoints struct {
 	cluster Cluster
-	token   string   // empty in upgrade runs, which have no authentication
+	token   string   // empty in an upgrade run without authentication
 	addrs   []string // addresses of the initial members
 	ids     []string // current members; used by the run's goroutine only
 

@@ -265,26 +265,41 @@ func (n *nemesis) rotate(ctx context.Context) error {
 	})
 }
 
-// addNode starts a new node and waits until it is a member.
-func (n *nemesis) addNode(ctx context.Context) (string, error) {
-	n.added++
-	id := fmt.Sprint("n", len(n.ids)+n.added)
-	if _, err := n.admin.AddNode(ctx, id, ""); err != nil {
-		return "", err
+// addNodes starts new nodes and waits until they are members.
+func (n *nemesis) addNodes(ctx context.Context, count int) (ids []string, _ error) {
+	for range count {
+		n.added++
+		id := fmt.Sprint("n", len(n.ids)+n.added)
+		if _, err := n.admin.AddNode(ctx, id, ""); err != nil {
+			return nil, err
+		}
+		if err := n.target.Start(id); err != nil {
+			return nil, err
+		}
+		ids = append(ids, id)
 	}
-	if err := n.target.Start(id); err != nil {
-		return "", err
+	for _, id := range ids {
+		if err := n.awaitMembership(ctx, id, "member"); err != nil {
+			return nil, err
+		}
 	}
-	return id, n.awaitMembership(ctx, id, "member")
+	return ids, nil
 }
 
 // replaceMember adds a node and removes the i-th member.
 func (n *nemesis) replaceMember(ctx context.Context, i int) error {
-	old := n.ids[i]
-	id, err := n.addNode(ctx)
+	added, err := n.addNodes(ctx, 1)
 	if err != nil {
 		return err
 	}
+	return n.removeMember(ctx, n.ids[i], func() error {
+		n.replace(i, added[0])
+		return nil
+	})
+}
+
+// removeMember removes a node, and calls meanwhile when its replicas have begun to move.
+func (n *nemesis) removeMember(ctx context.Context, old string, meanwhile func() error) error {
 	if n.processes != nil {
 		n.processes.expectExit(old) // a removed node stops by itself
 		delete(n.processes.advertised, old)
@@ -292,8 +307,7 @@ func (n *nemesis) replaceMember(ctx context.Context, i int) error {
 	if _, err := n.admin.ChangeNode(ctx, old, "remove"); err != nil {
 		return err
 	}
-	n.replace(i, id)
-	err = n.awaitMembership(ctx, old, "removed")
+	err := errors.Join(meanwhile(), n.awaitMembership(ctx, old, "removed"))
 	n.target.Kill(old)
 	if n.processes != nil {
 		err = errors.Join(err, n.processes.closeVolume(old))
@@ -340,11 +354,11 @@ func (n *nemesis) restore(ctx context.Context) error {
 func (n *nemesis) probeAuthentication(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, finalReadWait)
 	defer cancel()
-	added, err := n.addNode(ctx)
+	added, err := n.addNodes(ctx, 1)
 	if err != nil {
 		return err
 	}
-	for _, id := range append([]string{added}, n.ids...) {
+	for _, id := range append(added, n.ids...) {
 		if err := n.workload.ProbeAuthentication(ctx, id, n.target.Nodes()[id]); err != nil {
 			return err
 		}

@@ -54,12 +54,12 @@ const (
 )
 
 func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
-	p := &processes{log: log, secure: !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
+	p := &processes{log: log, secure: cfg.Secure || !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
 	p.keep, p.volumes = cfg.Keep, map[string]*faultdisk.Volume{}
 	if !cfg.cutsPower() {
 		p.noVolumes = errors.New("the run has no power cuts")
 	}
-	p.setsClocks = p.secure && acceptsFlag(cfg.Binary, clockFlag, "none")
+	p.setsClocks = !cfg.pollingOnly && acceptsFlag(cfg.Binary, clockFlag, "none")
 	nodes := proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}}
 	nodes.Env = []string{"QUORATE_TASK_CACHE=2KiB"} // waiting tasks are read from disk; older releases ignore it
 	if cfg.Edge {
@@ -160,6 +160,7 @@ func (p *processes) Start(id string) (err error) {
 	n := p.cluster.Node(id)
 	if n == nil {
 		if n, err = p.cluster.Add(id); err == nil {
+			n.Binary = p.cluster.Nodes()[0].Binary // after an upgrade
 			err = errors.Join(p.addVolume(n), p.proxy(n))
 		}
 		if err != nil {

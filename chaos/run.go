@@ -55,6 +55,10 @@ type RunConfig struct {
 	// Spare keeps one node's process alive while faults are injected, and reports its resource use. In a run of
 	// 20 minutes or more, growth is a violation.
 	Spare bool
+	// Grow takes the cluster to six nodes and back to three before the other faults, and after an upgrade.
+	Grow bool
+	// Secure gives the cluster of an upgrade run a key, which From must support. Other runs always have one.
+	Secure bool
 	// Keep leaves the data directories, the logs and the history for inspection.
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
@@ -134,6 +138,9 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	}
 	if c.Shards < 0 {
 		return c, fmt.Errorf("chaos: %d shards: use a positive number, or 0 for the default", c.Shards)
+	}
+	if c.Grow && (c.Spare || c.Shards > maxGrowShards) {
+		return c, fmt.Errorf("chaos: --grow may kill any node and needs at most %d shards; omit --spare and --shards", maxGrowShards)
 	}
 	c.pollingOnly = c.pollingOnly || c.From != ""
 	return c, checkFaults(c.Faults)
@@ -341,6 +348,13 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 		atLeast = len(faultRound)
 	}
 	n.affinity.Start()
+	if n.cfg.Grow {
+		began := time.Now()
+		if err := n.growAndShrink(ctx); err != nil {
+			return fmt.Errorf("chaos: grow: %w", err)
+		}
+		deadline = deadline.Add(time.Since(began))
+	}
 	if n.cfg.beforeFaults != nil {
 		if err := (*n.cfg.beforeFaults)(n.run); err != nil {
 			return err

@@ -32,6 +32,12 @@ func (c RunConfig) replay() string {
 	if c.LowLoad {
 		s += " --load low"
 	}
+	if c.Grow {
+		s += " --grow"
+	}
+	if c.Secure {
+		s += " --secure"
+	}
 	if c.Spare {
 		s += " --spare"
 	}

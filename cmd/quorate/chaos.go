@@ -47,6 +47,8 @@ type chaosRunCmd struct {
 	Shards   int           `placeholder:"N" help:"Number of task shards. Default: 4, or 1 with --preset edge."`
 	Faults   string        `placeholder:"KIND,..." help:"Inject only these faults, such as power3,flip,truncate. Default: all."`
 	Load     string        `enum:"normal,low" default:"normal" help:"normal, or low: clients pause ten times as long."`
+	Grow     bool          `help:"First grow to six nodes and shrink to three, and kill leaders at each step."`
+	Secure   bool          `help:"With --from: use TLS and tokens, as all other runs do."`
 	Spare    bool          `help:"Never kill one node, and report its memory, goroutines and descriptors. From 20m on, growth is a violation."`
 	Keep     bool          `help:"Keep data and logs."`
 	JSON     bool          `name:"json" help:"Print JSON."`
@@ -63,7 +65,7 @@ guarantee is violated. Only power cuts need root; without it they are omitted.`
 // Run injects faults into a cluster and checks its guarantees.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
 	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge",
-		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Spare: c.Spare, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Grow: c.Grow, Secure: c.Secure, Spare: c.Spare, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
 }
 
