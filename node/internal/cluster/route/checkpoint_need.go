@@ -7,7 +7,7 @@ import "github.com/quorate/quorate/raftstore"
 const (
 	unsavedTasks      = 512
 	unsavedFreedBytes = 4 << 20
-	unsavedMemoryPart = 8 // of the memory budget; the checkpoint then starts at once
+	unsavedMemoryPart = 8 // of the memory budget, divided among the node's replicas; the checkpoint then starts at once
 )
 
 // A backlog grows or drains through memory, and a flood can outrun the checkpoints. These limits apply to the tasks that
@@ -42,7 +42,7 @@ func (m *TaskMachine) updateCheckpointNeed() {
 		m.written.Ring()
 	}
 	switch budget := m.MemoryBudget; {
-	case budget > 0 && int64(u.Tasks)*taskBytes >= budget/unsavedMemoryPart, urgent:
+	case budget > 0 && int64(u.Tasks)*taskBytes*(1+m.others.Load()) >= budget/unsavedMemoryPart, urgent:
 		need = raftstore.NeedNow
 	case u.Tasks >= unsavedTasks || u.FreedBytes >= unsavedFreedBytes || u.Erased || u.Tasks > 0 && m.MemoryFull != nil && m.MemoryFull():
 		need = raftstore.NeedSoon

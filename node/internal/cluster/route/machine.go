@@ -40,6 +40,7 @@ type TaskMachine struct {
 	events []ledger.Event // buffer reused by Apply
 	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
 	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
+	others atomic.Int64   // the other task replicas on this node
 
 	paged atomic.Int64  // approximate bytes used by the tasks that wait on disk; written under Mu
 	need  atomic.Uint32 // a raftstore.Need; written under Mu
