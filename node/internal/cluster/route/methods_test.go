@@ -90,6 +90,9 @@ var (
 		MethodKnownKeys:   222,
 		MethodFleetStats:  205,
 		MethodLimitUsage:  25,
+		MethodPassesOn:    36,
+		MethodFence:       37,
+		MethodSaveShards:  38,
 		MethodCatchUp:     200,
 	}
 	notifyNumbers = map[uint8]uint8{
