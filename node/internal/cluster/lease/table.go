@@ -48,7 +48,7 @@ type Table struct {
 		packed    packedSlots
 		firstGen  uint32 // generation of a new slot; above those of earlier terms
 		free      []uint32
-		byID      idTable[uint32] // each task's slot index + 1, unless packed.byHash has it
+		byID      idTable[uint32] // each task's slot index + 1, until its slot is first packed
 		wheel     wheel
 		suspended suspended
 		leased    int

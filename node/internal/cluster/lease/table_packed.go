@@ -15,7 +15,8 @@ import (
 // packedSlot is a slot without a lease. A free one has only a generation.
 type packedSlot struct {
 	brief   ledger.PackedBrief
-	queued  uint64
+	queued  uint32 // low bits of slot.queued, which only explains a position in the queue
+	next    uint32 // see table_packed_index.go
 	gen     uint32
 	classes uint16 // low bits of slot.classes
 	raised  uint8
@@ -45,7 +46,8 @@ func (s *slot) plainHistory() slotHistory {
 type packedSlots struct {
 	chunks  []*[packedChunk]packedSlot
 	history map[uint32]*slotHistory // by slot; only if it differs from plainHistory
-	byHash  map[uint32]uint32       // replaces byID from a slot's first packing, unless another task has the same hash
+	buckets []uint32                // see table_packed_index.go
+	indexed int                     // slots in buckets
 	packer  ledger.BriefPacker
 	loose   []uint32 // slots to pack at the next tick, if they still wait
 	spare   []*slot
@@ -58,22 +60,11 @@ const (
 	maxSpareSlots   = maxLoose
 )
 
-func shortHash(id *ledger.TaskID) uint32 { return uint32(hashID(id) >> 32) }
-
 func (x *packedSlots) at(i uint32) *packedSlot {
 	for int(i/packedChunk) >= len(x.chunks) {
 		x.chunks = append(x.chunks, new([packedChunk]packedSlot))
 	}
 	return &x.chunks[i/packedChunk][i%packedChunk]
-}
-
-// find returns the index of a task that is in byHash.
-func (x *packedSlots) find(id *ledger.TaskID) (uint32, bool) {
-	if len(x.byHash) == 0 {
-		return 0, false
-	}
-	i, ok := x.byHash[shortHash(id)]
-	return i, ok && x.at(i).brief.ID == *id
 }
 
 // newSlot returns a slot with arbitrary contents.
@@ -93,7 +84,7 @@ func (d *Table) view(i uint32, scratch *slot) *slot {
 		return s
 	}
 	p, s, classes := d.mu.packed.at(i), scratch, d.classes.Load()
-	*s = slot{gen: p.gen, queued: p.queued, raised: p.raised, old: p.old}
+	*s = slot{gen: p.gen, queued: d.mu.queued - uint64(uint32(d.mu.queued)-p.queued), raised: p.raised, old: p.old}
 	s.brief, s.classes = p.brief.Unpack(), classes-uint32(uint16(classes)-p.classes)
 	h := s.plainHistory()
 	if kept := d.mu.packed.history[i]; kept != nil {
@@ -136,28 +127,21 @@ func (d *Table) pack(i uint32) {
 	}
 	p := x.at(i)
 	if p.brief.ID.IsZero() {
-		d.indexByHash(i, &s.brief.ID)
+		p.brief.ID = s.brief.ID
+		x.index(i)
+		d.mu.byID.remove(&s.brief.ID)
 	}
 	if p.brief.Unpack() != s.brief {
 		p.brief, _ = x.packer.Pack(s.brief)
 	}
-	*p = packedSlot{brief: p.brief, queued: s.queued, gen: s.gen, classes: uint16(s.classes), raised: s.raised, old: s.old}
+	*p = packedSlot{brief: p.brief, queued: uint32(s.queued), next: p.next, gen: s.gen, classes: uint16(s.classes), raised: s.raised, old: s.old}
 	if h := (slotHistory{s.epoch, s.inherited, s.nextTry, s.last, s.why, s.tried, s.affinity, s.deferred}); h != s.plainHistory() {
+		if x.history == nil {
+			x.history = map[uint32]*slotHistory{}
+		}
 		x.history[i] = new(h)
 	}
 	d.release(i)
-}
-
-func (d *Table) indexByHash(i uint32, id *ledger.TaskID) {
-	x, hash := &d.mu.packed, shortHash(id)
-	if _, taken := x.byHash[hash]; taken {
-		return
-	}
-	if x.byHash == nil {
-		x.byHash, x.history = map[uint32]uint32{}, map[uint32]*slotHistory{}
-	}
-	x.byHash[hash] = i
-	d.mu.byID.remove(id)
 }
 
 func (d *Table) release(i uint32) {
@@ -176,11 +160,8 @@ func (d *Table) wasPacked(i uint32) bool {
 // dropPacked packs a slot that was just freed, so that draining a backlog takes no memory.
 func (d *Table) dropPacked(i uint32) {
 	x := &d.mu.packed
-	p := x.at(i)
-	if _, ok := x.find(&p.brief.ID); ok {
-		delete(x.byHash, shortHash(&p.brief.ID))
-	}
-	*p = packedSlot{gen: d.mu.slots[i].gen}
+	x.unindex(i)
+	*x.at(i) = packedSlot{gen: d.mu.slots[i].gen}
 	d.release(i)
 }
 

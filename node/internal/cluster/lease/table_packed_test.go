@@ -100,3 +100,28 @@ func TestDueBacklogStaysPacked(t *testing.T) {
 		t.Errorf("%d of %d timers fired", fired, tasks)
 	}
 }
+
+func TestPackedIndex(t *testing.T) {
+	const tasks = 50_000
+	var x packedSlots
+	for i := range uint32(tasks) {
+		x.at(i).brief.ID = ledger.NewTaskID(1, 1+int64(i/256), uint64(i))
+		x.index(i)
+		if i%3 == 2 {
+			x.unindex(i - 2)
+		}
+	}
+	probes := 0
+	for i := range uint32(tasks - 2) {
+		id := &x.at(i).brief.ID
+		if got, ok := x.find(id); ok != (i%3 != 0) || ok && got != i {
+			t.Fatalf("slot %d: found %d, %v", i, got, ok)
+		}
+		for link := *x.chain(id); link != 0 && link != i+1; link = x.at(link - 1).next {
+			probes++
+		}
+	}
+	if size := reflect.TypeFor[packedSlot]().Size(); size > 56 || probes > 2*tasks {
+		t.Errorf("a slot has %d bytes, and lookups passed %d other slots", size, probes)
+	}
+}
