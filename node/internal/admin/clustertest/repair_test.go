@@ -271,3 +271,40 @@ func TestAcceptedLossRepeatsNoEffectOrEpoch(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedRowsDoNotBlockTheirQueue(t *testing.T) {
+	noCache := func(c *node.Config) { c.TaskCacheBytes = 1 }
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1, LogRetain: 8, Config: noCache}, func(t *testing.T, c *nodetest.Cluster) {
+		const count, perBlock = 200, 40
+		n, keys := c.Nodes[0], map[string]string{}
+		for i := range count {
+			b := make([]byte, 1<<10)
+			rand.Read(b)
+			input, _ := json.Marshal(b)
+			keys[n.MustSubmit(api.TaskSpec{Action: "build", Target: "go", Input: input, IdempotencyKey: fmt.Sprint(i)})] = fmt.Sprint(i)
+		}
+		c.Advance(4 * time.Second) // until the checkpoint
+		damageFile(t, n, "state/*.sst", "flip")
+		n.MustRegister("worker", "build:go")
+		done := 0
+		for ; ; done++ {
+			got, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "worker", WaitSeconds: 5})
+			if err != nil || len(got.Tasks) == 0 {
+				break
+			}
+			n.MustComplete("worker", got.Tasks[0], "1")
+			delete(keys, got.Tasks[0].TaskID)
+		}
+		if tries := strings.Count(c.Log(), "cannot read a leased task"); done < count-perBlock || done == count || tries > perBlock {
+			t.Errorf("%d tasks are done, after %d failed reads", done, tries)
+		}
+		for _, key := range keys { // the rules cannot be checked, so the action must not reach the log
+			action := api.ActionRequest{AgentID: "worker", TaskSpec: api.TaskSpec{Action: "build", Target: "go", IdempotencyKey: key, Guarantee: "at_least_once"}}
+			v, err := n.Declare(t.Context(), []api.ActionRequest{action}, "test")
+			if err != nil || v[0].Error == nil {
+				t.Fatalf("an action with the key of a damaged task: %+v, %v", v, err)
+			}
+		}
+		n.MustSubmit(api.TaskSpec{Action: "build", Target: "go"})
+	})
+}

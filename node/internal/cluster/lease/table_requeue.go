@@ -47,3 +47,18 @@ func (d *Table) Defer(h sched.Handle, atMillis int64) {
 		d.rearm(i)
 	}
 }
+
+// Withhold is like [Table.GiveBack], but keeps the task out of the queue until atMillis. It ignores a lease that the
+// log may contain.
+func (d *Table) Withhold(id ledger.TaskID, agent string, epoch uint64, atMillis int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, v := d.claim(id, agent, epoch)
+	if v != ClaimValid {
+		return
+	}
+	if s := d.mu.slots[i]; !s.ending && !s.brief.Logged && !s.lease.pinSent {
+		s.deferred, s.nextTry = true, atMillis
+		d.takeBack(i)
+	}
+}

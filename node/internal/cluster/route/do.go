@@ -478,11 +478,17 @@ func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key, agent st
 	if m == nil {
 		return nil
 	}
+	var err error
 	if key != "" {
-		m.View(func(t *ledger.Tasks) { id = t.LiveKey(fleet, key) })
+		m.View(func(t *ledger.Tasks) {
+			id = t.LiveKey(fleet, key)
+			if id.IsZero() && t.Paging().Tasks > 0 { // an unreadable intent must not escape the rules
+				_, _, err = t.PeekKey(fleet, key)
+			}
+		})
 	}
 	if id.IsZero() {
-		return nil
+		return err
 	}
 	cmds, _, e := n.Policy.BeforeLease(id, agent)
 	if e != nil {

@@ -153,7 +153,11 @@ func (n *Agents) bodiesHere(ctx context.Context, list []lease.WireGrant) ([]api.
 	return out, nil
 }
 
+// rereadMillis is how long a task whose row cannot be read stays out of its queue.
+const rereadMillis = 30_000
+
 // failIfDamaged fails a granted task that has lost a payload. It would otherwise return to the head of its queue forever.
+// A task whose own row is unreadable is withheld instead, because no command can be applied to it.
 func (n *Agents) failIfDamaged(ctx context.Context, agent string, g lease.Grant) {
 	m := n.TaskShard(g.ID.Shard())
 	if m == nil {
@@ -170,6 +174,8 @@ func (n *Agents) failIfDamaged(ctx context.Context, agent string, g lease.Grant)
 			cmd = &ledger.EndAttempt{Fail: *fail, Observed: ledger.ObservedFailure, Throttled: true} // Throttled excuses the agent
 		}
 		n.Do(ctx, g.ID.Shard(), []ledger.Command{cmd}) // after an error, the next lease tries again
+	} else if err != nil {
+		m.LeaseTable.Withhold(g.ID, agent, g.Epoch, n.NowMillis()+rereadMillis)
 	}
 }
 
