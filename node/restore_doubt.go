@@ -40,6 +40,7 @@ func surveyShard(survey *ledger.Survey, store *raftstore.Survivor, shard Restore
 			return bad == nil
 		})
 		tasks = ledger.NewTasks(shard.Shard, rows, func([]byte) {})
+		tasks.SetCacheBytes(1) // the backlog may not fit in memory
 		if len(meta) == 0 {
 			return errors.Join(err, bad)
 		}
