@@ -169,7 +169,8 @@ type Config struct {
 	// and macOS, it gives unfinished tasks a quarter of the cgroup's or host's memory.
 	MemoryBudgetBytes int64
 	// TaskCacheBytes limits the waiting tasks that each shard keeps in memory once they are on disk. Nodes may
-	// differ. The default is 4 MiB, or 1/256 of the budget for unfinished tasks if that is less.
+	// differ. The default is 4 MiB, or 1/256 of the budget for unfinished tasks if that is less. All of a node's
+	// caches together are limited to 1/16 of that budget.
 	TaskCacheBytes int64
 	// TaskRetention is how long the shards this node leads keep finished tasks and their
 	// idempotency keys, unless the fleet has its own retention (SetRetention). Audit records are

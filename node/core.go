@@ -292,7 +292,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	m.Observers = []route.TaskObserver{&n.Applied, n.meter, n.tasks, n.streams, n.agents, n.handoffs, n.reserve}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
-	m.Mu.Tasks.SetCacheBytes(n.Cfg.TaskCacheBytes)
+	m.CacheBytes, m.MemoryShare = n.Cfg.TaskCacheBytes, n.MemoryShare
 	d.Unpacked = int(n.Cfg.TaskCacheBytes / cacheBytesPerSlot)
 	m.MemoryBudget, m.MemoryFull, m.Limits.Earlier = n.Cfg.TaskMemoryBytes, n.MemoryFull, n.limits.Timer
 	m.Inboxes.Changed, m.Time.Clock = n.handoffs.Tell, n.Cfg.Clock

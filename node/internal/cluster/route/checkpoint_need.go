@@ -7,15 +7,16 @@ import "github.com/quorate/quorate/raftstore"
 const (
 	unsavedTasks      = 512
 	unsavedFreedBytes = 4 << 20
-	unsavedMemoryPart = 8 // of the memory budget, divided among the node's replicas; the checkpoint then starts at once
+	unsavedMemoryPart = 8 // of the shard's share of the memory budget; the checkpoint then starts at once
 )
 
 // A backlog grows or drains through memory, and a flood can outrun the checkpoints. These limits apply to the tasks that
 // have joined or left it since the last Freeze.
 const (
-	urgentBacklogBytes = 4 << 20 // an unpaced checkpoint starts at once
-	maxBacklogBytes    = 6 << 20 // new work waits for it to start
-	firstBacklogBytes  = 8 << 20 // replaces both while no task is on disk; less may just be work in flight
+	urgentBacklogBytes = 4 << 20  // an unpaced checkpoint starts at once
+	maxBacklogBytes    = 6 << 20  // new work waits for it to start
+	firstBacklogBytes  = 8 << 20  // replaces both while no task is on disk; less may just be work in flight
+	fullShareBytes     = 48 << 20 // a smaller share of the memory budget lowers all three in proportion
 )
 
 // backlogPressure applies these limits. It requires Mu.
@@ -23,6 +24,9 @@ func (m *TaskMachine) backlogPressure() (urgent, full bool) {
 	paging := m.Mu.Tasks.Paging()
 	tasks, specs := m.Mu.Tasks.InMemory()
 	bytes := int64(paging.Unsaved) * int64(taskBytes/2+specs/max(tasks, 1))
+	if share := m.MemoryShare(); share < fullShareBytes {
+		bytes = bytes * fullShareBytes / share
+	}
 	if paging.Tasks == 0 {
 		return bytes >= firstBacklogBytes, bytes >= firstBacklogBytes
 	}
@@ -42,7 +46,7 @@ func (m *TaskMachine) updateCheckpointNeed() {
 		m.written.Ring()
 	}
 	switch budget := m.MemoryBudget; {
-	case budget > 0 && int64(u.Tasks)*taskBytes*(1+m.others.Load()) >= budget/unsavedMemoryPart, urgent:
+	case budget > 0 && int64(u.Tasks)*taskBytes >= m.MemoryShare()/unsavedMemoryPart, urgent:
 		need = raftstore.NeedNow
 	case u.Tasks >= unsavedTasks || u.FreedBytes >= unsavedFreedBytes || u.Erased || u.Tasks > 0 && m.MemoryFull != nil && m.MemoryFull():
 		need = raftstore.NeedSoon

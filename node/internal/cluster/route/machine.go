@@ -29,8 +29,10 @@ type TaskMachine struct {
 	Limits      LimitTimer
 	Time        ShardTime
 
-	MemoryBudget int64       // 0 if there is none
-	MemoryFull   func() bool // see Router.MemoryFull; may be nil
+	MemoryBudget int64        // 0 if there is none
+	MemoryFull   func() bool  // see Router.MemoryFull; may be nil
+	MemoryShare  func() int64 // see Router.MemoryShare
+	CacheBytes   int64        // see Settings.TaskCacheBytes
 
 	Mu struct {
 		sync.RWMutex
@@ -40,7 +42,6 @@ type TaskMachine struct {
 	events []ledger.Event // buffer reused by Apply
 	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
 	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
-	others atomic.Int64   // the other task replicas on this node
 
 	paged atomic.Int64  // approximate bytes used by the tasks that wait on disk; written under Mu
 	need  atomic.Uint32 // a raftstore.Need; written under Mu
@@ -54,8 +55,17 @@ type TaskMachine struct {
 // spec.
 const taskBytes = 1 << 10
 
+// cacheSharePart divides a shard's share of the memory budget into its largest cache, which counts towards the budget.
+const cacheSharePart = 16
+
+// sizeCache adapts the cache to the node's current number of shards. The caller must hold Mu.
+func (m *TaskMachine) sizeCache() {
+	m.Mu.Tasks.SetCacheBytes(min(m.CacheBytes, m.MemoryShare()/cacheSharePart))
+}
+
 // updateMemoryUsage updates the memory estimate and the limits' timer. The caller must hold Mu.
 func (m *TaskMachine) updateMemoryUsage() {
+	m.sizeCache()
 	tasks, specs := m.Mu.Tasks.InMemory()
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
 	_, mail := m.Mu.Tasks.MessagesEnd()
@@ -75,6 +85,7 @@ var (
 
 func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	m.Mu.Lock()
+	m.sizeCache()
 	err := m.Mu.Tasks.Restore(meta)
 	m.Time.loaded(m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
 	m.noteInboxes()
@@ -96,7 +107,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	}
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
 	events := m.events[:0]
-	m.ReadAhead(len(e.Commands), func(i int) ledger.TaskID { return ledger.CommandTask(e.Commands[i]) })
+	m.readAheadToApply(e.Commands)
 	m.lockToApply()
 	for i, c := range e.Commands {
 		var o ledger.Outcome

@@ -31,23 +31,13 @@ func newReplicas() *replicas {
 	return r
 }
 
-// publish replaces the table. It requires mu.
-func (r *replicas) publish(next map[uint32]TaskReplica) {
-	for _, x := range next {
-		if x.Machine != nil {
-			x.Machine.others.Store(int64(len(next) - 1))
-		}
-	}
-	r.Of.Store(&next)
-}
-
 // Put adds a replica.
 func (r *replicas) Put(shard uint32, x TaskReplica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := maps.Clone(*r.Of.Load())
 	next[shard] = x
-	r.publish(next)
+	r.Of.Store(&next)
 }
 
 // Drop removes a replica.
@@ -56,7 +46,7 @@ func (r *replicas) Drop(shard uint32) {
 	next := maps.Clone(*r.Of.Load())
 	m := next[shard].Machine
 	delete(next, shard)
-	r.publish(next)
+	r.Of.Store(&next)
 	r.mu.Unlock()
 	if m != nil {
 		m.reloaded()

@@ -59,3 +59,21 @@ func TestFloodOfWaitingTasksGoesToDisk(t *testing.T) {
 		}
 	})
 }
+
+// Neither the caches nor the unwritten changes of many shards may use up the default budget.
+func TestManyShardsShareSmallHost(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 32, HostMemory: 128 << 20}, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Nodes[0]
+		for range 40 {
+			n.MustSubmitMany(1000, job)
+			c.Advance(10 * time.Millisecond)
+			if n.Router().MemoryFull() {
+				t.Fatalf("the budget is used up, although the index takes %d bytes", n.BacklogBytes())
+			}
+		}
+		c.Advance(5 * time.Second)
+		if cached := n.Router().LiveBytes() - n.BacklogBytes(); cached > 8<<20 {
+			t.Errorf("the caches take %d bytes", cached)
+		}
+	})
+}
