@@ -13,13 +13,13 @@ const (
 )
 
 // Renewed records a renewal, if the task is still held.
-func (h *Holdings) Renewed(id ledger.TaskID, agent string, epoch uint64, leaseMillis, nowMillis int64) {
+func (h *Holdings) Renewed(q *RenewRequest, leaseMillis, nowMillis int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if x := h.of(id); x != nil && x.epoch == epoch && x.agent == agent {
+	if x := h.of(q.ID); x != nil && x.epoch == q.Epoch && x.agent == q.Agent {
 		x.leaseMillis, x.renewAt = leaseMillis, nowMillis+max(leaseMillis/renewParts, MinRenewMillis)
 		x.checkAt = nowMillis + leaseMillis + OverdueMillis
-		x.startOpen = false
+		x.startOpen = x.startOpen && !q.Start
 	}
 }
 

@@ -22,7 +22,14 @@ func (h *Holdings) SetSettling(id ledger.TaskID, agent string, epoch uint64, set
 	}
 }
 
-// occupied returns the number of an agent's leases that count against its limit. Call with the lock held.
+// Occupied returns the number of an agent's leases that count against its limit.
+func (h *Holdings) Occupied(agent string) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.occupied(agent)
+}
+
+// occupied is like Occupied. Call with the lock held.
 func (h *Holdings) occupied(agent string) int {
 	if by := h.mu.agents[agent]; by != nil {
 		return by.held - by.settling

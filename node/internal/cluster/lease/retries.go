@@ -162,14 +162,14 @@ func (x *RetryList) Take(agent string, caps []string, room int) (out []sched.Han
 	return out
 }
 
-// Depths returns the number of waiting retries by capability.
+// Depths returns the number of waiting retries by queue.
 func (x *RetryList) Depths() (list []Depth) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, p := range x.of {
-		i := slices.IndexFunc(list, func(d Depth) bool { return d.Capability == p.Capability })
+		i := slices.IndexFunc(list, func(d Depth) bool { return d.Capability == p.Capability && d.Fleet == p.Fleet && d.Band == p.Band })
 		if i < 0 {
-			i, list = len(list), append(list, Depth{Capability: p.Capability, Oldest: p.Millis})
+			i, list = len(list), append(list, Depth{Fleet: p.Fleet, Band: p.Band, Capability: p.Capability, Oldest: p.Millis})
 		}
 		list[i].Queued++
 		list[i].Oldest = min(list[i].Oldest, p.Millis)

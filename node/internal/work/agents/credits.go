@@ -172,6 +172,10 @@ func (n *Agents) grantsHeard(from uint64, body []byte) {
 		if err != nil || r.Bad() {
 			return
 		}
+		if id == probeID {
+			_ = n.sendRecall(&credit{creditTerms: creditTerms{id: probeID}, leader: from}) // a lost reply only ends credits
+			continue
+		}
 		grants := grantsOf(list)
 		if !n.redeem(from, id, grants, left, delay) && len(grants) > 0 {
 			n.returnGrants(grants)

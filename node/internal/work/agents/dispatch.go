@@ -252,10 +252,7 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 		w.UpdateCapabilities(caps)
 	}
 	s.seeking.Add(1)
-	var leader uint64
-	if deadline, ok := ctx.Deadline(); wait && (!ok || time.Until(deadline) > minStandingWait) {
-		leader = n.standingLeader()
-	}
+	leader := n.leaderForCall(ctx, wait)
 	got := n.take(ctx, s, w, caps, queueLimit(ctx, room), leader)
 	if len(got) == 0 && wait && ctx.Err() == nil && !n.Closing() && !s.gone() {
 		got = n.park(ctx, s, w, parkedCall{maxTasks: room, since: n.NowMillis(), caps: caps, lentTo: leader})
@@ -265,6 +262,14 @@ func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, c
 		return s.takeDelivery(room) // collect a delivery while its capacity is still reserved
 	}
 	return n.bodies(ctx, s.agent, got)
+}
+
+// leaderForCall returns the node at which the credit of a lease call should stand, or 0.
+func (n *Agents) leaderForCall(ctx context.Context, wait bool) uint64 {
+	if deadline, ok := ctx.Deadline(); wait && (!ok || time.Until(deadline) > minStandingWait) {
+		return n.standingLeader()
+	}
+	return 0
 }
 
 // handleLists pools the handle buffers of lease calls.
@@ -307,16 +312,19 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, call p
 	defer s.unwait(w)
 	n.Stealer.parked()
 	var few [1]source
-	if len(n.Depths.sources(few[:0], call.caps, call.lentTo)) > 0 || call.lentTo != 0 && call.lentTo != n.standingLeader() {
+	if len(n.Depths.sources(few[:0], call.caps, call.lentTo)) > 0 || call.lentTo != n.leaderForCall(ctx, true) {
 		return nil // that happened before this call was registered
 	}
+	rank := n.standing(s) // the call may have begun while the agent was busy
 	if c == nil {
+		w.Update(rank.Success, rank.Load, rank.Trust)
 		return n.awaitLocal(ctx, s, w, room)
 	}
-	c.rank = n.standing(s)
+	c.rank = rank
 	n.lend(c, s.agent, call.caps)
 	select {
 	case <-call.wake:
+	case <-n.Leaving:
 	case <-ctx.Done():
 	}
 	s.unlist(w)

@@ -17,9 +17,7 @@ import (
 )
 
 const (
-	// lenderSilence is how long a peer may stay silent after a grant before its standing credits end. It limits the
-	// tasks that wait for their leases to expire because a node hangs.
-	lenderSilence   = 100 * time.Millisecond
+	maxMatchRounds  = 256         // after which a credit that finds only stale handles yields to the others
 	borrowedIdleFor = time.Minute // after which the workers of an agent without credits are closed
 	maxGrantsBytes  = 256 << 10   // after which a message of grants is sent within a turn
 )
@@ -42,6 +40,7 @@ type heldCredit struct {
 	buf      []sched.Handle
 	worker   *sched.Worker // nil until needed
 	ready    func()
+	given    int // handles in buf when it resumed
 	watching bool
 	recalled bool
 }
@@ -55,13 +54,14 @@ type remoteAgent struct {
 
 // lendingPeer is a peer's state for the life of one connection.
 type lendingPeer struct {
-	id        uint64
-	down      bool
-	credits   map[uint64]*heldCredit
-	message   []byte
-	granted   []lease.WireGrant // the grants in message
-	received  uint64            // bytes from the peer at grantedAt
-	grantedAt time.Time         // of the first grant since the peer last sent anything
+	id      uint64
+	down    bool
+	credits map[uint64]*heldCredit
+	message []byte
+	granted []lease.WireGrant // the grants in message
+	delayed []*heldCredit     // see grants_probe.go
+	emptied bool              // message reports an empty queue
+	quietPeriod
 }
 
 // granter is the state of grantLoop.
@@ -108,6 +108,7 @@ func (n *Agents) grantLoop() {
 		}
 		clear(events)
 		for _, p := range g.peers {
+			_ = contain.Run(n.Cfg.Logger, "dispatch", func() { n.releaseDelayed(p) })
 			n.sendGrants(p)
 		}
 	}
@@ -138,6 +139,7 @@ func (n *Agents) dropLender(id uint64) {
 	for _, c := range p.credits {
 		c.recall()
 	}
+	n.releaseDelayed(p)
 	n.sendGrants(p)
 }
 
@@ -153,6 +155,9 @@ func (n *Agents) acceptCredit(from uint64, body []byte) {
 	g := &n.granter
 	var terms creditTerms
 	agent, encoded, ok := terms.read(body)
+	if terms.id == probeID {
+		return
+	}
 	p := g.peers[from]
 	if p == nil {
 		p = &lendingPeer{id: from, credits: map[uint64]*heldCredit{}}
@@ -223,8 +228,18 @@ func (g *granter) sweep() {
 // resumeCredit continues with a standing credit that the scheduler has woken.
 func (n *Agents) resumeCredit(c *heldCredit) {
 	c.watching = false
-	given := c.worker.Resume()
-	if p := c.from; p.down || n.silent(p) {
+	c.given = c.worker.Resume()
+	n.releaseDelayed(c.from)
+	silent := n.isSilent(c.from)
+	if silent || c.given == 0 || !n.delayForProbe(c) {
+		n.serveResumed(c, silent)
+	}
+}
+
+// serveResumed leases the tasks of a resumed credit, or queues them again if its peer is silent.
+func (n *Agents) serveResumed(c *heldCredit, silent bool) {
+	given := c.given
+	if silent {
 		for _, h := range c.buf[:given] {
 			if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
 				d.Requeue(h)
@@ -239,15 +254,14 @@ func (n *Agents) resumeCredit(c *heldCredit) {
 	n.matchCredit(c, c.buf[:given])
 }
 
-// silent reports whether a peer has sent nothing for lenderSilence since it got a grant.
-func (n *Agents) silent(p *lendingPeer) bool {
-	return n.Peers.Received(p.id) == p.received && time.Since(p.grantedAt) > n.PeerTimeout(lenderSilence)
-}
-
 // matchCredit leases tasks for a credit, starting with the handles that the scheduler gave it while it waited.
 func (n *Agents) matchCredit(c *heldCredit, hs []sched.Handle) {
 	g, agent := &n.granter, c.agent.name
-	for ; ; hs = nil {
+	for round := 0; ; round, hs = round+1, nil {
+		if round == maxMatchRounds {
+			g.post(grantEvent{credit: c})
+			return
+		}
 		scope := candidateScope{here: len(hs) > 0}
 		if len(hs) == 0 {
 			hs = n.takeForCredit(c)
@@ -324,6 +338,9 @@ func (n *Agents) respond(c *heldCredit, grants []lease.WireGrant) {
 			left = n.Sched.Front(class, c.band)
 		}
 	}
+	if c.kind == creditFront && left.Queued == 0 && (len(grants) > 0 || !n.RemoteIdle.retries.Some.Load()) {
+		c.from.emptied = true
+	}
 	n.appendResponse(c.from, c.id, left, grants)
 	delete(c.from.credits, c.id)
 	c.agent.open--
@@ -350,11 +367,11 @@ func (n *Agents) sendGrants(p *lendingPeer) {
 		return
 	}
 	n.announceShards(p.granted)
-	if received := n.Peers.Received(p.id); received != p.received && len(p.granted) > 0 {
-		p.received, p.grantedAt = received, time.Now()
-	}
 	if p.down || n.Peers.Notify(p.id, route.NotifyGrants, p.message) != nil {
 		n.returnGrants(grantsOf(p.granted))
 	}
-	p.message, p.granted = p.message[:0], p.granted[:0]
+	if p.emptied { // the message may have overwritten a later announcement, and omits withheld retries
+		route.Wake(n.Backlog)
+	}
+	p.message, p.granted, p.emptied = p.message[:0], p.granted[:0], false
 }

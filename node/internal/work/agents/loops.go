@@ -103,9 +103,27 @@ func (n *Agents) depthLoop() {
 func (n *Agents) queued() (list []lease.Depth) {
 	n.Sched.EachFront(func(f sched.Front) { list = append(list, depthOf(f)) })
 	if n.RemoteIdle.retries.Some.Load() {
-		list = append(list, n.RemoteIdle.retries.Depths()...)
+		for _, d := range n.RemoteIdle.retries.Depths() {
+			list = n.withRetries(list, d)
+		}
 	}
 	return list
+}
+
+// withRetries adds withheld retries to their queue in list.
+func (n *Agents) withRetries(list []lease.Depth, d lease.Depth) []lease.Depth {
+	for i := range list {
+		if q := &list[i]; q.Capability == d.Capability && q.Fleet == d.Fleet && q.Band == d.Band {
+			q.Queued += d.Queued
+			return list
+		}
+	}
+	for _, f := range n.fleets.All() {
+		if f.FleetID == d.Fleet {
+			d.Weight = f.Weight
+		}
+	}
+	return append(list, d)
 }
 
 // servedHere reports whether local agents cover every capability in list.

@@ -298,7 +298,7 @@ func (n *Agents) viewAgents() []ratedAgent {
 		rests, a.worked = n.tracker.Works(a.id)
 		a.well = a.well && !rests
 		if limit > 0 {
-			a.load = max(a.load, min(1, float64(n.Holds.Count(a.id))/float64(limit)))
+			a.load = max(a.load, min(1, float64(n.Holds.Occupied(a.id))/float64(limit)))
 		}
 	}
 	return out
@@ -309,7 +309,7 @@ func (n *Agents) viewAgents() []ratedAgent {
 func (n *Agents) standing(s *agentSlot) lease.RankInputs {
 	t, load := n.tracker.Of(s.agent)
 	if s.max > 0 {
-		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
+		load = max(load, min(1, float64(n.Holds.Occupied(s.agent))/float64(s.max)))
 	}
 	return lease.RankInputs{Success: t.Weights().Success(s.declared), Load: load, Trust: t.ReportRate()}
 }

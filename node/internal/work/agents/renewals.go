@@ -108,7 +108,7 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 	for i, a := range answers {
 		q := &list[i]
 		if a.Code == "" {
-			n.Holds.Renewed(q.ID, q.Agent, q.Epoch, a.LeaseMillis, now)
+			n.Holds.Renewed(q, a.LeaseMillis, now)
 			continue
 		}
 		n.Holds.Drop(q.ID, q.Epoch)

@@ -82,6 +82,7 @@ func New(r *route.Router, d *directory.Directory, e *eligibility.Service, decide
 	n.lender.moved = make(chan struct{}, 1)
 	n.granter = granter{wake: make(chan struct{}, 1), peers: map[uint64]*lendingPeer{}, agents: map[string]*remoteAgent{}}
 	r.Control.Watch(ledger.TableFormat, func() { route.Wake(n.lender.moved) })
+	r.Control.Watch(ledger.TableGrowth, func() { route.Wake(n.lender.moved) })
 	n.registerHandlers()
 	d.Watch(n.removeSlot) // the next lease sees the new capabilities
 	e.Watch(n.eligibilityChanged)

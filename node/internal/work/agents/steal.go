@@ -187,18 +187,24 @@ func (n *Agents) pass(s *agentSlot, got []lease.Grant) {
 		return
 	}
 	taken := s.deliver(leases)
-	t := time.NewTimer(deliverWait)
-	defer t.Stop()
-	select {
-	case <-taken:
-	case <-t.C:
-	case <-n.Ctx.Done():
+	for began := time.Now(); time.Since(began) < deliverWait && n.Ctx.Err() == nil; {
+		select {
+		case <-taken:
+			return
+		case <-time.After(deliverCheck):
+		}
+		if s.seeking.Load() == 0 { // its lease call has ended, usually with another task
+			break
+		}
 	}
 	n.returnLeases(s.agent, s.withdraw(taken))
 }
 
-// deliverWait is how long delivered leases wait for the agent to collect them.
-const deliverWait = time.Second
+// Delivered leases wait for deliverWait while the agent has a lease call, and otherwise for deliverCheck.
+const (
+	deliverWait  = time.Second
+	deliverCheck = 20 * time.Millisecond
+)
 
 // returnLeases returns undelivered leases to their shards.
 func (n *Agents) returnLeases(agent string, list []api.Lease) {

@@ -123,9 +123,24 @@ func TestSilentNodeLosesItsCredits(t *testing.T) {
 		submitKeyed(t, lead, 1, api.TaskSpec{Priority: "low"})
 		c.Advance(200 * time.Millisecond)
 		submitKeyed(t, lead, 5, api.TaskSpec{})
-		c.Advance(time.Millisecond)
+		c.Advance(150 * time.Millisecond)
 		if got, err := lead.Lease(t.Context(), api.LeaseRequest{AgentID: "near", Max: 10}); err != nil || len(got.Tasks) != 5 {
 			t.Errorf("%d of 5 tasks were left for a reachable agent: %v", len(got.Tasks), err)
+		}
+	})
+}
+
+func TestSilentNodeGetsLittleOfABurst(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		lead, far := c.Leader(1), c.Follower(1)
+		lead.MustRegister("near", "vet:go")
+		waitingAgents(c, far, 60)
+		c.Partition(far)
+		submitKeyed(t, lead, 60, api.TaskSpec{})
+		c.Advance(150 * time.Millisecond)
+		if got, err := lead.Lease(t.Context(), api.LeaseRequest{AgentID: "near", Max: 60}); err != nil || len(got.Tasks) < 44 {
+			t.Errorf("%d of 60 tasks were left for a reachable agent: %v", len(got.Tasks), err)
 		}
 	})
 }
