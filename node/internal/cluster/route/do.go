@@ -173,11 +173,12 @@ func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Comman
 }
 
 // shouldRetry reports whether a command that failed with err should be retried.
-func shouldRetry(err error) bool { return isRetryable(err) || errors.Is(err, raftstore.ErrUnknown) }
+func shouldRetry(err error) bool { return isRetryable(err) || !NotApplied(err) }
 
 // NotApplied reports whether err guarantees that the command was not applied.
 func NotApplied(err error) bool {
-	return !errors.Is(err, raftstore.ErrUnknown) && !errors.Is(err, peer.ErrCallLost) && !errors.Is(err, context.DeadlineExceeded)
+	return !errors.Is(err, raftstore.ErrUnknown) && !errors.Is(err, peer.ErrCallLost) && !errors.Is(err, context.DeadlineExceeded) &&
+		!errors.Is(err, context.Canceled)
 }
 
 func failAll(count int, err error) []CommandResult {
