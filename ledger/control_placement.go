@@ -29,8 +29,15 @@ func (c *Control) replan() {
 	}
 	p.load, p.leads = make([]int, len(p.nodes)), make([]int, len(p.nodes))
 	next := make([][]uint64, len(c.placements))
+	placed := 0 // task shards
 	for shard := range c.placements {
-		next[shard] = p.keep(c.placements[shard].Voters, shard != ControlShard)
+		voters := c.placements[shard].Voters
+		if len(voters) > 0 {
+			placed = shard
+		} else if placed > 1 && p.severalZones() { // a new shard reuses a replica set, so no further pair of failures stops one
+			voters = c.placements[1+(shard-1)%placed].Voters
+		}
+		next[shard] = p.keep(voters, shard != ControlShard)
 	}
 	control, tasks := c.voterCounts(&p)
 	var rules []placementRule

@@ -80,6 +80,20 @@ func TestPlacementOfAddedShardsMovesNoOther(t *testing.T) {
 	}
 }
 
+func TestGrowthWithZonesAddsNoReplicaSet(t *testing.T) {
+	for _, shards := range []int{2, 4} {
+		f := placedCluster(t, Format4, shards, "abcabc")
+		before, _ := f.replicaSets()
+		f.placeShards(8)
+		after, _ := f.replicaSets()
+		for _, set := range after {
+			if !slices.Contains(before, set) {
+				t.Fatalf("%v became %v", before, after)
+			}
+		}
+	}
+}
+
 func TestPlacementSurvivesRandomChanges(t *testing.T) {
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 0))

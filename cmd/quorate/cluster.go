@@ -29,6 +29,15 @@ func printNodes(con console, nodes []api.NodeStatus) {
 		}
 		return []string{n.NodeID, state, dash(n.Role), strconv.Itoa(n.Leads), strconv.Itoa(n.Agents), dash(n.APIAddr), dash(n.PeerAddr), dash(n.GossipAddr), n.Version}
 	})
+	var zones []string
+	for _, n := range nodes {
+		if n.Zone != "" {
+			zones = append(zones, n.NodeID+"="+n.Zone)
+		}
+	}
+	if len(zones) > 0 {
+		say(con.out, "zones: %s\n", strings.Join(zones, ", "))
+	}
 	for _, n := range nodes {
 		if n.Role == "gateway" {
 			printToAdmit(con, n.NodeID)
@@ -98,7 +107,7 @@ func leaderless(v *api.Cluster) (shards []string) {
 func printStatus(con console, v *api.Cluster) {
 	w := con.out
 	if lost := leaderless(v); len(lost) > 0 {
-		say(w, "%s\n", paint(w, red, "NO QUORUM for shard "+strings.Join(lost, ", ")+": its requests fail; other shards are unaffected"))
+		say(w, "%s\n", paint(w, red, "NO QUORUM for shard "+strings.Join(lost, ", ")+": its requests fail and the totals omit its tasks; other shards are unaffected"))
 	}
 	say(w, "cluster %s  %s  %s (answered by %s)\n", v.Cluster, v.ClusterID, v.Phase, v.NodeID)
 	if v.Replication != nil {

@@ -31,6 +31,9 @@ type GrowthStatus struct {
 // Describe returns a one-line summary.
 func (g *GrowthStatus) Describe() string {
 	text := fmt.Sprintf("task shards: %d of at most %d", g.TaskShards, g.MaxTaskShards)
+	if g.TaskShards < g.MaxTaskShards && g.MaxTaskShards < 2*g.TaskShards {
+		text += fmt.Sprintf("; the number only doubles, so growth needs a maximum of %d", 2*g.TaskShards)
+	}
 	switch g.Stage {
 	case GrowthWaiting:
 		text += fmt.Sprintf("; growing to %d after %s", g.Target, g.NotBefore.Format(time.RFC3339))

@@ -236,6 +236,9 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 		if !ok {
 			s = n.ShardStatus(shard)
 		}
+		if !ok && len(s.Voters) == 0 { // this node has no replica, so it knows only the placement
+			s.Voters, s.Moving = s.Placed, false
+		}
 		s.Moving = s.Moving || votersDisagree(&s, all)
 		c.Shards = append(c.Shards, s)
 	}
@@ -315,8 +318,13 @@ func (n *Health) Ready() error {
 	if n.Draining.Load() {
 		return problem.Draining()
 	}
+	serving := n.Shards() - 1 // task shards
 	for shard := range n.Shards() {
-		if id, _ := n.Leaders.Of(shard); id == 0 {
+		if id, _ := n.Leaders.Of(shard); id != 0 {
+			continue
+		}
+		serving--
+		if shard == spec.ControlShard || serving == 0 || !n.lacksQuorum(shard) {
 			return n.NoLeader(shard)
 		}
 	}
@@ -324,6 +332,19 @@ func (n *Health) Ready() error {
 		return problem.NotFormed("the shards are being upgraded to this release's format")
 	}
 	return nil
+}
+
+// lacksQuorum reports whether a majority of a shard's voters is unreachable. Such a task shard is lost to every node, so
+// a readiness probe that failed for it would take the other shards out of service too.
+func (n *Health) lacksQuorum(shard uint32) bool {
+	p, _ := n.Placement(shard)
+	down := 0
+	for _, id := range p.Voters {
+		if id != n.ID.RaftID && !n.Peers.Up(id) {
+			down++
+		}
+	}
+	return down > len(p.Voters)/2
 }
 
 // registerRPCs registers the package's peer RPC handlers.

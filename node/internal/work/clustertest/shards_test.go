@@ -206,6 +206,12 @@ func TestShardsWorkBesideALeaderlessOne(t *testing.T) {
 		for !c.Running()[0].Router().HasLeader(healthy) {
 			healthy++
 		}
+		for _, n := range c.Running() {
+			c.ExpectCode("", n.Ready())
+			if v, err := c.ClientOf(n).Cluster(t.Context()); err != nil || v.Replication.MovingShards != 0 {
+				t.Errorf("%s reports the outage as a move: %+v, %v", n.ID, v.Replication, err)
+			}
+		}
 		n := c.Leader(healthy)
 		began := time.Now()
 		stream := followSubmits(c, n, "")
