@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -180,6 +181,9 @@ func NotApplied(err error) bool {
 	return !errors.Is(err, raftstore.ErrUnknown) && !errors.Is(err, peer.ErrCallLost) && !errors.Is(err, context.DeadlineExceeded) &&
 		!errors.Is(err, context.Canceled)
 }
+
+// LacksSpace reports whether e, which may be nil, is a rejection for lack of memory or disk space.
+func LacksSpace(e *api.Error) bool { return e != nil && e.Status == http.StatusInsufficientStorage }
 
 func failAll(count int, err error) []CommandResult {
 	a := make([]CommandResult, count)

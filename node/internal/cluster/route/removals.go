@@ -1,6 +1,9 @@
 package route
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/problem"
+)
 
 // removes reports whether c is a delete command.
 func removes(c ledger.Command) bool {
@@ -16,9 +19,13 @@ func removes(c ledger.Command) bool {
 
 // afterRetry adjusts the result of a command that was retried after err. If err left the outcome unknown, a
 // delete that finds nothing counts as successful, because the earlier attempt may have deleted the object.
+// A rejection for lack of space leaves the outcome unknown.
 func (a CommandResult) afterRetry(err error, c ledger.Command) CommandResult {
 	if a.Err == nil && a.Outcome.Code == ledger.NotFound && !NotApplied(err) && removes(c) {
 		return CommandResult{Outcome: ledger.Outcome{Replayed: true}}
+	}
+	if !NotApplied(err) && LacksSpace(problem.FromOrNil(a.Err)) { // the leader did not look for the earlier attempt
+		return CommandResult{Err: problem.UnknownOutcome("the command")}
 	}
 	return a
 }

@@ -29,3 +29,15 @@ func TestRemovalsAreRepeated(t *testing.T) {
 		}
 	}
 }
+
+func TestFullLeaderLeavesAnOutcomeUnknown(t *testing.T) {
+	full := CommandResult{Err: problem.DiskFull()}
+	for before, want := range map[error]string{
+		problem.ErrNotLeader: "disk_full",
+		peer.ErrCallLost:     problem.UnknownOutcome("").Code,
+	} {
+		if got := problem.From(full.afterRetry(before, &ledger.Submit{}).Err); got.Code != want {
+			t.Errorf("after %v: got %v, want %s", before, got, want)
+		}
+	}
+}
