@@ -13,7 +13,6 @@ package tasks
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -70,7 +69,7 @@ func (n *Tasks) replayWithoutSpace(ctx context.Context, a *admission) {
 	var repeats rules.Rulings
 	for i, c := range a.cmds {
 		e := a.verdicts[i].Error
-		if e == nil || c == nil || e.Status != http.StatusInsufficientStorage {
+		if c == nil || !route.LacksSpace(e) {
 			continue
 		}
 		if sealed, ok := c.(*ledger.Sealed); ok {

@@ -29,6 +29,7 @@ type Tasks struct {
 	outputs     *outputs
 	followers   route.TaskWatch // readers of logs
 	nextShard   atomic.Uint64
+	full        fullShards
 	expiryFrom  sync.Map // by shard, the ledger.TaskID after which expireTombstones continues
 
 	// The node sets these fields, because their services depend on this one. RenewActionLease renews the lease

@@ -22,23 +22,27 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 
 // SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
 func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
-	verdicts, err := n.submitOnce(ctx, specs, envelope)
+	keyless := n.anyShard()
+	verdicts, err := n.submitOnce(ctx, specs, keyless, envelope)
+	if err == nil && envelope == nil {
+		n.overflow(ctx, specs, verdicts, keyless)
+	}
 	errorOf := func(v *api.SubmitVerdict) *api.Error { return v.Error }
 	readmitMoved(ctx, n, specs, verdicts, errorOf, func(moved []api.TaskSpec, indexes []int) ([]api.SubmitVerdict, error) {
 		if envelope == nil {
-			return n.submitOnce(ctx, moved, nil)
+			return n.submitOnce(ctx, moved, keyless, nil)
 		}
-		return n.submitOnce(ctx, moved, func(i int, task ledger.Command) ledger.Command { return envelope(indexes[i], task) })
+		return n.submitOnce(ctx, moved, keyless, func(i int, task ledger.Command) ledger.Command { return envelope(indexes[i], task) })
 	})
 	return verdicts, err
 }
 
-func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
+func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, keyless uint32, envelope Envelope) ([]api.SubmitVerdict, error) {
 	b, err := n.newBuilder(ctx, len(specs), "tasks")
 	if err != nil {
 		return nil, err
 	}
-	b.keyless = n.anyShard()
+	b.keyless = keyless
 	b.owners = n.ownersOf(ctx, specs)
 	batch := &batchEncoder{builder: b}
 	if len(specs) > 1 {
@@ -104,20 +108,6 @@ func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) 
 	sealed := &s.seals[0]
 	s.seals = s.seals[1:]
 	return sealed
-}
-
-// anyShard picks a shard for tasks without an idempotency key. It is called once per request, so
-// that a batch stays in one log entry. It skips shards without a leader, unless none has one.
-func (n *Tasks) anyShard() uint32 {
-	count := uint64(n.OpenTaskShards())
-	turn := n.nextShard.Add(1)
-	for skipped := range count {
-		if shard := 1 + uint32((turn+skipped)%count); count == 1 || n.HasLeader(shard) {
-			n.nextShard.Add(skipped) // or this shard would get the skipped turns too
-			return shard
-		}
-	}
-	return 1 + uint32(turn%count)
 }
 
 func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
