@@ -39,6 +39,7 @@ type Tenants struct {
 	// Serves reports whether the agents dedicated to pool may receive a fleet's tasks.
 	Serves func(pool, fleet string) bool
 	// HeldByPool returns the fleet of each task that an agent of a pool holds, by task ID.
+	// With an error, it may return some of them.
 	HeldByPool func(ctx context.Context, pool, agent string) (map[string]string, error)
 }
 
@@ -138,12 +139,11 @@ func ScopeWork(ctx context.Context, t *Table, agent, task string, fleet *string)
 		return err
 	}
 	held, err := s.HeldByPool(ctx, c.Fleet, agent)
-	if err != nil {
-		return err
-	}
 	fleets := slices.Compact(slices.Sorted(maps.Values(held)))
 	if of, ok := held[task]; ok {
 		fleets = []string{of}
+	} else if err != nil && (task != "" || !slices.Contains(fleets, *fleet)) { // a missing task could change the fleet
+		return err
 	}
 	switch {
 	case *fleet != "" && slices.Contains(fleets, *fleet):

@@ -127,7 +127,8 @@ func (n *Members) CheckGrowth(s *api.GrowthStatus, add route.AddCheck) {
 	const hint = "growth needs every member: start the nodes that are down, or remove them with quorate node remove; the existing shards keep serving"
 	switch {
 	case len(leaderless) > 0:
-		add(5, "growth", "warn", hint, "%s; no leader yet: shard %s", s.Describe(), strings.Join(leaderless, ", "))
+		add(5, "growth", "warn", hint+". If most nodes of a new shard are lost permanently, back up the cluster and restore it",
+			"%s; no leader yet: shard %s", s.Describe(), strings.Join(leaderless, ", "))
 	case len(s.WaitsFor) > 0:
 		add(5, "growth", "warn", hint, "%s", s.Describe())
 	case s.Stage != "":

@@ -26,7 +26,7 @@ const diagnoseLimit = 2 * time.Second
 
 // watchLeaderless logs a diagnosis once each time that a shard loses its leader.
 func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
-	due, back := h.Check(now, n.Shards(), func(shard uint32) uint64 {
+	due, back := h.Check(now, 1+n.Growth().Planned().TaskShards(), func(shard uint32) uint64 {
 		if !n.HasLeader(shard) { // without a local replica, the last known leader may be dead
 			return 0
 		}

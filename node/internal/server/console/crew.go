@@ -131,7 +131,7 @@ func (v *visit) crewTasks(ctx context.Context, fleet, name string) (list []api.T
 
 // recentCrew reports whether a crew is among the newest tasks. A search of all tasks would cost too much for a link.
 func recentCrew(v *visit) bool {
-	p, _ := load(v, tasks.ListOp, api.TaskFilter{Last: crewRecent, Brief: true}) // on error, omit the link
+	p, _ := v.loadTasks(api.TaskFilter{Last: crewRecent, Brief: true}) // on error, omit the link
 	return slices.ContainsFunc(p.Tasks, func(t api.Task) bool {
 		return t.Action == backlog.Action || t.Action == backlog.MergeAction || t.Action == backlog.CheckAction
 	})

@@ -151,7 +151,7 @@ func (s *slot) load(v *visit) *frame {
 	}
 	list := func(into *[]api.Task, what string, filter api.TaskFilter) {
 		all.Go(func() {
-			p, e := load(v, tasks.ListOp, filter)
+			p, e := v.loadTasks(filter)
 			*into = p.Tasks
 			miss(what, e)
 		})
@@ -171,7 +171,7 @@ func (s *slot) load(v *visit) *frame {
 		f.Held, f.HeldMore, f.HeldErr = len(p.Reservations), p.NextCursor != "", e
 	})
 	all.Go(func() {
-		p, e := load(v, tasks.ListOp, api.TaskFilter{States: []string{"assigned", "running"}, Limit: api.MaxPage})
+		p, e := v.loadTasks(api.TaskFilter{States: []string{"assigned", "running"}, Limit: api.MaxPage})
 		f.Work, f.WorkErr = map[string][]api.Task{}, e
 		for _, t := range p.Tasks {
 			f.Work[t.AgentID] = append(f.Work[t.AgentID], t)
@@ -230,7 +230,7 @@ func (n *needs) loadQuestions(v *visit) *api.Error {
 
 // failures groups the tasks that recently failed permanently.
 func failures(v *visit) (list []failure, e *api.Error) {
-	p, e := load(v, tasks.ListOp, api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
+	p, e := v.loadTasks(api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
 	parents := map[string]api.Task{}
 	for _, t := range p.Tasks {
 		if t.RollbackFailed || t.Role != "" || v.now.Sub(t.UpdatedAt) > failedFor {

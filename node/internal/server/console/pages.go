@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/node/internal/registry/certification"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
-	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 type agentList struct {
@@ -92,7 +91,7 @@ func (v *visit) agent() (*page, error) {
 		return nil, err
 	}
 	x := oneAgent{Agent: a, HourAxis: axis{v.now.Add(-time.Hour), v.now}}
-	p, e := load(v, tasks.ListOp, api.TaskFilter{AgentID: id, States: []string{"assigned", "running"}})
+	p, e := v.loadTasks(api.TaskFilter{AgentID: id, States: []string{"assigned", "running"}})
 	x.Tasks, x.TasksErr = p.Tasks, e
 	for _, t := range v.frame.Needs.Doubt {
 		if t.AgentID == id {

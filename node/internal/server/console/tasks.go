@@ -121,7 +121,7 @@ func (v *visit) tasks() (*page, error) {
 	f := taskFilter(q)
 	v.lead(&l, q)
 	l.Kept, l.Unfinished = hidden(q), q.Get("state") == ""
-	p, e := load(v, tasks.ListOp, f)
+	p, e := v.loadTasks(f)
 	if e != nil && e.Status < http.StatusInternalServerError {
 		return nil, e // the URL is invalid, so show an error page
 	}
@@ -145,6 +145,12 @@ func (v *visit) tasks() (*page, error) {
 		l.Next = link("tasks", append(kept(q, "", q.Get("state")), "cursor", p.NextCursor)...)
 	}
 	return &page{Name: "tasks", View: "tasks", Title: "Tasks", Body: l}, nil
+}
+
+// loadTasks lists the tasks of the shards that have a leader. Every page has a notice about the other shards.
+func (v *visit) loadTasks(f api.TaskFilter) (api.TaskPage, *api.Error) {
+	f.Partial = true
+	return load(v, tasks.ListOp, f)
 }
 
 // unknownParam returns the first unknown query parameter as name:value, or "".

@@ -87,7 +87,8 @@ func (n *Agents) stopRenewing(agent string, h api.Held, e *api.Error) bool {
 }
 
 // heldByPool returns the fleet of each task that an agent holds, by task ID. It returns nothing unless
-// the agent is dedicated to the given fleet, and that fleet is a pool.
+// the agent is dedicated to the given fleet, and that fleet is a pool. If a shard is stalled, it returns
+// the tasks of the other shards with the error.
 func (n *Agents) heldByPool(ctx context.Context, pool, agent string) (map[string]string, error) {
 	if len(n.fleets.ServedBy(pool)) == 0 {
 		return nil, nil
@@ -96,7 +97,12 @@ func (n *Agents) heldByPool(ctx context.Context, pool, agent string) (map[string
 		return nil, err
 	}
 	held := map[string]string{}
+	var incomplete error
 	for shard := uint32(1); shard < n.Shards(); shard++ {
+		if n.Stalled(shard) {
+			incomplete = n.NoLeader(shard)
+			continue
+		}
 		leases, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, agent}, n.leasesOfHere)
 		if err != nil {
 			return nil, err
@@ -111,5 +117,5 @@ func (n *Agents) heldByPool(ctx context.Context, pool, agent string) (map[string
 			}
 		}
 	}
-	return held, nil
+	return held, incomplete
 }
