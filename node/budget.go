@@ -26,7 +26,7 @@ const (
 
 const (
 	hostMemoryPart    = 4 // of the host's memory, for unfinished tasks if there is no memory budget
-	softLimitFactor   = 3 // a lower soft limit makes a busy node collect garbage continuously (docs/benchmarks.md)
+	softLimitFactor   = 3 // a lower soft limit makes a busy node collect garbage continuously
 	maxTaskCacheBytes = 4 << 20
 	taskCachePart     = 256
 	cacheBytesPerSlot = 4 << 10 // the task cache also sets how many lease table slots stay unpacked

@@ -128,7 +128,7 @@ type Config struct {
 	Cluster string
 	// Shards is the number of task shards of a new cluster, at most 64. It grows when nodes are added.
 	// Default: one per four CPUs of the bootstrapping node, and at least one. Fewer shards are
-	// faster as long as one node's CPUs can handle the load; see docs/benchmarks.md.
+	// faster as long as one node's CPUs can handle the load.
 	Shards int
 	// NetworkProfile is NetworkLAN, the default, or NetworkWAN. The WAN profile suits slow, distant or
 	// metered links: it lengthens the timeouts between nodes and reduces idle traffic, but replaces a silent

@@ -74,6 +74,6 @@
 //
 // # Performance
 //
-// docs/benchmarks.md compares the scheduler with other queues. To reproduce the figures, run
+// To compare the scheduler with other queues, run
 // go test -run xxx -bench . ./sched. The lane type documents the alternative lane designs.
 package sched

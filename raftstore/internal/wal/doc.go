@@ -36,5 +36,5 @@
 //
 // Pebble copies each entry into a memtable and, unless the entry is truncated within
 // two seconds, into a table that is later compacted. It also wakes two goroutines
-// per fsync. See docs/benchmarks.md for measurements.
+// per fsync.
 package wal
