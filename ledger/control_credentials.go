@@ -40,6 +40,8 @@ type Credential struct {
 	// Since Format3. Only [CredentialUpdate] stores these.
 	Preset     string // model provider whose built-in prices apply
 	PriceTable string // further prices, one per line
+
+	ModelAPI string // declared API of the origin, for metering; since Format4
 }
 
 // CredentialPut creates or replaces a credential. The ledger sets Millis.
@@ -204,20 +206,28 @@ const (
 	MaxPriceTableTotalBytes = 8 << 20 // per cluster
 )
 
-// appendPricing appends the fields that Format3 added. It appends nothing if they are empty, so that
+// appendPricing appends the fields that formats 3 and 4 added. It appends nothing if they are empty, so that
 // such a credential keeps its earlier encoding. They must be the end of a command or row.
 func (x *Credential) appendPricing(dst []byte) []byte {
-	if x.Preset == "" && x.PriceTable == "" {
-		return dst
+	if x.Preset != "" || x.PriceTable != "" || x.ModelAPI != "" {
+		dst = appendString(appendString(dst, x.Preset), x.PriceTable)
 	}
-	return appendString(appendString(dst, x.Preset), x.PriceTable)
+	if x.ModelAPI != "" {
+		dst = appendString(dst, x.ModelAPI)
+	}
+	return dst
 }
 
 func (x *Credential) readPricing(r *reader) {
 	if r.at == len(r.b) {
 		return
 	}
-	if x.Preset, x.PriceTable = r.string(), r.string(); x.Preset == "" && x.PriceTable == "" {
+	x.Preset, x.PriceTable = r.string(), r.string()
+	if r.at < len(r.b) {
+		if x.ModelAPI = r.string(); x.ModelAPI == "" {
+			r.fail("empty model API")
+		}
+	} else if x.Preset == "" && x.PriceTable == "" {
 		r.fail("empty price settings")
 	}
 }
@@ -226,6 +236,9 @@ func (x *Credential) readPricing(r *reader) {
 func (c *Control) badPricing(x *Credential) string {
 	if len(x.Preset) > maxNameBytes || len(x.PriceTable) > MaxPriceTableBytes {
 		return fmt.Sprintf("the preset name is too long, or the price table exceeds %d bytes", MaxPriceTableBytes)
+	}
+	if len(x.ModelAPI) > maxNameBytes || x.ModelAPI != "" && c.journal.rules < Format4 {
+		return "the name of the model API is too long, or the ledger format is below 4"
 	}
 	total := len(x.PriceTable)
 	for _, other := range c.credentials.rows {

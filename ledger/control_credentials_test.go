@@ -47,3 +47,18 @@ func TestCredentialPriceTables(t *testing.T) {
 		t.Errorf("after a restart: preset %q and a table of %d bytes", x.Preset, len(x.PriceTable))
 	}
 }
+
+func TestCredentialModelAPI(t *testing.T) {
+	x := Credential{Name: "k", Origin: "o", Header: "h", Key: "key", Sealed: []byte{1}, ModelAPI: "none"}
+	put, err := DecodeCommand((&CredentialUpdate{Credential: x}).Append(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	newControlFixture(t, Format3).want(Invalid, put)
+	f := newControlFixture(t, Format4)
+	f.want(OK, put)
+	f.restart()
+	if got := f.Credentials()[0].ModelAPI; got != "none" {
+		t.Errorf("after a restart: %q", got)
+	}
+}

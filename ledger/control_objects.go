@@ -86,7 +86,7 @@ func (c *Control) describe(o Object) description {
 		x := c.credentials.get(o.key)
 		header, _, _ := strings.Cut(x.Header, ":")
 		return description{x.Fleet, x.Name, x.By, jsonObject("origin", x.Origin, "header", header, "allow", x.Allow, "fleet_id", x.Fleet,
-			"agents", x.Agents, "while_registered", x.Registered, "fleet_managed", delegated, "preset", x.Preset, "prices", x.Prices,
+			"agents", x.Agents, "while_registered", x.Registered, "fleet_managed", delegated, "model_api", x.ModelAPI, "preset", x.Preset, "prices", x.Prices,
 			"price_table_digest", shortDigest([]byte(x.PriceTable)), "ca_digest", shortDigest([]byte(x.CA)), "ciphertext_digest", shortDigest(x.Sealed))}
 	case rowBudget:
 		x := c.budgets.get(o.key)

@@ -27,7 +27,8 @@ type credentialCmd struct {
 type credentialPutCmd struct {
 	apiFlags `embed:""`
 	Name     string   `arg:"" help:"Credential name. Agents use http://NODE/v1/proxy/NAME as their base URL."`
-	Preset   string   `enum:",anthropic,openai,google" default:"" help:"Model provider preset: anthropic, openai or google. Sets the origin, header, rules, built-in prices and --while registered. Use --origin for a compatible service."`
+	Preset   string   `enum:",anthropic,openai,google,bedrock,ollama" default:"" help:"Model provider preset: anthropic, openai, google, bedrock or ollama. Sets the API, origin, header, rules, built-in prices and --while registered. Use --origin for bedrock, ollama or a compatible service."`
+	ModelAPI string   `name:"model-api" enum:",anthropic,openai,google,bedrock,ollama,other,none" default:"" help:"The origin's API, for metering: a preset's name, other, or none if it serves no models. Default: the preset, or other if the credential has prices."`
 	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com."`
 	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
 	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest. Write %2F to allow an encoded slash. 'REDIRECT https://HOST' follows redirects to that origin without the secret."`
@@ -45,7 +46,7 @@ type credentialPutCmd struct {
 }
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, Replace: c.Replace, FleetManaged: c.FleetManaged}
+	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, ModelAPI: c.ModelAPI, Replace: c.Replace, FleetManaged: c.FleetManaged}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
@@ -207,6 +208,9 @@ func putCredential(ctx context.Context, cl *client.Client, in api.NewCredential)
 
 // priceRows describes a credential's price settings, in order of precedence.
 func priceRows(v api.Credential) (rows [][]string) {
+	if name := cmp.Or(v.ModelAPI, v.Preset); name != "" {
+		rows = append(rows, []string{"model API", name})
+	}
 	for _, rule := range v.Prices {
 		rows = append(rows, []string{"price", rule})
 	}
@@ -214,7 +218,7 @@ func priceRows(v api.Credential) (rows [][]string) {
 		rows = append(rows, []string{"price table", fmt.Sprintf("%d models", len(v.PriceTable))})
 	}
 	if v.Preset != "" {
-		rows = append(rows, []string{"preset", v.Preset}, []string{"built-in prices", v.BuiltInPrices})
+		rows = append(rows, []string{"preset", v.Preset}, []string{"built-in prices", dash(v.BuiltInPrices)})
 	}
 	return rows
 }

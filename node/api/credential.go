@@ -36,7 +36,8 @@ type NewCredential struct {
 
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"Let the fleet's administrators change and delete it. Always true if one of them makes the request. An update that keeps the secret and the fleet also keeps this setting"`
 
-	Preset     string   `json:"preset,omitempty" enum:"anthropic,openai,google" doc:"Model provider whose built-in prices apply; defaults to the provider of the origin. It sets no other field"`
+	ModelAPI   string   `json:"model_api,omitempty" enum:"anthropic,openai,google,bedrock,ollama,other,none" doc:"API of the origin. A model call without readable usage is charged an estimate; with none, calls cost no money or tokens. Defaults to the preset, or to other if the credential has prices"`
+	Preset     string   `json:"preset,omitempty" enum:"anthropic,openai,google,bedrock,ollama" doc:"Model provider whose API and built-in prices apply; defaults to the provider of the origin. It sets no other field"`
 	PriceTable []string `json:"price_table,omitempty" doc:"Prices by exact model name, in the syntax of prices. They apply if none of prices matches, and win over the built-in prices"`
 }
 
@@ -60,6 +61,7 @@ type Credential struct {
 
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
 
+	ModelAPI       string   `json:"model_api,omitempty" doc:"Omitted unless it was set explicitly"`
 	Preset         string   `json:"preset,omitempty"`
 	PriceTable     []string `json:"price_table,omitempty"`
 	BuiltInPrices  string   `json:"built_in_prices,omitempty" doc:"Date and origin of the preset's prices"`
@@ -90,6 +92,9 @@ var presets = map[string]NewCredential{
 	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", While: WhileRegistered,
 		Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**", "POST /v1/models/**", "GET /v1/models/**", // the SDKs differ in their default version
 			"POST /v1*/interactions", "POST /v1*/interactions/*/cancel", "GET /v1*/interactions/*", "GET /v1*/batches/**", "POST /v1*/batches/*:cancel"}},
+	"bedrock": {Header: "Authorization: Bearer @-", While: WhileRegistered, Allow: []string{"POST /model/*/*", "POST /model/*%2F*/*"}}, // an ARN has a slash
+	"ollama": {Header: "Authorization: Bearer @-", While: WhileRegistered,
+		Allow: []string{"POST /api/chat", "POST /api/generate", "POST /api/embed*", "POST /api/show", "GET /api/*", "POST /v1/**", "GET /v1/models/**"}},
 }
 
 // ApplyPreset fills the unset fields from the preset that the credential names.

@@ -28,8 +28,9 @@ func TestModelSDKsMatchTheBill(t *testing.T) {
 		t.Skip("needs npm ci in testdata/models") // the interop stage of CI runs it
 	}
 	c, mock := start(t, proc.Config{Nodes: 3, Secure: true}), freeAddr(t)
-	prices := c.file("prices.json", `{"house-model": {"input_cost_per_token": 7e-7, "output_cost_per_token": 1.9e-6, "cache_read_input_token_cost": 7e-8}}`)
-	for _, preset := range []string{"openai", "anthropic", "google"} {
+	prices := c.file("prices.json", `{"house-model": {"input_cost_per_token": 7e-7, "output_cost_per_token": 1.9e-6, "cache_read_input_token_cost": 7e-8},
+		"us.anthropic.claude-sonnet-4-5-20250929-v1:0": {"input_cost_per_token": 3.3e-6, "output_cost_per_token": 1.65e-5, "cache_read_input_token_cost": 3.3e-7}}`)
+	for _, preset := range []string{"openai", "anthropic", "google", "bedrock", "ollama"} {
 		for _, name := range []string{preset, preset + "-unreported"} {
 			if _, errs, err := c.try("secret-of-"+name, "credential", "put", name, "--preset", preset, "--origin", "http://"+mock, "--prices", prices, socket(c.Nodes()[0])); err != nil {
 				t.Fatal(err, errs)
@@ -38,7 +39,7 @@ func TestModelSDKsMatchTheBill(t *testing.T) {
 	}
 	c.admin("budget", "set", "all", "--money", "1000")
 	bills := c.callModels(mock)
-	if len(bills) != 6 {
+	if len(bills) != 10 {
 		t.Fatalf("bills: %+v", bills)
 	}
 	for key, want := range bills {
@@ -74,6 +75,7 @@ func (c cluster) callModels(mock string) (bills map[string]bill) {
 	var log bytes.Buffer
 	cmd := exec.CommandContext(ctx, "node", "testdata/models/calls.mjs")
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "MOCK_PORT=" + port, "NODE_URLS=" + strings.Join(c.URLs(), ","), "TOKEN=" + token,
+		"HOME=" + c.Dir(), "AWS_BEARER_TOKEN_BEDROCK=" + token, "AWS_EC2_METADATA_DISABLED=true",
 		"NODE_EXTRA_CA_CERTS=" + c.file("ca.pem", c.admin("cluster", "ca"))}
 	cmd.Stderr = &log
 	stdin, err := cmd.StdinPipe()

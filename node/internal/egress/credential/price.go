@@ -1,6 +1,7 @@
 package credential
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -52,8 +53,27 @@ func presetOf(x *ledger.Credential) string {
 	return found
 }
 
+// presets are also the names of their APIs.
+var presets = []string{"anthropic", "openai", "google", "bedrock", "ollama"}
+
+// otherAPI is a model API without a preset.
+const otherAPI = "other"
+
+func hasBuiltInPrices(preset string) bool { return presetMarks[preset].origin != "" }
+
+// modelAPIOf returns the API that a credential declares or implies, or "".
+func modelAPIOf(x *ledger.Credential) string {
+	if len(x.Prices) > 0 || x.PriceTable != "" {
+		return cmp.Or(x.ModelAPI, presetOf(x), otherAPI)
+	}
+	return cmp.Or(x.ModelAPI, presetOf(x))
+}
+
 func pricingOf(x *ledger.Credential) *metering.Prices {
-	s := metering.Settings{Rules: x.Prices, Table: x.PriceTable, Preset: presetOf(x)}
+	s := metering.Settings{Rules: x.Prices, Table: x.PriceTable, API: modelAPIOf(x)}
+	if preset := presetOf(x); hasBuiltInPrices(preset) {
+		s.Preset = preset
+	}
 	if u, err := url.Parse(x.Origin); err == nil {
 		s.Host = u.Hostname()
 	}
@@ -61,8 +81,11 @@ func pricingOf(x *ledger.Credential) *metering.Prices {
 }
 
 func checkPrices(in *api.NewCredential) error {
-	if _, ok := presetMarks[in.Preset]; !ok && in.Preset != "" {
-		return problem.InvalidCredential.Errorf("preset is %.64q; must be anthropic, openai or google", in.Preset)
+	if in.Preset != "" && !slices.Contains(presets, in.Preset) {
+		return problem.InvalidCredential.Errorf("preset is %.64q; must be one of %s", in.Preset, strings.Join(presets, ", "))
+	}
+	if !slices.Contains(append([]string{"", otherAPI, metering.NoAPI}, presets...), in.ModelAPI) {
+		return problem.InvalidCredential.Errorf("model_api is %.64q; must be %s, other or none", in.ModelAPI, strings.Join(presets, ", "))
 	}
 	if len(in.Prices) > maxRules {
 		return problem.InvalidCredential.Errorf("the credential has %d prices; the limit is %d, so put further ones in a price table", len(in.Prices), maxRules)
@@ -100,6 +123,9 @@ func setPricing(x *ledger.Credential, in *api.NewCredential) {
 
 // requirePricingFormat returns an error if nodes of an earlier release would ignore the price settings of x.
 func (n *Credentials) requirePricingFormat(ctx context.Context, x *ledger.Credential) error {
+	if x.ModelAPI != "" || x.Preset != "" && !hasBuiltInPrices(x.Preset) {
+		return n.RequireFormat(ctx, ledger.Format4, "model_api and the presets bedrock and ollama")
+	}
 	if n.FormatOf(spec.ControlShard) >= ledger.Format3 {
 		return nil
 	}

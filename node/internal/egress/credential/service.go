@@ -177,11 +177,11 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 
 func credentialToAPI(x *ledger.Credential, fleetManaged bool) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
-		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged}
+		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI}
 	if x.Registered {
 		v.While = api.WhileRegistered
 	}
-	if v.Preset = presetOf(x); v.Preset != "" {
+	if v.Preset = presetOf(x); hasBuiltInPrices(v.Preset) {
 		v.BuiltInPrices = builtInPrices
 	}
 	if x.PriceTable != "" {
@@ -222,6 +222,7 @@ func (n *Credentials) Check(ctx context.Context, add route.AddCheck) {
 	n.checkBudgets(add)
 	n.checkScopes(add)
 	n.checkUnpriced(ctx, add)
+	n.checkMetering(add)
 }
 
 // checkSecrets adds a health warning for secrets that this node cannot decrypt.

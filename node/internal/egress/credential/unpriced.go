@@ -100,7 +100,11 @@ func (n *Credentials) priceProblems(b *api.Budget, calls unpricedCalls) (why, re
 		}
 		return strings.Join(each, "; "), PriceRemedy(names[0])
 	}
-	if x, ok := n.Known(b.Credential); ok && !x.Pricing.Any() && (x.Fleet == "" || b.FleetID == "" || x.Fleet == b.FleetID) {
+	switch x, ok := n.Known(b.Credential); {
+	case !ok || x.Fleet != "" && b.FleetID != "" && x.Fleet != b.FleetID:
+	case x.ModelAPI == metering.NoAPI:
+		return fmt.Sprintf("credential %s is not a model API, so its calls cost nothing", x.Name), "limit its calls with --calls, or change its --model-api"
+	case !x.Pricing.Any():
 		return fmt.Sprintf("credential %s has no prices, so its models are unpriced and are charged %s", x.Name, FallbackPrice), PriceRemedy(x.Name)
 	}
 	return "", ""
@@ -131,6 +135,28 @@ func (n *Credentials) checkUnpriced(ctx context.Context, add route.AddCheck) {
 		v := budgetToAPI(b, false)
 		if why, remedy := n.priceProblems(&v, calls); why != "" {
 			add(2, "unpriced models of budget "+b.Name, "warn", remedy, "%s", why)
+		}
+	}
+}
+
+// minEstimatedCalls keeps a few interrupted calls from causing a warning.
+const minEstimatedCalls = 10
+
+// checkMetering adds a health warning for each credential whose calls of today may not be charged correctly.
+func (n *Credentials) checkMetering(add route.AddCheck) {
+	var costs *ledger.CostView
+	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
+	q := ledger.CostQuery{By: ledger.CostByCredential, FromDay: uint32(n.LedgerMillis() / 1000 / daySeconds), DefaultFleet: api.DefaultFleet}
+	rows, _, _ := costs.Page(q, nil, ledger.MaxCredentials) // checkUnpriced reports a failure
+	for _, r := range rows {
+		switch x, ok := n.Known(r.Credential); {
+		case !ok || x.ModelAPI == metering.NoAPI:
+		case modelAPIOf(x.Credential) == "":
+			add(2, "metering of credential "+x.Name, "warn", "run quorate credential put "+x.Name+" --keep --model-api API",
+				"it calls models but declares no API, so calls to unknown endpoints can pass a budget")
+		case r.EstimatedCalls >= minEstimatedCalls && r.EstimatedCalls > r.Calls/2:
+			add(2, "metering of credential "+x.Name, "warn", "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help budgets",
+				"%d of today's %d charges are estimates", r.EstimatedCalls, r.Calls)
 		}
 	}
 }

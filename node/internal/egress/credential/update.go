@@ -109,7 +109,7 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Creden
 		return x, err
 	}
 	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
-		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, By: in.By}
+		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, By: in.By}
 	setPricing(&x, in)
 	if in.Secret == "" {
 		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
@@ -144,5 +144,5 @@ func inherit(in *api.NewCredential, old api.Credential) {
 	if in.PriceTable == nil {
 		in.PriceTable = old.PriceTable
 	}
-	in.Preset = cmp.Or(in.Preset, old.Preset)
+	in.Preset, in.ModelAPI = cmp.Or(in.Preset, old.Preset), cmp.Or(in.ModelAPI, old.ModelAPI)
 }

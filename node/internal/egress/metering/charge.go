@@ -12,27 +12,36 @@ func (m *Meter) Charge(sent bool) Charge {
 		r = new(response)
 	}
 	u := r.usage.counts.usage()
-	reported := u.input()+u.out > 0 || r.usage.counts[costNano] > 0 || len(r.usage.iterations) > 0
+	reported := u.input()+u.out > 0 || r.usage.counts[costNano] > 0 || m.billable && r.usage.has[costNano] || len(r.usage.iterations) > 0
+	if m.endpoint == invocation && m.price("").Source != FromFallback {
+		r.model = "" // it lacks the region, which changes the price
+	}
 	c := Charge{Model: cmp.Or(r.model, m.prompt.model)}
 	switch {
 	case !reported && !m.billable:
 		return Charge{} // "model" may mean something else in this API
-	case !reported && (!sent || rejected(m.status)):
+	case !reported && (!sent || rejected(m.status) || r.onlyError()):
 		return c
 	case !reported && m.endpoint == batch:
 		return m.batch
+	case m.quote.Free:
+		m.prices.sawUsage.Store(true)
 	}
-	tier := r.usage.tier
+	tier := cmp.Or(r.usage.speed, r.usage.tier)
 	if c.Estimated = !reported || !r.final() || m.incomplete(r, &u); c.Estimated {
 		m.estimate(r, &u)
+	}
+	if c.Estimated || !r.usage.hasTier {
 		tier = cmp.Or(tier, m.prompt.tier)
 	}
+	price := m.price(r.model)
+	exact := !c.Estimated && m.understood(r, price.Price)
 	var sum amount
 	add := func(price Resolved, u usage) {
 		price.addCost(&sum, &u, tier)
+		exact = exact && !u.inconsistent && price.covers(&u, tier)
 		c.In, c.Out, c.Unpriced = c.In+u.input(), c.Out+u.out, c.Unpriced || price.Source == FromFallback
 	}
-	price := m.price(r.model)
 	// Iterations itemize the top-level counts, and add work that those leave out.
 	itemized := !c.Estimated && slices.ContainsFunc(r.usage.iterations, func(it iteration) bool { return !it.extra })
 	if itemized {
@@ -49,25 +58,40 @@ func (m *Meter) Charge(sent bool) Charge {
 			add(m.prices.Resolve(it.model, m.now), it.usage())
 		}
 	}
-	if c.Nano = sum.nano(); r.usage.counts[costNano] > 0 && !c.Estimated {
-		c.Nano, c.Unpriced = r.usage.counts[costNano], false
-	} else if tier == tierFast && price.ratesFor(tier, 0).Tier == "" { // it costs more than the standard price
-		c.Estimated = true
-	} else if m.omitsToolFee(r, price.Price) {
-		c.Estimated = true
+	c.Nano = r.usage.counts[costNano]
+	switch {
+	case c.Estimated || !r.usage.has[costNano]:
+		c.Nano, c.Estimated = max(c.Nano, sum.nano()), !exact
+	case !r.usage.ownKey:
+		c.Unpriced = false
+	case r.usage.has[upstreamNano]:
+		c.Nano, c.Unpriced = min(c.Nano+r.usage.counts[upstreamNano], maxNano), false
+	default: // the router states only its fee
+		c.Nano, c.Estimated = min(c.Nano+sum.nano(), maxNano), true
 	}
 	return c
 }
 
-// omitsToolFee reports whether the call used a provider's tool whose fee is missing from the charge.
-func (m *Meter) omitsToolFee(r *response, price *Price) bool {
-	if r.paidTool || r.usage.counts[codeExecutions] > 0 {
-		return true
-	}
-	if r.usage.counts[searches] > 0 {
-		return !price.hasSearch
-	}
-	return m.prompt.webSearch && price.request == 0 // chat completions do not report their searches
+// understood reports whether the counts and the tier of a response are all that its price depends on.
+func (m *Meter) understood(r *response, price *Price) bool {
+	unconfirmedTier := m.prompt.tier != "" && !r.usage.hasTier && r.usage.speed == ""
+	unreportedSearch := m.prompt.webSearch && r.usage.counts[searches] == 0 && price.request == 0 // as in chat completions
+	unpricedRegion := m.endpoint == invocation && r.model != ""
+	return !r.usage.unknown && !r.paidTool && !m.prompt.guardrail && !unconfirmedTier && !unreportedSearch && !unpricedRegion
+}
+
+// covers reports whether the price has its own rates for the tier and for each part of u.
+func (p *Price) covers(u *usage, tier string) bool {
+	rates := p.ratesFor(tier, u.input()-u.toolIn)
+	noTier := tier != "" && tier != tierBatch && rates.Tier == "" || rates.Above < p.ratesFor("", u.input()-u.toolIn).Above
+	noAudio := u.media[audio].in+u.media[audio].out > 0 && p.media[audio] == mediaRates{}
+	noImage := u.media[image].out > 0 && p.media[image].out == 0
+	return !noTier && !noAudio && !noImage && (u.searches == 0 || p.hasSearch)
+}
+
+// onlyError reports whether a stream failed before the model began.
+func (r *response) onlyError() bool {
+	return r.failed && r.streamed() && r.chunks == 1 && r.textParts == 0
 }
 
 // rejected reports whether a status says that the origin did no billable work. A gateway's error does not: the
@@ -90,10 +114,10 @@ func (m *Meter) price(reported string) Resolved {
 
 // incomplete reports whether the last usage of a model call leaves out its input or its output.
 func (m *Meter) incomplete(r *response, u *usage) bool {
-	if !m.billable || m.endpoint == media || r.usage.counts[costNano] > 0 || len(r.usage.iterations) > 0 {
+	if !m.billable || m.endpoint == media || r.usage.has[costNano] || len(r.usage.iterations) > 0 {
 		return false
 	}
-	return u.input() == 0 || m.endpoint != embedding && !r.usage.hasOutput && r.textParts > 0
+	return u.input() == 0 || m.endpoint != embedding && !r.usage.has[outputTokens] && !r.usage.has[reasoningBeside] && r.textParts > 0
 }
 
 // estimate completes u from the request and from the part of the response that has arrived.
@@ -110,7 +134,7 @@ func (m *Meter) estimate(r *response, u *usage) {
 	case m.endpoint == media:
 		out = m.output(p, unseenOut)
 	case whole && out == 0:
-		out = r.size / bytesPerToken
+		out = min(r.size/bytesPerToken, cmp.Or(p.limit, 4*unseenOut)) // it may be an image
 	case !whole && (out == 0 || !r.streamed()): // the origin may have generated all of it
 		out = max(out, m.output(p, unseenOut))
 	}

@@ -173,6 +173,7 @@ func TestWhichModelIsPriced(t *testing.T) {
 func FuzzResponse(f *testing.F) {
 	f.Add(`[{"model":"m","usage":{"input_tokens":1,"iterations":[{"type":"compaction","input_tokens":1}],"promptTokensDetails":[{"modality":"AUDIO","tokenCount":1}]}}]`)
 	f.Add(sse(`{"message":{"usage":{"input_tokens":1}}}`, "[DONE]"))
+	f.Add(invokeStream(`{"generation":"a"}`) + frame("metadata", `{"usage":{"inputTokens":1}}`))
 	f.Fuzz(func(t *testing.T, response string) {
 		if c := charged(t, postMessages, `{"model":"m"}`, 200, response, true); c.Nano > maxNano || c.Estimated && c.Nano == 0 || len(c.Model) > maxModelBytes {
 			t.Errorf("%+v", c)

@@ -4,8 +4,8 @@
 // A [Meter] follows one call. It reads both bodies as streams, in memory that does not depend on
 // their size. [Prices] resolves a model's name to a [Price].
 //
-// Unknown is never free. A billable call whose usage is not reported gets an estimate, and a model
-// without a price gets the fallback price. The charge is marked in both cases.
+// Unknown is never free, and never exact. A call to a model API whose usage is not reported gets an estimate, and a
+// model without a price gets the fallback price. Both mark the charge, as does usage that is not fully understood.
 //
 // Costs are computed in integers and rounded once per call.
 package metering

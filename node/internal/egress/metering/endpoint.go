@@ -9,10 +9,11 @@ import (
 type endpoint uint8
 
 const (
-	unknown    endpoint = iota // charged if the response reports usage, or if the request names a model
+	unknown    endpoint = iota // depends on the credential's API; see [New]
 	free                       // also if the response repeats the usage of an earlier call
 	chat                       // OpenAI's chat and legacy completions, whose streams omit usage by default
 	generation                 // other text generation
+	invocation                 // Bedrock, where the model in the path sets the price
 	stored                     // generation that can run in the background and be retrieved by ID
 	embedding                  // has no output tokens
 	media                      // images, audio and video
@@ -20,7 +21,15 @@ const (
 )
 
 // collections hold objects that an earlier call has paid for.
-var collections = []string{"responses", "interactions", "completions", "batches", "operations", "runs", "models", "cachedContents"}
+var collections = []string{"responses", "interactions", "completions", "batches", "operations", "runs", "models", "cachedContents", "files", "tags", "ps", "version"}
+
+// storage lists, for each API, the path segments under which a POST stores data and needs to report no usage.
+var storage = map[string][]string{
+	"openai":    {"uploads", "vector_stores", "conversations", "assistants", "threads"},
+	"anthropic": {"skills"},
+	"google":    {"upload", "fileSearchStores"},
+	"ollama":    {"blobs"},
+}
 
 // classify returns the endpoint of a call, and the model if the path names one. It looks at the end of
 // the path, because compatible services add their own prefixes.
@@ -46,6 +55,9 @@ func classify(method string, path []string) (e endpoint, model string) {
 		}
 		return unknown, ""
 	}
+	if e, ok := bedrockMethods[back(0)]; ok && back(2) == "model" {
+		return e, back(1)
+	}
 	if i := slices.Index(path, "deployments"); i > 0 && path[i-1] == "openai" && i+2 < len(path) { // Azure
 		model = path[i+1]
 	}
@@ -58,6 +70,12 @@ func classify(method string, path []string) (e endpoint, model string) {
 	return endpoints[back(0)], model
 }
 
+// providerPath reports whether a path ends as a model provider's does, unlike /channels/1/messages.
+func providerPath(path []string) bool {
+	n := len(path)
+	return n >= 2 && (path[n-2] == "v1" || path[n-2] == "chat") && endpoints[path[n-1]] != unknown
+}
+
 // endpoints classifies POST requests by their last one or two path segments.
 var endpoints = map[string]endpoint{
 	"completions": chat, "messages": generation, "v1/complete": generation, "responses/compact": generation,
@@ -65,8 +83,15 @@ var endpoints = map[string]endpoint{
 	"embeddings": embedding, "rerank": embedding,
 	"images/generations": media, "images/edits": media, "images/variations": media,
 	"audio/speech": media, "audio/transcriptions": media, "audio/translations": media, "v1/videos": media,
-	"messages/batches": batch, "v1/batches": batch,
-	"messages/count_tokens": free, "responses/input_tokens": free, "v1/moderations": free, "v1/files": free, "tokenize": free,
+	"messages/batches": batch, "v1/batches": batch, "openai/batches": batch,
+	"messages/count_tokens": free, "responses/input_tokens": free, "v1/moderations": free, "files": free, "tokenize": free,
+	"api/chat": generation, "api/generate": generation, "api/embed": embedding, // Ollama
+	"api/show": free, "api/pull": free, "api/push": free, "api/create": free, "api/copy": free,
+}
+
+// bedrockMethods classifies paths of the form model/NAME/METHOD.
+var bedrockMethods = map[string]endpoint{
+	"converse": invocation, "converse-stream": invocation, "invoke": invocation, "invoke-with-response-stream": invocation, "count-tokens": free,
 }
 
 // googleMethods classifies the custom methods in paths of the form models/NAME:METHOD.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"mime"
 	"mime/multipart"
+	"slices"
 	"strings"
 )
 
@@ -34,23 +35,26 @@ type Meter struct {
 }
 
 // New returns the meter for a call at a time in Unix milliseconds. path holds the decoded segments.
+//
+// Every POST to a model API is billable, unless its endpoint is known not to be. Without a declared API, a call is
+// billable if it names a model at a model's endpoint. Other paths are quoted as free until a call reports usage.
 func New(prices *Prices, method string, path []string, now int64) *Meter {
 	m := &Meter{prices: prices, now: now}
 	m.endpoint, m.prompt.model = classify(method, path)
 	m.prompt.model = cleanModel(m.prompt.model)
-	if m.endpoint == free {
+	if prices.api == NoAPI {
+		m.endpoint = free
+	}
+	stores := m.endpoint == unknown && slices.ContainsFunc(path, func(s string) bool { return slices.Contains(storage[prices.api], s) })
+	m.billable = prices.api != "" && method == "POST" && m.endpoint != free && !stores
+	if m.endpoint == free || prices.api == "" && !prices.sawUsage.Load() && !providerPath(path) {
 		m.quote = Quote{Model: m.prompt.model, Free: true}
 	}
 	return m
 }
 
 // WantsRequest reports whether the quote depends on the request body. If so, call [Meter.ReadRequest].
-func (m *Meter) WantsRequest(contentType string) bool {
-	if m.endpoint == unknown {
-		return m.prices.Any() && strings.HasPrefix(contentType, "application/json")
-	}
-	return m.endpoint != free
-}
+func (m *Meter) WantsRequest() bool { return m.billable || m.endpoint != unknown && m.endpoint != free }
 
 // ReadRequest computes the quote from a decoded body. size is its length as sent. A body that cannot be
 // read or parsed is quoted by its size; whether it is valid is for the origin to decide.
@@ -66,7 +70,7 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 		r.bytes = uint64(max(r.offset, size)) - r.mediaBytes
 	}
 	if m.batch.Estimated {
-		m.billable, m.prompt.model = true, m.quote.Model
+		m.billable, m.quote.Free, m.prompt.model = true, false, m.quote.Model
 		return
 	}
 	inPath := m.prompt.model
@@ -74,16 +78,16 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 		m.prompt.model = inPath
 	}
 	// Other APIs also have paths such as /messages, so the path alone does not make a model call.
-	if m.billable = m.prompt.model != "" || m.endpoint != unknown && m.prices.Any(); !m.billable {
-		m.quote = Quote{}
+	if !m.billable && m.prompt.model == "" {
 		return
 	}
+	m.billable, m.quote.Free = true, false
 	if m.background = r.background && m.endpoint == stored; m.endpoint == batch { // its requests are in a file
 		m.prompt.referred = true
 		m.addToBatch(&m.prompt)
 		return
 	}
-	if m.addToQuote(&m.prompt); m.endpoint == chat && r.complete && r.stream && !r.usageIsOn {
+	if m.addToQuote(&m.prompt); m.endpoint == chat && r.complete && r.stream && !r.usageIsOn && !r.routerUsage {
 		m.edit = r.askUsage
 	}
 }
@@ -144,7 +148,7 @@ func (m *Meter) addToQuote(p *prompt) {
 
 // output returns the output tokens of a prompt whose choices each have the given number.
 func (m *Meter) output(p *prompt, each uint64) uint64 {
-	if m.endpoint == embedding {
+	if m.endpoint == embedding || strings.Contains(p.model, "embed") { // also in a batch, or on Bedrock
 		return 0
 	}
 	return min(each*max(p.choices, 1), maxTokens)
@@ -218,7 +222,7 @@ type Charge struct {
 	In, Out uint64 // tokens; In includes cache reads and writes
 	Nano    uint64 // cost, in billionths of a currency unit
 
-	// Estimated is true if the origin did not report the usage completely, or if a fee is unknown.
+	// Estimated is true if the origin did not report the usage completely, or if a field, tier or fee is unknown.
 	Estimated bool
 	// Unpriced is true if the model has no price. Nano then comes from the fallback price.
 	Unpriced bool

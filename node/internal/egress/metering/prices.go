@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/node/internal/pattern"
 )
@@ -25,19 +26,25 @@ const FallbackRule = "*=10/50/1/12.5"
 
 var fallback, _ = ParsePrice(FallbackRule)
 
+// NoAPI declares that an origin serves no models.
+const NoAPI = "none"
+
 // Settings are the price settings of a credential.
 type Settings struct {
 	Rules  []string // the first match wins
 	Table  string   // one rule per line
 	Preset string   // the built-in table applies unless it is empty
+	API    string   // the model API, or [NoAPI]; empty if it is not declared
 	Host   string   // of the origin; selects among a table's providers
 }
 
 // Prices resolves the model names of one credential. It is safe for concurrent use.
 type Prices struct {
-	rules   []*Price
-	table   func() *table // nil if there is none; parsed on first use
-	builtIn bool
+	rules    []*Price
+	table    func() *table // nil if there is none; parsed on first use
+	builtIn  bool
+	api      string
+	sawUsage atomic.Bool // a call that seemed free has reported usage
 
 	mu    sync.Mutex
 	day   int64 // the day for which cache is valid
@@ -57,7 +64,7 @@ type Resolved struct {
 
 // NewPrices returns the prices for the settings. It ignores invalid rules.
 func NewPrices(s Settings) *Prices {
-	p := &Prices{builtIn: s.Preset != ""}
+	p := &Prices{builtIn: s.Preset != "", api: s.API}
 	for _, rule := range s.Rules {
 		if x, err := ParsePrice(rule); err == nil {
 			p.rules = append(p.rules, x)
@@ -80,7 +87,7 @@ func (s Settings) serves(provider string) bool {
 	return slices.Contains(strings.Split(s.Host, "."), strings.TrimSuffix(provider, "_ai"))
 }
 
-// Any reports whether the credential has any prices, which marks it as one for a model provider.
+// Any reports whether the credential has any prices.
 func (p *Prices) Any() bool { return len(p.rules) > 0 || p.table != nil || p.builtIn }
 
 // Resolve returns the price of a model at a time in Unix milliseconds.

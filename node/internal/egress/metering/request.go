@@ -1,6 +1,9 @@
 package metering
 
-import "bytes"
+import (
+	"bytes"
+	"strings"
+)
 
 // Assumptions about input whose tokens cannot be counted.
 const (
@@ -22,6 +25,7 @@ type prompt struct {
 	choices     uint64
 	tools       bool
 	webSearch   bool // it has web_search_options
+	guardrail   bool // Bedrock bills it separately
 	longCache   bool // it may write to the one-hour cache
 	referred    bool // it refers to input, or lets the provider fetch some
 }
@@ -45,8 +49,9 @@ type request struct {
 	stream     bool
 	background bool
 
-	askUsage  Edit // turns stream_options.include_usage on
-	usageIsOn bool
+	askUsage    Edit // turns stream_options.include_usage on
+	usageIsOn   bool
+	routerUsage bool // the caller asks for usage with OpenRouter's usage.include
 }
 
 func (r *request) Write(b []byte) (int, error) {
@@ -56,7 +61,7 @@ func (r *request) Write(b []byte) (int, error) {
 
 func (r *request) open(s *scanner, object bool) {
 	if r.base == 0 {
-		if object && (r.item == nil && s.depth == 0 && !r.complete || r.item != nil && (s.key.is("params") || s.key.is("request"))) {
+		if object && (r.item == nil && s.depth == 0 && !r.complete || r.item != nil && (s.key.is("params") || s.key.is("request") || s.key.is("body"))) {
 			r.base, r.from = s.depth+1, s.offset
 		}
 		return
@@ -80,6 +85,8 @@ func (r *request) open(s *scanner, object bool) {
 		r.referred = r.referred || object
 	case "web_search_options":
 		r.referred, r.webSearch = true, true
+	case "guardrailConfig":
+		r.guardrail = true
 	case "conversation", "mcp_servers", "container", "thread":
 		r.referred = true
 	case "stream_options":
@@ -109,8 +116,12 @@ func (r *request) value(s *scanner) {
 	switch parent := s.keyAt(r.base + 1); {
 	case s.depth == r.base:
 		r.parameter(s)
-	case s.depth == r.base+1 && (parent.is("generationConfig") || parent.is("generation_config")):
+	case s.depth == r.base+1 && (parent.is("generationConfig") || parent.is("generation_config") || parent.is("inferenceConfig") || parent.is("options")):
 		r.outputLimit(s)
+	case parent.is("serviceTier"):
+		r.tier = tierOf(&s.token)
+	case parent.is("usage") && s.key.is("include"):
+		r.routerUsage = s.token.is("true")
 	case s.depth == r.base+1 && parent.is("stream_options"):
 		r.streamOption(s)
 	case s.depth == r.base+2 && parent.is("tools") && s.key.is("type"):
@@ -137,8 +148,8 @@ func (r *request) parameter(s *scanner) {
 		if t.null() {
 			r.usageIsOn, r.askUsage = false, Edit{t.from, t.to, `{"include_usage":true}`}
 		}
-	case "service_tier", "speed":
-		if tier := tierOf(t); tier != "" && tier != tierBatch {
+	case "service_tier", "serviceTier", "speed":
+		if tier := tierOf(t); t.quoted && tier != "" && tier != tierBatch {
 			r.tier = tier
 		}
 	case "previous_response_id", "previous_interaction_id", "conversation", "cachedContent", "cached_content", "container", "agent":
@@ -150,7 +161,7 @@ func (r *request) parameter(s *scanner) {
 
 func (r *request) outputLimit(s *scanner) {
 	switch string(s.key.text()) {
-	case "max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens", "max_tokens_to_sample":
+	case "max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens", "max_tokens_to_sample", "maxTokens", "max_gen_len", "num_predict":
 		n, _ := s.token.number(1, maxTokens) // an invalid limit is no limit
 		r.limit = max(r.limit, n)
 	case "n", "best_of", "candidateCount", "candidate_count":
@@ -184,8 +195,10 @@ func (r *request) content(s *scanner) {
 			inline = bytes.HasPrefix(s.token.raw, []byte("data:"))
 			r.referred = r.referred || !inline
 		}
-	case "file_data":
+	case "file_data", "bytes":
 		inline = true
+	case "":
+		inline = parent.is("images")
 	case "data":
 		inline = len(s.token.raw) == maxTokenBytes && bytes.IndexByte(s.token.raw, ' ') < 0 ||
 			parent.is("inlineData") || parent.is("inline_data") || parent.is("input_audio")
@@ -198,10 +211,10 @@ func (r *request) content(s *scanner) {
 
 // tierOf returns the service tier that a token names, or "" for the standard tier.
 func tierOf(t *token) string {
-	for _, tier := range []string{tierBatch, tierFlex, tierPriority, tierFast} {
-		if t.is(tier) {
-			return tier
-		}
+	tier := strings.TrimPrefix(strings.TrimPrefix(strings.ToLower(string(t.text())), "on_demand_"), "service_tier_")
+	switch tier {
+	case "null", "auto", "default", "standard", "standard_only", "on_demand", "unspecified", "traffic_type_unspecified":
+		return ""
 	}
-	return ""
+	return tier
 }

@@ -11,14 +11,14 @@ import (
 	"testing/iotest"
 )
 
-var testPrices = NewPrices(Settings{Rules: []string{"m=3/15/0.3/3.75 max_output=8000", "cheap=1/2", "e=0.02/0", "fee=0/0.28 request=5",
+var testPrices = NewPrices(Settings{API: "openai", Rules: []string{"m=3/15/0.3/3.75 max_output=8000", "cheap=1/2", "e=0.02/0", "fee=0/0.28 request=5",
 	"long=1/2/0.1 above:1000=10/20/1 flex=0.5/1", "voice=1/2 audio=10/20 image=0/30 search=10"}})
 
 // quoted returns the meter of a request such as "POST /v1/messages".
 func quoted(p *Prices, call string, body io.Reader) *Meter {
 	method, path, _ := strings.Cut(call, " /")
 	m := New(p, method, strings.Split(path, "/"), testNow)
-	if m.WantsRequest("application/json") {
+	if m.WantsRequest() {
 		m.ReadRequest(body, "application/json", 0)
 	}
 	return m
@@ -91,7 +91,7 @@ func TestQuoteAmounts(t *testing.T) {
 }
 
 func TestFreeEndpoints(t *testing.T) {
-	for _, call := range []string{"GET /v1/models", "POST /v1/messages/count_tokens", "POST /v1beta/models/m:countTokens", "GET /v1/responses/resp_1",
+	for _, call := range []string{"GET /v1/models", "POST /api/show", "GET /api/tags", "POST /model/m/count-tokens", "POST /v1/messages/count_tokens", "POST /v1beta/models/m:countTokens", "GET /v1/responses/resp_1",
 		"POST /v1/responses/resp_1/cancel", "POST /v1/responses/input_tokens", "GET /v1/messages/batches/b/results", "GET /v1beta/interactions/i", "POST /v1/chat/completions/chatcmpl-1"} {
 		m := quoted(testPrices, call, strings.NewReader(`{"model":"m"}`))
 		m.Respond(200, "application/json")
@@ -104,7 +104,7 @@ func TestFreeEndpoints(t *testing.T) {
 		m := quoted(NewPrices(Settings{}), call, strings.NewReader(`{"content":"hello"}`))
 		m.Respond(200, "application/json")
 		m.Feed([]byte(`{"model":"Fiat 500","usage":{"minutes":5}}`), true)
-		if _, unpriced := m.Unpriced(); m.Quote() != (Quote{}) || m.Charge(true) != (Charge{}) || unpriced {
+		if _, unpriced := m.Unpriced(); m.Quote() != (Quote{Free: true}) || m.Charge(true) != (Charge{}) || unpriced {
 			t.Errorf("%s of another API: %+v, %+v", call, m.Quote(), m.Charge(true))
 		}
 	}
@@ -150,6 +150,9 @@ func checkUsageEdit(t *testing.T, body string) {
 	edit, ok := quoted(testPrices, postChat, strings.NewReader(body)).UsageEdit()
 	if json.Unmarshal([]byte(body), &want) != nil {
 		return
+	}
+	if want["usage"] != nil {
+		return // see TestRouterUsageIsNotHidden
 	}
 	options, isObject := want["stream_options"].(map[string]any)
 	if want["stream_options"] != nil && !isObject || strings.Count(body, `"stream"`) > 1 || strings.Count(body, "stream_options") > 1 || strings.Count(body, "include_usage") > 1 {

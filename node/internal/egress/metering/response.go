@@ -8,6 +8,7 @@ const (
 	undecided framing = iota
 	plainJSON         // one value, or one per line
 	events            // server-sent events
+	frames            // AWS event stream
 )
 
 // response reads a response body. It implements visitor. A chunk is one JSON document of the body: all of
@@ -22,13 +23,17 @@ type response struct {
 	column  int  // position in the current line of an event stream, up to the length of dataField
 	skip    bool // the current line is not data
 	afterCR bool
+	frame   []byte // the unfinished frame
+	lines   bool   // the body is a stream with one chunk per line
 
 	model, id string
 	pending   bool // the status says that generation continues
 	size      uint64
 	textBytes uint64 // of generated text
 	textParts uint64 // each has at least one token
-	searches  uint64 // OpenAI's web searches in the current chunk
+	searches  int    // OpenAI's web searches in the current chunk, without visits to pages
+	chunks    int    // without pings
+	failed    bool   // a chunk is an error
 	paidTool  bool   // the provider ran a tool that has a fee, but no option in a price rule
 
 	reported bool // a usage object that may be the last one has ended
@@ -43,7 +48,7 @@ func (r *response) final() bool {
 }
 
 // streamed reports whether the body arrives while it is generated.
-func (r *response) streamed() bool { return r.framing == events || r.outer > 0 }
+func (r *response) streamed() bool { return r.framing > plainJSON || r.outer > 0 || r.lines }
 
 func (r *response) feed(b []byte) {
 	r.size += uint64(len(b))
@@ -58,14 +63,19 @@ func (r *response) feed(b []byte) {
 		}
 		if r.framing = events; b[0] == '{' || b[0] == '[' {
 			r.framing = plainJSON
+		} else if b[0] == 0 { // the high byte of a frame's length
+			r.framing = frames
 		}
 	}
-	if r.framing == plainJSON {
+	switch r.framing {
+	case plainJSON:
 		r.write(b, r)
-		return
-	}
-	for len(b) > 0 {
-		b = b[r.feedLine(b):]
+	case frames:
+		r.feedFrames(b)
+	default:
+		for len(b) > 0 {
+			b = b[r.feedLine(b):]
+		}
 	}
 }
 
@@ -116,14 +126,22 @@ func (r *response) open(s *scanner, object bool) {
 		r.outer = 1
 	case s.depth == r.outer:
 		r.searches = 0
-	case object && (s.key.is("usage") || s.key.is("usageMetadata")) && r.atResult():
+		if object {
+			r.chunks++
+		}
+	case object && (s.key.is("usage") || s.key.is("usageMetadata") || s.key.is(bedrockMetrics)) && r.atResult():
 		r.usage.depth = s.depth + 1
+	case s.depth == r.outer+1 && s.key.is("error"):
+		r.failed = true
 	}
 }
 
 func (r *response) close(s *scanner) {
 	switch {
 	case r.usage.depth == 0:
+		if r.searches > 0 && s.keyAt(s.depth).is("output") {
+			r.usage.counts[searches] = uint64(r.searches)
+		}
 	case s.depth > r.usage.depth:
 		r.usage.close(s)
 	default:
@@ -133,7 +151,7 @@ func (r *response) close(s *scanner) {
 			return
 		}
 		r.reported = true
-		r.certain = r.certain || !r.streamed() || wrapper.is("response") || wrapper.is("interaction")
+		r.certain = r.certain || !r.streamed() || wrapper.is("response") || wrapper.is("interaction") || s.keyAt(s.depth).is(bedrockMetrics)
 	}
 }
 
@@ -144,29 +162,56 @@ func (r *response) value(s *scanner) {
 		return
 	}
 	if !t.quoted || t.size() == 0 {
-		r.stopped = r.stopped || s.depth == 1 && s.key.size == 0 && t.is("DONE")
+		if s.depth == 1 {
+			r.literal(s)
+		}
 		return
 	}
+	if parent := s.keyAt(2); parent.is("serviceTier") || parent.is("performanceConfig") { // Bedrock wraps them in objects
+		r.usage.setting(string(parent.text()), t)
+	}
 	switch string(s.key.text()) {
-	case "content", "text", "delta", "arguments", "partial_json", "thinking", "reasoning", "reasoning_content", "refusal", "completion":
+	case "content", "text", "delta", "arguments", "partial_json", "thinking", "reasoning", "reasoning_content", "refusal", "completion", "response", "generation":
 		if r.generated(s) {
 			r.textBytes += t.size()
 			r.textParts++
 		}
-	case "finish_reason", "finishReason", "stop_reason":
+	case "finish_reason", "finishReason", "stop_reason", "stopReason":
 		r.stopped = true
 	case "":
 		r.paidTool = r.paidTool || s.keyAt(s.depth).is("webSearchQueries") // Google's search grounding
 	case "type":
 		r.paidTool = r.paidTool || isPaidTool(t)
-		if r.stopped = r.stopped || t.is("message_stop"); t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {
+		r.stopped = r.stopped || t.is("message_stop")
+		if t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {
 			r.searches++
-			r.usage.counts[searches] = max(r.usage.counts[searches], r.searches)
+		} else if s.keyAt(s.depth).is("action") && (t.is("open_page") || t.is("find_in_page") || t.is("find")) {
+			r.searches--
+		} else if t.is("ping") {
+			r.chunks--
 		}
 	default:
 		if r.atResult() {
 			r.describe(s)
 		}
+	}
+}
+
+// ollamaCounts are members of the last chunk, not of a usage object.
+var ollamaCounts = map[string]count{"prompt_eval_count": promptTokens, "eval_count": outputTokens}
+
+// literal reads a number or a literal directly inside a chunk.
+func (r *response) literal(s *scanner) {
+	switch c, t := ollamaCounts[string(s.key.text())], &s.token; {
+	case c != unknownCount:
+		r.usage.add(&r.usage.counts, c, t)
+		r.reported = true
+	case s.key.is("done") && t.is("false"):
+		r.lines = true
+	case s.key.is("done"), s.key.size == 0 && t.is("DONE"):
+		r.stopped = true
+	case bytes.Contains(s.key.text(), []byte("eval_")) && bytes.HasSuffix(s.key.text(), []byte("_count")):
+		r.usage.add(&r.usage.counts, unknownCount, t)
 	}
 }
 
@@ -199,7 +244,9 @@ func (r *response) describe(s *scanner) {
 		}
 	case "status":
 		r.pending = t.is("queued") || t.is("in_progress")
-	case "service_tier":
-		r.usage.tier = tierOf(t)
+	case "amazon-bedrock-guardrailAction":
+		r.paidTool = true
+	default:
+		r.usage.setting(string(s.key.text()), t)
 	}
 }

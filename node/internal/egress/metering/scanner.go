@@ -10,7 +10,7 @@ import (
 // Limits on what a scanner keeps.
 const (
 	maxTokenBytes = 256 // of a string or number; the rest is only counted
-	maxKeyBytes   = 31  // a longer key matches nothing
+	maxKeyBytes   = 39  // a longer key matches nothing
 	maxPath       = 16  // depth down to which keys are known
 )
 

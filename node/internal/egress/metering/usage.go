@@ -15,6 +15,7 @@ type usage struct {
 	reasoning                               uint64                                        // part of out
 	media                                   [numMedia]struct{ in, out, cacheRead uint64 } // parts of the fields with these names
 	searches, requests                      uint64
+	inconsistent                            bool // the reported counts do not add up
 }
 
 func (u *usage) input() uint64 { return u.in + u.cacheRead + u.cacheWrite + u.cacheWrite1h + u.toolIn }
@@ -23,10 +24,12 @@ func (u *usage) input() uint64 { return u.in + u.cacheRead + u.cacheWrite + u.ca
 type count uint8
 
 const (
-	ignored      count = iota
-	promptTokens       // all of the prompt
-	inputTokens        // all of it for OpenAI, the uncached part for Anthropic
-	cachedWithin       // cache reads and writes that inputTokens includes
+	unknownCount count = iota // may change the price
+	ignored                   // does not
+	listed                    // of an element of a list, whose label selects the count
+	promptTokens              // all of the prompt
+	inputTokens               // all of it for OpenAI, the uncached part for Anthropic
+	cachedWithin              // cache reads and writes that inputTokens includes
 	writtenWithin
 	cachedBeside // and those that it does not
 	writtenBeside
@@ -38,9 +41,9 @@ const (
 	reasoningBeside
 	totalTokens
 	searches
-	codeExecutions
 	costNano
-	audioIn // each audio count is followed by the one for images
+	upstreamNano // what the provider behind a router bills
+	audioIn      // each audio count is followed by the one for images
 	imageIn
 	audioOut
 	imageOut
@@ -61,29 +64,43 @@ var topCounts = map[string]count{
 	"toolUsePromptTokenCount": toolTokensIn, "total_tool_use_tokens": toolTokensIn,
 	"completion_tokens": outputTokens, "output_tokens": outputTokens, "candidatesTokenCount": outputTokens, "total_output_tokens": outputTokens,
 	"thoughtsTokenCount": reasoningBeside, "total_thought_tokens": reasoningBeside,
-	"total_tokens": totalTokens, "cost": costNano,
+	"total_tokens": totalTokens, "totalTokenCount": totalTokens, "cached_tokens": cachedWithin, "cost": costNano,
+	"prompt_cache_miss_tokens": ignored, "queue_time": ignored, "prompt_time": ignored, "completion_time": ignored, "total_time": ignored,
+	"latency_checkpoint": ignored, "toolUsePromptTokensDetails": ignored, "tool_use_tokens_by_modality": ignored,
+	"initialPromptTokenCount": ignored, "initial_input_tokens": ignored,
+	// Bedrock
+	"inputTokens": inputTokens, "outputTokens": outputTokens, "cacheReadInputTokens": cachedBeside, "cacheWriteInputTokens": writtenBeside,
+	"inputTokenCount": inputTokens, "outputTokenCount": outputTokens, "cacheReadInputTokenCount": cachedBeside, "cacheWriteInputTokenCount": writtenBeside,
+	"totalTokens": totalTokens, "invocationLatency": ignored, "firstByteLatency": ignored,
 }
 
 var (
 	inputDetails = map[string]count{"cached_tokens": cachedWithin, "cache_write_tokens": writtenWithin, "cache_creation_tokens": writtenWithin,
-		"audio_tokens": audioIn, "image_tokens": imageIn}
-	outputDetails = map[string]count{"reasoning_tokens": reasoningWithin, "audio_tokens": audioOut, "image_tokens": imageOut}
-	cacheDetails  = map[string]count{"ephemeral_5m_input_tokens": written5m, "ephemeral_1h_input_tokens": written1h}
+		"audio_tokens": audioIn, "image_tokens": imageIn, "text_tokens": ignored}
+	outputDetails = map[string]count{"reasoning_tokens": reasoningWithin, "audio_tokens": audioOut, "image_tokens": imageOut,
+		"thinking_tokens": reasoningWithin, "text_tokens": ignored, "accepted_prediction_tokens": ignored, "rejected_prediction_tokens": ignored}
+	cacheDetails = map[string]count{"ephemeral_5m_input_tokens": written5m, "ephemeral_1h_input_tokens": written1h}
 )
 
 // nestedCounts are the members of the objects inside a usage object.
 var nestedCounts = map[string]map[string]count{
 	"prompt_tokens_details": inputDetails, "input_tokens_details": inputDetails, "input_token_details": inputDetails,
 	"completion_tokens_details": outputDetails, "output_tokens_details": outputDetails,
-	"cache_creation": cacheDetails, "cache_creation_token_details": cacheDetails,
-	"server_tool_use": {"web_search_requests": searches, "code_execution_requests": codeExecutions},
+	"cache_creation": cacheDetails, "cache_creation_token_details": cacheDetails, "cache_write_tokens_details": {"ttl_30m_tokens": ignored},
+	"server_tool_use": {"web_search_requests": searches, "web_fetch_requests": ignored},
+	"cost":            {"total_cost": costNano}, "cost_details": {"upstream_inference_cost": upstreamNano},
+	"": {"tokenCount": listed, "tokens": listed, "inputTokens": listed},
 }
 
-// modalityLists are Google's lists of tokens by modality, with the count for audio.
-var modalityLists = map[string]count{
+// countLists are lists of labelled counts: Google's by modality, and Bedrock's by cache lifetime. Each has the count
+// of its first label.
+var countLists = map[string]count{
 	"promptTokensDetails": audioIn, "candidatesTokensDetails": audioOut, "cacheTokensDetails": audioCached,
-	"input_tokens_by_modality": audioIn, "output_tokens_by_modality": audioOut, "cached_tokens_by_modality": audioCached,
+	"input_tokens_by_modality": audioIn, "output_tokens_by_modality": audioOut, "cached_tokens_by_modality": audioCached, "cacheDetails": written5m,
 }
+
+// labels are offsets from the first count of a list. Other modalities cost the same as text.
+var labels = map[string]count{"AUDIO": audio, "audio": audio, "IMAGE": image, "image": image, "5m": 0, "1h": 1}
 
 func (c *counts) usage() usage {
 	u := usage{cacheRead: max(c[cachedWithin], c[cachedBeside]), cacheWrite1h: c[written1h], toolIn: c[toolTokensIn],
@@ -100,12 +117,17 @@ func (c *counts) usage() usage {
 	default:
 		u.in = prompt
 	}
-	// Some OpenAI-compatible origins count reasoning only in the total, and some embedding origins report only the total.
-	if rest := c[totalTokens] - min(c[totalTokens], u.input()+u.out); u.input()+u.out == 0 {
-		u.in = rest
-	} else if c[promptTokens] > 0 && (rest == c[reasoningWithin] || u.cacheRead+written == 0) {
+	sum, total, beside := u.input()+u.out, c[totalTokens], c[cachedBeside]+c[writtenBeside]
+	switch rest := total - min(total, sum); {
+	case rest == 0: // a total may leave out what is counted beside the prompt
+		u.inconsistent = total > 0 && total < sum && total != sum-beside-u.toolIn
+	case sum == 0, rest != u.reasoning && (rest == beside || rest == written): // only a total, or a prompt without its cached part
+		u.in += rest
+	default: // some origins of chat completions count reasoning only in the total
 		u.out += rest
+		u.inconsistent = rest != u.reasoning && (c[promptTokens] == 0 || u.reasoning > 0 || rest == u.cacheRead)
 	}
+	u.inconsistent = u.inconsistent || u.reasoning > u.out || c[cachedWithin] > max(c[promptTokens], c[inputTokens], beside)
 	for kind := range count(numMedia) {
 		m := &u.media[kind]
 		m.cacheRead, m.out = c[audioCached+kind], c[audioOut+kind]
@@ -127,16 +149,16 @@ type iteration struct {
 // usageReader reads the usage objects of a response.
 type usageReader struct {
 	counts
-	iterations []iteration
-	tier       string
-	hasOutput  bool // an output count was present, even if it was zero
+	iterations  []iteration
+	has         [numCounts]bool // the count was present, even if it was zero
+	tier, speed string
+	hasTier     bool
+	ownKey      bool // a router used the customer's key, so its cost is only its fee
+	unknown     bool // a field that may change the price was not understood
 
-	depth    int // of the usage object that is being read; zero outside one
-	modality struct {
-		kind   count // zero for audio, one for images
-		priced bool
-		tokens uint64
-	}
+	depth    int   // of the usage object that is being read; zero outside one
+	label    count // of the current element of a list
+	labelled bool
 }
 
 func (u *usageReader) inIteration(s *scanner) bool {
@@ -150,16 +172,17 @@ func (u *usageReader) open(s *scanner) {
 	case s.depth == u.depth+1 && s.keyAt(s.depth).is("iterations"):
 		u.iterations = append(u.iterations, iteration{})
 	}
-	u.modality.priced, u.modality.tokens = false, 0
+	u.labelled, u.counts[listed] = false, 0
 }
 
 func (u *usageReader) close(s *scanner) {
 	if s.depth != u.depth+2 {
 		return
 	}
-	if c := modalityLists[string(s.keyAt(u.depth+1).text())]; c != ignored && u.modality.priced {
-		c += u.modality.kind
-		u.counts[c] = max(u.counts[c], u.modality.tokens)
+	if c, ok := countLists[string(s.keyAt(u.depth+1).text())]; !ok {
+		u.unknown = u.unknown || u.counts[listed] > 0
+	} else if u.labelled {
+		u.counts[c+u.label] = max(u.counts[c+u.label], u.counts[listed])
 	}
 	if n := len(u.iterations); n > maxIterations {
 		last := &u.iterations[n-2]
@@ -177,36 +200,48 @@ func (u *usageReader) value(s *scanner) {
 		it = &u.iterations[len(u.iterations)-1]
 		into, depth = &it.counts, depth+2
 	}
-	c := topCounts[string(s.key.text())]
-	if s.depth != depth {
-		c = nestedCounts[string(s.keyAt(s.depth).text())][string(s.key.text())]
+	switch key := s.key.text(); {
+	case t.null() || topCounts[string(s.keyAt(depth+1).text())] == ignored:
+	case it != nil && s.key.is("type"):
+		it.extra = t.is("compaction") || t.is("advisor_message")
+		u.unknown = u.unknown || !it.extra && !t.is("message")
+	case it != nil && s.key.is("model"):
+		it.model = cleanModel(string(t.text()))
+	case u.setting(string(key), t):
+	case s.depth == depth:
+		u.add(into, topCounts[string(key)], t)
+	default:
+		u.add(into, nestedCounts[string(s.keyAt(s.depth).text())][string(key)], t)
 	}
+}
+
+// add reads a count. One that is unknown or invalid is harmless only if it is zero, false or empty.
+func (u *usageReader) add(into *counts, c count, t *token) {
 	scale, limit := 1.0, float64(maxTokens)
-	if c == costNano {
+	if c == costNano || c == upstreamNano || c == unknownCount {
 		scale, limit = 1e9, maxNano
 	}
-	if n, ok := t.number(scale, limit); ok {
-		into[c], u.hasOutput = max(into[c], n), u.hasOutput || c == outputTokens || c == reasoningBeside
-		u.modality.tokens = n
-		return
+	n, ok := t.number(scale, limit)
+	into[c], u.has[c] = max(into[c], n), u.has[c] || ok
+	u.unknown = u.unknown || c == unknownCount && n > 0 || !ok && c != ignored && !t.is("false") && !t.is("")
+}
+
+// setting reads a field that is not a count, and reports whether it knows the key.
+func (u *usageReader) setting(key string, t *token) bool {
+	switch key {
+	case "modality", "ttl":
+		u.label, u.labelled = labels[string(t.text())]
+		u.unknown = u.unknown || key == "ttl" && !u.labelled
+	case "service_tier", "serviceTier", "trafficType":
+		u.tier, u.hasTier = tierOf(t), true
+	case "speed", "performanceConfig":
+		u.speed = tierOf(t)
+	case "inference_geo":
+		u.unknown = u.unknown || !t.is("global") && !t.is("not_available") && !t.is("")
+	case "is_byok":
+		u.ownKey = t.is("true")
+	default:
+		return key == "type" && t.is("tokens")
 	}
-	switch string(s.key.text()) {
-	case "modality":
-		isImage := t.is("IMAGE") || t.is("image")
-		if u.modality.kind, u.modality.priced = audio, isImage || t.is("AUDIO") || t.is("audio"); isImage {
-			u.modality.kind = image
-		}
-	case "service_tier", "speed":
-		if tier := tierOf(t); tier != "" {
-			u.tier = tier
-		}
-	case "type":
-		if it != nil {
-			it.extra = t.is("compaction") || t.is("advisor_message")
-		}
-	case "model":
-		if it != nil && t.quoted {
-			it.model = cleanModel(string(t.text()))
-		}
-	}
+	return true
 }

@@ -28,7 +28,7 @@ type heldRequest struct {
 func (n *Proxy) readQuote(c *call, r *http.Request) error {
 	kind := r.Header.Get("Content-Type")
 	c.meter = metering.New(c.of.Pricing, r.Method, c.place.parts, n.LedgerMillis())
-	if c.meter.WantsRequest(kind) {
+	if c.meter.WantsRequest() {
 		h, limit := &c.held, n.cfg.MaxCallBytes
 		h.spool = &spool{of: &n.spools}
 		if err := h.fill(io.LimitReader(r.Body, limit+1), r.ContentLength); err != nil {
@@ -49,6 +49,7 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 		if max(h.size, h.decoded) > limit {
 			return problem.CallTooLarge(limit)
 		}
+		n.quoteBatchFile(c, r)
 	}
 	c.quote = c.meter.Quote()
 	return nil

@@ -146,6 +146,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 	c := callOf(r.Request.Context())
 	c.outgoing = r.Request
 	c.meter.Respond(r.StatusCode, r.Header.Get("Content-Type"))
+	c.meter.ReadHeader(r.Header)
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
 	}

@@ -4,20 +4,25 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 
 import Anthropic from "@anthropic-ai/sdk";
+import { BedrockRuntime } from "@aws-sdk/client-bedrock-runtime";
 import { GoogleGenAI } from "@google/genai";
+import { Ollama } from "ollama";
 import OpenAI from "openai";
 
-import { bills, providers } from "./providers.mjs";
+import { bedrockModel, bills, providers } from "./providers.mjs";
 
 const { MOCK_PORT, NODE_URLS, TOKEN: apiKey } = process.env;
 const nodes = NODE_URLS.split(",");
 const openai = (name) => new OpenAI({ apiKey, baseURL: `${nodes[0]}/v1/proxy/${name}/v1`, maxRetries: 0 });
 const anthropic = (name) => new Anthropic({ apiKey, baseURL: `${nodes[1]}/v1/proxy/${name}`, maxRetries: 0 });
 const google = (name) => new GoogleGenAI({ apiKey, httpOptions: { baseUrl: `${nodes[2]}/v1/proxy/${name}` } });
+const bedrock = (name) => new BedrockRuntime({ region: "us-east-1", endpoint: `${nodes[0]}/v1/proxy/${name}`, maxAttempts: 1 });
+const ollama = (name) => new Ollama({ host: `${nodes[1]}/v1/proxy/${name}`, headers: { Authorization: `Bearer ${apiKey}` } });
 
 const ask = (mode, more) => ({ model: "gpt-5", messages: [{ role: "user", content: `mode:${mode}` }], ...more });
 const claude = (mode, more) => ask(mode, { model: "claude-sonnet-4-5", max_tokens: 1000, ...more });
 const gemini = (mode) => ({ model: "gemini-2.5-pro", contents: `mode:${mode}` });
+const converse = (mode, modelId = bedrockModel) => ({ modelId, messages: [{ role: "user", content: [{ text: `mode:${mode}` }] }] });
 const all = async (stream) => Array.fromAsync(await stream);
 
 async function leaveEarly(stream) {
@@ -65,7 +70,37 @@ async function reportedGoogle(client) {
   assert.equal((await (await fetch(url, { method: "POST", headers: { "x-goog-api-key": apiKey }, body: "{}" })).json()).length, 2);
 }
 
+async function reportedBedrock(client) {
+  for (const modelId of [bedrockModel, `arn:aws:bedrock:us-east-1:123456789012:inference-profile/${bedrockModel}`]) {
+    assert.ok((await client.converse(converse("plain", modelId))).usage.inputTokens);
+    assert.ok((await all((await client.converseStream(converse("plain", modelId))).stream)).at(-1).metadata.usage);
+    const invocation = { modelId, contentType: "application/json", body: JSON.stringify(claude("plain", { model: undefined })) };
+    await client.invokeModel(invocation);
+    assert.equal((await all((await client.invokeModelWithResponseStream(invocation)).body)).length, 3);
+  }
+  await assert.rejects(client.converseStream(converse("throttle")), { name: "ThrottlingException" });
+}
+
+async function reportedOllama(client) {
+  const model = "house-model";
+  assert.ok((await client.chat(ask("plain", { model }))).eval_count);
+  assert.equal((await all(client.chat(ask("plain", { model, stream: true })))).length, 2);
+  await all(client.generate({ model, prompt: "hi", stream: true }));
+  await client.embed({ model, input: "hi" });
+  await client.show({ model });
+  await client.list();
+}
+
+// The gateway serves a model that has no price in the cluster.
+async function reportedGateway({ chat }) {
+  await chat.completions.create(ask("gateway", { model: "gateway-model" }));
+  await all(chat.completions.create(ask("gateway", { model: "gateway-model", stream: true })));
+}
+
 async function unreported() {
+  await all((await bedrock("bedrock-unreported").converseStream(converse("silent"))).stream);
+  await assert.rejects(all(ollama("ollama-unreported").chat(ask("silent", { model: "house-model", stream: true }))));
+
   const chat = openai("openai-unreported").chat.completions;
   await all(chat.create(ask("silent", { stream: true })));
   await leaveEarly(chat.create(ask("hang", { stream: true })));
@@ -87,6 +122,9 @@ await once(providers.listen(Number(MOCK_PORT), "127.0.0.1"), "listening");
 await reportedOpenAI(openai("openai"));
 await reportedAnthropic(anthropic("anthropic"));
 await reportedGoogle(google("google"));
+await reportedBedrock(bedrock("bedrock"));
+await reportedOllama(ollama("ollama"));
+await reportedGateway(openai("openai"));
 await unreported();
 delete bills.direct;
 console.log(JSON.stringify(bills));

@@ -1,6 +1,8 @@
-// Mocks of the three providers. They keep their own bill, from their own price list, in billionths of a dollar.
+// Mocks of the providers. They keep their own bill, from their own price list, in billionths of a dollar.
 import { createServer } from "node:http";
-import { brotliCompressSync } from "node:zlib";
+import { brotliCompressSync, crc32 } from "node:zlib";
+
+export const bedrockModel = "us.anthropic.claude-sonnet-4-5-20250929-v1:0";
 
 // Billionths of a dollar per token.
 const prices = {
@@ -11,17 +13,22 @@ const prices = {
   "claude-sonnet-4-5 long": { input: 6000, cached: 600, written: 7500, writtenHour: 12000, output: 22500 },
   "gemini-2.5-pro": { input: 1250, cached: 125, output: 10000 },
   "house-model": { input: 700, cached: 70, output: 1900 }, // the test passes this one in a price file
+  [bedrockModel]: { input: 3300, cached: 330, output: 16500 }, // and this one
+  "gateway-model": { input: 410, cached: 41, output: 1730 },
 };
 
 // bills holds the calls and their cost by API key.
 export const bills = {};
 
+// bill charges a call, and returns its cost in dollars.
 function bill(key, model, ...parts) {
   const entry = (bills[key] ??= { calls: 0, nano: 0 });
+  const before = entry.nano;
   entry.calls++;
   for (const tokens of parts) {
     for (const [kind, count] of Object.entries(tokens)) entry.nano += count * prices[model][kind];
   }
+  return (entry.nano - before) / 1e9;
 }
 
 // Every call has other counts, so that errors cannot cancel out.
@@ -48,7 +55,7 @@ function json({ res, mode }, value, status = 200) {
 function chat(call) {
   const { key, body, mode } = call;
   const t = draw();
-  bill(key, body.model, t);
+  const cost = bill(key, body.model, t);
   const usage = {
     prompt_tokens: t.input + t.cached,
     completion_tokens: t.output,
@@ -56,6 +63,8 @@ function chat(call) {
     prompt_tokens_details: { cached_tokens: t.cached },
     completion_tokens_details: { reasoning_tokens: 64 },
   };
+  if (mode === "gateway" && body.stream) usage.cost = cost;
+  else if (mode === "gateway") call.res.setHeader("x-litellm-response-cost", cost);
   const head = { id: "chatcmpl-1", created: 1, model: `${body.model}-2025-08-07` };
   if (!body.stream) {
     return json(call, { ...head, choices: [{ index: 0, message: { role: "assistant", content: `key ${key}` }, finish_reason: "stop" }], usage });
@@ -145,7 +154,66 @@ function interact(call) {
   ]);
 }
 
+// frame encodes one message of an AWS event stream.
+function frame(name, value, kind = "event") {
+  const u32 = (n) => Buffer.from([n >>> 24, n >>> 16, n >>> 8, n]);
+  const checked = (b) => Buffer.concat([b, u32(crc32(b))]);
+  const header = ([k, v]) => Buffer.from([k.length, ...Buffer.from(k), 7, 0, v.length, ...Buffer.from(v)]);
+  const headers = Buffer.concat(Object.entries({ [`:${kind}-type`]: name, ":content-type": "application/json", ":message-type": kind }).map(header));
+  const payload = Buffer.from(JSON.stringify(value));
+  const prelude = checked(Buffer.concat([u32(16 + headers.length + payload.length), u32(headers.length)]));
+  return checked(Buffer.concat([prelude, headers, payload]));
+}
+
+function frames({ res, mode }, list) {
+  res.writeHead(200, { "content-type": "application/vnd.amazon.eventstream" });
+  res.end(Buffer.concat(mode === "silent" ? list.slice(0, -1) : list));
+}
+
+function converse(call, streams) {
+  if (call.mode === "throttle") return frames(call, [frame("throttlingException", { message: "slow down" }, "exception")]);
+  const t = draw();
+  bill(call.key, bedrockModel, t);
+  const usage = { inputTokens: t.input, outputTokens: t.output, cacheReadInputTokens: t.cached, totalTokens: t.input + t.cached + t.output };
+  if (!streams) return json(call, { output: { message: { role: "assistant", content: [{ text: "Hello" }] } }, stopReason: "end_turn", usage });
+  frames(call, [
+    frame("contentBlockDelta", { contentBlockIndex: 0, delta: { text: "Hello" } }),
+    frame("messageStop", { stopReason: "end_turn" }),
+    frame("metadata", { usage, metrics: { latencyMs: 5 } }),
+  ]);
+}
+
+function invoke(call, streams) {
+  const t = draw();
+  bill(call.key, bedrockModel, t);
+  const usage = { input_tokens: t.input, cache_read_input_tokens: t.cached, output_tokens: streams ? 1 : t.output };
+  const message = { model: "claude-sonnet-4-5-20250929", usage };
+  if (!streams) return json(call, message);
+  const chunk = (value) => frame("chunk", { bytes: btoa(JSON.stringify(value)) });
+  frames(call, [
+    chunk({ type: "message_start", message }),
+    chunk({ type: "content_block_delta", delta: { text: "Hello" } }),
+    chunk({ type: "message_stop", "amazon-bedrock-invocationMetrics": { inputTokenCount: t.input, outputTokenCount: t.output, invocationLatency: 5 } }),
+  ]);
+}
+
+function ollama(call, method) {
+  const { model } = call.body;
+  const { input, output } = draw();
+  bill(call.key, model, method === "embed" ? { input } : { input, output });
+  if (method === "embed") return json(call, { model, embeddings: [[1]], prompt_eval_count: input });
+  const part = { model, done: false, ...(method === "chat" ? { message: { role: "assistant", content: "Hello" } } : { response: "Hello" }) };
+  const last = { ...part, done: true, total_duration: 5e9, prompt_eval_count: input, eval_count: output };
+  if (!call.body.stream) return json(call, last);
+  call.res.writeHead(200, { "content-type": "application/x-ndjson" });
+  call.res.end((call.mode === "silent" ? [part] : [part, last]).map((line) => `${JSON.stringify(line)}\n`).join(""));
+}
+
 const routes = [
+  [/^POST \/model\/[^/]+\/converse(-stream)?$/, converse],
+  [/^POST \/model\/[^/]+\/invoke(-with-response-stream)?$/, invoke],
+  [/^POST \/api\/(chat|generate|embed)$/, ollama],
+  [/^(?:POST \/api\/show|GET \/api\/tags)$/, (call) => json(call, { models: [] })],
   [/^POST .*(count_tokens|:countTokens)$/, (call) => json(call, { input_tokens: 5, totalTokens: 5 })],
   [/^GET \/v1\/models$/, (call) => json(call, { data: [] })],
   [/^POST \/v1\/chat\/completions$/, chat],
@@ -160,7 +228,7 @@ const routes = [
   [/^POST \/v1(?:beta)?\/interactions$/, interact],
 ];
 
-// providers serves all three APIs. A prompt of the form "mode:NAME" selects a behavior. The server emits NAME after such a call.
+// providers serves all APIs. A prompt of the form "mode:NAME" selects a behavior. The server emits NAME after such a call.
 export const providers = createServer(async (req, res) => {
   let text = "";
   for await (const chunk of req) text += chunk;
