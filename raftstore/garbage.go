@@ -87,6 +87,9 @@ func (s *Store) reclaim(ctx context.Context, eager bool) error {
 	s.checkSpace()
 	compacted, err := s.compactGarbage(ctx, eager)
 	if compacted {
+		brief, cancel := context.WithTimeout(ctx, purgePoll)
+		defer cancel()
+		_ = s.awaitDeletedTables(brief) // a reader may keep a table open; a later check then sees the space
 		s.checkSpace()
 	}
 	return err
@@ -146,9 +149,6 @@ func (s *Store) compactGarbage(ctx context.Context, eager bool) (compacted bool,
 	if whole {
 		d.garbage.Add(-freed)
 		s.watch.compacted = true
-	}
-	if compacted {
-		d.db.TestOnlyWaitForCleaning() // despite its name, it only waits until the replaced tables are deleted
 	}
 	return compacted, nil
 }

@@ -203,18 +203,18 @@ func (d *stateDB) rewrite(ctx context.Context, table *pebble.SSTableInfo) error 
 // those that it reads.
 func (s *Store) awaitDeletedTables(ctx context.Context) error {
 	var waiting []string
-	for first := true; ; first = false {
+	for wait := time.Millisecond; ; wait = min(2*wait, purgePoll) {
 		unused, err := s.state.unusedFiles(s.path("state"))
 		if err != nil {
 			return err
 		}
-		if !first { // newer files are from later compactions
+		if waiting != nil { // newer files are from later compactions
 			unused = slices.DeleteFunc(unused, func(name string) bool { return !slices.Contains(waiting, name) })
 		}
 		if waiting = unused; len(waiting) == 0 {
 			return syncDir(s.fs, s.path("state"))
 		}
-		if err := pause(ctx, purgePoll); err != nil {
+		if err := pause(ctx, wait); err != nil {
 			return err
 		}
 	}
