@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/work/schedule/cron"
 )
 
 // Doctor runs the health checks of every layer, and returns their results with hints. For a caller
@@ -50,6 +51,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	n.checkCapacity(add)
 	n.members.CheckGrowth(c.Growth, add)
 	n.checkClocks(add)
+	add(5, "time zones", "ok", "", "schedules use tzdata %s", cron.ZoneVersion())
 	if !api.CallerOf(ctx).Confined() {
 		err = n.checkAllFleets(ctx, add)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	_ "time/tzdata" // CEL calls time.LoadLocation, even in an empty container
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/functions"

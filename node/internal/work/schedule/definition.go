@@ -105,6 +105,9 @@ func newDefinition(in *api.Schedule) (d definition, e *api.Error) {
 	case in.Task.FleetID != "" && in.Task.FleetID != in.FleetID:
 		return d, invalid("the task is in fleet %.80q, but the schedule is in fleet %s", in.Task.FleetID, in.FleetID).WithHint("omit the task's fleet_id")
 	}
+	if err := cron.CheckNew(d.Cron); err != nil {
+		return d, invalid("cron %q: %v", d.Cron, err).WithHint("six fields start with seconds; from an AWS expression, remove the year and write weekdays as names")
+	}
 	if _, _, e := d.parse(); e != nil {
 		return d, e
 	}

@@ -6,9 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
-	_ "time/tzdata" // any node may lead a schedule's shard, including a slim one in an empty container
 
 	robfig "github.com/robfig/cron/v3"
 )
@@ -78,6 +76,17 @@ func checkFields(fields []string) error {
 	return nil
 }
 
+// CheckNew rejects a ? outside the day fields. Parse accepts it, because stored schedules may have one.
+func CheckNew(expression string) error {
+	fields := strings.Fields(expression)
+	for i, field := range fields {
+		if fromEnd := len(fields) - i; strings.Contains(field, "?") && fromEnd != 1 && fromEnd != 3 {
+			return errors.New("? is allowed only as the day of month or the day of week")
+		}
+	}
+	return nil
+}
+
 // fieldError names the field that the library rejected.
 func fieldError(fields []string, err error) error {
 	if fields[0][0] == '@' {
@@ -119,24 +128,4 @@ func sundayAsZero(field string) string {
 		}
 	}
 	return strings.Join(out, ",")
-}
-
-var (
-	// zoneName excludes the files that only some systems have beside their zones, such as localtime and right/UTC.
-	zoneName = regexp.MustCompile(`^[A-Z][\w+-]{0,31}(/[A-Z][\w+-]{0,31}){0,2}$`)
-	zones    sync.Map // name → *time.Location
-)
-
-// Zone returns the IANA time zone with the given name.
-func Zone(name string) (*time.Location, error) {
-	if zone, ok := zones.Load(name); ok {
-		return zone.(*time.Location), nil
-	}
-	if name != "Local" && zoneName.MatchString(name) {
-		if zone, err := time.LoadLocation(name); err == nil {
-			zones.Store(name, zone)
-			return zone, nil
-		}
-	}
-	return nil, fmt.Errorf("%.80q is not an IANA time zone", name)
 }

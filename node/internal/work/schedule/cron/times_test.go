@@ -3,6 +3,7 @@ package cron
 import (
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 )
 
@@ -38,6 +39,7 @@ func TestTimes(t *testing.T) {
 		{"0 9 * JAN SAT-SUN", "UTC", "2026-01-01T00:00:00Z", "01-03T09:00:00Z 01-04T09:00:00Z 01-10T09:00:00Z"},
 		{"0 9 * * 1-7/3", "UTC", "2026-01-01T10:00:00Z", "01-04T09:00:00Z 01-05T09:00:00Z 01-08T09:00:00Z"},
 		{"0 0 13 * fri", "UTC", "2026-01-08T00:00:00Z", "01-09T00:00:00Z 01-13T00:00:00Z"},
+		{"0 9 * * *", "America/Vancouver", "2027-01-05T00:00:00Z", "01-05T09:00:00-07:00"},
 		{"@every 1m30s", "UTC", "1970-01-01T00:00:00Z", "01-01T00:00:07Z 01-01T00:01:37Z"},
 	} {
 		times, zone := mustParse(t, c.cron, c.zone)
@@ -93,4 +95,26 @@ func FuzzTimes(f *testing.F) {
 			t.Errorf("last %d of %v: %d, want %d", nth, all, got, want)
 		}
 	})
+}
+
+func TestQuestionMarkOnlyInDayFields(t *testing.T) {
+	for expression, ok := range map[string]bool{"0 12 * * ? *": false, "0 12 ? * MON *": false, "? * * * *": false, "0 12 * * ?": true, "0 0 12 ? * MON": true} {
+		if err := CheckNew(expression); (err == nil) != ok {
+			t.Errorf("%s: %v", expression, err)
+		}
+	}
+	mustParse(t, "0 12 * * ? *", "UTC") // a stored schedule keeps running
+}
+
+func TestNewerZoneDataWins(t *testing.T) {
+	tokyo, _ := readEmbedded("Asia/Tokyo")
+	for _, x := range [][3]string{{"tzdata.zi", "# version 2025b\n", "CET"}, {"tzdata.zi", "# version 2999a-dirty\n", "JST"},
+		{"+VERSION", "2999a\r\n", "JST"}, {"tzdata.zi", "# version unknown", "CET"}, {"+VERSION", "", "CET"}} {
+		d := newerDatabase(fstest.MapFS{x[0]: {Data: []byte(x[1])}, "Europe/Berlin": {Data: tokyo}, "Europe/Rome": {Data: tokyo[:50]}})
+		for name, want := range map[string]string{"Europe/Berlin": x[2], "Europe/Rome": "CET", "US/Eastern": "EST"} {
+			if zone, err := d.load(name); err != nil || time.Date(2020, 1, 1, 0, 0, 0, 0, zone).Format("MST") != want {
+				t.Errorf("%q: %s is not %s in %s: %v", x[1], name, want, d.version, err)
+			}
+		}
+	}
 }
