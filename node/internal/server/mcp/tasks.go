@@ -3,6 +3,7 @@ package mcp
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"strings"
 	"time"
 
@@ -118,7 +119,11 @@ func (s *server) addTasksExtension(srv *sdk.Server) error {
 // rpcError converts e to a JSON-RPC error, for methods other than tool calls.
 func rpcError(e *api.Error) error {
 	data, _ := json.Marshal(map[string]any{"layer": e.Layer, "code": e.Code, "retry": e.Retry}) // cannot fail
-	return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: e.Error(), Data: data}
+	code := int64(jsonrpc.CodeInvalidParams)                                                    // tells a client that the task does not exist
+	if e.Status >= http.StatusInternalServerError || e.Retry != api.RetryNo {
+		code = jsonrpc.CodeInternalError
+	}
+	return &jsonrpc.Error{Code: code, Message: e.Error(), Data: data}
 }
 
 // negotiate restricts task handles and tasks/ methods to clients that declare the extension.
