@@ -58,11 +58,19 @@ func CheckMessage(m *Message) *api.Error {
 		return problem.BadMessage.Errorf("message.messageId has %d bytes; must be a unique ID of 1 to %d bytes", len(m.MessageID), maxMessageID)
 	case m.Role != RoleUser:
 		return problem.BadMessage.Errorf("message.role is %.32q; must be %s", m.Role, RoleUser)
-	case len(m.Parts) == 0:
+	}
+	return CheckParts(m.Parts)
+}
+
+var standardAlphabet = strings.NewReplacer("-", "+", "_", "/", "=", "")
+
+// CheckParts validates parts, and converts URL-safe or unpadded base64 to the standard form.
+func CheckParts(parts []Part) *api.Error {
+	if len(parts) == 0 {
 		return problem.BadMessage.Errorf("message.parts is empty")
 	}
-	for i := range m.Parts {
-		p := &m.Parts[i]
+	for i := range parts {
+		p := &parts[i]
 		n := 0
 		for _, there := range []bool{p.Text != nil, p.Raw != nil, p.URL != nil, p.Data != nil} {
 			if there {
@@ -73,17 +81,19 @@ func CheckMessage(m *Message) *api.Error {
 			return problem.BadMessage.Errorf("message.parts[%d] sets %d of text, raw, url and data; set exactly one", i, n)
 		}
 		if p.Raw != nil {
-			if _, err := base64.StdEncoding.DecodeString(*p.Raw); err != nil {
+			raw, err := base64.RawStdEncoding.DecodeString(standardAlphabet.Replace(*p.Raw))
+			if err != nil {
 				return problem.BadMessage.Errorf("message.parts[%d].raw is not valid base64: %v", i, err)
 			}
+			*p.Raw = base64.StdEncoding.EncodeToString(raw)
 		}
 	}
 	return nil
 }
 
-// SpecOf converts a message to a task specification.
+// SpecOf converts a message to a task specification without a key or a session.
 func SpecOf(m *Message, skill string) (api.TaskSpec, error) {
-	t := api.TaskSpec{IdempotencyKey: KeyPrefix + m.MessageID, SessionID: ContextFor(m)}
+	var t api.TaskSpec
 	var err error
 	if t.Action, t.Target, err = api.SplitCapability(skill); err != nil || t.Target == "*" {
 		return t, problem.BadMessage.Errorf("metadata.skill %.80q must have the form action:target, for example review:backend", skill)
@@ -117,13 +127,9 @@ func SpecOf(m *Message, skill string) (api.TaskSpec, error) {
 	return t, err
 }
 
-// ContextFor returns the message's context ID. If the message has none, ContextFor derives one from the
-// message ID, so a resent message gets the same context.
-func ContextFor(m *Message) string {
-	if m.ContextID != "" {
-		return m.ContextID
-	}
-	h := sha256.Sum256([]byte(m.MessageID))
+// ContextFor derives a context ID from an idempotency key, so a resent message gets the same context.
+func ContextFor(key string) string {
+	h := sha256.Sum256([]byte(strings.TrimPrefix(key, KeyPrefix)))
 	return "ctx-" + hex.EncodeToString(h[:12])
 }
 

@@ -58,6 +58,10 @@ type Artifact struct {
 	ID    string `json:"artifactId"`
 	Name  string `json:"name,omitempty"`
 	Parts []Part `json:"parts"`
+
+	Description string          `json:"description,omitempty"`
+	Metadata    json.RawMessage `json:"metadata,omitempty"`
+	Extensions  []string        `json:"extensions,omitempty"`
 }
 
 // Task is a unit of work at an agent.

@@ -13,6 +13,11 @@ var (
 		meaning: "The body is valid JSON but not a JSON-RPC 2.0 request.",
 		noHint:  inDetail,
 	})
+	RPCContentType = declare(entry{
+		code: "rpc_content_type", status: 415, layer: 2, retry: api.RetryNo,
+		meaning: "The A2A request has an unsupported content type.",
+		hint:    "send JSON with Content-Type: application/json",
+	})
 	UnknownRPCMethod = declare(entry{
 		code: "unknown_rpc_method", status: 404, layer: 2, retry: api.RetryNo,
 		meaning: "The node does not support this A2A 1.0 method.",

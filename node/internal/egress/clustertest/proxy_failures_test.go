@@ -1,11 +1,13 @@
 package clustertest_test
 
 import (
+	"compress/gzip"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -57,7 +59,7 @@ func TestRateLimitHoldsBackOneModel(t *testing.T) {
 		expect(1, 1)
 		c.Advance(31 * time.Second)
 		call(1, "big", 429, "") // the probe
-		call(2, "big", 429, "upstream_busy")
+		call(2, "big", 429, `"error":{"code":"upstream_busy","message":"L`)
 		expect(1, 2)
 		retryAfter.Store(0)
 		c.Advance(31 * time.Second)
@@ -155,5 +157,28 @@ func TestStopLetsCallsFinish(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+func TestLastingErrorHoldsNothingBack(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		padding := strings.Repeat(".", 10_000)
+		token := storeOrigin(c, c.NewHost().Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Retry-After", r.URL.Query().Get("after"))
+			w.Header().Set("Content-Encoding", "gzip")
+			w.WriteHeader(http.StatusTooManyRequests)
+			z, _ := gzip.NewWriterLevel(w, gzip.NoCompression)
+			defer z.Close()
+			fmt.Fprint(z, r.URL.Query().Get("error"), padding)
+		})), "POST /**")
+		for reason, after := range map[string]string{"insufficient_quota": "20", "Request too large for big": "20", "unheard of": ""} {
+			began := time.Now()
+			for range 3 {
+				status, got := c.Nodes[0].Fetch("POST", "/v1/proxy/api/v1/chat/completions?after="+after+"&error="+url.QueryEscape(reason), token, `{"model":"big"}`)
+				if status != http.StatusTooManyRequests || got != reason+padding || time.Since(began) >= time.Second {
+					t.Errorf("%s: %d %.80s after %v", reason, status, got, time.Since(began))
+				}
+			}
+		}
 	})
 }

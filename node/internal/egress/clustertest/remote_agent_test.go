@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -247,6 +249,51 @@ func TestInvalidRemoteAgents(t *testing.T) {
 		}
 		if list, err := n.Agents(ctx, api.AgentFilter{}); err != nil || len(list.Agents) != 1 {
 			t.Errorf("%+v %v", list, err)
+		}
+	})
+}
+
+// The agent is added by its endpoint, and has a patch version and protobuf field names on its card.
+func TestRemoteRateLimitUsesNoAttempt(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		var rejected, done atomic.Int32
+		until, mux := time.Now().Add(110*time.Second), http.NewServeMux()
+		mux.HandleFunc("/.well-known/agent-card.json", func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintf(w, `{"supported_interfaces":[{"url":"http://%s/a2a/rpc","protocol_binding":"JSONRPC","protocol_version":"1.0.0"}],"skills":[{"id":"pay"}]}`, r.Host)
+		})
+		mux.HandleFunc("/a2a/rpc", func(w http.ResponseWriter, _ *http.Request) {
+			if time.Now().Before(until) {
+				rejected.Add(1)
+				w.Header().Set("Retry-After", "20")
+				w.WriteHeader(http.StatusTooManyRequests)
+				return
+			}
+			done.Add(1)
+			fmt.Fprint(w, `{"result":{"message":{"parts":[{"text":"paid"}]}}}`)
+		})
+		origin, _ := c.Mock(mux)
+		n := c.Nodes[0]
+		if _, err := n.AddRemoteAgent(t.Context(), api.NewRemoteAgent{URL: origin + "/other", AgentID: "far"}); nodetest.Code(err) != "bad_agent_card" {
+			t.Errorf("the card of another endpoint: %v", err)
+		}
+		if _, err := n.AddRemoteAgent(t.Context(), api.NewRemoteAgent{URL: origin + "/a2a/rpc", AgentID: "far"}); err != nil {
+			t.Fatal(err)
+		}
+		var ids []string
+		for _, task := range []api.TaskSpec{{Guarantee: "best_effort"}, {}, {Guarantee: "exactly_once", IdempotencyKey: "k", Verify: json.RawMessage(`{"person":"ann"}`)}} {
+			task.Action, task.Target = "pay", "it"
+			ids = append(ids, n.MustSubmit(task))
+			_, _ = n.Approve(t.Context(), ids[len(ids)-1], api.Judgement{By: "boss"}) // only the effect needs it
+			c.Advance(3 * time.Second)
+		}
+		if rejected.Load() != 1 {
+			t.Errorf("%d requests before Retry-After", rejected.Load())
+		}
+		c.Advance(140 * time.Second)
+		for _, id := range ids {
+			if x := n.MustTask(id); x.State != "completed" || done.Load() != 3 || rejected.Load() > 18 {
+				t.Errorf("%s is %s (%s); %d done, %d rejected", x.Guarantee, x.State, x.LastError, done.Load(), rejected.Load())
+			}
 		}
 	})
 }

@@ -287,3 +287,61 @@ func TestPushSubscriptionsWithoutID(t *testing.T) {
 		})
 	})
 }
+
+func TestRetryAfterPausesOtherEvents(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		r := newReceiver(c, api.NewWebhook{}, 429, func(w http.ResponseWriter, _ *api.WebhookEvent) { w.Header().Set("Retry-After", "20") })
+		r.submit("bad", 1)
+		r.await(0, 1, 0)
+		r.submit("good", 10)
+		c.Advance(15 * time.Second)
+		if tries, _ := r.counts(); tries != 1 {
+			t.Errorf("%d tries before Retry-After", tries)
+		}
+		c.Advance(30 * time.Second)
+		r.submit("good", 1)
+		c.Advance(2 * time.Second)
+		if _, accepted := r.counts(); accepted != 11 {
+			t.Errorf("%d accepted; an event that fails alone must not pause the others", accepted)
+		}
+	})
+}
+
+func TestEventIDsDifferBetweenClusters(t *testing.T) {
+	seen := map[string]bool{}
+	for range 2 {
+		nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+			ids := make(chan string, 100)
+			r := newReceiver(c, api.NewWebhook{}, 500, func(_ http.ResponseWriter, e *api.WebhookEvent) { ids <- e.ID })
+			r.submit("bad", 1)
+			first := <-ids
+			if _, err := c.Admin.PutWebhook(t.Context(), api.NewWebhook{Name: "ci", URL: r.url, Action: "do", Replace: true}); err != nil {
+				t.Fatal(err)
+			}
+			if again := <-ids; again != first || seen[first] {
+				t.Errorf("%s was retried as %s; the other cluster sent %v", first, again, seen)
+			}
+			seen[first] = true
+		})
+	}
+}
+
+func TestEventIDSurvivesAnUpgrade(t *testing.T) {
+	var format atomic.Uint32
+	format.Store(3)
+	nodetest.Run(t, nodetest.Options{Nodes: 1, MaxFormat: func(string) uint8 { return uint8(format.Load()) }}, func(t *testing.T, c *nodetest.Cluster) {
+		r := newReceiver(c, api.NewWebhook{}, 500, func(_ http.ResponseWriter, e *api.WebhookEvent) {
+			if want := fmt.Sprintf("%d-%d", e.Shard, e.Seq); e.ID != want {
+				t.Errorf("ID %s; the earlier release sends %s", e.ID, want)
+			}
+		})
+		r.submit("bad", 1)
+		format.Store(4)
+		c.Advance(20 * time.Second)
+		if _, err := c.Admin.PutWebhook(t.Context(), api.NewWebhook{Name: "ci", URL: r.url}); err != nil {
+			t.Fatal(err)
+		}
+		r.status.Store(0)
+		r.await(1, 0, 0)
+	})
+}

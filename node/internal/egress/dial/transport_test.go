@@ -107,11 +107,35 @@ func TestRetryAfter(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	for text, want := range map[string]time.Duration{"120": 2 * time.Minute, "0.5": time.Second / 2, "1e99": MaxRetryAfter, "Inf": MaxRetryAfter,
 		"Fri, 01 Jan 2027 00:01:00 GMT": time.Minute, "Thu, 01 Jan 2026 00:00:00 GMT": 0, "": -1, "-1": -1, "NaN": -1, "soon": -1} {
-		if got, ok := RetryAfter(http.Header{"Retry-After": {text}}, now); ok != (want >= 0) || got != max(want, 0) {
+		if got, ok := retryAfter(http.Header{"Retry-After": {text}}, now); ok != (want >= 0) || got != max(want, 0) {
 			t.Errorf("%q: %v, %t", text, got, ok)
 		}
 	}
-	if got, _ := RetryAfter(http.Header{"Retry-After": {"1"}, "Retry-After-Ms": {"250"}}, now); got != 250*time.Millisecond {
+	if got, _ := retryAfter(http.Header{"Retry-After": {"1"}, "Retry-After-Ms": {"250"}}, now); got != 250*time.Millisecond {
 		t.Error(got)
+	}
+}
+
+func TestBackoff(t *testing.T) {
+	limit := Backoff{Delay: 90 * time.Second, Shared: true, NotDone: true, Limited: true}
+	for _, x := range []struct {
+		status       int
+		header, body string
+		want         Backoff
+	}{
+		{200, "90", "", Backoff{}},
+		{503, "", "", Backoff{}},
+		{503, "90", "", Backoff{Delay: limit.Delay, Shared: true}},
+		{403, "90", "", Backoff{Delay: limit.Delay}},
+		{429, "", "slow down", Backoff{NotDone: true, Limited: true}},
+		{429, "90", "try again in 1s", limit},
+		{429, "", "Please try again in 1m30s. Visit /account/billing", limit},
+		{429, "", `You exceeded your current quota, limit: 10, "retryDelay": "90s"`, limit},
+		{429, "", `limit: 0, "retryDelay": "90s"`, Backoff{Delay: limit.Delay, NotDone: true}},
+		{429, "", `{"code":"insufficient_quota"}`, Backoff{NotDone: true}},
+	} {
+		if got := BackoffOf(&http.Response{StatusCode: x.status, Header: http.Header{"Retry-After": {x.header}}}, []byte(x.body), time.Now()); got != x.want {
+			t.Errorf("%+v: got %+v", x, got)
+		}
 	}
 }

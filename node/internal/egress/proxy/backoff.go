@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -14,7 +16,7 @@ import (
 )
 
 const (
-	defaultHold       = time.Second // if the origin sends no Retry-After
+	minDeferral       = time.Second // tasks are deferred only for a longer delay
 	maxHeldModelBytes = 256
 )
 
@@ -67,31 +69,40 @@ func describeHold(model string, until, probe time.Time) string {
 	return fmt.Sprintf("%s are held back until %s or until a probe succeeds; the next probe is at %s", calls, until.Format(time.RFC3339), probe.Format(time.RFC3339))
 }
 
-// backOffIfBusy holds back the call's model on all nodes after a 429 response, or a 5xx response with
-// Retry-After. It ends the hold if the call is a probe that has succeeded.
+// backOffIfBusy holds back the call's model on all nodes if the origin reports a shared limit and
+// its end. It ends the hold if the call is a probe that has met no limit.
 func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
 	if r.StatusCode < http.StatusTooManyRequests && c.probeAt == 0 {
 		return
 	}
+	b := dial.BackoffOf(r, peekError(r), n.Cfg.Clock.Now())
 	now := n.LedgerMillis()
 	h := hold{Credential: c.name, Version: c.of.Millis, Model: c.holdScope()}
-	wait, told := dial.RetryAfter(r.Header, n.Cfg.Clock.Now())
-	limited := r.StatusCode == http.StatusTooManyRequests
 	switch {
-	case (limited || told && r.StatusCode >= 500) && c.atOrigin(r.Request.URL):
-		if !told {
-			wait = defaultHold
-		}
-		h.Status, h.Since, h.Last, h.Until = r.StatusCode, now, now, now+wait.Milliseconds()
+	case b.Shared && c.atOrigin(r.Request.URL):
+		h.Status, h.Since, h.Last, h.Until = r.StatusCode, now, now, now+b.Delay.Milliseconds()
 		h.Probe = nextProbe(now, h.Until)
 		n.announce(h)
-		if limited && wait > defaultHold { // defer tasks only if the origin gave a reset time, or they could retry forever
+		if b.Limited && b.Delay > minDeferral {
 			n.throttle(c, h.Until, c.origin.Host+" is rate limiting calls")
 		}
 	case c.probeAt != 0 && r.StatusCode < http.StatusInternalServerError:
 		h.Ended, h.Last = true, c.probeAt
 		n.announce(h)
 	}
+}
+
+// peekError returns the decoded start of a 429 response's body, and leaves the body unread.
+func peekError(r *http.Response) []byte {
+	list, err := codingsOf(r.Header)
+	if err != nil || r.StatusCode != http.StatusTooManyRequests || r.Body == http.NoBody {
+		return nil
+	}
+	var raw bytes.Buffer
+	decoded := list.decode(io.TeeReader(io.LimitReader(r.Body, dial.ErrorBytes), &raw))
+	start, _ := io.ReadAll(io.LimitReader(decoded, dial.ErrorBytes)) // a part is enough
+	r.Body = readCloser{io.MultiReader(&raw, r.Body), r.Body}
+	return start
 }
 
 func (n *Proxy) announce(h hold) {

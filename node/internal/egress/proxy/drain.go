@@ -64,7 +64,7 @@ func rejectUnsent(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // so that the retry can reach another node
 	}
 	w.WriteHeader(http.StatusServiceUnavailable)
-	_ = json.NewEncoder(w).Encode(problem.Draining()) // fails only if the caller disconnected
+	_ = json.NewEncoder(w).Encode(problem.ProxyBody(problem.Draining())) // fails only if the caller disconnected
 }
 
 func (d *Drain) enter(c *trackedCall) bool {

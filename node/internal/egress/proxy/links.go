@@ -1,12 +1,11 @@
 package proxy
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
 	"strings"
 
-	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/cluster/forwarded"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -29,7 +28,7 @@ func (c *call) rewriteLinks(r *http.Response) error {
 					return target
 				})
 			case ok && name == "Location": // clients resolve it against the request's URL
-				values[i] = c.forwardedPrefix() + Prefix + c.name + path
+				values[i] = forwarded.BasePath(c.in) + Prefix + c.name + path
 			case ok:
 				values[i] = c.link(path)
 			}
@@ -63,36 +62,16 @@ func (c *call) proxyPathOf(from *url.URL, reference string) (path string, ok boo
 	return path, true
 }
 
-// forwarded returns the first value of a reverse proxy's header. A caller that forges it misleads only itself.
-func (c *call) forwarded(name string) string {
-	first, _, _ := strings.Cut(c.in.Header.Get(name), ",")
-	return strings.TrimSpace(first)
-}
-
-// forwardedPrefix returns the path under which a reverse proxy serves the API, or "".
-func (c *call) forwardedPrefix() string {
-	if p := strings.Trim(c.forwarded("X-Forwarded-Prefix"), "/"); p != "" {
-		return "/" + p
-	}
-	return ""
-}
-
 // link returns the URL by which the caller reaches a path of the origin. It is absolute if possible, because
 // some clients do not resolve references.
 func (c *call) link(path string) string {
-	host, proto := c.forwarded("X-Forwarded-Host"), c.forwarded("X-Forwarded-Proto")
-	full := c.forwardedPrefix() + Prefix + c.name + path
-	if host+proto == "" && !c.in.ProtoAtLeast(1, 1) { // nginx with default settings hides the caller's scheme and host
+	if c.in.Header.Get("X-Forwarded-Host")+c.in.Header.Get("X-Forwarded-Proto") == "" && !c.in.ProtoAtLeast(1, 1) { // nginx with default settings hides the caller's scheme and host
 		if strings.Contains(c.in.UserAgent(), "octokit") { // it appends a reference to its base URL
 			return path
 		}
-		return full
+		return forwarded.BasePath(c.in) + Prefix + c.name + path
 	}
-	u := url.URL{Scheme: "http", Host: cmp.Or(host, c.in.Host)}
-	if proto == "https" || proto == "" && pki.Encrypted(c.in) {
-		u.Scheme = "https"
-	}
-	return u.String() + full
+	return forwarded.BaseURL(c.in) + Prefix + c.name + path
 }
 
 // mapLinks replaces each target in a Link header (RFC 8288), and keeps everything else.

@@ -22,7 +22,6 @@ import (
 const (
 	leaseSeconds = 60 // long enough for the next control leader to take over
 	renewEvery   = 15 * time.Second
-	maxReplies   = 16 // messages taken from the inbox at a time
 )
 
 // Reasons for which an attempt is interrupted.
@@ -56,7 +55,7 @@ type attempt struct {
 	version      uint64 // checkpoint version
 	resumed      bool   // the checkpoint was saved under this lease
 	lastProgress []byte // the last progress report
-	replies      []api.Envelope
+	failure      replyFailure
 	ownContexts  bool // the agent has rejected a context ID that it did not create
 }
 
@@ -251,13 +250,13 @@ func (a *attempt) load(ctx context.Context) error {
 			return err
 		}
 	}
-	a.at = delivery{N: a.at.N + 1}
+	a.at = delivery{N: a.at.N + 1, Reply: a.at.Reply}
 	return nil
 }
 
 // save replaces the task's checkpoint, unless another node has changed it since this attempt read it.
 func (a *attempt) save(ctx context.Context, d delivery) error {
-	d.Agent, d.Writer = a.client.agent, rand.Text()
+	d.Agent, d.Writer, d.Reply = a.client.agent, rand.Text(), a.at.Reply
 	r := api.SaveRequest{AgentID: a.Client.agent, Epoch: a.lease.Epoch, Version: a.version + 1, State: encode(d)}
 	err := retry(ctx, func() error {
 		_, err := a.Cluster.Save(ctx, a.lease.TaskID, r, false)
@@ -287,20 +286,4 @@ func (a *attempt) progress(ctx context.Context, t *remoteTask) {
 	if _, err := a.Cluster.Progress(ctx, a.lease.TaskID, a.claim(b)); err == nil {
 		a.lastProgress = b
 	}
-}
-
-// takeReplies removes the messages about the task from the agent's inbox and returns them.
-func (a *attempt) takeReplies(ctx context.Context) []api.Envelope {
-	list, err := a.Cluster.Messages(ctx, api.MessageFilter{Recipient: a.Client.agent, TaskID: a.lease.TaskID, Limit: maxReplies})
-	if err != nil || len(list.Messages) == 0 {
-		return nil
-	}
-	r := api.MessagesRead{Recipient: a.Client.agent}
-	for i := range list.Messages {
-		r.MessageIDs = append(r.MessageIDs, list.Messages[i].MessageID)
-	}
-	if retry(ctx, func() error { return a.Cluster.ReadMessages(ctx, r) }) != nil {
-		return nil
-	}
-	return list.Messages
 }

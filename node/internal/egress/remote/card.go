@@ -33,7 +33,7 @@ const (
 	maxCard         = 1 << 20 // bytes
 )
 
-// readCard fetches and validates a remote agent's card. address is the card's URL or the agent's origin.
+// readCard fetches and validates a remote agent's card. address is the card's URL, or the agent's origin or endpoint.
 // header is the header template for the token; if it is empty, the card supplies the template. own is this
 // cluster's ID: readCard rejects this cluster's card, because tasks would loop.
 func readCard(ctx context.Context, client *http.Client, own [16]byte, address, header, token string) (r Remote, about string, err error) {
@@ -41,9 +41,23 @@ func readCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 	if err != nil {
 		return r, "", problem.BadAgentCard.Errorf("the address is not a valid URL")
 	}
-	if !strings.HasSuffix(u.Path, ".json") {
-		u = u.JoinPath(a2awire.CardPath)
+	if strings.HasSuffix(u.Path, ".json") {
+		return fetchCard(ctx, client, own, u, header, token)
 	}
+	r, about, err = fetchCard(ctx, client, own, u.JoinPath(a2awire.CardPath), header, token)
+	if err == nil || strings.Trim(u.Path, "/") == "" {
+		return r, about, err
+	}
+	for _, card := range []*url.URL{u.JoinPath("..", a2awire.CardPath), u.ResolveReference(&url.URL{Path: a2awire.CardPath})} {
+		r, about, failed := fetchCard(ctx, client, own, card, header, token)
+		if failed == nil && strings.HasPrefix(r.URL+"/", u.JoinPath("/").String()) { // otherwise it describes another agent of the host
+			return r, about, nil
+		}
+	}
+	return r, "", err
+}
+
+func fetchCard(ctx context.Context, client *http.Client, own [16]byte, u *url.URL, header, token string) (r Remote, about string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return r, "", problem.BadAgentCard.Errorf("cannot build an HTTP request for the address")
@@ -73,11 +87,11 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 		return r, "", problem.BadAgentCard.Errorf("the card of %s exceeds %d bytes", u.Host, maxCard)
 	}
 	var c a2awire.Card
-	if e := text.Take(b, &c); e != nil {
+	if e := text.Take(a2awire.Canonical(b), &c); e != nil {
 		return r, "", problem.BadAgentCard.Errorf("%s did not return a valid agent card: %s", u.Host, e.Detail)
 	}
 	i := slices.IndexFunc(c.Interfaces, func(f a2awire.Interface) bool {
-		return strings.EqualFold(f.Binding, "JSONRPC") && f.Version == a2awire.Version
+		return strings.EqualFold(f.Binding, "JSONRPC") && strings.HasPrefix(f.Version+".", a2awire.Version+".")
 	})
 	if i < 0 {
 		return r, "", problem.BadAgentCard.Errorf("%s does not support A2A %s over JSON-RPC", u.Host, a2awire.Version)

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 )
 
 // queryTimeout limits every call except SendMessage.
@@ -22,13 +25,15 @@ const queryTimeout = 15 * time.Second
 // errNotSent marks a request that never got a connection, so the agent cannot have seen it.
 var errNotSent = errors.New("cannot connect to the remote agent")
 
-// Client calls one remote agent. It transmits each request at most once.
+// Client calls one remote agent. It transmits each message at most once.
 type Client struct {
 	*Remote
 	agent   string
 	token   string
 	queries http.RoundTripper
 	sends   http.RoundTripper
+
+	resumeAt atomic.Int64 // Unix milliseconds until which the agent wants no new tasks
 }
 
 // NewClient returns a client for a remote agent. It uses only base's transport, so it follows no redirects.
@@ -92,6 +97,12 @@ func (c *Client) call(ctx context.Context, via http.RoundTripper, method string,
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
+	if wait := dial.BackoffOf(resp, b, time.Now()); wait.NotDone || wait.Shared {
+		if wait.Shared {
+			c.resumeAt.Store(time.Now().Add(wait.Delay).UnixMilli())
+		}
+		return nil, wait.Wrap(fmt.Errorf("the remote agent returned HTTP status %d: %.200q", resp.StatusCode, b))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("incomplete response from the remote agent: %w", err)
 	}
@@ -107,10 +118,24 @@ func (c *Client) send(ctx context.Context, m *a2awire.Message, startBy time.Time
 	return parseSent(b)
 }
 
+// busyFor returns the time until the agent accepts new tasks, or 0.
+func (c *Client) busyFor() time.Duration {
+	return max(time.Until(time.UnixMilli(c.resumeAt.Load())), 0)
+}
+
+// query calls a method that is safe to repeat, and waits out rate limits.
 func (c *Client) query(ctx context.Context, method string, params map[string]any) (json.RawMessage, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	return c.call(ctx, c.queries, method, params, time.Time{})
+	for try := uint64(1); ; try++ {
+		limited, cancel := context.WithTimeout(ctx, queryTimeout)
+		result, err := c.call(limited, c.queries, method, params, time.Time{})
+		cancel()
+		wait := dial.BackoffIn(err)
+		if !wait.Limited || ctx.Err() != nil {
+			route.Sleep(ctx, wait.Delay)
+			return result, err
+		}
+		route.Sleep(ctx, cmp.Or(wait.Delay, dial.Pause(try)))
+	}
 }
 
 func (c *Client) get(ctx context.Context, id string) (*remoteTask, error) {
@@ -128,7 +153,7 @@ func (c *Client) find(ctx context.Context, contextID string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return parseList(b, contextID)
+	return parseList(a2awire.Canonical(b), contextID)
 }
 
 // cancel asks the agent to stop a task. To learn whether the task stopped, call Client.get afterwards.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -92,6 +93,7 @@ type mockCluster struct {
 	mu      sync.Mutex
 	task    api.Task
 	settled []api.Settlement
+	inbox   []api.Envelope
 }
 
 func newMockCluster(spec api.TaskSpec) *mockCluster {
@@ -131,7 +133,12 @@ func (c *mockCluster) Progress(_ context.Context, _ string, claim api.Claim) (ap
 }
 
 func (c *mockCluster) Messages(context.Context, api.MessageFilter) (api.MessageList, error) {
-	return api.MessageList{}, nil
+	return api.MessageList{Messages: c.inbox}, nil
+}
+
+func (c *mockCluster) ReadMessages(_ context.Context, r api.MessagesRead) error {
+	c.inbox = slices.DeleteFunc(c.inbox, func(m api.Envelope) bool { return slices.Contains(r.MessageIDs, m.MessageID) })
+	return nil
 }
 
 func (c *mockCluster) Save(ctx context.Context, _ string, r api.SaveRequest, _ bool) (api.Task, error) {

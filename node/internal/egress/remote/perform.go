@@ -3,7 +3,6 @@ package remote
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -34,6 +34,7 @@ type delivery struct {
 	Agent   string          `json:"agent,omitempty"`   // recipient of message N
 	Writer  string          `json:"writer,omitempty"`  // random; distinguishes a retried save from another node's save
 	Outcome *api.Settlement `json:"outcome,omitempty"` // outcome of message N-1
+	Reply   reply           `json:"reply,omitzero"`
 }
 
 // perform runs the attempt from its checkpoint. It returns an error only if the checkpoint
@@ -80,6 +81,10 @@ func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
 
 // send delivers the task's n-th message and then polls the remote task that the message starts.
 func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
+	if wait := a.Client.busyFor(); wait > 0 {
+		return api.Settlement{Verdict: api.VerdictRelease, NotDone: true, RetryAfterSeconds: wait.Seconds(), Error: "the remote agent is rate limiting requests"}, nil
+	}
+	resent := a.at.Sent && a.at.N == n
 	if !a.phase.CompareAndSwap(phaseFollowing, phaseSending) {
 		return api.Settlement{}, errHandedOver
 	}
@@ -93,6 +98,8 @@ func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 		switch {
 		case err == nil:
 			return a.follow(ctx, t)
+		case dial.BackoffIn(err).NotDone:
+			return a.postpone(ctx, err, delivered || resent)
 		case errors.Is(err, errNotSent):
 			if !delivered && (try == connectTries || ctx.Err() != nil) {
 				return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: err.Error()})
@@ -103,6 +110,7 @@ func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 			return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NoRetry: true, Error: err.Error()})
 		default:
 			delivered = true
+			route.Sleep(ctx, dial.BackoffIn(err).Delay)
 			id, listErr := a.find(ctx)
 			if id != "" { // ListTasks omits artifacts, so the task is fetched whatever its state
 				return a.follow(ctx, &remoteTask{id: id, state: a2awire.StateSubmitted})
@@ -116,6 +124,21 @@ func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
 		}
 		route.Sleep(ctx, backoff(try))
 	}
+}
+
+// postpone returns the settlement for a message that the agent has declined with status 429. If an earlier copy may
+// have been delivered, the checkpoint stays, so that the next attempt uses the same message ID.
+func (a *attempt) postpone(ctx context.Context, err error, delivered bool) (api.Settlement, error) {
+	wait := dial.BackoffIn(err)
+	s := api.Settlement{Verdict: api.VerdictFail, NotDone: !delivered, Error: err.Error()}
+	s.RetryAfterSeconds = cmp.Or(wait.Delay, dial.Pause(uint64(a.at.N)+1)).Seconds()
+	if wait.Limited {
+		s.Verdict = api.VerdictRelease
+	}
+	if delivered {
+		return s, nil
+	}
+	return a.conclude(ctx, s)
 }
 
 // transmit confirms the lease and sends the message once.
@@ -184,11 +207,11 @@ func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, er
 		a.phase.CompareAndSwap(phaseSending, phaseFollowing)
 	}
 	for wait := firstPoll; !t.ended(); wait = min(wait*3/2, slowestPoll) {
-		a.progress(ctx, t)
-		if t.interrupted() {
-			a.forwardReplies(ctx, t.id)
+		if err := a.forwardReplies(ctx, t); err != nil {
+			return api.Settlement{}, err
 		}
-		route.Sleep(ctx, wait)
+		a.progress(ctx, a.withReplyStatus(t))
+		route.Sleep(ctx, max(wait, time.Until(a.failure.quietUntil)))
 		var err error
 		if t, err = a.poll(ctx, t.id); err != nil {
 			return a.lost(ctx, err)
@@ -231,30 +254,6 @@ func (a *attempt) conclude(ctx context.Context, s api.Settlement) (api.Settlemen
 	saved := s
 	saved.Result = nil
 	return s, a.save(ctx, delivery{N: a.at.N + 1, Outcome: &saved})
-}
-
-// forwardReplies forwards messages from the agent's inbox to the remote task. A failure to forward one does
-// not end the attempt, because the remote task still exists.
-func (a *attempt) forwardReplies(ctx context.Context, id string) {
-	if len(a.replies) == 0 {
-		a.replies = a.takeReplies(ctx)
-	}
-	for ; len(a.replies) > 0; a.replies = a.replies[1:] {
-		m := &a.replies[0]
-		var in a2awire.Input
-		if json.Unmarshal(m.Message.Payload, &in) != nil || len(in.Parts) == 0 {
-			in.Parts = []a2awire.Part{a2awire.PartOf(m.Message.Payload)}
-		}
-		limited, cancel := context.WithTimeout(ctx, defaultSendTimeout)
-		_, err := a.client.send(limited, &a2awire.Message{MessageID: m.MessageID, TaskID: id, Role: a2awire.RoleUser, Parts: in.Parts}, time.Time{})
-		cancel()
-		if errors.Is(err, errNotSent) {
-			return
-		}
-		if err != nil {
-			a.Logger.Warn("a reply may not have reached the remote agent", "layer", "L2", "agent", a.client.agent, "task", a.lease.TaskID, "error", err)
-		}
-	}
 }
 
 func backoff(try int) time.Duration { return min(firstPoll<<min(try, 10), slowestPoll) }

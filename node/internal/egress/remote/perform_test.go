@@ -52,6 +52,10 @@ var attemptCases = map[string]struct {
 	"rejected request":     {spec: byHook, send: `{"error":{"code":-32602}}`, want: "fail no_retry", sent: 1},
 	"rejected context ID":  {spec: byHook, send: `{"error":{"code":-32602,"message":"unknown contextId"}}|` + paid, want: `complete "paid"`, sent: 2},
 	"rejected any context": {spec: byHook, send: `{"error":{"code":-32602,"message":"context too long"}}`, want: "fail no_retry", sent: 2},
+	"rate limited":         {spec: byHook, send: "429 try again in 20s", want: "release not_done may_act=20", sent: 1},
+	"rate limited copy":    {send: "|429 x", list: listsNone, want: "release may_act=1", sent: 2},
+	"rate limited polls":   {spec: byPerson, send: started, get: strings.Repeat("429 x|", 2*pollTries) + finished, want: "complete 7", sent: 1},
+	"unpaid account":       {spec: byHook, send: "429 insufficient_quota", want: "fail not_done may_act=1", sent: 1},
 	"never connected":      {spec: byHook, down: true, want: "fail not_done"},
 	"panic":                {spec: byPerson, send: started, get: inState("WORKING", `{"text":"explode"}`), want: "unknown", sent: 1, cancelled: 1},
 
@@ -106,7 +110,7 @@ func TestAttemptOutcomes(t *testing.T) {
 
 var ambiguousResponses = []string{``, `<html>`, `null`, `[]`, `{"result":null}`, `{"result":{}}`, `{"result":{"task":{}}}`, `{"result":{"message":{}}}`,
 	`{"result":{"message":{"parts":[{}]}}}`, `{"error":{}}`, `{"error":{"code":-32603}}`, `{"error":{"code":-32000}}`, `500 {"error":{"code":-32602}}`,
-	`{"id":9,` + paid[1:], `{"error":{"code":-32602},` + paid[1:], paid[:20], `307 x`, `308 x`, `429 x`, `502 x`, `503 ` + paid}
+	`{"id":9,` + paid[1:], `{"error":{"code":-32602},` + paid[1:], paid[:20], `307 x`, `308 x`, `502 x`, `503 ` + paid}
 
 func TestAmbiguousResponseIsNeverSentAgain(t *testing.T) {
 	for _, response := range ambiguousResponses {
@@ -160,6 +164,57 @@ func TestRetryFollowsTheEffectAtAnotherRemoteAgent(t *testing.T) {
 		c.run(t.Context(), t.Context(), second.start(t, "second"))
 		if c.outcomes() != "complete 7" || second.count("SendMessage", 0) != 0 {
 			t.Errorf("%s after %v", c.outcomes(), second.calls)
+		}
+	})
+}
+
+func TestReplySurvivesErrorsAndFailovers(t *testing.T) {
+	asks := func(id string) string {
+		return strings.Replace(inState("INPUT_REQUIRED", `{"text":"sure?"}`), `"parts"`, `"messageId":"`+id+`","parts"`, 1)
+	}
+	for name, x := range map[string]struct {
+		first, get string // the response to the first send, and the polls
+		sent       int
+	}{
+		"accepted":            {started, asks("a"), 1},
+		"rate limited":        {"429 try again in 20s", asks("a"), 2},
+		"server error":        {"500 x", asks("a"), 2},
+		"token rejected":      {"401 x", asks("a"), 2},
+		"rejected":            {`{"error":{"code":-32602}}`, asks("a"), 2},
+		"lost":                {"", asks("a"), 2},
+		"lost, unstable IDs":  {"", asks("a") + strings.Repeat("|"+asks("b")+"|"+asks("c"), 20), 2},
+		"lost, working":       {"", asks("a") + "|" + inState("WORKING", "") + "|" + asks("a"), 1},
+		"lost, next question": {"", asks("a") + "|" + asks("b"), 1},
+	} {
+		for _, terms := range [][]time.Duration{{time.Minute}, {50 * time.Millisecond, time.Minute}} {
+			synctest.Test(t, func(t *testing.T) {
+				m := &mockAgent{scripts: map[string]string{"SendMessage": x.first + "|" + started, "GetTask": x.get}}
+				c, client := newMockCluster(byPerson), m.start(t, "far")
+				c.task.Checkpoint = &api.Checkpoint{Version: 1, AgentID: "far", Epoch: 2, State: json.RawMessage(sentTask)}
+				c.inbox = []api.Envelope{{MessageID: "m", Message: api.MessageBody{Payload: json.RawMessage(`"yes"`)}}}
+				for _, term := range terms {
+					node, kill := context.WithTimeout(t.Context(), term)
+					c.run(node, node, client)
+					kill()
+					c.inbox = nil // expired
+				}
+				if m.count("SendMessage", 0) != x.sent || strings.Contains(string(c.task.Checkpoint.State), "yes") {
+					t.Errorf("%s, %d leaders: %v, checkpoint %s", name, len(terms), m.calls, c.task.Checkpoint.State)
+				}
+			})
+		}
+	}
+}
+
+func TestNewerReplyReplacesARejectedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &mockAgent{scripts: map[string]string{"SendMessage": started + `|{"error":{"code":-32602}}|` + started,
+			"GetTask": strings.Repeat(inState("INPUT_REQUIRED", "")+"|", 20) + finished}}
+		c := newMockCluster(byPerson)
+		c.inbox = []api.Envelope{{MessageID: "wrong"}, {MessageID: "right"}}
+		c.run(t.Context(), t.Context(), m.start(t, "far"))
+		if m.count("SendMessage", 0) != 3 || len(c.inbox) != 0 {
+			t.Errorf("%v, inbox %v", m.calls, c.inbox)
 		}
 	})
 }

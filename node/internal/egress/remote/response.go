@@ -36,6 +36,7 @@ type remoteTask struct {
 	id     string // empty if the agent responded with a message
 	state  string
 	text   string // the status message, for display
+	textID string // the ID of the status message
 	result json.RawMessage
 }
 
@@ -135,6 +136,7 @@ func (*skipped) UnmarshalJSON([]byte) error { return nil }
 // content is a message or an artifact. Like taskResponse, it declares only the fields in use, so
 // that a malformed timestamp or history cannot cause a result to be lost.
 type content struct {
+	ID    json.RawMessage           `json:"messageId"`
 	Parts boundedList[a2awire.Part] `json:"parts"`
 }
 
@@ -185,7 +187,7 @@ func parseTask(result []byte, id string) (*remoteTask, error) {
 	if err := json.Unmarshal(result, &x); err != nil {
 		return nil, invalid("%.200v", err)
 	}
-	t := &remoteTask{id: id, state: x.Status.State, text: x.Status.Message.text()}
+	t := &remoteTask{id: id, state: x.Status.State, text: x.Status.Message.text(), textID: fmt.Sprintf("%.256s", x.Status.Message.ID)}
 	switch {
 	case x.ID != id:
 		return nil, invalid("got task %.80q, want %.80q", x.ID, id)

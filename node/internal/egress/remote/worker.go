@@ -79,6 +79,7 @@ func (w *Worker) serve(node, leading context.Context) error {
 		filter.Cursor = page.NextCursor
 	}
 	for leading.Err() == nil {
+		route.Sleep(leading, w.Client.busyFor())
 		free := w.free()
 		if free <= 0 {
 			select {

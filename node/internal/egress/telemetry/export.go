@@ -198,8 +198,7 @@ func (x *exporter) post(ctx context.Context, body []byte) (partialSuccess, error
 	err = fmt.Errorf("the collector returned %s", resp.Status)
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		after, _ := dial.RetryAfter(resp.Header, time.Now())
-		return partialSuccess{}, &retryable{err, after}
+		return partialSuccess{}, &retryable{err, dial.BackoffOf(resp, b, time.Now()).Delay}
 	}
 	if resp.StatusCode >= 300 {
 		return partialSuccess{}, err

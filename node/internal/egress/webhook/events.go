@@ -22,6 +22,9 @@ type webhook struct {
 	AgentID string   `json:"agent_id,omitempty"`
 	Listed  bool     `json:"listed,omitempty"` // configured by an administrator; see notification.listed
 
+	// IDSuffix ends the ID of each event, and never changes.
+	IDSuffix string `json:"id_suffix,omitempty"`
+
 	RetrySeconds int `json:"retry_seconds,omitempty"`
 	// The last OldSecretBytes of the outlet's secret are the previous secret, which also signs until
 	// OldSecretUntil, in Unix milliseconds.
@@ -85,6 +88,7 @@ func (n *Service) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r
 	if err != nil {
 		return err
 	}
+	id += h.IDSuffix
 	name := x.Name[len(classWebhook):]
 	b, err := json.Marshal(api.WebhookEvent{ID: id, Webhook: name, Record: *r})
 	if err != nil {

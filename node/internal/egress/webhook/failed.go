@@ -44,8 +44,9 @@ func (n *Service) failedEvents(x *ledger.Outlet) (list []api.FailedEvent, refs [
 				Tries: e.Tries, Since: timeOrZero(e.Millis), Next: timeOrZero(e.NextMillis), Error: e.Why})
 		})
 	})
+	suffix := configOf(x).IDSuffix
 	for i, ref := range refs { // outside View, because this reads the shards
-		list[i].ID = n.formatEventID(history, ref.Shard, ref.Seq, indexes[i])
+		list[i].ID = n.formatEventID(history, ref.Shard, ref.Seq, indexes[i]) + suffix
 	}
 	return list, refs, nil
 }

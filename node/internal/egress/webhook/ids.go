@@ -8,11 +8,25 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Receivers deduplicate events by ID. An event therefore keeps its ID across retries, and no two events share
 // an ID, even after the cluster is restored from a backup or a log is salvaged.
+
+// clusterSuffix returns the ID suffix that distinguishes a webhook's events from those of other clusters. old is
+// the stored webhook, or nil. A webhook that an earlier release may serve has none, because a retry must keep its ID.
+func (n *Service) clusterSuffix(old *ledger.Outlet) string {
+	switch {
+	case old != nil:
+		return configOf(old).IDSuffix
+	case n.FormatOf(spec.ControlShard) < ledger.Format4:
+		return ""
+	}
+	return "-" + a2awire.ClusterMark(n.ID.ClusterID)[:16]
+}
 
 // restores returns the cluster's restore history.
 func (n *Service) restores() (h lineage.History, err error) {

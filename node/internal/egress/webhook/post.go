@@ -23,9 +23,8 @@ import (
 )
 
 const (
-	postTimeout      = 15 * time.Second
-	maxResponseBytes = 4 << 10 // response bytes read and discarded
-	keepIdle         = 30 * time.Second
+	postTimeout = 15 * time.Second
+	keepIdle    = 30 * time.Second
 )
 
 // hosts is the allowlist of destination hosts.
@@ -72,10 +71,7 @@ type notification struct {
 }
 
 // statusError is a non-2xx response.
-type statusError struct {
-	status     int
-	retryAfter time.Duration
-}
+type statusError struct{ status int }
 
 func (e statusError) Error() string { return fmt.Sprintf("HTTP status %d", e.status) }
 
@@ -141,10 +137,9 @@ func (n *Service) post(ctx context.Context, l *notification) error {
 		return err
 	}
 	defer a.Body.Close()
-	_, _ = io.CopyN(io.Discard, a.Body, maxResponseBytes) // drain so that the connection can be reused
+	body, _ := io.ReadAll(io.LimitReader(a.Body, dial.ErrorBytes)) // also lets the connection be reused
 	if a.StatusCode < 200 || a.StatusCode > 299 {
-		after, _ := dial.RetryAfter(a.Header, n.Cfg.Clock.Wall())
-		return statusError{a.StatusCode, after}
+		return dial.BackoffOf(a, body, n.Cfg.Clock.Wall()).Wrap(statusError{a.StatusCode})
 	}
 	return nil
 }
@@ -173,23 +168,16 @@ func (n *Service) checkURL(field, text string, listed bool) error {
 	return nil
 }
 
-// Retry backoff and limits.
+// Retry limits.
 const (
-	firstPause   = time.Second
-	longestPause = 5 * time.Minute
 	giveUpAfter  = 24 * time.Hour
 	refusedTries = 5
 )
 
-// backoffAfter returns the backoff after the given number of failed tries.
-func backoffAfter(tries uint64) time.Duration {
-	return min(firstPause<<min(tries-1, 10), longestPause)
-}
-
 // retryDelay returns the delay after a failed attempt. The last attempt is made when the retry period ends, which
 // is after left, unless the receiver asks for a longer delay.
 func retryDelay(tries uint64, left time.Duration, err error) time.Duration {
-	return max(min(backoffAfter(tries), left), responseOf(err).retryAfter)
+	return max(min(dial.Pause(tries), left), dial.BackoffIn(err).Delay)
 }
 
 // shouldGiveUp reports whether to stop retrying a delivery that has just failed with err, and first failed

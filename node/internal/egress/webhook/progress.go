@@ -85,6 +85,7 @@ func (s *sender) adopt(rows []ledger.Undelivered, disabled bool) {
 		} else {
 			s.add(&event{Undelivered: row, stored: true, accepted: s.accepted})
 		}
+		s.resumeAt = 0     // a redelivery is due at once
 		s.progress.touch() // the cursor describes the oldest failure
 	}
 }

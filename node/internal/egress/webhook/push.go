@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -40,6 +41,9 @@ const (
 
 // progressPause limits the pushes of a task that reports progress quickly, because each one is a write to the control shard.
 const progressPause = 250 * time.Millisecond
+
+// lateLinger is how long a subscription to a task that had already finished can still be read.
+const lateLinger = time.Minute
 
 func pushName(task, id string) string { return classPush + task + "/" + id }
 
@@ -176,7 +180,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 		}
 		if e := problem.FromOrNil(err); e != nil {
 			if e.Status != http.StatusNotFound && ctx.Err() == nil {
-				route.Sleep(ctx, longestPause/10)
+				route.Sleep(ctx, dial.LongestPause/10)
 				p, secret, err = n.pushOf(x)
 				continue
 			}
@@ -206,6 +210,10 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 			}
 		}
 		if ended {
+			late := t.UpdatedAt.UnixMilli() <= x.Millis
+			if late && len(n.all.Load().destinations) < ledger.MaxOutlets/2 && n.saveCursor(ctx, x.Name, s) {
+				route.Sleep(ctx, lateLinger)
+			}
 			n.endPush(ctx, x.Name)
 			return
 		}
@@ -217,7 +225,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 func (n *Service) deliverPush(ctx context.Context, x *ledger.Outlet, l *notification, s *ledger.Sent) bool {
 	for ctx.Err() == nil {
 		if creatorOf(x).TokenID != "" && n.AwaitControl(ctx) != nil { // the token may have been revoked through another node
-			route.Sleep(ctx, firstPause)
+			route.Sleep(ctx, dial.FirstPause)
 			continue
 		}
 		if !n.stillAuthorized(x) {

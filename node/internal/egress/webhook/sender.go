@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 )
 
 // Limits of one sender.
@@ -63,6 +64,7 @@ type sender struct {
 	readAt   time.Time
 	loss     ledger.Loss // the latest one that the cursor was checked against
 	sending  int
+	resumeAt int64 // ledger time until which the receiver wants no requests
 
 	attempts chan attempt // has room for all attempts in progress
 	running  contain.Group
@@ -163,7 +165,7 @@ func (s *sender) readEvents(ctx context.Context) (more, hasRoom bool) {
 	}
 	s.Cfg.Logger.Warn("webhook delivery is stalled: cannot read audit records", "layer", "L2", "webhook", s.outlet.Name, "shard", s.shard, "error", err)
 	s.unread++
-	if s.readAt = time.Now().Add(backoffAfter(s.unread)); s.unread == unreadTries { // a restore may have replaced the journal
+	if s.readAt = time.Now().Add(dial.Pause(s.unread)); s.unread == unreadTries { // a restore may have replaced the journal
 		s.skipTo(s.audit.End(s.shard))
 		s.unread = 0
 	}
@@ -206,10 +208,11 @@ func (s *sender) dispatch(ctx context.Context) time.Duration {
 		}
 	}
 	for _, e := range s.pending {
+		due := max(e.NextMillis, s.resumeAt)
 		switch retry := e.Why != ""; {
 		case s.disabled || e.sending || e.blocked():
-		case e.NextMillis > now:
-			wait = min(wait, time.Duration(e.NextMillis-now)*time.Millisecond)
+		case due > now:
+			wait = min(wait, time.Duration(due-now)*time.Millisecond)
 		case retry && retries < maxSending:
 			retries++
 			s.start(ctx, e)
@@ -301,7 +304,11 @@ func (s *sender) retryLater(e *event, err error) {
 	if e.Tries++; e.Tries == 1 {
 		e.Millis, e.accepted = now, s.accepted
 	}
-	e.Why, e.changed, e.poison = short(err), true, s.accepted > e.accepted
+	b, alone := dial.BackoffIn(err), s.accepted > e.accepted
+	e.Why, e.changed, e.poison = short(err), true, alone && !b.Limited
+	if b.Shared && !alone {
+		s.resumeAt = max(s.resumeAt, now+b.Delay.Milliseconds())
+	}
 	switch period := s.config.retryPeriod(); {
 	case isGone(err) && s.storesEvents():
 		s.disabled, s.progress.disable = true, true

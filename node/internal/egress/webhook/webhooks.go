@@ -120,6 +120,7 @@ func (n *Service) store(ctx context.Context, in *api.NewWebhook, old, x *ledger.
 		}
 	}
 	h := &webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: listed, RetrySeconds: in.RetrySeconds}
+	h.IDSuffix = n.clusterSuffix(old)
 	generated, err := n.setSecret(ctx, in, old, x, h)
 	if err != nil {
 		return out, err

@@ -103,3 +103,15 @@ func TestCardStaysSmall(t *testing.T) {
 		t.Errorf("%d skills in %d bytes, at %+v: %v", len(c.Skills), w.Body.Len(), c.Interfaces, err)
 	}
 }
+
+func TestProtoJSONSpellings(t *testing.T) {
+	for in, want := range map[string]string{
+		`{"page_size" : "7","status":6,"context_id":"a_b"}`:                                                `{"pageSize":7,"status":"TASK_STATE_INPUT_REQUIRED","contextId":"a_b"}`,
+		`{"parts":[{"data":"1"},{"data":{"a_b":1,"role":1},"media_type":"x"}],"metadata":{"limit_key":1}}`: `{"parts":[{"data":"1"},{"data":{"a_b":1,"role":1},"mediaType":"x"}],"metadata":{"limit_key":1}}`,
+		`{"role":-1,"reference_task_ids":["data","a_b"]}`:                                                  `{"role":-1,"referenceTaskIds":["data","a_b"]}`,
+	} {
+		if got := a2awire.Canonical([]byte(in)); !text.Same(got, []byte(want)) {
+			t.Errorf("%s became %s", in, got)
+		}
+	}
+}

@@ -1,17 +1,21 @@
 package a2a
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
-	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/cluster/forwarded"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
@@ -52,7 +56,7 @@ func (s *server) skillsOf(ctx context.Context) (list []a2awire.Skill, more int, 
 
 // cardFor builds the agent card for a request. It omits the skills if the caller is unauthorized.
 func (s *server) cardFor(ctx context.Context, r *http.Request, unauthorized bool) (*a2awire.Card, error) {
-	c := &a2awire.Card{Name: "Quorate", Version: cmp.Or(s.cfg.Version, "0"), Interfaces: []a2awire.Interface{{URL: origin(r) + Path, Binding: "JSONRPC", Version: a2awire.Version}},
+	c := &a2awire.Card{Name: "Quorate", Version: cmp.Or(s.cfg.Version, "0"), Interfaces: []a2awire.Interface{{URL: forwarded.BaseURL(r) + Path, Binding: "JSONRPC", Version: a2awire.Version}},
 		Description: "A fleet of agents. Each message becomes a task that one of the agents runs.",
 		In:          []string{"application/json", "text/plain"}, Out: []string{"application/json", "text/plain"}}
 	c.Capabilities = a2awire.Capabilities{Streaming: true, Push: true}
@@ -86,18 +90,6 @@ func (s *server) cardFor(ctx context.Context, r *http.Request, unauthorized bool
 	return c, nil
 }
 
-// origin returns the scheme and host that the client used to reach this node or its reverse proxy.
-func origin(r *http.Request) string {
-	proto := "http"
-	if pki.Encrypted(r) {
-		proto = "https"
-	}
-	if p := strings.ToLower(r.Header.Get("X-Forwarded-Proto")); p == "http" || p == "https" {
-		proto = p
-	}
-	return proto + "://" + cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
-}
-
 // readCardOp is the operation that authorizes a caller to see the fleets' skills.
 var readCardOp = &ops.Operation{Name: "read_agent_card", Scope: ops.View, Bound: true}
 
@@ -127,7 +119,10 @@ func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(e)
 		return
 	}
-	_ = json.NewEncoder(w).Encode(c) // the client may have disconnected
+	b, _ := json.Marshal(c)                                // cannot fail: plain fields
+	w.Header().Set("Cache-Control", "private, max-age=30") // the card depends on the caller, and changes when agents register
+	w.Header().Set("ETag", fmt.Sprintf(`"%.16x"`, sha256.Sum256(b)))
+	http.ServeContent(w, r, "", time.Now(), bytes.NewReader(append(b, '\n')))
 }
 
 func (s *server) extendedCard(ctx context.Context, c *call, _ *struct{}) error {

@@ -1,6 +1,7 @@
 package a2a
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -71,7 +72,7 @@ func newMethod[In any](run func(s *server, ctx context.Context, c *call, in *In)
 	return method{uses: uses, run: func(s *server, ctx context.Context, c *call, params []byte) error {
 		in := new(In)
 		if len(params) > 0 {
-			if e := text.Take(params, in); e != nil {
+			if e := text.Take(a2awire.Canonical(params), in); e != nil {
 				return e
 			}
 		}
@@ -180,6 +181,9 @@ func (c *call) fail(err error) {
 	c.w.Header().Set("Content-Type", "application/json")
 	if e.Status == http.StatusForbidden && !c.begun {
 		c.w.WriteHeader(e.Status)
+	} else if e.Code == "quota_exceeded" { // other limits may apply after the task was created, but a 429 promises that nothing was done
+		c.w.Header().Set("Retry-After", strconv.Itoa(max((e.After+999)/1000, 1)))
+		c.w.WriteHeader(e.Status)
 	}
 	_, _ = c.w.Write(append(b, '\n'))
 }
@@ -211,6 +215,9 @@ func (s *server) do(ctx context.Context, c *call) error {
 		Params  json.RawMessage `json:"params"`
 	}
 	if f := text.JSON(body); f != nil {
+		if kind := c.r.Header.Get("Content-Type"); kind != "" && !strings.Contains(kind, "json") {
+			return problem.RPCContentType.Errorf("the body is not JSON, and has the content type %s", text.Header(kind, 64))
+		}
 		return problem.MalformedJSON.Errorf("at %v", f)
 	}
 	if e := text.Take(body, &req); e != nil {
@@ -223,7 +230,7 @@ func (s *server) do(ctx context.Context, c *call) error {
 	if req.JSONRPC != "2.0" {
 		return problem.BadRPC.Errorf("jsonrpc is %.16q; must be 2.0", req.JSONRPC)
 	}
-	if v := requestVersion(c.r.Header.Get("A2A-Version"), req.Method); v != a2awire.Version {
+	if v := requestVersion(cmp.Or(c.r.Header.Get("A2A-Version"), c.r.URL.Query().Get("A2A-Version")), req.Method); v != a2awire.Version {
 		return problem.RPCVersion.Errorf("unsupported A2A version %s; use %s", text.Header(v, 16), a2awire.Version)
 	}
 	m, ok := methods[req.Method]
@@ -278,6 +285,7 @@ var a2aErrors = map[string]struct {
 	"no_push_configuration": {-32001, "TASK_NOT_FOUND"},
 	"not_cancelable":        {-32002, "TASK_NOT_CANCELABLE"},
 	"rpc_unsupported":       {-32004, "UNSUPPORTED_OPERATION"},
+	"rpc_content_type":      {-32005, "CONTENT_TYPE_NOT_SUPPORTED"},
 	"rpc_version":           {-32009, "VERSION_NOT_SUPPORTED"},
 }
 

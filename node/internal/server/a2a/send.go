@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 
@@ -28,6 +30,8 @@ type sendParams struct {
 		ReturnImmediately bool        `json:"returnImmediately"`
 		Push              *pushConfig `json:"taskPushNotificationConfig"`
 	} `json:"configuration"`
+
+	key string // the idempotency key of the task; see keyFor
 }
 
 // pingAfter is the keepalive interval of an idle stream.
@@ -109,6 +113,47 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, err erro
 		}
 		return t, err
 	}
+	if in.key, err = s.keyFor(ctx, in); err != nil {
+		return t, err
+	}
+	return s.submit(ctx, in)
+}
+
+// scopedID makes a message ID unique among callers, and among the tasks that it may reply to.
+func scopedID(ctx context.Context, m *a2awire.Message) string {
+	var caller string
+	if c := api.CallerOf(ctx); c.Proven() {
+		caller = c.Name
+	}
+	return fmt.Sprintf("%.48s-%.12x", m.MessageID, sha256.Sum256([]byte(caller+"\x00"+m.TaskID+"\x00"+m.MessageID)))
+}
+
+// keyFor returns the idempotency key of a message. The first caller in a fleet to use a message ID gets the plain key,
+// which earlier releases know too. Other callers get keys of their own.
+func (s *server) keyFor(ctx context.Context, in *sendParams) (string, error) {
+	c := api.CallerOf(ctx)
+	plain, own := a2awire.KeyPrefix+in.Message.MessageID, a2awire.KeyPrefix+scopedID(ctx, in.Message)
+	if !c.Proven() {
+		return plain, nil
+	}
+	for _, key := range []string{plain, own} { // the plain key may have expired first
+		page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{FleetID: cmp.Or(in.Tenant, c.Fleet, api.DefaultFleet), IdempotencyKey: key})
+		switch {
+		case err != nil:
+			return "", err
+		case len(page.Tasks) == 0:
+		case cmp.Or(page.Tasks[0].SubmittedBy, c.Name) == c.Name:
+			return key, nil
+		default:
+			return own, nil
+		}
+	}
+	return plain, nil
+}
+
+// submit creates the task of a message, or returns the one that it has already created.
+func (s *server) submit(ctx context.Context, in *sendParams) (t api.Task, err error) {
+	m := in.Message
 	skill, err := s.skillFor(ctx, in)
 	if err != nil {
 		return t, err
@@ -127,10 +172,19 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, err erro
 	if e := cmp.Or(setAffinity(&spec, m.Metadata, in.Metadata), setLimit(&spec, m.Metadata, in.Metadata)); e != nil {
 		return t, e
 	}
-	spec.FleetID = in.Tenant
+	spec.FleetID, spec.IdempotencyKey = in.Tenant, in.key
+	spec.SessionID = cmp.Or(m.ContextID, a2awire.ContextFor(in.key))
 	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})
 	if err != nil {
 		return t, err
+	}
+	if v[0].Error != nil || v[0].Replayed { // another caller may have just taken the key
+		if in.key, err = s.keyFor(ctx, in); err != nil {
+			return t, err
+		}
+		if in.key != spec.IdempotencyKey {
+			return s.submit(ctx, in)
+		}
 	}
 	if v[0].Error != nil {
 		return t, v[0].Error
@@ -183,9 +237,18 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 	if err != nil {
 		return t, err
 	}
-	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: m.MessageID, TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
+	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: scopedID(ctx, m), TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
 		Recipient: api.Correspondent{AgentID: t.AgentID}, TTLSeconds: 24 * 3600, Message: api.MessageBody{Type: "response", Intent: "input", Payload: payload}})
 	return t, err
+}
+
+// newQuestion returns a function that reports, for each later state of t, whether the task asks for input that m has not given.
+func newQuestion(m *a2awire.Message, t *api.Task) func(*api.Task) bool {
+	answered, question := m.TaskID != "", t.Progress
+	return func(t *api.Task) bool {
+		answered = answered && bytes.Equal(t.Progress, question)
+		return !answered && statusOf(t).State == a2awire.StateInput
+	}
 }
 
 func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
@@ -193,10 +256,10 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 	if err != nil {
 		return err
 	}
-	asked := bytes.Clone(t.Progress) // remember the input request that this message answers, so that it does not end the wait
+	asks := newQuestion(in.Message, &t)
 	waits := func() bool {
 		st := statusOf(&t)
-		return !st.Ended() && (!st.Interrupted() || in.Message.TaskID != "" && bytes.Equal(t.Progress, asked) && st.State == a2awire.StateInput)
+		return !st.Ended() && !asks(&t) && st.State != a2awire.StateAuth
 	}
 	if !in.Configuration.ReturnImmediately && waits() {
 		leave, err := c.lasts()
@@ -227,6 +290,9 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			}
 		}
 	}
+	if m := directMessage(&t); m != nil && in.Message.TaskID == "" {
+		return c.respond(a2awire.Update{Message: m})
+	}
 	return c.respond(a2awire.Update{Task: s.explained(ctx, &t, in.Configuration.HistoryLength)})
 }
 
@@ -235,11 +301,11 @@ func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
 	if err != nil {
 		return err
 	}
-	return s.follow(ctx, c, t, in.Configuration.HistoryLength)
+	return s.follow(ctx, c, t, in.Configuration.HistoryLength, newQuestion(in.Message, &t))
 }
 
-// follow streams the task's current state and then its changes until it finishes.
-func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int) error {
+// follow streams the task's current state and then its changes until it finishes or stop returns true.
+func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int, stop func(*api.Task) bool) error {
 	leave, err := c.lasts()
 	if err != nil {
 		return err
@@ -248,12 +314,12 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 	if err := c.sendUpdate(&a2awire.Update{Task: s.explained(ctx, &t, messages)}); err != nil {
 		return nil // the client disconnected
 	}
-	for st := statusOf(&t); !st.Ended(); {
+	for st := statusOf(&t); !st.Ended() && !stop(&t); {
 		if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil || ctx.Err() != nil {
 			return err
 		}
 		next := statusOf(&t)
-		if statusMark(&next) == statusMark(&st) {
+		if statusMark(&next) == statusMark(&st) && !stop(&t) {
 			if c.event(": alive") != nil {
 				return nil
 			}

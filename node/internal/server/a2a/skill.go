@@ -69,7 +69,7 @@ func (s *server) skillFor(ctx context.Context, in *sendParams) (string, error) {
 // context. It returns "" if there is neither.
 func (s *server) earlierSkill(ctx context.Context, in *sendParams) (string, error) {
 	m, fleet := in.Message, cmp.Or(in.Tenant, api.CallerOf(ctx).Fleet, api.DefaultFleet)
-	page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{FleetID: fleet, IdempotencyKey: a2awire.KeyPrefix + m.MessageID})
+	page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{FleetID: fleet, IdempotencyKey: in.key})
 	if err == nil && len(page.Tasks) == 0 && m.ContextID != "" {
 		page, err = tasks.ListOp.Call(ctx, s.table, api.TaskFilter{FleetID: fleet, SessionID: m.ContextID, Last: contextDepth, Brief: true})
 	}

@@ -6,9 +6,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -99,7 +101,27 @@ func artifacts(t *api.Task) []a2awire.Artifact {
 	if t.State != "completed" || len(t.Result) == 0 || bytes.Equal(t.Result, []byte("null")) {
 		return nil
 	}
+	if m := directMessage(t); m != nil {
+		return []a2awire.Artifact{{ID: "result", Name: "result", Parts: m.Parts, Metadata: m.Metadata}}
+	}
+	var own struct {
+		Artifacts []a2awire.Artifact `json:"artifacts"`
+	}
+	malformed := func(a a2awire.Artifact) bool { return a.ID == "" || a2awire.CheckParts(a.Parts) != nil }
+	if text.Decode(t.Result, &own) == nil && len(own.Artifacts) > 0 && !slices.ContainsFunc(own.Artifacts, malformed) {
+		return own.Artifacts
+	}
 	return []a2awire.Artifact{{ID: "result", Name: "result", Parts: []a2awire.Part{a2awire.PartOf(t.Result)}}}
+}
+
+// directMessage returns the result of a completed task if that is an agent's A2A message, and otherwise nil.
+func directMessage(t *api.Task) *a2awire.Message {
+	var m a2awire.Message
+	if t.State != "completed" || text.Decode(t.Result, &m) != nil || m.Role != a2awire.RoleAgent || a2awire.CheckParts(m.Parts) != nil {
+		return nil
+	}
+	m.MessageID, m.ContextID, m.TaskID = t.TaskID+"-result", a2awire.ContextOf(t), t.TaskID
+	return &m
 }
 
 // render converts t to an A2A task. messages limits the history length; nil means no limit.

@@ -50,7 +50,7 @@ func (s *server) subscribe(ctx context.Context, c *call, in *taskParams) error {
 	if st := statusOf(&t); st.Ended() {
 		return problem.RPCUnsupported(t.TaskID, "call GetTask for its outcome", "task %s has finished and will have no more updates", t.TaskID)
 	}
-	return s.follow(ctx, c, t, nil)
+	return s.follow(ctx, c, t, nil, func(*api.Task) bool { return false }) // a subscription ends only with its task
 }
 
 func (s *server) cancel(ctx context.Context, c *call, in *taskParams) error {

@@ -22,7 +22,7 @@ func newGateway(s *server) *httputil.ReverseProxy {
 			if p.SetXForwarded(); pki.Encrypted(p.In) { // net/http does not recognize the listener's TLS
 				p.Out.Header.Set("X-Forwarded-Proto", "https")
 			}
-			if s.cfg.Proxy != nil && strings.HasPrefix(p.In.URL.Path, s.cfg.ProxyPrefix) { // links must lead to the address that the caller used
+			if isA2A(p.In.URL.Path) || s.cfg.Proxy != nil && strings.HasPrefix(p.In.URL.Path, s.cfg.ProxyPrefix) { // links must lead to the address that the caller used
 				for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Proto"} {
 					if v := p.In.Header[name]; v != nil {
 						p.Out.Header[name] = v
@@ -36,8 +36,10 @@ func newGateway(s *server) *httputil.ReverseProxy {
 				p.Out.Header.Set("X-Quorate-Actor", actor(p.In)) // otherwise the member would record the gateway's address
 			}
 		},
-		ModifyResponse: func(r *http.Response) error { // the gateway has already set this header
-			r.Header.Del("Cache-Control")
+		ModifyResponse: func(r *http.Response) error {
+			if r.Request.URL.Path != cardPath {
+				r.Header.Del("Cache-Control") // the gateway has already set this header
+			}
 			return nil
 		},
 		FlushInterval: -1,

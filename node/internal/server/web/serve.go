@@ -169,7 +169,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 		defer w.end()
 		id := requestID(r)
 		w.Header().Set("X-Request-Id", id)
-		if r.Method != http.MethodPost {
+		if r.Method != http.MethodPost && r.URL.Path != cardPath {
 			w.Header()["Cache-Control"] = noStore
 		}
 		if s.cfg.Logger.Enabled(r.Context(), slog.LevelDebug) {
@@ -208,11 +208,12 @@ func (s *server) proxied(w http.ResponseWriter, r *http.Request) {
 		r.Body = &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: true}
 	}
 	if err := s.cfg.Proxy(w, r); err != nil {
+		e := asError(err)
 		// Model SDKs retry every 429 and sleep for the whole Retry-After, unless this header forbids it.
-		if e := asError(err); e.Status == http.StatusTooManyRequests && (e.Retry != api.RetryLater || e.After > longestSDKWaitMillis) {
+		if e.Status == http.StatusTooManyRequests && (e.Retry != api.RetryLater || e.After > longestSDKWaitMillis) {
 			w.Header().Set("X-Should-Retry", "false")
 		}
-		s.fail(w, err)
+		writeProblem(w, e, problem.ProxyBody(e))
 	}
 }
 
@@ -221,8 +222,10 @@ const cardPath = "/.well-known/agent-card.json"
 
 // forwardedByGateway reports whether a gateway forwards path to a member.
 func forwardedByGateway(path string) bool {
-	return strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ui/") || strings.HasPrefix(path, "/wwa/") || path == "/mcp" || path == "/a2a" || path == cardPath
+	return strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ui/") || strings.HasPrefix(path, "/wwa/") || path == "/mcp" || isA2A(path)
 }
+
+func isA2A(path string) bool { return path == "/a2a" || path == "/a2a/" || path == cardPath }
 
 // noStore prevents intermediate caches from serving stale reads.
 var noStore = []string{"no-store"}
@@ -334,6 +337,11 @@ func answer[T any](s *server, w http.ResponseWriter, v T, err error) error {
 // fail sends err as a problem response.
 func (s *server) fail(w http.ResponseWriter, err error) {
 	e := asError(err)
+	writeProblem(w, e, e)
+}
+
+// writeProblem sends body with the status and headers of e.
+func writeProblem(w http.ResponseWriter, e *api.Error, body any) {
 	status := e.Status
 	if status < 400 || status > 599 {
 		status = http.StatusInternalServerError // an error with a non-error status is a bug in the node
@@ -346,7 +354,7 @@ func (s *server) fail(w http.ResponseWriter, err error) {
 	if e.Retry == api.RetryLater {
 		w.Header().Set("Retry-After", strconv.Itoa(max((e.After+999)/1000, 1)))
 	}
-	b, _ := json.Marshal(e) // cannot fail
+	b, _ := json.Marshal(body) // cannot fail
 	w.WriteHeader(status)
 	_, _ = w.Write(append(b, '\n'))
 }

@@ -1,14 +1,12 @@
 package web
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/auth/authn"
-	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/cluster/forwarded"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -74,21 +72,7 @@ func (s *server) createTicket(w http.ResponseWriter, r *http.Request) error {
 	}
 	id := r.PathValue("id")
 	t, err := authn.TicketOp.Call(r.Context(), s.table, ops.ID(id, in))
-	t.URL = baseURL(r) + "/v1/tasks/" + url.PathEscape(id) + "/stream?" + ticketParameter + "=" + t.Ticket
+	t.URL = forwarded.BaseURL(r) + "/v1/tasks/" + url.PathEscape(id) + "/stream?" + ticketParameter + "=" + t.Ticket
 	w.Header()["Cache-Control"] = noStore
 	return answer(s, w, t, err)
-}
-
-// baseURL returns the scheme and host that the client of r has used. A client that forges the headers of a proxy
-// misleads only itself.
-func baseURL(r *http.Request) string {
-	forwarded := func(name string) string {
-		first, _, _ := strings.Cut(r.Header.Get(name), ",")
-		return strings.TrimSpace(first)
-	}
-	u := url.URL{Scheme: "http", Host: cmp.Or(forwarded("X-Forwarded-Host"), r.Host)}
-	if proto := forwarded("X-Forwarded-Proto"); proto == "https" || proto == "" && pki.Encrypted(r) {
-		u.Scheme = "https"
-	}
-	return u.String()
 }
