@@ -232,6 +232,9 @@ var commands = [256]commandInfo{
 	// Lost history
 	kindReconcile: onTxn[Reconcile](Format4),
 
+	kindWithdrawVerdict:    onTxn[WithdrawVerdict](Format4),
+	kindCertificateRestore: onControl(Format4, (*Control).certificateRestore),
+
 	// Growth
 	kindGrow:        onControl(Format4, (*Control).grow),
 	kindGrowthLimit: onControl(Format4, (*Control).growthLimit),

@@ -294,6 +294,9 @@ func (c *Control) addEvidence(logs []ResultLog) {
 		}
 		for _, r := range l.Results {
 			t.Evidence = AddResults(t.Evidence, l.Capability, version, r)
+			if r.Kind == ResultWrongWithdrawn { // the task stays completed
+				t.Wrong -= min(t.Wrong, uint64(r.N))
+			}
 		}
 	}
 }
@@ -386,9 +389,11 @@ type ResultKind uint8
 
 // The kinds of results.
 const (
-	ResultGood  ResultKind = iota // a completion
-	ResultBad                     // a failure, a lost lease or a result that a gate refused
-	ResultWrong                   // a verdict turns the completion at Millis into a failure
+	ResultGood             ResultKind = iota // a completion
+	ResultBad                                // a failure, a lost lease or a result that a gate refused
+	ResultWrong                              // a verdict turns the completion at Millis into a failure
+	ResultCorrectWithdrawn                   // since Format4: the result at Millis no longer counts
+	ResultWrongWithdrawn
 )
 
 // Results are consecutive attempts that ended in the same way.
@@ -471,8 +476,12 @@ func CloneEvidence(list []Evidence) []Evidence {
 // A wrong answer goes to the version that gave it.
 func AddResults(list []Evidence, capability, version string, r Results) []Evidence {
 	i := -1
-	if r.Kind == ResultWrong {
-		i = authorOf(list, capability, r.Millis)
+	switch r.Kind {
+	case ResultCorrectWithdrawn, ResultWrongWithdrawn:
+		removeResults(list, capability, r)
+		return list
+	case ResultWrong:
+		i = authorOf(list, capability, RecentResult{Millis: r.Millis})
 	}
 	if i < 0 {
 		i = findEvidence(list, capability, version)
@@ -494,14 +503,14 @@ func findEvidence(list []Evidence, capability, version string) int {
 	return -1
 }
 
-// authorOf returns the entry that counted a completion at the given time, or -1.
-func authorOf(list []Evidence, capability string, millis int64) int {
+// authorOf returns the entry that counted a result, or -1.
+func authorOf(list []Evidence, capability string, result RecentResult) int {
 	for _, name := range [...]string{capability, poolOf(capability), AnyCapability} {
 		found := -1
 		for i := range list {
 			switch e := &list[i]; {
-			case e.Capability != name || e.FirstMillis > millis:
-			case slices.Contains(e.Recent, RecentResult{Millis: millis}):
+			case e.Capability != name || e.FirstMillis > result.Millis:
+			case slices.Contains(e.Recent, result):
 				return i
 			case found < 0 || e.FirstMillis >= list[found].FirstMillis:
 				found = i

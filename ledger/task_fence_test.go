@@ -8,7 +8,8 @@ import (
 )
 
 func fullGrowthCommands() []Command {
-	return []Command{&Grow{8, GrowthAnnounce}, &GrowthLimit{16, "bob"}, &Fence{Generations{3, 12}, 77, [][16]byte{{1}, {2}}}}
+	return []Command{&Grow{8, GrowthAnnounce}, &GrowthLimit{16, "bob"}, &Fence{Generations{3, 12}, 77, [][16]byte{{1}, {2}}},
+		&WithdrawVerdict{NewTaskID(1, 2, 3), "ann", "wrong scorer"}, &CertificateRestore{"w1", "collapsed", "ann"}}
 }
 
 func lastOwner(g Generations, key string) uint32 {

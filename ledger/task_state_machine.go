@@ -612,6 +612,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	switch c := c.(type) {
 	case *Judged:
 		return t.judged(c)
+	case *WithdrawVerdict:
+		return t.withdrawVerdict(c)
 	case *JudgeResult:
 		return t.judgeResult(c)
 	case *JudgedVerification:

@@ -78,8 +78,10 @@ const (
 	SaidWait         // the result is being checked
 	SaidYes          // the check task accepted the result
 	SaidNo
-	SaidReleased // the holder gave the task back, which is not a failure
-	SaidWrong    // a verdict found the result of a completed task wrong; the task's state did not change
+	SaidReleased         // the holder gave the task back, which is not a failure
+	SaidWrong            // a verdict found the result of a completed task wrong; the task's state did not change
+	SaidCorrectWithdrawn // see [WithdrawVerdict]; otherwise like SaidWrong
+	SaidWrongWithdrawn
 )
 
 // gated reports whether the task has a quality gate.
@@ -481,24 +483,29 @@ func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
 	case c.By == e.agent:
 		return e.outcome(SelfApproval, false)
 	}
+	detail, said := "wrong", SaidWrong
+	if c.Correct {
+		detail, said = "correct", SaidNothing
+	}
+	if c.EvalSet != "" {
+		detail += " in eval set " + c.EvalSet
+	}
+	return t.storeVerdict(i, e, c, detail, said)
+}
+
+// storeVerdict stores and records a verdict. It emits an event unless said is SaidNothing.
+func (t *Tasks) storeVerdict(i uint32, e *entry, c *JudgeResult, detail string, said Said) Outcome {
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
 	}
 	e.verdict, e.updated = &ResultVerdict{c.Correct, c.EvalSet}, t.now
 	t.touch(i, e)
-	detail := "wrong"
-	if c.Correct {
-		detail = "correct"
-	}
-	if c.EvalSet != "" {
-		detail += " in eval set " + c.EvalSet
-	}
 	t.rec = Record{Verb: VerbVerdict, Agent: e.agent, Actor: c.By, Epoch: e.epoch, Detail: detail, Evidence: t.reason(e, c.Reason)}
 	t.record(e, e.state, e.state)
-	if !c.Correct {
+	if said != SaidNothing {
 		t.emitEvent(e, e.state, e.agent, false)
 		v := &t.events[len(t.events)-1]
-		v.Said, v.Millis = SaidWrong, e.completed
+		v.Said, v.Millis = said, e.completed
 	}
 	return e.outcome(OK, false)
 }

@@ -29,6 +29,11 @@ func (c *Client) WithdrawCertificate(ctx context.Context, agentID, reason string
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/certification/"+segment(agentID)+"?"+query("reason", reason).Encode(), nil, nil)
 }
 
+// WithdrawVerdict withdraws a task's verdict, if it has one, and its effects on evidence and certificates.
+func (c *Client) WithdrawVerdict(ctx context.Context, taskID, reason string) error {
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/tasks/"+segment(taskID)+"/verdict?"+query("reason", reason).Encode(), nil, nil)
+}
+
 // FleetCertification returns a fleet's certificate requirements.
 func (c *Client) FleetCertification(ctx context.Context, fleet string) (api.FleetCertification, error) {
 	return get[api.FleetCertification](ctx, c, requestTimeout, "/v1/fleets/"+segment(fleet)+"/certification", nil)

@@ -33,6 +33,10 @@ func (a *attempt) results() (r ledger.Results, ok bool) {
 		r.Kind = ledger.ResultGood
 	case wrong:
 		r.Kind = ledger.ResultWrong
+	case correctWithdrawn:
+		r.Kind = ledger.ResultCorrectWithdrawn
+	case wrongWithdrawn:
+		r.Kind = ledger.ResultWrongWithdrawn
 	}
 	return r, a.outcome != passed && a.outcome != refused
 }
@@ -89,13 +93,13 @@ func (l *resultLogs) add(a *attempt) {
 func compact(list []ledger.Results) []ledger.Results {
 	old := len(list)
 	for recent := 0; old > 0 && recent < ledger.MaxRecentResults; old-- {
-		if list[old-1].Kind != ledger.ResultWrong {
+		if list[old-1].Kind < ledger.ResultWrong {
 			recent++
 		}
 	}
 	out := list[:0]
 	for i, r := range list {
-		if last := len(out) - 1; i < old && last >= 0 && out[last].Kind == r.Kind && r.Kind != ledger.ResultWrong {
+		if last := len(out) - 1; i < old && last >= 0 && out[last].Kind == r.Kind && r.Kind < ledger.ResultWrong {
 			out[last].N += r.N
 		} else {
 			out = append(out, r)

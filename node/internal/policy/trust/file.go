@@ -91,7 +91,7 @@ func (t *Tallies) resume(k *savedCounts, days []savedDay, now int64) {
 		}
 	}
 	for _, a := range k.Pending {
-		if r := t.recordOf(a.Agent); r != nil && a.Outcome <= wrong {
+		if r := t.recordOf(a.Agent); r != nil && a.Outcome <= wrongWithdrawn {
 			t.shard(a.Shard).add(attempt{a.Index, a.Millis, r, &subject{cmp.Or(a.Capability, ledger.AnyCapability), a.Version}, a.Outcome, a.N})
 		}
 	}

@@ -83,9 +83,14 @@ const (
 	passed
 	refused
 	wrong
+	correctWithdrawn
+	wrongWithdrawn
 )
 
 func (o outcome) of(c *ledger.Counts) *uint64 {
+	if o > wrong { // the control shard applies a withdrawal to the counts
+		return new(uint64)
+	}
 	return [...]*uint64{&c.Completed, &c.Failed, &c.Lost, &c.Passed, &c.Refused, &c.Wrong}[o]
 }
 
@@ -158,6 +163,10 @@ func outcomeOf(e *ledger.Event) (o outcome, ok bool) {
 	switch {
 	case e.Said == ledger.SaidWrong:
 		return wrong, true
+	case e.Said == ledger.SaidCorrectWithdrawn:
+		return correctWithdrawn, true
+	case e.Said == ledger.SaidWrongWithdrawn:
+		return wrongWithdrawn, true
 	case e.Said == ledger.SaidWait: // a result that is being checked
 	case e.Settled && e.State == ledger.StateCompleted:
 		return completed, true

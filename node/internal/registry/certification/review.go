@@ -26,6 +26,8 @@ const (
 	minBad      = 4.5 // five recent bad outcomes, less the weight that they have lost since
 	// minBadRun is the number of bad outcomes after which a sudden decline outweighs a long good record.
 	minBadRun = 15
+	// collapsed starts the reason of a revocation that withdrawing verdicts can undo.
+	collapsed = "its results collapsed"
 )
 
 // Run starts the periodic review of certificates.
@@ -111,7 +113,7 @@ func belowFloor(w trust.Weights, floor float64) string {
 	if w.Bad < minBad || upperBound(w.Good, w.Total()) >= floor {
 		return ""
 	}
-	return fmt.Sprintf("its results collapsed: %.0f%% of about %.0f recent tasks for a certified capability were good, and the minimum is %.0f%%", 100*w.Good/w.Total(), w.Total(), 100*floor)
+	return fmt.Sprintf(collapsed+": %.0f%% of about %.0f recent tasks for a certified capability were good, and the minimum is %.0f%%", 100*w.Good/w.Total(), w.Total(), 100*floor)
 }
 
 // upperBound returns the upper end of the Wilson score interval of a proportion.

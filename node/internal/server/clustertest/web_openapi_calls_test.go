@@ -62,6 +62,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "complete", "POST /v1/tasks/{task_id}/complete", held+`,"result":[1]}`)
 	d.call(409, "renew", "POST /v1/tasks/{task_id}/renew", held+`}`)
 	d.call(200, "judge_task", "POST /v1/tasks/{task_id}/verdict", `{"correct":false,"eval_set":"sha256:01"}`)
+	d.call(204, "withdraw_verdict", "DELETE /v1/tasks/{task_id}/verdict", "")
 	d.call(200, "agent_evidence", "GET /v1/agents/a/evidence", "")
 	d.call(200, "erase", "POST /v1/tasks/{task_id}/erase", `{"reason":"asked"}`)
 	d.call(201, "submit", "POST /v1/tasks", `{"action":"do","target":"it","retry_policy":{"max_retries":0}}`)

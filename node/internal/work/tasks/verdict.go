@@ -69,6 +69,29 @@ func (n *Tasks) JudgeTask(ctx context.Context, id string, v api.TaskVerdict) (ap
 	return t, nil
 }
 
+// PrepareWithdrawal checks that the caller may withdraw a task's verdict. It returns the task, and a function
+// that commits the withdrawal.
+func (n *Tasks) PrepareWithdrawal(ctx context.Context, id, reason string) (t api.Task, commit func() error, err error) {
+	tid, by, err := n.taskAndCaller(ctx, id)
+	if err != nil {
+		return t, nil, err
+	}
+	if err := n.RequireFormat(ctx, ledger.Format4, "withdrawing a verdict"); err != nil {
+		return t, nil, err
+	}
+	if t, err = n.readTask(ctx, tid); err != nil {
+		return t, nil, err
+	}
+	if t.Verdict != nil && mayBeAgent(new(api.CallerOf(ctx)), t.AgentID) {
+		return t, nil, refusedVerdict(ledger.Outcome{Code: ledger.SelfApproval}, &t)
+	}
+	return t, func() error {
+		c := &ledger.WithdrawVerdict{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
+		_, err := n.Commit(ctx, tid.Shard(), c, func(o ledger.Outcome) *api.Error { return refusedVerdict(o, &t) })
+		return err
+	}, nil
+}
+
 // mayBeAgent reports whether the caller is the agent, or has a worker's token that can act as it.
 func mayBeAgent(c *api.Caller, agent string) bool {
 	return c.Name == agent || c.Proven() && slices.Contains(c.Roles, api.RoleAgent) && !slices.Contains(c.Roles, api.RoleAdmin) && c.SpeaksFor(agent)
@@ -79,7 +102,7 @@ func refusedVerdict(o ledger.Outcome, t *api.Task) *api.Error {
 	case ledger.BadState:
 		return problem.NoResultToJudge.Errorf("task %s is %s, and has no result of an agent to judge", t.TaskID, t.State)
 	case ledger.Exists:
-		return problem.AlreadyJudged.Errorf("task %s already has a different verdict", t.TaskID)
+		return problem.AlreadyJudged.Errorf("task %s already has a different verdict, or one that was withdrawn", t.TaskID)
 	case ledger.SelfApproval:
 		return problem.OwnVerdict.Errorf("the caller can act as agent %s, which produced the result of task %s", t.AgentID, t.TaskID)
 	}
@@ -87,7 +110,7 @@ func refusedVerdict(o ledger.Outcome, t *api.Task) *api.Error {
 }
 
 func renderVerdict(v *ledger.ResultVerdict) *api.TaskVerdict {
-	if v == nil {
+	if v == nil || v.Withdrawn() {
 		return nil
 	}
 	return &api.TaskVerdict{Correct: v.Correct, EvalSet: v.EvalSet}
