@@ -42,10 +42,18 @@ func (f *ownerCasesFlags) readCases(con console) (*eval.Set, float64, error) {
 		return nil, 0, usageError{fmt.Errorf("--min-score: %w", err)}
 	}
 	set, err := f.read(f.Cases, con)
-	if err == nil && len(set.Cases) < agenttest.MinCases {
-		err = usageError{fmt.Errorf("a certificate requires at least %d distinct cases, and the set has %d; add cases", agenttest.MinCases, len(set.Cases))}
+	if err != nil {
+		return nil, 0, err
 	}
-	return set, *score, err
+	printCaseNotes(con, set)
+	if len(set.Cases) < agenttest.MinCases {
+		return nil, 0, usageError{fmt.Errorf("a certificate requires at least %d distinct cases, and the set has %d; add cases", agenttest.MinCases, len(set.Cases))}
+	}
+	if err := set.CheckLeaks(*score, f.AllowAnswerIn); err != nil {
+		return nil, 0, usageError{fmt.Errorf("these cases cannot certify an agent: %w", err)}
+	}
+	set.RejectEchoes = true
+	return set, *score, nil
 }
 
 type agentDemandCmd struct {
@@ -212,6 +220,7 @@ func (c *agentTestCmd) addCases(ctx context.Context, con console, cfg *agenttest
 		if err != nil {
 			return agenttest.CaseResults{}, err
 		}
+		printRun(con, report)
 		return caseResults(set, report.Outcomes), nil
 	}}
 	return nil

@@ -19,22 +19,25 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/agenttest"
 )
 
 // evalSetFlags select the fields and scorers of an eval set.
 type evalSetFlags struct {
-	InputField    []string `env:"-" placeholder:"[NAME=]PATH" help:"Field to send as the task's input, such as question or data.text. Several fields, or one with a NAME, form an object. Default: the field input, or else an object of all other fields."`
-	ExpectField   string   `env:"-" placeholder:"PATH" help:"Field with the expected value. PATH[] accepts any element of a list. Default: a field with a usual name, such as expect, answer or ideal."`
-	ResultField   string   `env:"-" placeholder:"PATH" help:"Score only this field of each result."`
-	Scorer        string   `env:"-" placeholder:"NAME" help:"How to compare a result with the expected value: exact, prefix, numeric, contains, regex, schema, cel or judge. Default: exact; numeric for a value that ends in #### NUMBER; prefix for openai/evals."`
-	Tolerance     string   `env:"-" placeholder:"0.01|1%" help:"Greatest difference that the numeric scorer accepts. Selects that scorer."`
-	IgnoreCase    bool     `env:"-" help:"Ignore case in the scorers exact, prefix, contains and regex."`
-	Schema        string   `env:"-" placeholder:"FILE" help:"JSON Schema that every result must match."`
-	Expression    string   `env:"-" placeholder:"CEL" help:"Expression over input, result and expected that must be true. Replaces the default scorer."`
-	Judge         string   `env:"-" placeholder:"ACTION:TARGET" help:"Capability of an agent that judges the results. Replaces the default scorer, and decides promptfoo's rubric assertions."`
-	Rubric        string   `env:"-" placeholder:"TEXT" help:"Condition that the judge applies to every result."`
-	IgnorePrompts bool     `env:"-" help:"Do not render the prompts of a promptfoo configuration."`
-	First         int      `env:"-" placeholder:"N" help:"Use only the first N cases."`
+	InputField      []string `env:"-" placeholder:"[NAME=]PATH" help:"Field to send as the task's input, such as question or data.text. Several fields, or one with a NAME, form an object. Default: the field input, or else an object of the fields with a usual name, such as question, context and choices."`
+	ExpectField     string   `env:"-" placeholder:"PATH" help:"Field with the expected value. PATH[] accepts any element of a list. Default: a field with a usual name, such as expect, answer or ideal."`
+	ResultField     string   `env:"-" placeholder:"PATH" help:"Score only this field of each result."`
+	Scorer          string   `env:"-" placeholder:"NAME" help:"How to compare a result with the expected value: exact, prefix, numeric, contains, regex, schema, cel or judge. Default: exact; numeric for a value that ends in #### NUMBER; prefix for openai/evals."`
+	Tolerance       string   `env:"-" placeholder:"0.01|1%" help:"Greatest difference that the numeric scorer accepts. Selects that scorer."`
+	IgnoreCase      bool     `env:"-" help:"Ignore case in the scorers exact, prefix, contains and regex."`
+	Schema          string   `env:"-" placeholder:"FILE" help:"JSON Schema that every result must match."`
+	Expression      string   `env:"-" placeholder:"CEL" help:"Expression over input, result and expected that must be true. Replaces the default scorer."`
+	Judge           string   `env:"-" placeholder:"ACTION:TARGET" help:"Capability of an agent that judges the results. Replaces the default scorer, and decides promptfoo's rubric assertions."`
+	Rubric          string   `env:"-" placeholder:"TEXT" help:"Condition that the judge applies to every result."`
+	IgnorePrompts   bool     `env:"-" help:"Do not render the prompts of a promptfoo configuration."`
+	SkipUnsupported bool     `env:"-" help:"Skip and count the promptfoo assertions and tests that are not supported."`
+	AllowAnswerIn   []string `env:"-" placeholder:"NAME" help:"Input field that may contain the answer, because the agent's job is to find it there."`
+	First           int      `env:"-" placeholder:"N" help:"Use only the first N cases."`
 }
 
 // evalGates gives package eval the evaluators of quality gates.
@@ -50,7 +53,7 @@ var evalGates = eval.Gates{
 func (f *evalSetFlags) read(path string, con console) (*eval.Set, error) {
 	o := eval.Options{InputFields: f.InputField, ExpectField: f.ExpectField, ResultField: f.ResultField, Scorer: f.Scorer, Tolerance: f.Tolerance,
 		IgnoreCase: f.IgnoreCase, Expression: f.Expression, Judge: f.Judge, Rubric: f.Rubric, IgnorePrompts: f.IgnorePrompts, First: f.First,
-		Stdin: con.in, Gates: evalGates}
+		SkipUnsupported: f.SkipUnsupported, Stdin: con.in, Gates: evalGates}
 	if f.Schema != "" {
 		b, err := textfile.ReadFile(f.Schema)
 		if err == nil {
@@ -70,9 +73,12 @@ func (f *evalSetFlags) read(path string, con console) (*eval.Set, error) {
 	return set, nil
 }
 
+// leakSample is the number of cases that eval checks for leaked answers. A certification checks all.
+const leakSample = 200
+
 type evalCmd struct {
 	apiFlags     `embed:""`
-	File         string   `arg:"" help:"File of test cases: JSON Lines, JSON, YAML, CSV or TSV, including those of promptfoo and openai/evals. Use - for standard input."`
+	File         string   `arg:"" optional:"" help:"File of test cases: JSON Lines, JSON, YAML, CSV or TSV, including those of promptfoo and openai/evals. Use - for standard input."`
 	Capability   string   `env:"-" aliases:"can" placeholder:"ACTION:TARGET" help:"Send every case to this capability. Default: the action and target of each case."`
 	Against      []string `sep:"none" placeholder:"NAME=ACTION:TARGET" help:"Send every case to this capability and label the score NAME. Repeat the flag to compare versions."`
 	Agent        []string `env:"-" placeholder:"ID" help:"Send every case to this agent. Repeat the flag to compare agents."`
@@ -88,12 +94,22 @@ type evalCmd struct {
 	DryRun       bool          `env:"-" help:"Print the tasks and expected values as JSON Lines, and submit nothing."`
 	Wrong        bool          `help:"Also list the wrong answers, and every error."`
 	Out          string        `env:"-" placeholder:"FILE" help:"Write each run's result and verdict to this file as JSON Lines."`
+	Withdraw     string        `env:"-" placeholder:"RUN" help:"Withdraw the verdicts of a mis-scored run, and their effect on evidence and certificates. A set's digest selects all its runs."`
+	Reason       string        `env:"-" placeholder:"TEXT" help:"Reason for --withdraw, for the audit log."`
 	Quiet        bool          `env:"-" help:"Do not print progress."`
 	JSON         bool          `name:"json" help:"Print JSON."`
 }
 
 // Run submits the cases and prints the scores.
 func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	switch {
+	case (c.File == "") == (c.Withdraw == ""):
+		return usageError{errors.New("name either a file of cases or --withdraw RUN")}
+	case c.Withdraw != "" && (c.DryRun || len(c.Agent)+len(c.Against) > 0 || c.Capability != ""):
+		return usageError{errors.New("--withdraw applies to a whole run; remove --dry-run, --agent, --against and --capability")}
+	case c.Withdraw != "":
+		return c.withdraw(ctx, con, cl)
+	}
 	set, err := c.read(c.File, con)
 	if err != nil {
 		return err
@@ -107,7 +123,11 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 		return usageError{err}
 	}
 	if !c.Quiet {
-		say(con.err, "%s\n", strings.Join(append([]string{fmt.Sprint("cases: ", len(set.Cases))}, set.Notes...), "; "))
+		printCaseNotes(con, set)
+	}
+	sample := eval.Set{Cases: set.Cases[:min(len(set.Cases), leakSample)]}
+	if err := sample.CheckLeaks(api.DefaultMinScore, c.AllowAnswerIn); err != nil && len(set.Cases) >= agenttest.MinCases {
+		say(con.err, "warning: %v\n", err)
 	}
 	if c.DryRun {
 		return printCases(con.out, set)
@@ -121,6 +141,9 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 	report, err := c.evaluate(ctx, con, set, cfg)
 	if report == nil {
 		return asUsage(err)
+	}
+	if !c.Quiet {
+		printRun(con, report)
 	}
 	if e := c.show(con, report, threshold); e != nil || err != nil || ctx.Err() != nil {
 		return cmp.Or(e, err, ctx.Err())

@@ -23,6 +23,17 @@ const (
 
 func percent(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
 
+// printCaseNotes prints how a file of cases was understood.
+func printCaseNotes(con console, set *eval.Set) {
+	say(con.err, "cases: %d; %s\n", len(set.Cases), strings.Join(set.Notes, "; "))
+}
+
+func printRun(con console, r *eval.Report) {
+	if r.Scored() {
+		say(con.err, "if this run is mis-scored: quorate eval --withdraw %s\n", r.SessionID)
+	}
+}
+
 // printCases prints the task and the expected value of each case.
 func printCases(w io.Writer, set *eval.Set) error {
 	for i := range set.Cases {

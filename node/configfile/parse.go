@@ -41,7 +41,7 @@ func Parse(name string, b []byte) (objects []api.ConfigObject, err error) {
 	return objects, nil
 }
 
-// YAMLToJSON converts one YAML document of any shape to JSON, within the limits on size, depth and aliases
+// YAMLToJSON converts one YAML document of any shape and up to 2 MiB to JSON, within the limits on depth and aliases
 // that apply to configuration files. An integer with a leading zero stays text.
 func YAMLToJSON(b []byte) ([]byte, error) { return yamlfile.Data(b) }
 

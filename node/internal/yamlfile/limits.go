@@ -12,6 +12,7 @@ import (
 const MaxBytes = 256 << 10
 
 const (
+	maxDataBytes     = 2 << 20 // replaces MaxBytes for [Data], which reads only local files
 	maxDepth         = 128
 	maxExpandedBytes = 8 << 20 // size of a document with its aliases expanded
 	valueBytes       = 16      // overhead counted for each value, in addition to its text
@@ -34,9 +35,9 @@ func tooDeep(t *token.Token) error {
 }
 
 // checkText applies the limits that protect the tokenizer.
-func checkText(b []byte) error {
-	if len(b) > MaxBytes {
-		return fmt.Errorf("the YAML document has %d bytes, at most %d are allowed", len(b), MaxBytes)
+func checkText(b []byte, limit int) error {
+	if len(b) > limit {
+		return fmt.Errorf("the YAML document has %d bytes, at most %d are allowed", len(b), limit)
 	}
 	line, breaks, run := 1, 0, 0
 	for i, c := range b {

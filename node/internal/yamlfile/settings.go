@@ -28,7 +28,7 @@ func Settings(b []byte) (map[string]any, error) {
 // Data converts a YAML document to JSON. It keeps a value as its source text if it is ambiguous as a
 // number, like 007, or if JSON cannot represent it, like .inf.
 func Data(b []byte) ([]byte, error) {
-	d, err := Read(b)
+	d, err := readUpTo(b, maxDataBytes)
 	if err != nil {
 		return nil, err
 	}

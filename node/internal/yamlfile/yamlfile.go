@@ -21,18 +21,22 @@ type Document struct {
 }
 
 // Read is like [Parse], but accepts UTF-8 or UTF-16 and both LF and CRLF line endings.
-func Read(b []byte) (Document, error) {
+func Read(b []byte) (Document, error) { return readUpTo(b, MaxBytes) }
+
+func readUpTo(b []byte, limit int) (Document, error) {
 	b, err := textfile.Read(b)
 	if err != nil {
 		return Document{}, err
 	}
-	return Parse(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")))
+	return parseUpTo(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")), limit)
 }
 
 // Parse parses b as one document, without converting its encoding or line endings.
-func Parse(b []byte) (d Document, err error) {
+func Parse(b []byte) (Document, error) { return parseUpTo(b, MaxBytes) }
+
+func parseUpTo(b []byte, limit int) (d Document, err error) {
 	defer explain(b, &err)
-	if err := checkText(b); err != nil {
+	if err := checkText(b, limit); err != nil {
 		return d, err
 	}
 	tokens := lexer.Tokenize(string(b))

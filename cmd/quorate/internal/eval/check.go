@@ -117,7 +117,7 @@ func (r *reader) newMatcher(k *check, v json.RawMessage) (matcher, error) {
 			return strings.Contains(fold(a.text), want), "it does not contain " + shown
 		}, nil
 	case scoreRegex:
-		return regexMatcher(textOf(v), k.IgnoreCase)
+		return r.regexMatcher(textOf(v), k.IgnoreCase)
 	case scoreNumeric:
 		return numericMatcher(k, v)
 	case scoreCEL:
@@ -146,9 +146,6 @@ func startsWithWord(s, prefix string) bool {
 	rest, ok := strings.CutPrefix(s, prefix)
 	last, _ := utf8.DecodeLastRuneInString(prefix)
 	next, _ := utf8.DecodeRuneInString(rest)
-	inWord := func(c rune) bool {
-		return unicode.IsDigit(c) || unicode.In(c, unicode.Latin, unicode.Greek, unicode.Cyrillic)
-	}
 	if unicode.IsDigit(last) && len(rest) > 1 && (next == '.' || next == ',') {
 		next = rune(rest[1])
 		return ok && !unicode.IsDigit(next)
@@ -156,14 +153,20 @@ func startsWithWord(s, prefix string) bool {
 	return ok && !(inWord(last) && inWord(next))
 }
 
-func regexMatcher(pattern string, ignoreCase bool) (matcher, error) {
+func inWord(c rune) bool {
+	return unicode.IsDigit(c) || unicode.In(c, unicode.Latin, unicode.Greek, unicode.Cyrillic)
+}
+
+// regexMatcher leaves the patterns that RE2 lacks, such as lookahead, to a gate. The others need no step limit.
+func (r *reader) regexMatcher(pattern string, ignoreCase bool) (matcher, error) {
 	flags := ""
 	if ignoreCase {
 		flags = "(?i)"
 	}
 	re, err := regexp.Compile(flags + pattern)
 	if err != nil {
-		return nil, fmt.Errorf("regex: %w (the syntax is RE2, which has no lookaround or backreference)", err)
+		gate, err := r.gateMatcher(api.Gate{Schema: encode(object{"pattern": encode(flags + pattern)})})
+		return func(a *answer) (bool, string) { return gate(&answer{value: encode(a.text)}) }, err
 	}
 	return func(a *answer) (bool, string) {
 		return re.MatchString(a.text), "it does not match " + text.Excerpt([]byte(pattern))
@@ -247,6 +250,8 @@ func (s *Set) score(c *Case, result json.RawMessage, judge judgeFunc) (ok bool, 
 			}
 			if !judged {
 				ok, reason = k.holds(a)
+			} else if s.RejectEchoes && a.isEcho() {
+				return false, "it repeats the input", nil
 			} else if ok, reason, err = judge(k, a); err != nil {
 				return false, "", err
 			}

@@ -6,8 +6,8 @@
 //
 // # Invariants
 //
-//   - Read rejects everything that could change a verdict and that it does not support. Nothing is
-//     submitted for a file with an error.
+//   - Read rejects everything that could change a verdict and that it does not support, unless it is
+//     told to skip and count it. Nothing is submitted for a file with an error.
 //   - Every planned run has exactly one [Outcome], also if the evaluation is interrupted.
 //   - Only a result that was scored is correct or wrong, and only those are reported to the cluster.
 //   - The case is the unit of statistics. Repeating a case adds no certainty about other cases.

@@ -21,8 +21,18 @@ import (
 var expectNames = strings.Fields("expect expected expected_output expected_answer expected_result answer answers correct_answer ideal target label " +
 	"reference reference_answer ground_truth gold output solution")
 
-// inputNames lists the usual names of an input. They only help to find the header of a table.
-var inputNames = strings.Fields("input question prompt query text")
+// inputNames lists the usual names of an input. By default, no other field is sent to an agent.
+var inputNames = strings.Fields("input inputs question q prompt query text problem instruction messages content " +
+	"context contexts passage document article sentence premise hypothesis choices options endings")
+
+// numberedInput matches the name of one choice or sentence among several.
+var numberedInput = regexp.MustCompile(`^(?i)(choice|option|ending|sentence|question)[ _-]?[a-j\d]$`)
+
+// isInputField reports whether a field of o has a usual name for an input. Columns A, B and so on are choices.
+func isInputField(o object, name string) bool {
+	isLetter := len(name) == 1 && strings.Contains("ABCDEFGHIJ", strings.ToUpper(name))
+	return isNamed(name, inputNames) || numberedInput.MatchString(name) || isLetter && o.has("A", "a") && o.has("B", "b")
+}
 
 var nameSeparators = strings.NewReplacer(" ", "", "_", "", "-", "")
 
@@ -141,6 +151,8 @@ func (r *reader) plainCase(x *record, mapped bool) error {
 		return taskfile.PlainError(e)
 	} else if t.IdempotencyKey != "" {
 		return errors.New("remove idempotency_key, which would prevent repeated runs")
+	} else {
+		r.note("input: the task as written; expected value: expect")
 	}
 	c := Case{Source: x.source, Task: t.TaskSpec, Expect: t.Expect}
 	k := check{Type: r.scorerOf(x, &t), Values: []json.RawMessage{t.Expect}, Weight: 1}
@@ -234,11 +246,29 @@ func (r *reader) mapFields(x *record, t *taskCase) (anyOf bool, err error) {
 	}
 	t.Scorer, t.Tolerance = textOf(take("scorer")), take("tolerance")
 	t.Input, err = r.inputOf(x, rest)
-	return anyOf || path == "ideal", err
+	if _, isList := listOf(t.Expect); isList && path == "ideal" {
+		anyOf = true
+	} else if _, isList := listOf(structured(t.Expect)); isList && !anyOf && r.scorerOf(x, t) == scoreExact {
+		r.warn("a result must equal the whole list in %s; to accept any element, use --expect-field '%[1]s[]'", path)
+	}
+	return anyOf, err
 }
 
 func noField(flag, path string, x *record) error {
 	return fmt.Errorf("%s %s does not exist here; the fields are %s", flag, path, strings.Join(x.fields.names(), ", "))
+}
+
+// withhold returns the fields for which omit is false, and remembers the names of the others.
+func (r *reader) withhold(fields object, omit func(name string) bool) object {
+	sent := object{}
+	for name, v := range fields {
+		if omit(name) {
+			r.withheld[name] = v
+		} else {
+			sent[name] = v
+		}
+	}
+	return sent
 }
 
 // inputOf returns a task's input. rest holds the fields that have no other purpose.
@@ -246,12 +276,14 @@ func (r *reader) inputOf(x *record, rest object) (json.RawMessage, error) {
 	paths := r.InputFields
 	if name, ok := member(rest, "input"); ok && len(paths) == 0 {
 		paths = []string{name}
+		r.withhold(rest, func(other string) bool { return other != name })
 	} else if len(paths) == 0 {
-		if len(rest) == 0 {
-			return nil, errors.New("there is no field for the input; name it with --input-field")
+		sent := r.withhold(rest, func(name string) bool { return !isInputField(rest, name) })
+		if len(sent) == 0 {
+			return nil, fmt.Errorf("no field has a usual name for an input; choose among %s with --input-field", strings.Join(x.fields.names(), ", "))
 		}
-		r.note("input: an object with %s", strings.Join(rest.names(), ", "))
-		return encode(rest), nil
+		r.note("input: an object with %s", strings.Join(sent.names(), ", "))
+		return encode(sent), nil
 	}
 	r.note("input: %s", strings.Join(paths, ", "))
 	input := object{}

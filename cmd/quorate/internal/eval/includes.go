@@ -47,7 +47,7 @@ var notData = regexp.MustCompile(`(?i)\.(?:[cm]?[jt]s|py|rb|go|sh)(?::[\w.]+)?$|
 func (n *includes) resolve(dir, reference string) ([]string, error) {
 	name := filepath.FromSlash(strings.ReplaceAll(strings.TrimPrefix(reference, fileScheme), `\`, "/"))
 	if notData.MatchString(filepath.ToSlash(name)) || strings.Contains(name, "**") {
-		return nil, fmt.Errorf("%s is not supported: only local text files are read, and ** is not expanded", reference)
+		return nil, unsupportedError{fmt.Errorf("%s is not supported: only local text files are read, and ** is not expanded", reference)}
 	}
 	if !filepath.IsAbs(name) {
 		name = filepath.Join(dir, name)

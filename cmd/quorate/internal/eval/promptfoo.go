@@ -43,13 +43,28 @@ func isPromptfooTest(x *record) bool {
 		slices.ContainsFunc(x.fields.names(), isExpectedColumn)
 }
 
+// unsupportedError reports valid promptfoo that cannot be scored here.
+type unsupportedError struct{ error }
+
+// skip counts an unsupported assertion or test and returns nil, if the user allows that. Otherwise it returns err.
+func (r *reader) skip(what string, err error) error {
+	switch {
+	case !errors.As(err, new(unsupportedError)):
+		return err
+	case !r.SkipUnsupported:
+		return errors.New(err.Error() + "; --skip-unsupported leaves it out")
+	}
+	r.set.Skipped[what]++
+	return nil
+}
+
 // onlyKeys returns an error that names the keys of o that are not supported.
 func onlyKeys(o object, what string, supported []string) error {
 	others := slices.DeleteFunc(o.names(), func(name string) bool {
 		return slices.Contains(supported, name) || strings.HasPrefix(name, "x-") || isNull(o[name])
 	})
 	if len(others) > 0 {
-		return fmt.Errorf("the promptfoo %s %s is not supported, and may change the verdict", what, strings.Join(others, ", "))
+		return unsupportedError{fmt.Errorf("the promptfoo %s %s is not supported, and may change the verdict", what, strings.Join(others, ", "))}
 	}
 	return nil
 }
@@ -184,6 +199,7 @@ type test struct {
 
 // promptfooTest adds one case for each prompt and each combination of a test's variables.
 func (r *reader) promptfooTest(x *record, s *suite) (err error) {
+	defer func() { err = r.skip("tests", err) }()
 	fields := x.fields
 	if x.raw == nil || slices.ContainsFunc(fields.names(), isExpectedColumn) {
 		if fields, err = testOfRow(fields); err != nil {
@@ -200,7 +216,6 @@ func (r *reader) promptfooTest(x *record, s *suite) (err error) {
 	if err != nil {
 		return err
 	}
-	r.note("input: the vars of promptfoo tests")
 	var expanded []string
 	for _, name := range t.vars.names() {
 		if list, _ := listOf(t.vars[name]); len(list) > 0 && list[0][0] == '"' && string(t.options["disableVarExpansion"]) != "true" {
@@ -215,12 +230,41 @@ func (r *reader) promptfooTest(x *record, s *suite) (err error) {
 		if c.checks, err = r.assertions(dir, t.asserts, s.templates, vars); err != nil {
 			return err
 		}
+		if t.threshold != nil && len(c.checks) < len(t.asserts) {
+			return unsupportedError{errors.New("a threshold needs all assertions of its test")}
+		}
 		if len(c.checks) == 1 && len(c.checks[0].Values) == 1 && c.checks[0].Type == scoreExact && !c.checks[0].Not {
 			c.Expect = c.checks[0].Values[0]
 		}
-		c.Task.Input = encode(vars)
+		if c.Task.Input, err = r.inputOfVars(vars, &t, s); err != nil {
+			return err
+		}
 		return r.addPrompts(c, s.prompts, &t, vars)
 	})
+}
+
+// variableUse matches the start of a placeholder. Its group is the variable's name.
+var variableUse = regexp.MustCompile(`\{\{-?\s*(\w+)`)
+
+func usedVariables(templates ...any) map[string]bool {
+	used := map[string]bool{}
+	for _, m := range variableUse.FindAllSubmatch(encode(templates), -1) {
+		used[string(m[1])] = true
+	}
+	return used
+}
+
+// inputOfVars returns the input of a test's task. It omits the variables that exist only for the assertions.
+func (r *reader) inputOfVars(vars object, t *test, s *suite) (json.RawMessage, error) {
+	if len(r.InputFields) > 0 {
+		return r.inputOf(&record{fields: vars, raw: encode(vars)}, nil)
+	}
+	asserted, prompted := usedVariables(t.asserts, s.templates), usedVariables(s.prompts)
+	sent := r.withhold(vars, func(name string) bool {
+		return asserted[name] && !prompted[name] && (len(s.prompts) > 0 || isNamed(name, expectNames))
+	})
+	r.note("input: the vars %s", strings.Join(sent.names(), ", "))
+	return encode(sent), nil
 }
 
 func (r *reader) mergeTest(dir string, defaults, own object) (t test, err error) {
@@ -234,6 +278,9 @@ func (r *reader) mergeTest(dir string, defaults, own object) (t test, err error)
 			return t, err
 		} else if objectOf(vars) == nil && !isNull(vars) {
 			return t, errors.New("vars is neither a mapping nor a file:// reference to one")
+		}
+		if list := oneOrMany(objectOf(vars)["assert"]); len(list) > 0 && objectOf(list[0]).has("type", "$ref") {
+			return t, errors.New("assert is inside vars, so it would not be checked; indent it like vars")
 		}
 		maps.Copy(t.vars, objectOf(vars))
 		maps.Copy(t.options, objectOf(from["options"]))

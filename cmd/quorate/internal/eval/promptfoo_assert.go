@@ -52,21 +52,27 @@ func (r *reader) assertions(dir string, asserts []json.RawMessage, templates, va
 			return nil, errors.New("an assertion has no type")
 		}
 		k, ok := assertionChecks[strings.TrimPrefix(name, "not-")]
-		if !ok {
+		if !ok && r.SkipUnsupported {
+			r.set.Skipped[name]++
+			continue
+		} else if !ok {
 			unsupported = append(unsupported, name)
 			continue
 		}
 		if err := r.fillCheck(&k, name, dir, a, vars); err != nil {
-			return nil, fmt.Errorf("assertion %s: %w", name, err)
+			if err := r.skip(name, err); err != nil {
+				return nil, fmt.Errorf("assertion %s: %w", name, err)
+			}
+			continue
 		}
 		checks, weight = append(checks, k), weight+k.Weight
 	}
 	switch {
 	case len(unsupported) > 0:
-		return nil, fmt.Errorf("the promptfoo assertion %s is not supported; use %s, or --expression",
+		return nil, fmt.Errorf("the promptfoo assertion %s is not supported; use %s, or --skip-unsupported",
 			strings.Join(unsupported, ", "), strings.Join(slices.Sorted(maps.Keys(assertionChecks)), ", "))
 	case weight == 0:
-		return nil, errors.New("the test has no assertion, so every result would pass; add one, or use --expression, --schema or --rubric")
+		return nil, unsupportedError{errors.New("the test has no assertion, so every result would pass; add one, or use --expression, --schema or --rubric")}
 	}
 	return checks, nil
 }

@@ -133,13 +133,17 @@ func TestFields(t *testing.T) {
 		{Options{}, "ID,Input,Expected Output\n1,\"{\"\"n\"\":1}\",2", `{"n":1} exact["2"]`},
 		{Options{}, "action,target,input,expect,scorer\na,b,1,x.,regex", `"1" regex["x."]`},
 		{Options{ExpectField: "answer"}, `{"problem":"p","solution":"secret","answer":1}`, `{"problem":"p"} exact[1]`},
-		{Options{ExpectField: "a.list[-1]"}, nested, `{"id":7,"q":{"text":"hi","lang":"en"}} exact["y"]`},
+		{Options{ExpectField: "a.list[-1]"}, nested, `{"q":{"text":"hi","lang":"en"}} exact["y"]`},
 		{Options{ExpectField: "a.list[]", InputFields: []string{"q.text"}}, nested, `"hi" exact["x" "y"]`},
 		{Options{ExpectField: "a.list.0", InputFields: []string{"q.text", "n=id"}}, nested, `{"n":7,"text":"hi"} exact["x"]`},
 		{Options{Judge: "j:j", Rubric: "polite"}, "question\nhello", `{"question":"hello"} judge[]polite`},
 		{Options{Judge: "j:j"}, "question,answer\nq,a", `{"question":"q"} judge["a"]`},
 		{Options{Expression: "e"}, "question,answer\nq,a", `{"question":"q"} cel["e"]`},
 		{Options{}, "Q,__EXPECTED\n1,regex:a", `{"Q":"1"} regex["a"]`},
+		{Options{}, `{"input":"q","ideal":"[80]"}`, `"q" prefix["[80]"]`},
+		{Options{}, "input,ideal\nq,[80]", `"q" prefix["[80]"]`},
+		{Options{ExpectField: "ideal[]"}, "input,ideal\nq,[80]", `"q" exact[80]`},
+		{Options{}, "id,question,A,B,why,answer\n1,q,x,y,z,A", `{"A":"x","B":"y","question":"q"} exact["A"]`},
 		{Options{First: 1}, `{"input":1,"expect":1} {broken`, `1 exact[1]`},
 	} {
 		if got := describe(mustRead(t, c.Options, "cases", c.file)); got != c.want {
@@ -185,7 +189,11 @@ func TestBadFilesAreRefusedWithTheCause(t *testing.T) {
 		{Options{Scorer: "numeric"}, "q,answer\n1,3 or 4", "several numbers"},
 		{Options{Scorer: "numeric"}, "q;answer\n1;1,234", "thousands separator"},
 		{Options{Scorer: "numeric"}, "q,answer\n1,(3)", "may be negative"},
-		{Options{Scorer: "regex"}, "q,answer\n1,(?!a)", "RE2"},
+		{Options{}, "city,answer\n1,2", "choose among answer, city with --input-field"},
+		{Options{}, "defaultTest: {assert: [{type: is-json}]}\ntests: [{vars: {assert: [{type: equals}]}}]", "assert is inside vars"},
+		{Options{SkipUnsupported: true}, "- assert: [{type: cost}]", "no test that can be scored"},
+		{Options{SkipUnsupported: true}, "- assert: [{type: equals}]", "value is missing"},
+		{Options{}, "- q: " + strings.Repeat("x", 2<<20), "at most 2097152"},
 		{Options{Scorer: "contains"}, `{"input":1,"expect":""}`, "every result would match"},
 		{Options{Scorer: "judge"}, "q,answer\n1,2", "needs --judge"},
 		{Options{Scorer: "exact", Tolerance: "1"}, "q,answer\n1,2", "--tolerance has no effect"},
@@ -257,6 +265,31 @@ func TestUnsupportedPromptfooIsRefusedByName(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80s: %v, want %s", file, err, want)
 		}
+	}
+}
+
+func TestUnsupportedPromptfooIsSkippedAndCounted(t *testing.T) {
+	set := mustRead(t, Options{SkipUnsupported: true, Judge: "j:j"}, "c.yaml", `
+- assert: [{type: cost}, {type: equals, value: a}, {type: contains, value: b, transform: x}]
+- assert: [{type: cost}]
+- {threshold: 0.5, assert: [{type: javascript}, {type: equals, value: c}]}
+- {options: {transform: x}, assert: [{type: equals, value: d}]}`)
+	const want = `{} exact["a"][skipped as unsupported: {"contains":1,"cost":2,"javascript":1,"tests":3} --judge has no effect on these cases]`
+	if got := fmt.Sprint(describe(set), set.Warnings); got != want {
+		t.Error(got)
+	}
+}
+
+func TestLargeYAML(t *testing.T) {
+	const test = "  - vars:\n      question: What is the capital of Norway?\n    assert:\n      - type: equals\n        value: Oslo\n"
+	if set := mustRead(t, Options{}, "c.yaml", "tests:\n"+strings.Repeat(test, MaxCases)); len(set.Cases) != MaxCases {
+		t.Error(len(set.Cases))
+	}
+}
+
+func TestExpectedListHasAHint(t *testing.T) {
+	if set := mustRead(t, Options{}, "cases", `{"input":"q","target":["a","b"]}`); !strings.Contains(fmt.Sprint(set.Warnings), "'target[]'") {
+		t.Error(set.Warnings)
 	}
 }
 

@@ -157,8 +157,8 @@ func (r *reader) eachRecord(path string, fn func(*record) error) error {
 	if err != nil {
 		return at(name, err)
 	}
-	if warning := name + " is not UTF-8, so it was read as Windows-1252; if characters look wrong, save it as CSV UTF-8"; converted && !slices.Contains(r.set.Warnings, warning) {
-		r.set.Warnings = append(r.set.Warnings, warning)
+	if converted {
+		r.warn("%s is not UTF-8, so it was read as Windows-1252; if characters look wrong, save it as CSV UTF-8", name)
 	}
 	return at(name, tableRecords(s, r.isKnownColumn, visit))
 }

@@ -15,12 +15,13 @@ type Report struct {
 	SessionID string  `json:"session_id"`
 	Scores    []Score `json:"scores"`
 	// Total covers all runs if the agents shared the cases among themselves.
-	Total       *Score       `json:"total,omitempty"`
-	Difference  *Comparison  `json:"difference,omitempty"` // set if there are exactly two scores
-	Comparisons []Comparison `json:"comparisons,omitempty"`
-	Wrong       []Outcome    `json:"wrong,omitempty"`
-	Errors      []Outcome    `json:"errors,omitempty"` // failed, unscored and unanswered runs
-	Unreported  int          `json:"unreported_verdicts,omitempty"`
+	Total       *Score         `json:"total,omitempty"`
+	Difference  *Comparison    `json:"difference,omitempty"` // set if there are exactly two scores
+	Comparisons []Comparison   `json:"comparisons,omitempty"`
+	Wrong       []Outcome      `json:"wrong,omitempty"`
+	Errors      []Outcome      `json:"errors,omitempty"` // failed, unscored and unanswered runs
+	Unreported  int            `json:"unreported_verdicts,omitempty"`
+	Skipped     map[string]int `json:"skipped,omitempty"` // see [Set.Skipped]
 
 	Outcomes []Outcome `json:"-"` // without the results that are correct
 }
@@ -73,7 +74,7 @@ func (r *Report) Scored() bool {
 }
 
 func newReport(set *Set, subjects []Subject, outcomes []Outcome, times map[string]float64) *Report {
-	r := &Report{Outcomes: outcomes, Scores: []Score{}}
+	r := &Report{Outcomes: outcomes, Scores: []Score{}, Skipped: set.Skipped}
 	var names []string
 	for _, s := range subjects {
 		names = append(names, s.Name)

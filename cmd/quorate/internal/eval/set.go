@@ -27,18 +27,19 @@ type Gates struct {
 
 // Options selects the fields and scorers of cases. Each field is the flag of the same name.
 type Options struct {
-	InputFields   []string // PATH or NAME=PATH
-	ExpectField   string
-	ResultField   string
-	Scorer        string
-	Tolerance     string
-	IgnoreCase    bool
-	Schema        json.RawMessage
-	Expression    string
-	Judge         string // ACTION:TARGET
-	Rubric        string
-	IgnorePrompts bool
-	First         int // 0: all cases
+	InputFields     []string // PATH or NAME=PATH
+	ExpectField     string
+	ResultField     string
+	Scorer          string
+	Tolerance       string
+	IgnoreCase      bool
+	Schema          json.RawMessage
+	Expression      string
+	Judge           string // ACTION:TARGET
+	Rubric          string
+	IgnorePrompts   bool
+	SkipUnsupported bool
+	First           int // 0: all cases
 
 	Stdin io.Reader // the file "-"
 	Gates Gates
@@ -51,6 +52,10 @@ type Set struct {
 	Notes []string
 	// Warnings lists guesses that the user should check, such as that of a file's encoding.
 	Warnings []string
+	// Skipped counts the promptfoo assertions that were left out, by type, and the whole tests as "tests".
+	Skipped map[string]int
+	// RejectEchoes makes a result that repeats the input wrong without asking a judge, who might accept it.
+	RejectEchoes bool
 
 	judge, resultField string
 	gates              Gates
@@ -84,6 +89,7 @@ type reader struct {
 	set      Set
 	compiled map[string]matcher // by check, because many cases share one
 	used     map[string]bool    // the flags that took effect
+	withheld object             // fields that are not sent
 	files    includes
 }
 
@@ -95,8 +101,8 @@ func Read(path string, o Options) (*Set, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	r := &reader{Options: o, compiled: map[string]matcher{}, used: map[string]bool{}}
-	r.set = Set{judge: o.Judge, resultField: o.ResultField, gates: o.Gates}
+	r := &reader{Options: o, compiled: map[string]matcher{}, used: map[string]bool{}, withheld: object{}}
+	r.set = Set{Skipped: map[string]int{}, judge: o.Judge, resultField: o.ResultField, gates: o.Gates}
 	count := 0
 	err := r.eachRecord(path, func(x *record) error {
 		count++
@@ -105,8 +111,16 @@ func Read(path string, o Options) (*Set, error) {
 	switch {
 	case err != nil && !errors.Is(err, errEnough):
 		return nil, err
+	case len(r.set.Cases) == 0 && len(r.set.Skipped) > 0:
+		return nil, fmt.Errorf("%s has no test that can be scored; skipped: %s", path, encode(r.set.Skipped))
 	case len(r.set.Cases) == 0:
 		return nil, fmt.Errorf("%s has no tasks", path)
+	}
+	if len(r.withheld) > 0 {
+		r.set.Notes = append(r.set.Notes, fmt.Sprintf("not sent: %.500s (choose with --input-field)", strings.Join(r.withheld.names(), ", ")))
+	}
+	if len(r.set.Skipped) > 0 {
+		r.warn("skipped as unsupported: %s", encode(r.set.Skipped))
 	}
 	return &r.set, r.unusedFlag()
 }
@@ -131,7 +145,8 @@ func (o *Options) validate() error {
 	return nil
 }
 
-// unusedFlag returns an error for a flag that affected no case.
+// unusedFlag returns an error for a flag that affected no case. It only warns about the flags that a
+// folder of promptfoo files needs for some of them.
 func (r *reader) unusedFlag() error {
 	for _, f := range []struct {
 		name, appliesTo string
@@ -143,7 +158,11 @@ func (r *reader) unusedFlag() error {
 		{"judge", "the judge scorer and to rubric assertions; add --rubric", r.Judge != ""},
 		{"ignore-prompts", "a promptfoo configuration with prompts", r.IgnorePrompts},
 	} {
-		if f.set && !r.used[f.name] {
+		switch {
+		case !f.set || r.used[f.name]:
+		case f.name == "judge" || f.name == "ignore-prompts":
+			r.warn("--%s has no effect on these cases", f.name)
+		default:
 			return fmt.Errorf("--%s has no effect on these cases: it applies to %s", f.name, f.appliesTo)
 		}
 	}
@@ -153,10 +172,11 @@ func (r *reader) unusedFlag() error {
 // convert adds the cases of the number-th record.
 func (r *reader) convert(x *record, number int) error {
 	var err error
-	switch mapped := r.ExpectField != "" || len(r.InputFields) > 0; {
-	case !mapped && isPromptfooConfig(x):
+	mapped := r.ExpectField != "" || len(r.InputFields) > 0
+	switch useAssertions := !mapped || r.ExpectField == "" && len(r.flagChecks()) == 0 && len(expectedFields(x.fields)) == 0; {
+	case useAssertions && isPromptfooConfig(x):
 		err = r.promptfooConfig(x)
-	case !mapped && isPromptfooTest(x):
+	case useAssertions && isPromptfooTest(x):
 		err = r.promptfooTest(x, &suite{})
 	default:
 		if list := r.wrappedRecords(x); number == 1 && list != nil {
@@ -233,6 +253,12 @@ const maxNotes = 8
 func (r *reader) note(format string, args ...any) {
 	if s := fmt.Sprintf(format, args...); len(r.set.Notes) < maxNotes && !slices.Contains(r.set.Notes, s) {
 		r.set.Notes = append(r.set.Notes, s)
+	}
+}
+
+func (r *reader) warn(format string, args ...any) {
+	if s := fmt.Sprintf(format, args...); !slices.Contains(r.set.Warnings, s) {
+		r.set.Warnings = append(r.set.Warnings, s)
 	}
 }
 
