@@ -178,6 +178,7 @@ const (
 	VerbCredentialRemove = "credential_remove"
 	VerbBudgetPut        = "budget_put"
 	VerbBudgetRemove     = "budget_remove"
+	VerbChargeAdjust     = "charge_adjust"
 	VerbBudgetSpent      = "budget_spent"   // the budget is nearly or fully drawn
 	VerbCredentialUse    = "credential_use" // Agent made a call for Task
 
@@ -313,7 +314,7 @@ var verbs = []string{
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
-	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange,
+	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

@@ -206,6 +206,7 @@ var commands = [256]commandInfo{
 	// Attempts
 	kindResolveAttempt: onTxn[ResolveAttempt](Format3),
 	kindEndAttempt:     onTxn[EndAttempt](Format3),
+	kindWake:           onTxn[Wake](Format4),
 	kindPin:            onTxn[Pin](Format3),
 	kindUnpin:          onTxn[Unpin](Format3),
 	kindDeclareFormat3: onTxn[Declare](Format3),
@@ -382,6 +383,8 @@ var commands = [256]commandInfo{
 	kindBudgetPutExtended: onControl(Format3, (*Control).budgetPutExtended),
 	kindSpending:          onControl(Format3, (*Control).spending),
 	kindAccountsDelete:    onControl(Format3, (*Control).accountsDelete),
+	kindSpendingFormat4:   onControl(Format4, (*Control).spending),
+	kindChargeAdjust:      onControl(Format4, (*Control).chargeAdjust),
 
 	kindCredentialUpdate: onControl(Format3, (*Control).credentialUpdate),
 	kindOutletProgress:   onControl(Format3, (*Control).outletProgress),

@@ -239,7 +239,8 @@ type Spending struct {
 	Number  uint64 // increases with each of the node's batches, including CallsMade; used for deduplication
 	Calls   []Call
 	Updates []ShareUpdate
-	Restart Restart // applied after Updates
+	Restart Restart  // applied after Updates
+	Charges []Charge // for the estimated calls; since Format4
 }
 
 // ShareUpdate charges an account and resizes a node's share of it.
@@ -263,36 +264,51 @@ const (
 	RestartUnknown          // calls may be missing, so the shares count as lost
 )
 
-func (*Spending) kind() kind { return kindSpending }
+func (c *Spending) kind() kind {
+	if len(c.Charges) > 0 {
+		return kindSpendingFormat4
+	}
+	return kindSpending
+}
 
 // Append implements Command.
 func (c *Spending) Append(dst []byte) []byte {
-	dst = appendUint(appendUint(appendUint(appendHead(dst, kindSpending), c.Node), c.Number), uint64(len(c.Calls)))
+	dst = appendUint(appendUint(appendUint(appendHead(dst, c.kind()), c.Node), c.Number), uint64(len(c.Calls)))
 	for i := range c.Calls {
-		x := &c.Calls[i]
-		dst = append(appendString(x.append(dst), x.Model), x.Root[:]...)
-		dst = appendBool(appendBool(appendString(dst, x.Ancestors), x.Estimated), x.Unpriced)
+		dst = c.Calls[i].appendPriced(dst)
 	}
 	dst = appendUint(dst, uint64(len(c.Updates)))
 	for _, u := range c.Updates {
 		dst = appendUint(appendUint(appendUint(appendUint(appendInt(u.appendID(dst), u.Window), u.Spent), u.Keep), u.Need), u.Spare)
 	}
-	return append(dst, uint8(c.Restart))
+	dst = append(dst, uint8(c.Restart))
+	if len(c.Charges) > 0 {
+		dst = appendUint(dst, uint64(len(c.Charges)))
+	}
+	for i := range c.Charges {
+		dst = c.Charges[i].appendBase(dst)
+	}
+	return dst
 }
 
 func (c *Spending) read(r *reader) {
 	c.Node, c.Number = r.uint(), r.uint()
 	for range r.count(minCallBytes) {
-		x := readCall(r)
-		x.Model = r.string()
-		r.fixed(x.Root[:])
-		x.Ancestors, x.Estimated, x.Unpriced = r.text(), r.bool(), r.bool()
-		c.Calls = append(c.Calls, x)
+		c.Calls = append(c.Calls, readPricedCall(r))
 	}
 	for range r.count(minAccountIDBytes + 5) {
 		c.Updates = append(c.Updates, ShareUpdate{readAccountID(r), r.int(), r.uint(), r.uint(), r.uint(), r.uint()})
 	}
 	c.Restart = Restart(r.u8())
+	if r.err != nil || kind(r.b[1]) == kindSpending {
+		return
+	}
+	for range r.count(3) {
+		c.Charges = append(c.Charges, readChargeBase(r))
+	}
+	if len(c.Charges) == 0 {
+		r.fail("the batch belongs to another command")
+	}
 }
 
 // LastBatch returns the number of a node's last [Spending] or [CallsMade], or 0.
@@ -308,6 +324,7 @@ func (c *Control) spending(x *Spending) Outcome {
 	if o := c.recordCalls(x.Node, x.Number, x.Calls, (*Call).pricedDetail); o.Code != OK || o.Replayed {
 		return o
 	}
+	c.storeCharges(x)
 	for i := range x.Updates {
 		c.updateShare(x.Node, &x.Updates[i])
 	}

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -108,5 +109,45 @@ func TestAccountLimit(t *testing.T) {
 	}
 	if f.HasRoomFor(tokensAccount) || !f.HasRoomFor(f.accounts.rows[9].AccountID) || !f.HasRoomFor(AccountID{Budget: "c", Meter: MeterTokens}) {
 		t.Error("the limit must apply only to new accounts of the full budget")
+	}
+}
+
+func TestChargesSettleOnceInTheirOwnWindow(t *testing.T) {
+	f := newAccountFixture(t)
+	f.apply(&Format{Version: Format4})
+	f.at.TimeMillis = 1000
+	call := Call{Millis: 1000, Credential: "k", Model: "m", In: 50, Estimated: true}
+	f.apply(&Spending{Node: 1, Number: 1, Calls: []Call{call}, Updates: []ShareUpdate{{AccountID: tokensAccount, Spent: 50}},
+		Charges: []Charge{{Pending: "/r", Accounts: []AccountID{tokensAccount}}}})
+	id := f.Head().Seq
+	expect := func(spent, total uint64) {
+		t.Helper()
+		rows, _, err := f.Costs().Page(CostQuery{By: CostByModel}, nil, 9)
+		a := f.Account(tokensAccount, MeterTokens.Window(f.now), f.now)
+		if err != nil || a.Spent != spent || len(rows) != 1 || rows[0].CostUsage != (CostUsage{Calls: 1, In: total}) {
+			t.Errorf("%+v, %+v, %v", a, rows, err)
+		}
+	}
+	f.apply(&ChargeAdjust{ID: id, Model: "m-1", In: 20, Settles: true})
+	f.apply(&ChargeAdjust{ID: id, Model: "m-1", In: 30, Settles: true})
+	expect(20, 20)
+	f.at.TimeMillis += dayMillis
+	f.apply(&ChargeAdjust{ID: id, Model: "m-1", In: 90})
+	expect(0, 90)
+}
+
+func TestPendingChargesAreEvictedLast(t *testing.T) {
+	f := newAccountFixture(t)
+	f.apply(&Format{Version: Format4})
+	for number := range uint64(MaxCharges/MaxCalls + 1) {
+		batch := &Spending{Node: 1, Number: number + 1}
+		for i := range uint64(MaxCalls) {
+			batch.Calls, batch.Charges = append(batch.Calls, Call{Estimated: true}), append(batch.Charges, Charge{ID: i})
+		}
+		batch.Charges[0].Pending = fmt.Sprint(number)
+		f.apply(batch)
+	}
+	if list := f.Charges(); len(list) != MaxCharges || list[0].Pending != "0" {
+		t.Errorf("%d charges, starting with %+v", len(list), list[0])
 	}
 }

@@ -198,6 +198,7 @@ func (c *Control) budgetRemove(x *BudgetRemove) Outcome {
 		c.managers.remove(managedKey(TableBudgets, x.Name))
 		c.shares.removeFunc(func(s *Share) bool { return s.Budget == x.Name })
 		c.accounts.removeFunc(func(a *Account) bool { return a.Budget == x.Name })
+		c.detachCharges(x.Name)
 		c.record(Record{Verb: VerbBudgetRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
 	return o

@@ -73,6 +73,20 @@ func readCall(r *reader) Call {
 	return x
 }
 
+// appendPriced encodes all fields.
+func (x *Call) appendPriced(dst []byte) []byte {
+	dst = append(appendString(x.append(dst), x.Model), x.Root[:]...)
+	return appendBool(appendBool(appendString(dst, x.Ancestors), x.Estimated), x.Unpriced)
+}
+
+func readPricedCall(r *reader) Call {
+	x := readCall(r)
+	x.Model = r.string()
+	r.fixed(x.Root[:])
+	x.Ancestors, x.Estimated, x.Unpriced = r.text(), r.bool(), r.bool()
+	return x
+}
+
 func (x *Call) detail() string {
 	usage := ""
 	if x.In+x.Out > 0 {
@@ -156,7 +170,7 @@ func (c *Control) Spends() (list []*Spend) {
 func (c *Control) spend(x *Call) {
 	if c.journal.rules >= Format3 {
 		if x.In|x.Out|x.Nano != 0 || x.Estimated {
-			c.addCost(x)
+			c.changeCost(x, false)
 		}
 		return
 	}

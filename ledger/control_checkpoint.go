@@ -42,6 +42,7 @@ import (
 //	'A' budget 0 meter, agent or task
 //	                    account: budget, meter u8, agent or task, window, spent, lost, updated at,
 //	                    [raft ID, held, wanted, queued since, updated at]
+//	'H' ID u64 BE        charge: ID, pending path, [budget, meter u8, agent or task], call
 //	'j' budget 0 agent 0 meter
 //	                    share: budget, agent, meter u8, window, drawn, [raft ID, number, granted, held, expiry]
 //	'e' name            outlet: name, fleet, about, key, ciphertext (byte string), by, updated at,
@@ -160,6 +161,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.costIndex, c, rowCostIndex, unlimited),
 		initTable(&c.ownerships, c, rowOwnership, unlimited),
 		initTable(&c.growth, c, rowGrowth, unlimited),
+		initTable(&c.charges, c, rowCharge, MaxCharges),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

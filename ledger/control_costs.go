@@ -70,6 +70,13 @@ func (u *CostUsage) add(other CostUsage) {
 	}
 }
 
+func (u *CostUsage) subtract(other CostUsage) {
+	less := other.fields()
+	for i, p := range u.fields() {
+		*p -= min(*less[i], *p)
+	}
+}
+
 func (u *CostUsage) append(dst []byte) []byte {
 	for _, p := range u.fields() {
 		dst = appendUint(dst, *p)
@@ -208,8 +215,9 @@ func (c *Control) costIndexNow() costIndex {
 	return x
 }
 
-// addCost adds a call to its row in each tier. The call belongs to the day on which it began, as on a provider's bill.
-func (c *Control) addCost(x *Call) {
+// changeCost adds a call to its row in each tier, or subtracts it.
+// The call belongs to the day on which it began, as on a provider's bill.
+func (c *Control) changeCost(x *Call, refund bool) {
 	s := &c.costs
 	if s.next == nil {
 		s.next = new(c.costIndexNow())
@@ -222,23 +230,26 @@ func (c *Control) addCost(x *Call) {
 	k := CostKey{Day: uint32(began / dayMillis), Task: x.Task, Fleet: cut(x.Fleet, maxNameBytes), Credential: cut(x.Credential, maxNameBytes),
 		Model: cut(x.Model, maxNameBytes), Agent: cut(x.Agent, maxNameBytes)}
 	for tier := tierTotals; tier < numCostTiers && k.Day >= s.next.since[tier]; tier++ {
-		key, sum, ancestors := k.rowKey(tier), x.costUsage(), ""
+		key, sum, ancestors := k.rowKey(tier), CostUsage{}, ""
 		if tier == tierTasks {
 			ancestors = x.lineage()
 		}
 		if old, found := c.storedCost(key); found {
 			r := newReader(old)
-			var before CostUsage
-			before.read(&r)
+			sum.read(&r)
 			if known := r.view(); len(known) > len(ancestors) { // retention may have deleted an ancestor since
 				ancestors = string(known)
 			}
 			if err := r.end(); err != nil {
 				panic(fmt.Sprintf("ledger: cost row %q: %v", key, err))
 			}
-			sum.add(before)
 		} else if tier > tierTotals {
 			s.next.count(tier, k.Day)
+		}
+		if refund {
+			sum.subtract(x.costUsage())
+		} else {
+			sum.add(x.costUsage())
 		}
 		value := appendString(sum.append(make([]byte, 0, 24+len(ancestors))), ancestors)
 		if s.open == nil {
@@ -600,7 +611,7 @@ func (p *costPage) inTaskOrder(day uint32, k *CostKey) bool {
 
 func (p *costPage) add(row *CostRow, ancestors []byte) {
 	recorded := row.Fleet
-	if row.Fleet = cmp.Or(recorded, p.q.DefaultFleet); !p.q.matches(&row.CostKey, ancestors) {
+	if row.Fleet = cmp.Or(recorded, p.q.DefaultFleet); row.Calls == 0 || !p.q.matches(&row.CostKey, ancestors) { // an adjustment can empty a row
 		return
 	}
 	if p.q.RawFleet {

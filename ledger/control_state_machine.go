@@ -46,6 +46,7 @@ type Control struct {
 	budgets     controlTable[Budget, *Budget]
 	shares      controlTable[Share, *Share]
 	accounts    controlTable[Account, *Account]
+	charges     controlTable[Charge, *Charge]
 	outlets     controlTable[Outlet, *Outlet]
 	undelivered controlTable[Undelivered, *Undelivered]
 	managers    controlTable[manager, *manager]

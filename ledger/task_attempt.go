@@ -157,3 +157,34 @@ func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 		t.awaitAgain(e)
 	}
 }
+
+const kindWake kind = 35
+
+// Wake ends the delay of a task that a budget has deferred. Since format 4.
+type Wake struct {
+	ID    TaskID
+	Epoch uint64 // of the deferred attempt
+}
+
+func (*Wake) kind() kind { return kindWake }
+
+// Append implements Command.
+func (c *Wake) Append(dst []byte) []byte {
+	return appendUint(append(appendHead(dst, kindWake), c.ID[:]...), c.Epoch)
+}
+
+func (c *Wake) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Epoch = r.uint()
+}
+
+func (t *Tasks) wakeDeferred(c *Wake) Outcome {
+	i, e := t.find(c.ID)
+	if e == nil || e.state != StateSubmitted || e.suspended() || e.epoch != c.Epoch {
+		return Outcome{Code: NotDue, ID: c.ID}
+	}
+	e.notBefore = 0
+	t.rec = Record{Verb: VerbDue, Detail: "its budget is no longer spent"}
+	t.move(i, e, t.waitingState(e), false)
+	return e.outcome(OK, false)
+}

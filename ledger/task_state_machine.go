@@ -589,6 +589,8 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 		return t.unpin(c)
 	case *EndAttempt:
 		return t.attemptEnded(c)
+	case *Wake:
+		return t.wakeDeferred(c)
 	case *Attach:
 		return t.attach(c)
 	case *Rollback:

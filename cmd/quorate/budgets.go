@@ -8,16 +8,19 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
 
 type budgetCmd struct {
-	Set    budgetSetCmd    `cmd:"" help:"Create or replace a budget for proxied calls. Omitted settings are removed; usage is kept."`
-	List   budgetListCmd   `cmd:"" help:"List budgets and their usage."`
-	Costs  budgetCostsCmd  `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
-	Remove budgetRemoveCmd `cmd:"" help:"Delete budgets."`
+	Set     budgetSetCmd     `cmd:"" help:"Create or replace a budget for proxied calls. Omitted settings are removed; usage is kept."`
+	List    budgetListCmd    `cmd:"" help:"List budgets and their usage."`
+	Costs   budgetCostsCmd   `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
+	Charges budgetChargesCmd `cmd:"" help:"List the calls that were charged an estimate, newest first."`
+	Adjust  budgetAdjustCmd  `cmd:"" help:"Correct a charge in the costs and budgets, with an audit record."`
+	Remove  budgetRemoveCmd  `cmd:"" help:"Delete budgets."`
 }
 
 type budgetSetCmd struct {
@@ -174,4 +177,34 @@ type budgetRemoveCmd struct {
 
 func (c *budgetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveBudget)
+}
+
+type budgetChargesCmd struct {
+	clusterView `embed:""`
+}
+
+func (c *budgetChargesCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Charges(ctx)
+	if err != nil || c.JSON {
+		return asJSON(con, v, err)
+	}
+	return printList(con.out, "ID STATE TIME CREDENTIAL MODEL AGENT TASK IN OUT MONEY", v.Charges, func(x api.Charge) []string {
+		return []string{x.ID, x.State, x.At.Format(time.RFC3339), x.Credential, dash(x.Model), dash(x.AgentID), dash(x.TaskID),
+			fmt.Sprint(x.TokensIn), fmt.Sprint(x.TokensOut), budgetAmount(x.Money)}
+	})
+}
+
+type budgetAdjustCmd struct {
+	apiFlags  `embed:""`
+	ID        []string `arg:"" help:"Charge IDs, from quorate budget charges."`
+	Money     *float64 `env:"-" help:"Correct cost of each call. Default: unchanged."`
+	TokensIn  *uint64  `env:"-" help:"Correct input tokens. Default: unchanged."`
+	TokensOut *uint64  `env:"-" help:"Correct output tokens. Default: unchanged."`
+	Reason    string   `required:"" help:"Reason for the audit log."`
+}
+
+func (c *budgetAdjustCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.ID, "adjusted charge %s\n", func(ctx context.Context, id string) error {
+		return cl.AdjustCharge(ctx, id, api.ChargeAdjustment{Money: c.Money, TokensIn: c.TokensIn, TokensOut: c.TokensOut, Reason: c.Reason})
+	})
 }

@@ -45,3 +45,31 @@ type BudgetUse struct {
 type BudgetList struct {
 	Budgets []Budget `json:"budgets"`
 }
+
+// Charge is a proxied call that was recorded with an estimate, and can be adjusted.
+type Charge struct {
+	ID         string    `json:"id" doc:"Number of the call's audit record in shard 0"`
+	State      string    `json:"state" enum:"pending,estimated,settled" doc:"A pending charge waits for the origin's usage"`
+	At         time.Time `json:"at"`
+	Credential string    `json:"credential"`
+	Model      string    `json:"model,omitempty"`
+	FleetID    string    `json:"fleet_id,omitempty"`
+	AgentID    string    `json:"agent_id,omitempty"`
+	TaskID     string    `json:"task_id,omitempty"`
+	TokensIn   uint64    `json:"tokens_in"`
+	TokensOut  uint64    `json:"tokens_out"`
+	Money      float64   `json:"money"`
+}
+
+// ChargeList is the response to GET /v1/charges.
+type ChargeList struct {
+	Charges []Charge `json:"charges"`
+}
+
+// ChargeAdjustment replaces the amounts of a charge. An omitted amount is kept.
+type ChargeAdjustment struct {
+	Money     *float64 `json:"money,omitempty"`
+	TokensIn  *uint64  `json:"tokens_in,omitempty"`
+	TokensOut *uint64  `json:"tokens_out,omitempty"`
+	Reason    string   `json:"reason" doc:"For the audit log"`
+}

@@ -192,6 +192,17 @@ func (c *Client) RemoveBudget(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
 }
 
+// Charges calls GET /v1/charges. List the proxied calls that were charged an estimate, newest first.
+func (c *Client) Charges(ctx context.Context) (out api.ChargeList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/charges", nil, &out)
+	return out, err
+}
+
+// AdjustCharge calls PUT /v1/charges/{id}. Replace the amounts of a charge in the costs and in its budgets, with an audit record.
+func (c *Client) AdjustCharge(ctx context.Context, id string, in api.ChargeAdjustment) error {
+	return c.call(ctx, requestTimeout, "PUT", "/v1/charges/"+segment(id), in, nil)
+}
+
 // Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.
 func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)).Encode(), nil, &out)

@@ -202,13 +202,15 @@ type Bill struct {
 	Counted float64 `json:"counted"` // spent, reserved or unaccounted, according to the cluster
 	Call    float64 `json:"call"`    // highest cost of one call
 	Nodes   int     `json:"nodes"`
+	// Excess is the most that the calls in flight at one time, and the interrupted ones, can cost beyond their quotes.
+	Excess float64 `json:"excess,omitempty"`
 }
 
 func overdrafts(bills []Bill) (found []Violation) {
 	for _, b := range bills {
-		slack := float64(b.Nodes) * b.Call
+		slack := float64(b.Nodes)*b.Call + b.Excess
 		if b.Billed > b.Limit+slack {
-			found = append(found, Violation{Rule: RuleOverdraft, Detail: fmt.Sprintf("budget %s allows %g, plus one call of %g at each of %d nodes, but the provider billed %g", b.Budget, b.Limit, b.Call, b.Nodes, b.Billed)})
+			found = append(found, Violation{Rule: RuleOverdraft, Detail: fmt.Sprintf("budget %s allows %g, plus one call of %g at each of %d nodes and %g beyond the quotes, but the provider billed %g", b.Budget, b.Limit, b.Call, b.Nodes, b.Excess, b.Billed)})
 		}
 		if b.Billed > b.Counted+slack {
 			found = append(found, Violation{Rule: RuleUncounted, Detail: fmt.Sprintf("budget %s counts %g, but the provider billed %g", b.Budget, b.Counted, b.Billed)})

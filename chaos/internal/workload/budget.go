@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/chaos/internal/oracle"
@@ -32,11 +33,14 @@ type provider struct {
 	mu    sync.Mutex
 	calls int
 	bills map[string]float64
+
+	unanswered atomic.Int64 // billed calls whose caller has not got the response
 }
 
 func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	p.calls++
+	p.unanswered.Add(1)
 	tokens := callTokens / (1 + p.calls%2)
 	p.bills[r.Header.Get("X-Api-Key")] += callCost * float64(tokens) / callTokens // even if the caller has gone
 	p.mu.Unlock()
@@ -59,6 +63,7 @@ type spenders struct {
 	token    string
 	http     *http.Client
 	urls     []string
+	unquoted int // tokens by which the provider may exceed the output limit in this round
 }
 
 // startBudgets starts to spend budgets, unless the cluster runs a release that does not promise the bound.
@@ -78,6 +83,7 @@ func (w *Workload) startBudgets(ctx context.Context) error {
 	round := 0
 	w.repeat(name, func(ctx context.Context) {
 		round++
+		s.unquoted = round % 3 * callTokens / 4
 		s.spend(ctx, fmt.Sprint("model-", round), round%2 == 0)
 	})
 	return nil
@@ -130,6 +136,7 @@ func (s *spenders) spend(ctx context.Context, name string, lowered bool) {
 	if callers.Wait(); ctx.Err() != nil && s.draining.Load() && s.provider.bill(key) <= bill.Limit {
 		s.log.Report(oracle.RuleStalled, "budget %s never refused its callers, although only %g of it were billed", name, s.provider.bill(key))
 	}
+	bill.Excess = float64(len(s.urls)*callersPerNode+int(s.provider.unanswered.Swap(0))) * callCost * float64(s.unquoted) / callTokens
 	bill.Billed = s.provider.bill(key)
 	s.record(context.WithoutCancel(ctx), bill, created.PutAt)
 	// A repeated request finds nothing to delete, and a leftover does no harm.
@@ -138,7 +145,7 @@ func (s *spenders) spend(ctx context.Context, name string, lowered bool) {
 
 // refused makes one call through a node, and reports whether the budget rejected it.
 func (s *spenders) refused(ctx context.Context, node, credential string) bool {
-	body := fmt.Sprintf(`{"model":"mock","max_tokens":%d,"messages":[{"role":"user","content":"hi"}]}`, callTokens)
+	body := fmt.Sprintf(`{"model":"mock","max_tokens":%d,"messages":[{"role":"user","content":"hi"}]}`, callTokens-s.unquoted)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, node+"/v1/proxy/"+credential+"/v1/chat/completions", strings.NewReader(body))
 	if err != nil {
 		return false
@@ -151,6 +158,9 @@ func (s *spenders) refused(ctx context.Context, node, credential string) bool {
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(resp.Body) // a broken response is no rejection
+	if resp.StatusCode == http.StatusOK {
+		s.provider.unanswered.Add(-1)
+	}
 	return resp.StatusCode == http.StatusTooManyRequests && strings.Contains(string(text), `"budget_spent"`)
 }
 

@@ -116,6 +116,11 @@ var (
 		meaning: "No budget has this name.",
 		hint:    "run quorate budget list to see the names",
 	})
+	ChargeNotFound = declare(entry{
+		code: "charge_not_found", status: 404, layer: 2, retry: api.RetryNo,
+		meaning: "No adjustable charge has this ID.",
+		hint:    "see quorate budget charges",
+	})
 	InvalidBudget = declare(entry{
 		code: "invalid_budget", status: 422, layer: 2, retry: api.RetryNo,
 		meaning: "The budget definition is invalid.",

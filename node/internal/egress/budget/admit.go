@@ -21,6 +21,9 @@ type Request struct {
 	Call    ledger.Call
 	Free    bool // the endpoint is known to cost nothing
 	Urgency int  // waiting calls with a higher value go first
+
+	// A guess of the usage if the call continues a stored context of unknown size. It is reserved until such a call has succeeded.
+	UnseenTokens, UnseenNano uint64
 }
 
 // Ticket is an admitted call. It must be passed to [Keeper.Settle] exactly once.
@@ -30,7 +33,6 @@ type Ticket struct {
 	deadline time.Time
 	admitted int64    // ledger time; it decides the windows that the call is charged to
 	history  *history // nil if the call is free
-	probe    *probe   // set if this call is the probe
 	holds    []hold
 }
 
@@ -38,25 +40,10 @@ type Ticket struct {
 type hold struct {
 	*share
 	amount int64
-	probes bool // the call is the share's probe
 }
 
 // errChanged restarts an admission whose premises have changed.
 var errChanged = errors.New("the budgets or the expected usage changed")
-
-// expected returns the likely maximum of the call on a meter, by its quote and by similar calls.
-func (t *Ticket) expected(m ledger.Meter) int64 {
-	switch {
-	case !metered(m):
-		return 1
-	case t.Free:
-		return 0
-	}
-	return max(usageOf(&t.Call).atLeast(t.history.largest()).on(m), 1)
-}
-
-// cold reports whether nothing but the quote tells what the call will count on a meter.
-func (t *Ticket) cold(m ledger.Meter) bool { return metered(m) && !t.Free && !t.history.known }
 
 // Admit reserves a call's likely usage from every budget that applies. It waits up to [MaxWait] while other
 // calls hold the remainder. Its errors are meant for the client.
@@ -73,7 +60,7 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 	k.open()
 	k.serial++
 	if t.id = k.serial; !r.Free {
-		t.history = k.historyOf(&t.Call)
+		t.history = k.historyOf(&t.Request)
 	}
 	for {
 		err := k.reserve(ctx, t)
@@ -82,7 +69,6 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 			return t, nil
 		}
 		if k.release(t, nil); err != errChanged {
-			t.endProbe()
 			return nil, err
 		}
 		k.loadBudgets() // the replica may be ahead of BudgetsChanged
@@ -92,18 +78,7 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 // reserve makes one attempt to reserve from all accounts. It releases k.mu while it waits.
 func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
 	revision, accounts := k.revision, accountsOf(k.budgets, &t.Call)
-	i := slices.IndexFunc(accounts, func(id ledger.AccountID) bool { return metered(id.Meter) })
-	costs := i >= 0 && !t.Free
-	for costs && t.probe == nil && t.history.awaited() != nil {
-		p := t.history.probe
-		if !k.sleep(ctx, p.done, p.until) && ctx.Err() != nil || time.Now().After(t.deadline) {
-			return problem.BudgetBusy.Errorf("budget %s admits one call at a time until a call for this model has succeeded and shown its cost", accounts[i].Budget)
-		}
-	}
-	if costs && !t.history.known && t.history.probe == nil {
-		t.probe = &probe{time.Now().Add(probeTimeout), make(chan struct{})}
-		t.history.probe = t.probe
-	}
+	costs := !t.Free && slices.ContainsFunc(accounts, func(id ledger.AccountID) bool { return metered(id.Meter) })
 	for _, id := range accounts {
 		if err := k.acquire(ctx, t, id); err != nil {
 			return err
@@ -117,19 +92,11 @@ func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
 		}
 	}
 	t.admitted = k.Cluster.Now()
-	outdated := func(h hold) bool { return h.amount < t.expected(h.Meter) || h.window != h.Meter.Window(t.admitted) }
+	outdated := func(h hold) bool { return h.amount < h.need(t) || h.window != h.Meter.Window(t.admitted) }
 	if revision != k.revision || slices.ContainsFunc(t.holds, outdated) {
 		return errChanged
 	}
 	return nil
-}
-
-// endProbe releases the calls that wait for this one to show its cost.
-func (t *Ticket) endProbe() {
-	if t.probe != nil {
-		t.history.probe = nil
-		close(t.probe.done)
-	}
 }
 
 // sleep releases k.mu until done is closed. It returns false if ctx ends or the time passes first.
@@ -152,8 +119,8 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 	now := k.Cluster.Now()
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
-	if need := s.need(t, now); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
-		if s.take(t, need, now); s.runsLow() {
+	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
+		if s.take(t, need); s.runsLow() {
 			k.prompt(s)
 		}
 		return nil
@@ -224,9 +191,9 @@ func (k *Keeper) start(t *Ticket) {
 	t.Call.Millis = t.admitted
 	e := &entry{id: t.id, call: t.Call}
 	if !t.Free {
-		quoted, largest := usageOf(&t.Call), t.history.largest()
-		e.call.In += uint64(max(largest.tokens-quoted.tokens, 0))
-		e.call.Nano, e.call.Estimated = uint64(max(quoted.nano, largest.nano)), true
+		e.call.In += uint64(t.history.excess.tokens)
+		e.call.Nano += uint64(t.history.excess.nano)
+		e.call.Estimated = true
 	}
 	for i := range t.holds {
 		if h := &t.holds[i]; h.Meter == ledger.MeterCalls { // no outcome refunds it, so nobody should wait for one
@@ -249,17 +216,25 @@ func (t *Ticket) charges(c *ledger.Call) (list []charge) {
 	return list
 }
 
-// Settle replaces a call's reservations with the usage in its final record, and queues that record.
-func (k *Keeper) Settle(t *Ticket, c ledger.Call) {
+// Progress replaces the record that stands for a call if the node is killed. pending is as in [ledger.Charge].
+func (k *Keeper) Progress(t *Ticket, c ledger.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if t.history != nil {
-		t.history.note(&c)
+	c.Status, c.Estimated = 0, true
+	k.inFlight[t.id] = &entry{t.id, c, t.charges(&c), pending}
+	k.journal.writeEntry(recordStart, k.inFlight[t.id])
+}
+
+// Settle replaces a call's reservations with the usage in its final record, and queues that record.
+func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if t.history != nil && c.Status/100 == 2 && pending == "" {
+		t.history.note(usageOf(&t.Call), usageOf(&c))
 	}
-	t.endProbe()
 	e := k.inFlight[t.id]
 	delete(k.inFlight, t.id)
-	e.call, e.charges = c, t.charges(&c)
+	e.call, e.charges, e.pending = c, t.charges(&c), pending
 	k.journal.writeEntry(recordEnd, e)
 	if k.finished = append(k.finished, e); len(k.finished) == batchCalls || k.closing {
 		k.Wake()
@@ -273,7 +248,6 @@ func (k *Keeper) release(t *Ticket, c *ledger.Call) {
 		if h.reserved, h.calls = h.reserved-h.amount, h.calls-1; c != nil && metered(h.Meter) {
 			h.unrecorded += usageOf(c).on(h.Meter)
 		}
-		h.probing = h.probing && !h.probes
 		k.changed(h.share)
 	}
 	t.holds = nil

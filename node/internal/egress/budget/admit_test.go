@@ -21,7 +21,9 @@ func TestBurstSpendsTheBudgetAndNoMore(t *testing.T) {
 				runCluster(t, ledger.Format3, func(c *testCluster) {
 					c.setLimit(tokens, x.limit)
 					o := &origin{quote: x.quote, cost: x.cost, takes: 300 * time.Millisecond}
-					got := o.burst(c, 200, nodes)
+					o.burst(c, nodes, nodes) // each node learns the excess over the quote
+					got := o.burst(c, 200-nodes, nodes)
+					got[""] += nodes
 					advance(time.Second)
 					bill := uint64(got[""]) * x.cost
 					if a := c.account(tokens); bill < x.limit || bill >= x.limit+uint64(nodes)*x.cost || got[""]+got["budget_spent"] != 200 || a.Spent != bill {
@@ -84,65 +86,22 @@ func TestLargeBudgetNeedsNoCommandPerCall(t *testing.T) {
 	})
 }
 
-func TestSlowFirstCallDelaysOthersOnlyBriefly(t *testing.T) {
-	runCluster(t, ledger.Format3, func(c *testCluster) {
-		c.setLimit(tokens, 100*coldTokens+1)
-		o, began := &origin{quote: 10, cost: 10, takes: 5 * time.Minute}, time.Now()
-		if got := o.burst(c, 110, 1); got[""] != 100 || got["budget_busy"] != 10 || time.Since(began) > o.takes+probeTimeout+time.Second {
+func TestFirstCallsDoNotWait(t *testing.T) {
+	runCluster(t, ledger.Format4, func(c *testCluster) {
+		c.setLimit(tokens, 50_000)
+		o, began := &origin{quote: 100, cost: 50, takes: 50 * time.Second}, time.Now()
+		if got := o.burst(c, 200, 3); got[""] != 200 || time.Since(began) > o.takes+time.Second {
 			t.Errorf("%v after %v", got, time.Since(began))
 		}
 	})
 }
 
-func TestSlowFirstCallDoesNotCloseASmallBudget(t *testing.T) {
-	for _, nodes := range []int{1, 3} {
-		runCluster(t, ledger.Format3, func(c *testCluster) {
-			c.setLimit(tokens, coldTokens/2)
-			slow := &origin{quote: 100, cost: 50, takes: 5 * time.Minute}
-			var first sync.WaitGroup
-			first.Go(func() {
-				if got := slow.burst(c, 30, nodes); got[""] != 30 {
-					t.Errorf("%d nodes: %v", nodes, got)
-				}
-			})
-			if advance((slowProbeMillis + 2000) * time.Millisecond); slow.calls.Load() != int64(nodes)+3 {
-				t.Errorf("%d nodes: %d calls began early", nodes, slow.calls.Load())
-			}
-			first.Wait()
-		})
-	}
-}
-
-func TestBoundHoldsForSlowCallsAboveTheirQuote(t *testing.T) {
-	for _, seconds := range []time.Duration{3, 8, 11, 20, 40} {
-		for _, nodes := range []int{1, 3} {
-			runCluster(t, ledger.Format3, func(c *testCluster) {
-				c.setLimit(tokens, 5000)
-				o := &origin{quote: 1, cost: 1000, takes: seconds * time.Second}
-				if got := o.burst(c, 200, nodes); got[""] < 4 || got[""] > 5+nodes {
-					t.Errorf("%d s on %d nodes: %v", seconds, nodes, got)
-				}
-			})
-		}
-	}
-}
-
-func TestColdModelsTogetherCannotOverdraw(t *testing.T) {
-	runCluster(t, ledger.Format3, func(c *testCluster) {
+func TestOverdraftIsTheExcessOfCallsInFlight(t *testing.T) {
+	runCluster(t, ledger.Format4, func(c *testCluster) {
 		c.setLimit(tokens, 5000)
-		var calls atomic.Int64
-		var callers sync.WaitGroup
-		before, _ := c.counts()
-		for i := range 60 {
-			callers.Go(func() {
-				if o := (&origin{model: fmt.Sprint(i), quote: 1, cost: 1000, takes: 8 * time.Second}); o.call(c.node(i%3)) == "" {
-					calls.Add(1)
-				}
-			})
-		}
-		callers.Wait()
-		if entries, _ := c.counts(); calls.Load() < 5 || calls.Load() >= 5+3 || entries-before > 300 {
-			t.Errorf("%d calls took %d commands", calls.Load(), entries-before)
+		o := &origin{quote: 500, cost: 1000, takes: 8 * time.Second}
+		if got := o.burst(c, 200, 3); got[""] < 10 || got[""] > 10+3 {
+			t.Errorf("%v", got)
 		}
 	})
 }

@@ -25,6 +25,7 @@ type entry struct {
 	id      uint64
 	call    ledger.Call
 	charges []charge
+	pending string // see ledger.Charge
 }
 
 type charge struct {
@@ -148,6 +149,8 @@ func (k *Keeper) dueShares(now int64, periodic, all bool) (due []*share) {
 
 // fill moves up to count finished calls into a batch, and adds the updates of their shares and of those that are due.
 func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
+	var format uint8
+	k.Cluster.View(func(c *ledger.Control) { format = c.Format() })
 	spent := map[*share]int64{}
 	add := func(s *share, amount int64) {
 		if _, listed := spent[s]; !listed {
@@ -158,6 +161,13 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 	for _, e := range k.finished[:min(count, batchCalls)] {
 		if len(b.shares) >= batchUpdates {
 			break
+		}
+		if e.call.Estimated && format >= ledger.Format4 {
+			x := ledger.Charge{ID: uint64(len(b.Calls)), Pending: e.pending}
+			for _, c := range e.charges {
+				x.Accounts = append(x.Accounts, c.AccountID)
+			}
+			b.Charges = append(b.Charges, x)
 		}
 		b.entries, b.Calls = append(b.entries, e), append(b.Calls, e.call)
 		for _, c := range e.charges {

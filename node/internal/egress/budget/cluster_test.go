@@ -183,7 +183,7 @@ func (o *origin) call(n *testNode) string {
 	o.open.Add(-1)
 	record := t.Call
 	record.Status, record.Out = 200, o.cost
-	n.Settle(t, record)
+	n.Settle(t, record, "")
 	return ""
 }
 

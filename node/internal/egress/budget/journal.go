@@ -78,6 +78,9 @@ func appendEntry(dst []byte, kind byte, e *entry) []byte {
 	for _, x := range e.charges {
 		c.Updates = append(c.Updates, ledger.ShareUpdate{AccountID: x.AccountID, Window: x.window, Spent: uint64(x.amount)})
 	}
+	if e.pending != "" {
+		c.Charges = []ledger.Charge{{Pending: e.pending}}
+	}
 	return appendRecord(dst, kind, e.id, c.Append)
 }
 
@@ -217,6 +220,9 @@ func (s *journalState) apply(kind byte, number uint64, body []byte) bool {
 		return false
 	}
 	e := &entry{id: number, call: c.Calls[0]}
+	if len(c.Charges) > 0 {
+		e.pending = c.Charges[0].Pending
+	}
 	for _, u := range c.Updates {
 		e.charges = append(e.charges, charge{shareKey{u.AccountID, u.Window}, int64(min(u.Spent, maxAmount))})
 	}

@@ -37,11 +37,9 @@ type share struct {
 	reserved   int64 // by calls in flight
 	unrecorded int64 // charges that are not yet in a batch
 	calls      int   // tickets that refer to the share
-	probing    bool  // a call of unknown cost is in flight with a small reservation, so it is the one that may overdraw
-	probedAt   int64 // when that call made its reservation
 	waiters    []*waiter
 
-	peak, lastNeed int64 // recent maximum of reserved plus unrecorded; the last reservation of known cost
+	peak, lastNeed int64 // recent maximum of reserved plus unrecorded; the last reservation
 	used, synced   int64 // time of the last call; start of the last successful update
 	retryAt        int64
 	syncing        bool // a batch with an update of this share is in flight
@@ -130,40 +128,31 @@ func (s *share) free(now int64) int64 {
 }
 
 // need returns the amount that a call must reserve.
-func (s *share) need(t *Ticket, now int64) int64 {
-	if !t.cold(s.Meter) {
-		return t.expected(s.Meter)
+func (s *share) need(t *Ticket) int64 {
+	switch {
+	case !metered(s.Meter):
+		return 1
+	case t.Free:
+		return 0
 	}
-	least := usage{coldTokens, coldNano}.on(s.Meter)
-	switch unspent, age := s.limit-s.spent, now-s.probedAt; {
-	case !s.probing: // if the node is lost, a larger reservation could take the whole budget with it
-		least = min(least, unspent/sparePart)
-	case usageOf(&t.Call).tokens == 0: // there is no quote to rely on
-	case age >= overdueProbeMillis:
-		least = min(least, unspent/overdueProbePart)
-	case age >= slowProbeMillis:
-		least = min(least, unspent/slowProbePart)
+	likely := max(usageOf(&t.Call).on(s.Meter)+t.history.excess.on(s.Meter), 1)
+	if t.history.known {
+		return likely
 	}
-	return max(t.expected(s.Meter), least)
+	return max(likely, min(usage{int64(t.UnseenTokens), int64(t.UnseenNano)}.on(s.Meter), s.limit/unseenPart))
 }
 
 // covers reports whether a call may reserve need. The last remainder of a budget admits one call of any size.
 func (s *share) covers(need, now int64) bool {
 	free := s.free(now)
-	return free >= need || free > 0 && s.available == 0 && !s.probing
+	return free >= need || free > 0 && s.available == 0
 }
 
-func (s *share) take(t *Ticket, need, now int64) {
+func (s *share) take(t *Ticket, need int64) {
 	s.reserved, s.calls = s.reserved+need, s.calls+1
-	if !t.cold(s.Meter) { // a spare share for inflated reservations would be missing on other nodes
-		s.lastNeed = cmp.Or(need, s.lastNeed)
-	}
+	s.lastNeed = cmp.Or(need, s.lastNeed)
 	s.peak = max(s.peak, s.reserved+s.unrecorded)
-	probes := t.cold(s.Meter) && !s.probing
-	if probes {
-		s.probedAt = now
-	}
-	s.probing, t.holds = s.probing || probes, append(t.holds, hold{s, need, probes})
+	t.holds = append(t.holds, hold{s, need})
 }
 
 // enqueue inserts a waiter by urgency, then by arrival.
@@ -183,11 +172,11 @@ func (s *share) serve(now int64, ownTurn bool) {
 	}
 	for len(s.waiters) > 0 && (ownTurn || !s.yields) {
 		w := s.waiters[0]
-		need := s.need(w.Ticket, now)
+		need := s.need(w.Ticket)
 		if !s.covers(need, now) {
 			return
 		}
-		s.take(w.Ticket, need, now)
+		s.take(w.Ticket, need)
 		s.waiters[0], s.waiters, s.used, w.served = nil, s.waiters[1:], now, true
 		close(w.done)
 	}
@@ -280,12 +269,9 @@ func (s *share) plan(now int64, periodic, closing bool) (r resize, due bool) {
 		return r, false
 	}
 	for _, w := range s.waiters[:min(len(s.waiters), maxAskedCalls)] {
-		r.need += s.need(w.Ticket, now)
+		r.need += s.need(w.Ticket)
 	}
 	surplus, spare := s.surplus(), s.spare()
-	if s.probing && r.need > 0 && s.need(s.waiters[0].Ticket, now) > surplus+s.available { // a part would be useless
-		r.need = 0
-	}
 	if closing || s.idle(now) {
 		spare = 0
 	}

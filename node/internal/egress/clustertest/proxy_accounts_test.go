@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -108,7 +107,8 @@ func (m *paidModel) warns(n *nodetest.Node, check string) bool {
 func TestParallelCallsCannotOverdrawABudget(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", Money: 5})
-		m.burst(200, "", 5, 7, m.Nodes...)
+		m.burst(3, "", 3, 3, m.Nodes...) // every node learns that the quote is too small
+		m.burst(200, "", 2, 4, m.Nodes...)
 		m.expectBill()
 		m.RestartAll()
 		m.burst(40, "", 0, 0, m.Nodes...)
@@ -200,20 +200,47 @@ func TestTaskBudgetCoversDescendants(t *testing.T) {
 	})
 }
 
-func TestMonthlyBudgetDefersATaskForAnHour(t *testing.T) {
+func TestConcurrencyLimitCapsTheOverdraft(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
-		m.set(api.Budget{Name: "b", MonthMoney: 1})
+		m.set(api.Budget{Name: "b", Money: 5, Open: 4})
+		m.burst(100, "", 5, 8, m.Nodes...)
+	})
+}
+
+func TestRaisingABudgetWakesItsTasks(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "b", MonthMoney: 1, Each: true})
 		id := m.Submit(api.TaskSpec{Action: "do", Target: "it"})
-		l := m.Lease("w")
-		m.burst(2, id, 1, 1, m.Nodes[0])
-		m.Settle("w", l, api.Settlement{Verdict: api.VerdictFail})
-		want := time.UnixMilli(ledger.MeterMonthNano.End(ledger.MeterMonthNano.Window(time.Now().UnixMilli())))
-		if time.Until(want) > 24*time.Hour {
-			want = time.Now().Add(time.Hour)
+		rejected := func() api.Lease {
+			l := m.Lease("w")
+			m.burst(1, id, 1, 1, m.Nodes[0])
+			m.burst(1, id, 0, 0, m.Nodes[0])
+			m.Advance(time.Second)
+			return l
 		}
-		if task := m.Task(id); task.NotBefore == nil || task.NotBefore.Sub(want).Abs() > time.Minute || !strings.Contains(task.LastError, "1 money a month") {
-			t.Errorf("%+v", task)
+		expect := func(state string) {
+			t.Helper()
+			m.Advance(5 * time.Second)
+			if task := m.Task(id); task.State != state {
+				t.Fatalf("got %+v, want %s", task, state)
+			}
 		}
+		m.Settle("w", rejected(), api.Settlement{Verdict: api.VerdictFail})
+		m.set(api.Budget{Name: "b", MonthMoney: 0.5, Each: true})
+		expect("submitted")
+		m.set(api.Budget{Name: "b", MonthMoney: 2, Each: true})
+		expect("ready")
+
+		late := rejected()
+		m.set(api.Budget{Name: "b", MonthMoney: 3, Each: true})
+		m.Advance(2 * time.Second)
+		m.Settle("w", late, api.Settlement{Verdict: api.VerdictFail})
+		expect("ready")
+
+		m.Settle("w", rejected(), api.Settlement{Verdict: api.VerdictRelease, RetryAfterSeconds: 3600}) // as the SDKs do
+		expect("submitted")
+		m.ExpectCode("", m.Admin.RemoveBudget(t.Context(), "b"))
+		expect("ready")
 	})
 }
 

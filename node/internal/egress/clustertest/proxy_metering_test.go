@@ -183,6 +183,9 @@ func TestBackgroundResponses(t *testing.T) {
 		m.Nodes[0].Stop()
 		m.Nodes[0].Restart()
 		m.awaitCosts(2, 0.0045+14*3e-6+1000*15e-6)
+		m.RestartAll()
+		finished.Store(true)
+		m.awaitCosts(2, 2*0.0045)
 	})
 }
 

@@ -27,7 +27,8 @@ func TestThrottledStepErrorDefersItsTask(t *testing.T) {
 				m.set(x.budget)
 				id := m.Submit(api.TaskSpec{Action: "do", Target: "it", Guarantee: x.guarantee})
 				l := m.Nodes[0].MustLease("w")
-				m.burst(2, id, 1, 1, m.Nodes[0])
+				m.burst(1, id, 1, 1, m.Nodes[0])
+				m.burst(1, id, 0, 0, m.Nodes[0])
 				r := api.StepsRequest{AgentID: "w", Epoch: l.Epoch, Steps: []api.StepRequest{{Name: "a", Value: []byte("1")}, {Name: "b", Error: "429"}}}
 				m.ExpectCode(x.code, nodetest.Err(m.ClientOf(m.Nodes[0]).SaveSteps(t.Context(), id, r)))
 				if task := m.Task(id); task.StepCount != x.saved || (task.State == "submitted" && task.Attempts == 0) != (x.code != "") {

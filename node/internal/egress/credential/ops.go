@@ -32,6 +32,10 @@ var (
 		ops.View, ops.ByHandler, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
 	_ = ops.Declare(Ops, "remove_budget", "DELETE /v1/budgets/{name}", "Delete a budget.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).RemoveBudget), ops.Client("RemoveBudget"))
+	_ = ops.Declare(Ops, "list_charges", "GET /v1/charges", "List the proxied calls that were charged an estimate, newest first.",
+		ops.View, ops.ByHandler, ops.NoInput((*Credentials).Charges), ops.Client("Charges"))
+	_ = ops.Declare(Ops, "adjust_charge", "PUT /v1/charges/{id}", "Replace the amounts of a charge in the costs and in its budgets, with an audit record.",
+		ops.Operate, ops.ClusterWide, ops.NoOutput((*Credentials).AdjustCharge), ops.Client("AdjustCharge"))
 	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.",
 		ops.View, ops.InFleet("FleetID"), (*Credentials).Costs, ops.Client("Costs"))
 )

@@ -36,6 +36,8 @@ type Credentials struct {
 	all    atomic.Pointer[map[string]*Parsed] // by name; copy-on-write
 
 	budgets atomic.Pointer[[]*ledger.Budget]
+
+	hadBudgets atomic.Bool // since the node started
 }
 
 // reencryptInterval is how often the control shard leader looks for secrets encrypted with an old cluster
@@ -57,8 +59,9 @@ func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring, allowsPriva
 	return n
 }
 
-// Run starts the loop that re-encrypts secrets after a key rotation.
+// Run starts the loops that wake deferred tasks, and re-encrypt secrets after a key rotation.
 func (n *Credentials) Run() {
+	n.Loop(n.wakeTasks)
 	if n.ring != nil {
 		n.Loop(func() { n.Every(reencryptInterval, n.reencrypt) })
 	}
@@ -77,6 +80,7 @@ func (n *Credentials) Changed() {
 		}
 	})
 	n.budgets.Store(&budgets)
+	n.hadBudgets.CompareAndSwap(false, len(budgets) > 0)
 	old := *n.all.Load()
 	next := make(map[string]*Parsed, len(list))
 	for _, x := range list {

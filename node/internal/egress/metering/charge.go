@@ -129,9 +129,7 @@ func (m *Meter) estimate(r *response, u *usage) {
 	out, limit := max((r.textBytes+bytesPerToken-1)/bytesPerToken, r.textParts), cmp.Or(p.limit, maxTokens)
 	whole := r.ended && r.framing == plainJSON && r.depth == 0 && m.status < 300
 	switch {
-	case m.background: // it continues without the caller
-		out = max(out, m.output(p, cmp.Or(p.limit, unseenOut)))
-	case m.endpoint == media:
+	case m.endpoint == media || m.background && out < unseenOut: // a background response continues without the caller
 		out = m.output(p, unseenOut)
 	case whole && out == 0:
 		out = min(r.size/bytesPerToken, cmp.Or(p.limit, 4*unseenOut)) // it may be an image
@@ -151,28 +149,4 @@ func (m *Meter) Unpriced() (model string, ok bool) {
 		return r.model, m.price(r.model).Source == FromFallback
 	}
 	return m.quote.Model, m.quote.Unpriced
-}
-
-// Background returns the ID of a response that the origin is still generating. Its usage can be read by
-// retrieving it; see [Meter.Retrieved].
-func (m *Meter) Background() (id string, ok bool) {
-	r := m.response
-	if !m.background || r == nil || m.status >= 300 || r.final() || r.id == "" {
-		return "", false
-	}
-	return r.id, true
-}
-
-// Retrieved returns the meter for retrieving this call's background response. Its charge is that of the
-// original call.
-func (m *Meter) Retrieved() *Meter {
-	again := *m
-	again.Respond(200, "")
-	return &again
-}
-
-// Finished reports whether a complete response says that generation has ended.
-func (m *Meter) Finished() bool {
-	r := m.response
-	return r != nil && r.ended && r.id != "" && !r.pending
 }

@@ -1,7 +1,6 @@
 package metering
 
 import (
-	"cmp"
 	"io"
 	"mime"
 	"mime/multipart"
@@ -9,11 +8,8 @@ import (
 	"strings"
 )
 
-// Assumptions about output that is not known, in tokens per choice.
-const (
-	unlimitedOut = 1 << 14 // quoted if neither the request nor the price has a limit
-	unseenOut    = 1 << 12 // charged if the response did not arrive
-)
+// unseenOut is the output in tokens per choice that is charged if the response did not arrive.
+const unseenOut = 1 << 12
 
 // Meter determines the quote and the charge of one call. It is not safe for concurrent use.
 type Meter struct {
@@ -24,9 +20,7 @@ type Meter struct {
 
 	prompt     prompt
 	quote      Quote
-	quoted     amount
 	batch      Charge // estimate of all requests in a batch
-	batchCost  amount
 	edit       Edit
 	background bool
 
@@ -87,7 +81,8 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 		m.addToBatch(&m.prompt)
 		return
 	}
-	if m.addToQuote(&m.prompt); m.endpoint == chat && r.complete && r.stream && !r.usageIsOn && !r.routerUsage {
+	m.quote = m.likely(&m.prompt, 0)
+	if m.endpoint == chat && r.complete && r.stream && !r.usageIsOn && !r.routerUsage {
 		m.edit = r.askUsage
 	}
 }
@@ -115,37 +110,6 @@ func formModel(form *multipart.Reader) string {
 	}
 }
 
-// addToQuote adds the most that a prompt is likely to use.
-func (m *Meter) addToQuote(p *prompt) {
-	price := m.prices.Resolve(p.model, m.now)
-	in, limit := p.bytes+p.mediaTokens, cmp.Or(p.limit, price.maxOut)
-	if p.tools {
-		in += toolTokens
-	}
-	if p.referred {
-		in += referredTokens
-	}
-	out := m.output(p, cmp.Or(limit, unlimitedOut))
-	tier := p.tier
-	if tier == tierFlex { // the origin may ignore the request
-		tier = ""
-	}
-	r := price.ratesFor(tier, in)
-	inRate := max(r.In, r.CacheWrite)
-	if p.longCache {
-		inRate = max(inRate, r.CacheWrite1h)
-	}
-	m.quoted.add(in, inRate)
-	m.quoted.add(1000, price.request)
-	m.quoted.add(out, max(r.Out, price.reasoning, price.media[image].out))
-
-	q := &m.quote
-	if unpriced := price.Source == FromFallback; q.Model == "" || unpriced && !q.Unpriced {
-		q.Model, q.Unpriced = p.model, unpriced
-	}
-	q.In, q.Out, q.Nano = min(q.In+in, maxTokens), min(q.Out+out, maxTokens), m.quoted.nano()
-}
-
 // output returns the output tokens of a prompt whose choices each have the given number.
 func (m *Meter) output(p *prompt, each uint64) uint64 {
 	if m.endpoint == embedding || strings.Contains(p.model, "embed") { // also in a batch, or on Bedrock
@@ -162,20 +126,6 @@ func (p *prompt) likelyInput() uint64 {
 	}
 	return max(in, 1)
 }
-
-// addToBatch adds one request of a batch to the quote and to the estimate. The results arrive hours later,
-// or are never read, so the estimate assumes that each request uses its output limit.
-func (m *Meter) addToBatch(p *prompt) {
-	p.model, p.tier = cmp.Or(m.prompt.model, p.model), tierBatch
-	m.addToQuote(p)
-	u := usage{in: p.likelyInput(), out: m.output(p, cmp.Or(p.limit, unseenOut)), requests: 1}
-	m.prices.Resolve(p.model, m.now).addCost(&m.batchCost, &u, tierBatch)
-	m.batch = Charge{Model: m.quote.Model, In: min(m.batch.In+u.in, maxTokens), Out: min(m.batch.Out+u.out, maxTokens),
-		Nano: m.batchCost.nano(), Estimated: true, Unpriced: m.quote.Unpriced}
-}
-
-// Quote returns the likely maximum usage of the call.
-func (m *Meter) Quote() Quote { return m.quote }
 
 // Billable reports whether the request is one for a model, and so costs something once it is sent.
 func (m *Meter) Billable() bool { return m.billable }
@@ -199,22 +149,6 @@ func (m *Meter) Feed(b []byte, end bool) {
 		r.ended = r.ended || end
 	}
 }
-
-// Quote is the likely maximum usage of a call, computed from its request.
-type Quote struct {
-	Model   string // empty if the request names none
-	In, Out uint64 // tokens
-	Nano    uint64 // cost, in billionths of a currency unit
-
-	// Free is true if the endpoint is known to cost nothing, such as a list of models. A quote of zero
-	// without Free means that the cost is unknown until the response reports it.
-	Free bool
-	// Unpriced is true if the model has no price. Nano then comes from the fallback price.
-	Unpriced bool
-}
-
-// Tokens returns the sum of input and output tokens.
-func (q Quote) Tokens() uint64 { return q.In + q.Out }
 
 // Charge is the usage of a call that has ended.
 type Charge struct {

@@ -7,10 +7,9 @@ import (
 
 // Assumptions about input whose tokens cannot be counted.
 const (
-	bytesPerToken      = 4       // of typical text; the upper bound is one byte per token
+	bytesPerToken      = 4       // of typical text
 	mediaBytesPerToken = 256     // of an inline image, sound or document in base64
 	minMediaTokens     = 1600    // of one such item
-	toolTokens         = 1024    // the provider's own instructions for tool use
 	referredTokens     = 1 << 15 // of input that the request only refers to
 	maxChoices         = 1 << 10
 )
@@ -23,11 +22,10 @@ type prompt struct {
 	mediaTokens uint64
 	limit       uint64 // output tokens per choice; zero if the request sets none
 	choices     uint64
-	tools       bool
-	webSearch   bool // it has web_search_options
-	guardrail   bool // Bedrock bills it separately
-	longCache   bool // it may write to the one-hour cache
-	referred    bool // it refers to input, or lets the provider fetch some
+	context     string // ID of the stored input that it continues
+	webSearch   bool   // it has web_search_options
+	referred    bool   // it refers to input, or lets the provider fetch some
+	guardrail   bool   // Bedrock bills it separately
 }
 
 // Edit replaces the bytes from From up to To of a request body with Text.
@@ -79,8 +77,6 @@ func (r *request) open(s *scanner, object bool) {
 		return
 	}
 	switch string(s.key.text()) {
-	case "tools", "functions":
-		r.tools = true
 	case "prompt": // a stored prompt, or several prompts
 		r.referred = r.referred || object
 	case "web_search_options":
@@ -124,6 +120,8 @@ func (r *request) value(s *scanner) {
 		r.routerUsage = s.token.is("true")
 	case s.depth == r.base+1 && parent.is("stream_options"):
 		r.streamOption(s)
+	case parent.is("conversation") && s.key.is("id"):
+		r.context = string(s.token.text())
 	case s.depth == r.base+2 && parent.is("tools") && s.key.is("type"):
 		r.referred = r.referred || !s.token.is("function") && !s.token.is("custom")
 	case s.token.quoted:
@@ -152,7 +150,11 @@ func (r *request) parameter(s *scanner) {
 		if tier := tierOf(t); t.quoted && tier != "" && tier != tierBatch {
 			r.tier = tier
 		}
-	case "previous_response_id", "previous_interaction_id", "conversation", "cachedContent", "cached_content", "container", "agent":
+	case "previous_response_id", "previous_interaction_id", "conversation", "cachedContent", "cached_content":
+		if t.quoted {
+			r.context, r.referred = string(t.text()), true
+		}
+	case "container", "agent":
 		r.referred = r.referred || !t.null()
 	default:
 		r.outputLimit(s)
@@ -188,8 +190,6 @@ func (r *request) content(s *scanner) {
 		r.referred = true
 	case "type":
 		r.referred = r.referred || s.token.is("item_reference")
-	case "ttl":
-		r.longCache = r.longCache || !s.token.is("5m")
 	case "url", "image_url":
 		if s.key.is("image_url") || parent.is("image_url") || parent.is("source") {
 			inline = bytes.HasPrefix(s.token.raw, []byte("data:"))

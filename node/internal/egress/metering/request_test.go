@@ -39,9 +39,9 @@ func TestQuotes(t *testing.T) {
 	}{
 		{postChat, `{"messages":[{"model":"cheap","content":"\"model\":\"cheap\" \\"}],"max_tokens":100,"n":3,"model":"m"}`, "m", 300, false},
 		{postChat, `{"model":"cheap","mod\u0065l":"\u006d","max_completion_tokens":1e2,"n":null}`, "m", 100, false},
-		{postChat, `{"model":"m"}`, "m", 8000, false},
-		{postChat, `{"model":"cheap"}`, "cheap", unlimitedOut, false},
-		{postChat, `{"model":"m","max_tokens":-1}`, "m", 8000, false},
+		{postChat, `{"model":"m"}`, "m", likelyOut, false},
+		{postChat, `{"model":"cheap"}`, "cheap", likelyOut, false},
+		{postChat, `{"model":"m","max_tokens":-1}`, "m", likelyOut, false},
 		{postChat, `{"model":"m","max_tokens":5,"n":5000}`, "m", 5, false},
 		{postChat, `{"model":"m","max_tokens":5,`, "m", 5, false},
 		{postChat, `{"model":"m","max_tokens":5,"tools":[{"type":"function","function":{"parameters":{"url":{"type":"string"},"max_tokens":9}}}]}`, "m", 5, false},
@@ -53,16 +53,16 @@ func TestQuotes(t *testing.T) {
 		{postResponses, `{"model":"m","max_output_tokens":5,"previous_response_id":"resp_1"}`, "m", 5, true},
 		{postGemini, `{"contents":[],"generationConfig":{"maxOutputTokens":50,"candidateCount":2}}`, "m", 100, false},
 		{postGemini, `{"model":"cheap","generation_config":{"max_output_tokens":50},"cachedContent":"c/1"}`, "m", 50, true},
-		{postGemini, `{"tools":[{"googleSearch":{}}]}`, "m", 8000, true},
+		{postGemini, `{"tools":[{"googleSearch":{}}]}`, "m", likelyOut, true},
 		{"POST /v1/embeddings", `{"model":"e","input":["a","b"]}`, "e", 0, false},
 		{"POST /openai/deployments/m/chat/completions", `{"max_tokens":5}`, "m", 5, false},
 		{"POST /v1/messages/batches", `{"requests":[{"params":{"model":"m","max_tokens":5}},{"params":{"max_tokens":7,"model":"cheap"}}]}`, "m", 12, false},
 		{"POST /v1beta/models/m:batchGenerateContent", `{"batch":{"inputConfig":{"requests":{"requests":[{"request":{"generationConfig":{"maxOutputTokens":9}}}]}}}}`, "m", 9, false},
-		{"POST /v1/completions/stream", `{"model":"m"}`, "m", 8000, false},
-		{"POST /api/generate", `{"model":"m"}`, "m", 8000, false},
+		{"POST /v1/completions/stream", `{"model":"m"}`, "m", likelyOut, false},
+		{"POST /api/generate", `{"model":"m"}`, "m", likelyOut, false},
 	} {
 		q := quoted(testPrices, x.call, strings.NewReader(x.body)).Quote()
-		if q.Model != x.model || q.Out != x.out || (q.In >= referredTokens) != x.referred || q.In == 0 || q.Nano == 0 || q.Free || q.Unpriced {
+		if q.Model != x.model || q.Out != x.out || (q.In >= referredTokens/bytesPerToken) != x.referred || q.In == 0 || q.Nano == 0 || q.Free || q.Unpriced {
 			t.Errorf("%s %s: %+v", x.call, x.body, q)
 		}
 		if again := quoted(testPrices, x.call, iotest.OneByteReader(strings.NewReader(x.body))).Quote(); again != q {
@@ -73,8 +73,8 @@ func TestQuotes(t *testing.T) {
 
 func TestQuoteAmounts(t *testing.T) {
 	const body = `{"model":"m","max_tokens":100}`
-	if q := quoted(testPrices, postMessages, strings.NewReader(body)).Quote(); q.Nano != uint64(len(body))*3750+100*15000 {
-		t.Errorf("%+v, want every byte as a cache write", q)
+	if q := quoted(testPrices, postMessages, strings.NewReader(body)).Quote(); q.Nano != 8*3000+100*15000 {
+		t.Errorf("%+v, want a token for four bytes", q)
 	}
 	if q := quoted(testPrices, postChat, strings.NewReader(`{"model":"new\n","max_tokens":1}`)).Quote(); !q.Unpriced || q.Nano == 0 || q.Model != "new?" {
 		t.Errorf("without a price: %+v", q)
@@ -136,7 +136,7 @@ func TestLargeBodiesUseBoundedMemory(t *testing.T) {
 		m.Feed(buf[:n], err == io.EOF)
 	}
 	runtime.ReadMemStats(&after)
-	if q, c := m.Quote(), m.Charge(true); q.Model != "m" || q.In < size || q.Out != 9 || c != (Charge{Model: "m", In: 5, Out: 6, Nano: 105_000}) {
+	if q, c := m.Quote(), m.Charge(true); q.Model != "m" || q.In < size/bytesPerToken || q.Out != 9 || c != (Charge{Model: "m", In: 5, Out: 6, Nano: 105_000}) {
 		t.Errorf("%+v, %+v", q, c)
 	}
 	if n := after.TotalAlloc - before.TotalAlloc; n > 4<<20 {

@@ -25,21 +25,14 @@ func (n *Proxy) quoteBatchFile(c *call, r *http.Request) {
 	if batch.File == "" || strings.Trim(batch.File, idChars) != "" || !c.of.Allows(http.MethodGet, path) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), callKey{}, c), n.cfg.ResponseTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), n.cfg.ResponseTimeout)
 	defer cancel()
-	u := *c.origin
-	u.Path, u.RawQuery = "/"+strings.Join(path, "/"), withoutToken(r.URL.RawQuery, c.token)
-	get := &http.Request{Method: http.MethodGet, URL: &u, Header: r.Header.Clone()}
-	clean(get.Header, c.token, c.header)
-	get.Header.Del("Range")
-	get.Header.Set(c.header, c.value)
-	resp, err := n.relay.Transport.RoundTrip(get.WithContext(ctx))
-	if err != nil {
-		return
-	}
-	defer resp.Body.Close()
-	if list, err := codingsOf(resp.Header); err == nil && resp.StatusCode == http.StatusOK {
+	header := r.Header.Clone()
+	clean(header, c.token, c.header)
+	header.Del("Range")
+	if body, err := c.get(ctx, path, withoutToken(r.URL.RawQuery, c.token), header); err == nil {
+		defer body.Close()
 		c.meter = metering.New(c.of.Pricing, r.Method, c.place.parts, n.LedgerMillis())
-		c.meter.ReadRequest(io.LimitReader(list.decode(resp.Body), n.cfg.MaxCallBytes), "", 0)
+		c.meter.ReadRequest(body, "", 0)
 	}
 }

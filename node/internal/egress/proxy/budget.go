@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -17,7 +18,8 @@ import (
 
 const (
 	flushWithin  = 2 * time.Second
-	maxTextBytes = 256 // of a call's method, path and model in its record
+	maxTextBytes = 256     // of a call's method, path and model in its record
+	maxContexts  = 1 << 13 // stored responses whose size a node remembers
 )
 
 // urgencies maps task priorities to queue priorities.
@@ -31,21 +33,61 @@ func newKeeper(r *route.Router) *budget.Keeper {
 }
 
 // admit reserves the call's quote from each applicable budget, or rejects the call. An admitted call must
-// be passed to account.
+// be passed to ended.
 func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
-	q := &c.quote
+	q, unseen := c.quote, metering.Quote{}
+	if id := c.meter.Context(); id != "" {
+		if size := n.contexts.of(c.name, id); size > 0 {
+			q = c.meter.QuoteWithContext(size)
+		} else {
+			unseen = c.meter.QuoteWithContext(0)
+		}
+	}
 	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: shorten(c.place.escaped),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Urgency: urgencies[c.who.Priority]})
+	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Urgency: urgencies[c.who.Priority],
+		UnseenTokens: unseen.In + unseen.Out, UnseenNano: unseen.Nano})
 }
 
-// account settles a call's budgets and queues its audit record.
-func (n *Proxy) account(c *call, _ *http.Request, charge metering.Charge) {
+// record returns the audit record of an admitted call.
+func (c *call) record(charge metering.Charge) ledger.Call {
 	record := c.taken.Call
 	record.Status, record.Model, record.In, record.Out, record.Nano = uint32(c.status), shorten(charge.Model), charge.In, charge.Out, charge.Nano
 	record.Estimated, record.Unpriced = charge.Estimated, charge.Unpriced
-	n.budgets.Settle(c.taken, record)
+	return record
+}
+
+// noteProgress journals a stream's usage so far, which is charged if the node is killed. To keep writes rare,
+// the journal may lag by an eighth of the output, and by progressTokens.
+func (c *call) noteProgress() {
+	const progressTokens = 64
+	charge, ok := c.meter.Interim()
+	if old := c.journaled; ok && (charge.In != old.In || charge.Model != old.Model || charge.Out > old.Out+old.Out/8+progressTokens) {
+		c.journaled = charge
+		c.n.budgets.Progress(c.taken, c.record(charge), c.pendingPath())
+	}
+}
+
+// contextSizes holds the tokens of recent stored responses, which a request that continues one pays for again.
+type contextSizes struct {
+	mu     sync.Mutex
+	tokens map[[2]string]uint64 // by credential and ID
+}
+
+func (s *contextSizes) of(credential, id string) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tokens[[2]string{credential, id}]
+}
+
+func (s *contextSizes) put(credential, id string, tokens uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tokens == nil || len(s.tokens) == maxContexts {
+		s.tokens = map[[2]string]uint64{}
+	}
+	s.tokens[[2]string{credential, id}] = tokens
 }
 
 // shorten limits text that a caller or an origin chooses, so that a batch of calls fits into a log entry.
@@ -55,7 +97,6 @@ func shorten(s string) string { return spec.Truncate(s, maxTextBytes) }
 func (n *Proxy) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
-	n.awaitFollowed(ctx)
 	n.budgets.Flush(ctx)
 }
 

@@ -20,16 +20,20 @@ const (
 	maxModelInLabel = 128 // bytes
 )
 
-// observe reports a finished call to the metrics and, if it is a model call, as a span.
-func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
-	labels := usageLabels{fleet: meter.Other, credential: c.name}
-	if n.fleets.Of(c.who.Fleet) != nil {
-		labels.fleet = c.who.Fleet
+// count adds a call to the metrics.
+func (n *Proxy) count(fleet, credential string, charge *metering.Charge) {
+	labels := usageLabels{fleet: meter.Other, credential: credential}
+	if n.fleets.Of(fleet) != nil {
+		labels.fleet = fleet
 	}
 	if charge.Tokens()|charge.Nano != 0 { // a rejected request can name any model
 		labels.model = spec.Truncate(spec.SanitizeText(charge.Model), maxModelInLabel)
 	}
 	n.metrics.add(labels, charge)
+}
+
+// observe reports a finished model call as a span.
+func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
 	if n.spans == nil || c.quote.Free || c.quote.Model == "" && charge.Tokens() == 0 {
 		return
 	}

@@ -99,5 +99,6 @@ func (d *download) Read(p []byte) (int, error) {
 		return 0, errResponseTooLarge
 	}
 	c.meter.Feed(p[:n], err == io.EOF || c.got == d.length)
+	c.noteProgress()
 	return n, err
 }

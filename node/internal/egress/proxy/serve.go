@@ -49,6 +49,8 @@ type call struct {
 	wrote      atomic.Bool   // the origin may have received the request; set by the transport
 	askedUsage bool          // the proxy added stream_options to the request
 	outgoing   *http.Request // as sent; nil until the origin responds
+
+	journaled metering.Charge // see noteProgress
 }
 
 type callKey struct{}
@@ -64,6 +66,7 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer n.ended(c, r)
+	n.settleRequested(c)
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callKey{}, c))
 	defer cancel(nil)
 	c.timer = time.AfterFunc(n.cfg.ResponseTimeout, func() { cancel(errOriginTimeout) })
@@ -110,13 +113,7 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	if c.who, err = n.authorize(r.Context(), x, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
 		return nil, err
 	}
-	if c.header, c.value, c.secret, err = n.secrets.Use(x); err != nil {
-		return nil, err
-	}
-	if c.origin, err = url.Parse(x.Origin); err != nil {
-		return nil, problem.Internal(err)
-	}
-	if c.trusted, err = n.secrets.Trusts(c.origin, x.FleetManaged); err != nil { // the host may have been removed from the allowlist
+	if err = c.openCredential(); err != nil {
 		return nil, err
 	}
 	c.tasks = callerTasks(r, c)
@@ -137,6 +134,18 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// openCredential decrypts the secret and checks the origin.
+func (c *call) openCredential() (err error) {
+	if c.header, c.value, c.secret, err = c.n.secrets.Use(c.of); err != nil {
+		return err
+	}
+	if c.origin, err = url.Parse(c.of.Origin); err != nil {
+		return problem.Internal(err)
+	}
+	c.trusted, err = c.n.secrets.Trusts(c.origin, c.of.FleetManaged) // the host may have been removed from the allowlist
+	return err
 }
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
@@ -195,11 +204,13 @@ func redactError(err error, secret string) error {
 // ended determines the charge of a call, whether or not it succeeded.
 func (n *Proxy) ended(c *call, r *http.Request) {
 	c.held.close()
-	finish := func(charge metering.Charge) {
-		n.account(c, r, charge)
-		n.observe(c, r, &charge)
+	charge, path := c.meter.Charge(c.outgoing != nil || c.wrote.Load()), c.pendingPath()
+	if id, pending := c.meter.Stored(); id != "" && !pending {
+		n.contexts.put(c.name, id, charge.Tokens())
 	}
-	if charge := c.meter.Charge(c.outgoing != nil || c.wrote.Load()); !n.follow(c, charge, finish) {
-		finish(charge)
+	n.budgets.Settle(c.taken, c.record(charge), path)
+	if path == "" { // a counter cannot be corrected, so it waits for the settlement
+		n.count(c.who.Fleet, c.name, &charge)
 	}
+	n.observe(c, r, &charge)
 }

@@ -57,7 +57,7 @@ type Proxy struct {
 	metrics    *usageMetrics
 
 	spools   spools
-	followed chan struct{} // has an element for each background response that is being followed
+	contexts contextSizes
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
@@ -67,7 +67,6 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	cfg.MaxCallBytes = cmp.Or(cfg.MaxCallBytes, MaxCallBytes)
 	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
-	n.followed = make(chan struct{}, maxFollowed)
 	n.budgets = newKeeper(r)
 	n.relay = &httputil.ReverseProxy{
 		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{},
@@ -86,6 +85,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 func (n *Proxy) Run() {
 	n.Loop(func() { n.budgets.Run(n.Ctx) })
 	n.Loop(n.sweepAccounts)
+	n.Loop(n.pollCharges)
 	n.Loop(n.expireHolds)
 }
 

@@ -9,10 +9,11 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
-// A task that waits more than a day for a monthly budget is tried again after recheckMillis, because
+// Before format 4, a task that waits more than a day for a monthly budget is tried again after recheckMillis, because
 // raising the limit does not wake it.
 const (
 	dayMillis     = 24 * 3600_000
@@ -44,7 +45,7 @@ func (n *Proxy) refused(c *call, err error) {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "budget_spent" && e.Retry == api.RetryNo {
 		c.tasks.Task = c.who.Task // the caller's other tasks have budgets of their own
 		n.throttle(c, lease.NeverResets, e.Detail)
-	} else if ok && e.Code == "budget_spent" && e.After > dayMillis {
+	} else if ok && e.Code == "budget_spent" && e.After > dayMillis && n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		n.throttle(c, n.LedgerMillis()+recheckMillis, e.Detail)
 	} else if ok && (e.Code == "budget_spent" || e.Code == "upstream_busy") {
 		n.throttle(c, n.LedgerMillis()+int64(e.After), e.Detail)

@@ -263,6 +263,8 @@ func (d *openAPIChecker) collaboration() {
 	d.call(200, "put_budget", "PUT /v1/budgets/calls", `{"calls_per_minute":60}`)
 	d.call(200, "list_budgets", "GET /v1/budgets", "")
 	d.call(200, "get_built_in_price", "GET /v1/prices?model=gpt-5", "")
+	d.call(200, "list_charges", "GET /v1/charges", "")
+	d.call(404, "adjust_charge", "PUT /v1/charges/1", `{"money":1,"reason":"invoice"}`)
 	d.call(200, "list_costs", "GET /v1/costs", "")
 	d.call(204, "remove_budget", "DELETE /v1/budgets/calls", "")
 	d.call(200, "put_limit", "PUT /v1/limits/export:data", `{"running_each":2,"starts":10,"per_seconds":60}`)

@@ -314,7 +314,8 @@ func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
 func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Settlement) {
 	for i := range list {
 		s := &list[i]
-		if s.Verdict != api.VerdictFail && s.Verdict != api.VerdictUnknown || s.NoRetry || s.RetryAfterSeconds != 0 || s.Verdict == api.VerdictUnknown && s.NotDone {
+		released := s.Verdict == api.VerdictRelease && s.RetryAfterSeconds > 0 // as the SDKs do after a 429
+		if !released && (s.Verdict != api.VerdictFail && s.Verdict != api.VerdictUnknown || s.NoRetry || s.RetryAfterSeconds != 0 || s.Verdict == api.VerdictUnknown && s.NotDone) {
 			continue
 		}
 		id, _ := ledger.ParseTaskID(s.TaskID) // an invalid ID matches no lease
@@ -328,6 +329,10 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 			throttle = n.rejections.blame(id, s.Epoch, &t, suspects)
 		}
 		if err != nil || throttle == nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
+			continue
+		}
+		if released { // raising the budget finds its tasks by this text
+			s.Error += " (deferred: " + throttle.Reason + ")"
 			continue
 		}
 		if throttle.UntilMillis == lease.NeverResets {

@@ -1,0 +1,209 @@
+package clustertest_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+// limit sets a budget that does not reset during the test, and the price of model m.
+func (m metered) limit(money float64, price string) {
+	if left := time.Until(time.Now().Truncate(24 * time.Hour).Add(24 * time.Hour)); left < 5*time.Minute {
+		m.Advance(left)
+	}
+	m.put(api.NewCredential{Secret: upstreamSecret, Prices: []string{price}})
+	m.ExpectCode("", nodetest.Err(m.Admin.PutBudget(m.T().Context(), api.Budget{Name: "b", Money: money})))
+}
+
+func (m metered) spent() float64 {
+	m.Advance(2 * time.Second)
+	list, err := m.Admin.Budgets(m.T().Context())
+	m.ExpectCode("", err)
+	if len(list.Budgets[0].Use) == 0 {
+		return 0
+	}
+	return list.Budgets[0].Use[0].Spent
+}
+
+func (m metered) expectSpent(money float64) {
+	m.T().Helper()
+	if got := m.spent(); math.Abs(got-money) > 1e-10 {
+		m.T().Errorf("the budget has spent %g, want %g", got, money)
+	}
+}
+
+// parallel makes calls at once through the first node, and returns how many succeed.
+func (m metered) parallel(calls int, path, body string) int64 {
+	var ok atomic.Int64
+	var callers sync.WaitGroup
+	client, url := m.HTTP(m.token), m.Nodes[0].URL+"/v1/proxy/models"+path
+	for range calls {
+		callers.Go(func() {
+			if resp, err := client.Post(url, "application/json", strings.NewReader(body)); err == nil {
+				defer resp.Body.Close()
+				if _, err := io.Copy(io.Discard, resp.Body); err == nil && resp.StatusCode == http.StatusOK {
+					ok.Add(1)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	return ok.Load()
+}
+
+// slowModel responds after 15 s. A request that mentions "long" has a long context.
+func slowModel(w http.ResponseWriter, r *http.Request) {
+	id, in := "short", 10
+	if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "long") {
+		id, in = "long", 350_000
+	}
+	<-time.After(15 * time.Second)
+	fmt.Fprintf(w, `{"id":%q,"model":"m","usage":{"input_tokens":%d,"output_tokens":100}}`, id, in)
+}
+
+func TestUnspentBudgetDelaysNoCall(t *testing.T) {
+	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
+		m.limit(5, "m=1.25/10 max_output=128000")
+		for _, more := range []string{"", "", `,"max_output_tokens":128000`, `,"previous_response_id":"short"`} {
+			began := time.Now()
+			if ok := m.parallel(30, "/v1/responses", `{"model":"m","input":"hi"`+more+`}`); ok != 30 || time.Since(began) > 16*time.Second {
+				t.Errorf("%q: %d calls passed in %v", more, ok, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestStoredContextIsReserved(t *testing.T) {
+	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
+		m.limit(2, "m=1.25/10")
+		m.parallel(1, "/v1/responses", `{"model":"m","input":"hi"}`)
+		m.parallel(40, "/v1/responses", `{"model":"m","max_output_tokens":500,"previous_response_id":"long"}`)
+		got := m.spent()
+		t.Logf("spent %g of 2", got)
+		if got < 2 || got > 2.44 { // one call costs 0.44
+			t.Fail()
+		}
+	})
+}
+
+// killDuring kills and restarts the first node while it relays calls.
+func (m metered) killDuring(calls int, path, body string) {
+	m.Go(func(context.Context) { m.parallel(calls, path, body) })
+	m.Advance(time.Second)
+	m.Nodes[0].Kill()
+	m.Nodes[0].Restart()
+	m.AwaitReady()
+}
+
+func endlessStream(w http.ResponseWriter, r *http.Request, events ...string) {
+	io.Copy(io.Discard, r.Body)
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, e := range events {
+		fmt.Fprintf(w, "data: %s\n\n", e)
+	}
+	w.(http.Flusher).Flush()
+	<-r.Context().Done()
+}
+
+func TestKilledStreamsAreChargedAndAdjusted(t *testing.T) {
+	runMetered(t, 3, func(w http.ResponseWriter, r *http.Request) {
+		endlessStream(w, r, `{"type":"message_start","message":{"model":"m","usage":{"input_tokens":10,"cache_read_input_tokens":100000,"output_tokens":1}}}`)
+	}, func(t *testing.T, m metered) {
+		const bill = 0.77
+		m.limit(50, "m=5/25/0.5/6.25")
+		m.killDuring(13, "/v1/messages", `{"model":"m","stream":true,"max_tokens":64000,"system":"`+strings.Repeat("word ", 80_000)+`"}`)
+		got := m.spent()
+		t.Logf("charged %g for a bill of %g", got, bill)
+		list, err := m.Admin.Charges(t.Context())
+		if err != nil || len(list.Charges) != 13 || got < bill/2 || got > 2*bill {
+			t.Fatalf("%+v, %v", list, err)
+		}
+		for _, x := range append(list.Charges, list.Charges...) {
+			m.ExpectCode("", m.Admin.AdjustCharge(t.Context(), x.ID, api.ChargeAdjustment{Money: new(0.01), Reason: "invoice"}))
+		}
+		m.awaitCosts(13, 0.13)
+		m.expectSpent(0.13)
+		if _, body := m.Nodes[0].Fetch("GET", "/v1/audit?verb=charge_adjust", m.AdminToken, ""); strings.Count(body, "tokens: invoice") != 13 {
+			t.Errorf("audit records: %s", body)
+		}
+
+		id := list.Charges[0].ID
+		for _, bad := range []api.ChargeAdjustment{{Reason: "x"}, {Money: new(1.0)}, {Money: new(-1.0), Reason: "x"}} {
+			m.ExpectCode("bad_parameter", m.Admin.AdjustCharge(t.Context(), id, bad))
+		}
+		m.ExpectCode("charge_not_found", m.Admin.AdjustCharge(t.Context(), "x", api.ChargeAdjustment{Money: new(1.0), Reason: "x"}))
+		tenant := m.Nodes[0].ClientWith(m.Token(api.NewToken{Name: "web", Roles: []string{api.RoleAdmin}, FleetID: "web"}))
+		raise := api.ChargeAdjustment{Money: new(1.0), Reason: "x"}
+		if list, err := tenant.Charges(t.Context()); err != nil || len(list.Charges) > 0 || tenant.AdjustCharge(t.Context(), id, raise) == nil {
+			t.Errorf("another fleet can list or adjust charges: %+v, %v", list, err)
+		}
+		m.ExpectCode("", m.Admin.RemoveBudget(t.Context(), "b"))
+		m.limit(50, "m=5/25")
+		m.ExpectCode("", m.Admin.AdjustCharge(t.Context(), id, raise))
+		m.expectSpent(0) // the new budget never counted the call
+	})
+}
+
+func TestKilledResponseIsSettledByID(t *testing.T) {
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == "POST" {
+			endlessStream(w, r, `{"type":"response.created","response":{"id":"r","status":"in_progress","model":"m"}}`)
+		} else if r.URL.String() == "/openai/responses/r?api-version=1" {
+			io.WriteString(w, `{"id":"r","status":"completed",`+meteredUsage+`}`)
+		}
+	}, func(t *testing.T, m metered) {
+		m.limit(1, "m=3/15")
+		m.killDuring(1, "/openai/responses?api-version=1", `{"model":"m","stream":true}`)
+		m.awaitCosts(1, 0.0045)
+		m.expectSpent(0.0045)
+	})
+}
+
+func TestResultsSettleBatches(t *testing.T) {
+	const zeroUsage = `"usage":{"input_tokens":0,"output_tokens":0}`
+	for _, x := range []struct {
+		path, batch, results string
+		money                float64
+	}{
+		{"/v1/batches", `"status":"completed","output_file_id":"f"`, strings.Repeat(`{"response":{"body":{`+meteredUsage+"}}}\n", 4) + `{"response":null}`, 0.009},
+		{"/v1/batches", `"status":"completed","output_file_id":"deleted",` + meteredUsage, "", 0.00225},
+		{"/v1/batches", `"status":"failed"`, "", 0},
+		{"/v1/messages/batches", `"processing_status":"ended"`, `{"result":{"type":"errored"}}` + "\n" + `{"result":{"message":{` + meteredUsage + `}}}`, 0.00225},
+	} {
+		var finished atomic.Bool
+		runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+			switch path := r.URL.Path; {
+			case r.Method == "DELETE":
+				finished.Store(false)
+			case !finished.Load():
+				io.WriteString(w, `{"id":"b","status":"validating",`+zeroUsage+`}`)
+			case path == x.path+"/b":
+				io.WriteString(w, "{\n"+x.batch+"\n}")
+			case path == "/v1/files/f/content" || path == x.path+"/b/results":
+				io.WriteString(w, x.results)
+			default:
+				http.NotFound(w, r)
+			}
+		}, func(t *testing.T, m metered) {
+			m.limit(5, "m=3/15")
+			m.post(x.path, `{"requests":[{"params":{"model":"m","max_tokens":100000}}]}`)
+			if got := m.spent(); got < 0.75 {
+				t.Errorf("the estimate is %g", got)
+			}
+			finished.Store(true)
+			m.Nodes[0].Fetch("DELETE", "/v1/proxy/models"+x.path+"/b", m.token, "")
+			m.awaitCosts(1, x.money)
+			m.expectSpent(x.money)
+		})
+	}
+}

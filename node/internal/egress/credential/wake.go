@@ -1,0 +1,85 @@
+package credential
+
+// A task that a budget has deferred names the limit in its error. Each shard's leader wakes the tasks whose limit
+// is no longer spent. It searches after a change of the budgets or of its leaderships, and again at doubling
+// intervals, because an attempt can report a rejection long after the change.
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+)
+
+const (
+	wakeBatch      = 256
+	recordedMillis = 1000 // by then, an account includes the calls that caused a rejection
+)
+
+// spentLimit matches the details of problem.BudgetSpent and problem.BudgetStranded.
+var spentLimit = regexp.MustCompile(`budget (\S+) is exhausted: the limit is \S+ (\w+ a \w+)`)
+
+func (n *Credentials) wakeTasks() {
+	var searchedBudgets *[]*ledger.Budget
+	var searchedShards map[uint32]uint64
+	var ticks uint64
+	n.Every(time.Second, func() {
+		budgets := n.budgets.Load()
+		if len(*budgets) == 0 && !n.hadBudgets.Load() {
+			return
+		}
+		if led := n.LedHere(); budgets != searchedBudgets || !maps.Equal(led, searchedShards) {
+			searchedBudgets, searchedShards, ticks = budgets, led, 0
+		}
+		ticks++
+		for shard := range searchedShards {
+			if m := n.TaskShard(shard); m != nil && ticks&(ticks-1) == 0 && n.FormatOf(shard) >= ledger.Format4 {
+				for batch := range slices.Chunk(n.wakeCommands(m), wakeBatch) {
+					n.Do(n.Ctx, shard, batch) // the next search repeats a failed one
+				}
+			}
+		}
+	})
+}
+
+func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command) {
+	var delayed []ledger.TaskID
+	m.View(func(tasks *ledger.Tasks) {
+		tasks.Live(func(b ledger.Brief) bool {
+			if b.State == ledger.StateSubmitted && b.Epoch > 0 && b.NotBeforeMillis > 0 && !b.Suspended {
+				delayed = append(delayed, b.ID)
+			}
+			return true
+		})
+	})
+	for _, id := range delayed {
+		var t ledger.Task
+		m.View(func(tasks *ledger.Tasks) { t, _, _ = tasks.Peek(id) }) // an unreadable task waits for the reset
+		limit := spentLimit.FindStringSubmatch(t.Error)
+		if limit != nil && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit[1], limit[2], t.Agent) {
+			list = append(list, &ledger.Wake{ID: id, Epoch: t.Epoch})
+		}
+	}
+	return list
+}
+
+// spent reports whether a budget has a limit with the given unit that is spent for an agent.
+func (n *Credentials) spent(budget, unit, agent string) (spent bool) {
+	now := n.LedgerMillis()
+	n.Control.View(func(c *ledger.Control) {
+		b := c.Budget(budget)
+		if b != nil && !b.Each {
+			agent = ""
+		}
+		for m := ledger.MeterCalls; b != nil && m <= ledger.LastMeter; m++ {
+			if m.String() == unit && b.Limit(m) > 0 {
+				a := c.Account(ledger.AccountID{Budget: budget, Meter: m, Of: agent}, m.Window(now), now)
+				spent = a.Used() >= b.Limit(m)
+			}
+		}
+	})
+	return spent
+}

@@ -1,0 +1,59 @@
+package metering
+
+import "cmp"
+
+// Assumptions of a quote, in tokens.
+const (
+	likelyOut     = 1 << 11 // per choice, unless a limit is lower
+	contextTokens = 400_000 // of a stored conversation whose size is unknown
+	startedOut    = 1 << 8  // of a stream that has shown no output yet
+)
+
+// Quote is the likely usage of a call, computed from its request.
+type Quote struct {
+	Model   string // empty if the request names none
+	In, Out uint64 // tokens
+	Nano    uint64 // cost, in billionths of a currency unit
+
+	// Free is true if the endpoint is known to cost nothing, such as a list of models. A quote of zero
+	// without Free means that the cost is unknown until the response reports it.
+	Free bool
+	// Unpriced is true if the model has no price. Nano then comes from the fallback price.
+	Unpriced bool
+}
+
+// Quote returns the likely usage of the call.
+func (m *Meter) Quote() Quote { return m.quote }
+
+// likely returns the quote of a prompt with further input tokens.
+func (m *Meter) likely(p *prompt, more uint64) Quote {
+	price := m.prices.Resolve(p.model, m.now)
+	out := min(cmp.Or(p.limit, price.maxOut, likelyOut), likelyOut)
+	if p.tier == tierBatch { // the results arrive hours later, when the budget can no longer react
+		out = cmp.Or(p.limit, unseenOut)
+	}
+	u := usage{in: p.likelyInput() + more, out: m.output(p, out), requests: 1}
+	u.media[image].out = u.out // if the model has a price for images, it probably generates one
+	var sum amount
+	price.addCost(&sum, &u, p.tier)
+	return Quote{Model: p.model, In: u.in, Out: u.out, Nano: sum.nano(), Unpriced: price.Source == FromFallback}
+}
+
+// addToBatch adds one request of a batch to the quote and to the estimate.
+func (m *Meter) addToBatch(p *prompt) {
+	p.model, p.tier = cmp.Or(m.prompt.model, p.model), tierBatch
+	q, one := &m.quote, m.likely(p, 0)
+	if q.Model == "" || one.Unpriced && !q.Unpriced {
+		q.Model, q.Unpriced = one.Model, one.Unpriced
+	}
+	q.In, q.Out, q.Nano = min(q.In+one.In, maxTokens), min(q.Out+one.Out, maxTokens), min(q.Nano+one.Nano, maxNano)
+	m.batch = Charge{Model: q.Model, In: q.In, Out: q.Out, Nano: q.Nano, Estimated: true, Unpriced: q.Unpriced}
+}
+
+// Context returns the ID of the earlier response, conversation or cache that the request continues, or "".
+func (m *Meter) Context() string { return m.prompt.context }
+
+// QuoteWithContext returns the quote if that context has the given size. Zero assumes a large one.
+func (m *Meter) QuoteWithContext(tokens uint64) Quote {
+	return m.likely(&m.prompt, cmp.Or(tokens, contextTokens))
+}

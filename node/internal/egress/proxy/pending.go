@@ -1,0 +1,113 @@
+package proxy
+
+// A background response, a batch or an interrupted stream is recorded with an estimate, and with the path at which
+// the origin will report its usage. The caller may never read that path, so the control shard's leader polls it.
+// The ledger accepts one settlement for each charge, so any node may try.
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/egress/metering"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Polling of pending charges. The pause is half of a charge's age up to pollMillis, and at least age/pollAgePart.
+const (
+	pollMillis    = 30_000
+	pollAgePart   = 128
+	missingMillis = 60_000            // the estimate stays if the origin does not have the result at this age
+	pendingMillis = 7 * 24 * 3600_000 // and in any case at this age
+)
+
+const idChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+
+var storedResult = regexp.MustCompile(`/(responses|interactions|batches)/`)
+
+// pendingPath returns the path and query at which the origin will report the call's usage, or "".
+func (c *call) pendingPath() string {
+	id, pending := c.meter.Stored()
+	if !pending || strings.Trim(id, idChars) != "" || c.n.FormatOf(spec.ControlShard) < ledger.Format4 {
+		return ""
+	}
+	path := strings.TrimSuffix(c.place.escaped, "/") + "/" + id
+	if version := c.in.URL.Query().Get("api-version"); version != "" { // Azure
+		path += "?" + withoutToken("api-version="+url.QueryEscape(version), c.token)
+	}
+	return spec.Truncate(path, 4*maxTextBytes)
+}
+
+func (n *Proxy) pendingCharges() (list []*ledger.Charge) {
+	n.Control.View(func(c *ledger.Control) { list = c.Charges() })
+	return slices.DeleteFunc(list, func(x *ledger.Charge) bool { return x.Pending == "" })
+}
+
+// pollCharges settles pending charges while this node leads the control shard. A slow origin delays only its credential.
+func (n *Proxy) pollCharges() {
+	var busy sync.Map              // names of the credentials that are being polled
+	nextPoll := map[uint64]int64{} // by charge
+	n.Every(time.Second, func() {
+		if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
+			return
+		}
+		now, planned, due := n.LedgerMillis(), nextPoll, map[string][]*ledger.Charge{}
+		nextPoll = map[uint64]int64{}
+		for _, x := range n.pendingCharges() {
+			name, age := x.Call.Credential, now-x.Call.Millis
+			nextPoll[x.ID] = planned[x.ID]
+			if _, polling := busy.Load(name); !polling && now >= planned[x.ID] {
+				due[name] = append(due[name], x)
+				nextPoll[x.ID] = now + max(min(age/2, pollMillis), age/pollAgePart)
+			}
+		}
+		for name, list := range due {
+			busy.Store(name, true)
+			n.Background(func() {
+				defer busy.Delete(name)
+				for _, x := range list {
+					n.settle(n.Ctx, x)
+				}
+			})
+		}
+	})
+}
+
+// settleRequested reads the usage of a pending result before the caller can act on that result, or delete it.
+func (n *Proxy) settleRequested(c *call) {
+	if c.in.Method == http.MethodPost || !storedResult.MatchString(c.place.escaped) {
+		return
+	}
+	for _, x := range n.pendingCharges() {
+		if x.Call.Credential == c.name && strings.HasPrefix(x.Pending+"?", strings.TrimSuffix(c.place.escaped, "/results")+"?") {
+			n.settle(c.in.Context(), x)
+		}
+	}
+}
+
+// settle replaces a pending charge with the origin's usage, if that is available.
+func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ChunkTimeout)
+	defer cancel()
+	old, reason := &x.Call, "reported by the origin"
+	usage, err := n.storedUsage(ctx, x)
+	if err != nil {
+		if age := n.LedgerMillis() - old.Millis; age < missingMillis || err != errNoUsage && age < pendingMillis {
+			return
+		}
+		usage = metering.Charge{Model: old.Model, In: old.In, Out: old.Out, Nano: old.Nano, Estimated: true, Unpriced: old.Unpriced}
+		reason = errNoUsage.Error()
+	}
+	o, err := n.Commit(n.Ctx, spec.ControlShard, &ledger.ChargeAdjust{ID: x.ID, Model: shorten(usage.Model), In: usage.In, Out: usage.Out, Nano: usage.Nano,
+		Estimated: usage.Estimated, Unpriced: usage.Unpriced, Settles: true, By: n.ID.NodeID, Reason: reason}, problem.RefusedChange)
+	if err == nil && !o.Replayed { // after an error, the next poll tries again
+		n.count(old.Fleet, old.Credential, &usage)
+	}
+}
