@@ -232,9 +232,8 @@ func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
 	if t.history != nil && c.Status/100 == 2 && pending == "" {
 		t.history.note(usageOf(&t.Call), usageOf(&c))
 	}
-	e := k.inFlight[t.id]
+	e := &entry{t.id, c, t.charges(&c), pending}
 	delete(k.inFlight, t.id)
-	e.call, e.charges, e.pending = c, t.charges(&c), pending
 	k.journal.writeEntry(recordEnd, e)
 	if k.finished = append(k.finished, e); len(k.finished) == batchCalls || k.closing {
 		k.Wake()

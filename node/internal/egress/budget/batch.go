@@ -102,10 +102,8 @@ func (k *Keeper) next(periodic, all bool) *batch {
 		return nil
 	}
 	b := &batch{began: now}
-	k.Cluster.View(func(c *ledger.Control) {
-		// Nodes of earlier releases number their batches by time too.
-		k.number, b.legacy = max(k.number+1, c.LastBatch(k.Node)+1, uint64(now)<<10), c.Format() < ledger.Format3
-	})
+	// Nodes of earlier releases number their batches by time too.
+	k.Cluster.View(func(c *ledger.Control) { k.number = max(k.number+1, c.LastBatch(k.Node)+1, uint64(now)<<10) })
 	b.Node, b.Number = k.Node, k.number
 	k.fill(b, len(k.finished), due, periodic)
 	if k.recovered = max(k.recovered-len(b.entries), 0); k.recovered == 0 {
@@ -151,6 +149,7 @@ func (k *Keeper) dueShares(now int64, periodic, all bool) (due []*share) {
 func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 	var format uint8
 	k.Cluster.View(func(c *ledger.Control) { format = c.Format() })
+	b.legacy = format < ledger.Format3
 	spent := map[*share]int64{}
 	add := func(s *share, amount int64) {
 		if _, listed := spent[s]; !listed {

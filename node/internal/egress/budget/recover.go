@@ -58,7 +58,7 @@ func (k *Keeper) verify(ctx context.Context) bool {
 	defer k.mu.Unlock()
 	b := &batch{Spending: ledger.Spending{Node: k.Node, Number: k.number}, began: k.Cluster.Now()}
 	var last uint64
-	k.Cluster.View(func(c *ledger.Control) { last, b.legacy = c.LastBatch(k.Node), c.Format() < ledger.Format3 })
+	k.Cluster.View(func(c *ledger.Control) { last = c.LastBatch(k.Node) })
 	switch {
 	case last > k.number: // the journal lost its end or is an old copy, so its calls may be recorded already
 		k.discard(k.recovered)

@@ -38,6 +38,9 @@ func (s *Sweeper) Sweep(ctx context.Context) {
 			budgets = append(budgets, c.StoredAccounts(b.Name))
 		}
 	})
+	if s.running == nil {
+		s.running = map[string]bool{}
+	}
 	examined := 0
 	for _, accounts := range budgets {
 		slices.SortFunc(accounts, func(a, b *ledger.Account) int { return cmp.Compare(a.Millis, b.Millis) })
@@ -49,7 +52,7 @@ func (s *Sweeper) Sweep(ctx context.Context) {
 			obsolete := a.Window < a.Meter.Window(now) || a.Meter == ledger.MeterOpen // every slot has expired
 			if a.Meter.PerTask() && (excess > 0 || a.Millis < now-taskAccountMillis) && !s.running[a.Of] && examined < sweepTasks {
 				if examined, obsolete = examined+1, s.Finished(ctx, a.Of); !obsolete {
-					s.skip(a.Of)
+					s.running[a.Of] = true
 				}
 			}
 			if obsolete {
@@ -63,11 +66,4 @@ func (s *Sweeper) Sweep(ctx context.Context) {
 	if len(command.Accounts) > 0 {
 		_, _ = s.Cluster.Propose(ctx, []ledger.Command{command}) // the next sweep tries again
 	}
-}
-
-func (s *Sweeper) skip(task string) {
-	if s.running == nil {
-		s.running = map[string]bool{}
-	}
-	s.running[task] = true
 }

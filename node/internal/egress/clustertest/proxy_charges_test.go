@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -206,4 +207,55 @@ func TestResultsSettleBatches(t *testing.T) {
 			m.expectSpent(x.money)
 		})
 	}
+}
+
+func TestBackgroundResponseIsSettledAtFormat3(t *testing.T) {
+	o := nodetest.Options{Nodes: 1, Secure: true, MaxFormat: func(string) uint8 { return ledger.Format3 }}
+	runMeteredWith(t, o, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == "POST" {
+			io.WriteString(w, `{"id":"r","status":"queued"}`)
+		} else {
+			io.WriteString(w, `{"id":"r","status":"completed",`+meteredUsage+`}`)
+		}
+	}, func(t *testing.T, m metered) {
+		const request = `{"model":"m","background":true,"max_output_tokens":1000}` // 14 tokens
+		m.post("/v1/responses", request)
+		m.awaitCosts(1, 0.0045)
+		m.post("/v1/responses", request)
+		m.Nodes[0].Stop()
+		m.Nodes[0].Restart()
+		m.awaitCosts(2, 0.0045+14*3e-6+1000*15e-6)
+	})
+}
+
+func TestUndeclaredModelPathStaysLimited(t *testing.T) {
+	runMetered(t, 3, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, `{`+meteredUsage+`}`)
+	}, func(t *testing.T, m metered) {
+		m.limit(0.001, "m=3/15")
+		m.ExpectCode("", nodetest.Err(m.Admin.PutCredential(t.Context(), api.NewCredential{Name: "plain", Origin: m.put(api.NewCredential{}).Origin,
+			Header: "x-api-key: @-", Secret: upstreamSecret, Allow: []string{"* /**"}, While: api.WhileRegistered})))
+		m.Nodes[0].Fetch("POST", "/v1/proxy/plain/infer", m.token, "{}")
+		m.expectSpent(0.015)
+		m.RestartAll()
+		m.AwaitReady()
+		for _, n := range m.Nodes {
+			if status, body := n.Fetch("POST", "/v1/proxy/plain/infer", m.token, "{}"); status != http.StatusTooManyRequests {
+				t.Errorf("%d %s", status, body)
+			}
+		}
+	})
+}
+
+func TestChargeWithoutAFleetBelongsToTheDefaultFleet(t *testing.T) {
+	runMetered(t, 1, func(http.ResponseWriter, *http.Request) {}, func(t *testing.T, m metered) {
+		m.token = m.Token(api.NewToken{Name: "solo", Roles: []string{api.RoleAgent}, Agents: []string{"solo"}})
+		m.post("/v1/messages", `{"model":"m"}`)
+		m.Advance(time.Second)
+		tenant := m.Nodes[0].ClientWith(m.Token(api.NewToken{Name: "own", Roles: []string{api.RoleAdmin}, FleetID: api.DefaultFleet}))
+		if list, err := tenant.Charges(t.Context()); err != nil || len(list.Charges) != 1 || list.Charges[0].FleetID != "" {
+			t.Errorf("%+v, %v", list, err)
+		}
+	})
 }

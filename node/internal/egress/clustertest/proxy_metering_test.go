@@ -31,7 +31,11 @@ type metered struct {
 const meteredUsage = `"model":"m","usage":{"prompt_tokens":1000,"completion_tokens":100}`
 
 func runMetered(t *testing.T, nodes int, origin http.HandlerFunc, test func(*testing.T, metered)) {
-	nodetest.Run(t, nodetest.Options{Nodes: nodes, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+	runMeteredWith(t, nodetest.Options{Nodes: nodes, Secure: true}, origin, test)
+}
+
+func runMeteredWith(t *testing.T, o nodetest.Options, origin http.HandlerFunc, test func(*testing.T, metered)) {
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 		m := metered{Cluster: c}
 		m.put(api.NewCredential{Origin: c.NewHost().Serve(origin), Header: "x-api-key: @-", Secret: upstreamSecret, Allow: []string{"* /**"},
 			While: api.WhileRegistered, Prices: []string{"m=3/15"}})

@@ -38,11 +38,13 @@ func TestSpentBudgetBlocksOnlyModelAPIs(t *testing.T) {
 		}
 	}, func(t *testing.T, m metered) {
 		m.ExpectCode("", nodetest.Err(m.Admin.PutBudget(t.Context(), api.Budget{Name: "all", Money: 0.001})))
-		m.wantStatus(200, "/ask")
+		old := m.put(api.NewCredential{})
+		paid := api.NewCredential{Name: "paid", Origin: old.Origin, Header: old.Header, Allow: old.Allow, While: old.While, Prices: old.Prices, Secret: upstreamSecret}
+		m.ExpectCode("", nodetest.Err(m.Admin.PutCredential(t.Context(), paid)))
+		m.Nodes[0].Fetch("POST", "/v1/proxy/paid/ask", m.token, "{}")
 		m.awaitCosts(1, 0.0045)
 		m.wantStatus(429, "/ask")
 
-		old := m.put(api.NewCredential{})
 		m.put(api.NewCredential{Origin: old.Origin, Header: old.Header, Allow: old.Allow, While: old.While, Replace: true})
 		m.wantStatus(200, "/repos/a/b/pulls")
 		m.wantStatus(200, "/channels/1/messages")

@@ -26,7 +26,7 @@ func (n *Credentials) Charges(ctx context.Context) (api.ChargeList, error) {
 	var stored []*ledger.Charge
 	n.Control.View(func(c *ledger.Control) { stored = c.Charges() })
 	for _, x := range slices.Backward(stored) {
-		if !visible(&caller, x.Call.Fleet) {
+		if !caller.Sees(x.Call.Fleet) {
 			continue
 		}
 		c := &x.Call
@@ -61,7 +61,7 @@ func (n *Credentials) AdjustCharge(ctx context.Context, r ops.ByID[api.ChargeAdj
 	var x ledger.Charge
 	n.Control.View(func(c *ledger.Control) { x, _ = c.Charge(id) })
 	old, caller, missing := &x.Call, api.CallerOf(ctx), problem.ChargeNotFound.Errorf("there is no adjustable charge %.40q", r.ID)
-	if x.ID == 0 || !visible(&caller, old.Fleet) {
+	if x.ID == 0 || !caller.Sees(old.Fleet) {
 		return missing
 	}
 	c := &ledger.ChargeAdjust{ID: id, Model: old.Model, In: *cmp.Or(in.TokensIn, &old.In), Out: *cmp.Or(in.TokensOut, &old.Out), Nano: old.Nano,

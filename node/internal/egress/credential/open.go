@@ -24,6 +24,7 @@ type Parsed struct {
 	rules     []rule
 	redirects []*url.URL             // origin patterns
 	secret    atomic.Pointer[string] // nil until first decrypted
+	recalled  atomic.Int64           // second of the last search by RecallCharged
 }
 
 func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {

@@ -139,6 +139,20 @@ func (n *Credentials) checkUnpriced(ctx context.Context, add route.AddCheck) {
 	}
 }
 
+// RecallCharged sets x.Pricing.Charged if x declares no API, and any node has charged it in the last month.
+func (n *Credentials) RecallCharged(x *Parsed) {
+	now := n.LedgerMillis() / 1000
+	if len(n.Budgets()) == 0 || x.recalled.Load() == now || x.Pricing.Charged.Load() || modelAPIOf(x.Credential) != "" {
+		return
+	}
+	defer x.recalled.Store(now)
+	var costs *ledger.CostView
+	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
+	from := max(now/daySeconds-31, x.recalled.Load()/daySeconds-1, 0)
+	total, _ := costs.Total(ledger.CostQuery{Credential: x.Name, FromDay: uint32(from)}) // checkUnpriced reports a failure
+	x.Pricing.Charged.CompareAndSwap(false, total.Calls > 0)
+}
+
 // minEstimatedCalls keeps a few interrupted calls from causing a warning.
 const minEstimatedCalls = 10
 

@@ -147,12 +147,26 @@ func TestAPIDecidesWhatIsBillable(t *testing.T) {
 		want      bool
 	}{
 		{NoAPI, postChat, false}, {"", postChat, true}, {"", bedrock + "converse", true}, {"", "POST /api/chat", true}, {"", "POST /cars", false},
-		{"openai", "POST /v1/conversations", false}, {"other", "POST /v1/conversations", true}, {"google", "POST /upload/v1beta/files", false},
+		{"openai", "POST /v1/threads/t/runs", true}, {"openai", "POST /v1/conversations", false}, {"other", "POST /v1/conversations", true}, {"google", "POST /upload/v1beta/files", false},
 	} {
 		m := quoted(NewPrices(Settings{API: x.api}), x.call, strings.NewReader(`{"model":"m"}`))
 		m.Respond(200, "text/plain")
 		if c := m.Charge(true); c.Nano > 0 != x.want || x.want && m.Quote().Free {
 			t.Errorf("%+v: %+v, %+v", x, m.Quote(), c)
 		}
+	}
+}
+
+func TestEstimateIncludesAKnownContext(t *testing.T) {
+	m := quoted(testPrices, "POST /v1/responses", strings.NewReader(`{"model":"m","background":true,"previous_response_id":"r"}`))
+	m.QuoteWithContext(300_000)
+	if c := m.Charge(true); c.In < 300_000 {
+		t.Errorf("%+v", c)
+	}
+}
+
+func TestZeroTotalsDoNotSettleABatch(t *testing.T) {
+	if new(Charge).AddResult(testPrices, testNow, []byte(`{"status":"completed","usage":{"input_tokens":0,"output_tokens":0}}`), true) {
+		t.Error("the batch became free")
 	}
 }

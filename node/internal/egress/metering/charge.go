@@ -23,9 +23,9 @@ func (m *Meter) Charge(sent bool) Charge {
 	case !reported && (!sent || rejected(m.status) || r.onlyError()):
 		return c
 	case !reported && m.endpoint == batch:
-		return m.batch
+		return m.quote.Charge
 	case m.quote.Free:
-		m.prices.sawUsage.Store(true)
+		m.prices.Charged.Store(true)
 	}
 	tier := cmp.Or(r.usage.speed, r.usage.tier)
 	if c.Estimated = !reported || !r.final() || m.incomplete(r, &u); c.Estimated {
@@ -137,16 +137,4 @@ func (m *Meter) estimate(r *response, u *usage) {
 		out = max(out, m.output(p, unseenOut))
 	}
 	u.out = max(u.out, min(max(out, 1), m.output(p, limit)))
-}
-
-// Unpriced returns the model if it has no price, as far as the call is known.
-func (m *Meter) Unpriced() (model string, ok bool) {
-	switch r := m.response; {
-	case r != nil && r.reported:
-		c := m.Charge(true)
-		return c.Model, c.Unpriced
-	case r != nil && r.model != "" && m.billable:
-		return r.model, m.price(r.model).Source == FromFallback
-	}
-	return m.quote.Model, m.quote.Unpriced
 }

@@ -20,7 +20,6 @@ type Meter struct {
 
 	prompt     prompt
 	quote      Quote
-	batch      Charge // estimate of all requests in a batch
 	edit       Edit
 	background bool
 
@@ -39,10 +38,10 @@ func New(prices *Prices, method string, path []string, now int64) *Meter {
 	if prices.api == NoAPI {
 		m.endpoint = free
 	}
-	stores := m.endpoint == unknown && slices.ContainsFunc(path, func(s string) bool { return slices.Contains(storage[prices.api], s) })
+	stores := m.endpoint == unknown && !slices.Contains(path, "runs") && slices.ContainsFunc(path, func(s string) bool { return slices.Contains(storage[prices.api], s) })
 	m.billable = prices.api != "" && method == "POST" && m.endpoint != free && !stores
-	if m.endpoint == free || prices.api == "" && !prices.sawUsage.Load() && !providerPath(path) {
-		m.quote = Quote{Model: m.prompt.model, Free: true}
+	if m.endpoint == free || prices.api == "" && !prices.Charged.Load() && !providerPath(path) {
+		m.quote = Quote{Charge: Charge{Model: m.prompt.model}, Free: true}
 	}
 	return m
 }
@@ -57,13 +56,13 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 	if m.endpoint == batch {
 		r.item = m.addToBatch
 	}
-	if boundary := formBoundary(contentType); boundary != "" {
-		r.model = formModel(multipart.NewReader(body, boundary))
-		r.mediaTokens = max(uint64(size)/mediaBytesPerToken, minMediaTokens)
+	if strings.HasPrefix(contentType, "multipart/") {
+		r.model = formModel(body, contentType)
+		r.otherTokens = max(uint64(size)/mediaBytesPerToken, minMediaTokens)
 	} else if _, err := io.Copy(r, body); err != nil || !r.complete {
 		r.bytes = uint64(max(r.offset, size)) - r.mediaBytes
 	}
-	if m.batch.Estimated {
+	if m.quote.Estimated {
 		m.billable, m.quote.Free, m.prompt.model = true, false, m.quote.Model
 		return
 	}
@@ -76,28 +75,22 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 		return
 	}
 	m.billable, m.quote.Free = true, false
-	if m.background = r.background && m.endpoint == stored; m.endpoint == batch { // its requests are in a file
+	m.background = r.background && m.endpoint == stored
+	if m.endpoint == batch { // its requests are in a file
 		m.prompt.referred = true
 		m.addToBatch(&m.prompt)
 		return
 	}
-	m.quote = m.likely(&m.prompt, 0)
+	m.quote = m.likely(&m.prompt)
 	if m.endpoint == chat && r.complete && r.stream && !r.usageIsOn && !r.routerUsage {
 		m.edit = r.askUsage
 	}
 }
 
-// formBoundary returns the boundary of a multipart form, or "" for another content type.
-func formBoundary(contentType string) string {
-	if !strings.HasPrefix(contentType, "multipart/") {
-		return ""
-	}
-	_, params, _ := mime.ParseMediaType(contentType) // nil if invalid
-	return params["boundary"]
-}
-
 // formModel returns the field "model" of a form, or "".
-func formModel(form *multipart.Reader) string {
+func formModel(body io.Reader, contentType string) string {
+	_, params, _ := mime.ParseMediaType(contentType) // nil if invalid
+	form := multipart.NewReader(body, params["boundary"])
 	for {
 		part, err := form.NextRawPart()
 		if err != nil {
@@ -120,15 +113,12 @@ func (m *Meter) output(p *prompt, each uint64) uint64 {
 
 // likelyInput estimates the input tokens of a prompt.
 func (p *prompt) likelyInput() uint64 {
-	in := (p.bytes+bytesPerToken-1)/bytesPerToken + p.mediaTokens
+	in := (p.bytes+bytesPerToken-1)/bytesPerToken + p.otherTokens
 	if p.referred {
 		in += referredTokens / bytesPerToken
 	}
 	return max(in, 1)
 }
-
-// Billable reports whether the request is one for a model, and so costs something once it is sent.
-func (m *Meter) Billable() bool { return m.billable }
 
 // UsageEdit returns the change to the decoded request body that makes a stream report its usage, if it needs
 // one. The response to the changed request must pass through [HideUsage].

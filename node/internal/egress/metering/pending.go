@@ -40,5 +40,5 @@ func (c *Charge) AddResult(prices *Prices, millis int64, body []byte, inBatch bo
 	x := m.Charge(true)
 	*c = Charge{Model: x.Model, In: min(c.In+x.In, maxTokens), Out: min(c.Out+x.Out, maxTokens), Nano: min(c.Nano+x.Nano, maxNano),
 		Estimated: c.Estimated || x.Estimated, Unpriced: c.Unpriced || x.Unpriced}
-	return m.response.reported
+	return m.response.reported && (!inBatch || m.response.usage.counts != counts{}) // zeros are a batch's placeholder
 }

@@ -65,9 +65,6 @@ func TestPricePrecedence(t *testing.T) {
 			t.Errorf("%s: %s, want %s", model, got.Rule, want)
 		}
 	}
-	if got := p.Resolve("b", testNow); got.maxOut != 7 {
-		t.Errorf("a rule hides the table's output limit: %d", got.maxOut)
-	}
 	if got := NewPrices(Settings{Rules: []string{"m=1/1", "*=2/2"}}).Resolve("m-20250101", testNow); got.Model != "m" {
 		t.Errorf("a later wildcard wins over the undated name: %s", got.Rule)
 	}

@@ -40,11 +40,11 @@ type Settings struct {
 
 // Prices resolves the model names of one credential. It is safe for concurrent use.
 type Prices struct {
-	rules    []*Price
-	table    func() *table // nil if there is none; parsed on first use
-	builtIn  bool
-	api      string
-	sawUsage atomic.Bool // a call that seemed free has reported usage
+	rules   []*Price
+	table   func() *table // nil if there is none; parsed on first use
+	builtIn bool
+	api     string
+	Charged atomic.Bool // calls have reported usage, so unknown endpoints are not free
 
 	mu    sync.Mutex
 	day   int64 // the day for which cache is valid
@@ -58,8 +58,6 @@ const maxCached = 256
 type Resolved struct {
 	*Price
 	Source Source
-
-	maxOut uint64 // from the first source that knows it
 }
 
 // NewPrices returns the prices for the settings. It ignores invalid rules.
@@ -113,16 +111,8 @@ func (p *Prices) resolve(names []string, now int64) Resolved {
 	if p.builtIn {
 		found[FromBuiltIn] = builtIn().find(names, now)
 	}
-	var r Resolved
-	for source, x := range found {
-		if x != nil && r.Price == nil {
-			r.Price, r.Source = x, Source(source)
-		}
-		if x != nil && r.maxOut == 0 {
-			r.maxOut = x.MaxOut
-		}
-	}
-	return r
+	source := slices.IndexFunc(found[:], func(x *Price) bool { return x != nil })
+	return Resolved{found[source], Source(source)}
 }
 
 // matchRule returns the first rule that matches any of a model's names. A rule for one snapshot wins

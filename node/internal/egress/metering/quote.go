@@ -11,49 +11,48 @@ const (
 
 // Quote is the likely usage of a call, computed from its request.
 type Quote struct {
-	Model   string // empty if the request names none
-	In, Out uint64 // tokens
-	Nano    uint64 // cost, in billionths of a currency unit
+	Charge // Estimated is set only for a batch, whose quote is also its first charge
 
 	// Free is true if the endpoint is known to cost nothing, such as a list of models. A quote of zero
 	// without Free means that the cost is unknown until the response reports it.
 	Free bool
-	// Unpriced is true if the model has no price. Nano then comes from the fallback price.
-	Unpriced bool
 }
 
 // Quote returns the likely usage of the call.
 func (m *Meter) Quote() Quote { return m.quote }
 
-// likely returns the quote of a prompt with further input tokens.
-func (m *Meter) likely(p *prompt, more uint64) Quote {
+// likely returns the quote of a prompt.
+func (m *Meter) likely(p *prompt) Quote {
 	price := m.prices.Resolve(p.model, m.now)
-	out := min(cmp.Or(p.limit, price.maxOut, likelyOut), likelyOut)
+	out := min(cmp.Or(p.limit, price.MaxOut, likelyOut), likelyOut)
 	if p.tier == tierBatch { // the results arrive hours later, when the budget can no longer react
 		out = cmp.Or(p.limit, unseenOut)
 	}
-	u := usage{in: p.likelyInput() + more, out: m.output(p, out), requests: 1}
+	u := usage{in: p.likelyInput(), out: m.output(p, out), requests: 1}
 	u.media[image].out = u.out // if the model has a price for images, it probably generates one
 	var sum amount
 	price.addCost(&sum, &u, p.tier)
-	return Quote{Model: p.model, In: u.in, Out: u.out, Nano: sum.nano(), Unpriced: price.Source == FromFallback}
+	return Quote{Charge: Charge{Model: p.model, In: u.in, Out: u.out, Nano: sum.nano(), Unpriced: price.Source == FromFallback}}
 }
 
-// addToBatch adds one request of a batch to the quote and to the estimate.
+// addToBatch adds one request of a batch to the quote.
 func (m *Meter) addToBatch(p *prompt) {
 	p.model, p.tier = cmp.Or(m.prompt.model, p.model), tierBatch
-	q, one := &m.quote, m.likely(p, 0)
+	q, one := &m.quote, m.likely(p)
 	if q.Model == "" || one.Unpriced && !q.Unpriced {
-		q.Model, q.Unpriced = one.Model, one.Unpriced
+		q.Model, q.Unpriced, q.Estimated = one.Model, one.Unpriced, true
 	}
 	q.In, q.Out, q.Nano = min(q.In+one.In, maxTokens), min(q.Out+one.Out, maxTokens), min(q.Nano+one.Nano, maxNano)
-	m.batch = Charge{Model: q.Model, In: q.In, Out: q.Out, Nano: q.Nano, Estimated: true, Unpriced: q.Unpriced}
 }
 
 // Context returns the ID of the earlier response, conversation or cache that the request continues, or "".
 func (m *Meter) Context() string { return m.prompt.context }
 
-// QuoteWithContext returns the quote if that context has the given size. Zero assumes a large one.
+// QuoteWithContext returns the quote if that context has the given size, which estimates then include too.
+// Zero assumes a large context, but only for this quote.
 func (m *Meter) QuoteWithContext(tokens uint64) Quote {
-	return m.likely(&m.prompt, cmp.Or(tokens, contextTokens))
+	p := m.prompt
+	p.otherTokens += cmp.Or(tokens, contextTokens)
+	m.prompt.otherTokens += tokens
+	return m.likely(&p)
 }

@@ -19,7 +19,7 @@ type prompt struct {
 	model       string
 	tier        string // requested service tier
 	bytes       uint64 // size without inline media
-	mediaTokens uint64
+	otherTokens uint64 // of inline media and stored context
 	limit       uint64 // output tokens per choice; zero if the request sets none
 	choices     uint64
 	context     string // ID of the stored input that it continues
@@ -205,7 +205,7 @@ func (r *request) content(s *scanner) {
 	}
 	if inline {
 		r.mediaBytes += s.token.size()
-		r.mediaTokens += max(s.token.size()/mediaBytesPerToken, minMediaTokens)
+		r.otherTokens += max(s.token.size()/mediaBytesPerToken, minMediaTokens)
 	}
 }
 

@@ -104,7 +104,7 @@ func TestFreeEndpoints(t *testing.T) {
 		m := quoted(NewPrices(Settings{}), call, strings.NewReader(`{"content":"hello"}`))
 		m.Respond(200, "application/json")
 		m.Feed([]byte(`{"model":"Fiat 500","usage":{"minutes":5}}`), true)
-		if _, unpriced := m.Unpriced(); m.Quote() != (Quote{Free: true}) || m.Charge(true) != (Charge{}) || unpriced {
+		if m.Quote() != (Quote{Free: true}) || m.Charge(true) != (Charge{}) {
 			t.Errorf("%s of another API: %+v, %+v", call, m.Quote(), m.Charge(true))
 		}
 	}

@@ -53,11 +53,7 @@ func (r *response) streamed() bool { return r.framing > plainJSON || r.outer > 0
 func (r *response) feed(b []byte) {
 	r.size += uint64(len(b))
 	if r.framing == undecided {
-		if b = bytes.TrimLeft(b, " \t\r\n"); len(b) > 0 && b[0] >= 0x80 { // a byte-order mark
-			for len(b) > 0 && (b[0] >= 0x80 || b[0] <= ' ') {
-				b = b[1:]
-			}
-		}
+		b = bytes.TrimLeft(b, " \t\r\n\ufeff\ufffd") // U+FFFD matches the bytes of a split byte-order mark
 		if len(b) == 0 {
 			return
 		}

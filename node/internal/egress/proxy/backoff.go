@@ -15,23 +15,15 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-const (
-	minDeferral       = time.Second // tasks are deferred only for a longer delay
-	maxHeldModelBytes = 256
-)
-
-// holdScope returns the model whose hold applies to a call. Calls that name no model share one hold.
-func (c *call) holdScope() string {
-	return spec.SanitizeText(c.quote.Model[:min(len(c.quote.Model), maxHeldModelBytes)])
-}
+const minDeferral = time.Second // tasks are deferred only for a longer delay
 
 // awaitOrigin waits until the call's model is no longer held back or the call is chosen as a probe, or
-// rejects the call.
+// rejects the call. Calls that name no model share one hold.
 func (n *Proxy) awaitOrigin(ctx context.Context, c *call) error {
 	if !n.holds.active.Load() {
 		return nil
 	}
-	model, deadline := c.holdScope(), n.LedgerMillis()+maxHoldWait
+	model, deadline := c.quote.Model, n.LedgerMillis()+maxHoldWait
 	for waitedFor := (*heldCalls)(nil); ; {
 		now := n.LedgerMillis()
 		t, held := n.holds.enter(c.name, c.of.Millis, model, now)
@@ -77,7 +69,7 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
 	}
 	b := dial.BackoffOf(r, peekError(r), n.Cfg.Clock.Now())
 	now := n.LedgerMillis()
-	h := hold{Credential: c.name, Version: c.of.Millis, Model: c.holdScope()}
+	h := hold{Credential: c.name, Version: c.of.Millis, Model: c.quote.Model}
 	switch {
 	case b.Shared && c.atOrigin(r.Request.URL):
 		h.Status, h.Since, h.Last, h.Until = r.StatusCode, now, now, now+b.Delay.Milliseconds()

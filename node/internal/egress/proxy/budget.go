@@ -65,7 +65,7 @@ func (c *call) noteProgress() {
 	charge, ok := c.meter.Interim()
 	if old := c.journaled; ok && (charge.In != old.In || charge.Model != old.Model || charge.Out > old.Out+old.Out/8+progressTokens) {
 		c.journaled = charge
-		c.n.budgets.Progress(c.taken, c.record(charge), c.pendingPath())
+		c.n.budgets.Progress(c.taken, c.record(charge), c.pendingPath(ledger.Format4))
 	}
 }
 

@@ -15,9 +15,8 @@ import (
 
 // Limits on the label values of the usage metrics. Calls beyond them are counted under [meter.Other].
 const (
-	maxLabelSets    = 500 // combinations of fleet, credential and model
-	maxLabelsOfOne  = 50  // of one credential, so that its callers cannot use up the others' labels
-	maxModelInLabel = 128 // bytes
+	maxLabelSets   = 500 // combinations of fleet, credential and model
+	maxLabelsOfOne = 50  // of one credential, so that its callers cannot use up the others' labels
 )
 
 // count adds a call to the metrics.
@@ -27,7 +26,7 @@ func (n *Proxy) count(fleet, credential string, charge *metering.Charge) {
 		labels.fleet = fleet
 	}
 	if charge.Tokens()|charge.Nano != 0 { // a rejected request can name any model
-		labels.model = spec.Truncate(spec.SanitizeText(charge.Model), maxModelInLabel)
+		labels.model = charge.Model
 	}
 	n.metrics.add(labels, charge)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -26,16 +27,18 @@ const (
 	pollAgePart   = 128
 	missingMillis = 60_000            // the estimate stays if the origin does not have the result at this age
 	pendingMillis = 7 * 24 * 3600_000 // and in any case at this age
+	maxFollowed   = 1 << 10           // per node; see follow
 )
 
 const idChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 
 var storedResult = regexp.MustCompile(`/(responses|interactions|batches)/`)
 
-// pendingPath returns the path and query at which the origin will report the call's usage, or "".
-func (c *call) pendingPath() string {
+// pendingPath returns the path and query at which the origin will report the call's usage, or "" if there is none
+// or the ledger is older than minFormat.
+func (c *call) pendingPath(minFormat uint8) string {
 	id, pending := c.meter.Stored()
-	if !pending || strings.Trim(id, idChars) != "" || c.n.FormatOf(spec.ControlShard) < ledger.Format4 {
+	if !pending || strings.Trim(id, idChars) != "" || c.n.FormatOf(spec.ControlShard) < minFormat {
 		return ""
 	}
 	path := strings.TrimSuffix(c.place.escaped, "/") + "/" + id
@@ -43,6 +46,26 @@ func (c *call) pendingPath() string {
 		path += "?" + withoutToken("api-version="+url.QueryEscape(version), c.token)
 	}
 	return spec.Truncate(path, 4*maxTextBytes)
+}
+
+// follow polls for a response's usage before format 4, which stores no pending charges. The call keeps its reservation.
+func (n *Proxy) follow(c *call, charge metering.Charge, path string) {
+	defer n.followed.Add(-1)
+	x := &ledger.Charge{Pending: path, Call: c.record(charge)}
+	n.budgets.Progress(c.taken, x.Call, "")
+	ctx, cancel := context.WithTimeout(n.Ctx, time.Hour)
+	defer cancel()
+	for wait := time.Second; route.Sleep(ctx, wait); wait = min(2*wait, millis(pollMillis)) {
+		usage, err := n.storedUsage(ctx, x)
+		if err == nil {
+			charge = usage
+		}
+		if err == nil || err == errNoUsage {
+			break
+		}
+	}
+	n.budgets.Settle(c.taken, c.record(charge), "")
+	n.count(c.who.Fleet, c.name, &charge)
 }
 
 func (n *Proxy) pendingCharges() (list []*ledger.Charge) {

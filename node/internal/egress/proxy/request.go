@@ -27,6 +27,7 @@ type heldRequest struct {
 // the model and the output limit can come last.
 func (n *Proxy) readQuote(c *call, r *http.Request) error {
 	kind := r.Header.Get("Content-Type")
+	n.secrets.RecallCharged(c.of)
 	c.meter = metering.New(c.of.Pricing, r.Method, c.place.parts, n.LedgerMillis())
 	if c.meter.WantsRequest() {
 		h, limit := &c.held, n.cfg.MaxCallBytes
@@ -57,7 +58,7 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 
 // prepareBody returns the request to relay.
 func (c *call) prepareBody(ctx context.Context, r *http.Request) (*http.Request, error) {
-	if c.meter.Billable() {
+	if c.meter.WantsRequest() {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.wrote.Store(true) }})
 	}
 	if r = r.WithContext(ctx); c.held.spool != nil {

@@ -73,8 +73,8 @@ func forgetLength(r *http.Response) {
 
 // reportUnpriced tells the caller if its model has no price.
 func (c *call) reportUnpriced(h http.Header) {
-	if model, ok := c.meter.Unpriced(); ok {
-		quoted := strconv.QuoteToASCII(model)
+	if charge := c.meter.Charge(true); charge.Unpriced || c.quote.Unpriced && charge.Tokens() == 0 { // a rejected call has only its quote
+		quoted := strconv.QuoteToASCII(charge.Model)
 		h.Set(unpricedHeader, quoted[1:len(quoted)-1])
 		h.Add(warningHeader, "model "+quoted+" has no price and is charged "+credential.FallbackPrice+"; "+credential.PriceRemedy(c.name))
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
@@ -204,13 +205,18 @@ func redactError(err error, secret string) error {
 // ended determines the charge of a call, whether or not it succeeded.
 func (n *Proxy) ended(c *call, r *http.Request) {
 	c.held.close()
-	charge, path := c.meter.Charge(c.outgoing != nil || c.wrote.Load()), c.pendingPath()
+	charge, path := c.meter.Charge(c.outgoing != nil || c.wrote.Load()), c.pendingPath(ledger.Format4)
 	if id, pending := c.meter.Stored(); id != "" && !pending {
 		n.contexts.put(c.name, id, charge.Tokens())
+	}
+	n.observe(c, r, &charge)
+	if unstored := c.pendingPath(0); unstored != path && !strings.Contains(unstored, "/batches/") && n.followed.Load() < maxFollowed {
+		n.followed.Add(1)
+		n.Background(func() { n.follow(c, charge, unstored) })
+		return
 	}
 	n.budgets.Settle(c.taken, c.record(charge), path)
 	if path == "" { // a counter cannot be corrected, so it waits for the settlement
 		n.count(c.who.Fleet, c.name, &charge)
 	}
-	n.observe(c, r, &charge)
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http/httputil"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -58,6 +59,7 @@ type Proxy struct {
 
 	spools   spools
 	contexts contextSizes
+	followed atomic.Int64 // calls in follow
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
