@@ -209,7 +209,7 @@ func (k *Keeper) start(t *Ticket) {
 // charges returns what a call with the given record costs each of the ticket's accounts.
 func (t *Ticket) charges(c *ledger.Call) (list []charge) {
 	for _, h := range t.holds {
-		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && amount > 0 {
+		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && (amount > 0 || c.Estimated) { // an estimate can be raised
 			list = append(list, charge{h.shareKey, amount})
 		}
 	}

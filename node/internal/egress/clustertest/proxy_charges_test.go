@@ -209,6 +209,27 @@ func TestResultsSettleBatches(t *testing.T) {
 	}
 }
 
+func TestBackgroundEstimateFollowsSettledUsage(t *testing.T) {
+	var created atomic.Int64
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/r1") {
+			io.WriteString(w, `{"id":"r1","status":"completed","usage":{"input_tokens":1000000,"output_tokens":100000}}`)
+		} else {
+			fmt.Fprintf(w, `{"id":"r%d","status":"queued"}`, created.Add(1))
+		}
+	}, func(t *testing.T, m metered) {
+		m.limit(5, "m=1/10")
+		var passed int64
+		for range 6 {
+			passed += m.parallel(1, "/v1/responses", `{"model":"m","background":true}`)
+			m.Advance(5 * time.Second)
+		}
+		if passed != 3 {
+			t.Errorf("%d calls that cost 2 passed a budget of 5", passed)
+		}
+	})
+}
+
 func TestBackgroundResponseIsSettledAtFormat3(t *testing.T) {
 	o := nodetest.Options{Nodes: 1, Secure: true, MaxFormat: func(string) uint8 { return ledger.Format3 }}
 	runMeteredWith(t, o, func(w http.ResponseWriter, r *http.Request) {

@@ -73,6 +73,19 @@ func (n *Proxy) pendingCharges() (list []*ledger.Charge) {
 	return slices.DeleteFunc(list, func(x *ledger.Charge) bool { return x.Pending == "" })
 }
 
+// raiseToLastSettled raises the estimate of a background call to the usage of the latest similar one. Such a call can
+// cost far more than its request suggests.
+func (n *Proxy) raiseToLastSettled(c *ledger.Call) {
+	n.Control.View(func(control *ledger.Control) {
+		for _, x := range slices.Backward(control.Charges()) {
+			if old := &x.Call; !old.Estimated && old.Credential == c.Credential && old.Path == c.Path && old.Model == c.Model {
+				c.In, c.Out, c.Nano = max(c.In, old.In), max(c.Out, old.Out), max(c.Nano, old.Nano)
+				return
+			}
+		}
+	})
+}
+
 // pollCharges settles pending charges while this node leads the control shard. A slow origin delays only its credential.
 func (n *Proxy) pollCharges() {
 	var busy sync.Map              // names of the credentials that are being polled

@@ -215,7 +215,11 @@ func (n *Proxy) ended(c *call, r *http.Request) {
 		n.Background(func() { n.follow(c, charge, unstored) })
 		return
 	}
-	n.budgets.Settle(c.taken, c.record(charge), path)
+	record := c.record(charge)
+	if path != "" && !strings.Contains(path, "/batches/") && c.journaled.Model == "" { // nothing is known of its usage
+		n.raiseToLastSettled(&record)
+	}
+	n.budgets.Settle(c.taken, record, path)
 	if path == "" { // a counter cannot be corrected, so it waits for the settlement
 		n.count(c.who.Fleet, c.name, &charge)
 	}

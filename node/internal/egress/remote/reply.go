@@ -46,16 +46,13 @@ func (a *attempt) forwardReplies(ctx context.Context, t *remoteTask) (err error)
 		next := a.nextReply(ctx)
 		switch {
 		case next.ID != "" && a.at.Reply.ID == "":
-			err = a.sendReply(ctx, t, next)
+			return a.sendReply(ctx, t, next) // a further reply waits for the next question
 		case next.ID != "" && permanent(a.failure.err):
 			err = a.finishReply(ctx)
 		case a.at.Reply.ID != "" && !time.Now().Before(a.failure.retryAt):
-			err = a.sendReply(ctx, t, a.at.Reply)
+			return a.sendReply(ctx, t, a.at.Reply)
 		default:
 			return nil
-		}
-		if a.failure.err != nil {
-			break
 		}
 	}
 	return err
