@@ -97,7 +97,7 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) 
 			change = r.From + "→" + r.To
 		}
 		who := cmp.Or(r.AgentID, r.Actor)
-		if (r.Verb == "cancel" || r.Approver != "" || r.Object != "") && r.AgentID != "" && r.Actor != "" { // show both the person and the affected agent
+		if (r.Verb == "cancel" || r.Verb == "charge_adjust" || r.Approver != "" || r.Object != "") && r.AgentID != "" && r.Actor != "" { // show both the person and the affected agent
 			who = r.Actor + ", " + r.AgentID
 		}
 		return []string{fmt.Sprintf("%d/%d", r.Shard, r.Seq), r.Time.Format("2006-01-02T15:04:05.000Z"), r.Verb, dash(r.TaskID), dash(change),

@@ -15,6 +15,8 @@ import (
 // MaxWait is the longest time that a call waits for other calls.
 const MaxWait = time.Minute
 
+const guessPause = 250 * time.Millisecond // see guessCrowdsOut
+
 // Request describes a call that is about to be sent.
 type Request struct {
 	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis.
@@ -119,6 +121,13 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 	now := k.Cluster.Now()
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
+	if s.guessCrowdsOut(t, now) { // it waits outside the queue, where it would block calls of known size
+		k.sleep(ctx, nil, time.Now().Add(guessPause))
+		if ctx.Err() != nil || time.Until(t.deadline) < MaxWait/4 {
+			t.UnseenTokens, t.UnseenNano = 0, 0
+		}
+		return errChanged
+	}
 	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
 		if s.take(t, need); s.runsLow() {
 			k.prompt(s)

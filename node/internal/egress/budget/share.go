@@ -132,7 +132,7 @@ func (s *share) need(t *Ticket) int64 {
 	switch {
 	case !metered(s.Meter):
 		return 1
-	case t.Free:
+	case t.Free, s.Meter.Money() && t.Call.In > 0 && t.Call.Nano == 0 && t.history.excess.nano == 0: // or its price is zero
 		return 0
 	}
 	likely := max(usageOf(&t.Call).on(s.Meter)+t.history.excess.on(s.Meter), 1)
@@ -140,6 +140,15 @@ func (s *share) need(t *Ticket) int64 {
 		return likely
 	}
 	return max(likely, min(usage{int64(t.UnseenTokens), int64(t.UnseenNano)}.on(s.Meter), s.limit/unseenPart))
+}
+
+// guessCrowdsOut reports whether one more guess about unseen input would leave other calls too little.
+func (s *share) guessCrowdsOut(t *Ticket, now int64) bool {
+	if t.UnseenTokens == 0 || t.Free || t.history.known || !metered(s.Meter) {
+		return false
+	}
+	need, waiting := s.need(t), int64(len(s.waiters))
+	return need > 0 && (waiting > 0 || s.reserved >= need) && s.available+s.free(now) < (waiting+2)*need
 }
 
 // covers reports whether a call may reserve need. The last remainder of a budget admits one call of any size.

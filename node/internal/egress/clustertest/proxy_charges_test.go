@@ -97,6 +97,33 @@ func TestStoredContextIsReserved(t *testing.T) {
 	})
 }
 
+func TestGuessedContextsBlockNoOtherCall(t *testing.T) {
+	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
+		m.limit(2, "m=1.25/10")
+		passed := make(chan int64)
+		go func() { passed <- m.parallel(12, "/v1/responses", `{"model":"m","previous_response_id":"other"}`) }()
+		m.Advance(time.Second)
+		began := time.Now()
+		if m.parallel(1, "/v1/responses", `{"model":"m"}`) != 1 || time.Since(began) > 16*time.Second {
+			t.Errorf("an unrelated call took %v", time.Since(began))
+		}
+		if ok := <-passed; ok != 12 {
+			t.Errorf("%d of 12 calls passed", ok)
+		}
+	})
+}
+
+func TestSpentMoneyAdmitsAFreeModel(t *testing.T) {
+	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
+		m.limit(0.1, "m=1.25/10")
+		m.parallel(1, "/v1/responses", `{"model":"m","input":"long"}`)
+		m.put(api.NewCredential{Secret: upstreamSecret, Prices: []string{"m=1.25/10", "local=0/0"}})
+		if m.parallel(1, "/v1/responses", `{"model":"m"}`) != 0 || m.parallel(1, "/v1/responses", `{"model":"local"}`) != 1 {
+			t.Error("want only the free model to pass")
+		}
+	})
+}
+
 // killDuring kills and restarts the first node while it relays calls.
 func (m metered) killDuring(calls int, path, body string) {
 	m.Go(func(context.Context) { m.parallel(calls, path, body) })

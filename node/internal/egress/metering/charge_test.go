@@ -133,6 +133,8 @@ func TestUnknownToolFeesAreMarked(t *testing.T) {
 		`"output":[{"type":"file_search_call"}]`:                               true,
 		`"output":[{"type":"web_search_call"}]`:                                true,
 		`"candidates":[{"groundingMetadata":{"webSearchQueries":["q"]}}]`:      true,
+		`"candidates":[{"groundingMetadata":{"groundingChunks":[{}]}}]`:        true,
+		`"output":[{"environment":{"type":"container_reference"}}]`:            true,
 		`"model":"voice","output":[{"type":"web_search_call"}]`:                false,
 		`"tools":[{"type":"file_search"}],"output":[{"type":"function_call"}]`: false,
 		`"output":[{"type":"file_search_call"}],"usage":{"cost":0.5}`:          false,

@@ -64,7 +64,7 @@ func classify(method string, path []string) (e endpoint, model string) {
 	if e, ok := endpoints[back(1)+"/"+back(0)]; ok {
 		return e, model
 	}
-	if back(1) == "completions" && strings.HasPrefix(back(0), "chatcmpl") || back(0) == "cancel" && slices.Contains(collections, back(2)) { // changes a stored object
+	if back(1) == "completions" && strings.HasPrefix(back(0), "chatcmpl") || back(0) == "cancel" && (slices.Contains(collections, back(2)) || back(2) == "jobs") { // changes a stored object
 		return free, ""
 	}
 	return endpoints[back(0)], model

@@ -44,7 +44,7 @@ type response struct {
 
 // final reports whether the usage covers the whole call.
 func (r *response) final() bool {
-	return r.reported && !r.pending && (r.certain || r.stopped || r.ended && r.depth == 0)
+	return r.reported && !r.pending && (r.certain || r.stopped || r.ended && r.depth == 0 && !r.failed)
 }
 
 // streamed reports whether the body arrives while it is generated.
@@ -127,6 +127,8 @@ func (r *response) open(s *scanner, object bool) {
 		}
 	case object && (s.key.is("usage") || s.key.is("usageMetadata") || s.key.is(bedrockMetrics)) && r.atResult():
 		r.usage.depth = s.depth + 1
+	case s.key.is("groundingChunks"): // Google's search or maps
+		r.paidTool = true
 	case s.depth == r.outer+1 && s.key.is("error"):
 		r.failed = true
 	}
@@ -215,7 +217,7 @@ func (r *response) literal(s *scanner) {
 func isPaidTool(t *token) bool {
 	switch string(t.text()) {
 	case "image_generation_call", "file_search_call", "code_interpreter_call", "google_search_call", "google_maps_call",
-		"code_execution_tool_result", "bash_code_execution_tool_result":
+		"container_reference", "container_auto", "code_execution_tool_result", "bash_code_execution_tool_result":
 		return true
 	}
 	return false

@@ -15,7 +15,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-const minDeferral = time.Second // tasks are deferred only for a longer delay
+const (
+	minDeferral      = time.Second     // tasks are deferred only for a longer delay
+	unstatedDeferral = 5 * time.Second // after a 429 without a delay
+)
 
 // awaitOrigin waits until the call's model is no longer held back or the call is chosen as a probe, or
 // rejects the call. Calls that name no model share one hold.
@@ -78,6 +81,8 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
 		if b.Limited && b.Delay > minDeferral {
 			n.throttle(c, h.Until, c.origin.Host+" is rate limiting calls")
 		}
+	case b.Limited && c.atOrigin(r.Request.URL) && c.probeAt == 0:
+		n.throttle(c, now+unstatedDeferral.Milliseconds(), c.origin.Host+" is rate limiting calls")
 	case c.probeAt != 0 && r.StatusCode < http.StatusInternalServerError:
 		h.Ended, h.Last = true, c.probeAt
 		n.announce(h)
