@@ -19,6 +19,7 @@ type Agent struct {
 	Incarnation      uint64 // log index of the command that created this registration
 	RegisteredMillis int64
 	UpdatedMillis    int64
+	Membership       // derived from Manifest
 
 	revision uint64 // of the last unchanged re-registration; see journal.revision
 }
@@ -164,7 +165,7 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 		return Outcome{Code: BadState, Detail: fmt.Sprintf("the identity of agent %s is %s", x.ID, id.Status)}
 	}
 	a := &Agent{ID: x.ID, Manifest: x.Manifest, Capabilities: x.Capabilities, MaxTasks: x.MaxTasks, State: AgentHealthy,
-		Reason: "registered", Incarnation: c.index, RegisteredMillis: c.now, UpdatedMillis: c.now}
+		Reason: "registered", Incarnation: c.index, RegisteredMillis: c.now, UpdatedMillis: c.now, Membership: membershipOf(x.Manifest)}
 	var from AgentStatus
 	if old := c.agents.get(x.ID); old != nil {
 		if old.State == AgentHealthy && sameRegistration(old, x) {
@@ -361,7 +362,7 @@ func (c *Control) Owner(agent string) string {
 
 // AgentIDInUse reports whether an agent ID has a registration, an identity, a certificate or a permit.
 func (c *Control) AgentIDInUse(agent string) bool {
-	return c.agents.get(agent) != nil || c.identities.get(agent) != nil || c.certificates.get(agent) != nil || c.permits.get(agent) != nil
+	return c.agents.get(agent) != nil || c.identities.get(agent) != nil || len(c.earnedBy(agent)) > 0 || c.permits.get(agent) != nil
 }
 
 func (c *Control) agentOwner(x *AgentOwner) Outcome {

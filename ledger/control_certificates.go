@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,7 +55,8 @@ type Certificate struct {
 	EndMillis int64
 	Lost      string // reason for revocation; empty: not revoked
 
-	Tested *TestedVersion // nil if it was issued before Format3
+	Tested  *TestedVersion // nil if it was issued before Format3
+	Subject string         // "HOLDER VERSION", or empty if it is stored under Agent; see control_deployments.go
 }
 
 // Certify issues a certificate to an agent, replacing any previous one.
@@ -118,16 +120,21 @@ const (
 	lostKey, lostCapabilities = "its key changed", "its capabilities changed"
 )
 
-// Certificates returns all certificates, sorted by agent. Callers must not modify them.
+// Certificates returns all certificates, sorted by subject or else agent. Callers must not modify them.
 func (c *Control) Certificates() []*Certificate { return slices.Clone(c.certificates.rows) }
 
 // Certificate returns an agent's certificate.
-func (c *Control) Certificate(agent string) (Certificate, bool) { return c.certificates.value(agent) }
+func (c *Control) Certificate(agent string) (Certificate, bool) {
+	if x := c.certificateOf(agent); x != nil {
+		return *x, true
+	}
+	return Certificate{}, false
+}
 
 // TierOf returns the tier of an agent's certificate, or TierNone if it has none that is valid at
 // now.
 func (c *Control) TierOf(agent string, now int64) Tier {
-	if x := c.certificates.get(agent); x != nil && x.Worthless(c.cluster.ID, now) == "" {
+	if x := c.certificateOf(agent); x != nil && x.Worthless(c.cluster.ID, now) == "" {
 		return x.Tier
 	}
 	return TierNone
@@ -182,7 +189,7 @@ func (c *Control) newCertificate(x *Certify) (*Certificate, Outcome) {
 		return nil, Outcome{Code: NotDue, Detail: "the agent registered again after it was tested"}
 	case c.keyOf(x.Agent) != x.Key:
 		return nil, Outcome{Code: NotDue, Detail: "the agent's key changed after it was tested"}
-	case c.certificates.get(x.Agent) == nil && c.certificates.full():
+	case c.certificateOf(x.Agent) == nil && c.certificates.full():
 		return nil, invalidf("the limit of %d agents with certificates is reached", MaxCertificates)
 	}
 	return &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(a.Capabilities), Evidence: x.Evidence, Passed: x.Passed,
@@ -198,8 +205,7 @@ func (c *Control) issue(x *Certificate, forVersion, evidence string) {
 	c.record(Record{Verb: VerbCertify, Agent: x.Agent, Actor: x.By, RequestDigest: x.Can, ResultDigest: x.Evidence, ParamsDigest: x.Key,
 		Evidence: evidence, Detail: c.journal.recordText(detail)})
 	x.Record = c.journal.head.Seq
-	c.certificates.put(x)
-	c.notifyAgent(x.Agent, CertificateChanged)
+	c.putCertificate(x)
 }
 
 // notifyAgent emits an event for a registered agent, so that nodes re-evaluate which tasks it may
@@ -214,33 +220,32 @@ func (c *Control) certificateEnd(x *CertificateEnd) Outcome {
 	if max(len(x.Agent), len(x.By), len(x.Reason)) > maxNameBytes || x.Reason == "" {
 		return invalidf("a reason is required, and it and each name must not exceed %d bytes", maxNameBytes)
 	}
-	if old := c.certificates.get(x.Agent); old == nil || old.Lost != "" {
+	old := c.certificateOf(x.Agent)
+	if old == nil || old.Lost != "" {
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no certificate", x.Agent)}
 	}
 	if a := c.agents.get(x.Agent); x.Manifest != [32]byte{} && (a == nil || digest(a.Manifest) != x.Manifest) {
 		return Outcome{Replayed: true}
 	}
-	c.revokeCertificate(x.Agent, x.Reason, x.By)
+	c.revokeCertificate(*old, x.Reason, x.By)
 	return Outcome{}
 }
 
-// revokeCertificate revokes an agent's certificate, if it has one.
-func (c *Control) revokeCertificate(agent, why, by string) {
-	next, known := c.certificates.value(agent)
-	if !known || next.Lost != "" {
+// revokeCertificate revokes a certificate, unless it is revoked already.
+func (c *Control) revokeCertificate(next Certificate, why, by string) {
+	if next.Lost != "" {
 		return
 	}
 	next.Lost = cut(why, MaxCertificateText)
-	c.certificates.put(&next)
-	c.record(Record{Verb: VerbCertificateEnd, Agent: agent, Actor: by, ResultDigest: next.Evidence, Detail: cut(c.journal.recordText(why), maxDetailBytes)})
-	c.notifyAgent(agent, CertificateChanged)
+	c.record(Record{Verb: VerbCertificateEnd, Agent: next.Agent, Actor: by, ResultDigest: next.Evidence, Detail: cut(c.journal.recordText(why), maxDetailBytes)})
+	c.putCertificate(&next)
 }
 
 // recertify updates an agent's certificate after a registration. It revokes the certificate if the
-// capabilities differ from the certified ones.
+// capabilities differ from the certified ones. Since Format4 that is just another version, which can be rolled back.
 func (c *Control) recertify(a *AgentRegister) {
-	if x := c.certificates.get(a.ID); x != nil && x.Can != capabilityDigest(a.Capabilities) {
-		c.revokeCertificate(a.ID, lostCapabilities, "")
+	if x := c.certificates.get(a.ID); x != nil && x.Can != capabilityDigest(a.Capabilities) && (x.Tested == nil || c.journal.rules < Format4) {
+		c.revokeCertificate(*x, lostCapabilities, "")
 	}
 	c.followVersion(a.ID, a.Manifest)
 }
@@ -262,13 +267,17 @@ func capabilityDigest(caps []CapabilitySpec) [32]byte {
 	return digest(appendStrings(nil, slices.Compact(names)))
 }
 
-func (x *Certificate) key() string { return x.Agent }
+func (x *Certificate) key() string { return cmp.Or(x.Subject, x.Agent) }
 
 func (x *Certificate) append(dst []byte) []byte {
 	dst = appendString(append(appendString(dst, x.Agent), uint8(x.Tier)), x.Model)
 	dst = append(append(append(dst, x.Key[:]...), x.Can[:]...), x.Evidence[:]...)
 	dst = append(appendString(appendString(dst, x.Passed), x.By), x.Cluster[:]...)
-	return x.Tested.append(appendString(appendInt(appendInt(appendUint(dst, x.Record), x.Millis), x.EndMillis), x.Lost))
+	dst = x.Tested.append(appendString(appendInt(appendInt(appendUint(dst, x.Record), x.Millis), x.EndMillis), x.Lost))
+	if x.Subject != "" {
+		dst = appendString(dst, x.Subject)
+	}
+	return dst
 }
 
 func (x *Certificate) read(r *reader) {
@@ -280,6 +289,9 @@ func (x *Certificate) read(r *reader) {
 	r.fixed(x.Cluster[:])
 	x.Record, x.Millis, x.EndMillis, x.Lost = r.uint(), r.int(), r.int(), r.string()
 	x.Tested = readTestedVersion(r)
+	if r.err == nil && len(r.rest()) > 0 {
+		x.Subject = r.string()
+	}
 	if x.Tier == TierNone || x.Tier >= tierEnd {
 		r.fail("unknown certificate tier")
 	}
@@ -370,7 +382,7 @@ func (c *Control) certifyVersion(x *CertifyVersion) Outcome {
 	}
 	version := AgentVersion(c.agents.get(x.Agent).Manifest)
 	results := []TestResult{{x.Eval, x.Tier, x.Passed, next.EndMillis}}
-	if old := c.certificates.get(x.Agent); old != nil && old.Tested != nil && old.Worthless(c.cluster.ID, c.now) == "" {
+	if old := c.certificateOf(x.Agent); old != nil && old.Tested != nil && old.Worthless(c.cluster.ID, c.now) == "" {
 		for _, r := range old.Tested.Results {
 			if r.Set != x.Eval.Set || r.Capability != x.Eval.Capability {
 				results = append(results, r)
@@ -391,6 +403,9 @@ func (c *Control) certifyVersion(x *CertifyVersion) Outcome {
 		}
 	}
 	next.Passed = cut(strings.Join(passed, " "), MaxCertificateText)
+	if c.journal.rules >= Format4 {
+		c.keepVersions(next)
+	}
 	c.issue(next, " for version "+version, recordedResults(next))
 	return Outcome{}
 }

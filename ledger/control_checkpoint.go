@@ -268,6 +268,7 @@ func (a *Agent) append(dst []byte) []byte {
 
 func (a *Agent) read(r *reader) {
 	a.ID, a.Manifest = r.string(), r.bytes()
+	a.Membership = membershipOf(a.Manifest)
 	a.Capabilities, a.MaxTasks = readCapabilities(r), r.uint32()
 	a.State, a.Reason, a.Incarnation = AgentStatus(r.u8()), r.string(), r.uint()
 	a.RegisteredMillis, a.UpdatedMillis, a.revision = r.int(), r.int(), readRevision(r)

@@ -11,7 +11,7 @@ import (
 func fullResourceAndTallyCommands() []Command {
 	id := ResourceID{"schedule", "fleet", "nightly"}
 	tallies := []Tally{{"w1", Counts{1, 2, 3, 4, 5, 1}, 6, 7, []DayScore{{20_000, 600}},
-		[]Evidence{{"vet:go", "v1", 8, 9, 10, 11, []RecentResult{{10, true}, {12, false}}}}, 13, "fleet"}}
+		[]Evidence{{"vet:go", "v1", 8, 9, 10, 11, []RecentResult{{10, ResultBad}, {12, ResultGood}}, 0, 0}}, 13, "fleet", Membership{}}}
 	return []Command{
 		&ResourcePut{id, 7, 8, []byte(`{}`), true, "sha256:01", []byte{1}, "ann"},
 		&ResourceDelete{id, AnyRevision, "ann"},
@@ -180,7 +180,7 @@ func TestTallies(t *testing.T) {
 		f.want(OK, &ScoresPut{[]Tally{{Agent: "a", Days: days}}})
 	}
 	f.restart()
-	if got, _ := f.Tally("a", 9000); !reflect.DeepEqual(got, Tally{"a", Counts{Failed: 25}, 3000, 8000, days[2:], CountedEvidence(Counts{Failed: 20}, 1000), 0, ""}) {
+	if got, _ := f.Tally("a", 9000); !reflect.DeepEqual(got, Tally{"a", Counts{Failed: 25}, 3000, 8000, days[2:], CountedEvidence(Counts{Failed: 20}, 1000), 0, "", Membership{}}) {
 		t.Errorf("%+v", got)
 	}
 	if f.want(OK, &AgentDeregister{ID: "a"}); len(f.tallies.rows) != 1 || f.tallies.rows[0].LeftMillis != 4000 {

@@ -120,8 +120,10 @@ func (c *Control) changeIdentity(x *Identity, verb, detail string) Outcome {
 	x.ChangedMillis = c.now
 	c.identities.put(x)
 	c.record(Record{Verb: verb, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
-	if cert := c.certificates.get(x.Agent); cert != nil && (cert.Key != x.Key || x.Status == IdentityRevoked) {
-		c.revokeCertificate(x.Agent, lostKey, x.By)
+	for _, cert := range c.earnedBy(x.Agent) {
+		if cert.Key != x.Key || x.Status == IdentityRevoked {
+			c.revokeCertificate(*cert, lostKey, x.By)
+		}
 	}
 	return Outcome{}
 }

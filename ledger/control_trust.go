@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -45,15 +44,40 @@ type Tally struct {
 	Days                    []DayScore // oldest first
 	Evidence                []Evidence
 
-	LeftMillis int64  // when the agent deregistered; 0 while it is registered
-	Owner      string // the fleet that owned its ID then
+	LeftMillis int64      // when the agent deregistered; 0 while it is registered. Of a deployment: its last batch
+	Owner      string     // the fleet that owned its ID then
+	Last       Membership // its membership then; since Format4
 }
 
 const minTallyBytes = 13
 
 func (t *Tally) key() string { return t.Agent }
 
+// append encodes a row. It has the fields of Format4 only if one is set.
 func (t *Tally) append(dst []byte) []byte {
+	dst = t.appendFields(dst)
+	if t.Last == (Membership{}) && !slices.ContainsFunc(t.Evidence, func(e Evidence) bool { return e.Wrong+e.Declined > 0 }) {
+		return dst
+	}
+	dst = appendString(appendString(appendString(dst, t.Last.Deployment), t.Last.RegisteredBy), t.Last.Version)
+	for _, e := range t.Evidence {
+		dst = appendUint(appendUint(dst, e.Wrong), e.Declined)
+	}
+	return dst
+}
+
+func (t *Tally) read(r *reader) {
+	t.readFields(r)
+	if r.err != nil || len(r.rest()) == 0 {
+		return
+	}
+	t.Last = Membership{r.string(), r.string(), r.string()}
+	for i := range t.Evidence {
+		t.Evidence[i].Wrong, t.Evidence[i].Declined = r.uint(), r.uint()
+	}
+}
+
+func (t *Tally) appendFields(dst []byte) []byte {
 	dst = appendString(dst, t.Agent)
 	for _, n := range [...]uint64{t.Completed, t.Failed, t.Lost, t.Passed, t.Refused, t.Wrong} {
 		dst = appendUint(dst, n)
@@ -65,7 +89,7 @@ func (t *Tally) append(dst []byte) []byte {
 	return appendString(appendInt(appendEvidence(dst, t.Evidence), t.LeftMillis), t.Owner)
 }
 
-func (t *Tally) read(r *reader) {
+func (t *Tally) readFields(r *reader) {
 	*t = Tally{Agent: r.string(), Counts: Counts{r.uint(), r.uint(), r.uint(), r.uint(), r.uint(), r.uint()}, UpMillis: r.int(), WatchedMillis: r.int()}
 	for range r.count(2) {
 		t.Days = append(t.Days, DayScore{r.uint32(), r.uint32()})
@@ -76,7 +100,7 @@ func (t *Tally) read(r *reader) {
 func appendTallies(dst []byte, list []Tally) []byte {
 	dst = appendUint(dst, uint64(len(list)))
 	for i := range list {
-		dst = list[i].append(dst)
+		dst = list[i].appendFields(dst)
 	}
 	return dst
 }
@@ -84,7 +108,7 @@ func appendTallies(dst []byte, list []Tally) []byte {
 func readTallies(r *reader) (list []Tally) {
 	for i := range r.count(minTallyBytes) {
 		list = append(list, Tally{})
-		list[i].read(r)
+		list[i].readFields(r)
 	}
 	return list
 }
@@ -286,8 +310,11 @@ func (c *Control) addEvidence(logs []ResultLog) {
 		}
 		if t == nil || t.Agent != l.Agent {
 			stored, ok := c.tallies.value(l.Agent)
-			if t = nil; !ok {
+			if !ok && (c.journal.rules < Format4 || !IsDeployment(l.Agent)) {
 				continue
+			}
+			if IsDeployment(l.Agent) {
+				stored.Agent, stored.LeftMillis = l.Agent, c.now
 			}
 			t, stored.Evidence = &stored, CloneEvidence(stored.Evidence)
 			c.tallies.put(t) // no reader sees it before the command ends
@@ -311,6 +338,9 @@ func (c *Control) keepTally(agent string) bool {
 	c.forgetDeparted()
 	t, _ := c.Tally(agent, c.now)
 	t.LeftMillis, t.Owner = c.now, c.Owner(agent)
+	if c.journal.rules >= Format4 {
+		t.Last = c.agents.get(agent).Membership
+	}
 	c.tallies.put(&t)
 	return true
 }
@@ -331,14 +361,20 @@ func (c *Control) resumeTally(agent string) {
 }
 
 // forgetDeparted deletes the tallies of half of the deregistered agents if the table is full. Agents without
-// failures go first, and then those that left first.
+// failures go first, and then those that left first. Deployments go last.
 func (c *Control) forgetDeparted() {
 	if !c.tallies.full() {
 		return
 	}
+	worth := func(t *Tally) uint64 {
+		if IsDeployment(t.Agent) {
+			return 2
+		}
+		return min(t.Failed+t.Lost+t.Wrong, 1)
+	}
 	departed := slices.DeleteFunc(slices.Clone(c.tallies.rows), func(t *Tally) bool { return c.agents.get(t.Agent) != nil })
 	slices.SortStableFunc(departed, func(a, b *Tally) int {
-		return cmp.Or(cmp.Compare(min(a.Failed+a.Lost+a.Wrong, 1), min(b.Failed+b.Lost+b.Wrong, 1)), cmp.Compare(a.LeftMillis, b.LeftMillis))
+		return cmp.Or(cmp.Compare(worth(a), worth(b)), cmp.Compare(a.LeftMillis, b.LeftMillis))
 	})
 	gone := map[string]bool{}
 	for _, t := range departed[:(len(departed)+1)/2] {
@@ -357,12 +393,14 @@ type Evidence struct {
 	FirstMillis int64  // time of the first result
 	FadedMillis int64
 	Recent      []RecentResult // oldest first
+
+	Wrong, Declined uint64 // the parts of Bad that are wrong answers and refused inputs; since Format4
 }
 
 // RecentResult is one of the latest results in an [Evidence].
 type RecentResult struct {
 	Millis int64
-	Bad    bool
+	Kind   ResultKind // ResultGood, ResultBad, ResultRejected or ResultDeclined
 }
 
 // Limits and units of [Evidence].
@@ -394,7 +432,17 @@ const (
 	ResultWrong                              // a verdict turns the completion at Millis into a failure
 	ResultCorrectWithdrawn                   // since Format4: the result at Millis no longer counts
 	ResultWrongWithdrawn
+
+	// Since Format4, these tell wrong answers from failures.
+	ResultRejected // a wrong answer that a gate refused
+	ResultDeclined // the agent refused the input
+	ResultJudged   // a verdict turns the given version's completion at Millis into a wrong answer
 )
+
+// Amends reports whether the kind changes an earlier result instead of adding one.
+func (k ResultKind) Amends() bool {
+	return k >= ResultWrong && k != ResultRejected && k != ResultDeclined
+}
 
 // Results are consecutive attempts that ended in the same way.
 type Results struct {
@@ -417,6 +465,7 @@ func (e Evidence) At(now int64) Evidence {
 	for factor := uint64(dailyFading); days > 0; days, factor = days/2, factor*factor/ResultWeight {
 		if days%2 == 1 {
 			e.Good, e.Bad = e.Good*factor/ResultWeight, e.Bad*factor/ResultWeight
+			e.Wrong, e.Declined = e.Wrong*factor/ResultWeight, e.Declined*factor/ResultWeight
 		}
 	}
 	return e
@@ -428,38 +477,52 @@ func (e *Evidence) weigh(good, bad uint64) {
 	if all := good + bad; all >= window {
 		parts := all / ResultWeight
 		e.Good = min(good/parts*EvidenceWindow, window)
-		e.Bad = window - e.Good
+		e.Bad, e.Wrong, e.Declined = window-e.Good, 0, 0
 		return
 	}
 	if old, room := e.Good+e.Bad, window-good-bad; old > room {
 		e.Good = e.Good * room / old
-		e.Bad = room - e.Good
+		e.Bad, e.Wrong, e.Declined = room-e.Good, e.Wrong*room/old, e.Declined*room/old
 	}
 	e.Good, e.Bad = e.Good+good, e.Bad+bad
+}
+
+func (e *Evidence) weighAs(kind ResultKind, weight uint64) {
+	if kind == ResultGood {
+		e.weigh(weight, 0)
+		return
+	}
+	e.weigh(0, weight)
+	switch kind {
+	case ResultRejected:
+		e.Wrong += weight
+	case ResultDeclined:
+		e.Declined += weight
+	}
 }
 
 func (e *Evidence) add(r Results) {
 	*e = e.At(r.Millis)
 	weight := uint64(min(r.N, EvidenceWindow)) * ResultWeight
-	if r.Kind == ResultWrong {
+	if r.Kind == ResultWrong || r.Kind == ResultJudged {
+		kind := ResultBad
+		if r.Kind == ResultJudged {
+			kind = ResultRejected
+		}
 		e.Good -= min(e.Good, weight)
 		for i, left := len(e.Recent)-1, r.N; i >= 0 && left > 0; i-- {
 			if e.Recent[i] == (RecentResult{Millis: r.Millis}) {
-				e.Recent[i].Bad, left = true, left-1
+				e.Recent[i].Kind, left = kind, left-1
 			}
 		}
-		e.weigh(0, weight)
+		e.weighAs(kind, weight)
 		return
 	}
-	if r.Kind == ResultGood {
-		e.weigh(weight, 0)
-	} else {
-		e.weigh(0, weight)
-	}
+	e.weighAs(r.Kind, weight)
 	n := int(min(r.N, MaxRecentResults))
 	e.Recent = slices.Delete(e.Recent, 0, max(0, len(e.Recent)+n-MaxRecentResults))
 	for range n {
-		e.Recent = append(e.Recent, RecentResult{r.Millis, r.Kind == ResultBad})
+		e.Recent = append(e.Recent, RecentResult{r.Millis, r.Kind})
 	}
 }
 
@@ -478,10 +541,12 @@ func AddResults(list []Evidence, capability, version string, r Results) []Eviden
 	i := -1
 	switch r.Kind {
 	case ResultCorrectWithdrawn, ResultWrongWithdrawn:
-		removeResults(list, capability, r)
+		removeResults(list, capability, version, r)
 		return list
 	case ResultWrong:
-		i = authorOf(list, capability, RecentResult{Millis: r.Millis})
+		i = AuthorOf(list, capability, "", RecentResult{Millis: r.Millis})
+	case ResultJudged:
+		i = AuthorOf(list, capability, version, RecentResult{Millis: r.Millis})
 	}
 	if i < 0 {
 		i = findEvidence(list, capability, version)
@@ -503,13 +568,13 @@ func findEvidence(list []Evidence, capability, version string) int {
 	return -1
 }
 
-// authorOf returns the entry that counted a result, or -1.
-func authorOf(list []Evidence, capability string, result RecentResult) int {
+// AuthorOf returns the entry that counted a result, or -1. An empty version matches all.
+func AuthorOf(list []Evidence, capability, version string, result RecentResult) int {
 	for _, name := range [...]string{capability, poolOf(capability), AnyCapability} {
 		found := -1
 		for i := range list {
 			switch e := &list[i]; {
-			case e.Capability != name || e.FirstMillis > result.Millis:
+			case e.Capability != name || e.FirstMillis > result.Millis || version != "" && e.Version != version:
 			case slices.Contains(e.Recent, result):
 				return i
 			case found < 0 || e.FirstMillis >= list[found].FirstMillis:
@@ -547,6 +612,8 @@ func makeRoom(list []Evidence, version string, now int64) []Evidence {
 		}
 		list[to] = list[to].At(now)
 		list[to].weigh(e.Good, e.Bad)
+		list[to].Wrong += e.Wrong
+		list[to].Declined += e.Declined
 		list[to].FirstMillis = min(list[to].FirstMillis, e.FirstMillis)
 		recent := append(list[to].Recent, e.Recent...)
 		slices.SortStableFunc(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
@@ -593,7 +660,7 @@ func appendEvidence(dst []byte, list []Evidence) []byte {
 		dst = appendUint(appendInt(appendInt(dst, e.FirstMillis), e.FadedMillis), uint64(len(e.Recent)))
 		last := e.FadedMillis
 		for _, x := range e.Recent {
-			dst, last = appendBool(appendInt(dst, x.Millis-last), x.Bad), x.Millis
+			dst, last = append(appendInt(dst, x.Millis-last), uint8(x.Kind)), x.Millis
 		}
 	}
 	return dst
@@ -601,11 +668,11 @@ func appendEvidence(dst []byte, list []Evidence) []byte {
 
 func readEvidence(r *reader) (list []Evidence) {
 	for range r.count(7) {
-		e := Evidence{r.string(), r.string(), r.uint(), r.uint(), r.int(), r.int(), nil}
+		e := Evidence{r.string(), r.string(), r.uint(), r.uint(), r.int(), r.int(), nil, 0, 0}
 		last := e.FadedMillis
 		for range r.count(2) {
 			last += r.int()
-			e.Recent = append(e.Recent, RecentResult{last, r.bool()})
+			e.Recent = append(e.Recent, RecentResult{last, ResultKind(r.u8())})
 		}
 		list = append(list, e)
 	}
@@ -637,111 +704,4 @@ func readResultLogs(r *reader) (list []ResultLog) {
 		list = append(list, l)
 	}
 	return list
-}
-
-// Opinion is an agent's rating of another agent, or its claims about itself. The cluster stores it
-// as reported and does not verify it.
-type Opinion struct {
-	About, From string
-	Rating      uint32 // rating of another agent, in hundredths: 100 to 500
-	Claims      []byte // the agent's claims about itself, as JSON
-	Millis      int64
-}
-
-// AgentOpinion records an [Opinion], replacing the previous one from the same agent.
-type AgentOpinion struct {
-	About, From string
-	Rating      uint32
-	Claims      []byte
-	By          string
-}
-
-func (*AgentOpinion) kind() kind { return kindAgentOpinion }
-
-// Append implements Command.
-func (c *AgentOpinion) Append(dst []byte) []byte {
-	dst = appendUint(appendString(appendString(appendHead(dst, kindAgentOpinion), c.About), c.From), uint64(c.Rating))
-	return appendString(appendBytes(dst, c.Claims), c.By)
-}
-
-func (c *AgentOpinion) read(r *reader) {
-	c.About, c.From, c.Rating, c.Claims, c.By = r.string(), r.string(), r.uint32(), r.bytes(), r.string()
-}
-
-// Rating limits.
-const (
-	MaxOpinions    = 64 // per rated agent; a new rating evicts the oldest
-	MaxClaimsBytes = 1 << 10
-	minRating      = 100
-	maxRating      = 500
-)
-
-// Opinions returns the ratings and claims about an agent, sorted by author.
-func (c *Control) Opinions(about string) []Opinion {
-	x, _ := c.opinions.value(about)
-	return x.list
-}
-
-func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
-	own := x.About == x.From
-	switch {
-	case x.About == "" || x.From == "" || max(len(x.About), len(x.From), len(x.By)) > maxNameBytes || len(x.Claims) > MaxClaimsBytes:
-		return invalidf("both agent IDs are required; names must not exceed %d bytes, and claims %d bytes", maxNameBytes, MaxClaimsBytes)
-	case own && (x.Rating != 0 || len(x.Claims) == 0), !own && (x.Rating < minRating || x.Rating > maxRating || len(x.Claims) > 0):
-		return invalid("an agent may either make claims about itself or rate another agent from 1 to 5")
-	}
-	if c.agents.get(x.About) == nil {
-		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.About)}
-	}
-	list := slices.Clone(c.Opinions(x.About)) // readers may hold the old slice
-	at := func(from string) (int, bool) {
-		return slices.BinarySearchFunc(list, from, func(o Opinion, from string) int { return strings.Compare(o.From, from) })
-	}
-	i, known := at(x.From)
-	if !known && len(list) == MaxOpinions {
-		oldest := 0
-		for k := range list {
-			if list[k].Millis < list[oldest].Millis {
-				oldest = k
-			}
-		}
-		list = slices.Delete(list, oldest, oldest+1)
-		i, _ = at(x.From)
-	}
-	o := Opinion{x.About, x.From, x.Rating, x.Claims, c.now}
-	if known {
-		list[i] = o
-	} else {
-		list = slices.Insert(list, i, o)
-	}
-	c.opinions.put(&ratings{x.About, list})
-	detail := "claims of itself"
-	if !own {
-		detail = fmt.Sprintf("%s rates it %d.%02d", x.From, x.Rating/100, x.Rating%100)
-	}
-	c.record(Record{Verb: VerbAgentOpinion, Agent: x.About, Actor: x.By, RequestDigest: digest(x.Claims), Detail: c.journal.recordText(detail)})
-	return Outcome{}
-}
-
-// ratings holds the opinions about one agent, sorted by author.
-type ratings struct {
-	about string
-	list  []Opinion
-}
-
-func (x *ratings) key() string { return x.about }
-
-func (x *ratings) append(dst []byte) []byte {
-	dst = appendUint(appendString(dst, x.about), uint64(len(x.list)))
-	for _, o := range x.list {
-		dst = appendInt(appendBytes(appendUint(appendString(dst, o.From), uint64(o.Rating)), o.Claims), o.Millis)
-	}
-	return dst
-}
-
-func (x *ratings) read(r *reader) {
-	x.about = r.string()
-	for range r.count(4) {
-		x.list = append(x.list, Opinion{x.about, r.string(), r.uint32(), r.bytes(), r.int()})
-	}
 }

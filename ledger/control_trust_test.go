@@ -36,7 +36,7 @@ func TestWrongAnswerGoesToItsVersion(t *testing.T) {
 	for _, millis := range []int64{3, 48} {
 		list = AddResults(list, "a:b", "v1", Results{ResultWrong, millis, 1})
 	}
-	if old := list[0]; old.Good != 48*ResultWeight || old.Bad != 2*ResultWeight || !old.Recent[MaxRecentResults-2].Bad || list[1].Bad != 0 {
+	if old := list[0]; old.Good != 48*ResultWeight || old.Bad != 2*ResultWeight || old.Recent[MaxRecentResults-2].Kind != ResultBad || list[1].Bad != 0 {
 		t.Errorf("%+v", list)
 	}
 }
@@ -110,5 +110,23 @@ func TestAutonomyWithEvidence(t *testing.T) {
 	f.want(OK, &FleetAutonomyEvidence{"f", 800, 20, ""})
 	if f.restart(); f.Autonomies()[0].MinEvidence != 20 {
 		t.Errorf("%+v", f.Autonomies())
+	}
+}
+
+func TestDeploymentRowsRoundTrip(t *testing.T) {
+	tally := Tally{Agent: "a", Last: Membership{"f/n", "token", "v"}}
+	for _, kind := range []ResultKind{ResultGood, ResultJudged, ResultRejected, ResultDeclined} {
+		tally.Evidence = AddResults(tally.Evidence, "x:y", "v", Results{kind, 1, 1})
+	}
+	var gotTally Tally
+	gotTally.read(new(newReader(tally.append(nil))))
+	if !reflect.DeepEqual(gotTally, tally) || tally.Evidence[0].Wrong != 2*ResultWeight {
+		t.Errorf("%+v, want %+v", gotTally, tally)
+	}
+	certificate := Certificate{Agent: "a", Tier: TierReady, Tested: &TestedVersion{Version: "v"}, Subject: "f/n v"}
+	var got Certificate
+	got.read(new(newReader(certificate.append(nil))))
+	if !reflect.DeepEqual(got, certificate) {
+		t.Errorf("%+v, want %+v", got, certificate)
 	}
 }

@@ -5,19 +5,26 @@ import "slices"
 const kindCertificateRestore kind = 98 // since Format4
 
 // removeResults removes withdrawn results from the entry that counted them, in place.
-func removeResults(list []Evidence, capability string, r Results) {
-	result := RecentResult{Millis: r.Millis, Bad: r.Kind == ResultWrongWithdrawn}
-	i := authorOf(list, capability, result)
+func removeResults(list []Evidence, capability, version string, r Results) {
+	result := RecentResult{Millis: r.Millis}
+	if r.Kind == ResultWrongWithdrawn {
+		result.Kind = ResultRejected
+	}
+	i := AuthorOf(list, capability, version, result)
 	if i < 0 {
 		return
 	}
 	e, weight := &list[i], &list[i].Good
-	if result.Bad {
+	if result.Kind != ResultGood {
+		e.Wrong -= min(e.Wrong, uint64(r.N)*ResultWeight)
 		weight = &e.Bad
 	}
 	*weight -= min(*weight, uint64(r.N)*ResultWeight)
+	same := func(x RecentResult) bool {
+		return x.Millis == r.Millis && (x.Kind == ResultGood) == (result.Kind == ResultGood)
+	}
 	for range min(r.N, MaxRecentResults) {
-		if k := slices.Index(e.Recent, result); k >= 0 {
+		if k := slices.IndexFunc(e.Recent, same); k >= 0 {
 			e.Recent = slices.Delete(e.Recent, k, k+1)
 		}
 	}
@@ -39,9 +46,9 @@ func (c *CertificateRestore) read(r *reader) {
 }
 
 func (c *Control) certificateRestore(x *CertificateRestore) Outcome {
-	next, _ := c.certificates.value(x.Agent)
+	next, _ := c.Certificate(x.Agent)
 	a := c.agents.get(x.Agent)
-	id, _ := c.Identity(x.Agent)
+	id, _ := c.Identity(next.Agent)
 	changed := next.Key != id.Key || id.Status == IdentityRevoked || a != nil && next.Can != capabilityDigest(a.Capabilities)
 	if changed || next.Lost == "" || next.Lost != x.Lost || next.Tested == nil || next.Cluster != c.cluster.ID {
 		return Outcome{Code: NotDue, Detail: "the certificate or its agent has changed"}

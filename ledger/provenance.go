@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 )
@@ -233,4 +234,14 @@ func (t *Tasks) barredAuthors(e *entry, check *Hook) []string {
 		}
 	})
 	return list
+}
+
+// replays reports whether an attempt saved no step and returned the result of the failed attempt before it. Further
+// attempts would replay the same steps.
+func (t *Tasks) replays(e *entry, result []byte) bool {
+	same := t.journal.rules >= Format4 && e.hasSteps() && e.ended == endFailed && e.failures() > 0 && len(result) > 0 && bytes.Equal(t.resultOf(e), result)
+	if same {
+		t.eachStep(e, func(s *Step) { same = same && s.Millis < e.ready })
+	}
+	return same
 }

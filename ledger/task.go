@@ -102,6 +102,10 @@ type Event struct {
 	Said    Said     // check status or release, if any
 	Excused bool     // the attempt ended through no fault of Agent, as by a cancellation
 	Millis  int64    // ledger time of the change; with SaidWrong, of the completion
+
+	// These are set only with Agent.
+	Submitter string
+	Coauthors string // the other agents that wrote a part of the result, separated by NUL
 }
 
 // Query selects tasks; zero fields match all.

@@ -113,6 +113,8 @@ func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
 	}
 	if c.Observed == ObservedRelease {
 		t.events[first].Said = SaidReleased
+	} else if c.Observed == ObservedFailure && !c.Retryable {
+		t.events[first].Said = SaidDeclined
 	}
 	if c.Throttled {
 		t.events[first].Excused = true

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Tasks is the deterministic state machine of one task shard. Unfinished tasks are in memory, unless they are
@@ -484,6 +485,13 @@ func (t *Tasks) emitEvent(e *entry, from State, agent string, settled bool) {
 	e.describe(&v.Brief)
 	v.From, v.Index, v.Agent, v.Settled, v.Consent, v.Handoff, v.Said = from, t.index, agent, settled, false, nil, SaidNothing
 	v.Excused, v.Millis = false, t.now
+	v.Submitter, v.Coauthors = "", ""
+	if agent != "" {
+		v.Submitter = t.names.intern(e.submitterView())
+		if e.steps != nil || e.x != nil {
+			v.Coauthors = strings.Join(t.coauthors(e), "\x00")
+		}
+	}
 }
 
 // record adds the task's fields to t.rec and writes it.

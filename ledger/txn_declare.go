@@ -407,11 +407,14 @@ func (t *Tasks) release(c *Release) Outcome {
 }
 
 // submitter decodes SubmittedBy from the spec.
-func (e *entry) submitter() string {
+func (e *entry) submitter() string { return string(e.submitterView()) }
+
+// submitterView is submitter without a copy. It aliases the spec.
+func (e *entry) submitterView() []byte {
 	var v specView
 	r := newReader(e.spec)
 	v.read(&r)
-	return string(v.by)
+	return v.by
 }
 
 // attach stores the holder's task checkpoint or snapshot.

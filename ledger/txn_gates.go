@@ -80,6 +80,8 @@ const (
 	SaidNo
 	SaidReleased         // the holder gave the task back, which is not a failure
 	SaidWrong            // a verdict found the result of a completed task wrong; the task's state did not change
+	SaidRejected         // a gate refused the result
+	SaidDeclined         // the holder reported a permanent failure
 	SaidCorrectWithdrawn // see [WithdrawVerdict]; otherwise like SaidWrong
 	SaidWrongWithdrawn
 )
@@ -132,6 +134,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		}
 		return t.refuse(e, ResultDiffers, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	}
+	final := !c.Passed && t.replays(e, c.Result)
 	t.reopenIfLate(e, &c.Complete)
 	t.settle(e)
 	t.setResult(e, t.pack.keep(c.Result))
@@ -145,7 +148,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		if e.guarantee != ExactlyOnce {
 			t.endAttempt(e, c.Agent, c.Epoch, endFailed)
 		}
-		t.gateFailed(i, e, c.Reason)
+		t.gateFailed(i, e, c.Reason, !final)
 	case len(c.Checks) > 0:
 		e.agent, e.epoch, e.err = c.Agent, c.Epoch, ""
 		if e.guarantee == ExactlyOnce {
@@ -177,15 +180,17 @@ func (t *Tasks) gatePassed(i uint32, e *entry) {
 
 // gateFailed handles a result that failed its gate. An exactly_once task becomes unknown; any other task
 // fails the attempt. The caller sets t.rec.
-func (t *Tasks) gateFailed(i uint32, e *entry, reason string) {
+func (t *Tasks) gateFailed(i uint32, e *entry, reason string, retryable bool) {
 	e.err, e.x.Checks = reason, nil
 	if e.guarantee != ExactlyOnce {
-		t.failed(i, e, t.afterFailure(e, true), true)
+		t.failed(i, e, t.afterFailure(e, retryable), true)
+		t.annotateEvent(e.id, SaidRejected)
 		return
 	}
 	m := &e.x.Terms
 	t.knownToHaveHappened(e)
 	t.move(i, e, StateUnknown, true)
+	t.annotateEvent(e.id, SaidRejected)
 	if m.Rollback.Declared() && (m.OnUnknown || m.OnFailure || e.x.Undo) {
 		t.undo(i, e, "", "its result did not pass")
 	}
@@ -257,7 +262,7 @@ func (t *Tasks) checkFinished(v *entry) {
 	if e.guarantee != ExactlyOnce {
 		e.ended = endFailed
 	}
-	t.gateFailed(i, e, cut(reason, maxErrorBytes))
+	t.gateFailed(i, e, cut(reason, maxErrorBytes), true)
 }
 
 // dropCheck cancels a check task whose verdict is no longer needed.

@@ -179,7 +179,7 @@ func (t *Tasks) judgedVerification(c *JudgedVerification) Outcome {
 	t.rec.Agent, t.rec.Actor = e.agent, c.Agent
 	if !c.Passed {
 		t.rec.Detail = cut(t.rec.Detail+", refused by "+c.By+", "+t.errorDetail(c.Reason), maxDetailBytes)
-		t.gateFailed(i, e, c.Reason)
+		t.gateFailed(i, e, c.Reason, true)
 		return o
 	}
 	t.rec.Detail += ", "

@@ -40,6 +40,7 @@ type agentCmd struct {
 type agentRunCmd struct {
 	apiFlags   `embed:""`
 	ID         string        `required:"" help:"Agent ID."`
+	Name       string        `help:"Deployment name. Agents with the same fleet, name and version share their evidence and certificate."`
 	Can        []string      `required:"" placeholder:"ACTION:TARGET" help:"Capabilities of the agent; the target * matches any target."`
 	Fleet      string        `help:"Receive only the tasks of this fleet and of the fleets that name it as a pool. Default: the token's fleet, or else all open fleets."`
 	Max        int           `default:"1" help:"Maximum number of concurrent tasks."`
@@ -69,7 +70,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	m := api.Manifest{AgentID: c.ID, FleetID: c.Fleet, Dedicated: c.Fleet != "", Handoffs: c.Handoffs, Blueprint: c.Blueprint}
+	m := api.Manifest{AgentID: c.ID, Name: c.Name, FleetID: c.Fleet, Dedicated: c.Fleet != "", Handoffs: c.Handoffs, Blueprint: c.Blueprint}
 	if c.Model != "" {
 		if m.Metadata, err = json.Marshal(map[string]string{"model": c.Model}); err != nil {
 			return usageError{err}
@@ -349,7 +350,7 @@ func (c *agentEvidenceCmd) Run(ctx context.Context, con console, cl *client.Clie
 		case e.Version != all.Version || all.Version == "":
 			note = "earlier version"
 		case e.Degraded:
-			note = "degraded"
+			note = "degraded (suspended)"
 		}
 		return []string{e.Capability, dash(e.Version), fmt.Sprintf("%.1f", e.Good), fmt.Sprintf("%.1f", e.Bad), success, ago(e.LastAt), dash(note)}
 	})

@@ -61,6 +61,12 @@ func printCertificate(con console, x *api.Certificate) error {
 		tier += " for the capabilities below; tier for all others: " + cmp.Or(x.SuiteTier, "none")
 	}
 	say(con.out, "agent     %s\ntier      %s\nversion   %s\n", x.AgentID, tier, cmp.Or(x.Version, "any"))
+	if x.Deployment != "" {
+		say(con.out, "shared by %s\n", x.Deployment)
+	}
+	if x.Suspended != "" {
+		say(con.out, "suspended until trial tasks succeed: %s\n", x.Suspended)
+	}
 	for _, e := range x.Evals {
 		say(con.out, "eval      %s: %d of %d on set %s\n", e.Capability, e.Correct, e.Cases, e.EvalSet)
 	}

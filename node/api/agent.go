@@ -9,7 +9,7 @@ import (
 // minimal form has agent_id and capabilities only.
 type Manifest struct {
 	AgentID      string          `json:"agent_id"`
-	Name         string          `json:"name,omitempty"`
+	Name         string          `json:"name,omitempty" doc:"Agents with the same fleet, name and version share their evidence and certificate, if their tokens may act as NAME or NAME-*"`
 	Version      string          `json:"version,omitempty" doc:"Identifies the code that the agent runs. Evidence and certificates apply to one version. The cluster replaces a value that starts with command: by a keyed hash"`
 	Description  string          `json:"description,omitempty"`
 	FleetID      string          `json:"fleet_id,omitempty" doc:"Defaults to the token's fleet"`
@@ -23,6 +23,9 @@ type Manifest struct {
 	Handoffs     bool            `json:"takes_handoffs,omitempty" doc:"True if the agent reads its inbox and can be chosen for handoffs that name no receiver"`
 	Limits       json.RawMessage `json:"limits,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty" doc:"Agent-supplied data; nothing in it is verified, including identity_sig"`
+
+	Deployment   string `json:"deployment,omitempty" doc:"Set by the cluster: the deployment whose standing the agent shares"`
+	RegisteredBy string `json:"registered_by,omitempty" doc:"Set by the cluster: the name of the agent's token, whose own tasks earn the agent nothing"`
 }
 
 // CommandVersion is the prefix of a [Manifest] version that is the digest of a command.
@@ -73,7 +76,7 @@ const (
 	AgentStuck    = "stuck"
 )
 
-// RestAfter is the number of consecutive failed attempts after which an agent backs off from tasks
+// RestAfter is the number of consecutive failed tasks after which an agent backs off from tasks
 // that other agents complete more reliably.
 const RestAfter = 5
 

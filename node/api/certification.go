@@ -37,6 +37,9 @@ type Certificate struct {
 	Version   string          `json:"agent_version,omitempty" doc:"Version of the agent that was tested; empty for a certificate of an earlier release, which applies to every version"`
 	SuiteTier string          `json:"suite_tier,omitempty" enum:"blueprint,ready,certified" doc:"Tier earned in the general suite, which applies to all capabilities"`
 	Evals     []CertifiedEval `json:"evals,omitempty" doc:"Scores on eval sets; each earns the tier certified for its capability"`
+
+	Deployment string `json:"deployment,omitempty" doc:"The deployment whose agents share the certificate; agent_id took the test"`
+	Suspended  string `json:"suspended,omitempty" doc:"Why the agent gets only trial tasks for now. The certificate stays valid"`
 }
 
 // Minimum scores on an eval set.

@@ -17,11 +17,13 @@ type Evidence struct {
 	AgentID    string  `json:"agent_id"`
 	Capability string  `json:"capability"`
 	Version    string  `json:"version"`
-	Good       float64 `json:"good" doc:"Weight of completed attempts that were not judged wrong"`
-	Bad        float64 `json:"bad" doc:"Weight of failed attempts, lost leases and wrong answers"`
+	Good       float64 `json:"good" doc:"Weight of completed tasks that were not judged wrong"`
+	Bad        float64 `json:"bad" doc:"Weight of failed tasks and wrong answers"`
+	Wrong      float64 `json:"wrong,omitempty" doc:"The part of bad that is wrong answers"`
+	Declined   float64 `json:"declined,omitempty" doc:"Weight of refused inputs, which count only for ranking"`
 
 	LastAt   *time.Time `json:"last_at,omitempty" doc:"Time of the latest result"`
-	Degraded bool       `json:"degraded,omitempty" doc:"The latest results are significantly worse than the earlier ones, so only they count for ranking and autonomy"`
+	Degraded bool       `json:"degraded,omitempty" doc:"The agent is suspended for this capability until trial tasks succeed"`
 }
 
 // AgentEvidence is the record of an agent, which may have deregistered.

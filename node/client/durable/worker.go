@@ -38,7 +38,8 @@ type RunConfig struct {
 	Capacity func() int
 	// AgentID is a fixed ID, which only one process may use; default Name and a random suffix.
 	AgentID string
-	// Name is the prefix of the generated ID; default the host name.
+	// Name is the deployment, whose replicas and restarts share evidence and certificates. It is also
+	// the prefix of the generated ID, which is otherwise the host name.
 	Name string
 	// Drain is how long handlers may continue after a stop; default 5 s, negative for none. Their
 	// tasks are then released without using an attempt, as is a task that reaches a new step before that.
@@ -144,7 +145,7 @@ func (w *worker) finish() bool {
 }
 
 func (w *worker) register(ctx context.Context) error {
-	m := api.Manifest{AgentID: w.id, Version: w.cfg.Version, Handoffs: true, FleetID: w.app.fleet, Dedicated: w.app.fleet != ""}
+	m := api.Manifest{AgentID: w.id, Name: w.cfg.Name, Version: w.cfg.Version, Handoffs: true, FleetID: w.app.fleet, Dedicated: w.app.fleet != ""}
 	for _, name := range slices.Sorted(maps.Keys(w.performers)) {
 		action, target, _ := strings.Cut(name, ":")
 		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})

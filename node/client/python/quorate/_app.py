@@ -273,7 +273,8 @@ class App:
         Args:
             slots: How many handlers run at once. A handler that waits for another task's result does not count.
             agent_id: A fixed ID, which only one process may use. Default: name and a random suffix.
-            name: The prefix of the generated ID. Default: the host name.
+            name: The deployment, whose replicas and restarts share evidence and certificates. It is also the prefix of
+                the generated ID, which is otherwise the host name.
             drain: How long handlers may continue after a stop. Their tasks are then released without using an attempt.
             version: Identifies the worker's code, such as a commit. Evidence and certificates apply to one version.
         """
@@ -323,7 +324,7 @@ class App:
         prefix = name or re.sub(r"[^\w.-]", "-", socket.gethostname())
         worker_id = agent_id or f"{prefix}-{secrets.token_hex(6)}"
         options = WorkerOptions(
-            worker_id, not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules, version, self._strict
+            worker_id, not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules, version, self._strict, name
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

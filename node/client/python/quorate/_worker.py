@@ -37,6 +37,7 @@ class WorkerOptions:
     prepare: Callable[[], Awaitable[None]]  # runs before the agent registers
     version: str | None = None
     strict: bool = False
+    name: str | None = None
 
 
 class Worker:
@@ -86,6 +87,8 @@ class Worker:
         manifest = {"agent_id": self._id, "capabilities": list(self._handlers), "takes_handoffs": True}
         if self._options.fleet:
             manifest |= {"fleet_id": self._options.fleet, "dedicated": True}
+        if self._options.name:
+            manifest["name"] = self._options.name
         if self._options.version:
             manifest["version"] = self._options.version
         await self._cluster.call("POST", "/v1/agents/register", manifest, patience=math.inf)

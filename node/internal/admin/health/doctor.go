@@ -35,7 +35,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 		}
 		d.Checks = append(d.Checks, api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), Hint: hint})
 	}
-	n.checkExecution(&c, add)
+	n.checkExecution(ctx, &c, add)
 	n.checkPeers(&c, add)
 	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
 	n.checkNetwork(add)
@@ -75,7 +75,7 @@ func (n *Health) checkAllFleets(ctx context.Context, add route.AddCheck) error {
 }
 
 // checkExecution checks that every queued task has a capable agent.
-func (n *Health) checkExecution(c *api.Cluster, add route.AddCheck) {
+func (n *Health) checkExecution(ctx context.Context, c *api.Cluster, add route.AddCheck) {
 	var orphans []string
 	for _, q := range c.Queue {
 		if q.Queued > 0 && q.Workers == 0 && !strings.HasPrefix(q.Capability, workspace.Action+":") { // a session task waits for a person to start an agent
@@ -85,6 +85,10 @@ func (n *Health) checkExecution(c *api.Cluster, add route.AddCheck) {
 	if len(orphans) > 0 {
 		add(1, "execution", "warn", "start a capable agent: quorate agent run --id A --can CAPABILITY -- COMMAND",
 			"no healthy agent can do %s", strings.Join(orphans, ", "))
+		return
+	}
+	if task, why := n.unserved(ctx); task != "" {
+		add(1, "execution", "warn", "quorate task why "+task, "queued work %s", why)
 		return
 	}
 	add(1, "execution", "ok", "", "%d healthy agents; every queued task has a capable agent", c.Agents[api.AgentHealthy])

@@ -10,46 +10,77 @@ import (
 )
 
 // whyDistrusted explains why capable agents do not get a task: its fleet requires a certificate, or
-// a higher trust tier for tasks without human approval.
-func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
+// a higher trust tier for tasks without human approval. It reports whether that leaves no agent.
+func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) bool {
 	capability := t.Action + ":" + t.Target
 	tier, needs := n.eligibility.AutonomyOf(t.FleetID), n.eligibility.Needs(t.FleetID, capability)
-	if len(t.ApprovedBy) > 0 {
+	if len(t.ApprovedBy) > 0 || n.eligibility.Approves(t.FleetID, capability) {
 		tier = ""
 	}
-	if tier == "" && needs == ledger.TierNone {
-		return
-	}
-	var could []string
-	for _, a := range n.eligibility.Serving(t.FleetID) {
-		if a.State == ledger.AgentHealthy && able(a.Capabilities, capability) && len(could) < maxWhyDetails {
-			could = append(could, a.ID)
-		}
+	if tier == "" && needs == ledger.TierNone || t.SelfLeased || n.eligibility.IsTestFleet(t.FleetID) {
+		return false
 	}
 	var details []string
-	excluded := 0
-	for _, agent := range could {
-		if why := n.eligibility.Excludes(t.FleetID, capability, agent); why != "" {
-			details = append(details, agent+" could, but "+why)
-			excluded++
+	capable, excluded, suspended := 0, 0, 0
+	for _, a := range n.eligibility.Serving(t.FleetID) {
+		if a.State != ledger.AgentHealthy || !able(a.Capabilities, capability) {
 			continue
 		}
-		if why := n.eligibility.Distrusts(ctx, t.FleetID, capability, agent); why != "" {
-			details = append(details, agent+" could, but "+why)
+		capable++
+		why := n.eligibility.Excludes(t.FleetID, capability, a.ID)
+		if why != "" {
+			excluded++
+		} else if tier != "" {
+			why = n.eligibility.Distrusts(ctx, t.FleetID, capability, a.ID)
+		}
+		if cause := n.eligibility.Suspended(capability, a.ID); cause != "" && (why == "" || why == cause) {
+			why = cause
+			suspended++
+		}
+		if why != "" {
+			details = append(details, a.ID+" could, but "+why)
+		}
+		if capable >= maxWhyDetails && len(details) < capable {
+			break
 		}
 	}
-	if len(details) == 0 {
-		return
+	w.Details = append(w.Details, details[:min(len(details), maxWhyDetails)]...)
+	if len(details) > excluded+suspended {
+		w.Details = append(w.Details, "quorate task approve "+t.TaskID)
 	}
 	switch {
-	case excluded > 0 && excluded == len(could):
+	case capable == 0 || len(details) < capable:
+		return false
+	case suspended > 0:
+		w.Summary = fmt.Sprintf("waits for a trial task to succeed: every agent that meets the requirements of fleet %s for %s is suspended", t.FleetID, capability)
+	case excluded == capable:
 		w.Summary = fmt.Sprintf("waits for an agent: none that can do %s has the certificate %s, which fleet %s requires", capability, needs, t.FleetID)
-		w.Details = append(w.Details, details...)
-		return
-	case len(details) == len(could):
+	default:
 		w.Summary = fmt.Sprintf("waits for approval or another agent: none that can do %s is %s, which fleet %s requires for unapproved tasks", capability, tier, t.FleetID)
 	}
-	w.Details = append(append(w.Details, details...), "quorate task approve "+t.TaskID)
+	return true
+}
+
+// maxDoctorPages limits the pages of ready tasks in which the doctor looks for an unmet requirement.
+const maxDoctorPages = 10
+
+// unserved returns a ready task that a requirement leaves without an agent, and the reason.
+func (n *Health) unserved(ctx context.Context) (task, why string) {
+	caller, seen := api.CallerOf(ctx), map[string]bool{}
+	f := api.TaskFilter{FleetID: caller.Fleet, States: []string{"ready"}, Limit: api.MaxPage, Partial: true}
+	for i := 0; i < maxDoctorPages && n.eligibility.HasRequirements() && (i == 0 || f.Cursor != ""); i++ {
+		page, _ := n.tasks.Tasks(ctx, f) // other checks report unavailable shards
+		for _, t := range page.Tasks {
+			var w api.Why
+			kind := fmt.Sprintln(t.FleetID, t.Action, t.Target, len(t.ApprovedBy))
+			if !seen[kind] && caller.Sees(t.FleetID) && n.whyDistrusted(ctx, &w, &t) {
+				return t.TaskID, w.Summary
+			}
+			seen[kind] = true
+		}
+		f.Cursor = page.NextCursor
+	}
+	return "", ""
 }
 
 // whyBackoff lists the agents that could take a ready task but are currently backing off.

@@ -14,8 +14,8 @@ import (
 // the retry waits for the next other agent that requests work.
 //
 // The delay depends on the failed agent's success rate. A reliable agent is eligible again almost at once,
-// and one that never succeeds only after MaxRetryWait. By then it has probably backed off; see
-// agents/backoff.go.
+// and one that never succeeds only after MaxRetryWait. By then it is probably suspended; see
+// trust/suspension.go.
 const (
 	MaxRetryWait     = 10_000 // in ms; also the window in which a completion counts as recent
 	retryCheckMillis = 1_000  // ms between checks for another waiting agent

@@ -144,7 +144,7 @@ func (n *Service) scoreOf(ctx context.Context, agent string) float64 {
 		return x.score
 	}
 	if is, err := n.readAgent(context.WithoutCancel(ctx), agent); err == nil {
-		x.score = n.scores.Judge([]api.Agent{is})[0].Score
+		x.score = max(n.scores.Judge([]api.Agent{is})[0].Score, n.scores.PeakScore(agent))
 	}
 	x.until = n.Cfg.Now().Add(scoreFresh)
 	a.mu.Lock()
@@ -163,8 +163,11 @@ func (n *Service) Distrusts(ctx context.Context, fleet, capability, agent string
 	if g == 0 || n.Approves(fleet, capability) {
 		return ""
 	}
-	if why := n.unproven(of, fleet, capability, agent); why != "" || n.scoreOf(ctx, agent) >= guards[g-1].score {
+	if why := n.unproven(of, fleet, capability, agent); why != "" {
 		return why
+	}
+	if n.scoreOf(ctx, agent) >= guards[g-1].score {
+		return n.Suspended(capability, agent)
 	}
 	return "is not " + guards[g-1].level + ": fleet " + fleet + " assigns it only tasks that a person approved"
 }

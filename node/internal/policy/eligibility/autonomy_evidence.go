@@ -83,17 +83,17 @@ func (n *Service) unproven(of *requirements, fleet, capability, agent string) st
 	switch proof := n.scores.Record(agent, n.LedgerMillis()).Proof(capability); {
 	case proof.Meets(results, tier.score):
 		return ""
-	case proof.Results < results:
-		return fmt.Sprintf("has %d of the %d results for %s that fleet %s requires; it earns them with approved tasks or quorate eval", proof.Results, results, capability, fleet)
+	case proof.Results() < results:
+		return fmt.Sprintf("has %d of the %d results for %s that fleet %s requires; it earns them with approved tasks or quorate eval", proof.Results(), results, capability, fleet)
 	default:
-		return fmt.Sprintf("is not %s for %s: its success rate is %.2f, and fleet %s requires %.2f", tier.level, capability, proof.Rate, fleet, tier.score)
+		return fmt.Sprintf("is not %s for %s: its success rate is %.2f, and fleet %s requires %.2f", tier.level, capability, proof.Rate(), fleet, tier.score)
 	}
 }
 
 // Reconsider handles a change in an agent's evidence, and reports whether the agent may qualify for different tasks.
 func (n *Service) Reconsider(agent string, worse bool) bool {
 	of := n.autonomy.of.Load()
-	if of == nil || len(of.trust) == 0 || !worse && len(of.proofs) == 0 {
+	if of == nil || !worse && len(of.proofs) == 0 {
 		return false
 	}
 	if worse {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/sched"
 )
@@ -148,3 +149,18 @@ func (n *Service) IsTestFleet(fleet string) bool { return n.autonomy.of.Load().o
 
 // HasRequirements reports whether any fleet requires a trust tier, a certificate or a certain agent.
 func (n *Service) HasRequirements() bool { return n.autonomy.of.Load() != nil }
+
+// Suspend returns the result of [Service.Capabilities] without the requirements that a suspended agent no longer meets.
+func Suspend(caps []string, s *trust.Suspension) []string {
+	return slices.DeleteFunc(slices.Clone(caps), func(class string) bool {
+		return class != sched.Unguarded(class) && !ForOneAgent(class) && s.Bars(CapabilityOf(class))
+	})
+}
+
+// Suspended returns why an agent gets the tasks of a capability only as trials if they have a requirement, or "".
+func (n *Service) Suspended(capability, agent string) string {
+	if s := n.scores.Suspension(agent); s.Bars(capability) {
+		return "is suspended until trial tasks succeed: " + s.Cause
+	}
+	return ""
+}

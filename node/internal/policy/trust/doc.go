@@ -3,6 +3,9 @@
 // An agent's evidence is its good and bad results per capability and version (ledger.Evidence). A [Record]
 // interprets it: the forecast for ranking, the proof for autonomy and the success rate of the trust score.
 //
+// The replicas and restarts of a deployment share one standing (standing.go). Each task gives it at most one result
+// (attribution.go). Failures suspend it (suspension.go), and only wrong answers cost its certificate (answers.go).
+//
 // Trust has one meaning: the score in score.go. An agent's level and tier are ranges of it.
 //
 // The score decides permissions, so its inputs are replicated in the control shard and are part of

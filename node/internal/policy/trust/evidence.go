@@ -15,41 +15,41 @@ import (
 const recordFreshMillis = 10_000
 
 // subject is what an attempt is evidence for.
-type subject struct{ capability, version string }
+type subject struct {
+	capability string
+	*standing
+}
 
 // subjectOf returns the subject of the agent's next attempt. Consecutive attempts share one.
-func (r *record) subjectOf(capability string) *subject {
-	if s := (subject{capability, r.version}); r.subject == nil || *r.subject != s {
-		r.subject = &subject{capability, r.version}
+func (r *record) subjectOf(capability string, s *standing) *subject {
+	if r.subject == nil || *r.subject != (subject{capability, s}) {
+		r.subject = &subject{capability, s}
 	}
 	return r.subject
 }
 
-// results returns the attempt as evidence. ok is false for a verdict on another agent's result.
-func (a *attempt) results() (r ledger.Results, ok bool) {
-	r = ledger.Results{Kind: ledger.ResultBad, Millis: a.millis, N: a.n}
-	switch a.outcome {
-	case completed:
-		r.Kind = ledger.ResultGood
-	case wrong:
-		r.Kind = ledger.ResultWrong
-	case correctWithdrawn:
-		r.Kind = ledger.ResultCorrectWithdrawn
-	case wrongWithdrawn:
-		r.Kind = ledger.ResultWrongWithdrawn
-	}
-	return r, a.outcome != passed && a.outcome != refused
+// noResult is the kind of an attempt that is counted but is no evidence.
+const noResult ledger.ResultKind = 255
+
+// resultKinds has the evidence that each outcome is at once.
+var resultKinds = [...]ledger.ResultKind{completed: ledger.ResultGood, failed: noResult, lost: noResult, passed: noResult, refused: noResult,
+	wrong: ledger.ResultJudged, correctWithdrawn: ledger.ResultCorrectWithdrawn, wrongWithdrawn: ledger.ResultWrongWithdrawn, uncounted: noResult}
+
+func (a *attempt) results() ledger.Results {
+	return ledger.Results{Kind: a.kind, Millis: a.millis, N: a.n}
 }
 
-// weigh adds a pending attempt to its agent's evidence, as the control shard will.
+// weigh adds a pending attempt to its holder's evidence, as the control shard will.
 func (a *attempt) weigh() {
-	results, ok := a.results()
-	if r := a.agent; ok {
-		if !r.modified {
-			r.Evidence, r.modified = ledger.CloneEvidence(r.Evidence), true
-		}
-		r.Evidence, r.view = ledger.AddResults(r.Evidence, a.of.capability, cmp.Or(a.of.version, r.version), results), nil
+	if a.kind == noResult {
+		return
 	}
+	r := a.of.holder
+	if !r.modified {
+		r.Evidence, r.modified = ledger.CloneEvidence(r.Evidence), true
+	}
+	r.Evidence = ledger.AddResults(r.Evidence, a.of.capability, a.of.version, a.results())
+	r.changes++
 }
 
 // reset replaces the agent's counts and evidence with a stored tally, and reports whether they may differ.
@@ -57,7 +57,8 @@ func (r *record) reset(stored *ledger.Tally) bool {
 	if stored == r.stored && !r.modified {
 		return false
 	}
-	r.Tally, r.stored, r.modified, r.view = ledger.Tally{Agent: r.Agent}, stored, false, nil
+	r.Tally, r.stored, r.modified = ledger.Tally{Agent: r.Agent}, stored, false
+	r.changes++
 	if stored != nil {
 		r.Counts, r.Evidence = stored.Counts, stored.Evidence
 	}
@@ -75,31 +76,30 @@ type resultKey struct {
 	subject
 }
 
-func (l *resultLogs) add(a *attempt) {
-	results, ok := a.results()
-	if !ok {
+func (l *resultLogs) add(a *attempt, holder *record) {
+	if a.kind == noResult {
 		return
 	}
-	key := resultKey{a.agent, *a.of}
+	key := resultKey{holder, *a.of}
 	i, ok := l.at[key]
 	if !ok {
 		i, l.at[key] = len(l.list), len(l.list)
-		l.list = append(l.list, ledger.ResultLog{Agent: a.agent.Agent, Capability: key.capability, Version: key.version})
+		l.list = append(l.list, ledger.ResultLog{Agent: holder.Agent, Capability: key.capability, Version: key.version})
 	}
-	l.list[i].Results = append(l.list[i].Results, results)
+	l.list[i].Results = append(l.list[i].Results, a.results())
 }
 
 // compact merges runs of old results, because only the latest ones keep their times.
 func compact(list []ledger.Results) []ledger.Results {
 	old := len(list)
 	for recent := 0; old > 0 && recent < ledger.MaxRecentResults; old-- {
-		if list[old-1].Kind < ledger.ResultWrong {
+		if !list[old-1].Kind.Amends() {
 			recent++
 		}
 	}
 	out := list[:0]
 	for i, r := range list {
-		if last := len(out) - 1; i < old && last >= 0 && out[last].Kind == r.Kind && r.Kind < ledger.ResultWrong {
+		if last := len(out) - 1; i < old && last >= 0 && out[last].Kind == r.Kind && !r.Kind.Amends() {
 			out[last].N += r.N
 		} else {
 			out = append(out, r)
@@ -128,74 +128,41 @@ func (t *Tallies) Standing(agent string, now int64) (Tally, *Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.mu.agents[agent]
-	switch {
-	case r == nil:
-		return Tally{}, nil
-	case len(r.Evidence) == 0:
-		return r.tally(), nil
-	case r.view == nil || now >= r.view.until:
-		r.view = newRecord(r.Evidence, r.version, now)
-	}
-	return r.tally(), r.view
-}
-
-// Version returns the version with which an agent last registered, or "".
-func (t *Tallies) Version(agent string) string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if r := t.mu.agents[agent]; r != nil {
-		return r.version
-	}
-	return ""
-}
-
-// register notes the version of a registered agent. A returning agent gets its stored tally back.
-func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
-	version := ledger.AgentVersion(a.Manifest)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	_, known := t.mu.agents[a.ID]
-	r := t.recordOf(a.ID)
 	if r == nil {
-		return
+		return Tally{}, nil
 	}
-	r.version, r.view = version, nil
-	if t.mu.replicated && (!known || r.pending == ledger.Counts{}) {
-		r.reset(c.StoredTally(a.ID))
-	}
+	return r.tally(), r.standing.record(now)
 }
 
-// Registered must be called after an agent has registered, or has replaced its manifest.
-func (s *Service) Registered(agent string) {
-	s.r.Control.View(func(c *ledger.Control) {
-		if a, ok := c.Agent(agent); ok {
-			s.register(c, &a)
-		}
-	})
+// evidenceOf returns a faded copy of the evidence of an agent's holder, and the agent's last version.
+func (t *Tallies) evidenceOf(agent string, now int64) (list []ledger.Evidence, version string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.agents[agent] == nil && t.mu.departed[agent] == nil {
+		return nil, ""
+	}
+	if r := t.agent(agent); r != nil {
+		list, version = ledger.CloneEvidence(r.standing.holder.Evidence), r.standing.version
+	}
+	for i := range list {
+		list[i] = list[i].At(now)
+	}
+	return list, version
 }
 
 // Evidence returns an agent's evidence for one version, or for all if version is empty. It includes the results
 // that are not replicated yet. The registered version is first, and then the order is by capability.
 func (s *Service) Evidence(agent, version string) []api.Evidence {
-	var list []ledger.Evidence
-	var current string
-	s.r.Control.View(func(c *ledger.Control) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if r := s.mu.agents[agent]; r != nil {
-			list, current = ledger.CloneEvidence(r.Evidence), r.version
-		} else if stored := c.StoredTally(agent); stored != nil {
-			list = stored.Evidence
-		}
-	})
-	out, now := []api.Evidence{}, s.r.LedgerMillis()
+	list, current := s.evidenceOf(agent, s.r.LedgerMillis())
+	out, suspension := []api.Evidence{}, s.Suspension(agent)
 	short := func(x float64) float64 { return math.Round(1000*x) / 1000 }
 	for _, e := range list {
-		if e = e.At(now); version != "" && e.Version != version {
+		if version != "" && e.Version != version {
 			continue
 		}
-		w := weightsOf(&e)
-		x := api.Evidence{AgentID: agent, Capability: e.Capability, Version: e.Version, Good: short(w.Good), Bad: short(w.Bad), Degraded: seriesOf(w, e.Recent, now).degraded}
+		w := faultsOf(&e)
+		x := api.Evidence{AgentID: agent, Capability: e.Capability, Version: e.Version, Good: short(w.Good), Bad: short(w.Bad),
+			Wrong: short(count(e.Wrong)), Declined: short(count(e.Declined)), Degraded: e.Version == current && suspension.Bars(e.Capability)}
 		if len(e.Recent) > 0 {
 			x.LastAt = spec.TimePtr(e.Recent[len(e.Recent)-1].Millis)
 		}

@@ -40,9 +40,11 @@ type savedAttempt struct {
 	Outcome outcome `json:"o"`
 	N       uint32  `json:"n"`
 
-	Millis     int64  `json:"t,omitempty"`
-	Capability string `json:"c,omitempty"`
-	Version    string `json:"v,omitempty"`
+	Millis     int64             `json:"t,omitempty"`
+	Capability string            `json:"c,omitempty"`
+	Version    string            `json:"v,omitempty"`
+	Holder     string            `json:"h,omitempty"` // empty in the files of earlier releases, which have no Kind
+	Kind       ledger.ResultKind `json:"k,omitempty"`
 }
 
 type savedDay struct {
@@ -63,7 +65,7 @@ func (t *Tallies) saved() *savedCounts {
 		k.Upto[id] = log.applied
 		for _, a := range log.pending {
 			if t.mu.replicated && !a.agent.forgotten {
-				k.Pending = append(k.Pending, savedAttempt{id, a.index, a.agent.Agent, a.outcome, a.n, a.millis, a.of.capability, a.of.version})
+				k.Pending = append(k.Pending, savedAttempt{id, a.index, a.agent.Agent, a.outcome, a.n, a.millis, a.of.capability, a.of.version, a.of.holder.Agent, a.kind})
 			}
 		}
 	}
@@ -91,9 +93,15 @@ func (t *Tallies) resume(k *savedCounts, days []savedDay, now int64) {
 		}
 	}
 	for _, a := range k.Pending {
-		if r := t.recordOf(a.Agent); r != nil && a.Outcome <= wrongWithdrawn {
-			t.shard(a.Shard).add(attempt{a.Index, a.Millis, r, &subject{cmp.Or(a.Capability, ledger.AnyCapability), a.Version}, a.Outcome, a.N})
+		r, holder := t.recordOf(a.Agent), t.recordOf(cmp.Or(a.Holder, a.Agent))
+		if r == nil || holder == nil || a.Outcome > uncounted {
+			continue
 		}
+		if a.Holder == "" && a.Outcome <= wrong {
+			a.Kind = [...]ledger.ResultKind{ledger.ResultGood, ledger.ResultBad, ledger.ResultBad, noResult, noResult, ledger.ResultWrong}[a.Outcome]
+		}
+		of := &subject{cmp.Or(a.Capability, ledger.AnyCapability), &standing{holder: holder, version: a.Version}}
+		t.shard(a.Shard).add(attempt{a.Index, a.Millis, r, of, a.Outcome, a.Kind, a.N})
 	}
 	for _, d := range days[max(0, len(days)-ledger.MaxScoreDays):] {
 		for agent, score := range d.Scores {

@@ -17,26 +17,37 @@ func (w Weights) Total() float64 { return w.Good + w.Bad }
 
 func (w Weights) plus(x Weights) Weights { return Weights{w.Good + x.Good, w.Bad + x.Bad} }
 
-func weightsOf(e *ledger.Evidence) Weights {
-	return Weights{float64(e.Good) / ledger.ResultWeight, float64(e.Bad) / ledger.ResultWeight}
+func weightsOf(e *ledger.Evidence) Weights { return Weights{count(e.Good), count(e.Bad)} }
+
+// count returns a stored weight as a number of results.
+func count(weight uint64) float64 { return float64(weight) / ledger.ResultWeight }
+
+// faultsOf is weightsOf without the refused inputs.
+func faultsOf(e *ledger.Evidence) Weights {
+	return Weights{count(e.Good), count(e.Bad - min(e.Bad, e.Declined))}
+}
+
+// byTime sorts results in place, and returns the latest.
+func byTime(list []ledger.RecentResult) []ledger.RecentResult {
+	slices.SortStableFunc(list, func(x, y ledger.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
+	return list[max(0, len(list)-ledger.MaxRecentResults):]
 }
 
 // Record is an immutable view of an agent's evidence at one time. A nil Record has no evidence.
 type Record struct {
-	Weights // of all capabilities and versions
+	Weights // of all capabilities; other versions count only until the registered one has enough results
 
-	until   int64              // when the view must be computed again
-	current map[string]series  // the registered version's results by capability, and by action if it is scattered
-	earlier map[string]Weights // the other versions' results, by capability
+	until   int64             // when the view must be computed again
+	current map[string]series // the registered version's results by capability, and by action if it is scattered
+	earlier Weights           // results whose capability and version are unknown
 }
 
 // series is the evidence for one capability or action.
 type series struct {
-	all      Weights
-	counted  Weights // all or, if degraded, the results since the change
-	ranked   Weights // counted or, if a doubtful change is due for a test, all
-	degraded bool
-	until    int64 // when counted or ranked changes without a new result; 0: never
+	all    Weights
+	ranked Weights // all, or the results since a change
+	until  int64   // when ranked changes without a new result; 0: never
+	proof  Proof
 }
 
 // An action is scattered if its tasks rarely repeat a target, as in review:pr-4711. Its targets then say more
@@ -53,24 +64,33 @@ func newRecord(list []ledger.Evidence, version string, now int64) *Record {
 		entries []int
 		pooled  bool
 	}
+	var own Weights
 	actions := map[string]action{}
 	for i := range list {
 		e := list[i].At(now)
 		w := weightsOf(&e)
-		r.Weights = r.plus(w)
+		r.Weights = r.plus(faultsOf(&e))
 		if e.Version != version || e.Capability == ledger.AnyCapability {
-			if r.earlier == nil {
-				r.earlier = map[string]Weights{}
+			if e.Capability == ledger.AnyCapability {
+				r.earlier = r.earlier.plus(faultsOf(&e))
 			}
-			r.earlier[e.Capability] = r.earlier[e.Capability].plus(w)
 			continue
 		}
-		r.put(e.Capability, seriesOf(w, e.Recent, now))
+		own = own.plus(faultsOf(&e))
+		s := seriesOf(w, e.Recent, now)
+		s.proof.Weights = faultsOf(&e)
+		if e.Bad > 0 {
+			s.proof.recent = slices.Clone(e.Recent)
+		}
+		r.put(e.Capability, s)
 		if len(list) >= scatteredTargets {
 			name, target, _ := strings.Cut(e.Capability, ":")
 			a := actions[name]
 			actions[name] = action{a.plus(w), append(a.entries, i), a.pooled || target == "*"}
 		}
+	}
+	if own.Total() >= established {
+		r.Weights = own.plus(r.earlier)
 	}
 	for name, a := range actions {
 		if a.pooled || len(a.entries) >= scatteredTargets && a.Total() < fewResults*float64(len(a.entries)) {
@@ -78,8 +98,7 @@ func newRecord(list []ledger.Evidence, version string, now int64) *Record {
 			for _, i := range a.entries {
 				recent = append(recent, list[i].Recent...)
 			}
-			slices.SortStableFunc(recent, func(x, y ledger.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
-			r.put(name, seriesOf(a.Weights, recent[max(0, len(recent)-ledger.MaxRecentResults):], now))
+			r.put(name, seriesOf(a.Weights, byTime(recent), now))
 		}
 	}
 	return r
@@ -92,7 +111,7 @@ func (r *Record) put(name string, s series) {
 }
 
 // A long good record would hide that an agent has just become bad. A likelihood-ratio test therefore compares each
-// run of latest results with the results before it. If one is significantly worse, only that run counts, until a
+// run of latest results with the results before it. If one is significantly worse, the forecast uses that run, until a
 // probation has passed. The agent is then tried again, because the cause may be gone. A doubtful change is
 // often just bad luck, so ranking tests it sooner, and drops it after one success.
 const (
@@ -105,7 +124,7 @@ const (
 )
 
 func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
-	s, most := series{all: all, counted: all, ranked: all}, float64(changeThreshold)
+	s, most := series{all: all, ranked: all}, float64(changeThreshold)
 	if all.Bad < changeFailures || len(recent) < changeFailures {
 		return s
 	}
@@ -115,9 +134,9 @@ func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
 	if now >= end {
 		return s
 	}
-	var run Weights
+	var run, worst Weights
 	for _, x := range slices.Backward(recent) {
-		if !x.Bad {
+		if x.Kind == ledger.ResultGood {
 			run.Good++
 			continue
 		}
@@ -126,26 +145,15 @@ func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
 		if run.Bad < changeFailures || before < changeBaseline {
 			continue
 		}
-		was, is := (max(all.Bad-run.Bad, 0)+1)/(before+2), run.Bad/run.Total()
-		if is <= was {
-			continue
-		}
-		ratio := run.Bad * math.Log(is/was)
-		if run.Good > 0 {
-			ratio += run.Good * math.Log((1-is)/(1-was))
-		}
-		if ratio > most {
-			s.counted, s.degraded, most = run, true, ratio
+		if ratio := run.surprise(1 - (max(all.Bad-run.Bad, 0)+1)/(before+2)); ratio > most {
+			worst, most = run, ratio
 		}
 	}
 	switch {
-	case !s.degraded:
 	case most >= certainChange:
-		s.ranked, s.until = s.counted, end
-	case recent[len(recent)-1].Bad && now <= last+probation:
-		s.ranked, s.until = s.counted, last+probation+1
-	default:
-		s.until = end
+		s.ranked, s.until = worst, end
+	case most > changeThreshold && recent[len(recent)-1].Kind != ledger.ResultGood && now <= last+probation:
+		s.ranked, s.until = worst, last+probation+1
 	}
 	return s
 }
@@ -179,17 +187,10 @@ const (
 func (r *Record) Forecast(capability string, declared float64, wildcard bool) Forecast {
 	var w Weights
 	if r != nil {
-		s := r.current[capability]
-		if wildcard && s.all.Total() < fewResults {
-			action, _, _ := strings.Cut(capability, ":")
-			if pooled, ok := r.current[action]; ok {
-				s = pooled
-			}
-		}
-		if old, ok := r.earlier[ledger.AnyCapability]; ok {
+		if old := r.earlier; old.Total() > 0 {
 			declared = (declared + Estimate(old.Good, old.Total(), declared)) / 2
 		}
-		w = s.ranked
+		w = r.seriesFor(capability, wildcard).ranked
 	}
 	return forecastOf(w, declared)
 }
@@ -215,28 +216,59 @@ func forecastOf(w Weights, prior float64) Forecast {
 	return Forecast{w, mean, bound - mean + mean*(tieBreak+trialBonus*max(0, 1-n/fewResults))}
 }
 
-// Proof is an agent's case for autonomy at one capability.
+// seriesFor returns the results for a capability. If it has few and pool is set, those of a scattered action count.
+func (r *Record) seriesFor(capability string, pool bool) series {
+	if r == nil {
+		return series{}
+	}
+	s := r.current[capability]
+	if pooled, ok := r.current[actionOf(capability)]; ok && pool && s.all.Total() < fewResults {
+		return pooled
+	}
+	return s
+}
+
+// Proof is a version's case for autonomy.
 type Proof struct {
-	Results int     // of the registered version
-	Rate    float64 // the lower of that version's success rate and that of all versions
+	Weights
+	recent []ledger.RecentResult
+}
+
+// Results returns the number of results.
+func (w Weights) Results() int { return int(math.Round(w.Total())) }
+
+// Rate returns the share of good results.
+func (w Weights) Rate() float64 { return math.Round(1000*w.Good/w.Total()) / 1000 }
+
+// peak returns the best record of at least the given size that the version had during its latest results. An agent
+// without autonomy gets no tasks with which to regain it, so a few failures must not cost it. Wrong answers always count.
+func (p Proof) peak(results int) Weights {
+	best, w := p.Weights, p.Weights
+	for _, x := range slices.Backward(p.recent) {
+		switch x.Kind {
+		case ledger.ResultGood:
+			w.Good--
+		case ledger.ResultBad:
+			w.Bad = max(0, w.Bad-1)
+		}
+		if w.Results() >= results && w.Rate() > best.Rate() {
+			best = w
+		}
+	}
+	return best
 }
 
 // Meets reports whether the proof has at least the given number of results and success rate.
-func (p Proof) Meets(results int, rate float64) bool { return p.Results >= results && p.Rate >= rate }
+func (p Proof) Meets(results int, rate float64) bool {
+	return p.Results() >= results && p.peak(results).Rate() >= rate
+}
 
-// Proof returns the evidence for exactly one capability. The earlier versions can only lower its rate, so a new
-// version neither inherits autonomy nor sheds a bad record.
+// Proof returns the registered version's evidence for exactly one capability.
 func (r *Record) Proof(capability string) Proof {
-	if r == nil {
+	if strings.HasSuffix(capability, ":*") {
 		return Proof{}
 	}
-	s := r.current[capability]
-	if s.counted.Total() == 0 || strings.HasSuffix(capability, ":*") {
-		return Proof{}
-	}
-	all := s.all.plus(r.earlier[capability])
-	rate := min(s.counted.Good/s.counted.Total(), all.Good/all.Total())
-	return Proof{int(math.Round(s.all.Total())), math.Round(1000*rate) / 1000}
+	return r.seriesFor(capability, false).proof
 }
 
 // Capabilities returns the capabilities for which the registered version has results, sorted.

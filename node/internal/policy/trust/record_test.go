@@ -48,10 +48,10 @@ func TestForecastOrder(t *testing.T) {
 	}
 }
 
-func TestDegradedAgentIsTriedAgain(t *testing.T) {
+func TestForecastFollowsAChange(t *testing.T) {
 	h := new(history).add("a:b", "v", ledger.ResultGood, 200).add("a:b", "v", ledger.ResultBad, 3)
-	if p := newRecord(h.list, "v", h.now).Proof("a:b"); h.bound("a:b", false) > .6 || p.Rate > 0 {
-		t.Errorf("the change went unnoticed: %+v", p)
+	if p := newRecord(h.list, "v", h.now).Proof("a:b"); h.bound("a:b", false) > .6 || !p.Meets(20, 1) {
+		t.Errorf("the change went unnoticed, or cost autonomy: %+v", p)
 	}
 	if h.now += minProbationMillis + 1; h.bound("a:b", false) < .95 {
 		t.Error("the probation does not end")
@@ -87,8 +87,8 @@ func TestScatteredTargetsArePooled(t *testing.T) {
 func TestProof(t *testing.T) {
 	h := new(history).add("a:b", "old", ledger.ResultBad, 20).add("a:c", "old", ledger.ResultGood, 50).add("a:b", "v", ledger.ResultGood, 20)
 	r := newRecord(h.list, "v", h.now)
-	if b, c := r.Proof("a:b"), r.Proof("a:c"); b != (Proof{20, .5}) || c != (Proof{}) {
-		t.Errorf("a new version shed its failures or inherited results: %+v, %+v", b, c)
+	if b, c := r.Proof("a:b"), r.Proof("a:c"); b.Weights != (Weights{20, 0}) || c.Results() != 0 {
+		t.Errorf("a new version inherited results: %+v, %+v", b, c)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestBatchMatchesPendingEvidence(t *testing.T) {
 	apply(&ledger.Format{Version: ledger.Format3})
 	apply(&ledger.AgentRegister{ID: "a", Capabilities: []ledger.CapabilitySpec{{Action: "x", Target: "y"}}})
 	apply(&ledger.TalliesImport{Upto: []uint64{0, 0}})
-	x.register(c, &ledger.Agent{ID: "a"})
+	x.register(c, new(c.AgentAt(0)))
 	for i := range uint64(300) {
 		events := completions(i+1, "a")
 		e := &events[0]

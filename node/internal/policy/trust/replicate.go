@@ -190,13 +190,18 @@ func (s *Service) importOwn(ctx context.Context) {
 func (t *Tallies) snapshot(shards uint32) (all []ledger.Tally, last *ledger.TalliesImport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	last = &ledger.TalliesImport{SinceMillis: t.mu.since, Upto: make([]uint64, shards)}
+	onlyPending := t.mu.format >= ledger.Format4
 	for _, r := range t.mu.agents {
+		onlyPending = onlyPending && r.Counts == ledger.Counts{} && r.WatchedMillis == 0 && r.Days == nil
 		all = append(all, r.Tally)
 		all[len(all)-1].Counts, all[len(all)-1].Evidence = r.counts(), ledger.CloneEvidence(r.Evidence)
 	}
-	last = &ledger.TalliesImport{SinceMillis: t.mu.since}
+	if onlyPending { // as in a new cluster. Unlike an import, batches keep deployments and kinds of results
+		return nil, last
+	}
 	for id := range shards {
-		last.Upto = append(last.Upto, t.shard(id).applied)
+		last.Upto[id] = t.shard(id).applied
 	}
 	return all, last
 }

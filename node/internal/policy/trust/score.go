@@ -39,6 +39,7 @@ type inputs struct {
 	up, watched     float64  // seconds
 	ratings, raters float64  // sum and count of peer ratings, each 1 to 5
 	pitfalls        int      // number of pitfalls that the agent was the first to report
+	replica         bool     // of a deployment, whose score must not depend on the age of one process
 }
 
 func (s inputs) weights() Weights {
@@ -46,6 +47,14 @@ func (s inputs) weights() Weights {
 		return *s.results
 	}
 	return s.Tally.Weights()
+}
+
+// experience returns the counts that decide whether an agent is proven.
+func (s inputs) experience() Tally {
+	if s.replica {
+		return Tally{Completed: uint64(s.weights().Results())}
+	}
+	return s.Tally
 }
 
 func (s inputs) success() float64 {
@@ -69,7 +78,7 @@ func (s inputs) parts() []api.TrustPart {
 		{Name: "pitfalls", Weight: weightPitfalls},
 		{Name: "skills", Weight: weightSkills},
 		{Name: "peer_rating", Weight: weightPeers},
-		{Name: "uptime", Weight: weightUptime, Measured: true, Value: (s.up + seedWatched*seedScore) / (s.watched + seedWatched)},
+		{Name: "uptime", Weight: weightUptime, Measured: !s.replica, Value: (s.up + seedWatched*seedScore) / (s.watched + seedWatched)},
 	}
 	if s.raters > 0 {
 		parts[3].Measured, parts[3].Value = true, s.ratings/s.raters/bestRating
@@ -126,7 +135,7 @@ var Tiers = []string{api.TrustUnproven, api.TrustLow, api.TrustFair, api.TrustHi
 
 func (s inputs) inTier(tier string) bool {
 	x := s.score()
-	return tier == tierOf(s.Tally, x) || tier == levelOf(x)
+	return tier == tierOf(s.experience(), x) || tier == levelOf(x)
 }
 
 // InTier reports whether an agent is in the given tier, one of Tiers, judging by the agent data that an older
@@ -176,9 +185,34 @@ func (x *Scorer) results(agent string) *Weights {
 	return &w
 }
 
+func (x *Scorer) isReplica(agent string) bool {
+	a, _ := x.c.Agent(agent)
+	return a.Deployment != ""
+}
+
+// PeakScore returns the score that an agent had before its latest failures, or 0. See [Proof.peak].
+func (s *Service) PeakScore(agent string) (score float64) {
+	now := s.r.LedgerMillis()
+	p := Proof{Weights: s.Record(agent, now).Overall()}
+	list, version := s.evidenceOf(agent, now)
+	for _, e := range list {
+		if e.Version == version {
+			p.recent = append(p.recent, e.Recent...)
+		}
+	}
+	p.recent = byTime(p.recent)
+	s.r.Control.View(func(c *ledger.Control) {
+		if in := s.Scorer(c).inputs(agent); in.results != nil {
+			*in.results = p.peak(established)
+			score = in.score()
+		}
+	})
+	return score
+}
+
 func (x *Scorer) inputs(agent string) inputs {
 	m := x.tallies.measurements(x.c, agent, x.now)
-	in := inputs{Tally: x.tallies.Of(agent), results: x.results(agent), up: seconds(m.UpMillis), watched: seconds(m.WatchedMillis), pitfalls: x.pitfalls[agent]}
+	in := inputs{Tally: x.tallies.Of(agent), results: x.results(agent), up: seconds(m.UpMillis), watched: seconds(m.WatchedMillis), pitfalls: x.pitfalls[agent], replica: x.isReplica(agent)}
 	in.hear(x.c.Opinions(agent))
 	return in
 }
@@ -209,12 +243,12 @@ func (s *Service) Judge(list []api.Agent) []api.Trust {
 		x := s.Scorer(c)
 		for i := range list {
 			a := &list[i]
-			in := inputs{Tally: TallyOf(a), results: x.results(a.AgentID), up: a.Up, watched: a.Watched, pitfalls: x.pitfalls[a.AgentID]}
+			in := inputs{Tally: TallyOf(a), results: x.results(a.AgentID), up: a.Up, watched: a.Watched, pitfalls: x.pitfalls[a.AgentID], replica: x.isReplica(a.AgentID)}
 			t := api.Trust{AgentID: a.AgentID, FleetID: a.FleetID, Trust: a.Trust, Success: a.Success, Completed: a.Completed, Failed: a.Failed, Lost: a.Lost,
 				MeasuredBy: a.MeasuredBy, MeasuredFrom: a.MeasuredFrom, Claims: in.hear(c.Opinions(a.AgentID))}
 			t.Parts, t.Raters = in.parts(), int(in.raters)
 			t.Score = in.score()
-			t.Level, t.Tier = levelOf(t.Score), tierOf(in.Tally, t.Score)
+			t.Level, t.Tier = levelOf(t.Score), tierOf(in.experience(), t.Score)
 			out[i] = t
 		}
 	})

@@ -29,7 +29,11 @@ type Tallies struct {
 
 	mu struct {
 		sync.Mutex
-		agents     map[string]*record
+		agents     map[string]*record       // by agent ID or deployment
+		departed   map[string]*ledger.Tally // stored tallies of deployments and deregistered agents
+		waiting    map[ledger.TaskID][]failure
+		incidents  map[incidentKey]*incident
+		format     uint8 // of the control shard
 		shards     map[uint32]*shardLog
 		since      int64  // ledger time when counting began
 		replicated bool   // the control shard holds the counts
@@ -44,15 +48,22 @@ type record struct {
 	forgotten    bool
 
 	// Tally.Evidence includes the pending attempts. It aliases stored until one is added.
-	stored   *ledger.Tally
-	modified bool
-	version  string   // of its last registration; empty if this node has seen none
-	subject  *subject // of its last attempt
-	view     *Record  // cached; nil after a change
-	loaded   uint64   // the last call of load that found it in the control shard
+	stored    *ledger.Tally
+	modified  bool
+	subject   *subject             // of its last attempt
+	changes   uint64               // counts the changes of the evidence
+	loaded    uint64               // the last call of load that found it in the control shard
+	standings map[string]*standing // by version, those that it is the holder of
 
-	last   int64   // last completion seen by this process, in ms; 0: none
-	streak *Streak // failures since that completion; nil if there are none
+	// From the agent's last registration.
+	standing     *standing // never nil; its version is empty if this node has seen no registration
+	joined       int64     // when it registered that version, in ledger time
+	token        string
+	capabilities []ledger.CapabilitySpec
+
+	last  int64  // last completion seen by this process, in ms; 0: none
+	run   *run   // its own failures since then
+	trial *trial // nil unless it is suspended
 }
 
 func (r *record) counts() ledger.Counts { return r.Plus(r.pending) }
@@ -70,6 +81,7 @@ type attempt struct {
 	agent   *record
 	of      *subject
 	outcome outcome
+	kind    ledger.ResultKind
 	n       uint32
 }
 
@@ -85,6 +97,7 @@ const (
 	wrong
 	correctWithdrawn
 	wrongWithdrawn
+	uncounted // the attempt is only evidence
 )
 
 func (o outcome) of(c *ledger.Counts) *uint64 {
@@ -94,16 +107,12 @@ func (o outcome) of(c *ledger.Counts) *uint64 {
 	return [...]*uint64{&c.Completed, &c.Failed, &c.Lost, &c.Passed, &c.Refused, &c.Wrong}[o]
 }
 
-// Streak is an agent's run of failed attempts, counted from the log.
-type Streak struct {
-	Length int
-	Recent [api.RestAfter]string // capabilities of the latest failed attempts
-}
-
 // NewTallies returns empty tallies. now returns the node's monotonic time in milliseconds.
 func NewTallies(now func() int64) *Tallies {
 	t := &Tallies{now: now, wake: make(chan struct{}, 1), Changed: func(string, bool) {}}
 	t.mu.agents, t.mu.shards = map[string]*record{}, map[uint32]*shardLog{}
+	t.mu.waiting, t.mu.incidents = map[ledger.TaskID][]failure{}, map[incidentKey]*incident{}
+	t.mu.departed = map[string]*ledger.Tally{}
 	return t
 }
 
@@ -121,20 +130,6 @@ func (r *record) tally() Tally {
 	c := r.counts()
 	wrong := min(c.Wrong, c.Completed)
 	return Tally{c.Completed - wrong, c.Failed + wrong, c.Lost}
-}
-
-// Progress returns an agent's current run of failures and when it last completed a task. Neither is replicated.
-func (t *Tallies) Progress(agent string) (s Streak, completedMillis int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	r := t.mu.agents[agent]
-	if r == nil {
-		return s, 0
-	}
-	if r.streak != nil {
-		s = *r.streak
-	}
-	return s, r.last
 }
 
 // Since returns the ledger time at which counting began.
@@ -191,42 +186,29 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 	}
 	log.applied = index
 	var r *record
-	now, first := int64(0), len(log.pending)
+	now, first := t.now(), len(log.pending)
 	for i := range events {
 		e := &events[i]
-		if e.Agent == "" || e.Said == ledger.SaidReleased || fleet.ForAgentTest(e.Fleet) {
-			continue
-		}
 		if r == nil || r.Agent != e.Agent {
-			if r = t.recordOf(e.Agent); r == nil {
-				continue
-			}
+			r = t.agent(e.Agent)
 		}
-		a := attempt{index, e.Millis, r, r.subjectOf(e.Capability), passed, 1}
-		if t.mu.unsaved = true; e.Said == ledger.SaidYes || e.Said == ledger.SaidNo {
-			if e.Said == ledger.SaidNo {
-				a.outcome = refused
-			}
-			log.add(a)
+		if r != nil {
+			t.countEvent(log, e, r, now)
 		}
-		var ok bool
-		if a.outcome, ok = outcomeOf(e); !ok {
-			continue
-		}
-		switch log.add(a); a.outcome {
-		case completed:
-			if now == 0 {
-				now = t.now()
-			}
-			r.last, r.streak = now, nil
-		case failed:
-			r.extendStreak(e.Capability)
+		if len(t.mu.waiting) > 0 && e.State.Terminal() {
+			t.conclude(log, e)
 		}
 	}
 	for i := first; i < len(log.pending); i++ {
 		a := &log.pending[i]
 		a.weigh()
-		changes = append(changes, change{a.agent.Agent, a.outcome != completed})
+		if a.outcome == completed { // the other replicas learn of it with the next batch
+			changes = append(changes, change{a.agent.Agent, false})
+			continue
+		}
+		for member := range a.agent.standing.members {
+			changes = append(changes, change{member.Agent, true})
+		}
 	}
 	if len(log.pending) > maxPending {
 		log.drop(log.pending[maxPending/2].index, true)
@@ -237,12 +219,35 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 	return changes
 }
 
-func (r *record) extendStreak(capability string) {
-	if r.streak == nil {
-		r.streak = &Streak{}
+// countEvent counts the attempt of r that an event ends, if any. Call with the lock held.
+func (t *Tallies) countEvent(log *shardLog, e *ledger.Event, r *record, now int64) {
+	o, ok := outcomeOf(e)
+	if !ok || e.Said == ledger.SaidReleased || fleet.ForAgentTest(e.Fleet) {
+		r.run, r.standing.run = r.run.excuse(e.ID), r.standing.run.excuse(e.ID)
+		return
 	}
-	r.streak.Recent[r.streak.Length%len(r.streak.Recent)] = capability
-	r.streak.Length++
+	t.mu.unsaved = true
+	tally := func(o outcome) {
+		log.add(attempt{e.Index, e.Millis, r, r.subjectOf(e.Capability, r.standing), o, noResult, 1})
+	}
+	switch e.Said {
+	case ledger.SaidYes:
+		tally(passed)
+	case ledger.SaidNo:
+		tally(refused)
+	}
+	if o == failed || o == lost {
+		tally(o)
+		if !e.Self {
+			t.blame(e, r)
+		}
+		return
+	}
+	t.credit(log, e, r, o)
+	if o == completed && !e.Self {
+		r.last, r.run, r.standing.run = now, nil, nil
+		delete(t.mu.incidents, incidentKey{e.Fleet, actionOf(e.Capability)})
+	}
 }
 
 func (t *Tallies) requestBatch() {
@@ -258,7 +263,7 @@ func (l *shardLog) add(a attempt) {
 	}
 	*a.outcome.of(&a.agent.pending) += uint64(a.n)
 	if k := len(l.pending) - 1; k >= 0 {
-		if last := &l.pending[k]; last.index == a.index && last.agent == a.agent && last.outcome == a.outcome && last.of == a.of && last.millis == a.millis {
+		if last := &l.pending[k]; last.index == a.index && last.agent == a.agent && last.outcome == a.outcome && last.kind == a.kind && last.of == a.of && last.millis == a.millis {
 			last.n += a.n
 			return
 		}
@@ -293,10 +298,24 @@ func (t *Tallies) shard(id uint32) *shardLog {
 func (t *Tallies) recordOf(agent string) *record {
 	r := t.mu.agents[agent]
 	if r == nil && len(t.mu.agents) < lease.MaxAgents {
-		r = &record{Tally: ledger.Tally{Agent: agent}}
+		r = &record{Tally: ledger.Tally{Agent: agent}, standings: map[string]*standing{}}
 		t.mu.agents[agent] = r
+		var m ledger.Membership
+		if stored := t.mu.departed[agent]; stored != nil {
+			r.reset(stored)
+			m = stored.Last
+		}
+		t.join(r, m)
 	}
 	return r
+}
+
+// agent is recordOf for a name from a request, which must not select a deployment.
+func (t *Tallies) agent(id string) *record {
+	if id == "" || ledger.IsDeployment(id) {
+		return nil
+	}
+	return t.recordOf(id)
 }
 
 // forget deletes an agent's record. Call with the lock held.
@@ -318,12 +337,17 @@ func (t *Tallies) load(c *ledger.Control) (changed []string) {
 	defer t.mu.Unlock()
 	t.mu.replicated, t.mu.since = true, state.SinceMillis
 	t.mu.loads++
+	t.mu.format = c.Format()
 	for id, upto := range state.Upto {
 		log := t.shard(uint32(id))
 		log.upto = upto
 		log.drop(upto, false)
 	}
+	clear(t.mu.departed)
 	for stored := range c.TallyCounts {
+		if stored.LeftMillis != 0 {
+			t.mu.departed[stored.Agent] = stored
+		}
 		r := t.mu.agents[stored.Agent]
 		if stored.LeftMillis == 0 {
 			r = t.recordOf(stored.Agent)
@@ -331,18 +355,23 @@ func (t *Tallies) load(c *ledger.Control) (changed []string) {
 		if r == nil {
 			continue
 		}
-		if counts := r.Counts; r.reset(stored) && counts != r.Counts {
-			changed = append(changed, r.Agent)
+		if stored != r.stored {
+			for _, s := range r.standings {
+				for member := range s.members {
+					changed = append(changed, member.Agent)
+				}
+			}
 		}
-		if r.loaded = t.mu.loads; stored.LeftMillis != 0 && r.pending == (ledger.Counts{}) {
-			delete(t.mu.agents, r.Agent) // only the control shard remembers it now
-		}
+		r.reset(stored)
+		r.loaded = t.mu.loads
 	}
+	now := t.now()
 	for _, r := range t.mu.agents {
-		if r.loaded == t.mu.loads {
-			continue
+		if r.loaded != t.mu.loads {
+			r.reset(nil)
 		}
-		if r.reset(nil); r.version == "" && r.pending == (ledger.Counts{}) { // the name of an action's performer
+		if r.prune(now) {
+			delete(r.standing.members, r)
 			delete(t.mu.agents, r.Agent)
 		}
 	}
@@ -378,7 +407,10 @@ func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
 			c.Tallies = append(c.Tallies, ledger.Tally{Agent: a.agent.Agent})
 		}
 		*a.outcome.of(&c.Tallies[i].Counts) += uint64(a.n)
-		logs.add(&a)
+		logs.add(&a, a.of.holder)
+		if a.outcome == wrongWithdrawn && a.of.holder != a.agent { // corrects the agent's own counts
+			logs.add(&a, a.agent)
+		}
 	}
 	c.Results = logs.finish()
 	return c

@@ -9,9 +9,9 @@
 // A report on the owner's eval set lists no tasks. Its score is checked against the verdicts on all
 // the tasks of that fleet (cases.go).
 //
-// A certificate applies to the version of the agent that was tested. The ledger revokes it when the
-// agent's key or capabilities change, package directory when the model changes, and review.go when the
-// evidence of that version collapses. The test tasks themselves are no evidence (fleet.ForAgentTest).
+// A certificate applies to the tested version of a deployment or agent ID. The ledger revokes it when the
+// tested agent's key changes, and review.go when that version gives too many wrong answers.
+// The test tasks themselves are no evidence (fleet.ForAgentTest).
 //
 // This package also stores each fleet's certification requirements. Package eligibility applies them
 // when work is assigned.

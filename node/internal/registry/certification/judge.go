@@ -85,7 +85,7 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		}
 		return none, e
 	}
-	if why := n.collapse(a.ID, ledger.AgentVersion(a.Manifest), []ledger.TestResult{{EvalResult: eval}}); why != "" {
+	if why := n.refutation(a.ID, a.Version, []ledger.TestResult{{EvalResult: eval}}); why != "" {
 		return none, problem.NotEarned.Errorf("agent %s passed the tests, but %s", r.AgentID, why).WithHint("fix the agent, which makes it a new version, or let it earn good results with quorate eval")
 	}
 	c.Evidence, c.Passed, c.By, c.LifeMillis = sha256.Sum256(in.Report), strings.Join(passed, " "), in.By, api.CertificateLife.Milliseconds()

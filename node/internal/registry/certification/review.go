@@ -2,30 +2,18 @@ package certification
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
-	"math"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
-	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
 const (
 	reviewInterval = 2 * time.Second
-	// Results have collapsed if the success rate is below a floor even at the upper end of its 95%
-	// confidence interval. Live tasks differ from test cases, so the floor is liveMargin below the
-	// score that the test required, and at least api.LowestMinScore.
-	liveMargin  = 0.15
-	confidenceZ = 1.96
-	minBad      = 4.5 // five recent bad outcomes, less the weight that they have lost since
-	// minBadRun is the number of bad outcomes after which a sudden decline outweighs a long good record.
-	minBadRun = 15
 	// collapsed starts the reason of a revocation that withdrawing verdicts can undo.
 	collapsed = "its results collapsed"
 )
@@ -38,88 +26,45 @@ func (n *Certificates) review() {
 	if _, leads := n.LedHere()[spec.ControlShard]; !leads {
 		return
 	}
-	var valid []*ledger.Certificate
+	type holder struct {
+		agent ledger.Agent
+		ledger.Certificate
+	}
+	valid := map[uint64]holder{} // by audit record, so that replicas are reviewed once
 	var verified map[string]bool
-	unverified := map[string]bool{} // set of agents
 	n.Control.View(func(c *ledger.Control) {
-		for _, x := range c.Certificates() {
+		c.EachAgent(func(_ int, a *ledger.Agent) {
+			x, _ := c.Certificate(a.ID)
 			if x.Tested == nil || x.Worthless(c.Cluster().ID, n.LedgerMillis()) != "" {
-				continue
+				return
 			}
-			valid = append(valid, x)
-			if a, ok := c.Agent(x.Agent); ok && x.Tier == ledger.TierBlueprint {
-				if verified == nil {
-					verified = blueprint.Verified(c)
-				}
-				unverified[x.Agent] = !verified[blueprint.Named(a.Capabilities)]
+			valid[x.Record] = holder{*a, x}
+			if x.Tier == ledger.TierBlueprint && verified == nil {
+				verified = blueprint.Verified(c)
 			}
-		}
+		})
 	})
 	for _, x := range valid {
-		why := n.collapse(x.Agent, x.Tested.Version, x.Tested.Results)
-		if unverified[x.Agent] {
+		why := n.refutation(x.agent.ID, x.Tested.Version, x.Tested.Results)
+		if x.Tier == ledger.TierBlueprint && !verified[blueprint.Named(x.agent.Capabilities)] {
 			why = "its blueprint is no longer verified"
 		}
 		if why == "" {
 			continue
 		}
-		if err := n.change(n.Ctx, x.Agent, &ledger.CertificateEnd{Agent: x.Agent, Reason: why}); err != nil {
+		if err := n.change(n.Ctx, x.agent.ID, &ledger.CertificateEnd{Agent: x.agent.ID, Manifest: sha256.Sum256(x.agent.Manifest), Reason: why}); err != nil {
 			return // the next review tries again
 		}
-		n.Cfg.Logger.Warn("revoked a certificate", "layer", "L6", "agent", x.Agent, "reason", why)
+		n.Cfg.Logger.Warn("revoked a certificate", "layer", "L6", "agent", x.agent.ID, "reason", why)
 	}
 }
 
-// collapse returns how a version's evidence contradicts its test results, or "" if it does not. The
-// text names no capability, because the evidence may come from a fleet that the reader cannot see.
-func (n *Certificates) collapse(agent, version string, results []ledger.TestResult) string {
-	type group struct {
-		action string
-		floor  float64
-	}
-	sums := map[group]trust.Weights{} // for agents whose tasks rarely repeat a target
-	for _, e := range n.evidence.Evidence(agent, version) {
-		action, target, _ := strings.Cut(e.Capability, ":")
-		g, w := group{action, floorOf(results, action, target)}, trust.Weights{Good: e.Good, Bad: e.Bad}
-		sums[g] = trust.Weights{Good: sums[g].Good + w.Good, Bad: sums[g].Bad + w.Bad}
-		if e.Degraded {
-			if run := n.evidence.Record(agent, n.LedgerMillis()).Forecast(e.Capability, 0, false).Weights; run.Bad >= minBadRun {
-				w = run
-			}
-		}
-		if why := belowFloor(w, g.floor); why != "" {
-			return why
-		}
-	}
-	for g, w := range sums {
-		if why := belowFloor(w, g.floor); why != "" {
-			return why
-		}
+// refutation returns how a version's wrong answers contradict its test results, or "" if they do not.
+func (n *Certificates) refutation(agent, version string, results []ledger.TestResult) string {
+	if why := n.evidence.Refutation(agent, version, results, n.LedgerMillis()); why != "" {
+		return collapsed + ": " + why
 	}
 	return ""
-}
-
-// floorOf returns the success rate that test results promise for a capability, or 0 if none covers it.
-func floorOf(results []ledger.TestResult, action, target string) (floor float64) {
-	for i := range results {
-		if r := &results[i]; r.Set == "" || pattern.Covers(r.Capability, action, target) {
-			floor = max(floor, api.LowestMinScore, float64(r.MinScore)/ledger.FullScore-liveMargin)
-		}
-	}
-	return floor
-}
-
-func belowFloor(w trust.Weights, floor float64) string {
-	if w.Bad < minBad || upperBound(w.Good, w.Total()) >= floor {
-		return ""
-	}
-	return fmt.Sprintf(collapsed+": %.0f%% of about %.0f recent tasks for a certified capability were good, and the minimum is %.0f%%", 100*w.Good/w.Total(), w.Total(), 100*floor)
-}
-
-// upperBound returns the upper end of the Wilson score interval of a proportion.
-func upperBound(good, all float64) float64 {
-	p, z2 := good/all, confidenceZ*confidenceZ
-	return (p + z2/(2*all) + confidenceZ*math.Sqrt(p*(1-p)/all+z2/(4*all*all))) / (1 + z2/all)
 }
 
 // Check adds the status of certificates and requirements to the doctor report.

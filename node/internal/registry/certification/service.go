@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/trust"
@@ -46,6 +47,9 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 	if x.Tested != nil {
 		out.Version = x.Tested.Version
 	}
+	if ledger.IsDeployment(x.Subject) {
+		out.Deployment = strings.TrimSuffix(x.Subject, " "+out.Version)
+	}
 	for _, r := range x.Results() {
 		if r.Set == "" {
 			out.SuiteTier = r.Tier.String()
@@ -72,6 +76,9 @@ func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.C
 	if !known || !n.ids.Sees(ctx, agent) {
 		return api.Certificate{}, problem.NoCertificate(agent)
 	}
+	if s := n.evidence.Suspension(agent); out.Valid && s.Bars(ledger.AnyCapability) {
+		out.Suspended = s.Cause
+	}
 	return out, nil
 }
 
@@ -95,17 +102,29 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 	caller := api.CallerOf(ctx)
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Certificates() {
-			if x.Agent <= string(cur.After) || f.Tier != "" && f.Tier != x.Tier.String() || !n.ids.Visible(c, &caller, x.Agent) {
+			key := cmp.Or(x.Subject, x.Agent)
+			if key <= string(cur.After) || f.Tier != "" && f.Tier != x.Tier.String() || !n.listed(c, &caller, x) {
 				continue
 			}
 			if len(page.Certificates) == limit {
-				page.NextCursor = problem.Cursor{Kind: "certificates", After: []byte(page.Certificates[limit-1].AgentID)}.Seal(n.CursorKey)
+				page.NextCursor = problem.Cursor{Kind: "certificates", After: cur.After}.Seal(n.CursorKey)
 				return
 			}
 			page.Certificates = append(page.Certificates, n.shown(x, c.Cluster().ID))
+			cur.After = []byte(key)
 		}
 	})
 	return page, nil
+}
+
+// listed reports whether a caller's list has a certificate. A deployment has one per version, and an agent ID one.
+func (n *Certificates) listed(c *ledger.Control, caller *api.Caller, x *ledger.Certificate) bool {
+	if i := strings.LastIndex(x.Subject, "/"); i >= 0 {
+		name, shared := strings.CutPrefix(x.Subject[:i], "*")
+		return !caller.Confined() || ops.Home{Fleet: name, Dedicated: !shared}.VisibleTo(caller)
+	}
+	current, _ := c.Certificate(x.Agent)
+	return current.Subject == x.Subject && n.ids.Visible(c, caller, x.Agent)
 }
 
 // Certification returns an agent's status in the published format. An unknown agent is reported as

@@ -27,9 +27,18 @@ func (n *Certificates) withdrawVerdict(ctx context.Context, in ops.Removal) erro
 		return err
 	}
 	var x ledger.Certificate
-	n.Control.View(func(c *ledger.Control) { x, _ = c.Certificate(t.AgentID) })
+	n.Control.View(func(c *ledger.Control) {
+		if last, registered := c.Tally(t.AgentID, 0); !registered && last.Last.Deployment != "" { // it has restarted under another ID
+			c.EachAgent(func(_ int, a *ledger.Agent) {
+				if a.Deployment == last.Last.Deployment && a.Version == last.Last.Version {
+					t.AgentID = a.ID
+				}
+			})
+		}
+		x, _ = c.Certificate(t.AgentID)
+	})
 	if x.Lost == "" && restsOn(&x, &t) {
-		if err := n.Withdraw(ctx, x.Agent, "the verdicts of its test were withdrawn"); err != nil {
+		if err := n.Withdraw(ctx, t.AgentID, "the verdicts of its test were withdrawn"); err != nil {
 			return err
 		}
 	}
@@ -39,7 +48,7 @@ func (n *Certificates) withdrawVerdict(ctx context.Context, in ops.Removal) erro
 	if x.Tested == nil || !strings.HasPrefix(x.Lost, collapsed) || fleet.ForAgentTest(t.FleetID) {
 		return nil
 	}
-	return n.restore(ctx, &x)
+	return n.restore(ctx, t.AgentID, &x)
 }
 
 // restsOn reports whether a task's verdict may have counted towards a certificate.
@@ -51,17 +60,17 @@ func restsOn(x *ledger.Certificate, t *api.Task) bool {
 }
 
 // restore undoes a revocation for collapsed results, unless the remaining evidence justifies it.
-func (n *Certificates) restore(ctx context.Context, x *ledger.Certificate) error {
+func (n *Certificates) restore(ctx context.Context, agent string, x *ledger.Certificate) error {
 	if err := n.evidence.Flush(ctx); err != nil {
 		return err
 	}
 	if err := n.AwaitControl(ctx); err != nil {
 		return err
 	}
-	if n.collapse(x.Agent, x.Tested.Version, x.Tested.Results) != "" {
+	if n.refutation(agent, x.Tested.Version, x.Tested.Results) != "" {
 		return nil
 	}
-	err := n.change(ctx, x.Agent, &ledger.CertificateRestore{Agent: x.Agent, Lost: x.Lost, By: ops.Actor(ctx, "")})
+	err := n.change(ctx, agent, &ledger.CertificateRestore{Agent: agent, Lost: x.Lost, By: ops.Actor(ctx, "")})
 	if err != nil && problem.From(err).Code == problem.TestOutdated("").Code { // the agent has changed, and needs a new test
 		return nil
 	}

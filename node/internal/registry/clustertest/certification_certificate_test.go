@@ -162,7 +162,7 @@ func TestFleetRestrictionExpires(t *testing.T) {
 	})
 }
 
-// checkModelChange checks that ada loses its certificate when it checkModelChange its model.
+// checkModelChange checks that ada loses its certificate when it changes its model.
 func (c *certifiedFleet) checkModelChange(refused string) {
 	c.register() // an identical manifest changes nothing
 	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || got.Certified || !got.Valid || got.Tier != api.TierReady || got.Expires == nil {
@@ -170,7 +170,7 @@ func (c *certifiedFleet) checkModelChange(refused string) {
 	}
 	c.ada.Metadata = json.RawMessage(`{"model":"m-2"}`)
 	c.register()
-	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || got.Valid || got.Why != "its model changed" {
+	if got, err := c.n.Certification(c.T().Context(), "ada"); err != nil || got.Valid || !strings.Contains(got.Why, "runs version") {
 		c.T().Errorf("with another model: %+v, %v", got, err)
 	}
 	if _, err := c.certify(); nodetest.Code(err) != "test_outdated" {

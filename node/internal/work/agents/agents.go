@@ -68,9 +68,10 @@ func (n *Agents) removeSlot(id string) {
 func (n *Agents) AgentsChanged(events []ledger.AgentEvent) {
 	n.Applied.Ring()
 	for _, e := range events {
-		if e.From == 0 || e.Reason == registeredAgain {
+		if e.From == 0 || e.Reason == registeredAgain || e.Reason == ledger.CertificateChanged {
 			n.eligibility.NoteDedicated(n.fleets.PoolOf(e.ID))
 			n.scores.Registered(e.ID)
+			n.eligibility.Reconsider(e.ID, true) // another version has another score
 		}
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
 			n.refreshAgent(e.ID)

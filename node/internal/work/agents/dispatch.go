@@ -14,6 +14,8 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
@@ -32,6 +34,7 @@ type agentSlot struct {
 	handoffs bool         // lease calls accept handoff offers automatically
 	offers   atomic.Int32 // number of pending offers
 	seeking  atomic.Int32 // number of lease calls that have capacity and are looking for tasks
+	onTrial  atomic.Bool  // a lease call is waiting for a trial task
 	incoming atomic.Int32 // number of remote assignments being delivered; the agent is not woken for other tasks
 	parked   parkedLink
 	activity slotActivity
@@ -190,7 +193,7 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 		ctx, cancel = context.WithTimeout(ctx, wait)
 		defer cancel()
 	}
-	if leases := n.leaseWithBackoff(ctx, slot, max(req.Max, 1)); len(leases) > 0 {
+	if leases := n.leaseByStanding(ctx, slot, max(req.Max, 1)); len(leases) > 0 {
 		return api.Leases{Tasks: leases}, nil
 	}
 	if closing { // the call did not wait, so an empty response would make the caller spin
@@ -202,9 +205,13 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	return none, nil
 }
 
-// leaseExcept leases up to limit tasks, excluding the withheld capabilities. It waits for the first
-// until ctx ends or the agent's slot is closed.
-func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, withheld []string) []api.Lease {
+// leaseExcept leases up to limit tasks, excluding those that a suspension withholds. It waits for the first
+// until ctx ends, the agent's slot is closed or, if suspension is nil, the agent is suspended.
+func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, suspension *trust.Suspension) []api.Lease {
+	var withheld []string
+	if suspension != nil {
+		withheld = suspension.Covered
+	}
 	w := slot.worker(n.Sched, n.standing(slot))
 	defer slot.done(w)
 	only := selectionOf(ctx)
@@ -217,9 +224,15 @@ func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, wi
 	}
 	caller := api.CallerOf(ctx)
 	for turn := 0; ; turn++ {
+		if turn > 0 && suspension == nil && n.isBarred(slot.agent) {
+			return nil
+		}
 		freed := n.Holds.CapacityFreed(slot.agent, &slot.limits)
 		room, caps, alone := n.reserveCapacity(ctx, slot, limit)
 		caps = n.eligibility.Capabilities(ctx, slot.home.Pool(), slot.agent, only.narrow(without(caps, withheld)))
+		if suspension != nil {
+			caps = eligibility.Suspend(caps, suspension)
+		}
 		denied := slot.home.Dedicated && n.directory.MayRun(&caller, slot.agent, slot.home) != nil // a fleet was closed during the call
 		var leases []api.Lease
 		if room > 0 && !denied {

@@ -290,7 +290,7 @@ func (n *Agents) wakeOwner(node uint64, notice laneNotice) ownerState {
 	}
 	s.markLanes(node, notice.Front)
 	if notice.Named {
-		n.tracker.GrantTrial(notice.Agent)
+		n.scores.GrantTrial(notice.Agent)
 	}
 	if s.incoming.Load() > 0 {
 		return ownerBusy

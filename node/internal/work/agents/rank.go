@@ -294,9 +294,8 @@ func (n *Agents) viewAgents() []ratedAgent {
 		a.record = n.scores.Record(a.id, now)
 		limit := int(a.load)
 		a.t, a.load = n.tracker.Of(a.id)
-		rests := false
-		rests, a.worked = n.tracker.Works(a.id)
-		a.well = a.well && !rests
+		progress := n.scores.Progress(a.id)
+		a.well, a.worked = a.well && !progress.Replaced, progress.Completed
 		if limit > 0 {
 			a.load = max(a.load, min(1, float64(n.Holds.Occupied(a.id))/float64(limit)))
 		}

@@ -139,12 +139,15 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	if slices.ContainsFunc(list, func(s api.Settlement) bool { return s.Verdict != api.VerdictComplete }) { // the call would grow the stack
 		n.deferThrottled(ctx, agentID, list)
 	}
-	n.tracker.RecordSettlements(agentID, list)
+	n.tracker.Seen(agentID)
 	slot := n.noteSettling(agentID, len(list))
 	defer n.noteSettled(slot, len(list))
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions; ID is always set
 	caller := api.CallerOf(ctx)
+	if slot != nil && n.directory.MayRun(&caller, agentID, slot.home) == nil {
+		n.scores.Reported(agentID, list)
+	}
 	approver := rules.ActsAndApproves(&caller)
 	for i := range list {
 		s := &list[i]

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -20,11 +20,8 @@ import (
 // no work. If all agents fail, none backs off.
 
 // alternatives maps each other healthy agent to those capabilities of the failing agent s that it fully covers.
-func (n *Agents) alternatives(s *agentSlot) map[string][]string {
-	own, _ := n.scores.Progress(s.agent)
-	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool {
-		return own.Length > 0 && !slices.ContainsFunc(own.Recent[:], func(c string) bool { return c != "" && sched.Matches([]string{pattern}, c) })
-	})
+func (n *Agents) alternatives(s *agentSlot, failed []string) map[string][]string {
+	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool { return !trust.Overlaps(failed, pattern) })
 	covers := map[string][]string{}
 	n.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {
@@ -41,19 +38,18 @@ func (n *Agents) alternatives(s *agentSlot) map[string][]string {
 	return covers
 }
 
-func (n *Agents) substitutesFor(s *agentSlot) (out directory.Substitutes) {
-	covers := n.alternatives(s)
+func (n *Agents) substitutesFor(s *agentSlot, failed []string) (out trust.Substitutes) {
+	covers := n.alternatives(s, failed)
 	accept := func(agent string) {
-		_, completed := n.scores.Progress(agent)
 		out.Covered = append(out.Covered, without(covers[agent], out.Covered)...)
-		out.Example, out.Completed = agent, max(out.Completed, completed)
+		out.Example, out.Completed = agent, max(out.Completed, n.scores.Progress(agent).Completed)
 	}
 	var quiet []string // agents that are not failing, but have no recent success
 	for _, agent := range slices.Sorted(maps.Keys(covers)) {
-		switch run, completed := n.scores.Progress(agent); {
-		case run.Length < api.RestAfter && completed > n.NowMillis()-lease.MaxRetryWait:
+		switch p := n.scores.Progress(agent); {
+		case !p.Failing && p.Completed > n.NowMillis()-lease.MaxRetryWait:
 			accept(agent)
-		case run.Length == 0:
+		case !p.Failed && !p.Failing:
 			quiet = append(quiet, agent)
 		}
 	}
@@ -66,20 +62,29 @@ func (n *Agents) substitutesFor(s *agentSlot) (out directory.Substitutes) {
 	return out
 }
 
+// Activity is a node's view of an agent that leases tasks through it.
+type Activity struct {
+	Agent    string   `json:"agent"`
+	Working  bool     `json:"working,omitempty"`  // the agent holds a task
+	Failing  bool     `json:"failing,omitempty"`  // the agent's last attempt failed
+	Withheld []string `json:"withheld,omitempty"` // capabilities that substitutes have taken over
+	Backoff  string   `json:"backoff,omitempty"`  // until when, and why
+}
+
 // Activities queries all nodes about the given agents. The result omits idle agents, and has nothing from
 // nodes that time out or run an older release.
-func (n *Agents) Activities(ctx context.Context, agents []string) []directory.Activity {
+func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
 	if len(agents) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, directory.BackoffReview)
+	ctx, cancel := context.WithTimeout(ctx, trust.ReviewInterval)
 	defer cancel()
 	peers := n.Others()
-	lists := make([][]directory.Activity, len(peers)+1)
+	lists := make([][]Activity, len(peers)+1)
 	var wg contain.Group
 	for i, p := range peers {
 		wg.Go(func() {
-			lists[i], _ = route.CallPeer[[]string, []directory.Activity](ctx, n.Router, p.RaftID, route.MethodActivities, agents)
+			lists[i], _ = route.CallPeer[[]string, []Activity](ctx, n.Router, p.RaftID, route.MethodActivities, agents)
 		})
 	}
 	lists[len(peers)], _ = n.activitiesHere(ctx, agents)
@@ -87,48 +92,82 @@ func (n *Agents) Activities(ctx context.Context, agents []string) []directory.Ac
 	return slices.Concat(lists...)
 }
 
-func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []directory.Activity, _ error) {
+func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []Activity, _ error) {
 	for _, agent := range agents {
-		a := n.tracker.Activity(agent)
-		if a.Working = n.Holds.Count(agent) > 0; a.Working || a.Backoff != "" {
+		a := Activity{Agent: agent, Working: n.Holds.Count(agent) > 0, Failing: n.scores.Progress(agent).Failed}
+		if x, now := n.scores.Suspension(agent), n.NowMillis(); x != nil && x.TrialAt > now {
+			a.Withheld, a.Backoff = x.Covered, x.Backoff(now, n.Cfg.Clock.Ahead.Load())
+		}
+		if a.Working || a.Backoff != "" {
 			list = append(list, a)
 		}
 	}
 	return list, nil
 }
 
-// leaseWithBackoff leases up to limit tasks, excluding the capabilities that the agent is backing off from.
-// It returns no tasks when ctx ends or the agent's slot is closed.
-func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) []api.Lease {
+// isBarred reports whether a suspension may keep an agent from tasks with a requirement.
+func (n *Agents) isBarred(agent string) bool {
+	if !n.eligibility.HasRequirements() {
+		return false
+	}
+	x := n.scores.Suspension(agent)
+	return x != nil && len(x.Barred) > 0
+}
+
+// suspensionOf returns an agent's suspension with its current substitutes, or nil if none withholds any work.
+func (n *Agents) suspensionOf(s *agentSlot) *trust.Suspension {
+	if !n.eligibility.HasRequirements() && !n.scores.Progress(s.agent).Failing {
+		return nil
+	}
+	x := n.scores.Suspension(s.agent)
+	if x == nil {
+		return nil
+	}
+	if x.ReviewAt == 0 {
+		n.Cfg.Logger.Warn("agent is suspended until a trial task succeeds", "layer", "L5", "agent", s.agent, "reason", x.Cause)
+	}
+	if x.ReviewAt <= n.NowMillis() {
+		x.Substitutes = n.substitutesFor(s, x.Failed)
+		n.scores.SetSubstitutes(s.agent, x.Substitutes)
+	}
+	if len(x.Covered) == 0 && !n.isBarred(s.agent) {
+		return nil
+	}
+	return x
+}
+
+// leaseByStanding leases up to limit tasks, or a trial task if one is due. It returns no tasks when ctx ends or the
+// agent's slot is closed.
+func (n *Agents) leaseByStanding(ctx context.Context, s *agentSlot, limit int) (leases []api.Lease) {
 	for {
-		b, failing := n.tracker.RecordLeaseCall(s.agent)
-		if failing && b.ReviewAt <= n.NowMillis() {
-			var started bool
-			if b, started = n.tracker.Review(s.agent, n.substitutesFor(s)); started {
-				n.Cfg.Logger.Warn("agent "+n.tracker.Explain(&b), "layer", "L5", "agent", s.agent)
-			}
+		n.tracker.Seen(s.agent)
+		var again bool
+		if x := n.suspensionOf(s); x != nil {
+			leases, again = n.leaseSuspended(ctx, s, limit, x)
+		} else {
+			leases = n.leaseExcept(ctx, s, limit, nil)
+			again = len(leases) == 0 && n.isBarred(s.agent)
 		}
-		if len(b.Covered) == 0 {
-			return n.leaseExcept(ctx, s, limit, nil)
-		}
-		if b.Until <= n.NowMillis() {
-			leases := n.leaseExcept(ctx, s, 1, nil)
-			if len(leases) > 0 {
-				n.tracker.RecordTrial(s.agent)
-			}
-			return leases
-		}
-		untilReview, cancel := context.WithTimeout(ctx, directory.BackoffReview)
-		room, withheld := limit, b.Covered
-		if n.tracker.UseGrant(s.agent) {
-			room, withheld = 1, nil
-		}
-		leases := n.leaseExcept(untilReview, s, room, withheld)
-		cancel()
-		if len(leases) > 0 || ctx.Err() != nil || n.Closing() || s.gone() {
+		if !again || ctx.Err() != nil || n.Closing() || s.gone() {
 			return leases
 		}
 	}
+}
+
+// leaseSuspended waits for tasks until the suspension must be reviewed, in which case again is true.
+func (n *Agents) leaseSuspended(ctx context.Context, s *agentSlot, limit int, x *trust.Suspension) (leases []api.Lease, again bool) {
+	ctx, cancel := context.WithTimeout(ctx, trust.ReviewInterval)
+	defer cancel()
+	trial := x.TrialAt <= n.NowMillis() && s.onTrial.CompareAndSwap(false, true)
+	if trial {
+		defer s.onTrial.Store(false)
+		limit, x = 1, &trust.Suspension{}
+	}
+	leases = n.leaseExcept(ctx, s, limit, x)
+	if trial && len(leases) > 0 {
+		n.scores.StartTrial(s.agent)
+	}
+	return leases, len(leases) == 0 && ctx.Err() != nil
 }
 
 // without returns the capabilities that are not in withheld.

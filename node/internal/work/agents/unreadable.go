@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -100,9 +99,9 @@ func (n *Agents) servesClass(ctx context.Context, a *ledger.Agent, class string)
 // anyWorks reports whether one of the agents holds a task, or has recently completed one.
 func (n *Agents) anyWorks(ctx context.Context, agents []string) bool {
 	for _, agent := range agents {
-		if _, completed := n.scores.Progress(agent); completed > n.NowMillis()-unreadableMillis {
+		if n.scores.Progress(agent).Completed > n.NowMillis()-unreadableMillis {
 			return true
 		}
 	}
-	return slices.ContainsFunc(n.Activities(ctx, agents), func(a directory.Activity) bool { return a.Working })
+	return slices.ContainsFunc(n.Activities(ctx, agents), func(a Activity) bool { return a.Working })
 }

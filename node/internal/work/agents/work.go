@@ -55,9 +55,6 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	if !resumed && n.Sessions.Connected(h.AgentID) {
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
-	if !resumed {
-		n.tracker.ResetBackoff(h.AgentID)
-	}
 	turn = n.Turns.next(h.AgentID, turn)
 	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
 	if resumed { // record the agent's leases first, so that a new leader does not reassign them

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/quorate/quorate/ledger"
@@ -35,8 +36,14 @@ func (n *Directory) ByBlueprint(caller *api.Caller) map[string]*api.BlueprintMea
 	out := map[string]*api.BlueprintMeasure{}
 	for id, agents := range runs {
 		var good, bad float64
+		counted := map[[2]string]bool{} // replicas share their evidence
 		for i := range agents {
-			for _, e := range n.scores.Evidence(agents[i].ID, ledger.AgentVersion(agents[i].Manifest)) {
+			key := [2]string{cmp.Or(agents[i].Deployment, agents[i].ID), agents[i].Version}
+			if counted[key] {
+				continue
+			}
+			counted[key] = true
+			for _, e := range n.scores.Evidence(agents[i].ID, agents[i].Version) {
 				good, bad = good+e.Good, bad+e.Bad
 			}
 		}

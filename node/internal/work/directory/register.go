@@ -63,7 +63,6 @@ func (n *Directory) Put(ctx context.Context, m api.Manifest) (changed bool, err 
 	for _, fn := range n.watchers {
 		fn(m.AgentID)
 	}
-	n.Tracker.ResetBackoff(m.AgentID)
 	n.Tracker.Seen(m.AgentID)
 	return !a.Outcome.Replayed, nil
 }
@@ -135,7 +134,7 @@ func (n *Directory) commitRegistration(ctx context.Context, c *ledger.AgentRegis
 }
 
 // registration returns the control shard commands that register a manifest. They revoke the agent's
-// certificate if it was issued for a different model.
+// certificate if it was issued for a different model, unless that is just another version.
 func (n *Directory) registration(c *ledger.AgentRegister, m *api.Manifest) (cmds []ledger.Command, affectsCertificate bool) {
 	cmds = []ledger.Command{c}
 	n.Control.View(func(x *ledger.Control) {
@@ -144,7 +143,7 @@ func (n *Directory) registration(c *ledger.AgentRegister, m *api.Manifest) (cmds
 			return
 		}
 		affectsCertificate = has.Tested != nil && has.Tested.Registered != ledger.AgentVersion(c.Manifest)
-		if has.Model != m.Model() {
+		if has.Model != m.Model() && (has.Tested == nil || x.Format() < ledger.Format4) {
 			cmds = append(cmds, &ledger.CertificateEnd{Agent: m.AgentID, Manifest: sha256.Sum256(c.Manifest), Reason: "its model changed"})
 		}
 	})

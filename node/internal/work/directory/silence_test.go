@@ -57,3 +57,5 @@ func TestSilence(t *testing.T) {
 		})
 	}
 }
+
+const testStart = 1_700_000_000_000 // arbitrary Unix time in ms

@@ -3,24 +3,30 @@ package directory
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Stamp sets a manifest's fleet from the caller's token, keys its command digest, and checks that the caller may register it.
+// Stamp sets a manifest's fleet and deployment from the caller's token, keys its command digest, and checks that the caller may register it.
 func (n *Directory) Stamp(ctx context.Context, m *api.Manifest) error {
 	c := api.CallerOf(ctx)
 	if err := ops.ScopeFleet(ctx, &m.FleetID); err != nil {
 		return err
 	}
+	m.Dedicated = m.Dedicated || c.Fleet != ""
+	n.stampDeployment(ctx, &c, m)
 	if err := n.keyVersion(ctx, m); err != nil {
 		return err
 	}
-	if m.Dedicated = m.Dedicated || c.Fleet != ""; m.Dedicated {
+	if m.Dedicated {
 		m.FleetID = cmp.Or(m.FleetID, api.DefaultFleet)
 		if e := fleet.CheckName("fleet_id", m.FleetID); e != nil {
 			return e
@@ -48,6 +54,40 @@ func (n *Directory) Stamp(ctx context.Context, m *api.Manifest) error {
 		return nil // a shared agent moves to a fleet's token
 	}
 	return problem.AgentOfOtherFleet(m.AgentID)
+}
+
+// stampDeployment puts a named agent into the deployment FLEET/NAME, or *FLEET/NAME if it is shared. Earlier releases
+// only displayed the name, so an agent keeps a standing of its own if its token does not cover the name, or if its ID
+// already has a record.
+func (n *Directory) stampDeployment(ctx context.Context, c *api.Caller, m *api.Manifest) {
+	m.Deployment, m.RegisteredBy = "", ""
+	if n.Bootstrapping() && m.Name != "" {
+		_ = n.RequireFormat(ctx, ledger.Format4, "deployments") // checked below
+	}
+	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
+		return
+	}
+	if c.Proven() && !slices.Contains(c.Roles, api.RoleAdmin) {
+		m.RegisteredBy = c.Name
+	}
+	valid := m.Name != "" && len(m.Name) <= spec.MaxNameBytes && !strings.ContainsAny(m.Name, "/ *") && text.Name(m.Name) == nil
+	if !valid || !c.SpeaksFor(m.Name) && !c.SpeaksFor(m.Name+"-*") {
+		return
+	}
+	own := false
+	n.Control.View(func(x *ledger.Control) {
+		certificate, certified := x.Certificate(m.AgentID)
+		t, _ := x.Tally(m.AgentID, 0)
+		a, _ := x.Agent(m.AgentID)
+		own = a.Deployment == "" && (len(t.Evidence) > 0 || certified && !ledger.IsDeployment(certificate.Subject))
+	})
+	if own {
+		return
+	}
+	m.Deployment = cmp.Or(m.FleetID, api.DefaultFleet) + "/" + m.Name
+	if !m.Dedicated {
+		m.Deployment = "*" + m.Deployment
+	}
 }
 
 // HomeOf returns the home of an agent in its API form.

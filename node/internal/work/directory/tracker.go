@@ -26,11 +26,10 @@ type Tracker struct {
 
 	mu struct {
 		sync.Mutex
-		fresh    map[string]int64         // last contact, for agents seen since the last flush
-		view     map[string]*agentView    // the control leader's view of each agent
-		beats    map[string]lastHeartbeat // latest heartbeats received by this node
-		loads    map[string]float64       // loads reported to this node or a peer
-		backoffs map[string]*Backoff      // backoff state of the agents whose last attempt on this node failed
+		fresh map[string]int64         // last contact, for agents seen since the last flush
+		view  map[string]*agentView    // the control leader's view of each agent
+		beats map[string]lastHeartbeat // latest heartbeats received by this node
+		loads map[string]float64       // loads reported to this node or a peer
 	}
 }
 
@@ -75,7 +74,6 @@ func newTracker(now func() int64) *Tracker {
 	r.mu.view = map[string]*agentView{}
 	r.mu.loads = map[string]float64{}
 	r.mu.beats = map[string]lastHeartbeat{}
-	r.mu.backoffs = map[string]*Backoff{}
 	return r
 }
 
@@ -119,7 +117,6 @@ func (r *Tracker) Forget(id string) {
 	defer r.mu.Unlock()
 	delete(r.mu.loads, id)
 	delete(r.mu.beats, id)
-	delete(r.mu.backoffs, id)
 }
 
 func (r *Tracker) takeFresh(nodeID string) []livenessReport {
@@ -129,8 +126,8 @@ func (r *Tracker) takeFresh(nodeID string) []livenessReport {
 	now := r.now()
 	for id, at := range r.mu.fresh {
 		s := livenessReport{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
-		if x := r.backoffOf(id); x != nil {
-			s.Backoff = r.Explain(x)
+		if r.tallies.Progress(id).Replaced {
+			s.Backoff = r.tallies.Suspension(id).Backoff(now, r.ahead())
 		}
 		r.attachHeartbeat(&s)
 		out = append(out, s)

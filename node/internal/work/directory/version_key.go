@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -24,7 +25,7 @@ const versionKeyName = "current"
 
 // keyVersion replaces a command digest in a manifest with an HMAC of it. Anyone may read a
 // manifest, and could use the plain digest to test guesses at a secret in the command's arguments.
-// The HMAC covers the agent's ID, so registering guesses under another ID reveals nothing either.
+// The HMAC covers the agent's deployment or ID, so registering guesses under another one reveals nothing either.
 func (n *Directory) keyVersion(ctx context.Context, m *api.Manifest) error {
 	digest, ok := strings.CutPrefix(m.Version, api.CommandVersion)
 	if !ok {
@@ -42,7 +43,7 @@ func (n *Directory) keyVersion(ctx context.Context, m *api.Manifest) error {
 		return err
 	}
 	mac := hmac.New(sha256.New, []byte(key))
-	_, _ = mac.Write([]byte(m.AgentID + " " + digest)) // never fails
+	_, _ = mac.Write([]byte(cmp.Or(m.Deployment, m.AgentID) + " " + digest)) // never fails
 	m.Version = "command-" + hex.EncodeToString(mac.Sum(nil)[:16])
 	return nil
 }

@@ -98,7 +98,7 @@ export class App {
     if (agentId && name) throw new TypeError("pass either agentId or name");
     const worker = new Worker(this.cluster, new Map(this.performers), {
       agentId: agentId || `${name || hostname().replace(/[^\w.-]/g, "-")}-${randomBytes(6).toString("hex")}`,
-      generatedId: !agentId, fleet: this.fleet, version, slots, drainMs: milliseconds(drain),
+      generatedId: !agentId, fleet: this.fleet, name, version, slots, drainMs: milliseconds(drain),
       publish: async (stopped) => { for (const task of this.declarations) await task.publish(stopped); },
     });
     const stop = (): void => worker.stop();

@@ -36,7 +36,7 @@ export interface RunOptions {
   slots?: number;
   /** A fixed ID, which only one process may use. Default: `name` and a random suffix. */
   agentId?: string;
-  /** The prefix of the generated ID. Default: the host name. */
+  /** The deployment, whose replicas and restarts share evidence and certificates. It replaces the host name in the generated ID. */
   name?: string;
   /** Identifies the worker's code, such as a commit. Evidence and certificates apply to one version. */
   version?: string;

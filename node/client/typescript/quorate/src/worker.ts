@@ -20,6 +20,7 @@ export interface WorkerOptions {
   agentId: string;
   generatedId: boolean;
   fleet?: string;
+  name?: string;
   version?: string;
   slots: number;
   drainMs: number;
@@ -76,8 +77,8 @@ export class Worker {
   }
 
   private async register(signal: Signal): Promise<void> {
-    const { agentId, fleet, version } = this.o;
-    const body = { agent_id: agentId, version, capabilities: [...this.performers.keys()], takes_handoffs: true, fleet_id: fleet, dedicated: Boolean(fleet) };
+    const { agentId, fleet, name, version } = this.o;
+    const body = { agent_id: agentId, name, version, capabilities: [...this.performers.keys()], takes_handoffs: true, fleet_id: fleet, dedicated: Boolean(fleet) };
     await this.cluster.call("POST", "/v1/agents/register", { body, patienceMs: Infinity, signal });
   }
 

@@ -1,0 +1,180 @@
+package trust
+
+// A failed attempt says little about its agent: the task may be impossible, or a provider may be down. Failures
+// therefore wait until their task ends, and are then compared with what other deployments did. Invariants:
+//
+//   - A task gives each standing at most one result, however many attempts and replicas it took.
+//   - A task that a standing submitted itself gives it none.
+//   - The waiting failures are only in memory. Losing them can spare an agent, but never blame one.
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/sched"
+)
+
+const (
+	maxWaiting  = 1 << 16 // tasks with waiting failures, and incidents; beyond this, all are forgotten
+	established = 8       // good results after which a run of failures is taken for an outage
+)
+
+// failure is the latest failed attempt of a standing at a task that has not ended.
+type failure struct {
+	agent    *record
+	standing *standing
+	kind     ledger.ResultKind
+	held     bool // it held the task, instead of writing a part of the result
+	run      *run
+	incident *incident
+}
+
+// incident counts the failures at one action of a fleet since anyone last succeeded at it.
+type incident struct {
+	tasks  int
+	first  *standing
+	shared bool
+}
+
+type incidentKey struct{ fleet, action string }
+
+func actionOf(capability string) string {
+	action, _, _ := strings.Cut(capability, ":")
+	return action
+}
+
+// authors appends the agent of an event and its coauthors, one for each standing. The agents of children with other
+// capabilities are left out, because their own tasks count for them.
+func (t *Tallies) authors(list []*record, e *ledger.Event, r *record) []*record {
+	list = append(list, r)
+	if e.Coauthors == "" {
+		return list
+	}
+	covers := func(c ledger.CapabilitySpec) bool {
+		return sched.Matches([]string{c.Action + ":" + c.Target}, e.Capability)
+	}
+	for id := range strings.SplitSeq(e.Coauthors, "\x00") {
+		x := t.agent(id)
+		if x == nil || slices.ContainsFunc(list, func(a *record) bool { return a.standing.is(x.standing) }) {
+			continue
+		}
+		if slices.ContainsFunc(x.capabilities, covers) || x.standing.record(e.Millis).seriesFor(e.Capability, true).all.Total() > 0 {
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+// submitted reports whether an agent, its token or another agent of its deployment submitted a task.
+func (t *Tallies) submitted(e *ledger.Event, r *record) bool {
+	if e.Self || e.Submitter == "" {
+		return e.Self
+	}
+	by := t.mu.agents[e.Submitter]
+	return e.Submitter == r.token || by != nil && by.standing.holder == r.standing.holder
+}
+
+// evidence returns a result of an agent as an attempt that changes no count.
+func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.ResultKind) attempt {
+	if kind.Amends() && e.Millis < r.joined { // an earlier version may have given the answer
+		if i := ledger.AuthorOf(s.holder.Evidence, e.Capability, "", ledger.RecentResult{Millis: e.Millis}); i >= 0 {
+			s = &standing{holder: s.holder, version: s.holder.Evidence[i].Version}
+		}
+	}
+	switch {
+	case t.submitted(e, r):
+		kind = noResult
+	case t.mu.format >= ledger.Format4:
+	case kind == ledger.ResultJudged:
+		kind = ledger.ResultWrong
+	case kind == ledger.ResultRejected || kind == ledger.ResultDeclined:
+		kind = ledger.ResultBad
+	}
+	return attempt{e.Index, e.Millis, r, r.subjectOf(e.Capability, s), uncounted, kind, 1}
+}
+
+// credit counts a completion or a verdict for its agent, and adds it to the evidence of the authors.
+func (t *Tallies) credit(log *shardLog, e *ledger.Event, r *record, o outcome) {
+	var buf [4]*record
+	for _, x := range t.authors(buf[:0], e, r) {
+		a := t.evidence(e, x, x.standing, resultKinds[o])
+		if x == r {
+			a.outcome = o
+		}
+		log.add(a)
+		if list := t.mu.waiting[e.ID]; list != nil {
+			t.mu.waiting[e.ID] = slices.DeleteFunc(list, func(f failure) bool { return f.standing.is(x.standing) })
+		}
+	}
+}
+
+func (t *Tallies) failureOf(task ledger.TaskID, r *record) int {
+	return slices.IndexFunc(t.mu.waiting[task], func(f failure) bool { return f.standing.is(r.standing) })
+}
+
+// blame records a failed attempt until its task ends.
+func (t *Tallies) blame(e *ledger.Event, r *record) {
+	if max(len(t.mu.waiting), len(t.mu.incidents)) >= maxWaiting {
+		clear(t.mu.waiting)
+		clear(t.mu.incidents)
+	}
+	kind, authors := ledger.ResultBad, []*record{r}
+	switch e.Said {
+	case ledger.SaidDeclined:
+		kind = ledger.ResultDeclined
+	case ledger.SaidRejected:
+		kind, authors = ledger.ResultRejected, t.authors(nil, e, r)
+	}
+	for _, x := range authors[1:] {
+		if i := t.failureOf(e.ID, x); i >= 0 && t.mu.waiting[e.ID][i].kind == kind {
+			return // r had to replay the steps of a result that was refused before
+		}
+	}
+	key := incidentKey{e.Fleet, actionOf(e.Capability)}
+	in := cmp.Or(t.mu.incidents[key], &incident{first: r.standing})
+	t.mu.incidents[key] = in
+	in.shared = in.shared || !in.first.is(r.standing)
+	if t.mu.waiting[e.ID] == nil {
+		in.tasks++
+	}
+	for _, x := range authors {
+		if i := t.failureOf(e.ID, x); i >= 0 {
+			t.mu.waiting[e.ID][i].kind = kind
+			continue
+		}
+		if x == r && (e.Settled || r.run == nil || t.now()-r.run.at > crashMillis) {
+			r.fail(failedTask{e.ID, e.Capability, kind}, "", t.now())
+		}
+		t.mu.waiting[e.ID] = append(t.mu.waiting[e.ID], failure{x, x.standing, kind, x == r, x.standing.run, in})
+	}
+}
+
+// conclude adds the failures of a task that has ended to the evidence, except those that are not the agent's fault.
+func (t *Tallies) conclude(log *shardLog, e *ledger.Event) {
+	list, holders := t.mu.waiting[e.ID], 0
+	delete(t.mu.waiting, e.ID)
+	for _, f := range list {
+		if f.held {
+			holders++
+		}
+	}
+	if holders > 1 && e.State != ledger.StateCompleted { // nobody could do it
+		return
+	}
+	for _, f := range list {
+		good := f.standing.record(e.Millis).seriesFor(e.Capability, true).all.Good
+		certified := promised(f.standing.certified, e.Capability) > 0
+		switch {
+		case f.incident.shared && f.incident.tasks >= api.RestAfter:
+			continue
+		case f.kind == ledger.ResultBad && f.run.failing() && (certified || good >= established):
+			continue // the suspension deals with it
+		case f.kind == ledger.ResultDeclined && !certified && good == 0: // nothing shows that it accepts valid input
+			f.kind = ledger.ResultBad
+		}
+		log.add(t.evidence(e, f.agent, f.standing, f.kind))
+	}
+}
