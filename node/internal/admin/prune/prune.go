@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
@@ -283,7 +284,7 @@ func (s *Service) pruneAgents() {
 
 // surplusAgents returns the absent agents to deregister.
 func surplusAgents(absent []ledger.Agent, nowMillis int64) []ledger.Agent {
-	slices.SortFunc(absent, func(a, b ledger.Agent) int { return cmp.Compare(a.UpdatedMillis, b.UpdatedMillis) })
+	sorting.Func(absent, func(a, b ledger.Agent) int { return cmp.Compare(a.UpdatedMillis, b.UpdatedMillis) })
 	return slices.DeleteFunc(absent[:max(len(absent)-maxAbsentAgents, 0)], func(a ledger.Agent) bool {
 		return a.UpdatedMillis > nowMillis-minAbsence.Milliseconds()
 	})

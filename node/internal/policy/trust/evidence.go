@@ -3,7 +3,6 @@ package trust
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -113,7 +112,7 @@ func (l *resultLogs) finish() []ledger.ResultLog {
 	for i := range l.list {
 		l.list[i].Results = compact(l.list[i].Results)
 	}
-	slices.SortStableFunc(l.list, func(a, b ledger.ResultLog) int { return cmp.Compare(a.Agent, b.Agent) })
+	sorting.Stable(l.list, func(a, b ledger.ResultLog) int { return cmp.Compare(a.Agent, b.Agent) })
 	return l.list
 }
 

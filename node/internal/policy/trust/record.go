@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Weights are the faded numbers of good and bad results.
@@ -29,7 +30,7 @@ func faultsOf(e *ledger.Evidence) Weights {
 
 // byTime sorts results in place, and returns the latest.
 func byTime(list []ledger.RecentResult) []ledger.RecentResult {
-	slices.SortStableFunc(list, func(x, y ledger.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
+	sorting.Stable(list, func(x, y ledger.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
 	return list[max(0, len(list)-ledger.MaxRecentResults):]
 }
 
