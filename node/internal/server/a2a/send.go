@@ -207,7 +207,7 @@ func (s *server) subscribeIfRequested(ctx context.Context, in *sendParams, id st
 	return err
 }
 
-// forwardFollowUp forwards a client's follow-up message to the agent that is running the task.
+// forwardFollowUp answers the task's question with a client's message, or forwards it to the task's agent.
 func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.Task, error) {
 	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: m.TaskID})
 	if err != nil {
@@ -216,12 +216,17 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 	if m.ContextID != "" && m.ContextID != a2awire.ContextOf(&t) {
 		return t, problem.BadMessage.Errorf("message.contextId does not match the task; omit it or set it to %.80q", a2awire.ContextOf(&t))
 	}
+	if answered, err := s.answer(ctx, &t, m); answered || err != nil {
+		return t, err
+	}
 	st := statusOf(&t)
 	switch {
 	case st.Ended():
 		return t, problem.RPCUnsupported(t.TaskID, "send a message with the same contextId and no taskId", "task %s has finished", t.TaskID)
 	case t.State == "awaiting_approval" || t.State == "unknown":
 		return t, problem.RPCUnsupported(t.TaskID, "use quorate task approve, quorate task resolve or the console", "task %s is waiting for a person's decision and does not accept messages", t.TaskID)
+	case t.Suspended:
+		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "task %s has no open question that you may answer", t.TaskID)
 	case t.State != "running" && t.State != "assigned":
 		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has started task %s", t.TaskID)
 	}
@@ -238,7 +243,7 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 		return t, err
 	}
 	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: scopedID(ctx, m), TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
-		Recipient: api.Correspondent{AgentID: t.AgentID}, TTLSeconds: 24 * 3600, Message: api.MessageBody{Type: "response", Intent: "input", Payload: payload}})
+		Recipient: api.Correspondent{AgentID: t.AgentID}, TTLSeconds: replySeconds, Message: api.MessageBody{Type: "response", Intent: "input", Payload: payload}})
 	return t, err
 }
 
@@ -252,11 +257,15 @@ func newQuestion(m *a2awire.Message, t *api.Task) func(*api.Task) bool {
 }
 
 func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
-	t, err := s.take(ctx, in)
+	seen, err := s.take(ctx, in)
 	if err != nil {
 		return err
 	}
-	asks := newQuestion(in.Message, &t)
+	t, err := s.withQuestion(ctx, seen)
+	if err != nil {
+		return err
+	}
+	asks := newQuestion(in.Message, &seen)
 	waits := func() bool {
 		st := statusOf(&t)
 		return !st.Ended() && !asks(&t) && st.State != a2awire.StateAuth
@@ -272,7 +281,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			if !checked {
 				wait = skillGrace
 			}
-			if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: wait}); err != nil {
+			if t, err = s.awaitChange(ctx, &seen, wait); err != nil {
 				return err
 			}
 			if ctx.Err() != nil {
@@ -305,7 +314,11 @@ func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
 }
 
 // follow streams the task's current state and then its changes until it finishes or stop returns true.
-func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int, stop func(*api.Task) bool) error {
+func (s *server) follow(ctx context.Context, c *call, seen api.Task, messages *int, stop func(*api.Task) bool) error {
+	t, err := s.withQuestion(ctx, seen)
+	if err != nil {
+		return err
+	}
 	leave, err := c.lasts()
 	if err != nil {
 		return err
@@ -315,7 +328,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int,
 		return nil // the client disconnected
 	}
 	for st := statusOf(&t); !st.Ended() && !stop(&t); {
-		if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil || ctx.Err() != nil {
+		if t, err = s.awaitChange(ctx, &seen, pingAfter); err != nil || ctx.Err() != nil {
 			return err
 		}
 		next := statusOf(&t)
@@ -335,6 +348,14 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int,
 		}
 	}
 	return nil
+}
+
+// awaitChange updates seen when the task changes or the wait ends, and returns it with the caller's question.
+func (s *server) awaitChange(ctx context.Context, seen *api.Task, wait time.Duration) (t api.Task, err error) {
+	if *seen, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: *seen, Wait: wait}); err != nil || ctx.Err() != nil {
+		return *seen, err
+	}
+	return s.withQuestion(ctx, *seen)
 }
 
 // statusText returns the text of a status message.

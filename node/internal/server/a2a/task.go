@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -15,13 +16,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// pendingInput returns the agent's pending input request, or "" if there is none.
-func pendingInput(t *api.Task) string {
-	var a a2awire.InputRequest
-	if len(t.Progress) == 0 || t.Progress[0] != '{' || json.Unmarshal(t.Progress, &a) != nil {
-		return ""
-	}
-	return a.Question
+// pendingInput returns the agent's pending input request. Its Question is empty if there is none.
+func pendingInput(t *api.Task) (in inputRequest) {
+	_ = json.Unmarshal(t.Progress, &in) // progress may be any JSON
+	return in
 }
 
 // rejectedBy is the error prefix of a task whose approval was denied.
@@ -50,8 +48,11 @@ func statusOf(t *api.Task) a2awire.Status {
 			s.State = a2awire.StateRejected
 		}
 	case "running", "assigned":
-		if question := pendingInput(t); question != "" && t.State == "running" {
-			s.State, say = a2awire.StateInput, question
+		if in := pendingInput(t); in.Question != "" && t.State == "running" {
+			if s.State, say = a2awire.StateInput, in.Question; in.Millis != 0 {
+				s.Message = statusMessage(t, fmt.Sprintf("%s-%d", in.Step, in.Millis), a2awire.TextPart(say), a2awire.PartOf(t.Progress))
+				return s
+			}
 		} else if s.Message = progressMessage(t); s.Message != nil {
 			return s
 		}

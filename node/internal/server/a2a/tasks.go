@@ -37,6 +37,9 @@ func (s *server) get(ctx context.Context, c *call, in *taskParams) error {
 		return problem.BadMessage.Errorf("historyLength is %d; must not be negative", *h)
 	}
 	t, err := s.taskOf(ctx, in.Tenant, in.ID)
+	if err == nil {
+		t, err = s.withQuestion(ctx, t)
+	}
 	if err != nil {
 		return err
 	}
@@ -96,9 +99,9 @@ const (
 
 // states maps each A2A state to the task states that can correspond to it.
 var states = map[string][]string{
-	a2awire.StateSubmitted: {"submitted", "ready"}, a2awire.StateWorking: {"assigned", "running", "rolling_back", "unknown"}, a2awire.StateInput: {"running"},
+	a2awire.StateSubmitted: {"submitted", "ready"}, a2awire.StateWorking: {"assigned", "running", "rolling_back", "unknown"},
 	a2awire.StateAuth: {"awaiting_approval", "unknown"}, a2awire.StateCompleted: {"completed"}, a2awire.StateFailed: {"failed", "timed_out", "rolled_back"},
-	a2awire.StateCanceled: {"cancelled"}, a2awire.StateRejected: {"cancelled"},
+	a2awire.StateCanceled: {"cancelled"}, a2awire.StateRejected: {"cancelled"}, a2awire.StateInput: {"submitted", "ready", "assigned", "running"},
 }
 
 // pageCursor is a position in the task list. The field before selects a batch of tasks by creation time. The
@@ -181,6 +184,9 @@ func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (f
 			found = append(found, t)
 		}
 	}
+	if err := s.addQuestions(ctx, in.Tenant, found); err != nil {
+		return nil, 0, err
+	}
 	found = slices.DeleteFunc(found, func(t api.Task) bool {
 		return in.Status != "" && statusOf(&t).State != in.Status || !in.After.IsZero() && t.UpdatedAt.Before(in.After)
 	})
@@ -235,6 +241,7 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 func (s *server) shown(ctx context.Context, in *listParams, t *api.Task) *a2awire.Task {
 	if in.Artifacts || *in.HistoryLength > 0 {
 		if whole, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: t.TaskID}); err == nil {
+			whole.State, whole.Progress = t.State, t.Progress // as listed, with any question
 			t = &whole
 		}
 	}

@@ -93,6 +93,46 @@ func TestA2AStreamClosesAtEachQuestion(t *testing.T) {
 	})
 }
 
+func TestA2AAnswersDurableQuestions(t *testing.T) {
+	withA2A(t, func(t *testing.T, f *a2aFixture) {
+		next := f.updates("SendStreamingMessage", `{"message":{"messageId":"m",`+reviewMessage+`}}`)
+		l := f.lease()
+		f.c.ExpectCode("", nodetest.Err(f.n.SaveSteps(t.Context(), l.TaskID, api.StepsRequest{AgentID: "bot", Epoch: l.Epoch, Steps: []api.StepRequest{
+			{Name: "private", Question: &api.Question{Text: "Secret?", To: "ann"}},
+			{Name: "one", Question: &api.Question{Text: "First?"}},
+			{Name: "two", Question: &api.Question{Text: "Second?", Schema: []byte(`{"enum":["a",2]}`)}},
+		}})))
+		f.c.ExpectCode("", nodetest.Err(f.n.Suspend(t.Context(), l.TaskID, api.SuspendRequest{AgentID: "bot", Epoch: l.Epoch, Names: []string{"private"}})))
+		expect := func(got nodetest.Object, path, want string) {
+			t.Helper()
+			if !strings.Contains(got.At(path), want) {
+				t.Fatalf("%s is not %s in %v", path, want, got)
+			}
+		}
+		reply := func(p *a2aCaller, id, part string) nodetest.Object {
+			return p.call("SendMessage", `{"message":{"messageId":"`+id+`","taskId":"`+l.TaskID+`","role":1,"parts":[`+part+`]},"configuration":{"returnImmediately":true}}`)
+		}
+		const question = "status.message.parts.0.text"
+		expect(f.call("GetTask", `{"id":"`+l.TaskID+`"}`), question, "First?")
+		expect(f.call("ListTasks", `{"status":"TASK_STATE_INPUT_REQUIRED","historyLength":1}`), "tasks.0."+question, "First?")
+		var last nodetest.Object
+		for u := next(); u != nil; u = next() {
+			last = u
+		}
+		expect(last, "statusUpdate."+question, "First?")
+		for range 2 {
+			expect(reply(f.a2aCaller, "r1", `{"text":"a"}`), "task."+question, "Second?")
+			f.c.Advance(70 * time.Second)
+		}
+		ann := newA2ACaller(f.c, 0, f.c.Token(api.NewToken{Name: "ann", FleetID: "default", Roles: []string{api.RoleViewer}}))
+		expect(reply(f.a2aCaller, "r2", `{"data":3}`), "error.message", "invalid")
+		expect(reply(f.a2aCaller, "r2", `{"data":2}`), "task.status.state", "SUBMITTED")
+		expect(reply(f.a2aCaller, "r3", `{"text":"a"}`), "error.message", "no open question")
+		expect(reply(ann, "r1", `{"text":"a"}`), "task.id", l.TaskID)
+		f.c.AwaitState(l.TaskID, "ready")
+	})
+}
+
 // Sections 3.1.1, 4.1.6 and 4.1.7.
 func TestA2AResultForms(t *testing.T) {
 	withA2A(t, func(t *testing.T, f *a2aFixture) {
