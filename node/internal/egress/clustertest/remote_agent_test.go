@@ -181,7 +181,7 @@ func (s *mockA2AAgent) checkInputRequired(ctx context.Context, c *nodetest.Clust
 		return nil
 	})
 	if _, err := left.SendMessage(ctx, api.Envelope{TaskID: id, Sender: api.Correspondent{Person: "ann"}, Recipient: api.Correspondent{AgentID: "translator"},
-		Message: api.MessageBody{Payload: json.RawMessage(`"formal"`)}}); err != nil {
+		Message: api.MessageBody{Payload: json.RawMessage(`{"text":"formal"}`)}}); err != nil {
 		c.T().Fatal(err)
 	}
 	c.Eventually("completion after the reply", done(id))
