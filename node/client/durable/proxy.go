@@ -1,7 +1,9 @@
 package durable
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -38,7 +40,34 @@ func Proxy(ctx context.Context, credential string) (client.Proxy, error) {
 	p.Header.Set("X-Quorate-Task", r.Lease.TaskID)
 	p.Header.Set("X-Quorate-Agent", r.AgentID)
 	p.HTTPClient.Transport = &proxyTransport{next: p.HTTPClient.Transport, proxy: p, defers: !r.isEffect()}
+	r.proxy.Store(&p)
 	return p, nil
+}
+
+const probeTimeout = 2 * time.Second
+
+// proxyDown reports whether the task may be released because the node of its proxy cannot renew the lease now.
+// A model client's error does not show whether Quorate or the provider has failed.
+func (r *run) proxyDown() bool {
+	p := r.proxy.Load()
+	if p == nil || !repeatable(r.Lease.Guarantee) || r.attempt.inTest() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(r.Context, probeTimeout)
+	defer cancel()
+	node, _, _ := strings.Cut(p.BaseURL, "/v1/proxy/")
+	claim, _ := json.Marshal(api.Claim{AgentID: r.AgentID, Epoch: r.Lease.Epoch}) // plain fields
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, node+"/v1/tasks/"+r.Lease.TaskID+"/renew", bytes.NewReader(claim))
+	if err != nil {
+		return false
+	}
+	req.Header = http.Header{"Authorization": {"Bearer " + p.Token}, "Content-Type": {"application/json"}}
+	resp, err := p.HTTPClient.Do(req) // the client's own methods would retry on other nodes
+	if err != nil {
+		return true
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode >= http.StatusInternalServerError
 }
 
 type proxyTransport struct {

@@ -51,6 +51,8 @@ type run struct {
 	poller      sync.WaitGroup
 	functions   atomic.Int32 // of steps, that are running
 
+	proxy atomic.Pointer[client.Proxy] // the last one that the handler got
+
 	mu struct {
 		sync.Mutex
 		history

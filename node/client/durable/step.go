@@ -188,6 +188,9 @@ func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context)
 		if err := r.cancelled(ctx); err != nil {
 			return nil, err
 		}
+		if !again && !marks.NoRetry && r.proxyDown() {
+			return nil, s.release(client.Release(fmt.Errorf("the proxy was unavailable: %w", failure), minDeferral))
+		}
 		if !again {
 			return failure, nil
 		}

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -32,6 +33,35 @@ func TestUnacknowledgedSuspensionReleasesTheTask(t *testing.T) {
 		others[0].Restart()
 		others[1].Restart()
 		expect(t, c.AwaitState(id, "completed"), "1", 1)
+	})
+}
+
+func TestProxyOutageIsNotSaved(t *testing.T) {
+	nodetest.Run(t, oneNode, func(t *testing.T, c *nodetest.Cluster) {
+		started := make(chan struct{}, 10)
+		c.StartWorker(c.Admin, worker("a", func(ctx context.Context, _ *client.Task) (any, error) {
+			_, err := durable.Do(ctx, "call", func(ctx context.Context) (int, error) {
+				p, _ := durable.Proxy(ctx, "model")
+				started <- struct{}{}
+				c.Advance(time.Second)
+				resp, err := p.HTTPClient.Get(p.BaseURL)
+				if err != nil {
+					return 0, err
+				}
+				resp.Body.Close()
+				return 0, errors.New("provider")
+			})
+			if saved, ok := errors.AsType[*durable.StepError](err); ok {
+				return saved.Message, nil
+			}
+			return nil, err
+		}))
+		id := c.Submit(api.TaskSpec{Action: "job", Target: "x"})
+		<-started
+		c.Nodes[0].Kill()
+		c.Advance(5 * time.Second)
+		c.Nodes[0].Restart()
+		expect(t, c.AwaitState(id, "completed"), `"provider"`, 1)
 	})
 }
 

@@ -18,6 +18,7 @@ from ._link import io_loop, start
 
 T = TypeVar("T")
 
+PROBE_SECONDS = 2.0
 RENEW_SECONDS = 1.0  # at most between renewals, which also detect a cancellation
 USABLE_LEASE = 0.9  # the rest is a margin for clock drift
 MAX_LOG_BYTES = 64 << 10
@@ -62,6 +63,7 @@ class Attempt:
         self.offering = False  # a handoff is open; its acceptance looks like a lost lease
         self.abandoned = False  # the handler ignored the stop signal and lost its slot
         self.handler_loop: asyncio.AbstractEventLoop | None = None
+        self.proxy_node: Node | None = None  # of the last proxy that the handler got
         self.waits = 0
         self.time_limit = math.inf
         self._renewed = time.monotonic()
@@ -150,6 +152,14 @@ class Attempt:
             for request in requests.values():
                 request.cancel()
         self.stop(LEASE_LOST)
+        return False
+
+    async def is_down(self, node: Node) -> bool:
+        """Tries one renewal, because a model client's error does not show whether Quorate or the provider has failed."""
+        try:
+            await asyncio.wait_for(self.cluster.send(node, "POST", f"/v1/tasks/{self.id}/renew", self.claim), PROBE_SECONDS)
+        except (QuorateError, TimeoutError) as error:
+            return not (isinstance(error, QuorateError) and 400 <= error.status < 500)
         return False
 
     async def _renew_at(self, node: Node, verb: str, decided: asyncio.Future[bool]) -> None:

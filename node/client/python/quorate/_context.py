@@ -101,8 +101,9 @@ class _BaseContext:
         """Returns the settings for calls through the credential proxy. Call it inside the step, so that a retry can fail over."""
         cluster = self._attempt.cluster
         token = cluster.headers.get("Authorization", "").removeprefix("Bearer ")
+        node = self._attempt.proxy_node = cluster.current
         return Proxy(
-            f"{cluster.current.url}/v1/proxy/{quote(credential, safe='')}",
+            f"{node.url}/v1/proxy/{quote(credential, safe='')}",
             token or "quorate-no-token",  # model clients require a key
             {"X-Quorate-Task": self.id, "X-Quorate-Agent": self.agent_id},
             cluster.trust.for_clients(),

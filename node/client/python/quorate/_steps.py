@@ -35,6 +35,7 @@ from ._errors import (
 )
 from ._frames import Branch, Frame, enclosing, promise, racing
 from ._history import DiffersError, Json, question_identity
+from ._link import start
 from ._operations import Operations
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._records import File
@@ -199,6 +200,9 @@ class Steps:
                 message = "step %r of task %s failed in try %d: %s"
                 log.warning(message, frame.name, self._attempt.id, tries, text, exc_info=None if final else error)
                 if final or tries > retry.retries:
+                    node = self._attempt.proxy_node
+                    if node and not final and self._attempt.repeatable and await self._join(start(self._attempt.is_down(node))):
+                        await self._defer(ReleaseError(f"the proxy was unavailable: {text}", after=1))
                     request = self._request(frame, error=describe_in_full(error), took_seconds=time.monotonic() - began)
                     await self._save(request | ({"permanent": True} if final and self._attempt.protocol >= 2 else {}))
                     return

@@ -79,6 +79,24 @@ class Case(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await handle.status_async())["attempts"], 1)
 
 
+class Outage(Case):
+    async def test_a_failure_is_saved_only_if_the_proxy_is_up(self):
+        send = Cluster.send
+
+        async def unreliable(cluster, node, method, path, *rest):
+            if path.endswith("/renew") and self.calls["model"] == 1:
+                raise quorate.QuorateError({"code": "no_answer", "retry": "later"})
+            return await send(cluster, node, method, path, *rest)
+
+        def model(t):
+            t.proxy("model")
+            self.calls["model"] += 1
+            raise OSError(f"call {self.calls['model']}")
+
+        with unittest.mock.patch.object(Cluster, "send", unreliable):
+            await self.assert_fails(lambda t, _: t.step("model", lambda: model(t), retries=0), "call 2")
+
+
 class Values(Case):
     async def test_annotated_types_return_on_replay(self):
         seen = []

@@ -67,6 +67,8 @@ export class Attempt {
   protocol2: boolean;
   /** The worker's code version. */
   version?: string;
+  /** The node of the handler's last proxy call. */
+  proxyNode?: Node;
   context?: Context;
   journal?: Journal;
   /** For each streamed step, how often it has run. */

@@ -2,16 +2,18 @@
 
 import { Readable } from "node:stream";
 import type { Attempt } from "./attempt.js";
-import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
+import { NotDoneError, PermanentError, QuorateError, ReleaseError } from "./errors.js";
 import { causesOf, describe, release, type Settlement } from "./outcome.js";
 import { Scope } from "./timers.js";
 import type { ProxySettings } from "./types.js";
 
+const probeMs = 2000;
 const minDeferralMs = 1000; // a shorter wait is left to ordinary retries
 
 export function proxyOf(attempt: Attempt, credential: string): ProxySettings {
   const { cluster, lease, claim } = attempt;
   const path = `/v1/proxy/${encodeURIComponent(credential)}`;
+  attempt.proxyNode = cluster.current;
   const baseURL = cluster.current.url + path;
   const headers = { "X-Quorate-Task": lease.task_id, "X-Quorate-Agent": claim.agent_id };
   return {
@@ -36,7 +38,8 @@ async function forward(attempt: Attempt, path: string, request: Request, signal:
   request.headers.forEach((value, name) => { sent[name] = value; });
   sent["accept-encoding"] = "identity";
   const scope = new Scope(signal, attempt.held);
-  const response = await attempt.cluster.current.request(request.method, path, sent, body, scope);
+  attempt.proxyNode = attempt.cluster.current;
+  const response = await attempt.proxyNode.request(request.method, path, sent, body, scope);
   response.once("close", () => setImmediate(() => scope.close()));
   const headers = new Headers();
   for (let i = 0; i < response.rawHeaders.length; i += 2) headers.append(response.rawHeaders[i], response.rawHeaders[i + 1]);
@@ -44,6 +47,14 @@ async function forward(attempt: Attempt, path: string, request: Request, signal:
   const empty = [204, 205, 304].includes(status);
   if (empty) response.resume();
   return new Response(empty ? null : Readable.toWeb(response) as ReadableStream, { status, headers });
+}
+
+/** Returns the release of the task, if the proxy's node cannot renew the lease now. An error does not show whether Quorate or the provider has failed. */
+export async function outage(attempt: Attempt, thrown: unknown): Promise<Settlement | undefined> {
+  if (!attempt.proxyNode || !attempt.releasable || thrown instanceof PermanentError) return undefined;
+  const down = await attempt.cluster.send(attempt.proxyNode, "POST", `${attempt.path}/renew`, { body: attempt.claim, signal: AbortSignal.timeout(probeMs) })
+    .then(() => false, (e) => !(e instanceof QuorateError && e.status >= 400 && e.status < 500));
+  return down ? release(`the proxy was unavailable: ${describe(thrown)}`, minDeferralMs) : undefined;
 }
 
 /** Returns the release of the task, if the error or a cause is an HTTP 429 with a reset time. */

@@ -7,7 +7,7 @@ import { current, Frame } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { encode, milliseconds, requireKnown, typeName } from "./options.js";
 import { describe, describeFully, type Settlement, stepErrorOf, UnreadableError } from "./outcome.js";
-import { deferral } from "./proxy.js";
+import { deferral, outage } from "./proxy.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
 import { pause } from "./timers.js";
 import { TokenSender } from "./tokens.js";
@@ -128,7 +128,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
-        const deferred = deferral(attempt, e);
+        const deferred = deferral(attempt, e) ?? (run >= tries.retries && await outage(attempt, e));
         if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
         if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), e instanceof PermanentError);

@@ -7,6 +7,7 @@ import { EventEmitter, once } from "node:events";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
+import { Cluster } from "../dist/cluster.js";
 import { App, currentContext, StepError } from "../dist/index.js";
 
 const binary = process.env.QUORATE_BINARY;
@@ -43,6 +44,19 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     cluster.stdout.resume();
   });
   after(() => (cluster.kill(), once(cluster, "exit")));
+
+  test("a failure is saved only if the proxy is up", ({ mock }) => {
+    const { send } = Cluster.prototype;
+    let calls = 0, unreachable;
+    mock.method(Cluster.prototype, "send", function (node, method, path, o) {
+      return calls === 1 && path === unreachable ? Promise.reject(new Error("down")) : send.call(this, node, method, path, o);
+    });
+    return withWorker((app, id) => app.task(`model:${id}`, (t) => t.step("model", () => {
+      t.proxy("model");
+      unreachable = `/v1/tasks/${t.id}/renew`;
+      throw new Error(`call ${++calls}`);
+    }, { retries: 0 })), (task) => assert.rejects(run(task), /call 2/));
+  });
 
   test("a rejected submission does not affect the others of its batch", () => withWorker((app, id) => app.task(`echo:${id}`, (_, n) => n), async (echo) => {
     const key = randomUUID();
