@@ -38,7 +38,7 @@ type inputRequest struct {
 	Schema json.RawMessage `json:"schema,omitempty"`
 }
 
-func mayAsk(t *api.Task) bool {
+func mayAsk(t api.Task) bool {
 	return t.Epoch != 0 && slices.Contains(states[a2awire.StateInput], t.State)
 }
 
@@ -55,7 +55,7 @@ func openQuestion(ctx context.Context, all []api.Step) *api.Step {
 
 // withQuestion returns t as the caller sees it: if it has a question for the caller, as running and requesting input.
 func (s *server) withQuestion(ctx context.Context, t api.Task) (api.Task, error) {
-	if !mayAsk(&t) {
+	if !mayAsk(t) {
 		return t, nil
 	}
 	all, err := steps.OutlineOp.Call(ctx, s.table, t.TaskID)
@@ -68,6 +68,9 @@ func (s *server) withQuestion(ctx context.Context, t api.Task) (api.Task, error)
 
 // addQuestions applies withQuestion to a list. It reads the steps of only those tasks that have an open question.
 func (s *server) addQuestions(ctx context.Context, fleet string, list []api.Task) error {
+	if !slices.ContainsFunc(list, mayAsk) {
+		return nil
+	}
 	for f := (api.QuestionFilter{FleetID: fleet, To: api.CallerOf(ctx).Name, Limit: api.MaxPage}); ; {
 		page, err := steps.QuestionsOp.Call(ctx, s.table, f)
 		for i := 0; i < len(list) && err == nil; i++ {
@@ -83,7 +86,7 @@ func (s *server) addQuestions(ctx context.Context, fleet string, list []api.Task
 
 // answer answers a question of t with m. It returns false if m is not the reply to a question.
 func (s *server) answer(ctx context.Context, t *api.Task, m *a2awire.Message) (bool, error) {
-	if !mayAsk(t) {
+	if !mayAsk(*t) {
 		return false, nil
 	}
 	all, err := steps.OutlineOp.Call(ctx, s.table, t.TaskID)

@@ -85,8 +85,8 @@ var methods map[string]method
 
 func init() { // avoids an initialization cycle
 	methods = map[string]method{
-		"SendMessage":          newMethod((*server).send, "submit", "get_task"),
-		"SendStreamingMessage": newMethod((*server).stream, "submit", "get_task"),
+		"SendMessage":          newMethod((*server).send, "get_task"),
+		"SendStreamingMessage": newMethod((*server).stream, "get_task"),
 		"GetTask":              newMethod((*server).get, "get_task"),
 		"ListTasks":            newMethod((*server).list, "list_tasks", "get_task"),
 		"CancelTask":           newMethod((*server).cancel, "cancel"),

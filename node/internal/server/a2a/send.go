@@ -90,6 +90,11 @@ func setLimit(t *api.TaskSpec, metadata ...json.RawMessage) (e *api.Error) {
 // take submits a task for the message, or forwards the message to an existing task.
 func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, err error) {
 	m := in.Message
+	if m == nil || m.TaskID == "" || in.Configuration.Push != nil { // an addressee may answer with any role
+		if err := s.table.Permit(ctx, "submit"); err != nil {
+			return t, err
+		}
+	}
 	if m == nil {
 		return t, problem.BadMessage.Errorf("message is missing")
 	}

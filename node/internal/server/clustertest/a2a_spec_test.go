@@ -128,6 +128,7 @@ func TestA2AAnswersDurableQuestions(t *testing.T) {
 		expect(reply(f.a2aCaller, "r2", `{"data":3}`), "error.message", "invalid")
 		expect(reply(f.a2aCaller, "r2", `{"data":2}`), "task.status.state", "SUBMITTED")
 		expect(reply(f.a2aCaller, "r3", `{"text":"a"}`), "error.message", "no open question")
+		expect(ann.submitReview("new"), "error.message", "may not submit")
 		expect(reply(ann, "r1", `{"text":"a"}`), "task.id", l.TaskID)
 		f.c.AwaitState(l.TaskID, "ready")
 	})
