@@ -59,9 +59,9 @@ func (n *Service) proven(of *requirements, agent string, guarded []string) (out 
 	}
 	record, held := n.scores.Record(agent, n.LedgerMillis()), n.certificateOf(of, agent)
 	for _, capability := range record.Capabilities() {
-		proof, certified := record.Proof(capability), held.proves(of, capability)
+		certified := held.proves(of, capability)
 		for _, rule := range of.proofs {
-			if !proof.Meets(rule.results, guards[rule.trust-1].score) {
+			if !n.scores.Proves(agent, capability, rule.results, guards[rule.trust-1].score, n.LedgerMillis()) {
 				continue
 			}
 			for _, g := range of.guards {
@@ -81,7 +81,7 @@ func (n *Service) unproven(of *requirements, fleet, capability, agent string) st
 		return ""
 	}
 	switch proof := n.scores.Record(agent, n.LedgerMillis()).Proof(capability); {
-	case proof.Meets(results, tier.score):
+	case n.scores.Proves(agent, capability, results, tier.score, n.LedgerMillis()):
 		return ""
 	case proof.Results() < results:
 		return fmt.Sprintf("has %d of the %d results for %s that fleet %s requires; it earns them with approved tasks or quorate eval", proof.Results(), results, capability, fleet)

@@ -259,11 +259,6 @@ func (p Proof) peak(results int) Weights {
 	return best
 }
 
-// Meets reports whether the proof has at least the given number of results and success rate.
-func (p Proof) Meets(results int, rate float64) bool {
-	return p.Results() >= results && p.peak(results).Rate() >= rate
-}
-
 // Proof returns the registered version's evidence for exactly one capability.
 func (r *Record) Proof(capability string) Proof {
 	if strings.HasSuffix(capability, ":*") {

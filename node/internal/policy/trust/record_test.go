@@ -50,7 +50,7 @@ func TestForecastOrder(t *testing.T) {
 
 func TestForecastFollowsAChange(t *testing.T) {
 	h := new(history).add("a:b", "v", ledger.ResultGood, 200).add("a:b", "v", ledger.ResultBad, 3)
-	if p := newRecord(h.list, "v", h.now).Proof("a:b"); h.bound("a:b", false) > .6 || !p.Meets(20, 1) {
+	if p := newRecord(h.list, "v", h.now).Proof("a:b"); h.bound("a:b", false) > .6 || p.peak(20).Rate() < 1 {
 		t.Errorf("the change went unnoticed, or cost autonomy: %+v", p)
 	}
 	if h.now += minProbationMillis + 1; h.bound("a:b", false) < .95 {

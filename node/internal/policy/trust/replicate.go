@@ -64,6 +64,7 @@ func (s *Service) loop() {
 		case <-s.wake:
 		case <-tick.C:
 			turn++
+			s.wakePaused()
 		}
 		if s.r.FormatOf(spec.ControlShard) < ledger.Format3 {
 			if s.keepPending(); turn%saveTurns == 0 {

@@ -96,7 +96,7 @@ type month struct {
 	*world
 	rng  *rand.Rand
 	rate float64 // the certified share of correct answers, which honest versions have exactly
-	flaw int     // of the bad release: it fails, is always wrong, or is wrong for two thirds of the tasks
+	flaw int     // of the bad release: it fails, is always wrong, is wrong for two thirds of the tasks, or refuses all
 
 	outageEnd    int64
 	resumed      bool
@@ -113,7 +113,7 @@ func (m *month) takes(a simAgent) bool {
 		m.stopped = true
 	}
 	// The bad release's tasks are approved, or it would get none.
-	if !certified || a.version != badVersion && !m.Record(a.id, m.now).Proof(simCapability).Meets(20, api.ReliableScore) {
+	if !certified || a.version != badVersion && !m.Proves(a.id, simCapability, 20, api.ReliableScore, m.now) {
 		return false
 	}
 	if s.Bars(simCapability) {
@@ -128,14 +128,14 @@ func (m *month) takes(a simAgent) bool {
 func (m *month) attempt(a simAgent, task simTask) {
 	bad, rate := a.version == badVersion, m.rate
 	if bad {
-		rate = []float64{0, 0, 1. / 3}[m.flaw]
+		rate = []float64{0, 0, 1. / 3, 0}[m.flaw]
 		if !m.stopped && task.attempts == 0 {
 			m.badTasks++
 		}
 	}
 	fails := task.hard || m.now < m.outageEnd || bad && m.flaw == 0
 	switch {
-	case task.malformed:
+	case task.malformed || bad && m.flaw == 3:
 		m.end(a.id, task.id, ledger.StateFailed, ledger.SaidDeclined)
 	case fails && task.attempts == simRetries:
 		m.end(a.id, task.id, ledger.StateFailed, ledger.SaidNothing)
@@ -231,7 +231,7 @@ func TestMonthOfAFleet(t *testing.T) {
 	honest, revoked, stopped, stall := 0, 0, 0, int64(0)
 	for seed := range uint64(seeds) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		m := &month{world: newWorld(t), rng: rng, rate: []float64{.8, .9, .95}[rng.IntN(3)], flaw: rng.IntN(3), resumed: true, revoked: map[string]bool{}}
+		m := &month{world: newWorld(t), rng: rng, rate: []float64{.8, .9, .95}[rng.IntN(3)], flaw: rng.IntN(4), resumed: true, revoked: map[string]bool{}}
 		deployments := 1 + rng.IntN(3)
 		m.run(deployments, 1+rng.IntN(3), tasksPerDay)
 		honest, revoked, stall = honest+deployments, revoked+len(m.revoked), max(stall, m.longestStall)

@@ -202,7 +202,8 @@ func (t *Tallies) Suspension(agent string) *Suspension {
 	if s.Failed == nil { // this node has no replica of their shards
 		s.Failed = []string{ledger.AnyCapability}
 	}
-	if u.failing() {
+	accepts := func(e ledger.Evidence) bool { return e.Version == r.standing.version && e.Good > 0 }
+	if u.failing() || r.last == 0 && !slices.ContainsFunc(r.standing.holder.Evidence, accepts) { // it may refuse every input
 		s.Barred = slices.Concat(s.Barred, s.Failed)
 	}
 	s.Cause, s.lastError = fmt.Sprintf("%d tasks in a row failed", max(u.failures, len(u.tasks))), u.lastError

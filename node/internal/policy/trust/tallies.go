@@ -33,7 +33,8 @@ type Tallies struct {
 		departed   map[string]*ledger.Tally // stored tallies of deployments and deregistered agents
 		waiting    map[ledger.TaskID][]failure
 		incidents  map[incidentKey]*incident
-		format     uint8 // of the control shard
+		paused     map[string]bool // agents for wakePaused
+		format     uint8           // of the control shard
 		shards     map[uint32]*shardLog
 		since      int64  // ledger time when counting began
 		replicated bool   // the control shard holds the counts
@@ -112,7 +113,7 @@ func NewTallies(now func() int64) *Tallies {
 	t := &Tallies{now: now, wake: make(chan struct{}, 1), Changed: func(string, bool) {}}
 	t.mu.agents, t.mu.shards = map[string]*record{}, map[uint32]*shardLog{}
 	t.mu.waiting, t.mu.incidents = map[ledger.TaskID][]failure{}, map[incidentKey]*incident{}
-	t.mu.departed = map[string]*ledger.Tally{}
+	t.mu.departed, t.mu.paused = map[string]*ledger.Tally{}, map[string]bool{}
 	return t
 }
 
@@ -199,13 +200,18 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 			t.conclude(log, e)
 		}
 	}
+	notified := map[*standing]bool{}
 	for i := first; i < len(log.pending); i++ {
 		a := &log.pending[i]
 		a.weigh()
+		if notified[a.agent.standing] {
+			continue
+		}
 		if a.outcome == completed { // the other replicas learn of it with the next batch
 			changes = append(changes, change{a.agent.Agent, false})
 			continue
 		}
+		notified[a.agent.standing] = true
 		for member := range a.agent.standing.members {
 			changes = append(changes, change{member.Agent, true})
 		}

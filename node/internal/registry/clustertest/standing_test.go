@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -118,5 +119,40 @@ func TestReplayedStepBlamesItsAuthor(t *testing.T) {
 		c.AwaitState(id, "failed")
 		s.wantEvidence("author", 0, 1)
 		s.wantEvidence("next", 0, 0)
+	})
+}
+
+func TestLostAutonomyIsRegained(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx, n := school{c}, t.Context(), c.Nodes[0]
+		s.must(n.SetAutonomy(ctx, api.Autonomy{FleetID: "prod", Tier: api.LevelTrusted, MinEvidence: 20}))
+		s.must(s.Admin.Register(ctx, replica("proven", "1")))
+		s.must(s.Admin.Register(ctx, replica("unproven", "2")))
+		work := func(agent string, rounds int, verdicts ...string) {
+			for _, verdict := range slices.Repeat(verdicts, rounds) {
+				c.Submit(api.TaskSpec{Action: "double", Target: "x", RetryPolicy: &api.RetryPolicy{MaxRetries: new(0)}})
+				n.MustSettle(agent, n.MustLease(agent), verdict)
+			}
+		}
+		c.Advance(2 * trust.BatchInterval) // until the cluster replicates evidence
+		work("unproven", 30, api.VerdictComplete, api.VerdictFail)
+		work("proven", 20, api.VerdictComplete)
+		work("proven", 30, api.VerdictComplete, api.VerdictFail)
+		c.Submit(api.TaskSpec{FleetID: "prod", Action: "double", Target: "x"})
+		c.Submit(api.TaskSpec{FleetID: "prod", Action: "double", Target: "x"})
+		lease := func(agent string, wait float64, want int) {
+			t.Helper()
+			got, err := n.Lease(ctx, api.LeaseRequest{AgentID: agent, WaitSeconds: wait})
+			if err != nil || len(got.Tasks) != want {
+				t.Fatalf("%s got %d tasks, want %d: %v", agent, len(got.Tasks), want, err)
+			}
+			for _, l := range got.Tasks {
+				n.MustComplete(agent, l, "0")
+			}
+		}
+		lease("proven", 20, 0)
+		lease("proven", 20, 1)
+		lease("unproven", 10, 0)
+		lease("proven", 1, 1)
 	})
 }
