@@ -400,7 +400,12 @@ type Evidence struct {
 // RecentResult is one of the latest results in an [Evidence].
 type RecentResult struct {
 	Millis int64
+	Bad    bool
 	Kind   ResultKind // ResultGood, ResultBad, ResultRejected or ResultDeclined
+}
+
+func recentResult(millis int64, kind ResultKind) RecentResult {
+	return RecentResult{millis, kind != ResultGood, kind}
 }
 
 // Limits and units of [Evidence].
@@ -512,7 +517,7 @@ func (e *Evidence) add(r Results) {
 		e.Good -= min(e.Good, weight)
 		for i, left := len(e.Recent)-1, r.N; i >= 0 && left > 0; i-- {
 			if e.Recent[i] == (RecentResult{Millis: r.Millis}) {
-				e.Recent[i].Kind, left = kind, left-1
+				e.Recent[i], left = recentResult(r.Millis, kind), left-1
 			}
 		}
 		e.weighAs(kind, weight)
@@ -522,7 +527,7 @@ func (e *Evidence) add(r Results) {
 	n := int(min(r.N, MaxRecentResults))
 	e.Recent = slices.Delete(e.Recent, 0, max(0, len(e.Recent)+n-MaxRecentResults))
 	for range n {
-		e.Recent = append(e.Recent, RecentResult{r.Millis, r.Kind})
+		e.Recent = append(e.Recent, recentResult(r.Millis, r.Kind))
 	}
 }
 
@@ -660,6 +665,9 @@ func appendEvidence(dst []byte, list []Evidence) []byte {
 		dst = appendUint(appendInt(appendInt(dst, e.FirstMillis), e.FadedMillis), uint64(len(e.Recent)))
 		last := e.FadedMillis
 		for _, x := range e.Recent {
+			if x.Bad && x.Kind == ResultGood { // from a program that predates Kind
+				x.Kind = ResultBad
+			}
 			dst, last = append(appendInt(dst, x.Millis-last), uint8(x.Kind)), x.Millis
 		}
 	}
@@ -672,7 +680,7 @@ func readEvidence(r *reader) (list []Evidence) {
 		last := e.FadedMillis
 		for range r.count(2) {
 			last += r.int()
-			e.Recent = append(e.Recent, RecentResult{last, ResultKind(r.u8())})
+			e.Recent = append(e.Recent, recentResult(last, ResultKind(r.u8())))
 		}
 		list = append(list, e)
 	}

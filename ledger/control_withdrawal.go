@@ -8,7 +8,7 @@ const kindCertificateRestore kind = 98 // since Format4
 func removeResults(list []Evidence, capability, version string, r Results) {
 	result := RecentResult{Millis: r.Millis}
 	if r.Kind == ResultWrongWithdrawn {
-		result.Kind = ResultRejected
+		result = recentResult(r.Millis, ResultRejected)
 	}
 	i := AuthorOf(list, capability, version, result)
 	if i < 0 {

@@ -84,12 +84,12 @@ func (s *Service) loop() {
 	}
 }
 
-// Deregistered deletes an agent's counts if they are not replicated yet. Replicated ones outlive the registration.
+// Deregistered deletes the counts of an agent that an older format has not replicated. Others outlive the registration.
 func (s *Service) Deregistered(agent string) {
 	s.r.Control.View(func(c *ledger.Control) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if !s.mu.replicated && c.NowMillis() >= s.started { // otherwise the file is newer than this replayed entry
+		if !s.mu.replicated && c.Format() < ledger.Format4 && c.NowMillis() >= s.started { // otherwise the file is newer than this replayed entry
 			s.forget(agent)
 		}
 	})

@@ -194,7 +194,7 @@ func TestHistorySalvageRaisesTermsAndIDs(t *testing.T) {
 		}
 		c.RestartAll()
 		c.Submit(job)
-		expect(t, "the event ID has the term", strings.HasSuffix(<-ids, "-abc"), true)
+		expect(t, "the event ID has the term", strings.Contains(<-ids, "-abc-"), true)
 		c.Lease("a")
 		leader := must(n.StandForLeader(t.Context(), api.Candidacy{AgentID: "a"}, 10*time.Second))(t)
 		expect(t, "the term has risen", leader.Term > 0xabc<<ledger.EpochTermShift, true)
