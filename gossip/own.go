@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -99,7 +100,7 @@ func hostIPs() (out []hostIP) {
 			}
 		}
 	}
-	slices.SortStableFunc(out, func(a, b hostIP) int { return a.ip.BitLen() - b.ip.BitLen() })
+	sort.SliceStable(out, func(i, j int) bool { return out[i].ip.BitLen() < out[j].ip.BitLen() })
 	return out
 }
 
@@ -149,7 +150,7 @@ func resolveAll(ctx context.Context, seeds []string) (out []netip.Addr) {
 	for _, ip := range slices.Concat(found...) {
 		out = append(out, ip.Unmap())
 	}
-	slices.SortStableFunc(out, func(a, b netip.Addr) int { return loopbackRank(a) - loopbackRank(b) })
+	sort.SliceStable(out, func(i, j int) bool { return loopbackRank(out[i]) < loopbackRank(out[j]) })
 	return out
 }
 

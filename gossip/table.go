@@ -1,10 +1,9 @@
 package gossip
 
 import (
-	"cmp"
 	"errors"
 	"net"
-	"slices"
+	"sort"
 	"strconv"
 	"sync"
 
@@ -175,6 +174,6 @@ func (t *table) list() []Member {
 	for _, m := range t.mu.members {
 		out = append(out, m)
 	}
-	slices.SortFunc(out, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	sort.Slice(out, func(i, j int) bool { return out[i].NodeID < out[j].NodeID })
 	return out
 }

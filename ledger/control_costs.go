@@ -489,7 +489,7 @@ func (v *CostView) Top(q CostQuery, limit int) (top []CostRow, err error) {
 			return nil, err
 		}
 		top = append(top, rows...)
-		slices.SortFunc(top, func(a, b CostRow) int {
+		sortStable(top, func(a, b CostRow) int {
 			if c := cmp.Or(cmp.Compare(b.Nano, a.Nano), cmp.Compare(b.In+b.Out, a.In+a.Out)); c != 0 {
 				return c
 			}

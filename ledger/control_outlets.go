@@ -395,7 +395,7 @@ func (c *Control) trimDeadLetters(outlet string) uint64 {
 	if excess <= 0 {
 		return 0
 	}
-	slices.SortStableFunc(dead, func(a, b *Undelivered) int { return cmp.Compare(a.Millis, b.Millis) })
+	sortStable(dead, func(a, b *Undelivered) int { return cmp.Compare(a.Millis, b.Millis) })
 	for _, e := range dead[:excess] {
 		c.undelivered.remove(e.key())
 	}

@@ -187,7 +187,7 @@ func (p *Pitfall) countFix(text, by string) {
 		p.Fixes = append(p.Fixes, Fix{Text: text, By: by})
 	}
 	p.Fixes[i].Reports++
-	slices.SortStableFunc(p.Fixes, func(a, b Fix) int { return cmp.Compare(b.Reports, a.Reports) })
+	sortStable(p.Fixes, func(a, b Fix) int { return cmp.Compare(b.Reports, a.Reports) })
 }
 
 // evictPitfalls evicts pitfalls until one of the given size fits. It evicts the lowest-scoring

@@ -373,7 +373,7 @@ func (c *Control) forgetDeparted() {
 		return min(t.Failed+t.Lost+t.Wrong, 1)
 	}
 	departed := slices.DeleteFunc(slices.Clone(c.tallies.rows), func(t *Tally) bool { return c.agents.get(t.Agent) != nil })
-	slices.SortStableFunc(departed, func(a, b *Tally) int {
+	sortStable(departed, func(a, b *Tally) int {
 		return cmp.Or(cmp.Compare(worth(a), worth(b)), cmp.Compare(a.LeftMillis, b.LeftMillis))
 	})
 	gone := map[string]bool{}
@@ -621,7 +621,7 @@ func makeRoom(list []Evidence, version string, now int64) []Evidence {
 		list[to].Declined += e.Declined
 		list[to].FirstMillis = min(list[to].FirstMillis, e.FirstMillis)
 		recent := append(list[to].Recent, e.Recent...)
-		slices.SortStableFunc(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
+		sortStable(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
 		list[to].Recent = slices.Delete(recent, 0, max(0, len(recent)-MaxRecentResults))
 		list = slices.Delete(list, from, from+1)
 	}

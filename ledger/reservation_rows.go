@@ -1,7 +1,5 @@
 package ledger
 
-import "slices"
-
 // Text returns the reservation's ID as shown to users.
 func (r *Reservation) Text() string {
 	t := r.ID.text()
@@ -64,7 +62,7 @@ func (t *Tasks) Reservations(after TaskID, limit int, fn func(*Reservation) bool
 			list = append(list, b.Reservation)
 		}
 	}
-	slices.SortFunc(list, func(a, b Reservation) int { return a.ID.Compare(b.ID) })
+	sortStable(list, func(a, b Reservation) int { return a.ID.Compare(b.ID) })
 	if len(list) > limit {
 		return list[:limit:limit], true
 	}

@@ -48,7 +48,8 @@ func (c *Fence) InFormat(format uint8) []Command {
 
 // Fence returns the shard's generations, and the doubts that a new owner of its keys must inherit.
 func (t *Tasks) Fence() Fence {
-	marks := slices.SortedFunc(maps.Keys(t.lostKeys), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	marks := slices.Collect(maps.Keys(t.lostKeys))
+	sortStable(marks, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	return Fence{t.generations, t.restoredAt, marks}
 }
 

@@ -178,7 +178,7 @@ func (s *scan) readPaged() error {
 			s.entry(e)
 		}
 	}
-	slices.SortFunc(s.page.Tasks, func(a, b Task) int { return a.ID.Compare(b.ID) })
+	sortStable(s.page.Tasks, func(a, b Task) int { return a.ID.Compare(b.ID) })
 	if s.mem.descending {
 		slices.Reverse(s.page.Tasks)
 	}

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,7 +167,7 @@ func (d *stateDB) shadowingTables() (list []pebble.SSTableInfo, err error) {
 		}
 	}
 	puts := func(t pebble.SSTableInfo) uint64 { return t.Properties.NumEntries - t.Properties.NumDeletions }
-	slices.SortStableFunc(list, func(a, b pebble.SSTableInfo) int { return cmp.Compare(puts(a), puts(b)) })
+	sort.SliceStable(list, func(i, j int) bool { return puts(list[i]) < puts(list[j]) })
 	return list, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/quorate/quorate/node/api/text"
@@ -43,7 +44,7 @@ func Paths(list []string) ([]Path, error) {
 			out = append(out, x)
 		}
 	}
-	slices.SortFunc(out, func(a, b Path) int { return strings.Compare(a.Key, b.Key) })
+	sort.Slice(out, func(i, j int) bool { return out[i].Key < out[j].Key })
 	return slices.CompactFunc(out, func(a, b Path) bool { return a.Key == b.Key }), nil
 }
 

@@ -68,16 +68,7 @@ func Manage[T any](g *Group, k Kind[T]) *Managed {
 	if k.Name == "" || k.List == nil || k.Put == "" || (k.Secret == "") != (k.StoredSecret == nil) {
 		panic("ops: kind " + k.Name + " needs Name, List and Put, and both or neither of Secret and StoredSecret")
 	}
-	for _, name := range slices.Concat(k.Key, k.ReadOnly, strings.Fields(k.Secret)) {
-		if !m.Has(name) {
-			panic("ops: kind " + k.Name + " has no field " + name)
-		}
-	}
-	for _, f := range text.Fields(m.Type) { // an exported value must never make the CLI read a file or variable
-		if f.Key == "kind" || strings.HasSuffix(f.Key, "_env") || strings.HasSuffix(f.Key, "_file") {
-			panic("ops: kind " + k.Name + " has a field with the reserved name " + f.Key)
-		}
-	}
+	m.checkFields(k.ReadOnly)
 	m.List = func(ctx context.Context, t *Table) (objects []any, err error) {
 		list, err := k.List(ctx, t)
 		for i := range list {
@@ -98,6 +89,19 @@ func Manage[T any](g *Group, k Kind[T]) *Managed {
 	}
 	g.kinds = append(g.kinds, m)
 	return m
+}
+
+func (m *Managed) checkFields(readOnly []string) {
+	for _, name := range slices.Concat(m.Key, readOnly, strings.Fields(m.Secret)) {
+		if !m.Has(name) {
+			panic("ops: kind " + m.Name + " has no field " + name)
+		}
+	}
+	for _, f := range text.Fields(m.Type) { // an exported value must never make the CLI read a file or variable
+		if f.Key == "kind" || strings.HasSuffix(f.Key, "_env") || strings.HasSuffix(f.Key, "_file") {
+			panic("ops: kind " + m.Name + " has a field with the reserved name " + f.Key)
+		}
+	}
 }
 
 // Has reports whether the kind's objects have a field.

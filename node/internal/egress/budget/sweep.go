@@ -3,10 +3,10 @@ package budget
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Retention of accounts. A finished task keeps its account for a while, because it can be retried and
@@ -43,7 +43,7 @@ func (s *Sweeper) Sweep(ctx context.Context) {
 	}
 	examined := 0
 	for _, accounts := range budgets {
-		slices.SortFunc(accounts, func(a, b *ledger.Account) int { return cmp.Compare(a.Millis, b.Millis) })
+		sorting.Func(accounts, func(a, b *ledger.Account) int { return cmp.Compare(a.Millis, b.Millis) })
 		excess := len(accounts) - crowdedAccounts
 		for _, a := range accounts {
 			if a.Millis > command.IdleSince || len(command.Accounts) == ledger.MaxShareUpdates {

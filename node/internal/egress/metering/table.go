@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // The origin of the built-in table.
@@ -37,7 +39,7 @@ func newTable(text string, own func(provider string) bool) *table {
 	}
 	names := make([]string, 0, len(t.exact))
 	for name, list := range t.exact {
-		slices.SortStableFunc(list, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
+		sorting.Stable(list, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
 		names = append(names, name)
 	}
 	slices.Sort(names) // of several snapshots, the newest comes last and wins

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
@@ -261,7 +262,7 @@ func (n *Agents) reroute(s *search) (passed bool) {
 	if len(better) <= s.queued { // the queued tasks will keep them busy
 		return false
 	}
-	slices.SortStableFunc(better, func(a, b idleAt) int { return cmp.Compare(scores[b.agent], scores[a.agent]) })
+	sorting.Stable(better, func(a, b idleAt) int { return cmp.Compare(scores[b.agent], scores[a.agent]) })
 	return slices.ContainsFunc(better, func(a idleAt) bool { return n.router.claim(s, a.agent) && n.passTo(s, a) })
 }
 
