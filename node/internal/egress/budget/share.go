@@ -148,7 +148,8 @@ func (s *share) guessCrowdsOut(t *Ticket, now int64) bool {
 		return false
 	}
 	need, waiting := s.need(t), int64(len(s.waiters))
-	return need > 0 && (waiting > 0 || s.reserved >= need) && s.available+s.free(now) < (waiting+2)*need
+	ownPartUsed := s.reserved+(waiting+1)*need > s.limit/unseenPart // other nodes may be guessing at the same moment
+	return need > 0 && (waiting > 0 || s.reserved >= need) && (ownPartUsed || s.available+s.free(now) < (waiting+2)*need)
 }
 
 // covers reports whether a call may reserve need. The last remainder of a budget admits one call of any size.
