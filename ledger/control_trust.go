@@ -442,6 +442,7 @@ const (
 	ResultRejected // a wrong answer that a gate refused
 	ResultDeclined // the agent refused the input
 	ResultJudged   // a verdict turns the given version's completion at Millis into a wrong answer
+	ResultRetried  // the failure at Millis no longer counts, because a retry of its task succeeded
 )
 
 // Amends reports whether the kind changes an earlier result instead of adding one.
@@ -545,7 +546,7 @@ func CloneEvidence(list []Evidence) []Evidence {
 func AddResults(list []Evidence, capability, version string, r Results) []Evidence {
 	i := -1
 	switch r.Kind {
-	case ResultCorrectWithdrawn, ResultWrongWithdrawn:
+	case ResultCorrectWithdrawn, ResultWrongWithdrawn, ResultRetried:
 		removeResults(list, capability, version, r)
 		return list
 	case ResultWrong:

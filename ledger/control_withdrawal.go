@@ -7,16 +7,24 @@ const kindCertificateRestore kind = 98 // since Format4
 // removeResults removes withdrawn results from the entry that counted them, in place.
 func removeResults(list []Evidence, capability, version string, r Results) {
 	result := RecentResult{Millis: r.Millis}
-	if r.Kind == ResultWrongWithdrawn {
+	switch r.Kind {
+	case ResultWrongWithdrawn:
 		result = recentResult(r.Millis, ResultRejected)
+	case ResultRetried:
+		result = recentResult(r.Millis, ResultBad)
 	}
 	i := AuthorOf(list, capability, version, result)
+	if i < 0 { // shards report in any order, so an entry can have results from before its FirstMillis
+		i = findEvidence(list, capability, version)
+	}
 	if i < 0 {
 		return
 	}
 	e, weight := &list[i], &list[i].Good
-	if result.Kind != ResultGood {
+	if result.Kind == ResultRejected {
 		e.Wrong -= min(e.Wrong, uint64(r.N)*ResultWeight)
+	}
+	if result.Bad {
 		weight = &e.Bad
 	}
 	*weight -= min(*weight, uint64(r.N)*ResultWeight)

@@ -106,6 +106,14 @@ type Event struct {
 	// These are set only with Agent.
 	Submitter string
 	Coauthors string // the other agents that wrote a part of the result, separated by NUL
+
+	Rejection *Rejection // set only with SaidRejected
+}
+
+// Rejection describes a result that a gate refused. It is read-only.
+type Rejection struct {
+	Gate        []byte   // see Terms.Gate
+	StepAuthors []string // the agents that computed a saved step
 }
 
 // Query selects tasks; zero fields match all.

@@ -485,7 +485,7 @@ func (t *Tasks) emitEvent(e *entry, from State, agent string, settled bool) {
 	e.describe(&v.Brief)
 	v.From, v.Index, v.Agent, v.Settled, v.Consent, v.Handoff, v.Said = from, t.index, agent, settled, false, nil, SaidNothing
 	v.Excused, v.Millis = false, t.now
-	v.Submitter, v.Coauthors = "", ""
+	v.Submitter, v.Coauthors, v.Rejection = "", "", nil
 	if agent != "" {
 		v.Submitter = t.names.intern(e.submitterView())
 		if e.steps != nil || e.x != nil {

@@ -182,15 +182,21 @@ func (t *Tasks) gatePassed(i uint32, e *entry) {
 // fails the attempt. The caller sets t.rec.
 func (t *Tasks) gateFailed(i uint32, e *entry, reason string, retryable bool) {
 	e.err, e.x.Checks = reason, nil
+	rejection := &Rejection{Gate: e.x.Terms.Gate}
+	t.eachStep(e, func(s *Step) {
+		if s.hasAuthor() && s.Kind != StepChild && s.Kind != StepSleep {
+			rejection.StepAuthors = union(rejection.StepAuthors, s.By)
+		}
+	})
 	if e.guarantee != ExactlyOnce {
 		t.failed(i, e, t.afterFailure(e, retryable), true)
-		t.annotateEvent(e.id, SaidRejected)
+		t.annotateEvent(e.id, SaidRejected).Rejection = rejection
 		return
 	}
 	m := &e.x.Terms
 	t.knownToHaveHappened(e)
 	t.move(i, e, StateUnknown, true)
-	t.annotateEvent(e.id, SaidRejected)
+	t.annotateEvent(e.id, SaidRejected).Rejection = rejection
 	if m.Rollback.Declared() && (m.OnUnknown || m.OnFailure || e.x.Undo) {
 		t.undo(i, e, "", "its result did not pass")
 	}
@@ -211,14 +217,15 @@ func (t *Tasks) check(i uint32, e *entry, checks []Hook) {
 	t.annotateEvent(e.id, SaidWait)
 }
 
-// annotateEvent annotates the task's latest event.
-func (t *Tasks) annotateEvent(id TaskID, s Said) {
+// annotateEvent annotates and returns the task's latest event, or a placeholder if it has none.
+func (t *Tasks) annotateEvent(id TaskID, s Said) *Event {
 	for k := len(t.events) - 1; k >= 0; k-- {
 		if t.events[k].ID == id {
 			t.events[k].Said = s
-			return
+			return &t.events[k]
 		}
 	}
+	return new(Event)
 }
 
 // checkFinished applies the outcome of a finished check task. If the check did not complete, the checked
@@ -434,6 +441,10 @@ const kindJudgeResult kind = 80
 // MaxEvalSetBytes limits [ResultVerdict.EvalSet].
 const MaxEvalSetBytes = 128
 
+// AdvisoryPrefix starts the EvalSet of a wrong verdict that is stored but is no evidence. It requires Format4.
+// Nodes accept no eval set with this prefix.
+const AdvisoryPrefix = "\x00advisory:"
+
 // endingJudged is set in the ending byte of a task row that ends with a [ResultVerdict].
 const endingJudged = 0x80
 
@@ -472,16 +483,20 @@ func (c *JudgeResult) read(r *reader) {
 }
 
 func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
-	if len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes || len(c.EvalSet) > MaxEvalSetBytes {
+	set, advisory := c.EvalSet, false
+	if t.journal.rules >= Format4 {
+		set, advisory = strings.CutPrefix(set, AdvisoryPrefix)
+	}
+	if len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes || len(set) > MaxEvalSetBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason, the eval set or the caller name is too long"}
 	}
 	i, e := t.find(c.ID)
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
-	case e.verdict != nil && *e.verdict == c.ResultVerdict:
+	case e.verdict != nil && (*e.verdict == c.ResultVerdict || *e.verdict == ResultVerdict{c.Correct, set}):
 		return e.outcome(OK, true)
-	case e.verdict != nil:
+	case e.verdict != nil && *e.verdict != ResultVerdict{c.Correct, AdvisoryPrefix + set}: // an advisory one can be confirmed
 		return e.outcome(Exists, false)
 	case e.state != StateCompleted || e.ended != endCompleted || e.agent == "":
 		return e.outcome(BadState, false)
@@ -492,8 +507,11 @@ func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
 	if c.Correct {
 		detail, said = "correct", SaidNothing
 	}
-	if c.EvalSet != "" {
-		detail += " in eval set " + c.EvalSet
+	if advisory {
+		detail, said = "wrong (advisory)", SaidNothing
+	}
+	if set != "" {
+		detail += " in eval set " + set
 	}
 	return t.storeVerdict(i, e, c, detail, said)
 }

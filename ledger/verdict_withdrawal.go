@@ -1,5 +1,7 @@
 package ledger
 
+import "strings"
+
 // A result that was scored by mistake says nothing about its agent. Deleting only the verdict would leave a
 // completion, which counts as good, so a withdrawal removes the result from the evidence altogether. The
 // task keeps a marker in place of its verdict, so that the result is neither removed twice nor judged again.
@@ -39,6 +41,8 @@ func (t *Tasks) withdrawVerdict(c *WithdrawVerdict) Outcome {
 		return Outcome{Code: NotFound, ID: c.ID}
 	case e.verdict == nil || e.verdict.Withdrawn():
 		return e.outcome(OK, true)
+	case strings.HasPrefix(e.verdict.EvalSet, AdvisoryPrefix):
+		return t.storeVerdict(i, e, &JudgeResult{c.ID, withdrawnVerdict, c.By, c.Reason}, "withdrawn, was advisory", SaidCorrectWithdrawn)
 	case e.verdict.Correct:
 		return t.storeVerdict(i, e, &JudgeResult{c.ID, withdrawnVerdict, c.By, c.Reason}, "withdrawn, was correct", SaidCorrectWithdrawn)
 	}

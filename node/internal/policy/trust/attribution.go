@@ -6,19 +6,22 @@ package trust
 //   - A task gives each standing at most one result, however many attempts and replicas it took.
 //   - A task that a standing submitted itself gives it none.
 //   - The waiting failures are only in memory. Losing them can spare an agent, but never blame one.
+//   - So are the results of failed tasks. After losing one, a node counts a manual retry as a new task.
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
 
 const (
-	maxWaiting  = 1 << 16 // tasks with waiting failures, and incidents; beyond this, all are forgotten
+	maxWaiting  = 1 << 16 // tasks with waiting or charged failures, and incidents; beyond this, all are forgotten
 	established = 8       // good results after which a run of failures is taken for an outage
 )
 
@@ -40,6 +43,11 @@ type incident struct {
 }
 
 type incidentKey struct{ fleet, action string }
+
+type chargeKey struct {
+	task            ledger.TaskID
+	holder, version string
+}
 
 func actionOf(capability string) string {
 	action, _, _ := strings.Cut(capability, ":")
@@ -69,23 +77,65 @@ func (t *Tallies) authors(list []*record, e *ledger.Event, r *record) []*record 
 }
 
 // submitted reports whether an agent, its token or another agent of its deployment submitted a task.
-func (t *Tallies) submitted(e *ledger.Event, r *record) bool {
-	if e.Self || e.Submitter == "" {
-		return e.Self
+func (t *Tallies) submitted(submitter string, r *record) bool {
+	by := t.mu.agents[submitter]
+	return submitter != "" && (submitter == r.token || by != nil && by.standing.holder == r.standing.holder)
+}
+
+// discountOwn drops the pending evidence of the tasks that a newly registered agent submitted itself. Shards apply
+// their logs independently, so a result can precede the registration that names the agent's token and deployment.
+func (t *Tallies) discountOwn(r *record) {
+	for _, log := range t.mu.shards {
+		for i := range log.pending {
+			if a := &log.pending[i]; a.agent == r && t.submitted(a.of.submitter, r) {
+				a.kind = noResult
+			}
+		}
 	}
-	by := t.mu.agents[e.Submitter]
-	return e.Submitter == r.token || by != nil && by.standing.holder == r.standing.holder
+}
+
+func (t *Tallies) loadTokens(c *ledger.Control) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.tokens = map[string]ledger.Token{}
+	for _, token := range c.Tokens() {
+		if spec.SubmitsAsAgent(token.Roles) {
+			t.mu.tokens[token.Name] = token
+		}
+	}
+}
+
+// foreignGate reports whether a refused result had to pass a gate written by an agent token that may not run r.
+func (t *Tallies) foreignGate(e *ledger.Event, r *record) bool {
+	name := e.Submitter
+	if by := t.mu.agents[name]; by != nil {
+		name = cmp.Or(by.token, name)
+	}
+	token, ok := t.mu.tokens[name]
+	var g api.Gate
+	if !ok || e.Rejection == nil || json.Unmarshal(e.Rejection.Gate, &g) != nil {
+		return false
+	}
+	inFleet := token.Fleet == "" || strings.HasPrefix(r.standing.holder.Agent, token.Fleet+"/")
+	mayRun := inFleet && api.Caller{Agents: token.Agents}.SpeaksFor(r.Agent)
+	return !mayRun && (len(g.Schema) > 0 || g.Expression != "" || g.Check != nil)
 }
 
 // evidence returns a result of an agent as an attempt that changes no count.
 func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.ResultKind) attempt {
 	if kind.Amends() && e.Millis < r.joined { // an earlier version may have given the answer
-		if i := ledger.AuthorOf(s.holder.Evidence, e.Capability, "", ledger.RecentResult{Millis: e.Millis}); i >= 0 {
+		i := slices.IndexFunc(s.holder.Evidence, func(x ledger.Evidence) bool { // its FirstMillis may be from a faster shard
+			return x.Capability == e.Capability && slices.ContainsFunc(x.Recent, func(y ledger.RecentResult) bool { return y.Millis == e.Millis })
+		})
+		if i < 0 {
+			i = ledger.AuthorOf(s.holder.Evidence, e.Capability, "", ledger.RecentResult{Millis: e.Millis})
+		}
+		if i >= 0 {
 			s = &standing{holder: s.holder, version: s.holder.Evidence[i].Version}
 		}
 	}
 	switch {
-	case t.submitted(e, r):
+	case e.Self || t.submitted(e.Submitter, r):
 		kind = noResult
 	case t.mu.format >= ledger.Format4:
 	case kind == ledger.ResultJudged:
@@ -93,7 +143,11 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 	case kind == ledger.ResultRejected || kind == ledger.ResultDeclined:
 		kind = ledger.ResultBad
 	}
-	return attempt{e.Index, e.Millis, r, r.subjectOf(e.Capability, s), uncounted, kind, 1}
+	of := r.subjectOf(e.Capability, s)
+	if s.version == "" && kind != noResult && e.Submitter != "" {
+		of = &subject{e.Capability, s, e.Submitter}
+	}
+	return attempt{e.Index, e.Millis, r, of, uncounted, kind, 1}
 }
 
 // credit counts a completion or a verdict for its agent, and adds it to the evidence of the authors.
@@ -105,6 +159,11 @@ func (t *Tallies) credit(log *shardLog, e *ledger.Event, r *record, o outcome) {
 			a.outcome = o
 		}
 		log.add(a)
+		key := chargeKey{e.ID, x.standing.holder.Agent, x.standing.version}
+		if old := t.mu.charged[key]; old.Kind == ledger.ResultBad && t.mu.format >= ledger.Format4 {
+			log.add(attempt{e.Index, old.Millis, x, a.of, uncounted, ledger.ResultRetried, 1})
+			delete(t.mu.charged, key)
+		}
 		if list := t.mu.waiting[e.ID]; list != nil {
 			t.mu.waiting[e.ID] = slices.DeleteFunc(list, func(f failure) bool { return f.standing.is(x.standing) })
 		}
@@ -115,11 +174,28 @@ func (t *Tallies) failureOf(task ledger.TaskID, r *record) int {
 	return slices.IndexFunc(t.mu.waiting[task], func(f failure) bool { return f.standing.is(r.standing) })
 }
 
+// blameSteps charges a refused result to the other versions whose steps r had to replay, and reports whether there
+// are any. It is a failure and not a wrong answer, because the fault may as well be in the code after those steps.
+func (t *Tallies) blameSteps(e *ledger.Event, r *record) (found bool) {
+	for _, id := range e.Rejection.StepAuthors {
+		if x := t.agent(id); x != nil && !x.standing.is(r.standing) {
+			found = true
+			if t.failureOf(e.ID, x) < 0 {
+				t.mu.waiting[e.ID] = append(t.mu.waiting[e.ID], failure{x, x.standing, ledger.ResultBad, false, nil, &incident{}})
+			}
+		}
+	}
+	return found
+}
+
 // blame records a failed attempt until its task ends.
 func (t *Tallies) blame(e *ledger.Event, r *record) {
 	if max(len(t.mu.waiting), len(t.mu.incidents)) >= maxWaiting {
 		clear(t.mu.waiting)
 		clear(t.mu.incidents)
+	}
+	if e.Rejection != nil && t.blameSteps(e, r) {
+		return
 	}
 	kind, authors := ledger.ResultBad, []*record{r}
 	switch e.Said {
@@ -130,7 +206,7 @@ func (t *Tallies) blame(e *ledger.Event, r *record) {
 	}
 	for _, x := range authors[1:] {
 		if i := t.failureOf(e.ID, x); i >= 0 && t.mu.waiting[e.ID][i].kind == kind {
-			return // r had to replay the steps of a result that was refused before
+			return // r had to resume from the checkpoint of a result that was refused before
 		}
 	}
 	key := incidentKey{e.Fleet, actionOf(e.Capability)}
@@ -164,17 +240,23 @@ func (t *Tallies) conclude(log *shardLog, e *ledger.Event) {
 	if holders > 1 && e.State != ledger.StateCompleted { // nobody could do it
 		return
 	}
+	if len(t.mu.charged) >= maxWaiting {
+		clear(t.mu.charged)
+	}
 	for _, f := range list {
+		key := chargeKey{e.ID, f.standing.holder.Agent, f.standing.version}
 		good := f.standing.record(e.Millis).seriesFor(e.Capability, true).all.Good
 		certified := promised(f.standing.certified, e.Capability) > 0
 		switch {
-		case f.incident.shared && f.incident.tasks >= api.RestAfter:
+		case t.mu.charged[key].N > 0, f.incident.shared && f.incident.tasks >= api.RestAfter:
 			continue
 		case f.kind == ledger.ResultBad && f.run.failing() && (certified || good >= established):
 			continue // the suspension deals with it
 		case f.kind == ledger.ResultDeclined && !certified && good == 0: // nothing shows that it accepts valid input
 			f.kind = ledger.ResultBad
 		}
-		log.add(t.evidence(e, f.agent, f.standing, f.kind))
+		a := t.evidence(e, f.agent, f.standing, f.kind)
+		t.mu.charged[key] = a.results()
+		log.add(a)
 	}
 }

@@ -17,12 +17,13 @@ const recordFreshMillis = 10_000
 type subject struct {
 	capability string
 	*standing
+	submitter string // set only if the attempt precedes its agent's registration; see discountOwn
 }
 
 // subjectOf returns the subject of the agent's next attempt. Consecutive attempts share one.
 func (r *record) subjectOf(capability string, s *standing) *subject {
-	if r.subject == nil || *r.subject != (subject{capability, s}) {
-		r.subject = &subject{capability, s}
+	if r.subject == nil || *r.subject != (subject{capability, s, ""}) {
+		r.subject = &subject{capability, s, ""}
 	}
 	return r.subject
 }

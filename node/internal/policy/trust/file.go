@@ -100,7 +100,7 @@ func (t *Tallies) resume(k *savedCounts, days []savedDay, now int64) {
 		if a.Holder == "" && a.Outcome <= wrong {
 			a.Kind = [...]ledger.ResultKind{ledger.ResultGood, ledger.ResultBad, ledger.ResultBad, noResult, noResult, ledger.ResultWrong}[a.Outcome]
 		}
-		of := &subject{cmp.Or(a.Capability, ledger.AnyCapability), &standing{holder: holder, version: a.Version}}
+		of := &subject{cmp.Or(a.Capability, ledger.AnyCapability), &standing{holder: holder, version: a.Version}, ""}
 		t.shard(a.Shard).add(attempt{a.Index, a.Millis, r, of, a.Outcome, a.Kind, a.N})
 	}
 	for _, d := range days[max(0, len(days)-ledger.MaxScoreDays):] {

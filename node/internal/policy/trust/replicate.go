@@ -38,6 +38,7 @@ func New(r *route.Router) *Service {
 	r.Control.Watch(ledger.TableFormat, func() { // also runs when the replica is loaded
 		r.Control.View(func(c *ledger.Control) { c.EachAgent(func(_ int, a *ledger.Agent) { s.register(c, a) }) })
 	})
+	r.Control.Watch(ledger.TableTokens, func() { r.Control.View(s.loadTokens) })
 	r.Control.Watch(ledger.TableTallyLog, func() {
 		var changed []string
 		r.Control.View(func(c *ledger.Control) { changed = s.load(c) })

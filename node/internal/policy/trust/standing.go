@@ -75,7 +75,11 @@ func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
 	if r.standing.version != a.Version {
 		r.joined = a.RegisteredMillis
 	}
+	late := r.standing.version == "" && r.pending != ledger.Counts{}
 	t.join(r, a.Membership)
+	if late {
+		t.discountOwn(r)
+	}
 	r.standing.holder.changes++
 	r.capabilities, r.standing.certified = a.Capabilities, nil
 	if x, ok := c.Certificate(a.ID); ok && x.Worthless(c.Cluster().ID, c.NowMillis()) == "" {

@@ -32,6 +32,8 @@ type Tallies struct {
 		agents     map[string]*record       // by agent ID or deployment
 		departed   map[string]*ledger.Tally // stored tallies of deployments and deregistered agents
 		waiting    map[ledger.TaskID][]failure
+		charged    map[chargeKey]ledger.Results // the bad results of ended tasks, which may be retried
+		tokens     map[string]ledger.Token      // by name, those that submit as agents
 		incidents  map[incidentKey]*incident
 		paused     map[string]bool // agents for wakePaused
 		format     uint8           // of the control shard
@@ -114,6 +116,7 @@ func NewTallies(now func() int64) *Tallies {
 	t.mu.agents, t.mu.shards = map[string]*record{}, map[uint32]*shardLog{}
 	t.mu.waiting, t.mu.incidents = map[ledger.TaskID][]failure{}, map[incidentKey]*incident{}
 	t.mu.departed, t.mu.paused = map[string]*ledger.Tally{}, map[string]bool{}
+	t.mu.charged = map[chargeKey]ledger.Results{}
 	return t
 }
 
@@ -244,7 +247,7 @@ func (t *Tallies) countEvent(log *shardLog, e *ledger.Event, r *record, now int6
 	}
 	if o == failed || o == lost {
 		tally(o)
-		if !e.Self {
+		if !e.Self && !t.foreignGate(e, r) {
 			t.blame(e, r)
 		}
 		return

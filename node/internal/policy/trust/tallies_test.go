@@ -95,3 +95,23 @@ func TestPendingLimits(t *testing.T) {
 	}
 	wantCompleted(t, x, maxPending, 0)
 }
+
+func TestOwnTaskBeforeRegistration(t *testing.T) {
+	x, events := newTestTallies(), completions(1, "a", "a")
+	events[0].Submitter, events[1].Submitter = "own", "other"
+	x.Applied(events)
+	x.register(ledger.NewControl(nil, func([]byte) {}), &ledger.Agent{ID: "a", Membership: ledger.Membership{Deployment: "f/a", RegisteredBy: "own", Version: "1"}})
+	if got := x.batch(1).Results; len(got) != 1 || len(got[0].Results) != 1 || got[0].Results[0].N != 1 {
+		t.Errorf("%+v, want one result", got)
+	}
+}
+
+func TestWithdrawalFromASlowerShard(t *testing.T) {
+	list := ledger.AddResults(nil, "x:y", "1", ledger.Results{Millis: 9, N: 1})
+	for _, kind := range []ledger.ResultKind{ledger.ResultGood, ledger.ResultJudged, ledger.ResultWrongWithdrawn} {
+		list = ledger.AddResults(list, "x:y", "1", ledger.Results{Kind: kind, Millis: 5, N: 1})
+	}
+	if e := list[0]; e.Good != ledger.ResultWeight || e.Bad+e.Wrong != 0 {
+		t.Errorf("%+v, want one good result", e)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -62,6 +63,10 @@ func (n *Tasks) JudgeTask(ctx context.Context, id string, v api.TaskVerdict) (ap
 		return api.Task{}, refusedVerdict(ledger.Outcome{Code: ledger.SelfApproval}, &t)
 	}
 	c := &ledger.JudgeResult{ID: tid, ResultVerdict: ledger.ResultVerdict{Correct: v.Correct, EvalSet: v.EvalSet}, By: by, Reason: spec.SanitizeText(v.Reason)}
+	onlyAgent := caller.Proven() && spec.SubmitsAsAgent(caller.Roles)
+	if !v.Correct && onlyAgent && n.FormatOf(spec.ControlShard) >= ledger.Format4 {
+		c.EvalSet = ledger.AdvisoryPrefix + c.EvalSet // an agent must not be able to revoke its competitor
+	}
 	if _, err := n.Commit(ctx, tid.Shard(), c, func(o ledger.Outcome) *api.Error { return refusedVerdict(o, &t) }); err != nil {
 		return api.Task{}, err
 	}
@@ -113,5 +118,5 @@ func renderVerdict(v *ledger.ResultVerdict) *api.TaskVerdict {
 	if v == nil || v.Withdrawn() {
 		return nil
 	}
-	return &api.TaskVerdict{Correct: v.Correct, EvalSet: v.EvalSet}
+	return &api.TaskVerdict{Correct: v.Correct, EvalSet: strings.TrimPrefix(v.EvalSet, ledger.AdvisoryPrefix)}
 }
