@@ -164,8 +164,8 @@ func (c *agentGetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil || c.JSON {
 		return asJSON(con, a, err)
 	}
-	return say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nversion       %s\nsuccess       %.2f (%d good, %d failed or judged wrong)\nnode          %s\nlast seen     %s ago\n",
-		a.AgentID, a.State, a.StateReason, capabilities(a), dash(a.AgentVersion), a.Success, a.Completed, a.Failed, dash(a.NodeID), ago(a.LastHeartbeat))
+	return say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nversion       %s\nsuccess       %.2f (%d good, %d failed or judged wrong)\nnode          %s\nlast seen     %s ago\ndeployment    %s\n",
+		a.AgentID, a.State, a.StateReason, capabilities(a), dash(a.AgentVersion), a.Success, a.Completed, a.Failed, dash(a.NodeID), ago(a.LastHeartbeat), dash(a.Deployment))
 }
 
 type agentDropCmd struct {

@@ -142,9 +142,7 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 	if report == nil {
 		return asUsage(err)
 	}
-	if !c.Quiet {
-		printRun(con, report)
-	}
+	printRun(con, report)
 	if e := c.show(con, report, threshold); e != nil || err != nil || ctx.Err() != nil {
 		return cmp.Or(e, err, ctx.Err())
 	}

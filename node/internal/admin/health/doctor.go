@@ -74,6 +74,9 @@ func (n *Health) checkAllFleets(ctx context.Context, add route.AddCheck) error {
 	return nil
 }
 
+// maxDoctorReasons limits the unmet requirements that the doctor names.
+const maxDoctorReasons = 20
+
 // checkExecution checks that every queued task has a capable agent.
 func (n *Health) checkExecution(ctx context.Context, c *api.Cluster, add route.AddCheck) {
 	var orphans []string
@@ -87,8 +90,11 @@ func (n *Health) checkExecution(ctx context.Context, c *api.Cluster, add route.A
 			"no healthy agent can do %s", strings.Join(orphans, ", "))
 		return
 	}
-	if task, why := n.unserved(ctx); task != "" {
-		add(1, "execution", "warn", "quorate task why "+task, "queued work %s", why)
+	if task, reasons := n.unserved(ctx); task != "" {
+		if more := len(reasons) - maxDoctorReasons; more > 0 {
+			reasons = append(reasons[:maxDoctorReasons], fmt.Sprintf("waits for %d more requirements", more))
+		}
+		add(1, "execution", "warn", "quorate task why "+task, "queued work %s", strings.Join(reasons, "; other work "))
 		return
 	}
 	add(1, "execution", "ok", "", "%d healthy agents; every queued task has a capable agent", c.Agents[api.AgentHealthy])

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -64,8 +65,8 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) boo
 // maxDoctorPages limits the pages of ready tasks in which the doctor looks for an unmet requirement.
 const maxDoctorPages = 10
 
-// unserved returns a ready task that a requirement leaves without an agent, and the reason.
-func (n *Health) unserved(ctx context.Context) (task, why string) {
+// unserved returns the distinct reasons why requirements leave ready tasks without an agent, and one such task.
+func (n *Health) unserved(ctx context.Context) (task string, reasons []string) {
 	caller, seen := api.CallerOf(ctx), map[string]bool{}
 	f := api.TaskFilter{FleetID: caller.Fleet, States: []string{"ready"}, Limit: api.MaxPage, Partial: true}
 	for i := 0; i < maxDoctorPages && n.eligibility.HasRequirements() && (i == 0 || f.Cursor != ""); i++ {
@@ -74,13 +75,14 @@ func (n *Health) unserved(ctx context.Context) (task, why string) {
 			var w api.Why
 			kind := fmt.Sprintln(t.FleetID, t.Action, t.Target, len(t.ApprovedBy))
 			if !seen[kind] && caller.Sees(t.FleetID) && n.whyDistrusted(ctx, &w, &t) {
-				return t.TaskID, w.Summary
+				task, reasons = t.TaskID, append(reasons, w.Summary)
 			}
 			seen[kind] = true
 		}
 		f.Cursor = page.NextCursor
 	}
-	return "", ""
+	slices.Sort(reasons)
+	return task, slices.Compact(reasons)
 }
 
 // whyBackoff lists the agents that could take a ready task but are currently backing off.

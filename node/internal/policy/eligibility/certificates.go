@@ -200,8 +200,22 @@ func (n *Service) lacks(fleet, capability, agent string) (what, remedy string) {
 	}
 	if what = fmt.Sprintf("lacks %s that fleet %s requires for %s", what, fleet, capability); held.invalid != "" {
 		what += " (its certificate is invalid: " + held.invalid + ")"
+		if n.refuted(agent) {
+			remedy = "quorate eval --withdraw RUN if a run was mis-scored; otherwise deploy a fixed version and test that"
+		}
 	}
 	return what, remedy
+}
+
+// refuted reports whether an agent's wrong answers would keep it from earning its certificate again.
+func (n *Service) refuted(agent string) bool {
+	var a ledger.Agent
+	var x ledger.Certificate
+	n.Control.View(func(c *ledger.Control) {
+		a, _ = c.Agent(agent)
+		x, _ = c.Certificate(agent)
+	})
+	return n.scores.Refutation(agent, a.Version, x.Results(), n.LedgerMillis()) != ""
 }
 
 // Unqualified reports whether an agent must not get a lease that the scheduler chose for it. Its

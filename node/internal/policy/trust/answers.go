@@ -54,6 +54,10 @@ type answers struct {
 	recent []ledger.RecentResult
 }
 
+func (a answers) with(e *ledger.Evidence) answers {
+	return answers{a.plus(Weights{count(e.Good), count(e.Wrong)}), append(a.recent, e.Recent...)}
+}
+
 // answerKey has an action where targets count together, because some agents rarely repeat one.
 type answerKey struct {
 	name    string
@@ -66,7 +70,7 @@ func answersOf(list []ledger.Evidence, version string, results []ledger.TestResu
 		if e := &list[i]; e.Version == version {
 			for _, name := range [...]string{e.Capability, actionOf(e.Capability)} {
 				key := answerKey{name, promised(results, e.Capability)}
-				all[key] = answers{all[key].plus(Weights{count(e.Good), count(e.Wrong)}), append(all[key].recent, e.Recent...)}
+				all[key] = all[key].with(e)
 			}
 		}
 	}

@@ -1,47 +1,59 @@
 package trust
 
-// An agent whose failures have cost it its autonomy gets no tasks with which to regain it. Its failures are therefore
-// set aside after a pause, and for as long as its tasks then succeed. Invariants:
+// An agent that has lost its autonomy gets no tasks with which to regain it. After a pause, and for as long as its tasks
+// then succeed, it is therefore judged by its answers alone, as they stood before any of its latest results. Invariants:
 //
-//   - A version never regains more than this node has seen it have, so trials do not admit an unproven agent.
-//   - Wrong answers always count.
+//   - Trials follow from the evidence and the certificate, so all nodes agree on them, also after a restart.
+//   - Only a version that is certified, or established with mostly good results, gets trials.
+//   - A wrong answer counts permanently once it is no longer among the latest results.
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"math"
+	"slices"
 
-// measure is a capability's success rate over a minimum of results, or the trust score if the capability is empty.
-type measure struct {
-	capability string
-	results    int
-}
+	"github.com/quorate/quorate/ledger"
+)
 
-// regain records the current value of a measure. If a trial is due, it returns the highest value so far and the
-// version's results without its failures. Otherwise it returns zeros.
-func (t *Tallies) regain(agent string, m measure, value float64, now int64) (best float64, answers Weights) {
+// trialRecords returns the records by which an agent may qualify for trial tasks of a capability, or nil if no trial
+// is due. An empty capability selects all.
+func (t *Tallies) trialRecords(agent, capability string, now int64) []Weights {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.mu.agents[agent]
 	if r == nil || t.mu.format < ledger.Format4 { // earlier formats count wrong answers as failures
-		return 0, Weights{}
+		return nil
 	}
-	s := r.standing
-	s.best[m], s.keepUntil = max(s.best[m], value), t.now()+runMemoryMillis
-	if value == s.best[m] {
-		return 0, Weights{}
-	}
-	var last ledger.RecentResult
+	var all Weights
+	var a answers
+	s, certified := r.standing, false
 	for _, e := range s.holder.Evidence {
-		if e.Version == s.version && (m.capability == "" || m.capability == e.Capability) {
-			answers = answers.plus(Weights{count(e.Good), count(e.Wrong)})
-			if n := len(e.Recent); n > 0 && e.Recent[n-1].Millis >= last.Millis {
-				last = e.Recent[n-1]
+		if e.Version == s.version && (capability == "" || capability == e.Capability) {
+			e = e.At(now)
+			all = all.plus(faultsOf(&e))
+			a = a.with(&e)
+			certified = certified || promised(s.certified, e.Capability) > 0
+		}
+	}
+	if all.Bad == 0 || !certified && (all.Good < established || math.Round(all.Good) <= math.Round(all.Bad)) {
+		return nil
+	}
+	records, succeeded := []Weights{a.Weights}, false
+	for _, x := range slices.Backward(byTime(a.recent)) {
+		pauses := x.Kind == ledger.ResultRejected || x.Kind == ledger.ResultBad && !succeeded
+		switch {
+		case pauses && now < x.Millis+longestPauseMillis:
+			t.mu.paused[agent] = true
+			return nil
+		case x.Kind == ledger.ResultGood:
+			a.Good, succeeded = max(0, a.Good-1), true
+		case x.Kind == ledger.ResultRejected:
+			a.Bad = max(0, a.Bad-1)
+			if certified || a.Good >= established {
+				records = append(records, a.Weights)
 			}
 		}
 	}
-	if last.Kind != ledger.ResultGood && now < last.Millis+longestPauseMillis {
-		t.mu.paused[agent] = true
-		return 0, Weights{}
-	}
-	return s.best[m], answers
+	return records
 }
 
 // Proves reports whether an agent meets a minimum of results and a success rate for a capability, or may try to again.
@@ -50,9 +62,8 @@ func (t *Tallies) Proves(agent, capability string, results int, rate float64, no
 	if p.Results() < results {
 		return false
 	}
-	current := p.peak(results).Rate()
-	best, answers := t.regain(agent, measure{capability, results}, current, now)
-	return current >= rate || best >= rate && answers.Rate() >= rate
+	qualifies := func(w Weights) bool { return w.Rate() >= rate && math.Round(w.Good) >= rate*float64(results) }
+	return p.peak(results).Rate() >= rate || slices.ContainsFunc(t.trialRecords(agent, capability, now), qualifies)
 }
 
 // wakePaused has the agents that wait for a trial evaluated again, because no event marks the end of a pause.

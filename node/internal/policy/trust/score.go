@@ -190,7 +190,7 @@ func (x *Scorer) isReplica(agent string) bool {
 	return a.Deployment != ""
 }
 
-// PeakScore returns the score that an agent had before its latest failures, or 0. See [Proof.peak] and regain.
+// PeakScore returns the score that an agent had before its latest failures, or 0. See [Proof.peak] and trialRecords.
 func (s *Service) PeakScore(agent string) (score float64) {
 	now := s.r.LedgerMillis()
 	p := Proof{Weights: s.Record(agent, now).Overall()}
@@ -205,9 +205,9 @@ func (s *Service) PeakScore(agent string) (score float64) {
 		if in := s.Scorer(c).inputs(agent); in.results != nil {
 			*in.results = p.peak(established)
 			score = in.score()
-			if best, answers := s.regain(agent, measure{}, score, now); answers.Good >= established {
+			for _, answers := range s.trialRecords(agent, "", now) {
 				*in.results = answers
-				score = max(score, min(best, in.score()))
+				score = max(score, in.score())
 			}
 		}
 	})

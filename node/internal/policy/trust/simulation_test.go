@@ -258,7 +258,7 @@ func TestFailuresAreComparedWithPeers(t *testing.T) {
 		}
 		w.end(b, id, last, ledger.SaidNothing)
 	}
-	for range 2 * maxRun {
+	for range maxRun - 1 {
 		w.end(b, w.newTask(), ledger.StateFailed, ledger.SaidDeclined)
 	}
 	if x, y := w.Record(a, w.now).Overall(), w.Record(b, w.now).Overall(); x != (Weights{0, 1}) || y != (Weights{1, 0}) || w.Suspension(b).Bars(simCapability) {

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// runMemoryMillis is how long a version without agents keeps its run of failures and its best rates.
+// runMemoryMillis is how long a version without agents keeps its run of failures.
 const runMemoryMillis = 3_600_000
 
 // standing is what the agents of one holder and version share. The holder is a deployment or a single agent ID.
@@ -17,8 +17,6 @@ type standing struct {
 	members   map[*record]bool
 	certified []ledger.TestResult // of its valid certificate
 	run       *run                // nil after a success
-	best      map[measure]float64 // see regain
-	keepUntil int64               // when best may be forgotten
 
 	view    *Record  // cached
 	changes uint64   // of the holder when the view was computed
@@ -49,7 +47,7 @@ func (t *Tallies) join(r *record, m ledger.Membership) {
 	}
 	s := holder.standings[m.Version]
 	if s == nil {
-		s = &standing{holder: holder, version: m.Version, members: map[*record]bool{}, best: map[measure]float64{}}
+		s = &standing{holder: holder, version: m.Version, members: map[*record]bool{}}
 		holder.standings[m.Version] = s
 	}
 	if old := r.standing; old != nil && old != s {
@@ -102,7 +100,7 @@ func (s *Service) Registered(agent string) {
 // prune deletes a record's unused standings, and reports whether the node can do without the record.
 func (r *record) prune(now int64) bool {
 	maps.DeleteFunc(r.standings, func(_ string, s *standing) bool {
-		return len(s.members) == 0 && now >= s.keepUntil && (s.run == nil || now-s.run.at > runMemoryMillis)
+		return len(s.members) == 0 && (s.run == nil || now-s.run.at > runMemoryMillis)
 	})
 	switch {
 	case r.pending != ledger.Counts{}:

@@ -41,6 +41,7 @@ type failedTask struct {
 type run struct {
 	tasks     []failedTask
 	failures  int  // not counting refused inputs
+	length    int  // of all tasks, including those no longer remembered
 	rejected  bool // a gate refused a result, so a reported completion may not be one
 	lastError string
 	at        int64
@@ -59,6 +60,7 @@ func (u *run) with(task failedTask, why string, now int64) *run {
 		return u
 	}
 	u.tasks = append(u.tasks[max(0, len(u.tasks)+1-maxRun):], task)
+	u.length++
 	if task.kind != ledger.ResultDeclined {
 		u.failures++
 	}
@@ -75,6 +77,7 @@ func (u *run) excuse(id ledger.TaskID) *run {
 			u.failures--
 		}
 		u.tasks = slices.Delete(u.tasks, i, i+1)
+		u.length--
 	}
 	if len(u.tasks) == 0 {
 		return nil
@@ -202,12 +205,23 @@ func (t *Tallies) Suspension(agent string) *Suspension {
 	if s.Failed == nil { // this node has no replica of their shards
 		s.Failed = []string{ledger.AnyCapability}
 	}
-	accepts := func(e ledger.Evidence) bool { return e.Version == r.standing.version && e.Good > 0 }
-	if u.failing() || r.last == 0 && !slices.ContainsFunc(r.standing.holder.Evidence, accepts) { // it may refuse every input
+	if u.failing() || u.length > r.standing.accepted() {
 		s.Barred = slices.Concat(s.Barred, s.Failed)
 	}
-	s.Cause, s.lastError = fmt.Sprintf("%d tasks in a row failed", max(u.failures, len(u.tasks))), u.lastError
+	s.Cause, s.lastError = fmt.Sprintf("%d tasks in a row failed", u.length), u.lastError
 	return s
+}
+
+// accepted returns the number of a version's good results. A batch of invalid inputs looks like a release that refuses
+// everything, so the version may refuse as many in a row.
+func (s *standing) accepted() int {
+	var w Weights
+	for _, e := range s.holder.Evidence {
+		if e.Version == s.version {
+			w.Good += count(e.Good)
+		}
+	}
+	return w.Results()
 }
 
 // Backoff describes the work that substitutes take over, or returns "". ahead is the lead of ledger time.

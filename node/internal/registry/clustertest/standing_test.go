@@ -156,3 +156,17 @@ func TestLostAutonomyIsRegained(t *testing.T) {
 		lease("proven", 1, 1)
 	})
 }
+
+func TestDoctorNamesEveryBlockedFleet(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx := school{c}, t.Context()
+		s.must(s.Admin.Register(ctx, replica("adder-1", "1")))
+		for _, fleet := range []string{"lab", "prod"} {
+			s.must(c.Nodes[0].SetAutonomy(ctx, api.Autonomy{FleetID: fleet, Tier: api.LevelTrusted}))
+			c.Submit(api.TaskSpec{FleetID: fleet, Action: "double", Target: "x"})
+		}
+		if d, err := s.Admin.Doctor(ctx); strings.Count(fmt.Sprint(d), "requires for unapproved tasks") != 2 {
+			t.Errorf("%+v, %v", d, err)
+		}
+	})
+}
