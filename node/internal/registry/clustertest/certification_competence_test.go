@@ -186,6 +186,11 @@ func TestCollapsedResultsRevokeCertificate(t *testing.T) {
 		if r := s.test(manifest("ada"), doubler(10), s.cases(0, 0)); nodetest.Code(r.Refusal) != "not_earned" {
 			t.Errorf("certified again despite its live results: %+v", r)
 		}
+		s.require(api.TierDemand{Capability: "double:*", Tier: api.TierCertified})
+		id := c.Submit(api.TaskSpec{FleetID: "prod", Action: "double", Target: "x"})
+		if why, err := s.Admin.Why(t.Context(), id); !strings.Contains(fmt.Sprint(why), "deploy a fixed version") {
+			t.Errorf("%+v, %v", why, err)
+		}
 	})
 }
 
