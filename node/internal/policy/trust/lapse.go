@@ -1,10 +1,10 @@
 package trust
 
 // An agent that has lost its autonomy gets no tasks with which to regain it. After a pause, and for as long as its tasks
-// then succeed, it is therefore judged by its answers alone, as they stood before any of its latest results. Invariants:
+// then succeed, it is therefore judged by its record as it stood before any of its latest results. Invariants:
 //
 //   - Trials follow from the evidence and the certificate, so all nodes agree on them, also after a restart.
-//   - Only a version that is certified, or established with mostly good results, gets trials.
+//   - A certified version is judged by its answers alone. Any other gets trials only for a tier that it has held.
 //   - A wrong answer counts permanently once it is no longer among the latest results.
 
 import (
@@ -34,10 +34,16 @@ func (t *Tallies) trialRecords(agent, capability string, now int64) []Weights {
 			certified = certified || promised(s.certified, e.Capability) > 0
 		}
 	}
-	if all.Bad == 0 || !certified && (all.Good < established || math.Round(all.Good) <= math.Round(all.Bad)) {
+	if all.Bad == 0 {
 		return nil
 	}
-	records, succeeded := []Weights{a.Weights}, false
+	var records []Weights
+	if certified {
+		records = append(records, a.Weights)
+	} else {
+		a.Weights = all
+	}
+	succeeded := false
 	for _, x := range slices.Backward(byTime(a.recent)) {
 		pauses := x.Kind == ledger.ResultRejected || x.Kind == ledger.ResultBad && !succeeded
 		switch {
@@ -46,7 +52,7 @@ func (t *Tallies) trialRecords(agent, capability string, now int64) []Weights {
 			return nil
 		case x.Kind == ledger.ResultGood:
 			a.Good, succeeded = max(0, a.Good-1), true
-		case x.Kind == ledger.ResultRejected:
+		case x.Kind == ledger.ResultRejected, x.Kind == ledger.ResultBad && !certified:
 			a.Bad = max(0, a.Bad-1)
 			if certified || a.Good >= established {
 				records = append(records, a.Weights)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -123,10 +124,10 @@ func TestReplayedStepBlamesItsAuthor(t *testing.T) {
 }
 
 func TestLostAutonomyIsRegained(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) { // the batches of several shards arrive in any order
 		s, ctx, n := school{c}, t.Context(), c.Nodes[0]
 		s.must(n.SetAutonomy(ctx, api.Autonomy{FleetID: "prod", Tier: api.LevelTrusted, MinEvidence: 20}))
-		s.must(s.Admin.Register(ctx, replica("proven", "1")))
+		s.must(nil, s.test(replica("proven", "1"), doubler(10), s.cases(0, 0)).Refusal)
 		s.must(s.Admin.Register(ctx, replica("unproven", "2")))
 		work := func(agent string, rounds int, verdicts ...string) {
 			for _, verdict := range slices.Repeat(verdicts, rounds) {
@@ -135,7 +136,7 @@ func TestLostAutonomyIsRegained(t *testing.T) {
 			}
 		}
 		c.Advance(2 * trust.BatchInterval) // until the cluster replicates evidence
-		work("unproven", 30, api.VerdictComplete, api.VerdictFail)
+		work("unproven", 20, api.VerdictComplete, api.VerdictComplete, api.VerdictFail)
 		work("proven", 20, api.VerdictComplete)
 		work("proven", 30, api.VerdictComplete, api.VerdictFail)
 		c.Submit(api.TaskSpec{FleetID: "prod", Action: "double", Target: "x"})
