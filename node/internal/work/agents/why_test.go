@@ -27,7 +27,7 @@ func TestRatings(t *testing.T) {
 	results := func(state ledger.State, n uint64) *trust.Record {
 		x := trust.NewTallies(func() int64 { return 1 })
 		for i := range n {
-			x.Applied([]ledger.Event{{Brief: ledger.Brief{Capability: "x:y", State: state}, Index: i + 1, Agent: "a", Settled: true}})
+			x.Applied([]ledger.Event{{Brief: ledger.Brief{ID: ledger.TaskID{15: byte(i)}, Capability: "x:y", State: state}, Index: i + 1, Agent: "a", Settled: true}})
 		}
 		return x.Record("a", 0)
 	}
