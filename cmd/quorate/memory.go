@@ -39,7 +39,7 @@ func gcPercent(live, backlog uint64) int {
 	return max(100-int(100*min(backlog, live)/max(live, 1)), minGCPercent)
 }
 
-// manageMemory runs until ctx is done.
+// manageMemory runs until ctx is done. It polls, because the runtime has no event for the end of an allocation burst.
 func manageMemory(ctx context.Context, backlogBytes func() int64) {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	var d burstDetector

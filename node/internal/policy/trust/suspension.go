@@ -161,7 +161,7 @@ type trial struct {
 	pause             int64
 }
 
-// Suspension is a snapshot of an agent's suspension. A nil Suspension stands for good standing.
+// Suspension is a snapshot of an agent's suspension. It is nil if the agent is not suspended.
 type Suspension struct {
 	trial
 	Cause     string
