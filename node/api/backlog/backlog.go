@@ -56,6 +56,9 @@ type State struct {
 	QuestionStep string    `json:"question_step,omitempty"` // a signal of this name with a string answers it
 	Until        time.Time `json:"until,omitzero"`          // a usage limit stopped the task, and resets then
 
+	Change      *Change      `json:"change,omitempty"` // of Commit
+	TestFailure *TestFailure `json:"test_failure,omitempty"`
+
 	Cost Cost `json:"cost,omitzero"`
 }
 
@@ -80,6 +83,9 @@ type Result struct {
 	Into   string `json:"into"`
 	Commit string `json:"commit"` // the task's commit on Into
 	Cost   Cost   `json:"cost"`
+
+	Summary string  `json:"summary,omitempty"` // the agent's last message
+	Change  *Change `json:"change,omitempty"`
 }
 
 // The values of [Item.Status].
@@ -91,6 +97,7 @@ const (
 	Merging   = "merging"
 	NeedsYou  = "needs_you"
 	Merged    = "merged"
+	Closed    = "closed" // by a person, without a merge; the tasks that follow it can start
 	Failed    = "failed"
 	Cancelled = "cancelled"
 )
@@ -106,6 +113,10 @@ type Item struct {
 	Branch string    `json:"branch,omitempty"` // the target branch once merged, and before that the task's branch
 	Commit string    `json:"commit,omitempty"`
 	Cost   Cost      `json:"cost"`
+
+	Summary     string       `json:"summary,omitempty"` // the agent's last message
+	Change      *Change      `json:"change,omitempty"`
+	TestFailure *TestFailure `json:"test_failure,omitempty"`
 }
 
 // Spec returns the task for one item of the named backlog.
