@@ -157,7 +157,9 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 		}
 		spent[s] += amount
 	}
-	for _, e := range k.finished[:min(count, batchCalls)] {
+	count = min(count, batchCalls)
+	b.Calls = make([]ledger.Call, 0, count)
+	for _, e := range k.finished[:count] {
 		if len(b.shares) >= batchUpdates {
 			break
 		}

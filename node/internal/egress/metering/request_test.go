@@ -216,3 +216,17 @@ func FuzzHideUsage(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkMeter(b *testing.B) {
+	request := `{"model":"m","messages":[` + strings.Repeat(`{"role":"user","content":[{"type":"text","text":"a \"line\"\n"}]},`, 8) + `{}]}`
+	response := []byte(`{"id":"r","model":"m","choices":[{"message":{"content":"Yes"},"finish_reason":"stop"}],"usage":{"prompt_tokens":90,"completion_tokens":1}}`)
+	b.ReportAllocs()
+	for b.Loop() {
+		m := quoted(testPrices, postChat, strings.NewReader(request))
+		m.Respond(200, "application/json")
+		m.Feed(response, true)
+		if c := m.Charge(true); c.Estimated {
+			b.Fatal(c)
+		}
+	}
+}

@@ -38,6 +38,7 @@ type token struct {
 	raw      []byte // the first maxTokenBytes, without quotes and still escaped
 	from, to int64  // offsets in the text, including quotes
 	quoted   bool
+	escapes  bool // raw has a backslash
 }
 
 // size returns the length of a string's escaped content.
@@ -50,11 +51,19 @@ func (t *token) null() bool { return !t.quoted && t.is("null") }
 
 // text returns the token without escapes.
 func (t *token) text() []byte {
-	var s string
-	if bytes.IndexByte(t.raw, '\\') >= 0 && json.Unmarshal([]byte(`"`+string(t.raw)+`"`), &s) == nil {
-		return []byte(s)
+	if !t.escapes {
+		return t.raw
 	}
-	return t.raw
+	return unescape(t.raw)
+}
+
+// unescape is separate so that text is inlined and does not allocate.
+func unescape(raw []byte) []byte {
+	var s string
+	if json.Unmarshal([]byte(`"`+string(raw)+`"`), &s) != nil {
+		return raw
+	}
+	return []byte(s)
 }
 
 // number returns the token times scale, if it is a number from 0 to limit. Some origins quote numbers.
@@ -142,6 +151,7 @@ func (s *scanner) readString(b []byte) int {
 			s.escaped = escaped
 			return end
 		}
+		s.token.escapes = bytes.IndexByte(s.token.raw, '\\') >= 0
 		s.state, s.token.to = afterString, s.offset+int64(end)+1
 		return end + 1
 	}
