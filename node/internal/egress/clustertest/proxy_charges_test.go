@@ -197,6 +197,29 @@ func TestKilledResponseIsSettledByID(t *testing.T) {
 	})
 }
 
+func TestPendingChargeIsReadFromItsProject(t *testing.T) {
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Header.Get("OpenAI-Project") != "proj_1":
+			http.NotFound(w, r)
+		case r.Method == "POST":
+			io.WriteString(w, `{"id":"r","status":"queued"}`)
+		default:
+			io.WriteString(w, `{"id":"r","status":"completed",`+meteredUsage+`}`)
+		}
+	}, func(t *testing.T, m metered) {
+		m.limit(1, "m=3/15")
+		r, _ := http.NewRequest("POST", m.Nodes[0].URL+"/v1/proxy/models/v1/responses", strings.NewReader(`{"model":"m","background":true}`))
+		r.Header.Set("OpenAI-Project", "proj_1")
+		resp, err := m.HTTP(m.token).Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		m.awaitCosts(1, 0.0045)
+	})
+}
+
 func TestResultsSettleBatches(t *testing.T) {
 	const zeroUsage = `"usage":{"input_tokens":0,"output_tokens":0}`
 	for _, x := range []struct {

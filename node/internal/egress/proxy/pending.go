@@ -34,8 +34,11 @@ const idChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-
 
 var storedResult = regexp.MustCompile(`/(responses|interactions|batches)/`)
 
+// scopeHeaders select the project that stores a result. Without them, the origin does not find it.
+var scopeHeaders = []string{"Openai-Organization", "Openai-Project", "X-Goog-User-Project"}
+
 // pendingPath returns the path and query at which the origin will report the call's usage, or "" if there is none
-// or the ledger is older than minFormat.
+// or the ledger is older than minFormat. Each of the call's scopeHeaders follows as "#NAME=VALUE".
 func (c *call) pendingPath(minFormat uint8) string {
 	id, pending := c.meter.Stored()
 	if !pending || strings.Trim(id, idChars) != "" || c.n.FormatOf(spec.ControlShard) < minFormat {
@@ -45,7 +48,24 @@ func (c *call) pendingPath(minFormat uint8) string {
 	if version := c.in.URL.Query().Get("api-version"); version != "" { // Azure
 		path += "?" + withoutToken("api-version="+url.QueryEscape(version), c.token)
 	}
+	for _, name := range scopeHeaders {
+		if value := c.in.Header.Get(name); value != "" && strings.Trim(value, idChars) == "" && !strings.Contains(value, c.token) {
+			path += "#" + name + "=" + value
+		}
+	}
 	return spec.Truncate(path, 4*maxTextBytes)
+}
+
+// parsePending splits a result of pendingPath.
+func parsePending(pending string) (path, query string, header http.Header) {
+	parts := strings.Split(pending, "#")
+	path, query, _ = strings.Cut(parts[0], "?")
+	header = http.Header{"Anthropic-Version": {"2023-06-01"}}
+	for _, field := range parts[1:] {
+		name, value, _ := strings.Cut(field, "=")
+		header.Set(name, value)
+	}
+	return path, query, header
 }
 
 // follow polls for a response's usage before format 4, which stores no pending charges. The call keeps its reservation.
@@ -121,8 +141,9 @@ func (n *Proxy) settleRequested(c *call) {
 	if c.in.Method == http.MethodPost || !storedResult.MatchString(c.place.escaped) {
 		return
 	}
+	path := strings.TrimSuffix(c.place.escaped, "/results")
 	for _, x := range n.pendingCharges() {
-		if x.Call.Credential == c.name && strings.HasPrefix(x.Pending+"?", strings.TrimSuffix(c.place.escaped, "/results")+"?") {
+		if rest, ok := strings.CutPrefix(x.Pending, path); ok && x.Call.Credential == c.name && (rest == "" || rest[0] == '?' || rest[0] == '#') {
 			n.settle(c.in.Context(), x)
 		}
 	}

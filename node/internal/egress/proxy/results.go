@@ -44,8 +44,8 @@ func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage meteri
 		return usage, err
 	}
 	var top result
-	path, query, _ := strings.Cut(x.Pending, "?")
-	if err := c.readResults(ctx, path, query, func(r *result) { top = *r }); err != nil {
+	path, query, header := parsePending(x.Pending)
+	if err := c.readResults(ctx, path, query, header, func(r *result) { top = *r }); err != nil {
 		return usage, err
 	}
 	if !slices.Contains([]string{"completed", "incomplete", "failed", "cancelled", "expired", "requires_action", "ended"}, cmp.Or(top.Processing, top.Status)) {
@@ -58,7 +58,7 @@ func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage meteri
 		if top.OutputFile != "" {
 			path = root + "/files/" + top.OutputFile + "/content"
 		}
-		err := c.readResults(ctx, path, query, func(r *result) {
+		err := c.readResults(ctx, path, query, header, func(r *result) {
 			if body := append(r.Response.Body, r.Result.Message...); bytes.HasPrefix(body, []byte("{")) { // a failed request has none
 				usage.AddResult(c.of.Pricing, x.Call.Millis, body, true)
 			}
@@ -77,12 +77,12 @@ func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage meteri
 }
 
 // readResults calls each for every JSON value at a path of the origin, if the credential allows that path.
-func (c *call) readResults(ctx context.Context, path, query string, each func(*result)) error {
+func (c *call) readResults(ctx context.Context, path, query string, header http.Header, each func(*result)) error {
 	place, err := parsePath(Prefix + c.name + path)
 	if err != nil || !c.of.Allows(http.MethodGet, place.parts) {
 		return errNoUsage
 	}
-	body, err := c.get(ctx, place.parts, query, http.Header{"Anthropic-Version": {"2023-06-01"}})
+	body, err := c.get(ctx, place.parts, query, header.Clone())
 	if err != nil {
 		return err
 	}
