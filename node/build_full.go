@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/server/a2a"
@@ -15,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/server/mcp"
 	"github.com/quorate/quorate/node/internal/server/web"
 	"github.com/quorate/quorate/node/internal/server/wwa"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // addOptionalServers adds the MCP and A2A servers and the console to wc.
@@ -22,7 +24,12 @@ func (n *Node) addOptionalServers(wc *web.Config, table *ops.Table, d *apiAuthen
 	wc.MCP = mcp.New(table, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
 	wc.Console = console.New(table, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Company: n.cfg.oidcConfig()})
 	wc.Aliases = console.Aliases
-	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
+	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Asks: n.requireToken.Load, Cluster: n.clusterID, Upgrading: n.beforeFormat4})
+}
+
+func (n *Node) beforeFormat4() bool {
+	c := n.core.Load()
+	return c != nil && c.FormatOf(spec.ControlShard) < ledger.Format4
 }
 
 // publicHandler returns the handler of the API listener. Unlike the admin socket, it serves /wwa.

@@ -37,6 +37,8 @@ type Config struct {
 	// Cluster returns the cluster ID, or zero if it is not known yet. If nil, the card does not
 	// identify the cluster.
 	Cluster func() [16]byte
+	// Upgrading reports whether nodes from before ledger format 4 may serve requests too. If nil, none does.
+	Upgrading func() bool
 }
 
 type server struct {

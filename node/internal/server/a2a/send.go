@@ -247,7 +247,11 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 	if err != nil {
 		return t, err
 	}
-	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: scopedID(ctx, m), TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
+	id := scopedID(ctx, m)
+	if s.cfg.Upgrading != nil && s.cfg.Upgrading() { // an older node must recognize a resent copy
+		id = m.MessageID
+	}
+	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: id, TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
 		Recipient: api.Correspondent{AgentID: t.AgentID}, TTLSeconds: replySeconds, Message: api.MessageBody{Type: "response", Intent: "input", Payload: payload}})
 	return t, err
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -26,7 +27,11 @@ type a2aFixture struct {
 }
 
 func withA2A(t *testing.T, test func(*testing.T, *a2aFixture)) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+	withA2AOn(t, nodetest.Options{Nodes: 1, Shards: 2, Secure: true}, test)
+}
+
+func withA2AOn(t *testing.T, o nodetest.Options, test func(*testing.T, *a2aFixture)) {
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 		_, x := c.Nodes[0].ClientAs(api.NewToken{Name: "partner", Roles: []string{api.RoleSubmitter}})
 		c.Nodes[0].MustRegister("bot", "review:backend")
 		test(t, &a2aFixture{newA2ACaller(c, 0, x.Token), c, c.Nodes[0], x.Token})
@@ -89,6 +94,20 @@ func TestA2AStreamClosesAtEachQuestion(t *testing.T) {
 				t.Errorf("%v", x)
 			}
 			f.n.MustSettle("bot", l, "complete")
+		}
+	})
+}
+
+func TestA2AReplyKeepsItsIDDuringAnUpgrade(t *testing.T) {
+	o := nodetest.Options{Nodes: 1, Secure: true, MaxFormat: func(string) uint8 { return ledger.Format3 }}
+	withA2AOn(t, o, func(t *testing.T, f *a2aFixture) {
+		f.submitReview("m")
+		l := f.lease()
+		f.ask(l, "which?")
+		f.call("SendMessage", `{"message":{"messageId":"reply","taskId":"`+l.TaskID+`","role":1,"parts":[{"text":"a"}]},"configuration":{"returnImmediately":true}}`)
+		list, err := f.n.Messages(t.Context(), api.MessageFilter{Recipient: "bot"})
+		if err != nil || len(list.Messages) != 1 || list.Messages[0].MessageID != "reply" {
+			t.Errorf("%+v %v", list, err)
 		}
 	})
 }
