@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,9 @@ type crewRunCmd struct {
 	crewFlags `embed:""`
 	Test      string `required:"" placeholder:"CMD" help:"Shell command that every commit on the target branch must pass."`
 	Setup     string `placeholder:"CMD" help:"Shell command that prepares a worktree before each turn and each test, such as npm ci."`
+	Dir       string `env:"-" placeholder:"DIR" help:"Directory of the checkout whose copy the agents, the setup and the tests start in. Default: the current one."`
+
+	NoCommitHooks bool `help:"Commit without the repository's hooks. The pre-push hook still runs."`
 
 	Agents        []string `placeholder:"NAME=SLOTS" help:"Agents and their numbers of parallel tasks: claude, codex, gemini, opencode, command, or a name from --acp. Default: one slot for --command and each --acp."`
 	Command       string   `placeholder:"CMD" help:"Shell command for the agent named command. It gets the prompt on standard input, in the worktree."`
@@ -89,9 +93,13 @@ func (c *crewRunCmd) config(ctx context.Context, cl *client.Client) (cfg crew.Co
 	if cfg.Agents, cfg.Reviewers, err = roster.Build(driver.ClusterPrices(cl)); err != nil {
 		return cfg, err
 	}
-	if cfg.Repo, err = repo.Open(ctx, ".", c.Remote); err != nil {
+	if cfg.Repo, err = repo.Open(ctx, cmp.Or(c.Dir, "."), c.Remote); err != nil {
 		return cfg, err
 	}
+	if here, err := repo.Open(ctx, ".", ""); err != nil || here.Root != cfg.Repo.Root {
+		return cfg, fmt.Errorf("--dir %s is not in the current checkout; change to that directory first", c.Dir)
+	}
+	cfg.DirChosen, cfg.Repo.NoCommitHooks = c.Dir != "", c.NoCommitHooks
 	if cfg.Backlog, err = c.name(ctx); err != nil {
 		return cfg, err
 	}

@@ -45,6 +45,10 @@ type State struct {
 	Into      string   `json:"into,omitempty"`      // the target branch
 	Conflicts []string `json:"conflicts,omitempty"` // files that must be free of conflict markers
 
+	Subdir   string   `json:"subdir,omitempty"`   // the starting directory in the repository; "." for its root
+	Subject  string   `json:"subject,omitempty"`  // of the commit, if the agent has supplied one
+	Trailers []string `json:"trailers,omitempty"` // likewise
+
 	// Unmarked maps each conflict that has no markers, as in a binary or deleted file, to the git object
 	// that the merge left there. The author must change the file, or say that it stays.
 	Unmarked map[string]string `json:"unmarked,omitempty"`
@@ -76,6 +80,8 @@ func (c Cost) Plus(d Cost) Cost { return Cost{c.USD + d.USD, c.Unpriced + d.Unpr
 type Progress struct {
 	Agent    string `json:"agent"`    // the slot, such as "claude-2"
 	Activity string `json:"activity"` // one line, such as "Edit src/cart.js"
+
+	Paused string `json:"paused,omitempty"` // why the backlog waits for its target branch
 }
 
 // Result is a completed task's result.

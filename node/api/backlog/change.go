@@ -42,4 +42,6 @@ const (
 type TestFailure struct {
 	Output string `json:"output"`        // an excerpt that includes the failures
 	Log    string `json:"log,omitempty"` // where the whole output is
+	// Flaky means that the same change then passed, and was merged.
+	Flaky bool `json:"flaky,omitempty"`
 }

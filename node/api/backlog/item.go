@@ -31,6 +31,9 @@ func ItemOf(t *api.Task) Item {
 		if len(s.Denied) > 0 {
 			it.Detail = "denied: " + strings.Join(s.Denied, "; ")
 		}
+		if f := s.TestFailure; f != nil && f.Flaky {
+			it.Detail = strings.TrimSpace(it.Detail + "\nflaky: it failed and then passed; see " + f.Log)
+		}
 	case "failed", "timed_out":
 		it.Status, it.Detail = Failed, cmp.Or(t.LastError, "the task's state is "+t.State)
 	case "cancelled", "rolled_back":
@@ -59,6 +62,9 @@ func (it *Item) setHeld(t *api.Task, s *State) {
 	var p Progress
 	if json.Unmarshal(t.Progress, &p) == nil {
 		it.Agent, it.Detail = cmp.Or(p.Agent, it.Agent), p.Activity
+	}
+	if p.Paused != "" {
+		it.Status, it.Detail = Waiting, "paused: "+p.Paused
 	}
 }
 

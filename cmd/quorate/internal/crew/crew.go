@@ -52,6 +52,7 @@ type Config struct {
 	Test      string
 	Setup     string
 	Into      string // the target branch; default crew/DATE
+	DirChosen bool   // the user has named Repo.Subdir, so it also applies to tasks that began elsewhere
 
 	Budget, TaskBudget float64 // USD
 	UnpricedTurn       float64 // USD that a turn of unknown cost counts for
@@ -83,7 +84,6 @@ type runner struct {
 	agentID  atomic.Pointer[string] // of the slots' worker, once it has had a task
 	changed  chan struct{}          // capacity 1: a handler has returned
 	merging  chan struct{}          // capacity 1: held with the merge worktree
-	green    string                 // the last tip that passed the tests here; guarded by merging
 	printing sync.Mutex
 }
 

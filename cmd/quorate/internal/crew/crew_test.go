@@ -292,21 +292,6 @@ func TestTargetThatMovesDuringTheTestsIsTestedAgain(t *testing.T) {
 	f.expect("git log --format=%s main..night", "touch ours\ntheirs")
 }
 
-func TestFailingExternalUpdateOfTheTargetStopsTheRun(t *testing.T) {
-	f := newFixture(t)
-	f.sh(f.root, "git switch -qc other; echo BROKEN > theirs; git add .; git commit -qm theirs; git switch -q main")
-	a := f.agent("a", 1, f.obey)
-	id := f.add("touch ours; git branch -f night other")
-	if err := f.try(); err == nil || !strings.Contains(err.Error(), "updated outside the crew") {
-		t.Fatal(err)
-	}
-	f.sh(f.root, "git branch -f night main")
-	f.run()
-	if f.expectItem(id, backlog.Merged, ""); len(a.seen()) != 1 {
-		t.Errorf("%d turns", len(a.seen()))
-	}
-}
-
 func TestCommitDroppedFromTheTargetDoesNotReturn(t *testing.T) {
 	f := newFixture(t)
 	f.agent("a", 1, f.obey)

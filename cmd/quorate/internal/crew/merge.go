@@ -32,6 +32,9 @@ type mergeRequest struct {
 	Title string `json:"title"`
 	Into  string `json:"into"`
 	Key   string `json:"key,omitempty"` // the task's idempotency key
+
+	Body     string   `json:"body,omitempty"` // of the commit message
+	Trailers []string `json:"trailers,omitempty"`
 }
 
 // itemKey matches the keys that quorate crew add generates.
@@ -49,7 +52,9 @@ func (in *mergeRequest) trailers() []string {
 type mergeResult struct {
 	Commit    string   `json:"commit,omitempty"` // set if the work was merged
 	Conflicts []string `json:"conflicts,omitempty"`
-	Failure   string   `json:"failure,omitempty"` // of the tests
+	Failure   string   `json:"failure,omitempty"` // of the tests or a hook; with Commit, it did not repeat
+	Hook      string   `json:"hook,omitempty"`    // that failed
+	Log       string   `json:"log,omitempty"`     // where the whole output is
 	Missing   bool     `json:"missing,omitempty"` // the work or the target is not in the merging clone
 }
 
@@ -65,7 +70,7 @@ func (j *job) awaitMerge(ctx context.Context) error {
 			return err
 		}
 		if err := j.publish(waiting); err != nil {
-			return err
+			return j.unpublished(ctx, err)
 		}
 		if err := j.save(ctx); err != nil {
 			return err
@@ -78,8 +83,9 @@ func (j *job) awaitMerge(ctx context.Context) error {
 		defer cancel()
 		defer time.AfterFunc(approvalCheck, func() { j.findApproval(waiting, approval, stop) }).Stop()
 		j.progress(ctx, j.Agent, "in the merge queue")
+		defer j.showPauses(waiting)()
 	}
-	in := mergeRequest{j.change(), j.title, j.State.Into, j.attempt.Key}
+	in := j.mergeRequest()
 	res, err := durable.Call(waiting, fmt.Sprintf("merge-%d", j.Round), j.merge, in,
 		durable.Spec(func(s *api.TaskSpec) { s.Description = "Merge into " + in.Into + ": " + j.title }))
 	if failed, ok := errors.AsType[*durable.StepError](err); ok {
@@ -116,6 +122,7 @@ func (j *job) findApproval(ctx context.Context, id chan<- string, stop context.C
 func (j *job) merged(ctx context.Context, res mergeResult) error {
 	switch {
 	case res.Commit != "":
+		j.noteFlaky(ctx, res)
 		j.note("merged into %s as %.12s, cost %s", j.State.Into, res.Commit, j.Cost)
 		if err := j.Repo.Delete(ctx, j.change()); err != nil {
 			j.attempt.Logf("crew: the branch %s was not deleted: %v", j.Branch, err)
@@ -130,7 +137,7 @@ func (j *job) merged(ctx context.Context, res mergeResult) error {
 	case len(res.Conflicts) > 0:
 		return j.sendBack(ctx, "it conflicts with the target in "+listOf(res.Conflicts), "Your change conflicts with work that was merged in the meantime.")
 	case res.Failure != "":
-		return j.sendBack(ctx, "the tests fail", "The tests fail when your change is merged into the target branch. Fix that.\n"+res.Failure)
+		return j.repair(ctx, res)
 	}
 	return j.ask(ctx, "The target branch already has all of this task's changes, so there is nothing to merge. The agent's last message: "+j.Summary)
 }

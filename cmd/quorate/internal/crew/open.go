@@ -58,6 +58,9 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 		}
 	}
 	cmd := exec.Command(args[0], args[1:]...) // Ctrl-C belongs to the program, so ctx does not stop it
+	if st, err := os.Stat(filepath.Join(dir, s.Subdir)); err == nil && st.IsDir() && filepath.IsLocal(s.Subdir) {
+		dir = filepath.Join(dir, s.Subdir)
+	}
 	cmd.Dir, cmd.Env = dir, append(git.Environ(), "PWD="+dir, "QUORATE_CREW=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	runErr := cmd.Run()
@@ -65,10 +68,19 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 		runErr = nil
 	}
 	branch, commit, err := tree.Save(ctx)
-	if err == nil {
-		branch, err = r.Publish(context.WithoutCancel(ctx), repo.Work{Task: t.TaskID, Branch: branch, Commit: commit})
+	if err != nil || r.Remote == "" {
+		return branch, errors.Join(runErr, err)
 	}
-	return branch, errors.Join(runErr, err)
+	ctx = context.WithoutCancel(ctx)
+	w := repo.Work{Task: t.TaskID, Branch: branch, Commit: commit, Base: s.Base}
+	tree.Env = cmd.Env
+	if err = tree.Checkout(ctx, commit, false); err == nil {
+		w, err = tree.Publish(ctx, w, repo.Message{Subject: cmp.Or(s.Subject, backlog.ItemOf(t).Title), Trailers: s.Trailers})
+	}
+	if err != nil {
+		err = fmt.Errorf("the work is saved on the local branch %s, but was not pushed: %w", branch, err)
+	}
+	return w.Branch, errors.Join(runErr, err)
 }
 
 func checkOut(ctx context.Context, r *repo.Repo, tree *repo.Tree, w repo.Work) error {

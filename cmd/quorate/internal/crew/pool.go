@@ -70,6 +70,7 @@ type pool struct {
 	slots      []*slot
 	accounts   map[string]*account
 	mergePlace place
+	pushPlace  place // for the hooks that check a task's branch before it is pushed
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced after each change
@@ -82,7 +83,8 @@ func newPool(home string, agents []Agent) (*pool, error) {
 	p := &pool{accounts: map[string]*account{}, changed: make(chan struct{})}
 	newPlace := func(name string) place { return place{name: name, dir: filepath.Join(home, name)} }
 	p.mergePlace = newPlace("merge")
-	places := []*place{&p.mergePlace}
+	p.pushPlace = newPlace("push")
+	places := []*place{&p.mergePlace, &p.pushPlace}
 	for _, a := range agents {
 		p.accounts[a.Name] = &account{Agent: a}
 	}

@@ -9,12 +9,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/gofrs/flock"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
 )
 
 // lockHome takes the first directory for worktrees that no other runner of this clone uses.
@@ -37,6 +40,9 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 	if tasks, err = r.chooseFleet(ctx); err != nil {
 		return nil, err
 	}
+	if err := r.checkDir(tasks); err != nil {
+		return nil, err
+	}
 	if r.pool, err = newPool(r.home, r.Agents); err != nil {
 		return nil, err
 	}
@@ -57,25 +63,41 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Repo.CheckPush(ctx, base); err != nil {
-		return nil, err
-	}
 	if r.budget, err = openBudget(r, tasks); err != nil {
 		return nil, err
 	}
+	tree, err := r.lockPlace(ctx, r.pool.mergePlace)
+	if err != nil {
+		return nil, err
+	}
+	defer tree.Unlock()
 	r.printPlan(base)
-	if err := r.checkBase(ctx, base); err != nil {
+	if err := r.checkBase(ctx, tree, base); err != nil {
 		return nil, err
 	}
 	if err := r.joinRunners(ctx); err != nil {
 		return nil, err
 	}
 	if tip == "" {
-		if _, err := r.Repo.Move(ctx, r.Into, "", base); err != nil { // another host may have been first
+		if _, err := tree.Move(ctx, r.Into, "", base); err != nil { // another host may have been first
 			return nil, err
 		}
 	}
 	return tasks, r.budget.begin()
+}
+
+// startDir returns the starting directory as a checkpoint records it.
+func (r *runner) startDir() string { return cmp.Or(r.Repo.Subdir, ".") }
+
+// checkDir refuses to continue tasks in another directory, where the same command runs other tests.
+func (r *runner) checkDir(tasks []api.Task) error {
+	for i := range tasks {
+		t := &tasks[i]
+		if dir := backlog.StateOf(t).Subdir; dir != "" && dir != r.startDir() && !finished(t) && !r.DirChosen {
+			return fmt.Errorf("the task %s began in the repository's directory %q, but this run would test %q; start the run there, or pass --dir . to continue here", t.TaskID, dir, r.startDir())
+		}
+	}
+	return nil
 }
 
 // chooseFleet confines the run to one fleet, so that no other tenant's task runs on this host. It
@@ -91,13 +113,17 @@ func (r *runner) chooseFleet(ctx context.Context) ([]api.Task, error) {
 	return tasks, err
 }
 
+func (r *runner) planLine(label, format string, args ...any) {
+	_ = display.Say(r.Out, "%-12s"+format+"\n", append([]any{label}, args...)...) // as in say
+}
+
 // printPlan prints what the run will do, and everything that it allows the agents.
 func (r *runner) printPlan(base string) {
-	line := func(label, format string, args ...any) {
-		_ = display.Say(r.Out, "%-12s"+format+"\n", append([]any{label}, args...)...) // as in say
-	}
+	line := r.planLine
 	line("Backlog", "%s", r.Backlog)
 	line("Target", "%s at %.12s%s", r.Into, base, map[bool]string{true: ", pushed to " + r.Repo.Remote}[r.Repo.Remote != ""])
+	line("Directory", "%s", cmp.Or(r.Repo.Subdir, "the repository's root"))
+	line("Signing", "%s", cmp.Or(r.Repo.Signing, "none"))
 	line("Worktrees", "%s", r.home)
 	line("Budget", "%s", r.budget)
 	if !r.Until.IsZero() {
@@ -114,14 +140,9 @@ func (r *runner) printPlan(base string) {
 	}
 }
 
-// checkBase checks the agents' logins, and that the base passes the tests.
-func (r *runner) checkBase(ctx context.Context, base string) error {
+// checkBase checks the agents' logins, that the base passes the tests, and that it accepts a commit.
+func (r *runner) checkBase(ctx context.Context, tree *repo.Tree, base string) error {
 	place := r.pool.mergePlace
-	tree, err := r.Repo.Lock(ctx, place.dir)
-	if err != nil {
-		return err
-	}
-	defer tree.Unlock()
 	if err := tree.Checkout(ctx, base, true); err != nil {
 		return err
 	}
@@ -132,8 +153,9 @@ func (r *runner) checkBase(ctx context.Context, base string) error {
 	} else if err != nil {
 		return err
 	}
+	r.planLine("Hooks", "%s", cmp.Or(strings.Join(tree.Hooks(ctx), ", "), "none")) // the setup may have installed them
 	for _, a := range r.Agents {
-		if checkErr := a.Driver.Check(ctx, tree.Dir, place.environ()); checkErr != nil {
+		if checkErr := a.Driver.Check(ctx, tree.WorkDir(), place.environ()); checkErr != nil {
 			err = errors.Join(err, fmt.Errorf("the agent %s is not ready: %w", a.Name, checkErr))
 		}
 	}
@@ -141,13 +163,22 @@ func (r *runner) checkBase(ctx context.Context, base string) error {
 		return err
 	}
 	r.say("Testing the base: %s", r.Test)
-	failure, err = r.shell(ctx, place, r.Test, nil)
-	if failure != "" {
+	res, err := r.shell(ctx, place, r.Test, nil)
+	if res.failure != "" {
+		r.say("The base fails the tests; see %s. Testing it again.", r.keepOutput(ctx, nil, res.failure, "").Log)
+		res, err = r.test(ctx, tree, base, nil)
+	}
+	if err != nil {
+		return err
+	}
+	if res.failure != "" {
+		failure = describeFailure(r.keepOutput(ctx, nil, res.failure, ""))
 		return fmt.Errorf("the base %.12s does not pass the tests, so no task was started. The tests ran in a new worktree, without your uncommitted and ignored files; use --setup or .worktreeinclude for those.\n%s", base, failure)
 	}
-	if err == nil {
-		r.green = base
-		r.say("The base passes the tests.")
+	r.say("Rehearsing a commit%s.", map[bool]string{true: " and a push"}[r.Repo.Remote != ""])
+	if err := tree.Rehearse(ctx, base, r.Into); err != nil {
+		return fmt.Errorf("the rehearsal failed, so no task was started. Hooks run in a new worktree with a detached HEAD; install their tools with --setup, or see --no-commit-hooks. Commits are signed if commit.gpgSign is set.\n%w", err)
 	}
-	return err
+	r.say("The base passes the tests.")
+	return nil
 }

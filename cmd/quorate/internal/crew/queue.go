@@ -1,10 +1,12 @@
 package crew
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
@@ -47,18 +49,28 @@ func (r *runner) land(ctx context.Context, in mergeRequest) (res mergeResult, er
 		err = client.Release(err, remoteRetry)
 	case r.alive.Err() != nil:
 		err = client.Release(err, time.Second)
+	case ctx.Err() == nil && !errors.Is(err, client.ErrSuspended):
+		r.say("%s  cannot be merged: %s", in.Task, display.Short(err.Error(), 1000))
 	}
 	return res, err
 }
 
-// testAndMove merges the work onto the target's tip, tests that commit, and moves the target to it.
+// maxPauses is how often one merge may find the base failing. Beyond that, the change's own tests are the
+// likely cause, as when they crash a shared database.
+const maxPauses = 3
+
+// testAndMove merges the work onto the target's tip, tests that commit, and moves the target to it. A
+// change is at fault only if it fails both before and after the base passes, which no single outage explains.
 func (r *runner) testAndMove(ctx context.Context, in mergeRequest) (res mergeResult, err error) {
-	tree, err := r.Repo.Lock(ctx, r.pool.mergePlace.dir)
+	tree, err := r.lockPlace(ctx, r.pool.mergePlace)
 	if err != nil {
 		return res, err
 	}
 	defer tree.Unlock()
-	for a := durable.Current(ctx); ; {
+	var failedAt, failure string // the tip and the output of a failure that awaits confirmation
+	var passing string           // the base's output
+	checked := ""                // the tip that has passed since that failure
+	for pauses := 0; ; {
 		tip, err := r.Repo.Tip(ctx, in.Into)
 		if err != nil {
 			return res, err
@@ -77,46 +89,89 @@ func (r *runner) testAndMove(ctx context.Context, in mergeRequest) (res mergeRes
 		} else if err != nil {
 			return res, err
 		}
-		commit, conflicts, err := tree.Squash(ctx, in.Work, tip, in.Title, in.trailers()...)
-		if commit == "" {
-			return mergeResult{Conflicts: conflicts}, err
-		}
-		r.say("%s  testing %.12s", in.Task, commit)
-		if failure, err := r.test(ctx, tree, a); err != nil {
+		again := failedAt == tip
+		res, err = r.tryMerge(ctx, tree, in, tip, again)
+		switch {
+		case errors.Is(err, errTargetMoved):
+			continue
+		case err != nil:
 			return res, err
-		} else if failure != "" {
-			return mergeResult{Failure: failure}, r.checkTip(ctx, tree, tip)
+		case again && res.Commit != "", checked == tip && res.Failure != "":
+			f := r.keepOutput(ctx, durable.Current(ctx), cmp.Or(res.Failure, failure), passing)
+			res.Failure, res.Log = f.Output, f.Log
+			return res, nil
+		case res.Failure == "":
+			return res, nil
 		}
-		// A task that was cancelled during the tests must not be merged.
-		if _, err := r.Client.Renew(ctx, a.ID, api.Claim{AgentID: a.AgentID, Epoch: a.Epoch}); err != nil {
-			return res, err
+		failedAt, failure = tip, res.Failure
+		if !again && res.Hook == "" {
+			r.say("%s  failed the tests; testing it again", in.Task)
+			continue
 		}
-		if moved, err := r.Repo.Move(ctx, in.Into, tip, commit); moved || err != nil {
-			if moved && ctx.Err() != nil {
-				r.say("%s  reached %s as %.12s while its merge was stopped", in.Task, in.Into, commit)
-			}
-			return mergeResult{Commit: commit}, err
+		var paused bool
+		if passing, paused, err = r.awaitBase(ctx, tree, res.Hook != ""); err != nil {
+			return mergeResult{}, err
+		}
+		if paused && pauses < maxPauses {
+			pauses++
+			failedAt = ""
+		} else {
+			checked = tip
 		}
 	}
 }
 
-// checkTip stops the run if an external update has left the target at a commit that fails the tests. Every
-// task would otherwise be blamed for it.
-func (r *runner) checkTip(ctx context.Context, tree *repo.Tree, tip string) error {
-	if tip == r.green || r.Repo.FromCrew(ctx, tip) {
-		return nil
+var errTargetMoved = errors.New("the target has moved")
+
+// flakyTrailer marks a commit that passed only after it had failed.
+const flakyTrailer = "Quorate-Flaky: failed, then passed"
+
+// tryMerge commits the work on top of tip, tests what the hooks have made of it, and moves the target. A
+// failure in the result is the whole output.
+func (r *runner) tryMerge(ctx context.Context, tree *repo.Tree, in mergeRequest, tip string, again bool) (mergeResult, error) {
+	draft, conflicts, err := tree.Squash(ctx, in.Work, tip)
+	if draft == "" {
+		return mergeResult{Conflicts: conflicts}, err
 	}
-	if err := tree.Checkout(ctx, tip, true); err != nil {
-		return err
+	if err := r.setUpHooks(ctx, tree, r.pool.mergePlace); err != nil {
+		return mergeResult{}, err
 	}
-	failure, err := r.test(ctx, tree, nil)
-	if failure != "" {
-		return fmt.Errorf("%w: %s was updated outside the crew to %.12s, which fails the tests; fix or reset the branch, and start the run again.\n%s", repo.ErrBlocked, r.Into, tip, failure)
+	m := repo.Message{Subject: in.Title, Body: in.Body, Trailers: slices.Concat(in.Trailers, []string{repo.TaskTrailer(in.Task)}, in.trailers())}
+	if again {
+		m.Trailers = append(m.Trailers, flakyTrailer)
 	}
-	if err == nil {
-		r.green = tip
+	commit, err := tree.Commit(ctx, m, tip)
+	if err != nil {
+		return hookFailure(err)
 	}
-	return err
+	if changed, err := r.Repo.Diff(ctx, repo.Work{Commit: commit, Base: tip}, "--name-only"); changed == "" {
+		return mergeResult{}, err // a formatter has undone the change
+	}
+	a := durable.Current(ctx)
+	r.say("%s  testing %.12s", in.Task, commit)
+	if res, err := r.test(ctx, tree, commit, a); err != nil || res.failure != "" {
+		return mergeResult{Failure: res.failure}, err
+	}
+	// A task that was cancelled during the tests must not be merged.
+	if _, err := r.Client.Renew(ctx, a.ID, api.Claim{AgentID: a.AgentID, Epoch: a.Epoch}); err != nil {
+		return mergeResult{}, err
+	}
+	if moved, err := tree.Move(ctx, in.Into, tip, commit); !moved {
+		return hookFailure(cmp.Or(err, errTargetMoved))
+	}
+	if ctx.Err() != nil {
+		r.say("%s  reached %s as %.12s while its merge was stopped", in.Task, in.Into, commit)
+	}
+	return mergeResult{Commit: commit}, nil
+}
+
+// hookFailure turns a local hook's rejection into a result. The remote has already accepted the same
+// change on the task's branch, so its rejection is about the target.
+func hookFailure(err error) (mergeResult, error) {
+	if hook := repo.RejectedBy(err); hook != "" && hook != repo.PreReceive {
+		return mergeResult{Failure: err.Error(), Hook: hook}, nil
+	}
+	return mergeResult{}, err
 }
 
 // commitOf returns the task's commit on the target branch, or "".

@@ -49,7 +49,7 @@ func (r *runner) joinRunners(ctx context.Context) error {
 			return r.shareBudget(ctx, others)
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%s already merges this backlog into %s, and this run would merge it into %s; to share a backlog, give every run --remote and the same --into",
+			return fmt.Errorf("%s already merges this backlog into %s, and this run would merge it into %s; to share a backlog, give every run --remote and the same --into, and start them in the same directory of the repository",
 				others[i].AgentID, others[i].Version, target)
 		}
 		if !ctxtime.Sleep(ctx, pollInterval) {

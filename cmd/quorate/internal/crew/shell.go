@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/proc"
@@ -13,13 +15,19 @@ import (
 	"github.com/quorate/quorate/node/client/durable"
 )
 
-// maxOutput limits the end of a failed command's output that is passed on.
-const maxOutput = 8 << 10
+// commandResult is the result of the test or setup command.
+type commandResult struct {
+	output  string // of a command that passed; not redacted
+	failure string // the redacted output and exit status of one that failed
+}
 
-// test runs the setup and the tests in the merge worktree. It returns a description of their failure, or "".
-func (r *runner) test(ctx context.Context, tree *repo.Tree, a *durable.Attempt) (failure string, err error) {
-	if failure, err = r.setUp(ctx, tree, r.pool.mergePlace, a); failure != "" || err != nil {
-		return failure, err
+// test runs the setup and the tests on a commit, in the merge worktree without any other file.
+func (r *runner) test(ctx context.Context, tree *repo.Tree, commit string, a *durable.Attempt) (commandResult, error) {
+	if err := tree.Checkout(ctx, commit, true); err != nil {
+		return commandResult{}, err
+	}
+	if failure, err := r.setUp(ctx, tree, r.pool.mergePlace, a); failure != "" || err != nil {
+		return commandResult{failure: failure}, err
 	}
 	return r.shell(ctx, r.pool.mergePlace, r.Test, a)
 }
@@ -27,22 +35,26 @@ func (r *runner) test(ctx context.Context, tree *repo.Tree, a *durable.Attempt) 
 // setUp copies the included files into a worktree and runs the setup command. It returns a description
 // of that command's failure, or "".
 func (r *runner) setUp(ctx context.Context, tree *repo.Tree, at place, a *durable.Attempt) (failure string, err error) {
+	if _, err := os.Stat(tree.WorkDir()); err != nil {
+		return "The starting directory " + r.Repo.Subdir + " is not in the commit.", os.MkdirAll(tree.WorkDir(), 0o755)
+	}
 	included, err := tree.Include(ctx)
 	if err != nil {
 		return "", err
 	}
-	err = tree.Setup(ctx, included, func() (err error) {
-		failure, err = r.shell(ctx, at, r.Setup, a)
+	err = tree.Setup(ctx, included, func() error {
+		res, err := r.shell(ctx, at, r.Setup, a)
+		failure = excerpt(res.failure, "", maxOutput)
 		return err
 	})
 	return failure, err
 }
 
-// shell runs a command line, if it is not empty, and returns a description of its failure, or "". The end
+// shell runs a command line, if it is not empty, in the starting directory. The end
 // of its output goes to the log of a, which may be nil.
-func (r *runner) shell(ctx context.Context, at place, line string, a *durable.Attempt) (failure string, err error) {
+func (r *runner) shell(ctx context.Context, at place, line string, a *durable.Attempt) (res commandResult, err error) {
 	if line == "" {
-		return "", nil
+		return res, nil
 	}
 	limited, timeout := ctx, fmt.Errorf("it did not finish within %s (--test-timeout)", r.TestTimeout)
 	if r.TestTimeout > 0 {
@@ -50,14 +62,15 @@ func (r *runner) shell(ctx context.Context, at place, line string, a *durable.At
 		limited, cancel = context.WithTimeoutCause(ctx, r.TestTimeout, timeout)
 		defer cancel()
 	}
-	end := &proc.Tail{Max: 2 * maxOutput} // cut again after the redaction, which needs whole lines
-	err = proc.Run(limited, proc.Spec{Args: proc.Shell(line), Dir: at.dir, Env: at.environ(), Stdout: end, Stderr: end})
-	output := tail(text.Redact(strings.TrimSpace(end.String())), maxOutput)
+	end := &proc.Tail{Max: maxCapture}
+	err = proc.Run(limited, proc.Spec{Args: proc.Shell(line), Dir: filepath.Join(at.dir, r.Repo.Subdir), Env: at.environ(), Stdout: end, Stderr: end})
+	output := colorCode().ReplaceAllString(strings.TrimSpace(end.String()), "")
 	if a != nil && output != "" {
-		a.Logf("%s", output)
+		a.Logf("%s", tail(text.Redact(tail(output, 2*maxOutput)), maxOutput)) // the redaction needs whole lines
 	}
 	if _, exited := errors.AsType[*exec.ExitError](err); ctx.Err() == nil && (exited || errors.Is(err, timeout)) {
-		return fmt.Sprintf("%s\n`%s`: %v", output, text.Redact(line), err), nil
+		res.failure = fmt.Sprintf("%s\n`%s`: %v", text.Redact(excerpt(output, "", maxLog)), text.Redact(line), err)
+		return res, nil
 	}
-	return "", err
+	return commandResult{output: output}, err
 }

@@ -174,7 +174,7 @@ func (j *job) sendBack(ctx context.Context, reason, feedback string) error {
 	if details = strings.TrimSpace(details); strings.Contains(reason, details) {
 		details = ""
 	}
-	return client.Permanent(errors.New(strings.TrimSpace(fmt.Sprintf("%s, after %d attempts\n%s", reason, maxRepairs+1, tail(details, 1500)))))
+	return client.Permanent(errors.New(strings.TrimSpace(fmt.Sprintf("%s, after %d attempts\n%s", reason, maxRepairs+1, excerpt(details, "", 1500)))))
 }
 
 // tail returns the last n bytes of s, or fewer, as valid UTF-8.

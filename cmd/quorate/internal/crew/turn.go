@@ -49,6 +49,7 @@ type meter struct {
 func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.Outcome, stopped error) {
 	running, stop := within(ctx, j.working)
 	defer stop(nil)
+	j.awaitResume(running, "")
 	if t.MaxUSD, stopped = j.budget.admit(running, j.attempt.ID, j.Cost, &a.Agent); stopped != nil {
 		return out, stopped
 	}
@@ -71,7 +72,7 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 		name = a.Name
 	}
 	j.note("%s %s", name, map[bool]string{true: "reviews", false: "works"}[t.Review])
-	t.Dir, t.Silence, t.Observe = j.tree.Dir, j.Silence, m.observe
+	t.Dir, t.Silence, t.Observe = j.tree.WorkDir(), j.Silence, m.observe
 	t.Env = j.slot.environ("QUORATE_TASK_ID="+j.attempt.ID, "QUORATE_AGENT_ID="+j.attempt.AgentID)
 	done := make(chan struct{})
 	var reporter sync.WaitGroup

@@ -22,13 +22,15 @@ func (j *job) work(ctx context.Context) error {
 	}
 	working, cancel := within(ctx, j.working)
 	defer cancel(nil)
+	j.awaitResume(working, "")
 	if err := j.takeSlot(working); err != nil {
 		return err
 	}
 	author := j.slot.account
-	if j.Agent != author.Name || j.Slot != j.slot.id() {
+	if j.Agent != author.Name || j.Slot != j.slot.id() || cmp.Or(j.Subdir, ".") != j.startDir() {
 		j.Agent, j.Slot, j.Conversation, j.Meter = author.Name, j.slot.id(), "", ""
 	}
+	j.Subdir = j.startDir()
 	j.progress(ctx, j.slot.name, "preparing the worktree")
 	prompt, err := j.prepare(working)
 	if err != nil {
@@ -42,6 +44,7 @@ func (j *job) work(ctx context.Context) error {
 		return err
 	}
 	out, stopped := j.turn(ctx, author, driver.Turn{Prompt: prompt, Conversation: j.Conversation, Meter: j.Meter})
+	j.noteCommitMessage(out.Message)
 	if err := j.saveWork(ctx); errors.Is(err, repo.ErrDamaged) {
 		return j.sendBack(ctx, err.Error(), "The changes of your last turn could not be saved, and are no longer in the working directory.")
 	} else if errors.Is(err, repo.ErrSubmodule) {
@@ -92,7 +95,7 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 	j.noteConflicts(conflicts)
 	p.mergeReport = conflicts.Report
 	j.Base, j.State.Into, j.Store, j.Branch = tip, j.Config.Into, cmp.Or(j.Store, j.Repo.Clone), cmp.Or(j.Branch, repo.Branch(w.Task))
-	return j.workPrompt(p), nil
+	return j.workPrompt(p) + j.rulesPrompt(ctx), nil
 }
 
 // saveWork commits the worktree to the task's branch, and pushes that if there is a remote.
@@ -113,7 +116,7 @@ func (j *job) publish(ctx context.Context) error {
 	if j.Store == j.Repo.Store {
 		return nil
 	}
-	branch, err := j.Repo.Publish(ctx, j.change())
+	branch, err := j.push(ctx)
 	if err == nil {
 		j.Branch, j.Store = branch, j.Repo.Store
 	}

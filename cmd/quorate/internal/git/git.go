@@ -37,11 +37,12 @@ func Environ() []string {
 
 // Options says how to run git.
 type Options struct {
-	Dir    string    // default: the current directory
-	Config []string  // NAME=VALUE settings that override the user's
-	Env    []string  // additional variables
-	Stdin  string    // default: empty
-	Stdout io.Writer // receives the output instead of the caller; errors then lack git's message
+	Dir     string    // default: the current directory
+	Config  []string  // NAME=VALUE settings that override the user's
+	Env     []string  // additional variables
+	BaseEnv []string  // replaces the environment of this process
+	Stdin   string    // default: empty
+	Stdout  io.Writer // receives the output instead of the caller; errors then lack git's message
 	// InheritRepository keeps GIT_DIR, GIT_INDEX_FILE and the like. Set it to see what the caller of this
 	// process sees: git commit --all, for example, gives its hook a temporary index.
 	InheritRepository bool
@@ -92,6 +93,8 @@ func (o Options) command(ctx context.Context, args []string) *exec.Cmd {
 	env := Environ()
 	if o.InheritRepository {
 		env = os.Environ()
+	} else if o.BaseEnv != nil {
+		env = o.BaseEnv
 	}
 	cmd := exec.CommandContext(ctx, "git", append(config, args...)...)
 	// An optional lock on the index could make the user's own git command fail.

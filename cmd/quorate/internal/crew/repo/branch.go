@@ -31,8 +31,11 @@ func digest(parts ...string) string {
 }
 
 // TargetID describes a target branch in the same way in all clones that share it. It leaves out the
-// remote's URL, which can differ between hosts.
+// remote's URL, which can differ between hosts. It includes the starting directory, which selects the tests.
 func (r *Repo) TargetID(branch string) string {
+	if r.Subdir != "" {
+		branch += ":dir-" + digest(r.Subdir)
+	}
 	if r.Remote != "" {
 		return "remote:" + branch
 	}
@@ -65,24 +68,25 @@ func (r *Repo) keep(ctx context.Context, task, commit string, stale bool) (branc
 			return "", err
 		}
 	}
-	_, err = r.git(ctx, "update-ref", heads+branch, commit, old)
+	_, err = r.git(ctx, "update-ref", "--create-reflog", heads+branch, commit, old)
 	return branch, err
 }
 
-// Publish pushes the work to the remote, if there is one, and returns the branch that has it there. It
-// never overwrites another host's commits.
-func (r *Repo) Publish(ctx context.Context, w Work) (branch string, err error) {
-	if r.Remote == "" {
-		return w.Branch, nil
+// Publish pushes the work, which is checked out and set up, to the remote. It never overwrites another
+// host's commits. It returns the work's branch there and, even after an error, its current commit.
+func (t *Tree) Publish(ctx context.Context, w Work, m Message) (_ Work, err error) {
+	r := t.repo
+	if w, err = t.recommit(ctx, w, m); err != nil {
+		return w, err
 	}
-	if err = r.push(ctx, w.Branch, w.Commit); err == nil || errors.Is(err, ErrRemote) {
-		return w.Branch, err
+	if err = r.push(ctx, t.hooked, w.Branch, w.Commit); err == nil || errors.Is(err, ErrRemote) || RejectedBy(err) == PrePush {
+		return w, err
 	}
-	branch = sideBranch(w.Task, w.Commit)
-	if err = r.push(ctx, branch, w.Commit); err != nil && !errors.Is(err, ErrRemote) {
+	w.Branch = sideBranch(w.Task, w.Commit)
+	if err = r.push(ctx, t.hooked, w.Branch, w.Commit); err != nil && !errors.Is(err, ErrRemote) {
 		err = r.rejection(err)
 	}
-	return branch, err
+	return w, err
 }
 
 // Fetch makes the work's commit available in this clone.
@@ -106,7 +110,8 @@ func (r *Repo) Latest(ctx context.Context, w Work) (string, error) {
 	if err != nil || w.Commit == "" {
 		return local, err
 	}
-	rewritten := local != "" && r.Remote == "" && !r.Contains(ctx, w.Commit, local)
+	earlier, _ := r.git(ctx, "rev-list", "--walk-reflogs", heads+Branch(w.Task), "--") // the branch may not exist
+	rewritten := local != "" && (r.Remote == "" || strings.Contains(earlier, w.Commit)) && !r.Contains(ctx, w.Commit, local)
 	if rewritten || local != "" && r.Contains(ctx, local, w.Commit) {
 		return local, nil
 	}
@@ -116,7 +121,7 @@ func (r *Repo) Latest(ctx context.Context, w Work) (string, error) {
 // Delete deletes the branch of merged work. It keeps a branch that has other commits or is checked out.
 func (r *Repo) Delete(ctx context.Context, w Work) (err error) {
 	if r.Remote != "" {
-		err = r.push(ctx, w.Branch, "", "--force-with-lease="+heads+w.Branch+":"+w.Commit)
+		err = r.push(ctx, r.network, w.Branch, "", "--force-with-lease="+heads+w.Branch+":"+w.Commit)
 	}
 	local, _ := r.resolve(ctx, heads+w.Branch) // after an error, the branch is kept
 	if dir, listErr := r.checkedOut(ctx, w.Branch); listErr != nil || dir != "" || local == "" || !r.Contains(ctx, w.Commit, local) {

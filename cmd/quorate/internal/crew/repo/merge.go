@@ -64,9 +64,9 @@ func (r *Repo) Objects(ctx context.Context, tree string, files []string) (map[st
 	return objects, err
 }
 
-// Squash checks out tip without any other file, and puts the work on top of it as one commit. It returns
-// no commit if there are conflicts, or if the work would not change tip.
-func (t *Tree) Squash(ctx context.Context, w Work, tip, title string, trailers ...string) (commit string, conflicts []string, err error) {
+// Squash checks out tip without any other file, and puts the work on top of it as a draft for [Tree.Commit].
+// It returns no commit if there are conflicts, or if the work would not change tip.
+func (t *Tree) Squash(ctx context.Context, w Work, tip string) (commit string, conflicts []string, err error) {
 	base, err := t.repo.forkPoint(ctx, w, tip)
 	if err != nil {
 		return "", nil, err
@@ -84,12 +84,7 @@ func (t *Tree) Squash(ctx context.Context, w Work, tip, title string, trailers .
 	if err != nil {
 		return "", nil, err
 	}
-	subject := strings.Join(strings.Fields(strings.ReplaceAll(title, "\x00", "")), " ")
-	if subject == "" || strings.HasPrefix(subject, "---") { // such a line would hide the trailer
-		subject = "Task: " + subject
-	}
-	footer := strings.Join(append([]string{trailer + ": " + w.Task}, trailers...), "\n")
-	if commit, err = t.git(ctx, "commit-tree", tree, "-p", tip, "-m", subject, "-m", footer); err != nil {
+	if commit, err = t.git(ctx, "commit-tree", tree, "-p", tip, "-m", "Work on task "+w.Task); err != nil {
 		return "", nil, err
 	}
 	_, err = t.git(ctx, "reset", "--quiet", "--hard", commit)
@@ -107,7 +102,7 @@ func (t *Tree) apply(ctx context.Context, w Work, base string) (Conflicts, error
 
 // conflicts runs a command that merges.
 func (t *Tree) conflicts(ctx context.Context, args ...string) (c Conflicts, err error) {
-	report, mergeErr := t.git(ctx, args...)
+	report, mergeErr := t.merge(ctx, args...)
 	if mergeErr == nil {
 		return c, nil
 	}

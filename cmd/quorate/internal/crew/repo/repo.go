@@ -28,30 +28,49 @@ var (
 // Repo is the user's repository. Its methods are safe for concurrent use.
 type Repo struct {
 	Root   string // the user's checkout
+	Subdir string // the starting directory, relative to Root; "" for Root itself
 	Remote string // the remote that has the target branch, or "" for a local target
 	Clone  string // HOST:PATH of the repository
 	Store  string // Clone, or the remote's identity: where the target and the tasks' branches are
 
-	dir       string // the common git directory
-	env       []string
-	rejected  atomic.Pointer[time.Time] // since when the remote has rejected pushes; reset by a merge
-	fetching  sync.Mutex                // parallel fetches would fail to lock the same ref
-	worktrees sync.Mutex                // git cannot list or add worktrees while it adds another
+	Signing       string // the format of the commits' signatures, or "" for none
+	NoCommitHooks bool   // set before the first use
+
+	dir          string   // the common git directory
+	identity     []string // variables for a user who has configured no name
+	pushSettings []string
+	rejected     atomic.Pointer[time.Time] // since when the remote has rejected pushes; reset by a merge
+	fetching     sync.Mutex                // parallel fetches would fail to lock the same ref
+	worktrees    sync.Mutex                // git cannot list or add worktrees while it adds another
 }
 
 // Open returns the repository that contains dir.
 func Open(ctx context.Context, dir, remote string) (*Repo, error) {
-	r := &Repo{Remote: remote, env: []string{"LC_ALL=C"}} // some of git's messages are parsed
+	r := &Repo{Remote: remote}
 	out, err := r.gitIn(ctx, dir, "rev-parse", "--path-format=absolute", "--show-toplevel", "--git-common-dir")
 	if err != nil {
 		return nil, fmt.Errorf("run this command in a git checkout: %w", err)
 	}
 	r.Root, r.dir, _ = strings.Cut(out, "\n")
+	if r.Subdir, err = r.gitIn(ctx, dir, "rev-parse", "--show-prefix"); err != nil {
+		return nil, err
+	}
+	r.Subdir = strings.TrimSuffix(r.Subdir, "/")
+	sign, err := r.run(ctx, r.Root, "", nil, "config", "--type=bool", "--default=false", "commit.gpgSign")
+	if sign == "true" {
+		r.Signing, err = r.git(ctx, "config", "--default=openpgp", "gpg.format")
+	}
+	if err != nil {
+		return nil, err
+	}
 	r.Clone = logins.Hostname() + ":" + r.dir
 	if r.Store = r.Clone; remote != "" {
 		url, err := r.git(ctx, "remote", "get-url", "--", remote)
 		if err != nil {
 			return nil, fmt.Errorf("the repository has no remote %q; add it with git remote add", remote)
+		}
+		if !filepath.IsAbs(url) && !strings.ContainsAny(url, ":~") { // relative to the checkout, not to a worktree
+			r.pushSettings = []string{"url." + filepath.Join(r.Root, url) + "/.insteadOf=" + url}
 		}
 		if r.Store, err = repopath.Repository(url); err != nil {
 			r.Store = text.Redact(url)
@@ -59,17 +78,20 @@ func Open(ctx context.Context, dir, remote string) (*Repo, error) {
 	}
 	for _, role := range []string{"AUTHOR", "COMMITTER"} {
 		if _, err := r.git(ctx, "var", "GIT_"+role+"_IDENT"); err != nil {
-			r.env = append(r.env, "GIT_"+role+"_NAME=Quorate crew", "GIT_"+role+"_EMAIL=crew@localhost")
+			r.identity = append(r.identity, "GIT_"+role+"_NAME=Quorate crew", "GIT_"+role+"_EMAIL=crew@localhost")
 		}
 	}
 	return r, nil
 }
 
-// settings overrides the user's configuration where it would prompt, run programs or change a merge.
-var settings = []string{"core.hooksPath=" + os.DevNull, "core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false",
+// hookSettings overrides the user's configuration for the commands that run hooks.
+var hookSettings = []string{"core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false", "color.ui=false",
+	"core.sparseCheckout=false", "i18n.commitEncoding=UTF-8"}
+
+// settings overrides it for all other commands, where it would prompt, run programs or change a merge.
+var settings = append([]string{"core.hooksPath=" + os.DevNull,
 	"commit.gpgSign=false", "merge.verifySignatures=false", "merge.autoStash=false", "rerere.enabled=false",
-	"submodule.recurse=false", "log.showSignature=false", "color.ui=false", "trailer.separators=:", "core.sparseCheckout=false",
-	"i18n.logOutputEncoding=UTF-8", "i18n.commitEncoding=UTF-8"}
+	"submodule.recurse=false", "log.showSignature=false", "trailer.separators=:", "i18n.logOutputEncoding=UTF-8"}, hookSettings...)
 
 // git runs a git command that does not use a working tree.
 func (r *Repo) git(ctx context.Context, args ...string) (string, error) {
@@ -81,13 +103,14 @@ func (r *Repo) gitIn(ctx context.Context, dir string, args ...string) (string, e
 	return r.run(context.WithoutCancel(ctx), dir, "", settings, args...)
 }
 
-// network runs fetch or push. The user's hooks apply, because Git LFS uploads in one.
+// network runs a fetch, or a push that sends none of the project's files. It runs no hooks.
 func (r *Repo) network(ctx context.Context, args ...string) (string, error) {
-	return r.run(ctx, r.Root, "", settings[1:], args...)
+	return r.run(ctx, r.Root, "", settings, args...)
 }
 
 func (r *Repo) run(ctx context.Context, dir, input string, config []string, args ...string) (string, error) {
-	out, err := git.Options{Dir: dir, Config: config, Env: r.env, Stdin: input}.Run(ctx, args...)
+	env := append([]string{"LC_ALL=C"}, r.identity...) // some of git's messages are parsed
+	out, err := git.Options{Dir: dir, Config: config, Env: env, Stdin: input}.Run(ctx, args...)
 	return strings.TrimSuffix(out, "\n"), err
 }
 

@@ -68,7 +68,7 @@ func (t *Tree) commitAll(ctx context.Context, c claim) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if exclude := append(uncovered, c.Exclude...); len(exclude) > 0 {
+	if exclude := slices.Concat(uncovered, c.Exclude, t.untouched(c)); len(exclude) > 0 {
 		unstage := []string{"--literal-pathspecs", "reset", "--quiet", "--pathspec-from-file=-", "--pathspec-file-nul", c.Start}
 		if _, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(exclude, "\x00"), settings, unstage...); err != nil {
 			return "", err

@@ -11,6 +11,9 @@ import (
 // trailer names the task in each commit that a crew puts on the target branch.
 const trailer = "Quorate-Task"
 
+// TaskTrailer returns the line by which [Repo.Merged] finds a task's commit.
+func TaskTrailer(task string) string { return trailer + ": " + task }
+
 // ValidBranch reports whether a branch can have the name.
 func (r *Repo) ValidBranch(ctx context.Context, name string) bool {
 	_, err := r.git(ctx, "check-ref-format", heads+name)
@@ -69,8 +72,10 @@ func (r *Repo) StartPoint(ctx context.Context, branch string) (string, error) {
 }
 
 // Move moves the target branch from old to commit. It returns false if the branch was somewhere else.
-// An empty old creates the branch. After an error, the branch may have moved.
-func (r *Repo) Move(ctx context.Context, branch, old, commit string) (moved bool, err error) {
+// An empty old creates the branch. After an error, the branch may have moved. The commit must be checked
+// out and set up for the pre-push hook.
+func (t *Tree) Move(ctx context.Context, branch, old, commit string) (moved bool, err error) {
+	r := t.repo
 	if err := r.CheckTarget(ctx, branch); err != nil {
 		return false, err
 	}
@@ -78,8 +83,8 @@ func (r *Repo) Move(ctx context.Context, branch, old, commit string) (moved bool
 	if r.Remote == "" {
 		_, err = r.git(ctx, "update-ref", "--create-reflog", "-m", "quorate crew", heads+branch, commit, old)
 	} else {
-		err = r.push(ctx, branch, commit, "--force-with-lease="+heads+branch+":"+old)
-		refused = !errors.Is(err, ErrRemote)
+		err = r.push(ctx, t.hooked, branch, commit, "--force-with-lease="+heads+branch+":"+old)
+		refused = !errors.Is(err, ErrRemote) && RejectedBy(err) != PrePush
 	}
 	if err == nil {
 		r.rejected.Store(nil)
@@ -109,26 +114,22 @@ func (r *Repo) rejection(err error) error {
 }
 
 // push sets a branch of the remote. An empty commit deletes it.
-func (r *Repo) push(ctx context.Context, branch, commit string, options ...string) error {
+func (r *Repo) push(ctx context.Context, run func(context.Context, ...string) (string, error), branch, commit string, options ...string) error {
 	args := append([]string{"push", "--porcelain", "--no-follow-tags", "--recurse-submodules=no"}, options...)
-	out, err := r.network(ctx, append(args, r.Remote, commit+":"+heads+branch)...)
-	if err == nil {
-		return nil
+	out, err := run(ctx, append(args, r.Remote, commit+":"+heads+branch)...)
+	if err == nil || RejectedBy(err) != "" {
+		return err
 	}
 	for line := range strings.SplitSeq(out, "\n") {
 		if strings.HasPrefix(line, "!") && strings.Contains(line, "rejected]") {
-			return fmt.Errorf("%s %s: %w", branch, line[strings.LastIndexByte(line, '\t')+1:], err)
+			err = fmt.Errorf("%s %s: %w", branch, line[strings.LastIndexByte(line, '\t')+1:], err)
+			if strings.Contains(line, "[remote rejected]") {
+				return &Rejection{Hook: PreReceive, Output: err.Error()}
+			}
+			return err
 		}
 	}
 	return fmt.Errorf("%w: %w", ErrRemote, err)
-}
-
-// CheckPush returns an error if the remote does not accept pushes. It changes nothing.
-func (r *Repo) CheckPush(ctx context.Context, commit string) error {
-	if r.Remote == "" {
-		return nil
-	}
-	return r.push(ctx, Branch("check"), commit, "--dry-run", "--force")
 }
 
 // Merged returns the commit of task in the history of tip, or "". The search stops at base, which may be empty.

@@ -23,6 +23,7 @@ const lockRetry = 200 * time.Millisecond
 // Tree is a locked worktree with a detached HEAD. Only one goroutine may use it.
 type Tree struct {
 	Dir  string
+	Env  []string // the environment of hooks; nil means that of this process
 	repo *Repo
 	lock *flock.Flock
 
@@ -38,6 +39,8 @@ type claim struct {
 	Exclude    []string `json:"exclude"`    // untracked files that were there before the agent started
 	Ignored    []string `json:"ignored"`    // likewise for ignored files, and directories that had only those
 	Submodules []string `json:"submodules"` // those that already had changes
+
+	Unnormalized map[string]string `json:"unnormalized,omitempty"`
 }
 
 const claimSuffix = ".task"
@@ -85,6 +88,15 @@ func (r *Repo) Recover(ctx context.Context, dir string) error {
 func (t *Tree) git(ctx context.Context, args ...string) (string, error) {
 	return t.repo.gitIn(ctx, t.Dir, args...)
 }
+
+// gitOn runs a command that reads a list of files.
+func (t *Tree) gitOn(ctx context.Context, files []string, args ...string) error {
+	_, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(files, "\x00"), settings, args...)
+	return err
+}
+
+// WorkDir returns the starting directory in this worktree.
+func (t *Tree) WorkDir() string { return filepath.Join(t.Dir, t.repo.Subdir) }
 
 // gitDir returns the worktree's own git directory, or "" if the worktree is missing or damaged. Git
 // commands in a damaged one would apply to whichever repository contains it.
@@ -200,7 +212,7 @@ func (t *Tree) Setup(ctx context.Context, included []string, run func() error) e
 		return err
 	}
 	if changed := slices.DeleteFunc(paths(after), func(p string) bool { return strings.Contains("\x00"+before, "\x00"+p+"\x00") }); len(changed) > 0 {
-		if _, err := t.repo.run(context.WithoutCancel(ctx), t.Dir, strings.Join(changed, "\x00"), settings, "checkout-index", "--force", "-z", "--stdin"); err != nil {
+		if err := t.gitOn(ctx, changed, "checkout-index", "--force", "-z", "--stdin"); err != nil {
 			return err
 		}
 	}
@@ -224,7 +236,11 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 	if err != nil {
 		return err
 	}
-	b, _ := json.Marshal(claim{task, head, t.gitDir(ctx), t.exclude, t.ignored, t.submodules}) // has only strings
+	unnormalized, err := t.unnormalized(ctx)
+	if err != nil {
+		return err
+	}
+	b, _ := json.Marshal(claim{task, head, t.gitDir(ctx), t.exclude, t.ignored, t.submodules, unnormalized}) // has only strings
 	f, err := os.Create(t.Dir + claimSuffix + ".new")
 	if err != nil {
 		return err

@@ -93,7 +93,9 @@ func TestATitleCannotMarkAnotherTaskAsMerged(t *testing.T) {
 	must(t, err)
 	sh(t, r.Root, "git config trailer.separators = && git config i18n.logOutputEncoding UTF-16")
 	for _, title := range []string{"x\n\nQuorate-Task: t2", "Quorate-Task: t2", "--- x", "# x", ""} {
-		tip, _, err := tree.Squash(t.Context(), Work{Task: "t1", Commit: commit}, sh(t, r.Root, "git rev-parse main"), title, "Other: x")
+		_, _, err := tree.Squash(t.Context(), Work{Task: "t1", Commit: commit}, sh(t, r.Root, "git rev-parse main"))
+		must(t, err)
+		tip, err := tree.Commit(t.Context(), Message{Subject: title, Trailers: []string{TaskTrailer("t1"), "Other: x"}}, sh(t, r.Root, "git rev-parse main"))
 		must(t, err)
 		for task, want := range map[string]string{"t1": tip, "t2": "", "t": ""} {
 			if got, err := r.Merged(t.Context(), tip, strings.Repeat("1", len(tip)), task); got != want || err != nil {
@@ -112,13 +114,14 @@ func TestTargetIsNotMovedDuringARebase(t *testing.T) {
 }
 
 func TestRejectedPushIsPermanentOnlyAfterAWhile(t *testing.T) {
-	r, _ := claimed(t)
+	r, tree := claimed(t)
 	remote := t.TempDir()
 	sh(t, r.Root, "git init -q --bare "+remote+" && git remote add origin "+remote+" && git -C "+remote+" config receive.hideRefs refs/heads/night")
 	r, err := Open(t.Context(), r.Root, "origin")
 	must(t, err)
+	tree.repo = r
 	for _, want := range []error{ErrRemote, ErrBlocked} {
-		if _, err := r.Move(t.Context(), "night", "", sh(t, r.Root, "git rev-parse main")); !errors.Is(err, want) {
+		if _, err := tree.Move(t.Context(), "night", "", sh(t, r.Root, "git rev-parse main")); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 		r.rejected.Store(new(time.Now().Add(-maxRejection)))
