@@ -63,6 +63,11 @@ type State struct {
 	Change      *Change      `json:"change,omitempty"` // of Commit
 	TestFailure *TestFailure `json:"test_failure,omitempty"`
 
+	Approval       string `json:"approval,omitempty"`        // the task that requests approval of one of the agent's commands
+	ApprovalCommit string `json:"approval_commit,omitempty"` // HEAD at the time of that request
+	Merged         string `json:"merged,omitempty"`          // the task's commit on Into
+	MergedRound    int    `json:"merged_round,omitempty"`    // the last round that returned it as the result
+
 	Cost Cost `json:"cost,omitzero"`
 }
 

@@ -36,6 +36,9 @@ func ItemOf(t *api.Task) Item {
 		}
 	case "failed", "timed_out":
 		it.Status, it.Detail = Failed, cmp.Or(t.LastError, "the task's state is "+t.State)
+		if s.Merged != "" {
+			it.Status, it.Branch, it.Commit, it.Detail = Merged, s.Into, s.Merged, "the task failed after its merge: "+it.Detail
+		}
 	case "cancelled", "rolled_back":
 		if it.Status, it.Detail = Cancelled, t.LastError; s.Phase == PhaseMerge {
 			it.Detail = strings.TrimSpace(it.Detail + "\nIt was in the merge queue, so it may have reached " + s.Into + "; search its log for the task's ID.")

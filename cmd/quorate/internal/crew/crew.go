@@ -3,6 +3,7 @@ package crew
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -72,6 +73,7 @@ type runner struct {
 	pool   *pool
 	budget *budget
 	merge  *durable.Declared[mergeRequest, mergeResult]
+	gate   *durable.Declared[backlog.Input, json.RawMessage]
 
 	// working ends when no turn may run any longer; merges continue. Its cause is the reason.
 	working context.Context
@@ -155,7 +157,8 @@ func (r *runner) serve() error {
 	}
 	durable.Task(slots, backlog.Action+":"+r.Backlog, counted(r, r.perform))
 	durable.Task(queue, backlog.CheckAction+":"+r.Backlog, r.check)
-	r.merge = durable.Task(queue, backlog.MergeAction+":"+r.Backlog, counted(r, r.land), durable.Lease(mergeLease), durable.Retries(mergeRetries))
+	r.gate = durable.Task(queue, gateAction+":"+r.Backlog, propose, durable.Retries(0), durable.Deadline(gateTimeout))
+	r.merge = durable.Task(queue, backlog.MergeAction+":"+r.Backlog, counted(r, r.landInspected), durable.Lease(mergeLease), durable.Retries(mergeRetries))
 
 	ctx, stop := context.WithCancel(context.Background())
 	var workers sync.WaitGroup
@@ -236,6 +239,7 @@ func (r *runner) watch() {
 		switch {
 		case err == nil:
 			r.budget.observe(tasks)
+			r.resumeApproved(tasks)
 			if pending, checks := outlook(tasks, r.agentID.Load()); idle && (halted && !checks || !pending && !r.KeepRunning && r.drained()) {
 				return
 			}

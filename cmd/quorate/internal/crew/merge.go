@@ -56,6 +56,7 @@ type mergeResult struct {
 	Hook      string   `json:"hook,omitempty"`    // that failed
 	Log       string   `json:"log,omitempty"`     // where the whole output is
 	Missing   bool     `json:"missing,omitempty"` // the work or the target is not in the merging clone
+	Held      bool     `json:"held,omitempty"`    // the change must first pass the inspection and the gates
 }
 
 var errApproval = errors.New("the merge awaits approval")
@@ -65,16 +66,19 @@ var errApproval = errors.New("the merge awaits approval")
 func (j *job) awaitMerge(ctx context.Context) error {
 	waiting, stop := within(ctx, j.alive)
 	defer stop(nil)
+	if admitted, err := j.admit(waiting); !admitted {
+		return err
+	}
 	if j.Store != j.Repo.Store {
-		if err := j.Repo.Fetch(waiting, j.change()); err != nil {
-			return err
-		}
 		if err := j.publish(waiting); err != nil {
 			return j.unpublished(ctx, err)
 		}
 		if err := j.save(ctx); err != nil {
 			return err
 		}
+	}
+	if passed, err := j.passGates(waiting); !passed {
+		return err
 	}
 	approval := make(chan string, 1)
 	if j.Question == "" { // otherwise it awaits approval, and is suspended
@@ -87,8 +91,15 @@ func (j *job) awaitMerge(ctx context.Context) error {
 	}
 	in := j.mergeRequest()
 	res, err := durable.Call(waiting, fmt.Sprintf("merge-%d", j.Round), j.merge, in,
-		durable.Spec(func(s *api.TaskSpec) { s.Description = "Merge into " + in.Into + ": " + j.title }))
+		durable.Spec(func(s *api.TaskSpec) {
+			s.Description = "Merge into " + in.Into + ": " + j.title
+			s.Context = []byte(inspected)
+		}))
 	if failed, ok := errors.AsType[*durable.StepError](err); ok {
+		res.Commit, _ = j.commitOf(ctx, in.Into, in.Base, in.Task) // a retry looks again
+		if res.Commit != "" || failed.Code == "failed" && j.storedResult(ctx, failed.TaskID, &res) {
+			return j.merged(ctx, res)
+		}
 		_ = j.enter(ctx, backlog.PhaseMerge) // gives a retry a new merge; it is rejected if the task was cancelled
 		return client.Permanent(fmt.Errorf("the merge did not finish (%s): %s", failed.Code, failed.Message))
 	}
@@ -127,8 +138,9 @@ func (j *job) merged(ctx context.Context, res mergeResult) error {
 		if err := j.Repo.Delete(ctx, j.change()); err != nil {
 			j.attempt.Logf("crew: the branch %s was not deleted: %v", j.Branch, err)
 		}
-		j.result = &backlog.Result{Into: j.State.Into, Commit: res.Commit, Cost: j.Cost}
-		return nil
+		return j.complete(ctx, res.Commit)
+	case res.Held:
+		return j.enter(ctx, backlog.PhaseMerge)
 	case res.Missing && j.State.Into != j.Config.Into:
 		j.State.Into = j.Config.Into
 		return j.enter(ctx, backlog.PhaseMerge)

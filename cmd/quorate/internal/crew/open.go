@@ -74,7 +74,7 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 	ctx = context.WithoutCancel(ctx)
 	w := repo.Work{Task: t.TaskID, Branch: branch, Commit: commit, Base: s.Base}
 	tree.Env = cmd.Env
-	if err = tree.Checkout(ctx, commit, false); err == nil {
+	if err = errors.Join(checkPublishable(ctx, r, w), tree.Checkout(ctx, commit, false)); err == nil {
 		w, err = tree.Publish(ctx, w, repo.Message{Subject: cmp.Or(s.Subject, backlog.ItemOf(t).Title), Trailers: s.Trailers})
 	}
 	if err != nil {

@@ -46,6 +46,9 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 	if r.pool, err = newPool(r.home, r.Agents); err != nil {
 		return nil, err
 	}
+	if err := r.checkGates(ctx); err != nil {
+		return nil, err
+	}
 	if err := r.Repo.Recover(ctx, r.home); err != nil {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ func (j *job) workPrompt(p promptParts) string {
 		if len(news) == 0 {
 			news = []string{"You were interrupted. Your changes so far are in the working directory. Continue."}
 		}
-		return strings.Join(append(news, "The task, for reference:\n"+j.request), "\n\n")
+		return strings.Join(append(news, "The task, for reference:\n"+j.request, outcomePrompt), "\n\n")
 	}
 	parts := []string{j.request, fmt.Sprintf(instructions, j.Test)}
 	if p.changed != "" {
@@ -54,7 +54,10 @@ func (j *job) workPrompt(p promptParts) string {
 
 const instructions = `---
 You work unattended in a git worktree. Change files only in the current directory. Do not commit, push, stash or switch branches: your changes are committed for you, and accepted once this command succeeds: %s
-If you cannot continue without a person's decision, end your message with a line that starts with "QUESTION:". Otherwise end with a short summary, and ask nothing.`
+Do not delete, skip or weaken tests, or change how tests and git hooks run, unless the task asks for it. Leave no secrets or build products behind. Files that git ignores are not committed.
+` + outcomePrompt
+
+const outcomePrompt = `End with a short summary and then a last line: "Outcome: done" if the whole task is finished, "Outcome: partial" if work remains, or "Outcome: blocked" if you need a person's decision or approval. Put any question before that line.`
 
 func replyPrompt(question, answer string) string {
 	return "A person has replied:\n" + answer + "\n\nThey were shown this:\n" + question
@@ -93,7 +96,7 @@ var (
 func questionIn(out driver.Outcome) string {
 	message := strings.TrimSpace(out.Message)
 	switch {
-	case questionLine().MatchString(message) || endsWithQuestion(message):
+	case questionLine().MatchString(message) || statedOutcome(message) == "" && endsWithQuestion(message):
 		return message
 	case out.Question != "":
 		return strings.TrimSpace(message + "\n" + out.Question)

@@ -138,7 +138,7 @@ func (j *job) takeSlot(ctx context.Context) (err error) {
 	}
 	j.releaseSlot()
 	own := ""
-	if j.Conversation != "" {
+	if j.Conversation != "" || j.Approval != "" {
 		own = j.Slot
 	}
 	if j.slot, err = j.pool.acquire(ctx, own); err == nil {

@@ -110,6 +110,9 @@ func (m *meter) observe(e driver.Event) {
 	if e.Activity != "" {
 		m.activity, m.active = display.Short(text.Redact(e.Activity), 200), true
 		m.addLog("> " + m.activity)
+		if tool, file, _ := strings.Cut(e.Activity, " "); tool == "Write" || tool == "Edit" {
+			m.tree.NoteEdit(file)
+		}
 	}
 	if m.record(e.Conversation, e.Usage); e.Usage != nil {
 		cost := m.before.Plus(backlog.Cost{USD: e.Usage.USD})

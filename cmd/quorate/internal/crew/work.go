@@ -17,6 +17,9 @@ import (
 
 // work runs one turn of the task's author, saves its changes and chooses the next phase.
 func (j *job) work(ctx context.Context) error {
+	if j.Merged != "" { // only its result is outstanding
+		return j.enter(ctx, backlog.PhaseMerge)
+	}
 	if err := j.checkTaskBudget(); err != nil {
 		return err
 	}
@@ -36,11 +39,18 @@ func (j *job) work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	requests, err := j.openRequests(ctx)
+	if err != nil {
+		return err
+	}
 	// The conflicts must be on record before the worktree is claimed, or a crash would save their markers unnoticed.
 	if err := j.save(ctx); err != nil {
 		return err
 	}
 	if err := j.tree.Claim(ctx, j.attempt.ID); err != nil {
+		return err
+	}
+	if err := j.tree.Rewind(ctx, j.ApprovalCommit); err != nil {
 		return err
 	}
 	out, stopped := j.turn(ctx, author, driver.Turn{Prompt: prompt, Conversation: j.Conversation, Meter: j.Meter})
@@ -53,7 +63,7 @@ func (j *job) work(ctx context.Context) error {
 		return errors.Join(err, j.save(ctx)) // for the turn's cost
 	}
 	if out.Message != "" {
-		j.Summary = text.Redact(out.Message)
+		j.Summary = text.Redact(summaryOf(out.Message))
 	}
 	j.noteDenials(out.Denied)
 	if out.Status == driver.Forgotten && j.Conversation != "" {
@@ -63,7 +73,7 @@ func (j *job) work(ctx context.Context) error {
 	if stopped != nil || out.Status != driver.Finished {
 		return j.unfinished(ctx, author, out, stopped)
 	}
-	return j.judge(ctx, out)
+	return j.judge(ctx, out, requests)
 }
 
 // prepare checks out the task's work, merges the target into it, and returns the turn's prompt.
@@ -71,6 +81,9 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 	tip, err := j.Repo.ExistingTip(ctx, j.Config.Into)
 	if err != nil {
 		return "", err
+	}
+	if j.Approval != "" { // the approved command must see the same files
+		tip = j.Base
 	}
 	w := j.change()
 	if w.Commit, err = j.Repo.Latest(ctx, w); err != nil {
@@ -105,7 +118,17 @@ func (j *job) saveWork(ctx context.Context) error {
 		return saveErr
 	}
 	j.Branch, j.Commit, j.Store = branch, commit, j.Repo.Clone
-	if err := j.publish(ctx); err != nil && ctx.Err() == nil {
+	if err := j.inspect(ctx); err != nil {
+		return err
+	}
+	var err error
+	if j.suspect() {
+		err = checkPublishable(ctx, j.Repo, j.change())
+	}
+	if err == nil {
+		err = j.publish(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
 		j.note("its branch is only on this host for now: %s", firstLine(err.Error()))
 	}
 	return saveErr
@@ -138,18 +161,27 @@ func (j *job) noteDenials(calls []string) {
 }
 
 // judge chooses the next phase after a turn that the agent has finished.
-func (j *job) judge(ctx context.Context, out driver.Outcome) error {
+func (j *job) judge(ctx context.Context, out driver.Outcome, earlier []commandRequest) error {
 	j.Feedback = ""
-	if question := questionIn(out); question != "" {
+	pending, err := j.pendingCommand(ctx, earlier, out)
+	if err != nil {
+		return errors.Join(err, j.save(ctx))
+	}
+	unfinished := cmp.Or(pending, text.Redact(unfinishedIn(out.Message)))
+	j.setUnfinished(unfinished)
+	if question := questionIn(out); question != "" && pending == "" {
 		return j.ask(ctx, question)
+	}
+	if unfinished != "" {
+		return j.hold(ctx)
 	}
 	if resolved, err := j.checkConflicts(ctx, out.Message); !resolved {
 		return err
 	}
-	switch changed, err := j.Repo.Diff(ctx, j.change(), "--name-only"); {
-	case err != nil:
-		return err
-	case changed == "":
+	switch {
+	case j.suspect():
+		return j.hold(ctx)
+	case j.Change.Files == 0:
 		question := "The agent changed no files. Its last message: " + cmp.Or(strings.TrimSpace(out.Message), "(none)")
 		if len(out.Denied) > 0 {
 			question += "\nIts permissions did not allow: " + listOf(out.Denied)

@@ -137,6 +137,9 @@ func parseCommandReport(stdout string) commandReport {
 			break
 		}
 	}
+	if outcome := ""; json.Unmarshal(fields["outcome"], &outcome) == nil && outcome != "" {
+		r.message = strings.TrimSpace(strings.TrimSuffix(r.message, stdout[start:])) + "\nOutcome: " + strings.ReplaceAll(shortLine(outcome), " ", "-")
+	}
 	return r
 }
 

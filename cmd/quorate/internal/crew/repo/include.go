@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -28,23 +29,27 @@ func (t *Tree) Include(ctx context.Context) (copied []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := os.OpenRoot(t.Dir)
+	copied = slices.DeleteFunc(paths(out), func(p string) bool { return strings.Contains("\x00"+tracked, "\x00"+p+"\x00") })
+	return copied, copyFiles(t.repo.Root, t.Dir, copied)
+}
+
+// copyFiles copies those of the files that exist and are regular from one directory to another.
+func copyFiles(from, to string, files []string) error {
+	root, err := os.OpenRoot(to)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer root.Close()
-	for _, p := range paths(out) {
-		from := filepath.Join(t.repo.Root, p)
-		st, err := os.Stat(from)
-		if err != nil || !st.Mode().IsRegular() || strings.Contains("\x00"+tracked, "\x00"+p+"\x00") {
+	for _, p := range files {
+		st, err := os.Stat(filepath.Join(from, p))
+		if err != nil || !st.Mode().IsRegular() {
 			continue
 		}
-		if err := copyFile(from, root, p, st.Mode().Perm()); err != nil {
-			return nil, err
+		if err := copyFile(filepath.Join(from, p), root, p, st.Mode().Perm()); err != nil {
+			return err
 		}
-		copied = append(copied, p)
 	}
-	return copied, nil
+	return nil
 }
 
 func copyFile(from string, root *os.Root, to string, mode fs.FileMode) error {

@@ -20,6 +20,18 @@ func (t *Tree) Save(ctx context.Context) (branch, commit string, err error) {
 	return t.save(ctx, dir, false)
 }
 
+// Rewind moves the claimed worktree's HEAD back to commit until the next Save, and leaves the files as
+// they are. It does nothing if this clone has no such commit.
+func (t *Tree) Rewind(ctx context.Context, commit string) (err error) {
+	if commit == "" {
+		return nil
+	}
+	if t.rewound, err = t.repo.resolve(ctx, commit); t.rewound != "" {
+		_, err = t.git(ctx, "update-ref", "--no-deref", "HEAD", t.rewound)
+	}
+	return err
+}
+
 func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, commit string, err error) {
 	for _, name := range []string{"index.lock", "HEAD.lock"} {
 		_ = os.Remove(filepath.Join(gitDir, name)) // left by a killed process, if it exists
@@ -28,6 +40,10 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 	if err != nil {
 		return "", "", err
 	}
+	if t.rewound != "" {
+		_, _ = t.git(ctx, "update-ref", "--no-deref", "HEAD", c.Start, t.rewound) // fails if the agent has committed
+		t.rewound = ""
+	}
 	if commit, err = t.commitAll(ctx, c); err != nil {
 		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
 	}
@@ -35,6 +51,9 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 		if branch, err = t.repo.keep(ctx, c.Task, commit, stale); err != nil {
 			return "", "", err
 		}
+	}
+	if err := t.saveDropped(ctx, c); err != nil {
+		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
 	}
 	if changed := slices.DeleteFunc(t.changedSubmodules(ctx), func(s string) bool { return slices.Contains(c.Submodules, s) }); len(changed) > 0 {
 		err = fmt.Errorf("%w (%s); they are kept in %s.damaged-*", ErrSubmodule, strings.Join(changed, ", "), t.Dir)
@@ -99,9 +118,8 @@ func (t *Tree) uncovered(ctx context.Context, c claim) ([]string, error) {
 	}
 	added, err := t.git(ctx, "diff", "--cached", "--name-only", "--no-renames", "--diff-filter=A", "-z", c.Start, "--")
 	return slices.DeleteFunc(paths(added), func(p string) bool {
-		wasIgnored := slices.ContainsFunc(c.Ignored, func(i string) bool { return p == i || strings.HasSuffix(i, "/") && strings.HasPrefix(p, i) })
 		st, err := os.Lstat(filepath.Join(t.Dir, p))
-		return !wasIgnored || err != nil || !st.ModTime().Before(claimed.ModTime())
+		return !covers(c.Ignored, p) || err != nil || !st.ModTime().Before(claimed.ModTime())
 	}), err
 }
 

@@ -28,6 +28,9 @@ type Tree struct {
 	lock *flock.Flock
 
 	exclude, ignored, submodules []string // see claim
+
+	edited  []string // see NoteEdit
+	rewound string   // see Rewind
 }
 
 // claim records that a worktree may have unsaved work. It is a file beside the worktree, so it survives
@@ -249,5 +252,8 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), t.Dir+claimSuffix)
+	if err := os.Rename(f.Name(), t.Dir+claimSuffix); err != nil {
+		return err
+	}
+	return t.restoreDropped(ctx, task, head)
 }
