@@ -244,7 +244,7 @@ func (c *doctorCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	if err != nil {
 		return err
 	}
-	d.Checks = slices.Concat(d.Checks, hook.Check(), connect.CheckSettings(), connect.CheckProxy(ctx))
+	d.Checks = slices.Concat(d.Checks, hook.Check(), connect.CheckSettings(), connect.CheckGitHook(ctx), connect.CheckProxy(ctx))
 	if !c.JSON {
 		printDoctor(con, &d)
 	} else if err := printJSON(con.out, d); err != nil {

@@ -106,7 +106,7 @@ func explanationRows(x hook.Explanation) (rows [][]string) {
 	}
 	for _, g := range x.Git {
 		finding := "git"
-		if g.Tracked || g.Untracked {
+		if g.Discards() {
 			finding = "discard"
 		}
 		where := cmp.Or(strings.Join(g.Paths, " "), "the working tree of "+g.Dir)

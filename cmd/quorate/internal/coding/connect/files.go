@@ -2,8 +2,6 @@ package connect
 
 import (
 	"bytes"
-	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -12,14 +10,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
 
@@ -240,46 +236,4 @@ func (p *agentPlan) showSharing(out io.Writer) (changed bool) {
 			hook.MaxRequestBytes>>10, hook.MaxDiffBytes>>10)
 	}
 	return p.login != nil && p.login.PrivatePrompts != p.privatePrompts
-}
-
-// gitHookLines matches the block that Quorate adds to the pre-commit hook, including older releases'
-// version.
-var gitHookLines = regexp.MustCompile(`(?s)# quorate: (check for reserved files|files that somebody else has reserved)\n.*?# quorate: end\n`)
-
-// gitHook is the format string of the pre-commit block. Its argument is the program to run.
-const gitHook = `# quorate: check for reserved files
-if command -v %[1]s >/dev/null; then %[1]s hook commit || exit 1; fi
-# quorate: end
-`
-
-// InstallGitHook adds the reservation check to the top of the current repository's pre-commit hook, or removes
-// it.
-func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
-	path, err := git.Options{InheritRepository: true}.Output(ctx, "rev-parse", "--path-format=absolute", "--git-path", "hooks/pre-commit")
-	if err != nil {
-		return UsageError{err}
-	}
-	current, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	text := gitHookLines.ReplaceAllString(string(current), "")
-	const shell = "#!/bin/sh\n"
-	if remove {
-		if strings.TrimSpace(text) == strings.TrimSpace(shell) || text == "" {
-			if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			return nil
-		}
-		return replace(path, []byte(text))
-	}
-	first, rest, _ := strings.Cut(cmp.Or(text, shell), "\n")
-	if !strings.HasPrefix(first, "#!") || !strings.HasSuffix(first, "sh") {
-		return fmt.Errorf("%s is not a shell script; edit it to run `quorate hook commit` and fail if that command fails", path)
-	}
-	if err := logins.ReplaceFile(path, []byte(first+"\n"+fmt.Sprintf(gitHook, program())+rest), 0o755, 0o755); err != nil {
-		return err
-	}
-	return display.Say(out, "installed %s: it reports files reserved by others before each commit\nbypass it with `git commit --no-verify`, or uninstall it with --remove\n", path)
 }

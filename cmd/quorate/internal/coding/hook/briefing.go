@@ -49,7 +49,7 @@ func (s *session) start(ctx context.Context, e coding.Event) (string, error) {
 	}
 	pruneSessions()
 	list := s.unfinishedIn(ctx, t, left.Tasks)
-	if s.Named = false; len(list) == 0 && !isGitRoot(t.Root) {
+	if s.Named = false; len(list) == 0 && !worktree.IsRoot(t.Root) {
 		return "", nil
 	}
 	for i := range open.Tasks {

@@ -144,14 +144,19 @@ func editedInSessions(root string) func(name string) bool {
 	}
 }
 
-// addDiff puts as many changes into state as the rest of the context leaves room for, and names the
-// snapshot that has all of them.
+// addDiff puts as many changes into state as the rest of the context leaves room for, and names a
+// commit that has all of them except files with secrets.
 func addDiff(ctx context.Context, p *api.Pack, state *workspace.State, changes []change) {
 	const omittedBytes = maxOmitted * 160
 	state.Diff, state.Omitted, state.Altered, state.Ref, state.Captured = "", nil, nil, "", time.Now().UTC()
-	if len(changes) > 0 {
-		saved, _ := snapshot.Save(ctx, strings.TrimPrefix(p.Workspace, logins.Hostname()+":"), "handoff context") // the diff does not depend on it
-		state.Ref = saved.Ref
+	var names []string
+	for _, c := range changes {
+		if !isSecretFile(c.name) {
+			names = append(names, c.name)
+		}
+	}
+	if len(names) > 0 {
+		state.Ref, _ = snapshot.Share(ctx, strings.TrimPrefix(p.Workspace, logins.Hostname()+":"), names) // the diff does not depend on it
 	}
 	p.Snapshot = state.JSON()
 	state.Diff, state.Omitted, state.Altered = renderDiff(changes, min(MaxDiffBytes, maxContextBytes-omittedBytes-len(jsonOf(p))))
@@ -169,6 +174,7 @@ func Refresh(ctx context.Context, p api.Pack) api.Pack {
 	if len(changes) == 1 && changes[0].name == "all files" { // the tree is gone
 		return p
 	}
+	_, _ = snapshot.Save(ctx, root, "handoff context") // the handoff does not depend on it
 	addDiff(ctx, &p, &state, changes)
 	p.Snapshot = state.JSON()
 	return p

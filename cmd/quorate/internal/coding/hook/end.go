@@ -183,7 +183,7 @@ func (s *session) hasUncommittedChanges(ctx context.Context) bool {
 func anyUncommitted(ctx context.Context, files []string) bool {
 	byRoot := map[string][]string{}
 	for _, f := range files {
-		if root := gitRoot(filepath.Dir(f)); root != "" {
+		if root := worktree.Root(filepath.Dir(f)); root != "" {
 			byRoot[root] = append(byRoot[root], f)
 		}
 	}

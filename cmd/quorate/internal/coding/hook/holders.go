@@ -42,7 +42,13 @@ func (s *session) conflicts(ctx context.Context, t worktree.Tree, how access, fi
 	if len(held) == 0 && s.subagent == "" {
 		return nil, err
 	}
-	paths := files(held)
+	own := api.Reservation{} // subagents hold the session's files against each other
+	for f, w := range s.Work {
+		if rel, _ := worktree.Rel(t.Root, f); w.Root == t.Root && w.Subagent != "" {
+			own.Paths = append(own.Paths, rel)
+		}
+	}
+	paths := files(append(slices.Clip(held), own))
 	if list := s.siblingConflicts(t, paths); len(list) > 0 || err != nil {
 		return list, err
 	}

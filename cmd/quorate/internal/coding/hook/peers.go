@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
@@ -113,7 +115,7 @@ func (s *session) endAbandoned(ctx context.Context, saved *session) error {
 		if !s.abandoned(p) { // it was resumed
 			return nil
 		}
-		if err := s.saveSnapshots(ctx, append(p.editedRoots(), gitRoot(p.Dir)), "left by "+p.id); err != nil {
+		if err := s.saveSnapshots(ctx, append(p.editedRoots(), worktree.Root(p.Dir)), "left by "+p.id, slices.Collect(maps.Keys(p.Work))); err != nil {
 			return err
 		}
 		p.successor = s

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,8 +34,10 @@ func (s *session) protect(ctx context.Context, e coding.Event) (why string, err 
 	}
 	s.noteCommit(ctx, e, ops)
 	for _, op := range ops {
-		if why, err = s.checkGit(ctx, e, op, err); why != "" {
-			return why, err
+		for _, part := range s.perTree(ctx, op) {
+			if why, err = s.checkGit(ctx, e, part, err); why != "" {
+				return why, err
+			}
 		}
 	}
 	if s.run.crew {
@@ -114,12 +117,13 @@ func (s *session) noteReverts(writes []shell.Write, ops []shell.GitOp) {
 	for f, w := range s.Work {
 		w.Reverted = w.Reverted || slices.ContainsFunc(writes, func(x shell.Write) bool { return x.Delete && x.Covers(f) }) ||
 			slices.ContainsFunc(ops, func(op shell.GitOp) bool {
-				return op.Name != "stash" && (op.Tracked || op.Untracked) && slices.Contains(op.Paths, f)
+				return op.Name != "stash" && op.Discards() && slices.Contains(op.Paths, f)
 			})
 	}
 }
 
 // reservable returns the files that a command writes by name, except ignored ones such as logs and build output.
+// It keeps those that the session has reserved, so that they are saved.
 func (s *session) reservable(ctx context.Context, e coding.Event, writes []shell.Write) (files []string) {
 	for _, w := range writes {
 		if st, err := os.Lstat(w.Path); len(files) < maxShellReservations && (err == nil && !st.IsDir() || err != nil && !w.Delete && !w.Tree) {
@@ -129,7 +133,15 @@ func (s *session) reservable(ctx context.Context, e coding.Event, writes []shell
 	list := s.byTree(ctx, files, e.Dir)
 	files = nil
 	for _, c := range list {
-		files = append(files, worktree.WithoutIgnored(ctx, c.tree.Root, c.files)...)
+		kept := worktree.WithoutIgnored(ctx, c.tree.Root, c.files)
+		if len(kept) < len(c.files) && !s.Offline {
+			own, _ := s.reservations(ctx, api.ReservationFilter{Repository: c.tree.Repository, AgentID: s.id}) // checkWrites reports an outage
+			matches, _ := s.match(ctx, c.tree, own, c.files)
+			for _, m := range matches {
+				kept = append(kept, filepath.Join(c.tree.Root, m.path))
+			}
+		}
+		files = append(files, kept...)
 	}
 	return files
 }
@@ -154,16 +166,11 @@ func (s *session) writtenTrees(ctx context.Context, e coding.Event, writes []she
 			continue
 		}
 		dirs[w.Path] = true
-		for _, p := range append(s.peers(), s) {
-			for _, root := range p.editedRoots() {
-				dirs[root] = dirs[root] || within(w.Path, root)
-			}
+		for _, root := range s.rootsBelow(w.Path) {
+			dirs[root] = true
 		}
 	}
-	for dir, written := range dirs {
-		if !written {
-			continue
-		}
+	for dir := range dirs {
 		if t, err := s.tree(ctx, dir, e.Dir); err == nil && !slices.Contains(trees, t) {
 			trees = append(trees, t)
 		}
@@ -186,8 +193,7 @@ func writtenFiles(ctx context.Context, t worktree.Tree, writes []shell.Write, he
 	if len(dirs) == 0 {
 		return files
 	}
-	uncommitted, _ := worktree.Status(ctx, t.Root) // nil outside git
-	for _, f := range slices.AppendSeq(reservedFiles(t, held), maps.Keys(uncommitted)) {
+	for _, f := range append(reservedFiles(t, held), uncommittedFiles(ctx, t, held)...) {
 		if slices.ContainsFunc(dirs, func(w shell.Write) bool { return w.Covers(f) }) {
 			files = append(files, f)
 		}
@@ -198,21 +204,26 @@ func writtenFiles(ctx context.Context, t worktree.Tree, writes []shell.Write, he
 
 // reservedFiles returns the files and directories that reservations name without wildcards.
 func reservedFiles(t worktree.Tree, held []api.Reservation) (files []string) {
-	for i := range held {
-		for _, p := range held[i].Paths {
-			if p = strings.TrimSuffix(p, "/**"); !strings.ContainsAny(p, "*?") {
-				files = append(files, filepath.Join(t.Root, p))
-			}
+	for _, p := range reservedPaths(held) {
+		if p = strings.TrimSuffix(p, "/**"); !strings.ContainsAny(p, "*?") {
+			files = append(files, filepath.Join(t.Root, p))
 		}
 	}
 	return files
+}
+
+func reservedPaths(held []api.Reservation) (paths []string) {
+	for i := range held {
+		paths = append(paths, held[i].Paths...)
+	}
+	return paths
 }
 
 // checkGit refuses a git command that would discard, move or commit another holder's uncommitted files. If an
 // earlier cluster request has failed with the given error, it makes only the checks that need no cluster.
 func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, failed error) (why string, err error) {
 	t, err := s.tree(ctx, op.Dir, e.Dir)
-	if err != nil || !isGitRoot(t.Root) {
+	if err != nil || !worktree.IsRoot(t.Root) {
 		return "", failed
 	}
 	command := "`" + display.Short(redactedExcerpt(op.Command, MaxExcerpt), 80) + "`"
@@ -222,18 +233,23 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 				"Commit your changes instead, or save them with `git diff > FILE`.", command, other), failed
 		}
 	}
-	if failed != nil || s.run.crew || !op.Tracked && !op.Untracked && !op.Switch && !op.All {
+	if failed != nil || s.run.crew || !op.Discards() && !op.Switch && !op.All {
 		return "", failed
 	}
 	list, err := s.conflicts(ctx, t, discarding, func(held []api.Reservation) []string { return touchedFiles(ctx, t, op, held) })
 	if len(list) == 0 {
 		return "", err
 	}
+	if dir, inside := worktree.Rel(worktree.Root(e.Dir), t.Root); inside {
+		for i := range list {
+			list[i].path = path.Join(dir, list[i].path)
+		}
+	}
 	verb, advice := "discard", "Name only your own files, as in `git restore FILE`, or wait until that agent has committed."
 	switch {
 	case op.All:
 		verb, advice = "commit", "Name only your own files, as in `git commit FILE`."
-	case !op.Tracked && !op.Untracked:
+	case !op.Discards():
 		verb, advice = "change the branch under", "Use a working tree of your own (`git worktree add`), or wait until that agent has committed."
 	}
 	return fmt.Sprintf("%s would %s another agent's uncommitted work: %s", command, verb, refusal(list, advice)), err
@@ -248,16 +264,42 @@ func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp, held []a
 		}
 	}
 	states, err := worktree.Status(ctx, t.Root)
+	if err == nil && (op.Untracked || op.Ignored) {
+		files, err = removedFiles(ctx, t.Root, op, reservedPaths(held))
+		files = slices.DeleteFunc(files, func(f string) bool { return !op.Covers(f) })
+	}
 	if err != nil {
 		return slices.DeleteFunc(reservedFiles(t, held), func(f string) bool { return !op.Switch && !op.Covers(f) })
 	}
 	for f, state := range states {
-		if op.Switch || op.Covers(f) && (state == worktree.Modified && (op.Tracked || op.All) || state == worktree.Untracked && op.Untracked) {
+		if op.Switch || op.Covers(f) && state == worktree.Modified && (op.Tracked || op.All) {
 			files = append(files, f)
 		}
 	}
 	slices.Sort(files)
 	return files
+}
+
+// removedFiles returns the untracked and ignored files among paths that are of a kind that op removes.
+func removedFiles(ctx context.Context, root string, op shell.GitOp, paths []string) ([]string, error) {
+	options := []string{"--others"}
+	if !op.Untracked {
+		options = append(options, "--ignored")
+	}
+	if op.Untracked != op.Ignored {
+		options = append(options, "--exclude-standard")
+	}
+	for _, pattern := range op.Excludes {
+		options = append(options, "--exclude="+pattern)
+	}
+	return worktree.List(ctx, root, paths, options...)
+}
+
+// uncommittedFiles returns the modified and untracked files, and the reserved ignored ones. It returns none outside git.
+func uncommittedFiles(ctx context.Context, t worktree.Tree, held []api.Reservation) []string {
+	states, _ := worktree.Status(ctx, t.Root)
+	ignored, _ := removedFiles(ctx, t.Root, shell.GitOp{Ignored: true}, reservedPaths(held))
+	return slices.AppendSeq(ignored, maps.Keys(states))
 }
 
 // stashSharer describes an agent in another working tree with the same stash, or returns "" if there is none.
@@ -270,7 +312,7 @@ func (s *session) stashSharer(ctx context.Context, t worktree.Tree, online bool)
 		return ""
 	}
 	for _, p := range s.peers() {
-		for _, root := range append(p.editedRoots(), gitRoot(p.Dir)) {
+		for _, root := range append(p.editedRoots(), worktree.Root(p.Dir)) {
 			if slices.Contains(roots, root) && s.active(p) {
 				return p.id + " works in " + root
 			}

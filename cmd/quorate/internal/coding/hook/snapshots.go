@@ -3,6 +3,7 @@ package hook
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,9 +19,15 @@ import (
 // returns a function that waits for them. They need no cluster, and run beside the cluster requests unless those
 // will free uncommitted files.
 func (s *session) startSnapshots(ctx context.Context, e coding.Event) (wait func() error) {
-	roots, reason := s.rootsToSave(e)
+	roots, reason := s.rootsToSave(ctx, e)
+	reserved := editedFiles(e)
+	if len(roots) > 0 {
+		for _, p := range append(s.peers(), s) {
+			reserved = slices.AppendSeq(reserved, maps.Keys(p.Work))
+		}
+	}
 	done, id := make(chan error, 1), s.id
-	save := func() { done <- s.saveSnapshots(ctx, roots, reason+id) }
+	save := func() { done <- s.saveSnapshots(ctx, roots, reason+id, reserved) }
 	if len(roots) == 0 || e.Kind == coding.Limit || e.Kind == coding.End {
 		save()
 	} else {
@@ -30,12 +37,12 @@ func (s *session) startSnapshots(ctx context.Context, e coding.Event) (wait func
 }
 
 // rootsToSave returns the working trees that need a snapshot, and its reason.
-func (s *session) rootsToSave(e coding.Event) (roots []string, reason string) {
+func (s *session) rootsToSave(ctx context.Context, e coding.Event) (roots []string, reason string) {
 	var dirs []string
 	reason = "after a tool call of "
 	for _, f := range editedFiles(e) {
-		// Before an edit, only earlier writes without an after-tool event are unsaved.
-		if e.Kind == coding.AfterEdit || s.hasUnreportedWrite() {
+		// Before an edit, only ignored files and earlier writes without an after-tool event are unsaved.
+		if e.Kind == coding.AfterEdit || s.hasUnreportedWrite() || s.Work[f] == nil && existsIgnored(ctx, f) {
 			dirs = append(dirs, filepath.Dir(f))
 		}
 	}
@@ -50,11 +57,13 @@ func (s *session) rootsToSave(e coding.Event) (roots []string, reason string) {
 	}
 	slices.Sort(dirs)
 	for _, dir := range slices.Compact(dirs) {
-		if root := gitRoot(dir); !slices.Contains(roots, root) {
-			roots = append(roots, root)
-		}
+		roots = append(roots, enclosingRoots(dir, e.Dir)...)
 	}
 	return roots, reason
+}
+
+func existsIgnored(ctx context.Context, file string) bool {
+	return stamp(file) != "" && len(worktree.WithoutIgnored(ctx, filepath.Dir(file), []string{file})) == 0
 }
 
 func (s *session) hasUnreportedWrite() bool {
@@ -85,12 +94,12 @@ func affectedDirs(e coding.Event, script *shell.Script) (dirs []string) {
 }
 
 // saveSnapshots takes a snapshot of each root that is a git working tree.
-func (s *session) saveSnapshots(ctx context.Context, roots []string, reason string) (err error) {
+func (s *session) saveSnapshots(ctx context.Context, roots []string, reason string, reserved []string) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timeout+s.timeout/3) // agents wait only ten seconds
 	defer cancel()
 	for i, root := range roots {
-		if isGitRoot(root) && !slices.Contains(roots[:i], root) {
-			if _, saveErr := snapshot.Save(ctx, root, reason); saveErr != nil && isGitRoot(root) { // a command may have removed it
+		if worktree.IsRoot(root) && !slices.Contains(roots[:i], root) {
+			if _, saveErr := snapshot.Save(ctx, root, reason, reserved...); saveErr != nil && worktree.IsRoot(root) { // a command may have removed it
 				err = errors.Join(err, saveErr)
 			}
 		}
@@ -101,17 +110,22 @@ func (s *session) saveSnapshots(ctx context.Context, roots []string, reason stri
 // checkRestores refuses a `quorate hook restore` that would replace another holder's uncommitted content.
 func (s *session) checkRestores(ctx context.Context, e coding.Event) (why string, err error) {
 	for _, r := range s.script.Restores() {
-		t, err := s.tree(ctx, r.Dir, e.Dir)
-		if err != nil || !isGitRoot(t.Root) {
-			continue
-		}
-		list, err := s.conflicts(ctx, t, discarding, func([]api.Reservation) []string { return replacedFiles(ctx, t.Root, r) })
-		if len(list) > 0 {
-			return "`quorate hook restore` would replace another agent's uncommitted work: " +
-				refusal(list, "Name only your own files, as in `quorate hook restore FILE`, or ask your user."), err
-		}
-		if err != nil {
-			return "", err
+		root := worktree.Root(r.Dir)
+		for _, dir := range append(s.rootsBelow(root), root) {
+			t, err := s.tree(ctx, dir, e.Dir)
+			if err != nil || !worktree.IsRoot(t.Root) {
+				continue
+			}
+			list, err := s.conflicts(ctx, t, discarding, func(held []api.Reservation) []string {
+				return replacedFiles(ctx, root, r, uncommittedFiles(ctx, t, held))
+			})
+			if len(list) > 0 {
+				return "`quorate hook restore` would replace another agent's uncommitted work: " +
+					refusal(list, "Name only your own files, as in `quorate hook restore FILE`, or ask your user."), err
+			}
+			if err != nil {
+				return "", err
+			}
 		}
 	}
 	return "", nil
@@ -120,7 +134,7 @@ func (s *session) checkRestores(ctx context.Context, e coding.Event) (why string
 // replacedFiles returns the files whose uncommitted content a restore would replace. It omits clean, empty and
 // missing files, so that an agent can bring back the work that it has destroyed. If the restore cannot be
 // predicted, it returns all other files.
-func replacedFiles(ctx context.Context, root string, r shell.Restore) (files []string) {
+func replacedFiles(ctx context.Context, root string, r shell.Restore, uncommitted []string) (files []string) {
 	o := snapshot.RestoreOptions{From: r.From, Staged: r.Staged, DryRun: true}
 	for _, p := range r.Paths {
 		if rel, err := snapshot.RelativePath(root, r.Dir, p); err == nil {
@@ -128,14 +142,13 @@ func replacedFiles(ctx context.Context, root string, r shell.Restore) (files []s
 		}
 	}
 	plan, err := snapshot.Restore(ctx, root, o)
-	states, _ := worktree.Status(ctx, root) // if git fails, so does the restore
-	for f, state := range states {
+	for _, f := range uncommitted {
 		rel, _ := worktree.Rel(root, f)
 		planned := slices.ContainsFunc(plan.Files, func(v snapshot.Version) bool { return string(v.Path) == rel })
 		if !planned && !r.Unknown && (err == nil || !o.Selects(snapshot.Path(rel))) {
 			continue
 		}
-		if st, err := os.Lstat(f); err == nil && st.Size() > 0 && state != worktree.Clean {
+		if st, err := os.Lstat(f); err == nil && st.Size() > 0 {
 			files = append(files, f)
 		}
 	}

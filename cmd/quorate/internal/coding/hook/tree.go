@@ -3,7 +3,6 @@ package hook
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
@@ -14,7 +13,7 @@ import (
 // tree returns the working tree that contains dir. A project directory without git also counts as a
 // working tree.
 func (s *session) tree(ctx context.Context, dir, project string) (w worktree.Tree, err error) {
-	root := gitRoot(dir)
+	root := worktree.Root(dir)
 	if root == "" {
 		if root, err = filepath.EvalSymlinks(project); err != nil {
 			return w, err
@@ -37,27 +36,4 @@ func (s *session) tree(ctx context.Context, dir, project string) (w worktree.Tre
 	}
 	s.Trees[root] = storedTree{w.Repository, w.ID}
 	return w, nil
-}
-
-// gitRoot returns the root of the git working tree that contains dir, or "". The directory need not exist.
-func gitRoot(dir string) string {
-	if dir == "" {
-		return ""
-	}
-	for root := worktree.Resolve("", dir); ; root = filepath.Dir(root) {
-		if isGitRoot(root) {
-			return root
-		}
-		if root == filepath.Dir(root) {
-			return ""
-		}
-	}
-}
-
-func isGitRoot(dir string) bool {
-	st, err := os.Stat(filepath.Join(dir, ".git"))
-	if err == nil && st.IsDir() { // git ignores the empty directories that some sandboxes leave
-		_, err = os.Lstat(filepath.Join(dir, ".git", "HEAD"))
-	}
-	return dir != "" && err == nil
 }

@@ -68,7 +68,7 @@ func (s *session) recordEdit(e coding.Event, root, head, file string) *work {
 			w.At = old.At
 		}
 	}
-	s.Work[file], s.Edited = w, s.Edited || isGitRoot(root)
+	s.Work[file], s.Edited = w, s.Edited || worktree.IsRoot(root)
 	s.Lost = slices.DeleteFunc(s.Lost, func(f string) bool { return f == file })
 	return w
 }
@@ -147,7 +147,7 @@ func (s *session) cleanFiles(ctx context.Context, root string) []string {
 			files = append(files, f)
 		}
 	}
-	if len(files) == 0 || !isGitRoot(root) {
+	if len(files) == 0 || !worktree.IsRoot(root) {
 		return nil
 	}
 	states, err := worktree.Status(ctx, root, files...)

@@ -14,9 +14,15 @@ type GitOp struct {
 	Command string `json:"command"`
 	// Paths are absolute pathspecs, which may contain wildcards. If there are none, it affects the whole tree.
 	Paths []string `json:"paths,omitempty"`
-	// Tracked and Untracked report whose uncommitted changes it discards or stashes.
+	// Tracked, Untracked and Ignored report whose uncommitted changes it discards or stashes.
 	Tracked   bool `json:"discards_tracked,omitempty"`
 	Untracked bool `json:"discards_untracked,omitempty"`
+	Ignored   bool `json:"discards_ignored,omitempty"`
+	// Repositories means that it also deletes untracked or ignored repositories.
+	Repositories bool      `json:"-"`
+	Recursion    Recursion `json:"-"`
+	Excludes     []string  `json:"-"` // additional ignore rules
+	Config       []string  `json:"-"` // NAME=VALUE settings on the command line
 	// Switch means that it moves HEAD to another branch or commit.
 	Switch bool `json:"switches,omitempty"`
 	// Branch is the operand of a plain switch, which changes nothing if that branch is checked out.
@@ -24,6 +30,9 @@ type GitOp struct {
 	// All means that it commits every changed file.
 	All bool `json:"all,omitempty"`
 }
+
+// Discards reports whether the command discards or stashes any changes.
+func (g GitOp) Discards() bool { return g.Tracked || g.Untracked || g.Ignored }
 
 // Covers reports whether the pathspecs include the file with the given absolute path.
 func (g GitOp) Covers(file string) bool {
@@ -34,9 +43,11 @@ func (g GitOp) Covers(file string) bool {
 	})
 }
 
+const gitGlobalValued = "-C -c --git-dir --work-tree --namespace --config-env"
+
 // gitCommand returns the subcommand of a git command, its directory and its arguments.
 func gitCommand(c *command) (name, dir string, args []word) {
-	a := leadingArgs(c.args, "-C -c --git-dir --work-tree --namespace --config-env")
+	a := leadingArgs(c.args, gitGlobalValued)
 	dir = c.dir
 	for _, assignment := range c.env {
 		if tree, ok := strings.CutPrefix(assignment, "GIT_WORK_TREE="); ok && !strings.Contains(tree, "$") {
@@ -64,7 +75,7 @@ func (s *Script) Git() (list []GitOp) {
 			continue
 		}
 		name, dir, args := gitCommand(c)
-		op := GitOp{Name: name, Dir: dir, Command: c.String()}
+		op := GitOp{Name: name, Dir: dir, Command: c.String(), Config: texts(leadingArgs(c.args, gitGlobalValued).values("-c"))}
 		if op.classify(args) {
 			list = append(list, op)
 		}
@@ -73,12 +84,13 @@ func (s *Script) Git() (list []GitOp) {
 }
 
 var gitValued = map[string]string{
-	"commit":   "-m --message -F --file -C -c --author --date --fixup --squash --trailer -t",
-	"stash":    "-m --message",
-	"clean":    "-e --exclude",
-	"checkout": "-b -B --orphan",
-	"switch":   "-c -C --create --force-create --orphan",
-	"restore":  "-s --source",
+	"commit":    "-m --message -F --file -C -c --author --date --fixup --squash --trailer -t",
+	"stash":     "-m --message",
+	"clean":     "-e --exclude",
+	"checkout":  "-b -B --orphan",
+	"switch":    "-c -C --create --force-create --orphan",
+	"restore":   "-s --source",
+	"submodule": "-j --jobs --depth --reference --filter",
 }
 
 // classify fills in the operation and reports whether it matters.
@@ -87,7 +99,12 @@ func (g *GitOp) classify(args []word) bool {
 	if a.has("--help -h") {
 		return false
 	}
+	if has("reset checkout switch restore read-tree", g.Name) {
+		g.Recursion = recursion(a)
+	}
 	switch g.Name {
+	case "submodule":
+		g.submodule(a)
 	case "commit":
 		g.All = a.has("-a --all")
 		g.setPaths(a.operands)
@@ -96,8 +113,11 @@ func (g *GitOp) classify(args []word) bool {
 		g.Tracked = a.has("--hard --merge")
 		g.Switch = a.has("--keep")
 	case "clean":
-		g.Untracked = !a.has("-n --dry-run -X")
+		g.Untracked, g.Ignored = !a.has("-X"), a.has("-x -X")
+		g.Repositories = len(a.values("-f --force")) > 1
+		g.Excludes = texts(a.values("-e --exclude"))
 		g.setPaths(trees(a.operands, nil))
+		return !a.has("-n --dry-run")
 	case "stash":
 		return g.stash(a)
 	case "checkout":
@@ -120,14 +140,23 @@ func (g *GitOp) classify(args []word) bool {
 	case "bisect":
 		g.Switch = has("start good bad new old skip reset run", a.first())
 	case "worktree":
-		if a.first() == "remove" && a.has("-f --force") && len(a.operands) > 1 && !a.operands[1].unknown {
-			g.Dir, g.Tracked, g.Untracked = absolute(g.Dir, a.operands[1].text), true, true
+		if a.first() == "remove" && len(a.operands) > 1 && !a.operands[1].unknown {
+			g.Dir = absolute(g.Dir, a.operands[1].text)
+			g.removeTree(a.has("-f --force"))
+			return repositoryRoot(g.Dir) == g.Dir || g.Tracked
 		}
 	}
 	if has("checkout switch", g.Name) && len(a.operands) == 1 && !a.operands[0].unknown && !a.has("-b -B -c -C -d --create --force-create --orphan --detach") {
 		g.Branch = a.first()
 	}
-	return g.Tracked || g.Untracked || g.Switch
+	return g.Discards() || g.Switch
+}
+
+// removeTree describes the removal of a whole working tree, which deletes ignored files even without force.
+func (g *GitOp) removeTree(force bool) {
+	g.Tracked, g.Untracked = force, force
+	g.Ignored, g.Repositories = true, true
+	g.Recursion = AllSubmodules
 }
 
 func (g *GitOp) stash(a arguments) bool {
@@ -140,6 +169,7 @@ func (g *GitOp) stash(a arguments) bool {
 	}
 	g.Tracked = verb == "push" || verb == "save"
 	g.Untracked = g.Tracked && a.has("-u --include-untracked -a --all")
+	g.Ignored = g.Tracked && a.has("-a --all")
 	return !has("list show create", verb)
 }
 

@@ -103,6 +103,9 @@ func (w *walker) unwrap(c *command) (out output, ok bool) {
 		return w.scriptFile(c, c.args, f), true
 	case c.name == "xargs" || c.name == "parallel":
 		w.xargs(c, f)
+	case c.name == "git":
+		w.foreach(c, f.hidden())
+		return out, false
 	case c.name == "find":
 		out.files = w.find(c, f)
 	case has("python pypy py node nodejs tsx ts-node zx ruby perl php pwsh powershell", name):

@@ -112,7 +112,7 @@ func TestGit(t *testing.T) {
 		"all":                         {"commit -m 'reset --hard'", "stash pop", "stash drop"},
 		"commit-all all":              {"commit -am x"},
 		"a.go":                        {"commit -m x a.go"},
-		"":                            {"status", "reset", "reset --soft HEAD~", "reset HEAD a.go", "clean -nd", "clean -fdX", "stash list", "stash show -p", "restore --staged .", "rm --cached -rf .", "read-tree HEAD", "reset --hard --help", "log -- stash", "merge main", "checkout"},
+		"":                            {"status", "reset", "reset --soft HEAD~", "reset HEAD a.go", "clean -nd", "clean -ndX", "stash list", "stash show -p", "restore --staged .", "rm --cached -rf .", "read-tree HEAD", "reset --hard --help", "log -- stash", "merge main", "checkout"},
 	} {
 		for _, line := range lines {
 			got := ""

@@ -19,15 +19,20 @@ import (
 
 const (
 	refPrefix    = "refs/quorate/snapshots/"
+	mainTree     = "main"
 	linkedPrefix = "worktree-"
 )
 
 // repository runs git in the top level of a working tree.
 type repository struct {
-	ctx  context.Context
-	root string
-	hash func() hash.Hash // of the object format; see blobID
-	refs string           // prefix of the tree's snapshot refs
+	ctx    context.Context
+	root   string
+	hash   func() hash.Hash // of the object format; see blobID
+	refs   string           // prefix of the tree's snapshot refs
+	common string           // the git directory that all worktrees share
+
+	reserved []string        // see Save
+	nested   map[Path]string // as in Snapshot, from the latest scan
 }
 
 func open(ctx context.Context, root string) (*repository, error) {
@@ -35,15 +40,31 @@ func open(ctx context.Context, root string) (*repository, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Linked worktrees share refs, so that a snapshot outlives its worktree. The name does not depend on the
-	// tree's location, so that the snapshots follow a repository that is moved.
-	name := "main"
-	if link, err := os.ReadFile(filepath.Join(root, ".git")); err == nil {
-		if dir := strings.TrimSpace(string(link)); filepath.Base(filepath.Dir(dir)) == "worktrees" {
-			name = linkedPrefix + filepath.Base(dir)
-		}
+	r := &repository{ctx: ctx, root: root, hash: sha1.New, refs: refPrefix + treeName(root) + "/"}
+	out, err := git.Output(ctx, root, "rev-parse", "--show-object-format", "--path-format=absolute", "--git-common-dir")
+	if err != nil {
+		return nil, err
 	}
-	return &repository{ctx: ctx, root: root, refs: refPrefix + name + "/"}, nil
+	format, common, _ := strings.Cut(out, "\n")
+	r.common = common
+	if format == "sha256" {
+		r.hash = sha256.New
+	}
+	if err := r.createStore(format); err != nil {
+		return nil, err
+	}
+	_ = r.migrate() // it may collide with another process; the next call catches up
+	return r, nil
+}
+
+// treeName names a working tree in refs. Linked worktrees share the store, so that a snapshot outlives its worktree.
+// The name does not depend on the tree's location, so that the snapshots follow a repository that is moved.
+func treeName(root string) string {
+	link, _ := os.ReadFile(filepath.Join(root, ".git")) // usually a directory
+	if dir := strings.TrimSpace(string(link)); filepath.Base(filepath.Dir(dir)) == "worktrees" {
+		return linkedPrefix + filepath.Base(dir)
+	}
+	return mainTree
 }
 
 // settings keeps the user's hooks from running for hidden refs, and makes snapshots durable and fast.
@@ -70,30 +91,14 @@ func (r *repository) blobID(content []byte) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// detectHash sets the object format, from the ID of HEAD if there is one.
-func (r *repository) detectHash(head string) (err error) {
-	format := ""
-	if head == "" {
-		format, err = r.git("", "rev-parse", "--show-object-format")
-	}
-	if r.hash = sha1.New; len(head) == 2*sha256.Size || strings.HasPrefix(format, "sha256") {
-		r.hash = sha256.New
-	}
-	return err
-}
-
 // abandoned returns the refs of removed worktrees that were saved before the given time. It returns none if it
 // cannot tell.
 func (r *repository) abandoned(before time.Time) (refs []string) {
-	common, err := r.git("", "rev-parse", "--path-format=absolute", "--git-common-dir")
-	if err != nil {
-		return nil
-	}
-	out, _ := r.git("", "for-each-ref", "--format=%(refname) %(committerdate:unix)", refPrefix+linkedPrefix+"*/*")
+	out, _ := r.store("", "for-each-ref", "--format=%(refname) %(committerdate:unix)", refPrefix+linkedPrefix+"*/*")
 	for line := range strings.Lines(out) {
 		ref, date, _ := strings.Cut(strings.TrimSpace(line), " ")
 		name := strings.TrimPrefix(path.Dir(ref), refPrefix+linkedPrefix)
-		_, missing := os.Stat(filepath.Join(strings.TrimRight(common, "\r\n"), "worktrees", name))
+		_, missing := os.Stat(filepath.Join(r.common, "worktrees", name))
 		if seconds, err := strconv.ParseInt(date, 10, 64); err == nil && seconds < before.Unix() && os.IsNotExist(missing) {
 			refs = append(refs, ref)
 		}

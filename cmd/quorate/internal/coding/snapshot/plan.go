@@ -117,13 +117,15 @@ func (p *planner) lost() (res Restored) {
 // headBlobs returns the blobs in HEAD, if there are losses to compare them with.
 func (p *planner) headBlobs(losses []Loss) map[Path]string {
 	blobs := map[Path]string{}
-	if len(losses) == 0 || p.now.Head == "" {
+	if len(losses) == 0 {
 		return blobs
 	}
-	out, _ := p.git("", "ls-tree", "-r", "-z", "HEAD") // on failure, every tracked file counts as changed
-	for entry := range strings.SplitSeq(out, "\x00") {
-		if info, name, ok := strings.Cut(entry, "\t"); ok {
-			blobs[Path(name)] = info[strings.LastIndex(info, " ")+1:]
+	for _, dir := range p.trees() {
+		out, _ := p.at(dir).git("", "ls-tree", "-r", "-z", "HEAD") // on failure, every tracked file counts as changed
+		for entry := range strings.SplitSeq(out, "\x00") {
+			if info, name, ok := strings.Cut(entry, "\t"); ok {
+				blobs[dir+Path(name)] = info[strings.LastIndex(info, " ")+1:]
+			}
 		}
 	}
 	return blobs
@@ -146,7 +148,7 @@ func (p *planner) overwritten() (list []Version) {
 }
 
 func (p *planner) dropsAllChanges(old, next File) bool {
-	contents, err := p.objects([]string{old.Blob, next.Blob, cmp.Or(old.Base, old.Blob)})
+	contents, err := p.blobs(old, next, File{Path: old.Path, Blob: old.Base})
 	added := map[string]bool{}
 	for line := range strings.Lines(contents[old.Blob]) {
 		added[strings.TrimSpace(line)] = true

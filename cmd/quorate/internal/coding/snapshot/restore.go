@@ -67,18 +67,17 @@ func Restore(ctx context.Context, root string, o RestoreOptions) (res Restored, 
 
 // prepare reads the content to restore, and saves the files that it will replace, even clean or ignored ones.
 func (r *repository) prepare(res *Restored) (map[string]string, error) {
-	var blobs []string
-	var replaced []File
+	var wanted, replaced []File
 	for _, v := range res.Files {
 		if !filepath.IsLocal(string(v.Path)) || slices.Contains(strings.Split(strings.ToLower(string(v.Path)), "/"), ".git") {
 			return nil, fmt.Errorf("snapshot %d has the invalid path %q", v.From, v.Path)
 		}
 		if v.Blob != "" {
-			blobs = append(blobs, v.Blob)
+			wanted = append(wanted, v.File)
 		}
 		replaced = append(replaced, File{Path: v.Path})
 	}
-	contents, err := r.objects(blobs)
+	contents, err := r.blobs(wanted...)
 	if err != nil {
 		return nil, err
 	}
@@ -126,9 +125,10 @@ func (r *repository) writeFile(root *os.Root, f File, content string) error {
 		return root.Remove(name)
 	}
 	if f.Mode == "" { // a committed file
-		entry, err := r.git("", "--literal-pathspecs", "ls-tree", "HEAD", "--", name)
+		dir := r.owner(f.Path)
+		entry, err := r.at(dir).git("", "--literal-pathspecs", "ls-tree", "HEAD", "--", name[len(dir):])
 		if f.Mode, _, _ = strings.Cut(entry, " "); err == nil && f.Mode != symlink {
-			content, err = r.git("", "cat-file", "--filters", "--path="+name, f.Blob)
+			content, err = r.at(dir).git("", "cat-file", "--filters", "--path="+name[len(dir):], f.Blob)
 		}
 		if err != nil {
 			return err

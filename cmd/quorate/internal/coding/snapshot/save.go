@@ -11,11 +11,15 @@ import (
 
 // Save records the uncommitted files of the working tree whose top level is root, unless the newest snapshot
 // already has them. It returns the snapshot that holds them, or the zero Snapshot if the tree is clean.
-func Save(ctx context.Context, root, reason string) (Snapshot, error) {
+//
+// The reserved files, given as resolved absolute paths, are included even if they are ignored or in a nested
+// repository. Later snapshots keep including them.
+func Save(ctx context.Context, root, reason string, reserved ...string) (Snapshot, error) {
 	r, err := open(ctx, root)
 	if err != nil {
 		return Snapshot{}, err
 	}
+	r.reserved = reserved
 	s, err := r.save(reason, nil)
 	if err != nil || len(s.Files) == 0 && s.Skipped == 0 {
 		return Snapshot{}, err
@@ -46,11 +50,10 @@ func (r *repository) save(reason string, also []File) (*state, error) {
 			}
 		}
 		newest = last
-		found, err := r.read(ids[:min(1, len(ids))])
+		previous, err := r.latest(ids)
 		if err != nil {
 			return nil, err
 		}
-		previous := &append(found, Snapshot{})[0]
 		s, err := r.scan(previous, also)
 		if err != nil {
 			return nil, err
@@ -72,7 +75,7 @@ func (r *repository) save(reason string, also []File) (*state, error) {
 }
 
 func sameVersion(a, b File) bool {
-	return a.Path == b.Path && a.Blob == b.Blob && a.Mode == b.Mode && a.Staged == b.Staged
+	return a.Path == b.Path && a.Blob == b.Blob && a.Mode == b.Mode && a.Staged == b.Staged && a.Ignored == b.Ignored
 }
 
 // write creates the snapshot's objects and its ref. It fails if the ref exists.
@@ -104,7 +107,7 @@ func (r *repository) write(s *state) error {
 	}
 	b = fmt.Appendf(b, "M %s inline %smanifest.json\n", regular, metaDir)
 	data(manifest)
-	_, err = r.git(string(b)+"done\n", "fast-import", "--quiet", "--done")
+	_, err = r.store(string(b)+"done\n", "fast-import", "--quiet", "--done")
 	return err
 }
 
@@ -149,6 +152,11 @@ func (r *repository) lostSince(s *state, previous *Snapshot) (lost []File) {
 		}
 	}
 	committed := r.committedSince(previous.Head, s.Head)
+	for dir, head := range previous.Nested {
+		for name := range r.at(dir).committedSince(head, s.Nested[dir]) {
+			committed[dir+name] = true
+		}
+	}
 	for _, old := range previous.Files {
 		f, saved := now[old.Path]
 		switch {
@@ -174,7 +182,7 @@ func (r *repository) lostSince(s *state, previous *Snapshot) (lost []File) {
 // reflog it returns none, and a committed file is recognized only by its content.
 func (r *repository) committedSince(from, to string) map[Path]bool {
 	if from == to || to == "" {
-		return nil
+		return map[Path]bool{}
 	}
 	out, _ := r.git("", "log", "--walk-reflogs", "--max-count=20", "--no-show-signature", "--no-renames", "--root", "--name-only", "-z", "--format=%x00%x01%H %gs", "HEAD", "--")
 	files := map[Path]bool{}

@@ -54,7 +54,7 @@ func (r *repository) status() (head string, files []File, err error) {
 				files = append(files, File{Path: Path(f[9]), Base: blob(f[7])})
 			}
 		case "?":
-			if !strings.HasSuffix(rest, "/") { // a nested repository has its own snapshots
+			if !strings.HasSuffix(rest, "/") { // a nested repository is scanned separately
 				files = append(files, File{Path: Path(rest)})
 			}
 		}
@@ -66,16 +66,15 @@ func (r *repository) status() (head string, files []File, err error) {
 // size and modification time are unchanged.
 func (r *repository) scan(previous *Snapshot, also []File) (*state, error) {
 	s := &state{Snapshot: Snapshot{Time: time.Now().UTC(), Files: []File{}}, dirty: map[Path]bool{}, contents: map[string][]byte{}}
-	head, files, err := r.status()
-	if err == nil {
-		s.Head, err = head, r.detectHash(head)
-	}
+	r.nested = map[Path]string{}
+	head, files, err := r.uncommitted("", r.watched(previous))
 	if err != nil {
 		return nil, err
 	}
+	s.Head, s.Nested = head, r.nested
 	// The limits should exclude generated files first, which are usually untracked and deep in the tree.
 	rank := func(f File) int {
-		if f.Base+f.Staged != "" {
+		if f.Base+f.Staged != "" || f.Ignored {
 			return -1
 		}
 		return strings.Count(string(f.Path), "/")
@@ -109,10 +108,32 @@ func (r *repository) scan(previous *Snapshot, also []File) (*state, error) {
 		}
 		if f.Blob+f.Base+f.Staged != "" {
 			s.Files, total = append(s.Files, f), total+f.Size
+		} else if f.Ignored {
+			delete(s.dirty, f.Path) // it does not exist
 		}
 	}
 	slices.SortFunc(s.Files, func(a, b File) int { return cmp.Compare(a.Path, b.Path) })
-	return s, nil
+	return s, r.readStaged(s, known)
+}
+
+// readStaged adds the newly staged blobs to the contents of s. It skips those that are missing or too large.
+func (r *repository) readStaged(s *state, known map[Path]File) error {
+	isNew := func(f File) bool { return f.Staged != "" && f.Staged != known[f.Path].Staged }
+	var staged []File
+	for _, f := range s.Files {
+		if isNew(f) {
+			staged = append(staged, File{Path: f.Path, Blob: f.Staged})
+		}
+	}
+	contents, err := r.blobs(staged...)
+	for i, f := range s.Files {
+		if content, ok := contents[f.Staged]; ok && len(content) <= MaxFileBytes {
+			s.contents[f.Staged] = []byte(content)
+		} else if isNew(f) {
+			s.Files[i].Staged = ""
+		}
+	}
+	return err
 }
 
 func (r *repository) path(p Path) string { return filepath.Join(r.root, filepath.FromSlash(string(p))) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,6 +37,10 @@ type Snapshot struct {
 	Skipped int       `json:"skipped,omitempty"` // files that are over a limit or unreadable
 	// Pinned lists the snapshots that a loss followed, oldest first.
 	Pinned []int `json:"pinned,omitempty"`
+	// Nested has the HEAD of each included submodule or nested repository, by its directory with a final slash.
+	Nested map[Path]string `json:"nested,omitempty"`
+
+	renumbered bool // see migrate
 }
 
 // File is a file that differs from HEAD.
@@ -48,6 +53,7 @@ type File struct {
 	Size     int64  `json:"size,omitempty"`
 	Modified int64  `json:"modified,omitempty"` // in Unix nanoseconds
 	Private  bool   `json:"private,omitempty"`  // only its owner could read it
+	Ignored  bool   `json:"ignored,omitempty"`  // git does not list it
 }
 
 // Loss is a version of a file that disappeared without being committed.
@@ -103,7 +109,7 @@ func (r *repository) ref(id int) string { return r.refs + strconv.Itoa(id) }
 
 // ids returns the numbers of the snapshots, newest first.
 func (r *repository) ids() (ids []int, err error) {
-	out, err := r.git("", "for-each-ref", "--format=%(refname)", r.refs)
+	out, err := r.store("", "for-each-ref", "--format=%(refname)", r.refs)
 	for ref := range strings.FieldsSeq(out) {
 		if id, err := strconv.Atoi(strings.TrimPrefix(ref, r.refs)); err == nil {
 			ids = append(ids, id)
@@ -119,10 +125,11 @@ func (r *repository) read(ids []int) (list []Snapshot, err error) {
 	for i, id := range ids {
 		names[i] = r.ref(id) + ":" + metaDir + "manifest.json"
 	}
-	manifests, err := r.objects(names)
+	manifests, err := objects(r.store, names)
 	for i, name := range names {
 		var s Snapshot
 		if json.Unmarshal([]byte(manifests[name]), &s) == nil {
+			s.renumbered = s.ID != ids[i]
 			s.ID, s.Ref = ids[i], r.ref(ids[i])
 			list = append(list, s)
 		}
@@ -130,12 +137,54 @@ func (r *repository) read(ids []int) (list []Snapshot, err error) {
 	return list, err
 }
 
+// latest returns the snapshot that the next one continues, which is empty if there is none. It skips renumbered
+// snapshots, which lack the store's lost and ignored files.
+func (r *repository) latest(ids []int) (*Snapshot, error) {
+	for _, id := range ids {
+		found, err := r.read([]int{id})
+		if err != nil {
+			return nil, err
+		}
+		if len(found) == 1 && !found[0].renumbered {
+			return &found[0], nil
+		}
+	}
+	return &Snapshot{}, nil
+}
+
+// blobs returns the content of the files' blobs, from the store or else from the file's own repository.
+func (r *repository) blobs(files ...File) (map[string]string, error) {
+	var names []string
+	for _, f := range files {
+		names = append(names, f.Blob)
+	}
+	contents, err := objects(r.store, names)
+	if err != nil {
+		return nil, err
+	}
+	missing := map[Path][]string{}
+	for _, f := range files {
+		if _, stored := contents[f.Blob]; !stored && f.Blob != "" {
+			dir := r.owner(f.Path)
+			missing[dir] = append(missing[dir], f.Blob)
+		}
+	}
+	for dir, names := range missing {
+		more, err := objects(r.at(dir).git, names)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(contents, more)
+	}
+	return contents, nil
+}
+
 // objects returns the content of the named objects that exist.
-func (r *repository) objects(names []string) (map[string]string, error) {
+func objects(run func(input string, args ...string) (string, error), names []string) (map[string]string, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	out, err := r.git(strings.Join(names, "\n")+"\n", "cat-file", "--batch=%(objectsize)")
+	out, err := run(strings.Join(names, "\n")+"\n", "cat-file", "--batch=%(objectsize)")
 	if err != nil {
 		return nil, err
 	}
@@ -163,9 +212,12 @@ func (r *repository) prune(s *Snapshot, older []int) error {
 			commands = fmt.Appendf(commands, "delete %s\n", ref)
 		}
 	}
+	if s.ID%MaxRecent == 0 {
+		_, _ = r.store("", "-c", "gc.auto=1000", "gc", "--auto", "--quiet", "--prune=1.hour.ago") // continues in the background
+	}
 	if len(commands) == 0 {
 		return nil
 	}
-	_, err := r.git(string(commands), "update-ref", "--stdin")
+	_, err := r.store(string(commands), "update-ref", "--stdin")
 	return err
 }

@@ -78,18 +78,18 @@ func (x tree) want(script, want string) {
 	}
 }
 
-func TestSaveChangesOnlyHiddenRefs(t *testing.T) {
+func TestSaveChangesOnlyTheStore(t *testing.T) {
 	x := newTree(t, committed+"echo staged > src/a; git add src/a; echo edited > src/a; rm src/b; echo new > new; echo x > x.log; touch .git/index.lock")
 	x.sh("printf '#!/bin/sh\\nexit 1\\n' > .git/hooks/reference-transaction; chmod +x .git/hooks/*")
-	const state = "cksum .git/index; git rev-parse HEAD; git stash list; git --no-optional-locks status -s; ls .git"
+	const state = "cksum .git/index; git rev-parse HEAD; git stash list; git --no-optional-locks status -s; git for-each-ref"
 	before := x.sh(state)
 	s := x.then(":")
 	x.want(state, before)
-	x.want("git ls-tree -r --name-only "+s.Ref, ".quorate-snapshot/manifest.json .quorate-snapshot/staged/src/a new src/a")
+	x.want(inStore+"ls-tree -r --name-only "+s.Ref, ".quorate-snapshot/manifest.json .quorate-snapshot/staged/src/a new src/a")
 	if again := x.then("touch new"); again.ID != s.ID {
 		t.Errorf("an unchanged tree was saved again: %+v", again)
 	}
-	x.want("git init -q --bare .git/remote; git push -q --all .git/remote; git -C .git/remote for-each-ref --format='%(refname)'", "refs/heads/main")
+	x.want("git init -q --bare .git/remote; git push -q --mirror .git/remote; git -C .git/remote for-each-ref --format='%(refname)'", "refs/heads/main")
 	x.then("rm .git/index.lock .git/hooks/*; git reset -q --hard; git clean -qfd; git gc -q --prune=now")
 	x.restore(RestoreOptions{})
 	x.want("cat src/a new; git status -s", "edited new M src/a D src/b ?? new")
@@ -242,13 +242,15 @@ func TestHistoryIsBoundedAndKeepsLostFiles(t *testing.T) {
 	if err != nil || len(list) != MaxRecent+1 || list[MaxRecent].ID != good.ID {
 		t.Fatalf("%d snapshots, %v", len(list), err)
 	}
-	x.sh("git update-ref -d " + good.Ref + "; git gc -q --prune=now")
+	x.sh(inStore + "update-ref -d " + good.Ref + "; " + inStore + "gc -q --prune=now")
 	x.restore(RestoreOptions{})
 	x.want("cat src/a", "good")
 }
 
 func TestConcurrentSaves(t *testing.T) {
-	x := newTree(t, committed+"mkdir -p .git/refs/quorate/snapshots/main; touch .git/refs/quorate/snapshots/main/1.lock")
+	x := newTree(t, committed)
+	x.then(":")
+	x.sh("cd .git/quorate-snapshots; mkdir -p refs/quorate/snapshots/main; touch refs/quorate/snapshots/main/1.lock")
 	var wg sync.WaitGroup
 	for i := range 6 {
 		wg.Go(func() {

@@ -70,6 +70,30 @@ func pathspecs(root string, files []string) []string {
 	return args
 }
 
+// List returns the absolute paths that git ls-files prints with the given options. It searches only the given
+// paths, which are relative to root and may have the wildcards of a reservation. Case is ignored.
+func List(ctx context.Context, root string, paths []string, options ...string) (files []string, err error) {
+	escape := strings.NewReplacer(`\`, `\\`, "[", `\[`)
+	for chunk := range slices.Chunk(paths, maxPathspecs) {
+		args := append([]string{"ls-files", "-z"}, options...)
+		for _, p := range chunk {
+			if strings.ContainsAny(p, "*?") {
+				args = append(args, ":(glob,icase)"+escape.Replace(p), ":(glob,icase)"+escape.Replace(p)+"/**")
+			} else {
+				args = append(args, ":(literal,icase)"+p)
+			}
+		}
+		out, err := git.Output(ctx, root, args...)
+		if err != nil {
+			return nil, err
+		}
+		for name := range strings.FieldsFuncSeq(out, func(r rune) bool { return r == 0 }) {
+			files = append(files, filepath.Join(root, name))
+		}
+	}
+	return files, nil
+}
+
 // WithoutIgnored returns the files that no ignore rule excludes. They need not exist.
 func WithoutIgnored(ctx context.Context, root string, files []string) (kept []string) {
 	for chunk := range slices.Chunk(files, maxPathspecs) {
