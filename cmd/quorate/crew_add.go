@@ -14,8 +14,8 @@ import (
 type crewAddCmd struct {
 	crewFlags `embed:""`
 	Text      *string  `arg:"" optional:"" help:"One task. Its first line is the title."`
-	File      string   `short:"f" env:"-" placeholder:"FILE" help:"Markdown or text file with tasks, or - for standard input."`
-	Split     string   `env:"-" enum:"auto,list,headings,lines" default:"auto" help:"What a task is in the file: auto, list (a list item), headings (a heading with its body) or lines."`
+	File      string   `short:"f" env:"-" placeholder:"FILE" help:"File with tasks: Markdown, text or the JSON of gh issue list. Use - for standard input."`
+	Split     string   `env:"-" enum:"auto,checkboxes,list,headings,table,lines" default:"auto" help:"What a task is in the file: auto, checkboxes (an open one), list (a list item), headings (a heading with its body), table (a row) or lines."`
 	After     []string `env:"-" placeholder:"TASK" help:"Start only after these tasks are merged."`
 	Again     bool     `env:"-" help:"Add tasks even if identical ones were added before."`
 	DryRun    bool     `env:"-" help:"Show the tasks without adding them."`
@@ -34,6 +34,9 @@ func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	file, err := c.read(con)
 	if err != nil {
 		return usageError{err}
+	}
+	for _, warning := range file.Warnings {
+		say(con.err, "warning: %s\n", warning)
 	}
 	a, err := board.Add(ctx, cl, file, board.AddOptions{Fleet: c.Fleet, Backlog: name, Dir: ".", After: c.After, Again: c.Again, DryRun: c.DryRun})
 	switch {

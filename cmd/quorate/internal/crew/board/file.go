@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
 // Limits of a backlog file.
@@ -16,22 +15,27 @@ const (
 	MaxFileBytes  = 4 << 20
 	MaxFileTasks  = 1000
 	MaxTextBytes  = 128 << 10 // of a task or a reply; as JSON it fits a task's input and a step's value
+	maxNotesBytes = 32 << 10  // of one task
 	maxTitleRunes = 120       // a longer first line is shortened in the title, but not in the prompt
 )
 
 // The ways to split a file into tasks.
 const (
-	SplitAuto     = "auto"
-	SplitList     = "list"     // every top-level list item
-	SplitHeadings = "headings" // every heading with its body, and the list items outside them
-	SplitLines    = "lines"    // every line and list item
+	SplitAuto       = "auto"
+	SplitCheckboxes = "checkboxes" // every open item of a list that has checkboxes
+	SplitTable      = "table"      // every row of a table with a column of tasks
+	SplitList       = "list"       // every top-level list item
+	SplitHeadings   = "headings"   // every heading with its body, and the list items outside them
+	SplitLines      = "lines"      // every line and list item
 )
 
 // An Entry is a task that has not been added yet.
 type Entry struct {
 	Line    int    // in the file, from 1
-	Text    string // the request; its first line is the title
+	Text    string // the request; its first line is the title. It alone identifies the task.
+	Notes   string // the text around the tasks that applies to this one, such as rules
 	Section string // the headings that group it with others, or ""
+	After   []int  // indexes in File.Entries of the entries that must be merged first; they precede this one
 }
 
 // Skipped is text of a file that is in no task.
@@ -44,116 +48,23 @@ type Skipped struct {
 
 // The values of [Skipped.Reason].
 const (
-	skipDone    = "done"
-	skipHeading = "heading"
-	skipOther   = "not a task"
-	skipEmpty   = "empty"
+	skipDone     = "done"
+	skipInactive = "not ready" // in progress, blocked or postponed
+	skipDropped  = "not planned"
+	skipBlocked  = "depends on unfinished work that is not added"
+	skipNotes    = "sent to the agents as notes"
+	skipPlain    = "no checkbox; see --split list"
+	skipHeading  = "heading"
+	skipOther    = "not a task"
+	skipEmpty    = "empty"
 )
 
 // File is a parsed backlog file.
 type File struct {
-	Split   string // never SplitAuto
-	Entries []Entry
-	Skipped []Skipped
-}
-
-// Headings whose wording tells their role.
-var (
-	taskHeading   = lazyregexp.New(`(?i)^\W*(?:\d+\W+)?(?:(?:add|allow|change|convert|create|delete|fix|handle|implement|improve|make|migrate|move|refactor|remove|rename|replace|show|support|update|upgrade|use|write)\s|task\W+\d)`)
-	detailHeading = lazyregexp.New(`(?i)^\W*(?:acceptance|background|context|description|details|done when|requirements|steps)\b`)
-	listHeading   = lazyregexp.New(`(?i)^(?:[\w'-]+ ){0,2}(?:backlog|to[ -]?dos?|tasks|tonight)\W*$`)
-	doneHeading   = lazyregexp.New(`(?i)^\W*(?:done|completed|finished|won\W?t (?:do|fix)|rejected|cancell?ed)\W*$`)
-)
-
-// An outline is a heading with everything below it. The root has no heading.
-type outline struct {
-	head     block
-	blocks   []block // before the first subheading
-	children []*outline
-	end      int  // index of the line after its last block
-	title    bool // it is the only top-level heading, and so names the file
-}
-
-func outlineOf(blocks []block) *outline {
-	path := []*outline{{}}
-	for _, b := range blocks {
-		if b.kind == headingBlock {
-			for path[len(path)-1].head.level >= b.level {
-				path = path[:len(path)-1]
-			}
-			parent, child := path[len(path)-1], &outline{head: b}
-			parent.children, path = append(parent.children, child), append(path, child)
-		} else {
-			last := path[len(path)-1]
-			last.blocks = append(last.blocks, b)
-		}
-		for _, o := range path {
-			o.end = b.to
-		}
-	}
-	if root := path[0]; len(root.children) == 1 && !hasList(root.blocks) {
-		root.children[0].title = true
-	}
-	return path[0]
-}
-
-func hasList(blocks []block) bool {
-	return slices.ContainsFunc(blocks, func(b block) bool { return b.kind == itemBlock })
-}
-
-// namesTask reports whether the wording of the heading or its subheadings shows that it is a task.
-func (o *outline) namesTask() bool {
-	return taskHeading().MatchString(o.head.text) || len(o.children) > 0 && detailHeading().MatchString(o.children[0].head.text)
-}
-
-func (o *outline) done() bool { return o.head.done || doneHeading().MatchString(o.head.text) }
-
-// groups reports whether o contains tasks, even if the file's other headings are tasks.
-func (o *outline) groups(split string) bool {
-	switch {
-	case o.head.text == "":
-		return true
-	case o.namesTask():
-		return false
-	case o.title:
-		return len(o.children) > 0 || split == SplitAuto && (hasList(o.blocks) || listHeading().MatchString(o.head.text))
-	}
-	return listHeading().MatchString(o.head.text) || len(o.children) > 0 && len(o.blocks) == 0
-}
-
-// votes counts the headings that look like tasks, like sections of a list, and like neither.
-func (o *outline) votes() (tasks, sections, empty int) {
-	first := slices.IndexFunc(o.blocks, func(b block) bool { return b.kind != otherBlock })
-	switch {
-	case o.done():
-	case o.groups(SplitAuto):
-		if o.head.text != "" && !o.title && hasList(o.blocks) {
-			sections++
-		}
-		for _, c := range o.children {
-			t, s, e := c.votes()
-			tasks, sections, empty = tasks+t, sections+s, empty+e
-		}
-	case o.namesTask() || first >= 0 && o.blocks[first].kind == textBlock:
-		tasks++
-	case first >= 0:
-		sections++
-	default:
-		empty++
-	}
-	return tasks, sections, empty
-}
-
-// chooseSplit applies the rule that docs/crew.md#a-crews-backlog-and-report describes.
-func chooseSplit(root *outline, blocks []block) string {
-	tasks, sections, empty := root.votes()
-	switch lists := hasList(blocks); {
-	case tasks > 0 && tasks >= sections, !lists && empty > 0:
-		return SplitHeadings
-	case lists:
-		return SplitList
-	}
-	return SplitLines
+	Split    string // never SplitAuto; empty for JSON
+	Entries  []Entry
+	Skipped  []Skipped
+	Warnings []string
 }
 
 // Parse splits the UTF-8 text of a backlog file into tasks. Every line with text is part of an entry, is
@@ -162,32 +73,58 @@ func Parse(content []byte, split string) (File, error) {
 	if len(content) > MaxFileBytes {
 		return File{}, fmt.Errorf("the file has %d bytes; the limit is %d", len(content), MaxFileBytes)
 	}
-	p := parser{lines: splitLines(string(content)), requested: split}
+	p := parser{lines: splitLines(string(content)), leftOut: map[string]string{}}
 	if i := slices.IndexFunc(p.lines, func(line string) bool { return strings.Contains(line, "\x00") }); i >= 0 {
 		return File{}, fmt.Errorf("line %d has a NUL byte; a backlog must be a text file", i+1)
 	}
-	blocks, err := scan(p.lines)
-	if err != nil {
+	if err := p.read(split); err != nil {
 		return File{}, err
 	}
-	root := outlineOf(blocks)
-	if p.Split = split; split == SplitAuto {
-		p.Split = chooseSplit(root, blocks)
-	}
-	p.walk(root, "")
-	slices.SortFunc(p.Skipped, func(a, b Skipped) int { return a.Line - b.Line })
 	if len(p.Entries) > MaxFileTasks {
 		return File{}, fmt.Errorf("the file has %d tasks; the limit is %d", len(p.Entries), MaxFileTasks)
 	}
-	if len(p.Entries) == 0 && !slices.ContainsFunc(p.Skipped, func(s Skipped) bool { return s.Reason == skipDone }) {
+	if len(p.Entries) == 0 && len(p.leftOut) == 0 && p.Split != "" {
 		return File{}, errors.New("found no task; write one list item, heading or line for each, as `quorate help crew-backlog` describes")
 	}
 	for _, e := range p.Entries {
 		if err := CheckText(e.Text); err != nil {
 			return File{}, fmt.Errorf("line %d: the task %w", e.Line, err)
 		}
+		if len(e.Notes) > maxNotesBytes {
+			return File{}, fmt.Errorf("line %d: the notes around the task exceed %d bytes; move them to another file and refer to it", e.Line, maxNotesBytes)
+		}
 	}
+	if err := p.orderByDependencies(); err != nil {
+		return File{}, err
+	}
+	slices.SortStableFunc(p.Skipped, func(a, b Skipped) int { return a.Line - b.Line })
 	return p.File, nil
+}
+
+// read finds the entries in the order of the file.
+func (p *parser) read(split string) error {
+	text := strings.Join(p.lines, "\n")
+	if jsonStart().MatchString(text) {
+		return p.readIssues(text)
+	}
+	if format := structuredFormat(p.lines[frontMatter(p.lines):]); format != "" && split == SplitAuto {
+		return fmt.Errorf("the file looks like %s; %s. If it is plain text, pass --split lines", format, useSupportedFormat)
+	}
+	blocks, err := scan(p.lines, frontMatter(p.lines))
+	if err != nil {
+		return err
+	}
+	if n := frontMatter(p.lines); n > 0 {
+		p.skip(0, n, skipOther)
+	}
+	root := outlineOf(blocks)
+	p.classify(root, split)
+	p.Split = split
+	if split == SplitAuto {
+		p.Split, p.err = p.chooseSplit(root)
+	}
+	p.skipAll(p.walk(root, ""), skipOther)
+	return p.err
 }
 
 // CheckText returns an error if s cannot be the text of a task or a reply. The message lacks a subject.
@@ -205,40 +142,9 @@ func CheckText(s string) error {
 
 type parser struct {
 	File
-	lines     []string
-	requested string // the caller's split, which may be SplitAuto
-}
-
-func (p *parser) walk(o *outline, section string) {
-	switch {
-	case o.done():
-		p.skip(o.head.from, o.end, skipDone)
-		return
-	case p.Split == SplitHeadings && !o.groups(p.requested):
-		p.add(o.head, p.lines[o.head.to:o.end], section)
-		return
-	}
-	named := o.head.text != "" && !o.title && !listHeading().MatchString(o.head.text)
-	if named {
-		section = strings.TrimPrefix(section+" > "+shorten(o.head.text), " > ")
-	}
-	before := len(p.Entries)
-	for _, b := range o.blocks {
-		switch {
-		case b.kind != itemBlock && (b.kind != textBlock || p.Split != SplitLines):
-			p.skip(b.from, b.to, skipOther)
-		case b.done:
-			p.skip(b.from, b.to, skipDone)
-		default:
-			p.add(b, b.body(p.lines), section)
-		}
-	}
-	for _, c := range o.children {
-		p.walk(c, section)
-	}
-	if o.head.text != "" && (!named || len(p.Entries) == before) {
-		p.skip(o.head.from, o.head.to, skipHeading)
-	}
+	lines   []string
+	leftOut map[string]string // the reason for each task that was skipped for its status, by its names
+	err     error             // a reason to reject the file
 }
 
 func (p *parser) add(b block, body []string, section string) {
@@ -248,6 +154,20 @@ func (p *parser) add(b block, body []string, section string) {
 		return
 	}
 	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, Section: section})
+}
+
+// leaveOut skips tasks for their status, and records their names for the tasks that depend on them.
+func (p *parser) leaveOut(from, to int, status string) {
+	p.skip(from, to, status)
+	for _, name := range namesOf(p.lines[from:to]...) {
+		p.leftOut[name] = status
+	}
+}
+
+func (p *parser) skipAll(blocks []block, reason string) {
+	for _, b := range blocks {
+		p.skip(b.from, b.to, reason)
+	}
 }
 
 // skip records lines as skipped. Adjacent lines with one reason are one record.
@@ -265,12 +185,24 @@ func (e Entry) Title() string {
 	return shorten(first)
 }
 
+const notesIntro = "\n\nNotes from the backlog file. Follow their rules, but do only the task above:\n"
+
 // Prompt returns the request for the agent.
 func (e Entry) Prompt() string {
-	if e.Section == "" {
-		return e.Text
+	prompt := e.Text
+	if e.Section != "" {
+		prompt += "\n\nBacklog section: " + e.Section
 	}
-	return e.Text + "\n\nBacklog section: " + e.Section
+	if e.Notes != "" {
+		prompt += notesIntro + e.Notes
+	}
+	return prompt
+}
+
+// withoutNotes returns the part of a prompt that stays the same when the file's notes are edited.
+func withoutNotes(prompt string) string {
+	request, _, _ := strings.Cut(prompt, notesIntro)
+	return request
 }
 
 func shorten(line string) string {

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +16,10 @@ const (
 	textBlock    = iota // one line, with the indented lines and code fences that follow it
 	itemBlock           // a top-level list item, with everything that is nested in it
 	headingBlock        // an ATX or setext heading
-	otherBlock          // a comment, front matter, a table row, a quotation or a code fence on its own
+	tableBlock          // all rows of a table
+	labelBlock          // a line that introduces the blocks after it, such as "Done:"
+	noteBlock           // a quotation, a code fence on its own, or a block after a label such as "Rules:"
+	otherBlock          // a comment or a horizontal rule
 )
 
 // A block is a range of a Markdown file's lines.
@@ -24,14 +28,18 @@ type block struct {
 	from, to int    // indexes of the first line, and of the line after the last that has text
 	text     string // the first line without its marker
 	level    int    // a heading's level, or the indentation of any other block
-	done     bool   // it is checked or struck through
+	checkbox bool
+	status   string // the reason to skip it, or "" if it is open
+	labelled bool   // it follows a label with a status
 }
+
+func (b block) isItem() bool { return b.kind == itemBlock }
 
 var (
 	headingLine = lazyregexp.New(`^(#{1,6})(?:[\t\pZ]+(.*?))?(?:[\t\pZ]+#+)?$`)
 	listMarker  = lazyregexp.New(`^(?:[-*+•◦▪–]|[0-9]{1,9}[.)])(?:[\t\pZ]+|$)`)
-	checkbox    = lazyregexp.New(`^\[([\pZxX✓✔-]?)\](?:[\t\pZ]+|$)`)
-	struck      = lazyregexp.New(`^~~[^~]+~~$`)
+	checkbox    = lazyregexp.New(`^(?:\[\pZ?([xX✓✔~/>!?-]?)\pZ?\](?:[\t\pZ]+|$))`)
+	tableRule   = lazyregexp.New(`^[ |:]*-[ :-]*\|[ |:-]*$`)
 	fenceLine   = lazyregexp.New("^(?:(`{3,})[^`]*|(~{3,}).*)$")
 	ruleLine    = lazyregexp.New(`^(?:(?:- *){3,}|(?:\* *){3,}|(?:_ *){3,}|={3,})$`)
 	underline   = lazyregexp.New(`^(?:={2,}|-{2,})$`)
@@ -62,12 +70,8 @@ func unindent(line string) (columns int, rest string) {
 	return columns, rest
 }
 
-// scan divides lines into blocks. Every line with text, except a horizontal rule, is in one block.
-func scan(lines []string) (blocks []block, err error) {
-	i := frontMatter(lines)
-	if i > 0 {
-		blocks = append(blocks, block{kind: otherBlock, to: i, text: lines[1]})
-	}
+// scan divides the lines from index i into blocks. Every line with text, except a horizontal rule, is in one block.
+func scan(lines []string, i int) (blocks []block, err error) {
 	for open := false; i < len(lines); { // open: the last block can take more lines
 		indent, rest := unindent(lines[i])
 		if rest == "" {
@@ -93,7 +97,7 @@ func scan(lines []string) (blocks []block, err error) {
 
 // frontMatter returns the number of lines of YAML front matter.
 func frontMatter(lines []string) int {
-	if len(lines) < 3 || lines[0] != "---" || !yamlKey().MatchString(lines[1]) {
+	if len(lines) < 3 || lines[0] != "---" || !yamlKey().MatchString(cmp.Or(lines[1], lines[2])) {
 		return 0
 	}
 	if end := slices.Index(lines[1:], "---"); end >= 0 {
@@ -109,14 +113,21 @@ func blockAt(lines []string, i int) (b block, err error) {
 	heading := headingLine().FindStringSubmatch(rest)
 	switch marker := listMarker().FindString(rest); {
 	case fenceLine().MatchString(rest):
-		b.kind = otherBlock
+		b.kind = noteBlock
 		b.to, err = fenceEnd(lines, i, rest)
 	case strings.HasPrefix(rest, "<!--"):
 		n := slices.IndexFunc(lines[i:], func(line string) bool { return strings.Contains(line, "-->") })
 		if b.kind, b.to = otherBlock, i+n+1; n < 0 {
 			err = fmt.Errorf("line %d: the comment is not closed; add -->", i+1)
 		}
-	case rest[0] == '|' || rest[0] == '>' || ruleLine().MatchString(rest):
+	case strings.Contains(rest, "|") && i+1 < len(lines) && tableRule().MatchString(lines[i+1]):
+		b.kind = tableBlock
+		for b.to < len(lines) && strings.Contains(lines[b.to], "|") && !listMarker().MatchString(lines[b.to]) {
+			b.to++
+		}
+	case rest[0] == '>':
+		b.kind = noteBlock
+	case rest[0] == '|' || ruleLine().MatchString(rest):
 		b.kind = otherBlock
 	case heading != nil:
 		b.kind, b.level, b.text = headingBlock, len(heading[1]), heading[2]
@@ -130,10 +141,25 @@ func blockAt(lines []string, i int) (b block, err error) {
 		}
 	}
 	if m := checkbox().FindStringSubmatch(b.text); m != nil {
-		b.text, b.done = b.text[len(m[0]):], strings.TrimSpace(m[1]) != ""
+		b.text, b.checkbox, b.status = b.text[len(m[0]):], true, checkboxStatus(m[1])
 	}
-	b.done = b.done || struck().MatchString(b.text)
+	b.status = cmp.Or(b.status, markedStatus(b.text))
 	return b, err
+}
+
+// countCheckboxes counts the list items with a checkbox, at any depth.
+func countCheckboxes(lines []string) (open, closed int) {
+	for _, line := range lines {
+		_, rest := unindent(line)
+		switch m := checkbox().FindStringSubmatch(rest[len(listMarker().FindString(rest)):]); {
+		case m == nil, strings.Contains(rest, "] I "): // an issue form's "I have searched for duplicates"
+		case m[1] == "":
+			open++
+		default:
+			closed++
+		}
+	}
+	return open, closed
 }
 
 // fenceEnd returns the index of the line after the code fence that opening begins at line i.

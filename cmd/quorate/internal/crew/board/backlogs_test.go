@@ -1,0 +1,91 @@
+package board
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// backlogs has each file's titles, with the indexes of their dependencies.
+var backlogs = []struct{ name, file, want string }{
+	{"phases", "# Tasks: Shop\n## Legend\n- [ ] open\n## Phase 1: Setup\nGoal: x.\n- [ ] T1 A\n## Phase 2\nGoal: y.\n- [ ] T2 B (depends on T1, T3)\n- [x] T3 C\n## Notes\n- Small commits", "T1 A|T2 B (depends on T1, T3)[0]"},
+	{"groups", "- Web\n  - Cart\n    - [ ] A\n  - [x] B\n- Blocked\n  - [ ] C\n- [x] API\n  - [ ] D\n- [-] CLI\n  - [ ] E\n- Add coupons\n  - [ ] criterion", "A|D|Add coupons"},
+	{"pasted issues", "## #4 Total\n### Describe the bug\nx\n- [x] I searched\n## #5 Login\n## Summary\ny\n## Steps to reproduce\n- a\n## Environment\n- b", "#4 Total|#5 Login"},
+	{"criteria", "## Dark mode\nx\n\n**Acceptance criteria**\n- [ ] a\n## Export\n### Acceptance\n- [ ] b\n## Logo\nDone when:\n- [x] c\n## Menu\n**Status:** Done", "Dark mode|Export"},
+	{"plan", "# Add coupons\n## Context\nx\n## Tasks\n- [ ] A\n- [ ] B", "A|B"},
+	{"features", "# Shop\n## Priority Legend\n- P1\n## Feature 1: A\nx\n- y\n## Completed Features (Reference)\n- B", "Feature 1: A"},
+	{"statuses", "## 🚧 In Progress\n- A\n## ✅ To do\n- B\n## Blocked by legal\n- C\n## Ideas / Someday\n- D\n## Out of scope\n- E\n## Done (May)\n- F\n## Won’t fix\n- G", "B"},
+	{"markers", "- ✅ A\n- DONE: B\n- C (done)\n- D — **DONE**\n- [WIP] E\n- [~] F\n- ~~G~~ (#4)\n- H (blocked: legal)\n- I (blocked by legal)\n- J", "J"},
+	{"not markers", "## Blocked users\n- Done button is grey\n- Mark orders as done\n- Complete the form\n- Show ✅ in the list\n- Call finish(done)", "Done button is grey|Mark orders as done|Complete the form|Show ✅ in the list|Call finish(done)"},
+	{"labels", "Rules:\n- No billing\n\n**To do**\n- A\n\nDone:\n- B\n\n- C", "A"},
+	{"labelled lines", "TODO\nOne\nDone:\nTwo", "One"},
+	{"nested labels", "- One\n- Done\n  - Two", "One"},
+	{"finished", "# Backlog\nKeep it small.\n## Done\n- A", ""},
+	{"kanban", "---\n\nkanban-plugin: board\n\n---\n## Backlog\n- [ ] A\n## Doing\n- [ ] B", "A"},
+	{"table", "# Shop\nx\n\n| ID | Task | Status | Depends on |\n|--|--|:-:|--|\n| 1 | A \\| B | ⏳ Not started | 3 |\n| 2 | C | ✅ | |\n| 3 | D | | - |", "3 D|1 A | B[0]"},
+	{"table without borders", "Task | Done\n--- | ---\nA | [x]\nB | [ ]", "B"},
+	{"JSON", `[{"number":3,"title":"A","body":"x\r\nDepends on #1 and #2.","state":"OPEN"},{"number":2,"title":"B","state":"CLOSED"},{"number":1,"title":"C","body":null}]`, "#1 C|#3 A[0]"},
+	{"no issues", "[]\n", ""},
+	{"by title", "- Ship\n  After: Add tax and fees\n- Add tax and fees", "Add tax and fees|Ship[0]"},
+	{"by number", "1. A\n2. B (after 1 retry)\n3. C\n4. D (after 1-3)", "A|B (after 1 retry)|C|D (after 1-3)[0 1 2]"},
+	{"blocked chain", "- T1 A (after T3)\n- T2 B (after T1)\n- C\n## Blocked\n- T3 D", "C"},
+	{"commas", "Fix the name, title and date\nAdd a, b and c", "Fix the name, title and date|Add a, b and c"},
+	{"commit style", "- fix: a\n- feat: b", "fix: a|feat: b"},
+	{"HTML in Markdown", "<h1>Shop</h1>\n\n- A\n\n<p>x</p>", "A"},
+}
+
+func TestOrdinaryBacklogs(t *testing.T) {
+	for _, c := range backlogs {
+		f, err := Parse([]byte(c.file), SplitAuto)
+		var titles []string
+		for _, e := range f.Entries {
+			titles = append(titles, e.Title()+strings.TrimSuffix(fmt.Sprint(e.After), "[]"))
+		}
+		if got := strings.Join(titles, "|"); err != nil || got != c.want || f.Warnings != nil {
+			t.Errorf("%s: %q, %v, %q; want %q", c.name, got, err, f.Warnings, c.want)
+		}
+	}
+}
+
+func TestRejectedBacklogs(t *testing.T) {
+	for _, c := range [][2]string{
+		{"id,title,status\n1,A,done", "CSV"},
+		{"Export\n\nKey;Summary;Owner\n1;A;b", "CSV"},
+		{"Fix a,open\nFix b,done", "CSV"},
+		{"12\tOPEN\tA\n13\tCLOSED\tB", "tab-separated"},
+		{"{\"title\":\"A\"}\n{\"title\":\"B\"}", "JSON Lines"},
+		{`[{"title":"A"`, "not valid JSON"},
+		{`[{"title":"A","done":true}]`, "not a GitHub issue"},
+		{"[\n{\"title\":\"A\"},\n{\"number\":1}]", "line 3: element 2"},
+		{"tasks:\n  - title: A\n    done: true", "YAML"},
+		{"<tasks>\n <task>A</task>\n</tasks>", "XML"},
+		{"* TODO A\n* DONE B", "Org mode"},
+		{"[[task]]\ntitle = \"A\"", "TOML"},
+		{"## Fix login\n- a\n## Dark mode\n- b", "--split headings if so, or else --split list"},
+		{"## Cart\nx\n- [ ] a\n## Menu\ny\n- [ ] b", "or else --split checkboxes"},
+		{"## Cart\n- [x] a\n## Menu\n- b", "without checkboxes"},
+		{"- a\n\n| Task |\n|-|\n| b |", "--split table"},
+		{"| Task | Status |\n|-|-|\n| A | 🟡 |", "line 3: unknown status"},
+		{"| Task |\n|-|\n| A | B |", "more cells"},
+		{"- T1 A (after T2)\n- T2 B (after T1)", "cycle"},
+		{"- T1 A\n- T1 B\n- C (after T1)", "several tasks"},
+		{strings.Repeat("x", maxNotesBytes+1) + "\n\n- a", "notes around the task exceed"},
+	} {
+		if f, err := Parse([]byte(c[0]), SplitAuto); err == nil || !strings.Contains(err.Error(), c[1]) {
+			t.Errorf("%.60q: %d tasks, %v; want %s", c[0], len(f.Entries), err, c[1])
+		}
+	}
+}
+
+func TestNotesReachTheirTasks(t *testing.T) {
+	f, err := Parse([]byte("# Shop\n> No billing.\n\n- Use tabs\n\n<!-- private -->\n## Cart\nUse cents.\n- [ ] A\n## Menu\n- [ ] B (depends on T9)\n## Rules\n- Test it"), SplitAuto)
+	const shared = "> No billing.\n- Use tabs\n## Rules\n- Test it"
+	if err != nil || len(f.Entries) != 2 || f.Entries[0].Text != "A" || len(f.Warnings) != 1 {
+		t.Fatalf("%+v, %v", f, err)
+	}
+	for i, want := range []string{shared + "\nUse cents.", shared} {
+		if got := f.Entries[i].Prompt(); !strings.HasSuffix(got, notesIntro+want) {
+			t.Errorf("the prompt is %q, want the notes %q", got, want)
+		}
+	}
+}
