@@ -29,6 +29,13 @@ var backlogs = []struct{ name, file, want string }{
 	{"by title", "- Ship\n  After: Add tax and fees\n- Add tax and fees", "Add tax and fees|Ship[0]"},
 	{"by number", "1. A\n2. B (after 1 retry)\n3. C\n4. D (after 1-3)", "A|B (after 1 retry)|C|D (after 1-3)[0 1 2]"},
 	{"blocked chain", "- T1 A (after T3)\n- T2 B (after T1)\n- C\n## Blocked\n- T3 D", "C"},
+	{"rules as a list", "# Backlog\n- Do not touch billing/\n- Use tabs\n## Tasks\n- A", "A"},
+	{"rule above lines", "Never edit vendor/.\n\nOne\nDon't crash", "One|Don't crash"},
+	{"loose list", "- [ ] A\n\n- B\n\n- [x]C", "A|B"},
+	{"not phases", "## Release notes\nx\n## Version flag\ny\n## Risks\nz", "Release notes|Version flag"},
+	{"criteria of a phase", "## Phase 1\n- [ ] A\n\nDone when:\n- [ ] x\n## Acceptance criteria\n- [ ] y", "A"},
+	{"context first", "# Shop\n## Context\nx\n## Cart\n- [ ] A", "A"},
+	{"template", "## A\n### Why\nx\n## B\n### Why\ny\n```\nstatus: done\n```", "A|B"},
 	{"commas", "Fix the name, title and date\nAdd a, b and c", "Fix the name, title and date|Add a, b and c"},
 	{"commit style", "- fix: a\n- feat: b", "fix: a|feat: b"},
 	{"HTML in Markdown", "<h1>Shop</h1>\n\n- A\n\n<p>x</p>", "A"},
@@ -59,6 +66,8 @@ func TestRejectedBacklogs(t *testing.T) {
 		{"[\n{\"title\":\"A\"},\n{\"number\":1}]", "line 3: element 2"},
 		{"tasks:\n  - title: A\n    done: true", "YAML"},
 		{"<tasks>\n <task>A</task>\n</tasks>", "XML"},
+		{"// export\n[\n{\"title\":\"A\"}]", "JSON with other text"},
+		{"## A\nx\n### Tasks\n- [ ] a\n## B\ny\n### Tasks\n- [ ] b", "--split headings"},
 		{"* TODO A\n* DONE B", "Org mode"},
 		{"[[task]]\ntitle = \"A\"", "TOML"},
 		{"## Fix login\n- a\n## Dark mode\n- b", "--split headings if so, or else --split list"},
@@ -87,5 +96,15 @@ func TestNotesReachTheirTasks(t *testing.T) {
 		if got := f.Entries[i].Prompt(); !strings.HasSuffix(got, notesIntro+want) {
 			t.Errorf("the prompt is %q, want the notes %q", got, want)
 		}
+	}
+}
+
+func TestTooManyDependencies(t *testing.T) {
+	file := "- Ship (after T0-T64)\n"
+	for i := range 65 {
+		file += fmt.Sprintf("- T%d x\n", i)
+	}
+	if _, err := Parse([]byte(file), SplitAuto); err == nil || !strings.Contains(err.Error(), "65 dependencies") {
+		t.Errorf("got %v, want the limit", err)
 	}
 }

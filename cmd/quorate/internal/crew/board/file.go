@@ -84,7 +84,7 @@ func Parse(content []byte, split string) (File, error) {
 		return File{}, fmt.Errorf("the file has %d tasks; the limit is %d", len(p.Entries), MaxFileTasks)
 	}
 	if len(p.Entries) == 0 && len(p.leftOut) == 0 && p.Split != "" {
-		return File{}, errors.New("found no task; write one list item, heading or line for each, as `quorate help crew-backlog` describes")
+		return File{}, errors.New("found no task; write one list item, heading or line for each, as `quorate help crew-backlog` describes, or pass --split")
 	}
 	for _, e := range p.Entries {
 		if err := CheckText(e.Text); err != nil {

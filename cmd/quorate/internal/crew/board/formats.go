@@ -21,6 +21,7 @@ var unsupportedFormats = []struct {
 	pattern func() *regexp.Regexp
 }{
 	{"XML or HTML", lazyregexp.New(`(?i)^<(?:\?xml|!doctype|html)|^<\w[^>]*>.*(?:\n+[^#*\n-].*)*\n*</[\w:]+>$`)},
+	{"JSON with other text", lazyregexp.New(`^(?:[^-*\x60~\n].*\n+){1,3}\[?\s*\{\s*"`)},
 	{"RTF or PDF", lazyregexp.New(`^(?:\{\\rtf|%PDF)`)},
 	{"a patch or a script", lazyregexp.New(`^(?:diff --git |--- .*\n\+\+\+ |#!/)`)},
 	{"Org mode", lazyregexp.New(`(?m)^(?:#\+\w+:|\*+ TODO |\*{2,} DONE )`)},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
+	"github.com/quorate/quorate/ledger"
 )
 
 const itemID = `(?:[a-z]+\d*-?)?\d+(?:\.\d+)*[a-z]?`
@@ -118,6 +119,9 @@ func (p *parser) orderByDependencies() error {
 		}
 		position[i] = visiting
 		after, blocked := p.dependenciesOf(i, index)
+		if len(after) > ledger.MaxAfter {
+			p.err = fmt.Errorf("line %d: the task has %d dependencies; the limit is %d", e.Line, len(after), ledger.MaxAfter)
+		}
 		for _, k := range after {
 			e.After = append(e.After, visit(k))
 		}

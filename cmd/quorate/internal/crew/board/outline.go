@@ -68,7 +68,7 @@ func (p *parser) classify(o *outline, split string) {
 	detailed := len(o.children) > 0 && detailWords().MatchString(words(o.children[0].head.text)) ||
 		slices.ContainsFunc(o.blocks, func(b block) bool { return criteriaLabel().MatchString(b.text) })
 	hasTasks := slices.ContainsFunc(o.children, func(c *outline) bool {
-		return c.role == taskRole || o.title && groupWords().MatchString(words(c.head.text))
+		return c.role == taskRole || o.title && (groupWords().MatchString(words(c.head.text)) || c.isChecklist())
 	})
 	switch {
 	case o.head.text == "", o.title && hasTasks:
@@ -85,11 +85,46 @@ func (p *parser) classify(o *outline, split string) {
 		o.title && split != SplitHeadings && slices.ContainsFunc(o.blocks, func(b block) bool { return b.isItem() || b.kind == tableBlock }):
 		o.role = groupRole
 	}
+	if o.role == groupRole {
+		o.refineGroup()
+	}
 	if o.role != taskRole && !(o.title && sectionStatus(o.head.text) == skipInactive) {
 		o.head.status = cmp.Or(sectionStatus(o.head.text), o.head.status)
 	}
 	if listWords().MatchString(name) && sectionStatus(o.head.text) == "" {
 		o.head.status = "" // the check mark of "✅ To do" is a decoration
+	}
+}
+
+// isChecklist reports whether o begins with checkboxes that are not the details of a task.
+func (o *outline) isChecklist() bool {
+	return len(o.blocks) > 0 && o.blocks[0].checkbox && o.role != notesRole && !detailWords().MatchString(words(o.head.text))
+}
+
+// refineGroup sets the roles that follow from being in a group of tasks.
+func (o *outline) refineGroup() {
+	templates := map[string]*outline{} // by the first subheading
+	for _, c := range o.children {
+		if criteriaLabel().MatchString(c.head.text) {
+			c.role = notesRole
+		}
+		if len(c.children) == 0 || c.children[0].role != unknownRole || groupWords().MatchString(words(c.head.text)) ||
+			slices.ContainsFunc(c.children[0].blocks, block.isItem) {
+			continue
+		}
+		// Headings that repeat a subheading such as "Why" follow an issue template.
+		if twin := templates[c.children[0].head.text]; twin != nil {
+			c.role, twin.role = taskRole, taskRole
+		}
+		templates[c.children[0].head.text] = c
+	}
+	// A list above the subheadings that has one rule is a list of rules.
+	if len(o.children) > 0 && slices.ContainsFunc(o.blocks, func(b block) bool { return b.isItem() && prohibition().MatchString(b.text) }) {
+		for i, b := range o.blocks {
+			if b.isItem() && !b.checkbox {
+				o.blocks[i].kind = noteBlock
+			}
+		}
 	}
 }
 
@@ -133,6 +168,8 @@ func (p *parser) collect(o *outline, e *evidence) {
 	case items && !boxes:
 		e.plain = cmp.Or(e.plain, line)
 	case items || o.role == groupRole:
+	case text && slices.ContainsFunc(o.children, (*outline).isChecklist):
+		e.task = cmp.Or(e.task, line) // it conflicts with the checklist, so the user decides
 	case text:
 		e.prose = cmp.Or(e.prose, line)
 	default:

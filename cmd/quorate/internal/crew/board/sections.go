@@ -8,7 +8,7 @@ import (
 
 // Limits of a list item that groups other items.
 const (
-	maxGroupWords  = 3 // a longer item is a task with its criteria
+	maxGroupWords  = 5 // a longer item is a task with its criteria
 	maxGroupIndent = 32
 )
 
@@ -103,6 +103,7 @@ func checklistItems(blocks []block) []bool {
 		if i+1 == len(blocks) || !b.isItem() || blocks[i+1].from != b.to {
 			run := blocks[len(in) : i+1]
 			has := slices.ContainsFunc(run, func(b block) bool { return b.checkbox })
+			has = has || len(in) > 0 && in[len(in)-1] && blocks[len(in)-1].isItem() // a list with blank lines
 			in = append(in, slices.Repeat([]bool{has}, len(run))...)
 		}
 	}
@@ -116,7 +117,7 @@ func (p *parser) groupsItems(b block) bool {
 	switch {
 	case b.level > maxGroupIndent || open+closed == 0:
 		return false
-	case b.checkbox:
+	case b.checkbox && !groupWords().MatchString(words(b.text)):
 		return b.status == skipDone && open > 0 && !b.labelled && !struck().MatchString(b.text)
 	}
 	name := words(b.text)
@@ -127,7 +128,7 @@ func (p *parser) groupsItems(b block) bool {
 // after it. A status applies up to the next label or paragraph, and rules up to a blank line or a checkbox.
 func applyLabels(blocks []block) []block {
 	blocks = slices.Clone(blocks)
-	status, rules := "", false
+	status, rules, criteria := "", false, false
 	for i := range blocks {
 		b := &blocks[i]
 		name := words(b.text)
@@ -137,12 +138,16 @@ func applyLabels(blocks []block) []block {
 		switch {
 		case b.kind == textBlock && introduces && b.to == b.from+1:
 			status, rules = matchedStatus(statusWords().FindStringSubmatch(name)), namesRules
+			criteria = criteriaLabel().MatchString(b.text)
+			rules = rules || criteria
 			if status != "" || rules || groupWords().MatchString(name) {
 				b.kind = labelBlock
 			}
+		case !b.checkbox && prohibition().MatchString(b.text):
+			b.kind = noteBlock
 		case b.kind == textBlock && gap:
 			status, rules = "", false
-		case b.checkbox || gap:
+		case b.checkbox && !criteria || gap:
 			rules = false
 		case rules && b.kind != otherBlock:
 			b.kind = noteBlock

@@ -9,26 +9,26 @@ import (
 )
 
 // statuses has three groups, in the order of statusReasons.
-const statuses = `(?:(done|completed?|finished|closed|fixed|resolved|shipped|released|merged|implemented|archived?|` +
+const statuses = `(?:(done|completed?|finished|closed|fixed|resolved|shipped|released|merged|implemented|archived|` +
 	`erledigt|fertig|terminée?s?|fait|hecho|completad[oa]s?|concluíd[oa]s?|fatto|готово|сделано|已完成|完了|완료)|` +
-	`(wo?n.?t ?(?:do|fix)|will not (?:do|fix)|rejected|cancell?ed|dropped|abandoned|declined|obsolete|duplicate|out.of.scope|` +
+	`(wo?n.?t ?(?:do|fix)|(?:will|do) not (?:do|fix)|rejected|cancell?ed|dropped|abandoned|declined|obsolete|out.of.scope|` +
 	`not (?:planned|doing|in scope)|non.?goals)|` +
 	`(in.(?:progress|review|flight)|(?:under|needs|awaiting) (?:review|discussion)|doing|wip|ongoing|blocked|waiting|on.hold|paused|` +
-	`parked|parking lot|deferred|postponed|icebox|some ?day|maybe|later|future|not now|ideas|wish ?list))`
+	`parked|parking lot|deferred|postponed|icebox|some ?day|maybe|later|future|not now|ideas|not for agents))`
 
 var statusReasons = []string{skipDone, skipDropped, skipInactive}
 
 // These match the result of [words].
 var (
 	statusWords = lazyregexp.New(`^(?:(?:recently|already|currently|explicitly|work|maybe|for|tasks) )?` + statuses +
-		`(?: (?:tasks|items|features|work|issues|bugs|ideas|maybe|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
+		`(?: (?:tasks|items|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
 	openWords  = lazyregexp.New(`^(?:|open(?:ed)?|reopened|to ?do|new|no|ready|next|planned|pending|backlog|not (?:started|done))$`)
 	listWords  = lazyregexp.New(`^(?:\S+ ){0,2}(?:backlog|to ?dos?|tasks|tonight)$`)
-	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) \w.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
+	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) (?:v?\d+|[a-z]|[ivx]+|one|two|three)\b.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
 		`now|(?:up )?next(?: up| steps)?|open|ready|planned|bugs|features|roadmap|backlog|to ?dos?|tasks)$`)
 	ruleWords = lazyregexp.New(`^(?:(?:ground|general|house|global|project|coding|agent|working|status|priority) )?` +
-		`(?:rules|conventions|guidelines|constraints|instructions|legend|definition of done|before you start|how to use)(?: (?:for|this) .*)?$`)
-	noteWords   = lazyregexp.New(`^(?:notes?|context|background|overview|about|intro(?:duction)?|summary|references|(?:table of )?contents|current stat(?:e|us))$`)
+		`(?:rules|conventions|guidelines|constraints|instructions|legend|definition of done|before you start|(?:please )?keep in mind|how to use)(?: (?:for|this) .*)?$`)
+	noteWords   = lazyregexp.New(`^(?:notes?|context|background|overview|about|intro(?:duction)?|summary|references|risks|open questions|(?:table of )?contents|current stat(?:e|us))$`)
 	detailWords = lazyregexp.New(`^(?:(?:acceptance|done when|steps|describe the|(?:how )?to reproduce)\b.*|(?:expected|actual|current)(?: behaviou?r| results?)?|` +
 		`(?:additional )?context|background|description|details|requirements|summary|environment|problem|motivation|(?:proposed )?solution|reproduction|screenshots|logs)$`)
 )
@@ -38,11 +38,12 @@ var (
 	taskTitle = lazyregexp.New(`^\W*(?:\d+\W+)?(?i:(?:add|allow|change|convert|create|delete|fix|handle|implement|improve|make|migrate|move|refactor|remove|` +
 		`rename|replace|show|support|update|upgrade|use|write)\s|(?:task|issue|bug|feature|story|ticket)\W+\d|bug:)|^\W*(?:#|[A-Z]+-|T)\d+\b|\(#\d+\)$`)
 	criteriaLabel = lazyregexp.New(`(?i)^\W*(?:acceptance(?: criteria)?|done when|steps to reproduce)[*_]*(?::|$)`)
+	prohibition   = lazyregexp.New(`(?i)^\W*(?:please )?(?:(?:do not|don.?t|never) (?:touch|modify|edit|change|commit|push)|always run|rules?:)\s`)
 	statusField   = lazyregexp.New(`(?i)^\W*(?:status|state)[*_]*:(.*)`)
-	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|^x \d{4}-|^DONE\s|\s@done\b`)
+	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b`)
 	struck        = lazyregexp.New(`^\**~~[^~]+~~(?:$|\s*[^\pL\s]|\s+(?i:done|fixed))`)
 	statusMark    = lazyregexp.New(`(?i)^\PL*` + statuses + `[*_]*(?:[:\])]| [-–—] )|\s[*_]*[(\[]` + statuses + `(?:(?:[:,]| in | \d)[^()]*)?[)\]]\W*$|\s[-–—]+ \W*` + statuses + `\W*$`)
-	headingParts  = lazyregexp.New(`[/(\[:&,–—]| - `)
+	headingParts  = lazyregexp.New(`[/(\[:,–—]| - `)
 )
 
 // words returns text in lower case, without punctuation, symbols and a leading number.
@@ -66,6 +67,9 @@ func matchedStatus(match []string) string {
 
 // sectionStatus returns the status that a heading, a label or a field names, as in "Ideas / Someday".
 func sectionStatus(text string) string {
+	if words(text) == "archive" { // elsewhere, it is a verb
+		return skipDone
+	}
 	for _, part := range headingParts().Split(text, -1) {
 		if m := statusWords().FindStringSubmatch(words(part)); m != nil {
 			return matchedStatus(m)
@@ -85,6 +89,9 @@ func markedStatus(title string) string {
 // fieldStatus returns the status in a line such as "Status: done".
 func fieldStatus(body []string) string {
 	for _, line := range body {
+		if fenceLine().MatchString(strings.TrimSpace(line)) {
+			break
+		}
 		if m := statusField().FindStringSubmatch(line); m != nil {
 			return cmp.Or(sectionStatus(m[1]), markedStatus(m[1]))
 		}
