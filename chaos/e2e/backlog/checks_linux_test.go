@@ -29,7 +29,7 @@ func (h *host) checkOutcomes() {
 		commit, task, _ := strings.Cut(strings.TrimSpace(line), " ")
 		commits[task] = append(commits[task], commit)
 	}
-	want := maps.Clone(baseFiles)
+	want := maps.Clone(h.base)
 	for _, k := range h.tickets {
 		it := report[k.title()]
 		if it.Status != k.status || !regexp.MustCompile(k.reason).MatchString(it.Detail) {
@@ -40,11 +40,13 @@ func (h *host) checkOutcomes() {
 				t.Errorf("%s is reported as %s, but the target has %v", k.key, it.Commit, commits[k.id])
 			}
 			delete(commits, k.id)
-			maps.Copy(want, k.files)
+			for name, text := range k.files {
+				want[filepath.Join(h.pkg, name)] = text
+			}
 			continue
 		}
 		for name, text := range k.files {
-			if it.Branch == "" || h.filesAt("refs/heads/" + it.Branch)[name] != text {
+			if it.Branch == "" || h.filesAt("refs/heads/" + it.Branch)[filepath.Join(h.pkg, name)] != text {
 				t.Errorf("%s: the unmerged file %s is not on the branch %q", k.key, name, it.Branch)
 			}
 		}
@@ -78,7 +80,7 @@ func (h *host) checkReflog() {
 		if !strings.Contains(string(tested), commit) {
 			t.Errorf("the target pointed to %s, which the runner did not test", commit)
 		}
-		h.run("sh", "-c", `git archive "$1" | tar -x -C "$2" && cd "$2" && sh -c "$3"`, "check", commit, t.TempDir(), testScript)
+		h.run("sh", "-c", `git archive "$1" | tar -x -C "$2" && cd "$2/$4" && sh -c "$3"`, "check", commit, t.TempDir(), testScript, h.pkg)
 	}
 }
 

@@ -36,8 +36,10 @@ type world struct {
 	access  client.Config // of admin
 	ca      string
 	model   *model
-	tickets []*ticket // all that were added
-	runners int       // started so far
+	base    map[string]string // the files of the first commit
+	pkg     string            // the directory with the tests, relative to the repository
+	tickets []*ticket         // all that were added
+	runners int               // started so far
 }
 
 func newWorld(t *testing.T) *world {
@@ -46,7 +48,7 @@ func newWorld(t *testing.T) *world {
 	}
 	path, err := quorateBinary()
 	must(t, err)
-	w := &world{t: t, model: startModel(t)}
+	w := &world{t: t, model: startModel(t), base: baseFiles}
 	w.dir, err = os.MkdirTemp("", "backlog-") // shorter than t.TempDir, for the nodes' sockets
 	must(t, err)
 	t.Cleanup(func() {
@@ -86,9 +88,11 @@ func (w *world) write(path, text string) {
 func (w *world) installPrograms(quorate string) {
 	// `hang NAME` blocks while the trap NAME is set.
 	w.write(w.path("bin", "hang"), "#!/bin/sh\n[ -e '"+w.path("traps")+"'/$1 ] && sleep 3600\nexit 0\n")
-	// The runner's test command records the commit that it tests, if the tree has no other changes.
+	// The runner's test command records the commit that it tests, if the tree has no other changes. It
+	// fails once when it first sees src/flaky.
 	w.write(w.path("bin", "run-tests"), `#!/bin/sh
 if [ -e src/kill-merge ] && git log -1 | grep -q Quorate-Task; then hang merge; fi
+if [ -e src/flaky ] && mkdir '`+w.path("flaked")+`' 2>/dev/null; then echo 'FAIL: timeout'; exit 1; fi
 sh test.sh || exit
 [ -n "$(git --no-optional-locks status --porcelain)" ] || git rev-parse HEAD >> '`+w.path("tested")+"'\n")
 	must(w.t, os.Symlink(quorate, w.path("bin", "quorate")))
@@ -156,7 +160,7 @@ func (h *host) git(args ...string) string {
 }
 
 func (h *host) createRepository() {
-	for name, text := range baseFiles {
+	for name, text := range h.base {
 		h.write(filepath.Join(h.repo, name), text)
 	}
 	h.git("init")
@@ -190,6 +194,7 @@ func (h *host) add(tickets []*ticket, flags ...string) {
 type item struct {
 	TaskID                                string `json:"task_id"`
 	Title, Status, Detail, Branch, Commit string
+	Change                                struct{ Flags []struct{ Kind string } }
 	Cost                                  struct {
 		USD      float64
 		Unpriced int `json:"unpriced_turns"`

@@ -9,10 +9,7 @@ func TestTwoHostsShareABacklog(t *testing.T) {
 	w := newWorld(t)
 	server, first, second := w.newHost("server"), w.newHost("first"), w.newHost("second")
 	first.createRepository()
-	server.git("clone", "--bare", first.repo, ".")
-	server.git("remote", "remove", "origin")
-	server.git("config", "core.logAllRefUpdates", "always")
-	first.git("remote", "add", "origin", server.repo)
+	first.createOrigin(server)
 	second.git("clone", server.repo, ".")
 	checkFirst, checkSecond := first.leaveUncommittedWork(), second.leaveUncommittedWork()
 
@@ -52,4 +49,12 @@ func TestTwoHostsShareABacklog(t *testing.T) {
 	server.checkCosts(w.tickets, false)
 	checkFirst()
 	checkSecond()
+}
+
+// createOrigin makes server's repository a bare copy of h's, and its origin.
+func (h *host) createOrigin(server *host) {
+	server.git("clone", "--bare", h.repo, ".")
+	server.git("remote", "remove", "origin")
+	server.git("config", "core.logAllRefUpdates", "always")
+	h.git("remote", "add", "origin", server.repo)
 }

@@ -17,6 +17,9 @@ done
 for f in imports/*; do
   [ -e "src/$(cat "$f")" ] || fail "$f imports a missing file"
 done
+for f in tests/*; do
+  [ ! -e "$f" ] || sh "$f" || status=1
+done
 exit $status
 `
 
@@ -55,7 +58,7 @@ func (c *call) do(tools ...reply) reply {
 	if len(c.results) < len(tools) {
 		return tools[len(c.results)]
 	}
-	return reply{Text: "Finished."}
+	return reply{Text: "Finished.\nOutcome: done"}
 }
 
 func shell(format string, args ...any) reply { return reply{Shell: fmt.Sprintf(format, args...)} }
