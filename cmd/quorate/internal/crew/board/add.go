@@ -169,7 +169,7 @@ func (k *keyring) findOwners(ctx context.Context, c *client.Client, entries []En
 		if len(page.Tasks) == 0 || json.Unmarshal(page.Tasks[0].Input, &in) != nil {
 			continue
 		}
-		if i := slices.IndexFunc(list, func(e Entry) bool { return e.Prompt() == in.Prompt }); i >= 0 {
+		if i := slices.IndexFunc(list, func(e Entry) bool { return withoutNotes(e.Prompt()) == withoutNotes(in.Prompt) }); i >= 0 {
 			k.owner[key] = list[i].Section
 		}
 	}
@@ -249,4 +249,5 @@ func (a *Addition) Print(out, notes io.Writer) {
 	}
 }
 
-var splitNotes = map[string]string{SplitList: ", one per list item (see --split)", SplitHeadings: ", one per heading (see --split)", SplitLines: ", one per line (see --split)"}
+var splitNotes = map[string]string{SplitCheckboxes: ", one per open checkbox (see --split)", SplitTable: ", one per table row (see --split)",
+	SplitList: ", one per list item (see --split)", SplitHeadings: ", one per heading (see --split)", SplitLines: ", one per line (see --split)"}

@@ -82,7 +82,7 @@ func TestAddOnlyAddsNewItems(t *testing.T) {
 	add("- a\n- b\n- c d", AddOptions{DryRun: true}, "a=new b=new c d=new")
 	add("- a\n- b\n- c d", AddOptions{}, "a=new error") // b is stored, but the caller does not learn that
 	add("- a\n- b\n- c d", AddOptions{}, "a=queued b=queued c d=new")
-	add("## X\n1. c\n   d\n2. e\n3. e\n4. a\n## Y\n- [ ] e", AddOptions{}, "c=queued e=new a=queued e=new")
+	add("## X\n1. c\n   d\n2. e\n3. e\n4. a\n## Y\n- e", AddOptions{}, "c=queued e=new a=queued e=new")
 	add("## New\n- e\n## X\n- e\n## Y\n- e", AddOptions{DryRun: true}, "e=new e=queued e=queued")
 	add("- a", AddOptions{Again: true}, "a=new")
 	tasks, err := Tasks(t.Context(), c, "", "shop")

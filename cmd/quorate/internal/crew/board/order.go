@@ -6,8 +6,10 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
-	"github.com/quorate/quorate/ledger"
 )
+
+// maxDependencies is the cluster's limit for one task. Checking it first keeps a file from being added in part.
+const maxDependencies = 64
 
 const itemID = `(?:[a-z]+\d*-?)?\d+(?:\.\d+)*[a-z]?`
 
@@ -119,8 +121,8 @@ func (p *parser) orderByDependencies() error {
 		}
 		position[i] = visiting
 		after, blocked := p.dependenciesOf(i, index)
-		if len(after) > ledger.MaxAfter {
-			p.err = fmt.Errorf("line %d: the task has %d dependencies; the limit is %d", e.Line, len(after), ledger.MaxAfter)
+		if len(after) > maxDependencies {
+			p.err = fmt.Errorf("line %d: the task has %d dependencies; the limit is %d", e.Line, len(after), maxDependencies)
 		}
 		for _, k := range after {
 			e.After = append(e.After, visit(k))

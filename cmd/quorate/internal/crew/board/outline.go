@@ -134,6 +134,7 @@ type evidence struct {
 	list, either       int // a list: of tasks; after a heading's text, so possibly its details
 	open, closed       int // not lines, but the numbers of checkboxes in those lists
 	plain              int // a section whose lists have no checkbox
+	plainTasks         int // such a section whose heading or first item suggests tasks
 	table              int
 }
 
@@ -167,6 +168,9 @@ func (p *parser) collect(o *outline, e *evidence) {
 	switch {
 	case items && !boxes:
 		e.plain = cmp.Or(e.plain, line)
+		if !o.title && o.head.text != "" && (o.role == groupRole || namesTask(o.blocks[0].text)) {
+			e.plainTasks = cmp.Or(e.plainTasks, line)
+		}
 	case items || o.role == groupRole:
 	case text && slices.ContainsFunc(o.children, (*outline).isChecklist):
 		e.task = cmp.Or(e.task, line) // it conflicts with the checklist, so the user decides
@@ -205,8 +209,8 @@ func (p *parser) chooseSplit(root *outline) (string, error) {
 		return unsure(cmp.Or(heading, e.either), "is one task", SplitHeadings, list)
 	case heading > 0, e.list == 0 && e.empty > 0:
 		return SplitHeadings, nil
-	case e.open == 0 && e.closed > 0 && e.plain > 0:
-		return unsure(e.plain, "has tasks without checkboxes", SplitList, SplitCheckboxes)
+	case e.open == 0 && e.closed > 0 && e.plain > 0, e.open > 0 && e.plainTasks > 0:
+		return unsure(cmp.Or(e.plainTasks, e.plain), "has tasks without checkboxes", SplitList, SplitCheckboxes)
 	case e.list > 0, slices.ContainsFunc(p.lines, listMarker().MatchString):
 		return list, nil
 	}
